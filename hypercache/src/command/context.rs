@@ -110,14 +110,22 @@ impl<'a> Context<'a> {
 
     /// Works under locks that are held already; they must cover all that the command touches.
     #[inline]
-    pub fn with_locks(stamp: Stamp, registry: &'a Registry, store: &'a Store, mut locks: Locks<'a>) -> Self {
-        let now = locks.settle(registry, stamp.now);
+    pub fn with_locks(stamp: Stamp, registry: &'a Registry, store: &'a Store, locks: Locks<'a>) -> Self {
+        let mut context = Self::unlocked(stamp, registry, store);
+        context.locks = locks;
+        context.begin();
+        context
+    }
+
+    /// One whose `locks` are yet to be taken, where they stay; then it has to `begin`.
+    #[inline(always)]
+    pub fn unlocked(stamp: Stamp, registry: &'a Registry, store: &'a Store) -> Self {
         Self {
-            stamp: Stamp { now, ..stamp },
+            stamp,
             registry,
             store,
             selected: store.selected(),
-            locks,
+            locks: Locks::none(registry),
             touches: true,
             may_wait: false,
             in_script: false,
@@ -131,6 +139,13 @@ impl<'a> Context<'a> {
             emptied: false,
             aside: None,
         }
+    }
+
+    /// Takes note of what holds once the locks are held: the time in their shards, and who is interested in changes.
+    #[inline(always)]
+    pub fn begin(&mut self) {
+        self.stamp.now = self.locks.settle(self.registry, self.stamp.now);
+        self.interest = self.registry.interests().now();
     }
 
     /// Gives the locks back to whoever goes on with them; sizes are told as they are now.
@@ -212,8 +227,8 @@ impl<'a> Context<'a> {
     }
 
     /// What happened so far.
-    pub fn effects(&self) -> Effects {
-        self.effects
+    pub fn effects(&self) -> &Effects {
+        &self.effects
     }
 
     /// Notes changes to data.
@@ -393,8 +408,7 @@ impl<'a> Context<'a> {
             assert!(self.locks.held.is_empty(), "who holds a lock must not wait");
             self.locks = Locks::of_keys(self.registry, keys.iter().map(|key| (index, &**key)))?;
             self.check_selected()?;
-            self.stamp.now = self.locks.settle(self.registry, self.stamp.now);
-            self.interest = self.registry.interests().now();
+            self.begin();
         }
         for key in keys {
             let (hashed, at) = self.locate(index, key);
@@ -409,6 +423,7 @@ impl<'a> Context<'a> {
     }
 
     /// The deadline of `key`, which is written without one.
+    #[inline]
     fn default_deadline(&mut self, key: &[u8]) -> Option<UnixMillis> {
         let ttl = self.given_ttl_ms();
         self.recorded.default_ttl_ms = ttl;
@@ -420,6 +435,7 @@ impl<'a> Context<'a> {
     }
 
     /// Where `key` lies, a hit or a miss counted and a miss told; none where there is no such key.
+    #[inline(always)]
     fn look_up<'k>(&mut self, key: &'k [u8]) -> Option<(HashedKey<'k>, usize)> {
         let found = self.find(key);
         if found.is_none() {
@@ -429,6 +445,7 @@ impl<'a> Context<'a> {
     }
 
     /// Where `key` lies, a hit or a miss counted; none where there is no such key.
+    #[inline(always)]
     fn find<'k>(&mut self, key: &'k [u8]) -> Option<(HashedKey<'k>, usize)> {
         let (hashed, at) = self.locate(self.store.index(), key);
         let lapsed_before = self.lapsed();
@@ -449,7 +466,19 @@ impl<'a> Context<'a> {
         (self.effects.expired, self.effects.expired_fields)
     }
 
+    #[inline(always)]
     fn locate<'k>(&self, store: usize, key: &'k [u8]) -> (HashedKey<'k>, usize) {
+        match self.known {
+            Some(known) if known.is(key) && store == self.store.index() && self.locks.held.len() == 1 => {
+                debug_assert_eq!(self.search_locks(store, key).1, 0);
+                (HashedKey { bytes: key, hash: known.hash }, 0)
+            }
+            _ => self.search_locks(store, key),
+        }
+    }
+
+    #[inline(never)]
+    fn search_locks<'k>(&self, store: usize, key: &'k [u8]) -> (HashedKey<'k>, usize) {
         let own = store == self.store.index();
         let keyspace = if own {
             self.store.keyspace()
@@ -469,10 +498,20 @@ impl<'a> Context<'a> {
     }
 
     /// Whether the key is there and its time is not over; one whose time is over is removed.
+    #[inline]
     fn is_live(&mut self, key: HashedKey<'_>, at: usize) -> bool {
+        match self.locks[at].data.meet(key, self.stamp.now) {
+            Met::Live { part_over: false } => true,
+            met => self.remove_lapsed(key, at, met),
+        }
+    }
+
+    /// Removes what is over of a key that was met; whether the key is there then.
+    #[inline(never)]
+    fn remove_lapsed(&mut self, key: HashedKey<'_>, at: usize, met: Met) -> bool {
         let (now, store) = (self.stamp.now, self.locks[at].store());
         let data = &mut self.locks[at].data;
-        let part_over = match data.meet(key, now) {
+        let part_over = match met {
             Met::Absent => {
                 // It may be about to join others whose time is over.
                 self.expire_session(key, at);

@@ -8,6 +8,7 @@ use crate::command::families;
 use crate::command::spec::Keys;
 use crate::command::spec::Spec;
 use crate::resp::Args;
+use crate::value::equality::same_bytes;
 
 /// Longest command name that is looked up; no command is longer.
 const NAME_BYTES_MAX: usize = 31;
@@ -85,7 +86,7 @@ impl Recent {
     #[inline]
     pub fn resolve(&mut self, args: Args<'_>) -> &'static Command {
         if let Some(command) = self.command
-            && args.get(0) == Some(&self.name[..usize::from(self.length)])
+            && args.get(0).is_some_and(|name| same_bytes(name, &self.name[..usize::from(self.length)]))
         {
             return command;
         }

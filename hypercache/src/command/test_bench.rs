@@ -354,7 +354,7 @@ impl Bench {
         cx.on_behalf_of(Author::new(7, SocketAddr::from(([127, 0, 0, 1], 50_000)), Via::Resp, 0xabc));
         cx.show_authors();
         let outcome = handler(&mut cx, args, reply);
-        let (effects, aside) = (cx.effects(), cx.take_aside().unwrap_or_default());
+        let (effects, aside) = (*cx.effects(), cx.take_aside().unwrap_or_default());
         Ok((Done { effects, garbage: aside.garbage, notices: aside.notices }, outcome))
     }
 

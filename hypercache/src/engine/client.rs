@@ -180,10 +180,10 @@ impl Client {
         *self.user.lock() = user;
     }
 
-    /// Notes what a batch did. Only the connection's own thread calls this.
-    pub fn note(&self, activity: Activity) {
+    /// Notes what a batch did that has `ended` then. Only the connection's own thread calls this.
+    pub fn note(&self, ended: Instant, activity: Activity) {
         let add = |counter: &AtomicU64, more: u64| counter.store(counter.load(Relaxed) + more, Relaxed);
-        self.active_ms.store(u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX), Relaxed);
+        self.active_ms.store(u64::try_from((ended - self.since).as_millis()).unwrap_or(u64::MAX), Relaxed);
         self.last_command.store(activity.command, Relaxed);
         self.query_bytes.store(activity.query_bytes, Relaxed);
         add(&self.commands, activity.commands);
@@ -398,6 +398,15 @@ impl Clients {
     /// What they share.
     pub fn pool(&self) -> &ClientPool {
         &self.pool
+    }
+
+    /// Counts what a client holds now; too much of it costs the largest their place.
+    #[inline]
+    pub fn account(&self, client: &Client) {
+        client.account();
+        if self.pool.excess_bytes() > 0 {
+            self.evict();
+        }
     }
 
     /// Cuts off the largest until all together are within their limit again; how many.

@@ -155,7 +155,7 @@ pub enum Reach {
 impl Reach {
     /// What a data command touches for somebody who has selected a store.
     fn of(registry: &Registry, command: &Command, args: Args<'_>, store: usize) -> Result<Self, ReplyError> {
-        if let Some(only) = only_place(registry, command, args, store) {
+        if let Some(only) = only_key(command, args).and_then(|key| Place::of(registry, store, key)) {
             return Ok(Self::Keys(Places::from_slice(&[only])));
         }
         let spec = command.spec;
@@ -175,11 +175,10 @@ impl Reach {
     }
 }
 
-/// Where the key of a data command lies that touches one and nothing else, for somebody who has selected a store.
+/// The key of a data command that touches one and nothing else.
 #[inline]
-fn only_place(registry: &Registry, command: &Command, args: Args<'_>, store: usize) -> Option<Place> {
-    let key = args.get(1).filter(|_| command.has_one_key(args))?;
-    Place::of(registry, store, key)
+fn only_key<'a>(command: &Command, args: Args<'a>) -> Option<&'a [u8]> {
+    args.get(1).filter(|_| command.has_one_key(args))
 }
 
 /// Changes that are kept to be told all together: a transaction or a script may make any number.
@@ -246,18 +245,37 @@ impl Engine {
         !writes || self.waiters.is_empty()
     }
 
-    /// Locks what a data command touches.
-    fn lock_for(&self, call: &Call<'_>, session: &Session) -> Result<Locks<'_>, ReplyError> {
+    /// Takes the locks for what a data command touches in the selected store; none is held yet.
+    #[inline(always)]
+    fn lock_for<'a>(
+        &'a self,
+        call: &Call<'_>,
+        (session, store): (&Session, &'a Store),
+        locks: &mut Locks<'a>,
+    ) -> Result<(), ReplyError> {
         let writes = call.command.spec.flags.has(Flags::WRITE);
+        if let Some(key) = only_key(call.command, call.args)
+            && locks.try_only(store, key)
+            && self.serves_nobody(writes)
+            && locks.are_current(&self.registry)
+        {
+            return Ok(());
+        }
+        // Who holds a lock must not wait for others.
+        *locks = Locks::default();
+        *locks = self.wait_for_locks(call, session, writes)?;
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn wait_for_locks(
+        &self,
+        call: &Call<'_>,
+        session: &Session,
+        writes: bool,
+    ) -> Result<Locks<'_>, ReplyError> {
         loop {
             let epoch = self.registry.epoch();
-            if let Some(place) = only_place(&self.registry, call.command, call.args, session.store) {
-                let locks = Locks::of_place(&self.registry, place)?;
-                if self.serves_nobody(writes) && self.registry.epoch() == epoch {
-                    return Ok(locks);
-                }
-            }
-            cold_path();
             let locks = match self.reach(call, session)? {
                 Reach::Keys(places) => self.lock(places, writes)?,
                 Reach::Store => Locks::of_store(&self.registry, session.store)?,
@@ -309,7 +327,7 @@ impl Engine {
         let mut context = Context::with_locks(stamp, &self.registry, store, std::mem::take(locks));
         introduce(&mut context, (call, hash), caller, manner);
         let outcome = self.run(call, caller, &mut context, reply);
-        let effects = context.effects();
+        let effects = *context.effects();
         *locks = context.into_locks();
         outcome.map(|wait| (Execution { effects, ..Execution::default() }, wait))
     }
@@ -344,7 +362,7 @@ impl Engine {
     }
 
     /// The store in which a command is to run under these locks, unless something is in its way.
-    #[inline]
+    #[inline(always)]
     fn admit(
         &self,
         call: &Call<'_>,
@@ -371,6 +389,7 @@ impl Engine {
 
     /// Runs a command's handler in a context that has the locks it needs, and tells whom it concerns what came of it. What it waits for,
     /// if it does.
+    #[inline(always)]
     fn run<'a>(
         &'a self,
         call: &Call<'_>,
@@ -429,7 +448,8 @@ impl Engine {
         aside.wait
     }
 
-    fn tell(&self, store: &Store, effects: Effects) {
+    #[inline(always)]
+    fn tell(&self, store: &Store, effects: &Effects) {
         let meters = self.telemetry.meters();
         if effects.hits + effects.misses > 0 {
             let departed: u32 = effects.departed.iter().sum();
@@ -459,7 +479,7 @@ impl Engine {
 }
 
 /// Tells a command's world for whom it runs, and how.
-#[inline]
+#[inline(always)]
 fn introduce(
     context: &mut Context<'_>,
     (call, hash): (&Call<'_>, Option<NonZeroU64>),
@@ -504,15 +524,16 @@ impl Executor for Engine {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         let made_room = self.room(call, session)?;
-        let mut locks = self.lock_for(call, session)?;
-        let lock_wait_ns = self.note_lock_wait(&locks);
-        let stamp = session.stamp();
+        let Some(store) = self.registry.selected(session.selected()) else { return Err(error::NO_STORE) };
+        let mut context = Context::unlocked(session.stamp(), &self.registry, store);
+        self.lock_for(call, (session, store), context.locks())?;
+        let lock_wait_ns = self.note_lock_wait(context.locks());
         let manner = if session.may_wait() { Manner::MayWait } else { Manner::AtOnce };
         let caller = session.caller();
-        let hash = self.take_only_hash(&mut locks);
-        let store = self.admit(call, &caller, &mut locks)?;
+        let hash = self.take_only_hash(context.locks());
+        self.admit(call, &caller, context.locks())?;
         let flushing = empties_stores(call.command).then(|| operation::STORE_FLUSH.start());
-        let mut context = Context::with_locks(stamp, &self.registry, store, locks);
+        context.begin();
         introduce(&mut context, (call, hash), &caller, manner);
         let outcome = self.run(call, &caller, &mut context, reply);
         if let Some(flushing) = flushing {
@@ -525,7 +546,7 @@ impl Executor for Engine {
             cold_path();
             return Ok(self.stand_in_line(call, session, wait, context.locks()));
         }
-        let mut effects = context.effects();
+        let mut effects = *context.effects();
         if let Some(made_room) = made_room {
             cold_path();
             effects.add(made_room);

@@ -96,6 +96,7 @@ impl<E: Executor> Executor for Observed<E> {
 }
 
 impl<E> Observed<E> {
+    #[inline(always)]
     fn measure(
         &self,
         call: &Call<'_>,

@@ -19,17 +19,22 @@ use crate::value::number;
 impl Engine {
     /// Has a request kept that has changed something, or what is to be done in its place, where somebody keeps it. `seed` is where its
     /// chance began.
+    #[inline(always)]
     pub(super) fn record<'a>(
         &'a self,
         context: &mut Context<'a>,
         (call, store): (&Call<'_>, &Store),
         seed: u64,
     ) {
+        if store.promise().is_some() || context.keeps_instead() || self.registry.streams().is_some() {
+            self.keep(context, (call, store), seed);
+        }
+    }
+
+    #[inline(never)]
+    fn keep<'a>(&'a self, context: &mut Context<'a>, (call, store): (&Call<'_>, &Store), seed: u64) {
         let (recorder, streams) = (self.registry.recorder(), self.registry.streams());
         let (recorded, after) = (context.take_recorded(), context.stamp());
-        if store.promise().is_none() && recorded.instead.is_none() && streams.is_none() {
-            return;
-        }
         let locks = context.locks();
         let mut add = |store: &Store, with: Circumstances, args: Args<'_>| {
             let with = Circumstances { now: after.now, ..with };

@@ -11,6 +11,7 @@ use crate::engine::Call;
 use crate::engine::Engine;
 use crate::engine::Session;
 use crate::store::Store;
+use crate::store::eviction::Freed;
 use crate::store::registry::LimitReached;
 use crate::telemetry::Event;
 use crate::telemetry::events::store::StoreWriteRefused;
@@ -19,6 +20,7 @@ use crate::telemetry::nanoseconds;
 impl Engine {
     /// Makes room for a command that needs some, before any lock is taken for it. What had to go, if something had; an error where
     /// nothing more may go.
+    #[inline(always)]
     pub fn room(&self, call: &Call<'_>, session: &Session) -> Result<Option<Effects>, ReplyError> {
         if !call.command.spec.flags.has(Flags::DENYOOM) {
             return Ok(None);
@@ -46,6 +48,7 @@ impl Engine {
         (effects, reached.is_some())
     }
 
+    #[inline(always)]
     fn make_room(
         &self,
         store: &Store,
@@ -53,8 +56,11 @@ impl Engine {
         session: &Session,
     ) -> (Option<Effects>, Option<LimitReached>) {
         let (freed, reached) = self.evictor.make_room(store, wanted, session.now());
-        let Some(freed) = freed else { return (None, reached) };
-        cold_path();
+        (freed.map(|freed| self.note_freed(freed)), reached)
+    }
+
+    #[cold]
+    fn note_freed(&self, freed: Freed) -> Effects {
         if !freed.garbage.is_empty() {
             self.disposal.discard(Garbage::of_values(freed.garbage));
         }
@@ -63,7 +69,6 @@ impl Engine {
         }
         let evicted = u32::try_from(freed.keys).unwrap_or(u32::MAX);
         let making_room_ns = nanoseconds(freed.took);
-        let effects = Effects { evicted, evicted_bytes: freed.bytes, making_room_ns, ..Effects::default() };
-        (Some(effects), reached)
+        Effects { evicted, evicted_bytes: freed.bytes, making_room_ns, ..Effects::default() }
     }
 }

@@ -244,9 +244,7 @@ impl Engine {
     /// those who wait for them.
     pub fn lock(&self, keys: Places, writes: bool) -> Result<Locks<'_>, ReplyError> {
         if let [only] = keys[..] {
-            let mut locks = Locks::of_place(&self.registry, only)?;
-            // Who knows what runs first under them.
-            locks.only_hash = None;
+            let locks = Locks::of_place(&self.registry, only)?;
             if self.serves_nobody(writes) {
                 return Ok(locks);
             }
@@ -292,6 +290,7 @@ impl Engine {
     }
 
     /// Lets a command's client stand in line for what it waits for.
+    #[cold]
     pub(super) fn stand_in_line(
         &self,
         call: &Call<'_>,
@@ -329,6 +328,7 @@ impl Engine {
 
     /// Serves those who wait for keys that have changed under these locks, the longest waiting first, and tells what is to
     /// be told of all changes together.
+    #[inline(always)]
     pub(super) fn serve<'a>(&'a self, locks: &mut Locks<'a>, session: &mut Session) {
         if !locks.unkept.is_nothing() || self.registry.streams().is_some() {
             // Before others change more under the same locks: their replies wait for records of their own.

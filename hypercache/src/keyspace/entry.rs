@@ -116,13 +116,24 @@ impl Entry {
     }
 
     /// Bytes that the allocator takes for it, its key and its value; the share of the table not counted.
+    #[inline]
     pub fn footprint(&self) -> usize {
-        self.0.bytes()
-            + match (self.0.boxed_string(), self.value()) {
-                (Some(string), _) => size_class(size_of::<Str>()) + size_class(string.heap_bytes()),
-                (None, ValueRef::Str(_)) => 0,
-                (None, value) => value.heap_bytes(),
-            }
+        self.0.bytes() + if self.0.is_whole() { 0 } else { self.own_bytes() }
+    }
+
+    /// The place of its value's type among `TYPE_NAMES`.
+    #[inline]
+    pub(super) fn type_index(&self) -> usize {
+        if self.0.is_whole() { ValueRef::Str(StrRef::Int(0)).type_index() } else { self.value().type_index() }
+    }
+
+    /// Bytes of the memory that the value has of its own.
+    fn own_bytes(&self) -> usize {
+        match (self.0.boxed_string(), self.value()) {
+            (Some(string), _) => size_class(size_of::<Str>()) + size_class(string.heap_bytes()),
+            (None, ValueRef::Str(_)) => 0,
+            (None, value) => value.heap_bytes(),
+        }
     }
 
     /// Takes the value out.
@@ -132,7 +143,7 @@ impl Entry {
 
     /// Takes the value out if it has memory of its own; none where it lies in the entry itself.
     pub(super) fn take_own(&mut self) -> Option<Value> {
-        self.0.take_own()
+        if self.0.is_whole() { None } else { self.0.take_own() }
     }
 
     pub(super) fn touch(&mut self, now: UnixMillis) {
@@ -161,7 +172,6 @@ impl Entry {
 
     /// Gives it another string in the place of its value, and leaves all else as it is.
     pub(super) fn replace(&mut self, string: StrRef<'_>) {
-        drop(self.0.take_own());
         let deadline = self.deadline();
         Given::Str(string).with_content(|content| self.0.put(deadline, content));
     }

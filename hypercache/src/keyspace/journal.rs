@@ -11,6 +11,7 @@ use core::net::SocketAddr;
 use crate::keyspace::departure::Departure;
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
+use crate::keyspace::prefetch::prefetch;
 
 /// Facts that there is room for when the first comes.
 const FACTS_MIN: usize = 4;
@@ -299,6 +300,8 @@ impl Journal {
         } else if let Some(oldest) = self.ring.get_mut(self.next) {
             *oldest = fact;
             self.next = if self.next + 1 == self.facts_max { 0 } else { self.next + 1 };
+            // The oldest fact has long left the caches, and a lock is not given back before what was written under it is there.
+            prefetch::<3>(self.ring.as_ptr().wrapping_add(self.next));
         }
     }
 }

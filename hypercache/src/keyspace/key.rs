@@ -43,11 +43,18 @@ impl KeyHasher {
     }
 
     /// The 64-bit hash of a key.
+    #[inline(always)]
     pub fn hash(self, key: &[u8]) -> u64 {
         let own = self.seed.hash(key);
         if self.session_bits | self.partition_bits == 0 {
             return own;
         }
+        self.placed(own, key)
+    }
+
+    /// The hash of a key whose leading bits are not its `own`.
+    #[inline(never)]
+    fn placed(self, own: u64, key: &[u8]) -> u64 {
         if self.session_bits == 0 {
             return self.place(own, key);
         }

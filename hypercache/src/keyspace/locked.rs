@@ -66,6 +66,7 @@ impl<'a> LockedShard<'a> {
     }
 
     /// Lets `census` tell the sizes as they are now, before the lock is given back.
+    #[inline(never)]
     pub fn publish_sizes(&self) {
         let total = &self.keyspace.total;
         self.sizes.keys.store(self.shard.len(), Relaxed);

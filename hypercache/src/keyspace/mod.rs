@@ -19,6 +19,7 @@ pub mod lag;
 mod locked;
 pub mod miss_ratio;
 mod partitions;
+mod prefetch;
 pub mod refilter;
 mod relocation;
 pub mod seen;
@@ -32,6 +33,7 @@ pub mod watch;
 
 pub use locked::LockedShard;
 
+use std::ops::Deref;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::AtomicUsize;
@@ -250,11 +252,18 @@ impl Keyspace {
     }
 
     /// Locks one shard unless that takes longer than `patience`.
+    #[inline(always)]
     pub fn try_lock_for(&self, shard: usize, patience: Duration) -> Option<LockedShard<'_>> {
         let slot = &self.shards[shard];
         let locked =
             if patience.is_zero() { slot.shard.try_lock() } else { slot.shard.try_lock_for(patience) };
         locked.map(|shard| LockedShard::new(shard, &slot.sizes, self))
+    }
+
+    /// Locks one shard to look at it, unless somebody else has it.
+    #[inline]
+    pub fn try_peek(&self, shard: usize) -> Option<impl Deref<Target = Shard>> {
+        self.shards[shard].shard.try_lock()
     }
 
     /// Sizes as they were when each shard's lock was last given back; takes no lock.

@@ -21,6 +21,7 @@ use crate::keyspace::expiry::Timed;
 use crate::keyspace::key::KeyHasher;
 use crate::keyspace::relocation::IsSparse;
 use crate::keyspace::table::slots::Slots;
+use crate::value::equality::same_bytes;
 use crate::value::size_class::size_class;
 
 /// Entries a segment holds before it is split: their tags are read one after the other.
@@ -127,6 +128,7 @@ impl Table {
     }
 
     /// The entry of `key`.
+    #[inline]
     pub fn find(&self, hash: u64, key: &[u8]) -> Option<&Entry> {
         self.spot_of(hash, key).map(|spot| self.at(spot))
     }
@@ -138,11 +140,13 @@ impl Table {
     }
 
     /// The entry of `key`, to be changed.
+    #[inline]
     pub fn find_mut(&mut self, hash: u64, key: &[u8]) -> Option<&mut Entry> {
         self.spot_of(hash, key).map(|spot| self.at_mut(spot))
     }
 
     /// Where the entry of `key` is, until one comes or goes.
+    #[inline(always)]
     pub fn spot_of(&self, hash: u64, key: &[u8]) -> Option<Spot> {
         let last = self.last.get();
         if last.hash == hash {
@@ -151,15 +155,21 @@ impl Table {
             }
             let segment = self.segments.get(last.segment);
             let entry = segment.and_then(|segment| segment.entries.get(last.slot));
-            if entry.is_some_and(|entry| entry.key() == key) {
+            if entry.is_some_and(|entry| same_bytes(entry.key(), key)) {
                 return Some(last);
             }
         }
+        self.search(hash, key)
+    }
+
+    /// As `spot_of`, by the tags.
+    #[inline(never)]
+    fn search(&self, hash: u64, key: &[u8]) -> Option<Spot> {
         let segment = self.segment_of(hash);
         let mut has_others = false;
         let slot = self.segments[segment].entries.position(hash, |entry| {
             has_others = true;
-            entry.key() == key
+            same_bytes(entry.key(), key)
         });
         let spot = Spot { hash, segment, slot: slot.unwrap_or(NOWHERE) };
         if slot.is_some() || !has_others {
@@ -200,10 +210,14 @@ impl Table {
     }
 
     /// Notes that an entry with this hash has another deadline than before.
+    #[inline(always)]
     pub fn retime(&mut self, hash: u64, old: Option<UnixMillis>, new: Option<UnixMillis>) {
-        if old == new {
-            return;
+        if old != new {
+            self.move_deadline(hash, old, new);
         }
+    }
+
+    fn move_deadline(&mut self, hash: u64, old: Option<UnixMillis>, new: Option<UnixMillis>) {
         let at = self.segment_of(hash);
         self.expiring = self.expiring + usize::from(new.is_some()) - usize::from(old.is_some());
         self.change(at, |Segment { deadlines, .. }| {

@@ -284,21 +284,30 @@ impl ReplyWriter {
         self.written.own.extend_from_slice(b"\r\n");
     }
 
+    #[inline]
     fn header(&mut self, mark: u8, number: i64) {
-        // Most lengths have a digit or two, and there is one for each part of a reply.
-        match number {
-            0..10 => self.written.own.extend_from_slice(&[mark, b'0' + number as u8, b'\r', b'\n']),
-            10..100 => {
-                let digits = [b'0' + number as u8 / 10, b'0' + number as u8 % 10];
-                self.written.own.extend_from_slice(&[mark, digits[0], digits[1], b'\r', b'\n']);
-            }
-            _ => self.number_line(mark, number),
-        }
+        write_header(&mut self.written.own, mark, number);
     }
+}
 
-    fn number_line(&mut self, mark: u8, number: i64) {
-        self.line(mark, itoa::Buffer::new().format(number).as_bytes());
+/// Appends a line of a mark and a number, such as `$5` or `*2`.
+#[inline(always)]
+pub fn write_header(out: &mut Vec<u8>, mark: u8, number: i64) {
+    // Most lengths have a digit or two, and there is one for each part of a request or reply.
+    match number {
+        0..10 => out.extend_from_slice(&[mark, b'0' + number as u8, b'\r', b'\n']),
+        10..100 => {
+            out.extend_from_slice(&[mark, b'0' + number as u8 / 10, b'0' + number as u8 % 10, b'\r', b'\n'])
+        }
+        _ => write_long_header(out, mark, number),
     }
+}
+
+#[inline(never)]
+fn write_long_header(out: &mut Vec<u8>, mark: u8, number: i64) {
+    out.push(mark);
+    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+    out.extend_from_slice(b"\r\n");
 }
 
 /// Hands over the shortest text that reads back as `number`, in Redis's spelling (`inf`, `nan`, integers without a point).

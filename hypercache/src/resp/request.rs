@@ -94,6 +94,7 @@ pub struct Parser {
 
 impl Parser {
     /// Reads on. `true`: a command is complete, ask for its `args`. `false`: more bytes are needed.
+    #[inline(always)]
     pub fn advance(&mut self, buffer: &[u8], limits: &Limits) -> Result<bool, ProtocolError> {
         loop {
             self.release();
@@ -159,6 +160,7 @@ impl Parser {
         buffer.len() - self.start
     }
 
+    #[inline(always)]
     fn release(&mut self) {
         if let Some(length) = self.finished.take() {
             self.start += length;
@@ -176,6 +178,7 @@ impl Parser {
     }
 
     /// Reads on in an array. The length of the whole command, once it is complete.
+    #[inline(always)]
     fn array(&mut self, rest: &[u8], limits: &Limits) -> Result<Option<usize>, ProtocolError> {
         if self.remaining.is_none() {
             let Some((count, used)) = header(rest, b'*').map_err(|_| ProtocolError::CountTooLong)? else {
@@ -217,6 +220,7 @@ impl Parser {
     }
 
     /// Reads an inline command. The length of the whole line, once it is complete.
+    #[cold]
     fn inline(&mut self, rest: &[u8], limits: &Limits) -> Result<Option<usize>, ProtocolError> {
         let Some(end) = memchr(b'\n', &rest[self.position..]).map(|at| at + self.position) else {
             if rest.len() > limits.inline_bytes {
@@ -255,7 +259,7 @@ fn long_length(data: &[u8], limits: &Limits) -> Result<Option<(usize, usize)>, P
 
 /// As `header` where the number has one or two digits, as most have: no limit is below them. None where it may have more, or is not there
 /// as a whole.
-#[inline]
+#[inline(always)]
 fn short_header(data: &[u8], mark: u8) -> Option<(usize, usize)> {
     // More always follows in a request that is there as a whole, so one look at the length will do.
     let &[first, digit, next, last, _] = data.first_chunk()?;
@@ -271,11 +275,18 @@ fn short_header(data: &[u8], mark: u8) -> Option<(usize, usize)> {
 
 /// The number in a header line that starts with `mark` and ends with CRLF, and the line's length. The number is none
 /// where the digits are not one; `Err` where the line is too long, `Ok(None)` where it has not ended yet.
+#[inline(always)]
 fn header(data: &[u8], mark: u8) -> Result<Option<(Option<i64>, usize)>, ()> {
     debug_assert_eq!(data.first(), Some(&mark), "the caller has looked at the first byte");
     if let Some((number, used)) = short_header(data, mark) {
         return Ok(Some((Some(number as i64), used)));
     }
+    long_header(data)
+}
+
+/// As `header`, of any length.
+#[inline(never)]
+fn long_header(data: &[u8]) -> Result<Option<(Option<i64>, usize)>, ()> {
     let end = match memchr(b'\r', &data[..data.len().min(HEADER_BYTES_MAX)]) {
         Some(end) => end,
         None if data.len() >= HEADER_BYTES_MAX => return Err(()),

@@ -25,7 +25,18 @@ struct Insert {
     string: Long,
 }
 
+impl From<Vec<u8>> for Written {
+    fn from(own: Vec<u8>) -> Self {
+        Self { own, ..Self::default() }
+    }
+}
+
 impl Written {
+    /// The memory that held all but the long strings, to be used again.
+    pub fn into_buffer(self) -> Vec<u8> {
+        self.own
+    }
+
     /// How many there are.
     pub fn len(&self) -> usize {
         self.own.len() + self.long_bytes

@@ -28,6 +28,7 @@ impl<E> Guarded<E> {
 }
 
 impl<E: Executor> Executor for Guarded<E> {
+    #[inline(always)]
     fn execute(
         &self,
         call: &Call<'_>,
@@ -44,6 +45,7 @@ impl<E: Executor> Executor for Guarded<E> {
 }
 
 impl<E> Guarded<E> {
+    #[inline(always)]
     fn check(&self, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
         gate::shape(call.command, call.args)?;
         if !session.user.as_ref().is_some_and(|user| user.is_unrestricted()) {

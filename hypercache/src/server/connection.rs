@@ -19,12 +19,14 @@ use std::task::Poll;
 use std::time::Duration;
 use std::time::Instant;
 
+use smallvec::SmallVec;
 use tokio::io::AsyncRead;
 use tokio::io::AsyncReadExt;
 use tokio::io::AsyncWrite;
 
 use crate::command::Command;
 use crate::command::ReplyError;
+use crate::command::context::Place;
 use crate::command::context::ahead;
 use crate::command::context::wait::Unserved;
 use crate::command::spec::NodeCommand;
@@ -37,6 +39,7 @@ use crate::engine::Executor;
 use crate::engine::Flow;
 use crate::engine::Session;
 use crate::engine::client::Activity;
+use crate::engine::client::Client;
 use crate::engine::client::Cut;
 use crate::engine::client::Registration;
 use crate::engine::due::Due;
@@ -54,6 +57,7 @@ use crate::resp::written::Written;
 use crate::server::Shared;
 use crate::server::connection::ending::Ending;
 use crate::server::connection::gathering::Gathering;
+use crate::server::round;
 use crate::server::worker::Buffers;
 use crate::telemetry::BatchSample;
 use crate::telemetry::Event;
@@ -66,8 +70,6 @@ use crate::telemetry::nanoseconds;
 /// Replies that have grown to this many bytes are sent before the batch goes on, so that a short pipeline of long replies
 /// does not pile them all up.
 const REPLY_BYTES_MAX: usize = 1 << 20;
-/// Replies of up to so many bytes wait until the thread's other connections have had their turn; longer ones are not worth a copy.
-const REPLY_BYTES_COPIED: usize = 16 * 1024;
 /// Memory that the reply buffer keeps between batches.
 const REPLY_BYTES_KEPT: usize = 256 * 1024;
 
@@ -76,6 +78,8 @@ const REPLY_BYTES_KEPT: usize = 256 * 1024;
 enum Progress {
     /// All that arrived is run; more is needed.
     Read,
+    /// Something was read, and is run once the others of the round have read.
+    Arrived,
     /// There is more to run once the replies are sent.
     Run,
     /// A command has to wait for `CLIENT PAUSE` to end; whether it may change data.
@@ -205,7 +209,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             // A script runs elsewhere: what it lets its client hear has its place after its reply.
             let reads = matches!(progress, Progress::Read | Progress::Waiting);
             let listens = reads && self.session.may_hear() && self.session.receives();
-            let step = tokio::select! {
+            let mut step = tokio::select! {
                 biased;
                 step = self.step(progress) => step,
                 () = client.mailbox.filled(), if listens => Ok(progress),
@@ -227,6 +231,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 // What others have been asked for is answered.
                 () = std::future::ready(()), if stopping.get() && progress != Progress::Gathering => return Ending::Shutdown,
             };
+            if matches!(step, Ok(Progress::Arrived)) {
+                round::give_way().await;
+                self.buffers.round.look_ahead(&shared.registry);
+                step = Ok(poll_fn(|cx| Poll::Ready(self.run_pending(cx, self.pending.len()))).await);
+            }
             // After the replies of the batch, so that a subscription is confirmed before its first message, and what a
             // command changes is told after its reply, even where others have it run.
             if self.session.may_hear() && client.mailbox.waiting_bytes() > 0 {
@@ -237,18 +246,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 client.note_unsent(self.unsent.len());
             }
             if std::mem::take(&mut self.gives_way) {
-                sending::give_way().await;
+                round::give_way().await;
             }
             if let Some(due) = self.awaited.take()
                 && let Err(ending) = Box::pin(self.wait_for_log(due, &client)).await
             {
                 return ending;
             }
+            let unsent = self.unsent.len();
             // A stop waits for replies under way; only being killed cuts them off.
             let flushed = tokio::select! {
                 biased;
                 flushed = self.flush() => flushed,
-                cut = client.until_cut() => return Ending::Cut(cut),
+                cut = held_up(&shared, &client, unsent) => return Ending::Cut(cut),
             };
             self.tell();
             match flushed.and(step) {
@@ -279,7 +289,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Goes one step on: reads, or runs what is there.
     async fn step(&mut self, progress: Progress) -> io::Result<Progress> {
         Ok(match progress {
-            Progress::Read if self.pending.is_empty() => poll_fn(|cx| self.read_and_run(cx)).await,
+            Progress::Read if self.pending.is_empty() => poll_fn(|cx| self.read(cx)).await,
             Progress::Read => self.read_more().await?,
             Progress::Run => poll_fn(|cx| Poll::Ready(self.run_pending(cx, 0))).await,
             Progress::Paused { writes } => {
@@ -289,7 +299,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
             Progress::Waiting => Box::pin(self.wait()).await?,
             Progress::Gathering => Box::pin(self.gather()).await,
-            Progress::End(_) => progress,
+            Progress::Arrived | Progress::End(_) => progress,
         })
     }
 
@@ -422,9 +432,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 
     /// Has the entries brought that the next requests are about, which likely have their keys at this place among the arguments.
+    #[inline(never)]
     fn look_ahead(&self, input: &[u8], place: usize) {
         let keys = KeysAhead::new(&input[input.len() - self.parser.in_hand(input)..], place);
-        ahead::expect(&self.shared.registry, self.session.store, keys);
+        let (registry, store) = (&*self.shared.registry, self.session.store);
+        let places = keys.take(ahead::TOGETHER).filter_map(|key| Place::of(registry, store, key));
+        ahead::expect(registry, &places.collect::<SmallVec<[_; ahead::TOGETHER]>>());
     }
 
     /// Whether `CLIENT PAUSE` concerns a command, and if so whether it may change data. What is only queued for `EXEC`
@@ -436,6 +449,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         pause::concerns(command.spec)
     }
 
+    #[cold]
     fn violated(&self, error: &ProtocolError, reply: &mut ReplyWriter) -> Progress {
         let text = error.to_string();
         let client = &self.session.client;
@@ -446,13 +460,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 
     fn note(&self, command: u16, commands: u32, (received, unread): (usize, usize), sent: usize) {
-        self.session.client.note(Activity {
-            command,
-            commands: commands.into(),
-            bytes_in: received as u64,
-            bytes_out: sent as u64,
-            query_bytes: unread as u64,
-        });
+        self.session.client.note(
+            self.session.laps.last(),
+            Activity {
+                command,
+                commands: commands.into(),
+                bytes_in: received as u64,
+                bytes_out: sent as u64,
+                query_bytes: unread as u64,
+            },
+        );
         self.shared.telemetry.meters().batch(BatchSample {
             proto: self.session.proto(),
             commands,
@@ -461,54 +478,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         });
     }
 
-    /// Sends the replies as far as the socket takes them at once and keeps the rest; all of them where they wait for the log, or
-    /// for others to have their turn.
-    fn send(&mut self, cx: &mut Context<'_>) {
-        let buffers = Rc::clone(&self.buffers);
-        let reply = buffers.reply.borrow();
-        if let Some(due) = self.session.take_due() {
-            self.awaited.get_or_insert_default().add(due);
-        }
-        // As in Redis, a reply counts before it is sent: one beyond the limit never is.
-        if reply.is_empty() || !self.session.client.may_wait(reply.len()) {
-            return;
-        }
-        // The replies were ready when the last command ended.
-        let ready = self.session.laps.last();
-        let waits = self.awaited.is_some();
-        self.gives_way = !waits && reply.len() <= REPLY_BYTES_COPIED;
-        // Nothing overtakes a reply that is not sent yet.
-        let goes_now = !waits && !self.gives_way && self.unsent.is_empty();
-        let sent = match reply.written().plain() {
-            Some(bytes) => {
-                let sent = if goes_now { self.write_now(cx, bytes) } else { 0 };
-                self.unsent.extend(&bytes[sent..]);
-                sent
-            }
-            None => {
-                self.unsent.append(reply.written());
-                0
-            }
-        };
-        if sent == reply.len() {
-            self.note_flush(ready);
-        } else {
-            self.ready.get_or_insert(ready);
-        }
-        if !self.unsent.is_empty() {
-            self.session.client.note_unsent(self.unsent.len());
-        }
-    }
-
-    /// Lets others see what this connection makes the node hold; too much of it costs the largest clients their place.
+    /// Lets others see what this connection makes the node hold.
     fn account(&self) {
         let client = &self.session.client;
         client.note_query_free(self.pending.capacity() - self.pending.len());
-        client.account();
-        if self.shared.clients.pool().excess_bytes() > 0 {
-            self.shared.clients.evict();
-        }
+        self.shared.clients.account(client);
     }
+}
+
+/// Counts so many bytes of replies that the socket has not taken, and waits until their client is cut off; why it is.
+async fn held_up(shared: &Shared, client: &Client, unsent: usize) -> Cut {
+    client.note_unsent(unsent);
+    shared.clients.account(client);
+    client.until_cut().await
 }
 
 /// Runs one command and writes its reply or error, unless the client wants none.
@@ -528,6 +510,7 @@ fn answer(executor: &dyn Executor, call: &Call<'_>, session: &mut Session, reply
 }
 
 /// Writes the error, if it is one, and takes back what was written after `mark` where the client wants no reply.
+#[inline(always)]
 fn conclude(
     result: Result<Execution, ReplyError>,
     session: &mut Session,

@@ -145,6 +145,7 @@ impl Dispatch {
         }
     }
 
+    #[inline(never)]
     fn admit_all(
         &self,
         transaction: &Transaction,
@@ -205,6 +206,7 @@ impl Dispatch {
     }
 
     /// Answers what is about the session or the node.
+    #[inline(never)]
     pub(super) fn answer(
         &self,
         call: &Call<'_>,
@@ -236,6 +238,7 @@ impl Dispatch {
     }
 
     /// `EXEC`: runs what was queued, all under locks that are taken once.
+    #[inline(never)]
     fn exec(
         &self,
         call: &Call<'_>,

@@ -12,6 +12,7 @@ mod encrypted;
 pub mod listener;
 pub mod node_commands;
 pub mod pubsub;
+mod round;
 pub mod scripting;
 pub mod session_commands;
 pub mod tracking_commands;

@@ -70,6 +70,7 @@ impl Dispatch {
     }
 
     /// A command about scripts: runs it here if that is soon done, and else has it run on their thread while the client waits.
+    #[inline(never)]
     pub(super) fn script(
         &self,
         command: ScriptCommand,

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 use tokio::runtime;
+use tokio::runtime::LocalOptions;
 use tokio::sync::mpsc;
-use tokio::task::LocalSet;
 
 use crate::engine::client::Registration;
 use crate::engine::overload::Overload;
@@ -19,10 +19,14 @@ use crate::resp::ReplyWriter;
 use crate::server::Shared;
 use crate::server::connection;
 use crate::server::encrypted;
+use crate::server::round::Round;
 use crate::server::scripting::STACK_BYTES;
 
 /// Bytes read at once.
 const READ_BYTES: usize = 64 * 1024;
+/// Steps of connections after which the sockets are looked at although there is more to do. A request takes three, and a round is not to be
+/// broken up soon.
+const STEPS_BETWEEN_LOOKS: u32 = 256;
 
 /// An accepted connection on its way to its thread.
 pub struct Accepted {
@@ -42,6 +46,7 @@ pub struct Buffers {
     pub reply: RefCell<ReplyWriter>,
     /// Whether the thread refuses work.
     pub overload: Overload,
+    pub(super) round: Round,
 }
 
 impl Buffers {
@@ -50,6 +55,7 @@ impl Buffers {
             input: RefCell::new(vec![0; READ_BYTES].into_boxed_slice()),
             reply: RefCell::new(ReplyWriter::sharing(Protocol::Resp2)),
             overload: Overload::default(),
+            round: Round::default(),
         }
     }
 }
@@ -66,13 +72,25 @@ impl Worker {
     pub fn start(number: usize, shared: Arc<Shared>, drain: Duration) -> io::Result<Self> {
         // Unbounded, but what is in it is counted against the limit of connections before it gets there.
         let (connections, accepted) = mpsc::unbounded_channel();
-        let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-        let thread = std::thread::Builder::new().name(format!("io-{number}")).stack_size(STACK_BYTES).spawn(
-            move || {
-                let tasks = LocalSet::new();
-                tasks.block_on(&runtime, serve(accepted, shared, drain));
-            },
-        )?;
+        let (tell, started) = std::sync::mpsc::sync_channel(1);
+        let work = move || {
+            // Such a runtime cannot leave the thread that has made it.
+            let mut builder = runtime::Builder::new_current_thread();
+            match builder
+                .enable_all()
+                .event_interval(STEPS_BETWEEN_LOOKS)
+                .build_local(LocalOptions::default())
+            {
+                Ok(runtime) => {
+                    drop(tell.send(Ok(())));
+                    runtime.block_on(serve(accepted, shared, drain));
+                }
+                Err(error) => drop(tell.send(Err(error))),
+            }
+        };
+        let thread =
+            std::thread::Builder::new().name(format!("io-{number}")).stack_size(STACK_BYTES).spawn(work)?;
+        started.recv().map_err(io::Error::other)??;
         Ok(Self { connections, thread })
     }
 

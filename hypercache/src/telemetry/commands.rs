@@ -254,7 +254,7 @@ impl CommandTelemetry {
     /// Whether anybody wants to know about this finished command; a few ns when nobody does.
     ///
     /// A command over the threshold is counted as slow here, kept or not.
-    #[inline]
+    #[inline(always)]
     pub fn keep(
         &self,
         command: u16,

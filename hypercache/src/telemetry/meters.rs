@@ -204,10 +204,13 @@ impl Meters {
     }
 
     /// Counts a command and its durations.
-    #[inline]
+    #[inline(always)]
     pub fn command(&self, sample: CommandSample) {
         let (store, command) = (self.store_index(sample.store), self.command_index(sample.command));
-        self.with(|shard| shard.store(store).command(command, sample));
+        self.with(
+            #[inline(always)]
+            move |shard| shard.store(store).command(command, sample),
+        );
     }
 
     /// Counts an error reply by its prefix; unknown prefixes count as `_OTHER`.
@@ -233,7 +236,7 @@ impl Meters {
     #[inline]
     pub fn lookups(&self, store: u16, hits: u32, never_seen: u32) {
         let store = self.store_index(store);
-        self.with(|shard| shard.store(store).lookups(hits, never_seen));
+        self.with(move |shard| shard.store(store).lookups(hits, never_seen));
     }
 
     /// Counts keys that reading commands did not find because they have left, by the rest of `MISS_REASONS`.
@@ -246,7 +249,7 @@ impl Meters {
     #[inline]
     pub fn changed(&self, store: u16, changes: u32) {
         let store = self.store_index(store);
-        self.with(|shard| shard.store(store).changed(changes));
+        self.with(move |shard| shard.store(store).changed(changes));
     }
 
     /// Counts a pass over a client's input.
@@ -320,30 +323,31 @@ impl Meters {
     }
 
     /// Runs `write` on this thread's shard.
-    #[inline]
-    fn with(&self, write: impl FnOnce(&Shard)) {
-        let mut write = Some(write);
-        let found = LOCAL.try_with(|locals| {
-            let locals = locals.borrow();
-            match locals.iter().find(|local| local.id == self.id) {
-                Some(local) => {
-                    if let Some(write) = write.take() {
-                        write(&local.shard);
-                    }
+    #[inline(always)]
+    fn with(&self, write: impl Fn(&Shard)) {
+        let written = LOCAL.try_with(
+            #[inline(always)]
+            |locals| match locals.borrow().first() {
+                Some(local) if local.id == self.id => {
+                    write(&local.shard);
+                    true
                 }
-                None => {
-                    drop(locals);
-                    let shard = self.adopt();
-                    if let Some(write) = write.take() {
-                        write(&shard);
-                    }
-                }
-            }
-        });
-        if found.is_err()
-            && let Some(write) = write.take()
-        {
-            self.write_while_thread_ends(write);
+                _ => false,
+            },
+        );
+        if written != Ok(true) {
+            self.with_another(write);
+        }
+    }
+
+    /// As `with`, where the thread has no shard yet, or no more, or counts for several nodes.
+    #[cold]
+    #[inline(never)]
+    fn with_another(&self, write: impl FnOnce(&Shard)) {
+        let own = |local: &Local| (local.id == self.id).then(|| Arc::clone(&local.shard));
+        match LOCAL.try_with(|locals| locals.borrow().iter().find_map(own)) {
+            Ok(shard) => write(&shard.unwrap_or_else(|| self.adopt())),
+            Err(_) => self.write_while_thread_ends(write),
         }
     }
 

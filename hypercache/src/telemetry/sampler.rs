@@ -200,18 +200,18 @@ impl Sampler {
     }
 
     /// Whether this ordinary command is kept. The first of its kind always is, unless the plan wants none.
-    #[inline]
+    #[inline(always)]
     pub(super) fn command(&self, command: usize) -> Option<Kept> {
         self.tick(command.min(self.commands - 1), true)
     }
 
     /// Whether this one of a special population is kept.
-    #[inline]
+    #[inline(never)]
     pub(super) fn special(&self, special: Special) -> Option<Kept> {
         self.tick(self.commands + special as usize, false)
     }
 
-    #[inline]
+    #[inline(always)]
     fn tick(&self, index: usize, ask_first: bool) -> Option<Kept> {
         let version = self.classes[index].version.load(Relaxed);
         let due =

@@ -4,7 +4,13 @@
 //! There is a counter for each of so many keys. A key without one takes over the smallest counter with what it has counted,
 //! so no count is ever too small, and none is larger than true by more than the total divided by the number of counters.
 
-use hashbrown::HashMap;
+use std::hash::BuildHasher;
+
+use hashbrown::DefaultHashBuilder;
+use hashbrown::HashTable;
+
+/// Room that a counter keeps from one key to the next: where no key is heavy, nearly each takes a counter over.
+const KEY_BYTES_KEPT: usize = 128;
 
 /// Counters of the heaviest keys.
 #[derive(Debug)]
@@ -14,12 +20,15 @@ pub struct HeavyHitters {
     counters: Vec<Counter>,
     /// Indices of counters as a binary heap, the smallest count first.
     heap: Vec<usize>,
-    by_key: HashMap<Box<[u8]>, usize>,
+    /// Indices of counters by the hashes of their keys.
+    by_key: HashTable<usize>,
+    hasher: DefaultHashBuilder,
 }
 
 #[derive(Debug)]
 struct Counter {
-    key: Box<[u8]>,
+    key: Vec<u8>,
+    hash: u64,
     count: u64,
     /// Its place in the heap.
     place: usize,
@@ -33,7 +42,8 @@ impl HeavyHitters {
             total: 0,
             counters: Vec::new(),
             heap: Vec::new(),
-            by_key: HashMap::new(),
+            by_key: HashTable::new(),
+            hasher: DefaultHashBuilder::default(),
         }
     }
 
@@ -45,22 +55,36 @@ impl HeavyHitters {
     /// Adds a weight to a key.
     pub fn add(&mut self, key: &[u8], weight: u64) {
         self.total = self.total.saturating_add(weight);
-        if let Some(at) = self.by_key.get(key) {
+        let hash = self.hasher.hash_one(key);
+        if let Some(at) = self.by_key.find(hash, |at| self.counters[*at].key == key) {
             return self.raise(*at, weight);
         }
-        if self.counters.len() < self.capacity {
-            let at = self.counters.len();
-            self.counters.push(Counter { key: key.into(), count: weight, place: at });
-            self.heap.push(at);
-            self.by_key.insert(key.into(), at);
-            self.sift_up(at);
-            return;
-        }
-        let at = self.heap[0];
-        let old = std::mem::replace(&mut self.counters[at].key, key.into());
-        self.by_key.remove(&old);
-        self.by_key.insert(key.into(), at);
+        let at = if self.counters.len() < self.capacity { self.new_counter() } else { self.free_smallest() };
+        let counter = &mut self.counters[at];
+        counter.key.clear();
+        counter.key.extend_from_slice(key);
+        counter.key.shrink_to(KEY_BYTES_KEPT);
+        counter.hash = hash;
+        self.by_key.insert_unique(hash, at, |at| self.counters[*at].hash);
         self.raise(at, weight);
+    }
+
+    /// The index of a counter that has counted nothing.
+    fn new_counter(&mut self) -> usize {
+        let at = self.counters.len();
+        self.counters.push(Counter { key: Vec::new(), hash: 0, count: 0, place: at });
+        self.heap.push(at);
+        self.sift_up(at);
+        at
+    }
+
+    /// The index of the smallest counter, which its key has lost.
+    fn free_smallest(&mut self) -> usize {
+        let at = self.heap[0];
+        if let Ok(entry) = self.by_key.find_entry(self.counters[at].hash, |other| *other == at) {
+            entry.remove();
+        }
+        at
     }
 
     /// Lets all that was counted so far count for half.

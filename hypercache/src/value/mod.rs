@@ -4,6 +4,7 @@ pub mod bits;
 pub mod bloom;
 mod counted;
 pub mod cuckoo;
+pub mod equality;
 mod filter_form;
 pub mod geo;
 pub mod glob;

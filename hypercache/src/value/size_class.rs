@@ -12,8 +12,10 @@ pub fn size_class(bytes: usize) -> usize {
         0 => 0,
         1..=8 => 8,
         9..=EVEN_BYTES_MAX => bytes.next_multiple_of(QUANTUM),
-        // The largest sizes have no power of two above them; nothing that large is ever asked for.
-        _ => bytes.checked_next_power_of_two().map_or(bytes, |power| bytes.next_multiple_of(power / 8)),
+        _ => {
+            let below_step = usize::MAX >> ((bytes - 1).leading_zeros() + 3);
+            ((bytes - 1) | below_step).saturating_add(1)
+        }
     }
 }
 

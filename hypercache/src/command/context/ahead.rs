@@ -1,7 +1,5 @@
 //! Entries are brought into the processor's caches before commands look for them.
 
-use std::time::Duration;
-
 use smallvec::SmallVec;
 
 use crate::command::context::locks::Lock;
@@ -24,22 +22,19 @@ pub(super) fn bring(held: &[Lock<'_>], places: &[Place]) {
     ahead::bring(&mut keys);
 }
 
-/// Brings the entries of the first `TOGETHER` keys that somebody is about to ask for, as far as nobody else is at their shards.
-pub fn expect<'k>(registry: &Registry, store: usize, keys: impl Iterator<Item = &'k [u8]>) {
-    let Some(keyspace) = registry.get(store).map(|store| store.keyspace()) else { return };
-    let mut held: SmallVec<[_; TOGETHER]> = SmallVec::new();
-    let mut known: SmallVec<[(usize, u64); TOGETHER]> = SmallVec::new();
-    for key in keys.take(TOGETHER) {
-        let hash = keyspace.hashed(key).hash;
-        let shard = keyspace.shard_of(hash);
-        if let Some(locked) = keyspace.try_lock_for(shard, Duration::ZERO) {
-            known.push((held.len(), hash));
-            held.push((shard, locked));
-        } else if let Some(at) = held.iter().position(|(other, _)| *other == shard) {
-            known.push((at, hash));
+/// Brings the entries at the first `TOGETHER` places, which somebody is about to ask for, as far as nobody else is at their shards.
+pub fn expect(registry: &Registry, places: &[Place]) {
+    let mut held = [const { None }; TOGETHER];
+    for (held, place) in held.iter_mut().zip(places) {
+        *held = registry.get(place.store).and_then(|store| store.keyspace().try_peek(place.shard));
+    }
+    let mut keys: SmallVec<[Ahead<'_>; TOGETHER]> = SmallVec::new();
+    for (own, place) in held.iter().zip(places) {
+        // Of several keys in one shard the first has the lock.
+        let same = |other: &Place| (other.store, other.shard) == (place.store, place.shard);
+        if let Some(shard) = own.as_ref().or_else(|| held[places.iter().position(same)?].as_ref()) {
+            keys.push(shard.ahead(place.hash));
         }
     }
-    let mut keys: SmallVec<[Ahead<'_>; TOGETHER]> =
-        known.iter().map(|(at, hash)| held[*at].1.ahead(*hash)).collect();
     ahead::bring(&mut keys);
 }

@@ -41,6 +41,7 @@ impl Context<'_> {
     }
 
     /// Drops a value, or puts it aside where that takes long.
+    #[inline]
     pub(super) fn discard_value(&mut self, value: Value) {
         if value.view().takes_long_to_drop() {
             self.aside().garbage.add(value);

@@ -55,6 +55,7 @@ pub type Places = SmallVec<[Place; 4]>;
 
 impl Place {
     /// Where `key` belongs, unless there is no such store.
+    #[inline(always)]
     pub fn of(registry: &Registry, store: usize, key: &[u8]) -> Option<Self> {
         let keyspace = registry.get(store)?.keyspace();
         let hash = keyspace.hashed(key).hash;
@@ -158,7 +159,20 @@ impl<'a> Locks<'a> {
     pub fn of_place(registry: &'a Registry, place: Place) -> Result<Self, ReplyError> {
         let epoch = registry.epoch();
         let (held, waited_ns) = lock_in_order(registry, std::iter::once((place.store, place.shard)))?;
-        Ok(Self { held, waited_ns, epoch, only_hash: NonZeroU64::new(place.hash), ..Self::default() })
+        Ok(Self { held, waited_ns, epoch, ..Self::default() })
+    }
+
+    /// Locks the shard of a command's only key, unless somebody else has it; whether it has. Nothing is held yet.
+    #[inline(always)]
+    pub fn try_only(&mut self, store: &'a Store, key: &[u8]) -> bool {
+        debug_assert!(self.is_empty(), "locks are taken in order");
+        let keyspace = store.keyspace();
+        let hash = keyspace.hashed(key).hash;
+        let shard = keyspace.shard_of(hash);
+        let Some(data) = keyspace.try_lock_for(shard, Duration::ZERO) else { return false };
+        self.held.push(Lock::new(store.index(), shard, data));
+        self.only_hash = NonZeroU64::new(hash);
+        true
     }
 
     /// The shard of a place, if it is among them.
@@ -214,15 +228,20 @@ impl<'a> Locks<'a> {
     }
 
     /// The time for whoever comes at `now` and works under them; their shards take note of it.
+    #[inline(always)]
     pub(super) fn settle(&mut self, registry: &Registry, now: UnixMillis) -> UnixMillis {
-        let whole = self.whole;
         if let [only] = self.held.as_mut_slice()
-            && !whole
+            && !self.whole
         {
             let now = only.data.time(now);
             only.data.set_time(now);
             return now;
         }
+        self.settle_all(registry, now)
+    }
+
+    fn settle_all(&mut self, registry: &Registry, now: UnixMillis) -> UnixMillis {
+        let whole = self.whole;
         // In a copy time goes by what its leader tells, also where somebody has locked everything.
         let is_own = |lock: &Lock<'_>| {
             !whole || registry.get(lock.store()).is_none_or(|store| registry.leads(store, lock.shard()))

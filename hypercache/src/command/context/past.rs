@@ -51,6 +51,7 @@ impl Context<'_> {
 
     /// Counts a read that did not find its key, by why the key has left; `lapsed`: this read has removed it, its time being
     /// over.
+    #[inline(never)]
     pub(super) fn count_miss(&mut self, key: HashedKey<'_>, at: usize, lapsed: bool) {
         self.effects.misses += 1;
         let why = if lapsed { Some(Departure::Expired) } else { self.locks[at].data.departure(key.hash) };

@@ -50,6 +50,11 @@ impl Context<'_> {
         }
     }
 
+    /// Whether something else than the command's own request is to be kept.
+    pub fn keeps_instead(&self) -> bool {
+        self.recorded.instead.is_some()
+    }
+
     /// Has nothing kept of the command.
     pub(super) fn keep_nothing(&mut self) {
         self.recorded.instead.get_or_insert_default();

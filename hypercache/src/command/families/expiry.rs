@@ -148,7 +148,7 @@ fn set_deadline(
     let (key, amount) = (&args[1], integer(&args[2])?);
     let deadline = amount.checked_mul(unit_millis).and_then(|millis| millis.checked_add(base));
     let deadline = deadline.ok_or_else(|| ReplyError::invalid_expire(command))?;
-    let allowed = cx.peek(key).is_some() && conditions.hold(cx.deadline(key), deadline);
+    let allowed = cx.peek(key).is_some() && (args.len() == 3 || conditions.hold(cx.deadline(key), deadline));
     if allowed {
         match u64::try_from(deadline) {
             Ok(deadline) if deadline > cx.now() => {

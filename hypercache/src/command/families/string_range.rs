@@ -74,7 +74,16 @@ fn append(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
         return Ok(());
     };
     fits(old, more.len())?;
-    cx.change_string(key, |string| string.make_room(old + more.len()).extend_from_slice(more))?;
+    // A short string lies in its entry, and would need memory of its own to be changed in place.
+    if let Some(joined) = [0; 256].get_mut(..old + more.len()) {
+        cx.remake_string(key, |string| {
+            joined[..old].copy_from_slice(&string.map(StrRef::bytes).unwrap_or_default());
+            joined[old..].copy_from_slice(more);
+            Ok(StrRef::Growing(joined))
+        })?;
+    } else {
+        cx.change_string(key, |string| string.make_room(old + more.len()).extend_from_slice(more))?;
+    }
     cx.notify(EventClass::String, "append", key);
     reply.count(old + more.len());
     Ok(())

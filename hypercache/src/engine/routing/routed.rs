@@ -72,6 +72,7 @@ impl<E> Routed<E> {
 }
 
 impl<E: Executor> Executor for Routed<E> {
+    #[inline(always)]
     fn execute(
         &self,
         call: &Call<'_>,
@@ -86,6 +87,7 @@ impl<E: Executor> Executor for Routed<E> {
 }
 
 impl<E: Executor> Routed<E> {
+    #[inline(never)]
     fn route(
         &self,
         router: &Arc<Router>,

@@ -16,6 +16,7 @@ use std::alloc::dealloc;
 use std::alloc::handle_alloc_error;
 use std::ptr::NonNull;
 
+use crate::keyspace::prefetch::prefetch;
 use crate::value::Value;
 use crate::value::bloom::Bloom;
 use crate::value::cuckoo::Cuckoo;
@@ -34,8 +35,6 @@ pub(super) const TEXT_BYTES_MAX: usize = 448;
 
 /// Of the header, the deadline and the slot.
 const ALIGN: usize = 8;
-/// Bytes that the processor brings at a time; most do.
-const CACHE_LINE: usize = 64;
 /// Bytes of a deadline or a slot; a wide slot has twice as many.
 const WORD: usize = 8;
 
@@ -136,6 +135,7 @@ pub(super) enum Content<'a> {
 }
 
 impl Content<'_> {
+    #[inline(always)]
     fn kind_and_text(&self) -> (u16, &[u8]) {
         match self {
             Self::Short(StrRef::Fixed(text)) => (TEXT, text),
@@ -152,23 +152,6 @@ impl Content<'_> {
             Self::Own(Value::ZSet(_)) => (ZSET, &[]),
         }
     }
-}
-
-/// Has the processor bring what lies at an address into its cache.
-#[inline]
-fn prefetch(address: *const u8) {
-    #[cfg(target_arch = "x86_64")]
-    // SAFETY: a prefetch changes nothing that a program can see, wherever it points.
-    unsafe {
-        std::arch::x86_64::_mm_prefetch::<{ std::arch::x86_64::_MM_HINT_T0 }>(address.cast());
-    }
-    #[cfg(target_arch = "aarch64")]
-    // SAFETY: as above.
-    unsafe {
-        std::arch::asm!("prfm pldl1keep, [{}]", in(reg) address, options(nostack, preserves_flags, readonly));
-    }
-    #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
-    let _ = address;
 }
 
 /// The piece of memory, owned.
@@ -217,16 +200,17 @@ impl Piece {
 
     /// Has the processor bring the front of the piece into its cache, with the key if that is short, and does not wait for it.
     pub(super) fn prefetch(&self) {
-        let front: *const u8 = self.0.as_ptr().cast();
-        prefetch(front);
-        prefetch(front.wrapping_add(CACHE_LINE));
+        prefetch::<2>(self.0.as_ptr());
     }
 
     /// As `prefetch`, for memory that the value has of its own; where that is stands in the piece, and that is waited for.
     pub(super) fn prefetch_own(&self) {
+        if self.is_whole() {
+            return;
+        }
         let string = self.boxed_string().map(|string| std::ptr::from_ref(string).cast());
         if let Some(address) = string.or_else(|| self.value().address()) {
-            prefetch(address);
+            prefetch::<2>(address);
         }
     }
 
@@ -262,6 +246,7 @@ impl Piece {
         unsafe { self.at(self.shape().slot_at()).cast::<T>().as_ref() }
     }
 
+    #[inline]
     pub(super) fn value(&self) -> ValueRef<'_> {
         // SAFETY: each kind has in its slot what `write_content` puts there for it.
         unsafe {
@@ -281,6 +266,11 @@ impl Piece {
                 kind => unreachable!("no value is of kind {kind}"),
             }
         }
+    }
+
+    /// Whether all of the value lies in the piece itself: a short string, or an integer.
+    pub(super) fn is_whole(&self) -> bool {
+        self.shape().kind() <= INTEGER
     }
 
     /// The value if it is a hash: the only kind with parts that expire.
@@ -324,7 +314,9 @@ impl Piece {
 
     /// Puts another value in, which must not lie in this piece, and gives another deadline; drops the old value.
     pub(super) fn put(&mut self, deadline: Option<u64>, content: Content<'_>) {
-        drop(self.take_own());
+        if !self.is_whole() && self.shape().kind() != VACANT {
+            drop(self.take_own());
+        }
         let (kind, text) = content.kind_and_text();
         let (old, new) = (self.shape(), Shape::new(kind, text.len(), deadline.is_some()));
         if !self.reshape(old, new) {
@@ -387,7 +379,8 @@ impl Piece {
     /// class. The slot holds nothing to be dropped.
     fn reshape(&mut self, old: Shape, new: Shape) -> bool {
         let key_len = self.header().key_len as usize;
-        if old.layout(key_len) != new.layout(key_len) {
+        let is_as_long = old.key_at() + old.text_len() == new.key_at() + new.text_len();
+        if !is_as_long && old.layout(key_len) != new.layout(key_len) {
             return false;
         }
         if old.key_at() != new.key_at() {
@@ -408,6 +401,7 @@ impl Piece {
     }
 
     /// Writes slot or text, of the kind and length that the shape tells already; drops nothing.
+    #[inline(always)]
     fn write_content(&mut self, content: Content<'_>) {
         let (kind, text) = content.kind_and_text();
         debug_assert_eq!(self.shape().kind(), kind);

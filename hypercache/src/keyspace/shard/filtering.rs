@@ -53,6 +53,7 @@ impl Filtering {
         }
     }
 
+    #[inline(always)]
     fn find<'t>(&mut self, table: &'t Table, key: HashedKey<'_>) -> Option<&'t Entry> {
         let answer = self.filter.as_ref().and_then(|filter| filter.answer(key.hash));
         if answer == Some(false) {
@@ -108,6 +109,7 @@ impl Shard {
     }
 
     /// How it stands with `key` at `now`, found as `seek` does.
+    #[inline(always)]
     pub fn meet(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Met {
         match self.filtering.find(&self.table, key) {
             None => Met::Absent,

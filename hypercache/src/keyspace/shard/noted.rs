@@ -17,9 +17,10 @@ pub(super) struct Noted {
 impl Noted {
     pub(super) const NOTHING: Self = Self { kind: 0, bytes: 0, deadline: None, field_deadline: None };
 
+    #[inline(always)]
     pub(super) fn of(entry: &Entry) -> Self {
         Self {
-            kind: entry.value().type_index() as u8,
+            kind: entry.type_index() as u8,
             bytes: entry.footprint(),
             deadline: entry.deadline(),
             field_deadline: entry.earliest_part(),

@@ -50,6 +50,7 @@ impl Shard {
 
     /// Whether the time of an entry of this shard is over at `now`, or that of every part of its value. To be asked in
     /// place of the entry, as `deadline`.
+    #[inline]
     pub fn expired(&self, entry: &Entry, now: UnixMillis) -> bool {
         entry.expired(now) || self.session_over(entry.key(), now).is_some()
     }
@@ -93,6 +94,7 @@ impl Shard {
     }
 
     /// Restarts the clocks of a key's session without reading or writing the key.
+    #[inline]
     pub fn touch_session(&mut self, key: &[u8], now: UnixMillis) {
         if let Some(sessions) = &mut self.sessions {
             let session = sessions.of_key(key);

@@ -3,9 +3,8 @@
 //! A lookup goes from segment to tags to entry, and waits for memory at each step. Done for several keys side by side, a step takes for all of
 //! them about as long as for one.
 
-use std::hint::black_box;
-
 use crate::keyspace::entry::Entry;
+use crate::keyspace::prefetch::prefetch;
 use crate::keyspace::table::NOWHERE;
 use crate::keyspace::table::Spot;
 use crate::keyspace::table::Table;
@@ -20,7 +19,9 @@ pub struct Ahead<'a> {
 impl Table {
     /// Where a key with this hash lies.
     pub fn ahead(&self, hash: u64) -> Ahead<'_> {
-        Ahead { table: self, spot: Spot { hash, segment: self.segment_of(hash), slot: 0 } }
+        let segment = self.segment_of(hash);
+        prefetch::<2>(self.segments.as_ptr().wrapping_add(segment));
+        Ahead { table: self, spot: Spot { hash, segment, slot: 0 } }
     }
 }
 
@@ -34,10 +35,14 @@ impl Ahead<'_> {
 /// at the last keys before what the first ones need is there.
 pub fn bring(keys: &mut [Ahead<'_>]) {
     for Ahead { table, spot } in &*keys {
-        black_box(table.segments[spot.segment].entries.any_tag());
+        table.segments[spot.segment].entries.prefetch_tags();
     }
     for Ahead { table, spot } in &mut *keys {
-        spot.slot = table.segments[spot.segment].entries.position(spot.hash, |_| true).unwrap_or(NOWHERE);
+        let first = |entry: &Entry| {
+            prefetch::<1>(entry);
+            true
+        };
+        spot.slot = table.segments[spot.segment].entries.position(spot.hash, first).unwrap_or(NOWHERE);
     }
     for key in &*keys {
         // Whoever looks for it compares the key.

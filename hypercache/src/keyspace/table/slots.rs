@@ -3,6 +3,7 @@
 use wide::u16x16;
 
 use crate::keyspace::entry::Entry;
+use crate::keyspace::prefetch::prefetch;
 use crate::keyspace::relocation::IsSparse;
 use crate::keyspace::relocation::relocate_list;
 use crate::value::size_class::size_class;
@@ -33,9 +34,9 @@ impl Slots {
         self.entries.is_empty()
     }
 
-    /// The tag of some entry.
-    pub(super) fn any_tag(&self) -> Option<u16> {
-        self.tags.first().copied()
+    /// Has the processor bring the tags into its cache.
+    pub(super) fn prefetch_tags(&self) {
+        prefetch::<3>(self.tags.as_ptr());
     }
 
     /// The first entry with the tag of this hash that `wanted` takes.

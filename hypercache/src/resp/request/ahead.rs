@@ -22,22 +22,20 @@ impl<'a> KeysAhead<'a> {
         Self { rest: buffer, place }
     }
 
-    /// The number in the header line at the front, which is taken.
-    #[inline]
-    fn number(&mut self, mark: u8) -> Option<usize> {
-        if let Some((number, used)) = short_header(self.rest, mark) {
-            self.rest = &self.rest[used..];
-            return Some(number);
-        }
-        let (first, line) = self.rest.split_first()?;
-        let digits = line.iter().take(DIGITS_MAX).take_while(|byte| byte.is_ascii_digit());
-        let (length, number) = digits
-            .fold((0, 0), |(length, number), digit| (length + 1, 10 * number + usize::from(digit - b'0')));
-        self.rest = line.get(length..)?.strip_prefix(b"\r\n")?;
-        (*first == mark && length > 0).then_some(number)
+    /// The key of the only request, if there is one and nothing behind it.
+    pub fn only(mut self) -> Option<&'a [u8]> {
+        self.next().filter(|_| self.rest.is_empty())
     }
 
-    #[inline]
+    /// The number in the header line at the front, which is taken.
+    #[inline(always)]
+    fn number(&mut self, mark: u8) -> Option<usize> {
+        let (number, used) = short_header(self.rest, mark).or_else(|| long_header(self.rest, mark))?;
+        self.rest = self.rest.get(used..)?;
+        Some(number)
+    }
+
+    #[inline(always)]
     fn argument(&mut self) -> Option<&'a [u8]> {
         let length = self.number(b'$')?;
         let argument = self.rest.get(..length)?;
@@ -46,9 +44,20 @@ impl<'a> KeysAhead<'a> {
     }
 }
 
+/// The number in a header line of any length, and that length.
+#[inline(never)]
+fn long_header(data: &[u8], mark: u8) -> Option<(usize, usize)> {
+    let line = data.strip_prefix(&[mark])?;
+    let digits = line.iter().take(DIGITS_MAX).take_while(|byte| byte.is_ascii_digit());
+    let (length, number) =
+        digits.fold((0, 0), |(length, number), digit| (length + 1, 10 * number + usize::from(digit - b'0')));
+    (length > 0 && line[length..].starts_with(b"\r\n")).then_some((number, length + 3))
+}
+
 impl<'a> Iterator for KeysAhead<'a> {
     type Item = &'a [u8];
 
+    #[inline(always)]
     fn next(&mut self) -> Option<&'a [u8]> {
         let arguments = self.number(b'*').filter(|arguments| (2..=ARGUMENTS_MAX).contains(arguments))?;
         let mut key = None;

@@ -14,9 +14,12 @@ use tokio::io::AsyncReadExt;
 use tokio::io::AsyncWrite;
 use tokio::io::ReadBuf;
 
+use crate::command::context::Place;
+use crate::resp::request::KeysAhead;
 use crate::server::connection::Connection;
 use crate::server::connection::Progress;
 use crate::server::connection::ending::Ending;
+use crate::server::round;
 
 /// Room that is made when more of a request is to come and nobody knows how much.
 const ROOM_MIN: usize = 64 * 1024;
@@ -29,8 +32,8 @@ const ROOM_BEHIND: usize = 128;
 const KEPT_BYTES_MIN: usize = 256 * 1024;
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
-    /// Waits for input and runs what it completes, in the thread's shared buffers: nothing is kept where nothing is left.
-    pub(super) fn read_and_run(&mut self, cx: &mut Context<'_>) -> Poll<Progress> {
+    /// Waits for input while none is pending. A little of it waits for its round; much is run at once, in the thread's shared buffer.
+    pub(super) fn read(&mut self, cx: &mut Context<'_>) -> Poll<Progress> {
         let buffers = Rc::clone(&self.buffers);
         let mut input = buffers.input.borrow_mut();
         let mut read = ReadBuf::new(&mut input);
@@ -41,6 +44,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let input = read.filled();
         if input.is_empty() {
             return Poll::Ready(Progress::End(Ending::Client));
+        }
+        if input.len() <= round::COPIED_BYTES_MAX {
+            self.pending = buffers.round.buffer();
+            self.pending.extend_from_slice(input);
+            // A pipeline looks ahead by itself.
+            let key = KeysAhead::new(input, 1).only();
+            if let Some(place) = key.and_then(|key| Place::of(&self.shared.registry, self.session.store, key))
+            {
+                buffers.round.expect(place);
+            }
+            return Poll::Ready(Progress::Arrived);
         }
         let progress = self.batch(input, input.len());
         let used = self.parser.take_consumed();
@@ -104,6 +118,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         if used < input.len() {
             input.drain(..used);
             self.pending = input;
+        } else {
+            self.buffers.round.give_back(input);
         }
     }
 }

@@ -1,8 +1,8 @@
 //! How replies leave: once the log has what they rely on, and as fast as the socket takes them.
 
-use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
+use std::rc::Rc;
 use std::task::Context;
 use std::task::Poll;
 use std::time::Instant;
@@ -17,24 +17,53 @@ use crate::engine::durability::Uncertain;
 use crate::resp::written::Written;
 use crate::server::connection::Connection;
 use crate::server::connection::ending::Ending;
+use crate::server::round;
 use crate::telemetry::nanoseconds;
 
-/// Lets all other connections of the thread that have something to run do so first. Their replies then go out one right after
-/// the other: a client that has many connections is woken once and finds many replies, instead of being woken for each.
-pub(super) async fn give_way() {
-    let mut has_waited = false;
-    // Unlike `yield_now` this does not look at the sockets meanwhile.
-    poll_fn(|cx| {
-        if std::mem::replace(&mut has_waited, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
-}
-
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
+    /// Sends the replies as far as the socket takes them at once and keeps the rest; all of them where they wait for the log, or
+    /// for others to have their turn.
+    pub(super) fn send(&mut self, cx: &mut Context<'_>) {
+        let buffers = Rc::clone(&self.buffers);
+        let reply = buffers.reply.borrow();
+        if let Some(due) = self.session.take_due() {
+            self.awaited.get_or_insert_default().add(due);
+        }
+        // As in Redis, a reply counts before it is sent: one beyond the limit never is.
+        if reply.is_empty() || !self.session.client.may_wait(reply.len()) {
+            return;
+        }
+        // The replies were ready when the last command ended.
+        let ready = self.session.laps.last();
+        let waits = self.awaited.is_some();
+        self.gives_way = !waits && reply.len() <= round::COPIED_BYTES_MAX;
+        // Nothing overtakes a reply that is not sent yet.
+        let goes_now = !waits && !self.gives_way && self.unsent.is_empty();
+        let sent = match reply.written().plain() {
+            Some(bytes) => {
+                let sent = if goes_now { self.write_now(cx, bytes) } else { 0 };
+                if !goes_now && self.unsent.is_empty() {
+                    self.unsent = Written::from(buffers.round.buffer());
+                }
+                self.unsent.extend(&bytes[sent..]);
+                sent
+            }
+            None => {
+                self.unsent.append(reply.written());
+                0
+            }
+        };
+        if sent == reply.len() {
+            self.note_flush(ready);
+        } else {
+            self.ready.get_or_insert(ready);
+        }
+        // What only waits for its round is counted if the socket does not take it then: all threads share the sum.
+        if !self.unsent.is_empty() && !self.gives_way {
+            self.session.client.note_unsent(self.unsent.len());
+        }
+    }
+
     /// Waits until the log and other nodes have what the replies that are ready rely on. Why the connection ends, where that fails: nobody knows then
     /// whether what was changed is kept, so it is not acknowledged.
     pub(super) async fn wait_for_log(&mut self, due: Due, client: &Client) -> Result<(), Ending> {
@@ -59,7 +88,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 Some(bytes) => self.stream.write_all(bytes).await?,
                 None => self.stream.write_all_buf(&mut self.unsent.reader()).await?,
             }
-            self.unsent = Written::default();
+            self.buffers.round.give_back(std::mem::take(&mut self.unsent).into_buffer());
             self.session.client.note_unsent(0);
             self.session.client.account();
         }
@@ -74,7 +103,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 
     /// How many bytes the socket takes at once.
-    pub(super) fn write_now(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> usize {
+    fn write_now(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> usize {
         match Pin::new(&mut self.stream).poll_write(cx, bytes) {
             Poll::Ready(Ok(sent)) => sent,
             // An error shows again, and is handled, when the rest is sent.

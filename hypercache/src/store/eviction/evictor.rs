@@ -93,7 +93,7 @@ impl Evictor {
     /// Makes room for a command that brings `wanted` bytes into `store`: by the store's own limit and by that of all
     /// stores. Work is bounded by what it brings, so that who writes much pays for it. The limit that stands in the way,
     /// where nothing more may go.
-    #[inline]
+    #[inline(always)]
     pub fn make_room(
         &self,
         store: &Store,

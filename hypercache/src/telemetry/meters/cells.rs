@@ -117,7 +117,7 @@ impl StoreCells {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn command(&self, command: usize, sample: CommandSample) {
         let commands =
             self.commands.get_or_init(|| (0..self.command_count).map(|_| OnceLock::new()).collect());
