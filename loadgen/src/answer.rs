@@ -21,7 +21,7 @@ pub enum Verdict {
 }
 
 /// The end of one request.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer {
     /// What was asked.
     pub operation: Operation,
@@ -37,6 +37,7 @@ pub struct Answer {
 
 impl Answer {
     /// Judges a RESP reply; errors that begin with `refusal` are wanted.
+    #[inline(always)]
     pub fn from_reply(operation: Operation, refusal: Option<&str>, kind: Kind<'_>, at: Instant) -> Self {
         let wanted = |prefix: &[u8]| refusal.is_some_and(|refusal| refusal.as_bytes() == prefix);
         let verdict = match kind {

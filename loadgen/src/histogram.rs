@@ -19,9 +19,9 @@ impl Default for Latency {
 }
 
 impl Latency {
-    /// Adds one latency.
-    pub fn record(&mut self, latency: Duration) {
-        self.0.saturating_record(nanos(latency));
+    /// Adds a latency so many times.
+    pub fn record(&mut self, latency: Duration, times: u64) {
+        self.0.saturating_record_n(nanos(latency), times);
     }
 
     /// Adds all of another histogram.
@@ -64,11 +64,11 @@ pub struct Buckets {
 }
 
 impl Buckets {
-    /// Adds one latency.
-    pub fn record(&mut self, latency: Duration) {
+    /// Adds a latency so many times.
+    pub fn record(&mut self, latency: Duration, times: u64) {
         let nanos = nanos(latency);
-        self.counts[BUCKET_NANOS.partition_point(|bound| *bound < nanos)] += 1;
-        self.sum_nanos = self.sum_nanos.saturating_add(nanos);
+        self.counts[BUCKET_NANOS.partition_point(|bound| *bound < nanos)] += times;
+        self.sum_nanos = self.sum_nanos.saturating_add(nanos.saturating_mul(times));
     }
 
     /// Adds all of another.
@@ -117,7 +117,7 @@ mod tests {
     fn a_latency_on_a_bound_is_in_its_bucket() {
         let mut buckets = Buckets::default();
         for latency in [1_000, 1_001, 10_000_000_000, 20_000_000_000] {
-            buckets.record(Duration::from_nanos(latency));
+            buckets.record(Duration::from_nanos(latency), 1);
         }
         let cumulative: Vec<(f64, u64)> = buckets.cumulative().collect();
         assert_eq!((cumulative[0].1, cumulative[1].1, cumulative[21]), (1, 2, (10.0, 3)));
@@ -129,7 +129,7 @@ mod tests {
     fn quantiles_survive_merging() {
         let (mut left, mut right) = (Latency::default(), Latency::default());
         for millis in 1..=1000 {
-            if millis % 2 == 0 { &mut left } else { &mut right }.record(Duration::from_millis(millis));
+            if millis % 2 == 0 { &mut left } else { &mut right }.record(Duration::from_millis(millis), 1);
         }
         left.add(&right);
         assert_eq!(left.count(), 1000);

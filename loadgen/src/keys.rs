@@ -71,10 +71,12 @@ impl KeyPattern {
 
     /// Appends `family` and the name of key `number`.
     pub fn write(&self, family: &[u8], number: u64, out: &mut Vec<u8>) {
-        out.extend_from_slice(family);
-        out.extend_from_slice(&self.before);
-        out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
-        out.extend_from_slice(&self.after);
+        for part in [family, &self.before, itoa::Buffer::new().format(number).as_bytes(), &self.after] {
+            // Even to copy nothing takes a call.
+            if !part.is_empty() {
+                out.extend_from_slice(part);
+            }
+        }
     }
 }
 

@@ -188,6 +188,7 @@ async fn http(
 }
 
 /// What became of a request of the group, as its reply tells.
+#[inline(always)]
 pub fn judge(
     generator: &mut Generator,
     (number, operation): (usize, Operation),

@@ -322,9 +322,9 @@ mod tests {
         for millis in 1..=100 {
             let at = start + Duration::from_millis(millis);
             let answer = Answer { operation: Operation::Get, at, verdict: Verdict::Ok, hits: 1, misses: 0 };
-            tally.record(&answer, Duration::from_millis(millis));
+            tally.record(&answer, Duration::from_millis(millis), 1);
         }
-        tally.record(&Answer::failed(Operation::Set, "TIMEOUT", start), Duration::from_millis(1));
+        tally.record(&Answer::failed(Operation::Set, "TIMEOUT", start), Duration::from_millis(1), 1);
         tally.unanswered = 1;
         let result = PhaseResult { phase: 0, elapsed: Duration::from_secs(2), tally, timeline: Vec::new() };
         serde_json::to_value(Report::new(&plan, &[result], false)).unwrap()

@@ -7,6 +7,7 @@ use std::time::Duration;
 use std::time::Instant;
 
 use hypercache::resp::frame::Kind;
+use hypercache::resp::reply::write_header;
 use rand::RngExt;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -305,6 +306,7 @@ impl Generator {
     }
 
     /// A command's name and its key; `reads` says that the key may be one nobody writes.
+    #[inline(always)]
     fn keyed(&mut self, out: &mut Vec<u8>, arguments: usize, name: &[u8], reads: bool) {
         command(out, arguments, name);
         if reads {
@@ -394,11 +396,13 @@ pub fn write_command(out: &mut Vec<u8>, arguments: &[&[u8]]) {
     }
 }
 
+#[inline(always)]
 fn command(out: &mut Vec<u8>, arguments: usize, name: &[u8]) {
     header(out, b'*', arguments);
     argument(out, name);
 }
 
+#[inline(always)]
 fn argument(out: &mut Vec<u8>, bytes: &[u8]) {
     header(out, b'$', bytes.len());
     out.extend_from_slice(bytes);
@@ -409,10 +413,9 @@ fn number(out: &mut Vec<u8>, number: u64) {
     argument(out, itoa::Buffer::new().format(number).as_bytes());
 }
 
+#[inline(always)]
 fn header(out: &mut Vec<u8>, kind: u8, number: usize) {
-    out.push(kind);
-    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
-    out.extend_from_slice(b"\r\n");
+    write_header(out, kind, number as i64);
 }
 
 /// A message that tells when it was sent, in nanoseconds since the phase's beginning.

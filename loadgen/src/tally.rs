@@ -62,22 +62,22 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Adds one answer.
-    pub fn record(&mut self, answer: &Answer, latency: Duration) {
+    /// Adds an answer so many times.
+    pub fn record(&mut self, answer: &Answer, latency: Duration, times: u64) {
         let operation = self.operations[answer.operation.index()].get_or_insert_default();
-        operation.latency.record(latency);
-        self.hits += u64::from(answer.hits);
-        self.misses += u64::from(answer.misses);
+        operation.latency.record(latency, times);
+        self.hits += times * u64::from(answer.hits);
+        self.misses += times * u64::from(answer.misses);
         self.finished = self.finished.max(Some(answer.at));
         match &answer.verdict {
             Verdict::Ok => {}
             Verdict::Expected(prefix) => {
-                operation.expected_errors += 1;
-                count(&mut self.expected_errors, prefix, 1);
+                operation.expected_errors += times;
+                count(&mut self.expected_errors, prefix, times);
             }
             Verdict::Error(prefix) => {
-                operation.errors += 1;
-                count(&mut self.errors, prefix, 1);
+                operation.errors += times;
+                count(&mut self.errors, prefix, times);
             }
         }
     }
@@ -157,17 +157,17 @@ pub struct Lifetime {
 }
 
 impl Lifetime {
-    fn record(&mut self, answer: &Answer, latency: Duration) {
+    fn record(&mut self, answer: &Answer, latency: Duration, times: u64) {
         let operation = &mut self.operations[answer.operation.index()];
-        operation.buckets.record(latency);
+        operation.buckets.record(latency, times);
         let outcome = match answer.verdict {
             Verdict::Ok => 0,
             Verdict::Error(_) => 1,
             Verdict::Expected(_) => 2,
         };
-        operation.outcomes[outcome] += 1;
-        self.hits += u64::from(answer.hits);
-        self.misses += u64::from(answer.misses);
+        operation.outcomes[outcome] += times;
+        self.hits += times * u64::from(answer.hits);
+        self.misses += times * u64::from(answer.misses);
     }
 
     fn add(&mut self, other: &Self) {
@@ -229,13 +229,15 @@ impl Slot {
     /// Counts a group.
     pub fn record(&self, group: Group<'_>) {
         let counts = &mut *self.counts.lock();
-        for answer in group.answers {
+        // The replies to a pipeline mostly arrive together, and end alike.
+        for alike in group.answers.chunk_by(Answer::eq) {
+            let (answer, times) = (&alike[0], alike.len() as u64);
             let latency = answer.at.saturating_duration_since(group.intended);
-            counts.recent.latency.record(latency);
-            counts.recent.errors += u64::from(matches!(answer.verdict, Verdict::Error(_)));
-            counts.lifetime.record(answer, latency);
+            counts.recent.latency.record(latency, times);
+            counts.recent.errors += times * u64::from(matches!(answer.verdict, Verdict::Error(_)));
+            counts.lifetime.record(answer, latency, times);
             if group.measured {
-                counts.phase.record(answer, latency);
+                counts.phase.record(answer, latency, times);
             }
         }
         if group.measured {
@@ -266,7 +268,7 @@ impl Slot {
     pub fn record_message(&self, latency: Duration) {
         let counts = &mut *self.counts.lock();
         counts.lifetime.messages += 1;
-        counts.phase.messages.get_or_insert_default().record(latency);
+        counts.phase.messages.get_or_insert_default().record(latency, 1);
     }
 
     /// Notes that requests were sent (positive) or ended (negative).

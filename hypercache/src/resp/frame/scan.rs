@@ -35,6 +35,7 @@ pub enum Kind<'a> {
 ///
 /// # Errors
 /// When the bytes are not RESP or go beyond `limits`.
+#[inline(always)]
 pub fn skip<'a>(buffer: &'a [u8], limits: &FrameLimits) -> Result<Option<(usize, Kind<'a>)>, FrameError> {
     let mut scanner = Scanner { buffer, position: 0, budget: limits.elements, limits };
     Ok(scanner.frame(0)?.map(|kind| (scanner.position, kind)))
@@ -49,6 +50,7 @@ struct Scanner<'a, 'l> {
 }
 
 impl<'a> Scanner<'a, '_> {
+    #[inline(always)]
     fn frame(&mut self, depth: u8) -> Result<Option<Kind<'a>>, FrameError> {
         loop {
             self.spend(1)?;
@@ -69,6 +71,7 @@ impl<'a> Scanner<'a, '_> {
     }
 
     /// Passes over the values of an aggregate and counts the nulls.
+    #[inline(never)]
     fn items(&mut self, count: usize, depth: u8) -> Result<Option<usize>, FrameError> {
         if depth >= self.limits.depth {
             return Err(FrameError::TooDeep(self.limits.depth));

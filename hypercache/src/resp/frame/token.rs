@@ -36,13 +36,30 @@ pub(super) enum Aggregate {
 }
 
 /// Reads the token at `position` and moves past it; `None` (position unchanged) asks for more bytes.
+#[inline(always)]
 pub(super) fn token<'a>(
     buffer: &'a [u8],
     position: &mut usize,
     limits: &FrameLimits,
 ) -> Result<Option<Token<'a>>, FrameError> {
     let Some(&kind) = buffer.get(*position) else { return Ok(None) };
-    if !b"+-:$*_,#(!=%~>|".contains(&kind) {
+    if !matches!(
+        kind,
+        b'+' | b'-'
+            | b':'
+            | b'$'
+            | b'*'
+            | b'_'
+            | b','
+            | b'#'
+            | b'('
+            | b'!'
+            | b'='
+            | b'%'
+            | b'~'
+            | b'>'
+            | b'|'
+    ) {
         return Err(FrameError::UnknownType(kind));
     }
     let Some((line, after)) = line(buffer, *position + 1, limits)? else { return Ok(None) };
@@ -87,6 +104,7 @@ fn aggregate(kind: u8) -> Aggregate {
 }
 
 /// The line from `start` without its CRLF, and where the next one starts.
+#[inline(always)]
 fn line<'a>(
     buffer: &'a [u8],
     start: usize,
@@ -94,7 +112,9 @@ fn line<'a>(
 ) -> Result<Option<(&'a [u8], usize)>, FrameError> {
     let rest = &buffer[start..];
     let window = &rest[..rest.len().min(limits.line_bytes.saturating_add(1))];
-    let Some(end) = memchr::memchr2(b'\r', b'\n', window) else {
+    // Most lines have ended before a search with vectors has begun.
+    let near = window.iter().take(4).position(|byte| matches!(byte, b'\r' | b'\n'));
+    let Some(end) = near.or_else(|| memchr::memchr2(b'\r', b'\n', window)) else {
         if rest.len() > limits.line_bytes {
             return Err(FrameError::LineTooLong(limits.line_bytes));
         }
@@ -111,6 +131,7 @@ fn line<'a>(
 }
 
 /// `length` bytes from `start` and the CRLF behind them.
+#[inline(always)]
 fn bulk<'a>(
     buffer: &'a [u8],
     start: usize,
