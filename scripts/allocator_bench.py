@@ -5,7 +5,6 @@ The data is also given to Valkey. Needs redis-benchmark, valkey-server, a node t
 Others: libmimalloc, libtcmalloc_minimal.
 """
 
-import argparse
 import ctypes.util
 import pathlib
 import random
@@ -32,7 +31,7 @@ BATCH = 2000
 
 def starts(chosen):
     """By name, how each node is started."""
-    pinned = ["taskset", "-c", chosen.pin.split("/")[0]] if chosen.pin else []
+    pinned = race.pinned(chosen)[0]
     threads = ["--io-threads=1"] if chosen.pin else []
     commands = {OWN: [*pinned, chosen.node, *threads], "glibc": [*pinned, chosen.system, *threads]}
     for name in OTHERS:
@@ -71,7 +70,7 @@ def memory(server, keys, rest):
 
 
 def main():
-    options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    options = race.options(__doc__, pins=True)
     options.add_argument("--node", required=True, metavar="PROGRAM", help="built for release")
     options.add_argument("--system", required=True, metavar="PROGRAM", help="the same, built with --features system-allocator")
     options.add_argument("--valkey", default="valkey-server", metavar="COMMAND")
@@ -79,7 +78,6 @@ def main():
     options.add_argument("--requests", type=int, default=400_000, help="of each run, 16 at once")
     options.add_argument("--keys", type=int, default=500_000, help="whose memory is measured")
     options.add_argument("--rest", type=int, default=20, help="seconds until memory that is not needed has been given back")
-    options.add_argument("--pin", metavar="SERVER/CLIENT", help="numbers of the processors that they have to themselves, such as 0/1")
     chosen = options.parse_args()
     commands = starts(chosen)
     loads = [race.Load(name, command) for name, command in COMMANDS.items()]
@@ -87,16 +85,19 @@ def main():
     with tempfile.TemporaryDirectory(prefix="hypercache-allocator-bench.") as folder:
         servers = {name: Server("hypercache", command, pathlib.Path(folder) / name) for name, command in commands.items()}
         with race.ready(servers):
-            bench = race.Race(servers, OWN, chosen.requests, client_cores=chosen.pin and chosen.pin.split("/")[1])
+            bench = race.Race(servers, OWN, chosen.requests, client=race.pinned(chosen)[1])
             bench.run(loads, chosen.rounds)
         for measure in ("throughput", "processor"):
             print(f"\n{bench.table(loads, measure)}")
         print(f"\n| resident bytes a key | {chosen.keys:,} new ones | with other values | a quarter of them |\n{'| --- ' * 4}|")
+        sizes = {}
         for name, command in {**commands, "Valkey": shlex.split(chosen.valkey)}.items():
             kind = "valkey" if name == "Valkey" else "hypercache"
             with Server(kind, command, pathlib.Path(folder) / f"{name}-memory") as server:
                 server.wait_until_ready()
-                print(f"| {name} | {' | '.join(f'{size:.0f}' for size in memory(server, chosen.keys, chosen.rest))} |", flush=True)
+                sizes[name] = memory(server, chosen.keys, chosen.rest)
+                print(f"| {name} | {' | '.join(f'{size:.0f}' for size in sizes[name])} |", flush=True)
+    race.write(chosen, [*bench.rows(), {"measure": "resident bytes a key", "samples": sizes}])
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 usage() {
   cat <<'HELP'
-Usage: bench.sh speed|scale|processors|latency|allocators|loadgen|telemetry|instructions|flames|cluster [--smoke] [--help] [OPTION OF THE PROGRAM THAT MEASURES IT ...]
+Usage: bench.sh speed|scale|processors|latency|allocators|loadgen|telemetry|instructions|flames|cluster|layouts [--smoke] [--help] [OPTION OF THE PROGRAM THAT MEASURES IT ...]
 
 Builds the node for release, and measures:
 
@@ -13,7 +13,7 @@ Builds the node for release, and measures:
               as ratios to Valkey; with --families commands of all families. Takes about ten minutes, and needs redis-server and
               valkey-server (see --redis and --valkey)
 
-  scale       the same with more: requests at once, connections, idle ones, keys, and longer values; takes about a quarter of an hour, and needs
+  scale       the same with more: requests at once, connections, idle ones, keys, stores, threads, and longer values; takes about a quarter of an hour, and needs
               valkey-server
 
   processors  how requests a second go on with more processors than this machine has: each thread gets a slower one of its own, by a control
@@ -42,6 +42,9 @@ Builds the node for release, and measures:
   cluster     a cluster beside a Redis Cluster: throughput, latency, and what a node that is killed costs; takes about five minutes, and
               needs redis-server
 
+  layouts     what copies, partitions and forwarding cost a cluster of three nodes; takes about five minutes
+
+  --json FILE all samples, with the machine and the settings; of all but flames
   --smoke     less than a minute: few requests, one round
 
 What persistence costs is measured by persistence-bench.sh. Needs cargo, python3 and redis-benchmark.
@@ -73,7 +76,7 @@ case $what in
     shift
     smoke=(--rounds 1 --requests 20000 --keys 20000 --rest 1)
     ;;
-  loadgen)
+  loadgen | layouts)
     shift
     smoke=(--rounds 1 --requests 20000)
     ;;
@@ -118,13 +121,19 @@ if [ "$what" = allocators ]; then
   cargo build --quiet --locked --release -p hypercache --bin hypercache
 fi
 case $what in
-  speed) program=speed_bench.py ;;
-  scale) program=scale_bench.py ;;
-  processors | latency | loadgen) program=${what}_bench.py options=(--loadgen "$target/release/loadgen" ${options[@]+"${options[@]}"}) ;;
+  speed | scale | processors | latency | loadgen | layouts) program=${what}_bench.py options=(--loadgen "$target/release/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/release/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
-  telemetry) program=telemetry_bench.py options=(--sink "$target/release/examples/span_sink" ${options[@]+"${options[@]}"}) ;;
+  telemetry) program=telemetry_bench.py ;;
   instructions) program=instruction_counts.py ;;
   flames) program=flame_graph.py ;;
   cluster) program=cluster_bench.py ;;
 esac
-exec python3 "scripts/$program" --node "$target/release/hypercache" ${options[@]+"${options[@]}"}
+# A node builds spans only where somebody takes them. Instructions are counted of the thread for connections, which builds none.
+if [ "$what" != instructions ]; then
+  coproc sink { exec "$target/release/examples/span_sink"; }
+  # shellcheck disable=SC2064 # the process is the one that was started just now
+  trap "kill $!" EXIT
+  read -r OTEL_EXPORTER_OTLP_ENDPOINT <&"${sink[0]}"
+  export OTEL_EXPORTER_OTLP_ENDPOINT
+fi
+python3 "scripts/$program" --node "$target/release/hypercache" ${options[@]+"${options[@]}"}

@@ -7,7 +7,6 @@ keys fail, and are all there that were acknowledged? Redis acknowledges before a
 Needs redis-server, redis-cli and redis-benchmark.
 """
 
-import argparse
 import contextlib
 import pathlib
 import shlex
@@ -207,7 +206,7 @@ def throughput(cluster, chosen):
 
 
 def main():
-    options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    options = race.options(__doc__)
     options.add_argument("--node", required=True, metavar="PROGRAM", help="built for release")
     options.add_argument("--redis", default="redis-server", metavar="COMMAND")
     options.add_argument("--node-timeout", type=int, default=15_000, metavar="MS", help="Redis's cluster-node-timeout; 15000 as it comes")
@@ -230,6 +229,7 @@ def main():
     for measure in samples["HyperCache"]:
         cells = [race.spread(samples[name].get(measure)) for name in VARIANTS]
         print(f"| {measure} | {' | '.join(cells)} |")
+    race.write(chosen, samples)
 
 
 if __name__ == "__main__":

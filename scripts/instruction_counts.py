@@ -6,7 +6,6 @@ Counted is the thread that serves connections, between two moments at which all 
 than usual. Needs valgrind and redis-benchmark.
 """
 
-import argparse
 import collections
 import pathlib
 import re
@@ -94,7 +93,7 @@ def count(chosen, sections, commands):
 
 
 def main():
-    options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    options = race.options(__doc__)
     options.add_argument("--node", required=True, metavar="PROGRAM", help="built for release")
     options.add_argument("--keys", type=int, default=100_000)
     options.add_argument("--requests", type=int, default=100_000)
@@ -102,6 +101,7 @@ def main():
     options.add_argument("--check", action="store_true", help="fails where a command takes more than it may, and leaves out what else costs")
     chosen = options.parse_args()
     counts = count(chosen, {}, MOST)
+    race.write(chosen, {command: dict(zip(("instructions", "allocations", "system calls"), found)) for command, found in counts.items()})
     print(f"For each request, {chosen.keys} keys, {chosen.pipeline} requests at once:\n")
     print("| | instructions | allocations | system calls |\n| --- | --- | --- | --- |")
     for command, (instructions, allocations, calls) in counts.items():

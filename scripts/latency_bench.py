@@ -5,11 +5,7 @@ The rates are far below what the servers can do: so what a request waits for is 
 in milliseconds. Latency counts from when a request was meant to be sent.
 """
 
-import argparse
-import contextlib
-import json
 import pathlib
-import shlex
 import statistics
 import sys
 import tempfile
@@ -84,6 +80,14 @@ class Events:
         fill(self.server, self.many, OTHER)
         return lambda running: self.server.take_snapshot()
 
+    def the_log_is_compacted(self):
+        fill(self.server, self.many, OTHER)
+        return lambda running: self.ask("BGREWRITEAOF")
+
+    def log_files_are_rotated(self):
+        """A node tells of every command, in files of a megabyte; Valkey has nothing of the kind."""
+        return lambda running: None
+
     def metrics_are_asked_for(self):
         """Ten times a second; Valkey has none, so its `INFO` is."""
 
@@ -99,26 +103,31 @@ class Events:
 
 
 EVENTS = [name for name in vars(Events) if not name.startswith("_") and name != "ask"]
+# How servers are started for some of them; for all others with snapshots alone.
+STARTS = {
+    "the_log_is_compacted": {"mode": "aof_only"},
+    "log_files_are_rotated": {"sections": {"telemetry": {"log": {"stdout": False, "command_log": "all", "max_file_size": "1MB"}}}},
+}
 
 
-def measure(chosen, servers, case, rate, event, samples):
-    for name, server in servers.items():
-        events = Events(server, chosen.many)
-        events.ask("CONFIG", "SET", "maxmemory", "0")
-        events.ask("FLUSHALL")
+def measure(chosen, name, command, rate, event):
+    """Milliseconds by quantile, of a server that is alone on the machine and has nothing left to do from before."""
+    start = {"mode": "snapshot_only", **STARTS.get(event, {})}
+    with tempfile.TemporaryDirectory(prefix="hypercache-latency-bench.") as folder, Server(name.lower(), command, folder, **start) as server:
+        server.wait_until_ready()
         fill(server, KEYS)
-        meanwhile = getattr(events, event)()
-        found = latencies(chosen.loadgen, server, KEYS, rate, chosen.window, meanwhile)
-        for quantile in QUANTILES:
-            samples.setdefault((case, name), {}).setdefault(quantile, []).append(found[quantile] / 1000)
-        print(f"{case} {name}: {', '.join(f'{quantile} {found[quantile] / 1000:.2f}' for quantile in QUANTILES)}", file=sys.stderr, flush=True)
+        meanwhile = getattr(Events(server, chosen.many), event)()
+        found = latencies(chosen.loadgen, server, KEYS, rate, chosen.window, meanwhile, race.pinned(chosen)[1])
+    return {quantile: found[quantile] / 1000 for quantile in QUANTILES}
 
 
 def table(samples, cases, what):
     print(f"\n| {what} | | {' | '.join(QUANTILES.values())} |\n{'| --- ' * (2 + len(QUANTILES))}|")
-    for (case, name), found in samples.items():
-        if case in cases:
-            print(f"| {case} | {name} | {' | '.join(f'{statistics.median(found[quantile]):.2f}' for quantile in QUANTILES)} |")
+    for case in cases:
+        own, other = samples[case, "HyperCache"], samples[case, "Valkey"]
+        ratios = [{quantile: one[quantile] / base[quantile] for quantile in QUANTILES} for one, base in zip(own, other)]
+        for name, rounds in (("Valkey", other), ("HyperCache", own), ("ratio", ratios)):
+            print(f"| {case} | {name} | {' | '.join(race.spread([found[quantile] for found in rounds]) for quantile in QUANTILES)} |")
 
 
 def first_answers(commands, rounds, folder):
@@ -134,41 +143,33 @@ def first_answers(commands, rounds, folder):
 
 
 def main():
-    options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    options = race.options(__doc__, pins=True)
     options.add_argument("--node", required=True, metavar="COMMAND", help="built for release")
     options.add_argument("--loadgen", required=True, metavar="PROGRAM")
     options.add_argument("--valkey", default="valkey-server", metavar="COMMAND")
     options.add_argument("--rounds", type=int, default=3)
-    options.add_argument("--rates", type=int, nargs="+", default=[1_000, 10_000, 30_000], help="requests a second")
+    options.add_argument("--rates", type=int, nargs="*", default=[1_000, 10_000, 30_000], help="requests a second")
     options.add_argument("--rate", type=int, default=5_000, help="requests a second while something else happens")
-    options.add_argument("--only", nargs="+", choices=EVENTS, default=EVENTS, help="of what else happens")
+    options.add_argument("--only", nargs="*", choices=EVENTS, default=EVENTS, help="of what else happens")
     options.add_argument("--window", type=int, default=6, help="seconds for which latencies are measured")
     options.add_argument("--many", type=int, default=MANY, help="keys or fields that this is about")
-    options.add_argument("--json", metavar="FILE", help="writes all samples there")
     chosen = options.parse_args()
-    commands = {"Valkey": shlex.split(chosen.valkey), "HyperCache": shlex.split(chosen.node)}
-    rates, events, samples = {}, {event.replace("_", " "): event for event in chosen.only}, {}
-    with tempfile.TemporaryDirectory(prefix="hypercache-latency-bench.") as folder, contextlib.ExitStack() as stack:
-        servers = {
-            name: stack.enter_context(Server(name.lower(), command, pathlib.Path(folder) / name, "snapshot_only"))
-            for name, command in commands.items()
-        }
-        for server in servers.values():
-            server.wait_until_ready()
+    commands = race.node_and_valkey(chosen)
+    rates = {f"{rate:,} a second": (rate, "nothing_else") for rate in chosen.rates}
+    events, samples = {event.replace("_", " "): (chosen.rate, event) for event in chosen.only}, {}
+    with tempfile.TemporaryDirectory(prefix="hypercache-latency-bench.") as folder:
         started = first_answers(commands, 5 * chosen.rounds, pathlib.Path(folder))
-        for _ in range(chosen.rounds):
-            for rate in chosen.rates:
-                rates[f"{rate:,} a second"] = rate
-                measure(chosen, servers, f"{rate:,} a second", rate, "nothing_else", samples)
-            for case, event in events.items():
-                measure(chosen, servers, case, chosen.rate, event, samples)
+    for number in range(chosen.rounds):
+        for case, (rate, event) in (rates | events).items():
+            for name in race.in_turn(commands, number):
+                found = measure(chosen, name, commands[name], rate, event)
+                samples.setdefault((case, name), []).append(found)
+                print(f"{case} {name}: {', '.join(f'{quantile} {took:.2f}' for quantile, took in found.items())}", file=sys.stderr, flush=True)
     print(f"{race.machine()}; {chosen.rounds} rounds of {chosen.window} s; milliseconds")
     print("first answer after the start, without data:", ", ".join(f"{name} {took:.0f}" for name, took in started.items()))
     table(samples, rates, "requests")
     table(samples, events, f"{chosen.rate:,} a second, while")
-    if chosen.json:
-        rows = [{"case": case, "server": name, "milliseconds": found} for (case, name), found in samples.items()]
-        pathlib.Path(chosen.json).write_text(json.dumps({"about": race.machine(), "results": rows}, indent=1))
+    race.write(chosen, [{"case": case, "server": name, "milliseconds": found} for (case, name), found in samples.items()])
 
 
 if __name__ == "__main__":

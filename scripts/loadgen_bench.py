@@ -6,7 +6,6 @@ They ask for as much as they get, with one thread and as many connections. Shown
 redis-benchmark, and taskset for --pin.
 """
 
-import argparse
 import json
 import pathlib
 import resource
@@ -56,19 +55,19 @@ CLIENTS = {"redis-benchmark": redis_benchmark, "loadgen": loadgen, "memtier_benc
 
 
 def main():
-    options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    options = race.options(__doc__, pins=True)
     options.add_argument("--node", required=True, metavar="PROGRAM", help="built for release")
     options.add_argument("--loadgen", required=True, metavar="PROGRAM", help="the same")
     options.add_argument("--memtier", metavar="PROGRAM", help="memtier_benchmark, to be compared as well")
     options.add_argument("--rounds", type=int, default=5)
     options.add_argument("--requests", type=int, default=1_000_000, help="of each run, an eighth of them without pipelining")
-    options.add_argument("--pin", metavar="SERVER/CLIENT", help="numbers of the processors that they have to themselves, such as 0/1")
     chosen = options.parse_args()
-    cores = [["taskset", "-c", core] for core in chosen.pin.split("/")] if chosen.pin else [[], []]
+    cores = race.pinned(chosen)
     programs = {"redis-benchmark": "redis-benchmark", "loadgen": chosen.loadgen, "memtier_benchmark": chosen.memtier}
     clients = [name for name, program in programs.items() if program]
     print(f"{race.machine()}; {chosen.rounds} rounds, GET of {KEYS:,} keys from {CONNECTIONS} connections\n")
     print(f"| at once | | {' | '.join(MEASURES)} |\n{'| --- ' * (2 + len(MEASURES))}|")
+    results = []
     with tempfile.TemporaryDirectory(prefix="hypercache-loadgen-bench.") as folder:
         with Server("hypercache", [*cores[0], chosen.node], pathlib.Path(folder) / "node") as server:
             server.wait_until_ready()
@@ -78,13 +77,15 @@ def main():
             for pipeline in (1, 16):
                 samples, requests = {name: [] for name in clients}, chosen.requests // (8 if pipeline == 1 else 1)
                 for number in range(chosen.rounds):
-                    for name in clients[:: 1 if number % 2 else -1]:
+                    for name in race.in_turn(clients, number):
                         before = used(), server.processor_seconds()
                         found = CLIENTS[name](programs[name], server, pipeline, requests, cores[1])
                         times = (1e6 * (now - then) / requests for now, then in zip((used(), server.processor_seconds()), before))
                         samples[name].append((*found, *times))
                 for name, rows in samples.items():
+                    results.append({"client": name, "pipeline": pipeline, "samples": dict(zip(MEASURES, zip(*rows)))})
                     print(f"| {pipeline} | {name} | {' | '.join(race.spread(values) for values in zip(*rows))} |", flush=True)
+    race.write(chosen, results)
 
 
 if __name__ == "__main__":

@@ -32,6 +32,13 @@ def free_port(kind=socket.SOCK_STREAM):
                 return port
 
 
+def processor_seconds(pid):
+    """Of all threads of a process, and of its children that have ended."""
+    children = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[13:15]
+    # That file counts in hundredths of a second, which is too coarse for a short run. This is the clock of `clock_getcpuclockid`.
+    return time.clock_gettime(~pid << 3 | 2) + sum(map(int, children)) / TICKS
+
+
 class Server:
     """A server with its files in `folder`. `mode` is one of a node's, `fsync` too; Redis and Valkey get what is nearest to it.
 
@@ -116,9 +123,7 @@ class Server:
         return now
 
     def processor_seconds(self):
-        """Of all its threads, and of its children that have ended."""
-        fields = pathlib.Path(f"/proc/{self.pid}/stat").read_text().rsplit(")", 1)[1].split()
-        return sum(map(int, fields[11:15])) / TICKS
+        return processor_seconds(self.pid)
 
     def memory(self, field="VmRSS"):
         """Resident bytes; `VmHWM`: the most since `forget_peak`."""

@@ -5,7 +5,6 @@ Each thread that serves clients has a processor of its own, which is slower than
 when there is nothing to do: they are given more than they would have. The load generator has what is left. Needs root.
 """
 
-import argparse
 import os
 import pathlib
 import shlex
@@ -40,7 +39,7 @@ def rate(server, load, chosen):
 
 
 def main():
-    options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    options = race.options(__doc__)
     options.add_argument("--node", required=True, metavar="COMMAND", help="built for release")
     options.add_argument("--loadgen", required=True, metavar="PROGRAM", help="the same")
     options.add_argument("--valkey", default="valkey-server", metavar="COMMAND")
@@ -57,6 +56,7 @@ def main():
     commands |= {f"HyperCache, {number}": [*node, f"--io-threads={number}"] for number in chosen.threads}
     print(f"{race.machine()}; {chosen.rounds} rounds, {chosen.share} of a processor for each thread; ratios to Valkey: median (lowest to highest)\n")
     print(f"| requests a second | at once | {' | '.join(commands)} |\n{'| --- ' * (2 + len(commands))}|")
+    results = []
     with tempfile.TemporaryDirectory(prefix="hypercache-processors-bench.") as folder:
         servers = {name: Server(name.split(",")[0].lower(), command, pathlib.Path(folder) / str(number))
                    for number, (name, command) in enumerate(commands.items())}
@@ -66,12 +66,14 @@ def main():
             for load in ((pipeline, command) for pipeline in chosen.pipelines for command in ("set", "get")):
                 rates = {name: [] for name in servers}
                 for number in range(chosen.rounds):
-                    for name in list(servers)[:: 1 if number % 2 else -1]:
+                    for name in race.in_turn(servers, number):
                         with race.alone(servers[name], servers):
                             rates[name].append(rate(servers[name], load, chosen))
+                results.append({"load": load[1].upper(), "pipeline": load[0], "measure": "throughput", "samples": rates})
                 base = rates["Valkey"]
                 cells = [race.spread([one / other for one, other in zip(found, base)]) for found in list(rates.values())[1:]]
                 print(f"| {load[1].upper()} | {load[0]} | {statistics.median(base):,.0f} | {' | '.join(cells)} |", flush=True)
+    race.write(chosen, results)
 
 
 if __name__ == "__main__":

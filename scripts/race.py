@@ -4,18 +4,24 @@ The machine may be busy with other things: so the servers all run, each load goe
 began last time comes last next time, and a ratio is that of the same round.
 """
 
+import argparse
 import contextlib
 import csv
 import dataclasses
 import json
 import os
 import pathlib
+import shlex
 import signal
 import statistics
 import subprocess
 import sys
 
+from steady_load import on_keys, reported
+
 VALUE = "x" * 64
+# The same requests for the load generator.
+GENERATED = {"SET": ("--mix=set=1", f"--value-size={len(VALUE)}"), "GET": ("--mix=get=1",)}
 MEASURES = {"throughput": "requests a second", "p99": "99th percentile of latency, ms", "processor": "processor time, µs a request"}
 
 
@@ -33,24 +39,24 @@ class Load:
 
 
 class Race:
-    """`servers` by name; the ratios are those to `base`. Servers run on the processors `server_cores`, clients on `client_cores`, if given."""
+    """`servers` by name; the ratios are those to `base`. `client` is put before the commands of clients."""
 
-    def __init__(self, servers, base, requests, connections=50, client_cores=None):
+    def __init__(self, servers, base, requests, connections=50, client=()):
         self.servers, self.base, self.requests, self.connections = servers, base, requests, connections
-        self.client = ["taskset", "-c", client_cores] if client_cores else []
+        self.client = client
         self.samples = {}
 
     def run(self, loads, rounds):
-        names = list(self.servers)
         for number in range(rounds):
             for load in loads:
-                turn = (number + loads.index(load)) % len(names)
-                for name in names[turn:] + names[:turn]:
-                    figures = self.measure(self.servers[name], load)
-                    for measure, value in figures.items():
-                        self.samples.setdefault((load.name, load.pipeline, measure), {}).setdefault(name, []).append(value)
-                    shown = ", ".join(f"{measure} {value:.2f}" for measure, value in figures.items())
-                    print(f"{number + 1}/{rounds} {load.name} -P {load.pipeline} {name}: {shown}", file=sys.stderr, flush=True)
+                for name in in_turn(self.servers, number + loads.index(load)):
+                    self.note(name, load, self.measure(self.servers[name], load))
+
+    def note(self, name, load, figures):
+        for measure, value in figures.items():
+            self.samples.setdefault((load.name, load.pipeline, measure), {}).setdefault(name, []).append(value)
+        shown = ", ".join(f"{measure} {value:.2f}" for measure, value in figures.items())
+        print(f"{load.name} -P {load.pipeline} {name}: {shown}", file=sys.stderr, flush=True)
 
     def measure(self, server, load):
         # Without pipelining a request takes some ten times as long.
@@ -58,14 +64,16 @@ class Race:
         with alone(server, self.servers):
             self.send(server, load, requests // 10)
             before = server.processor_seconds()
-            row = self.send(server, load, requests)
+            rate, p99 = self.send(server, load, requests)
             used = 1e6 * (server.processor_seconds() - before) / requests
-        return {"throughput": float(row[1]), "p99": float(row[6]), "processor": used}
+        return {"throughput": rate, "p99": p99, "processor": used}
 
     def send(self, server, load, requests):
+        """Requests a second, and the 99th percentile of their latency in milliseconds."""
         connections = load.connections or self.connections
         options = ["-p", server.port, "-n", max(requests, 1), "-P", load.pipeline, "-c", connections, "-r", load.keys]
-        return benchmark(*options, *load.command, before=self.client)
+        row = benchmark(*options, *load.command, before=self.client)
+        return float(row[1]), float(row[6])
 
     def ratios(self, load, name, measure):
         """To the base, of each round."""
@@ -80,20 +88,36 @@ class Race:
 
     def table(self, loads, measure):
         """Markdown: what the base reached, and the others' ratios to it."""
-        others = [name for name in self.servers if name != self.base]
+        others = [name for name in self.samples[loads[0].name, loads[0].pipeline, measure] if name != self.base]
         lines = [f"| {MEASURES[measure]} | at once | {self.base} | {' | '.join(others)} |", "| --- " * (3 + len(others)) + "|"]
         for load in loads:
             cells = [self.cell(load, name, measure) for name in others]
             lines.append(f"| {load.name} | {load.pipeline} | {self.middle(load, self.base, measure):,.2f} | {' | '.join(cells)} |")
         return "\n".join(lines)
 
-    def write(self, path, about):
-        """All samples as JSON."""
-        rows = [
+    def rows(self):
+        """All samples, for `write`."""
+        return [
             {"load": load, "pipeline": pipeline, "measure": measure, "samples": samples}
             for (load, pipeline, measure), samples in self.samples.items()
         ]
-        pathlib.Path(path).write_text(json.dumps({**about, "results": rows}, indent=1))
+
+
+class GeneratedRace(Race):
+    """One whose requests come from the load generator, which leaves the servers more of the machine than `redis-benchmark` does.
+
+    The `command` of a load is options of the generator, and the keys are those of `steady_load.fill`."""
+
+    def __init__(self, loadgen, *arguments, threads=1, **named):
+        super().__init__(*arguments, **named)
+        self.loadgen, self.threads = loadgen, threads
+
+    def send(self, server, load, requests):
+        shape = [f"--pipeline={load.pipeline}", f"--connections={load.connections or self.connections}", f"--requests={max(requests, 1)}"]
+        command = on_keys(self.loadgen, server, load.keys, self.threads)
+        subprocess.run([*self.client, *command, "--rate=max", "--key-dist=uniform", *shape, *load.command], check=True)
+        total = reported(server)
+        return total["rate_reached"], total["latency_us"]["p99"] / 1000
 
 
 def benchmark(*options, before=()):
@@ -104,6 +128,37 @@ def benchmark(*options, before=()):
     if done.returncode or not rows:
         raise RuntimeError(f"{' '.join(run)}: {done.stdout[-500:]} {done.stderr[-500:]}")
     return rows[-1]
+
+
+def in_turn(names, number):
+    """In the order of the round with this number."""
+    names = list(names)
+    return names[number % len(names) :] + names[: number % len(names)]
+
+
+def options(description, pins=False):
+    """Those that all benchmarks have, and the one for `pinned`."""
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--json", metavar="FILE", help="writes all samples there, with the machine and the settings")
+    if pins:
+        parser.add_argument("--pin", metavar="SERVER/CLIENT", help="numbers of the processors that they have to themselves, such as 0/1")
+    return parser
+
+
+def pinned(chosen):
+    """What to put before the commands of servers, and of clients. A node has as many threads as it has processors."""
+    return [["taskset", "-c", cores] for cores in chosen.pin.split("/")] if chosen.pin else [[], []]
+
+
+def node_and_valkey(chosen):
+    """By name, how they are started."""
+    return {name: [*pinned(chosen)[0], *shlex.split(command)] for name, command in (("Valkey", chosen.valkey), ("HyperCache", chosen.node))}
+
+
+def write(chosen, results):
+    """As JSON, if that was asked for."""
+    if chosen.json:
+        pathlib.Path(chosen.json).write_text(json.dumps({"about": machine(), "settings": vars(chosen), "results": results}, indent=1))
 
 
 def spread(values):

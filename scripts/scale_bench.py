@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Shows how a node goes on with more: requests at once, connections, keys, and longer values, beside Valkey on this machine and in one run.
+"""Shows how a node goes on with more: requests at once, connections, keys, stores, threads, and longer values, beside Valkey on this machine and in one run.
 
 Shown are medians of rounds with the lowest and the highest. The node has its telemetry on, as it comes. Needs redis-benchmark, and taskset for --pin.
 """
 
-import argparse
+import contextlib
 import pathlib
 import resource
 import shlex
@@ -24,14 +24,25 @@ KEYS = 100_000
 # Bytes of a value, keys, connections, and the part of the requests that are sent.
 VALUES = ((1, 100_000, 50, 1), (100, 100_000, 50, 1), (10_000, 10_000, 50, 0.2), (1_000_000, 100, 10, 0.002), (64_000_000, 4, 2, 0.0001))
 FILES_MAX = 30_000
+BUSY = 1000
+STORES = (1, 16, 64)
 
 
 def count(number):
     return f"{number:,}"
 
 
+@contextlib.contextmanager
+def started(starts):
+    """Servers that answer, by name; of each its kind, its command and sections of a node's configuration."""
+    with tempfile.TemporaryDirectory(prefix="hypercache-scale-bench.") as folder:
+        servers = {name: Server(kind, command, pathlib.Path(folder) / name, sections=sections) for name, (kind, command, sections) in starts.items()}
+        with race.ready(servers):
+            yield servers
+
+
 def pipelines(bench, chosen):
-    loads = [race.Load(f"{name}, {at_once} at once", command, at_once) for at_once in (1, 4, 16, 64, 256)
+    loads = [race.Load(f"{name}, {at_once} at once", command, at_once) for at_once in (1, 4, 16, 64, 256, 2000)
              for name, command in (("SET", SET), ("GET", GET))]
     bench.run(loads, chosen.rounds)
     return loads
@@ -68,6 +79,39 @@ def idle(bench, chosen):
     return [alone, beside]
 
 
+def busy(_, chosen):
+    """What memory connections take that all send, on servers that have had none before."""
+    load = race.Load("GET", GET, 1, connections=BUSY)
+    with started({name: (name.lower(), command, None) for name, command in race.node_and_valkey(chosen).items()}) as servers:
+        own = race.Race(servers, "Valkey", chosen.requests)
+        for name, server in servers.items():
+            fill(server, KEYS, NAME)
+            own.measure(server, race.Load("GET", GET, 1, connections=1))
+            server.forget_peak()
+            before = server.memory()
+            own.measure(server, load)
+            print(f"\n{name}: {(server.memory('VmHWM') - before) / BUSY:,.0f} bytes for each of {count(BUSY)} busy connections")
+    return []
+
+
+def stores(bench, chosen):
+    """What stores cost the one that is asked: the others have a thousand keys each, and all share a limit for memory."""
+    loads = [race.Load(f"{name} beside other stores", command, keys=KEYS) for name, command in (("SET", SET), ("GET", GET))]
+    names = ["default", *(f"store-{number}" for number in range(1, max(STORES)))]
+    sections = {number: {"cache": {"max_memory": "1GB"}, "stores": [{"name": name} for name in names[:number]]} for number in STORES}
+    with started({f"{number} stores": ("hypercache", race.node_and_valkey(chosen)["HyperCache"], sections[number]) for number in STORES}) as servers:
+        own = race.Race(servers, "1 stores", chosen.requests, client=race.pinned(chosen)[1])
+        for number, server in zip(STORES, servers.values()):
+            fill(server, KEYS, NAME)
+            for store in range(1, number):
+                race.benchmark("-p", server.port, "--dbnum", store, "-n", 1000, "-c", 1, "-P", 100, "-r", KEYS, *SET)
+        own.run(loads, chosen.rounds)
+    for measure in ("throughput", "processor"):
+        print(f"\n{own.table(loads, measure)}")
+    bench.samples |= own.samples
+    return []
+
+
 def keys(bench, chosen):
     loads = []
     for number in chosen.keys:
@@ -98,23 +142,21 @@ def values(bench, chosen):
 
 def threads(bench, chosen):
     """What threads cost each other: of each other's requests, how many waited for the lock of a shard, and how long."""
-    loads = [race.Load(f"{name} of {count(KEYS)} keys", command, keys=KEYS) for name, command in (("SET", SET), ("GET", GET))]
-    with tempfile.TemporaryDirectory(prefix="hypercache-scale-bench.") as folder:
-        command = shlex.split(chosen.node)
-        servers = {f"{number} threads": Server("hypercache", [*command, f"--io-threads={number}"], pathlib.Path(folder) / str(number))
-                   for number in chosen.threads}
-        with race.ready(servers):
-            own = race.Race(servers, f"{chosen.threads[0]} threads", chosen.requests)
-            for server in servers.values():
-                fill(server, KEYS, NAME)
-            own.run(loads, chosen.rounds)
-            print(f"\n| threads for connections | {' | '.join(f'{load.name}, processor time' for load in loads)} | waited for a lock | for |\n{'| --- ' * 5}|")
-            for name, server in servers.items():
-                waits, waited = lock_waits(server)
-                with server.connect() as connection:
-                    requests = int(connection.info("stats")["total_commands_processed"])
-                cells = [own.cell(load, name, "processor") for load in loads]
-                print(f"| {name} | {' | '.join(cells)} | {100 * waits / requests:.3f} % | {1e6 * waited / max(waits, 1):.1f} µs |")
+    loads = [race.Load(f"{name} on several threads", mix, keys=KEYS) for name, mix in race.GENERATED.items()]
+    starts = {f"{number} threads": ("hypercache", [*shlex.split(chosen.node), f"--io-threads={number}"], None) for number in chosen.threads}
+    with started(starts) as servers:
+        own = race.GeneratedRace(chosen.loadgen, servers, f"{chosen.threads[0]} threads", chosen.requests, threads=2)
+        for server in servers.values():
+            fill(server, KEYS)
+        own.run(loads, chosen.rounds)
+        print(f"\n| threads for connections | {' | '.join(f'{load.name}, processor time' for load in loads)} | waited for a lock | for |\n{'| --- ' * 5}|")
+        for name, server in servers.items():
+            waits, waited = lock_waits(server)
+            with server.connect() as connection:
+                requests = int(connection.info("stats")["total_commands_processed"])
+            cells = [own.cell(load, name, "processor") for load in loads]
+            print(f"| {name} | {' | '.join(cells)} | {100 * waits / requests:.3f} % | {1e6 * waited / max(waits, 1):.1f} µs |")
+    bench.samples |= own.samples
     return []
 
 
@@ -125,12 +167,13 @@ def lock_waits(server):
     return [sum(float(value) for name, value in lines if name.split("{")[0].endswith(end)) for end in ("_count", "_sum")]
 
 
-PARTS = {part.__name__: part for part in (pipelines, connections, idle, keys, values, threads)}
+PARTS = {part.__name__: part for part in (pipelines, connections, idle, busy, stores, keys, values, threads)}
 
 
 def main():
-    options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    options = race.options(__doc__, pins=True)
     options.add_argument("--node", required=True, metavar="COMMAND", help="built for release")
+    options.add_argument("--loadgen", required=True, metavar="PROGRAM", help="the same")
     options.add_argument("--valkey", default="valkey-server", metavar="COMMAND")
     options.add_argument("--only", nargs="+", choices=PARTS, default=list(PARTS))
     options.add_argument("--rounds", type=int, default=3)
@@ -138,30 +181,23 @@ def main():
     options.add_argument("--keys", type=int, nargs="+", default=[1_000, 100_000, 1_000_000, 5_000_000])
     options.add_argument("--idle", type=int, default=10_000, help="connections that nobody uses")
     options.add_argument("--threads", type=int, nargs="+", default=[1, 2, 4], help="for connections, of nodes that are compared")
-    options.add_argument("--pin", metavar="SERVER/CLIENT", help="numbers of the processors that they have to themselves, such as 0/1")
-    options.add_argument("--json", metavar="FILE", help="writes all samples there")
     chosen = options.parse_args()
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (FILES_MAX if most < 0 else min(FILES_MAX, most), most))
-    before = ["taskset", "-c", chosen.pin.split("/")[0]] if chosen.pin else []
-    commands = {"Valkey": shlex.split(chosen.valkey), "HyperCache": [*shlex.split(chosen.node), *(["--io-threads=1"] if chosen.pin else [])]}
     print(f"{race.machine()}; {chosen.rounds} rounds; ratios to Valkey: median (lowest to highest)")
-    with tempfile.TemporaryDirectory(prefix="hypercache-scale-bench.") as folder:
-        servers = {name: Server(name.lower(), [*before, *command], pathlib.Path(folder) / name) for name, command in commands.items()}
-        with race.ready(servers):
-            bench = race.Race(servers, "Valkey", chosen.requests, client_cores=chosen.pin and chosen.pin.split("/")[1])
-            for server in servers.values():
-                fill(server, KEYS, NAME)
-            for part in chosen.only:
-                loads = PARTS[part](bench, chosen)
-                if not loads:
-                    continue
-                print(f"\n| {part} | requests a second | ratio | 99th percentile | processor time |\n{'| --- ' * 5}|")
-                for load in loads:
-                    cells = [bench.cell(load, "HyperCache", measure) for measure in race.MEASURES]
-                    print(f"| {load.name} | {bench.middle(load, 'HyperCache', 'throughput'):,.0f} | {' | '.join(cells)} |", flush=True)
-    if chosen.json:
-        bench.write(chosen.json, {"about": race.machine()})
+    with started({name: (name.lower(), command, None) for name, command in race.node_and_valkey(chosen).items()}) as servers:
+        bench = race.Race(servers, "Valkey", chosen.requests, client=race.pinned(chosen)[1])
+        for server in servers.values():
+            fill(server, KEYS, NAME)
+        for part in chosen.only:
+            loads = PARTS[part](bench, chosen)
+            if not loads:
+                continue
+            print(f"\n| {part} | requests a second | ratio | 99th percentile | processor time |\n{'| --- ' * 5}|")
+            for load in loads:
+                cells = [bench.cell(load, "HyperCache", measure) for measure in race.MEASURES]
+                print(f"| {load.name} | {bench.middle(load, 'HyperCache', 'throughput'):,.0f} | {' | '.join(cells)} |", flush=True)
+    race.write(chosen, bench.rows())
 
 
 if __name__ == "__main__":

@@ -1,17 +1,19 @@
 #!/usr/bin/env python3
 """Compares how fast commands are on a node, Redis and Valkey, all on this machine and in one run.
 
-Shown are medians of rounds with the lowest and the highest. The node has its telemetry on, as it comes. Needs redis-benchmark, and taskset for --pin.
+Shown are medians of rounds with the lowest and the highest. The node has its telemetry on, as it comes. SET and GET come from the load generator,
+the commands of --families and --only from redis-benchmark. Needs taskset for --pin.
 """
 
-import argparse
 import pathlib
 import shlex
 import shutil
+import subprocess
 import tempfile
 
 import race
 from local_server import Server
+from steady_load import fill
 
 FIELDS = [word for number in range(10) for word in (f"field:{number}", "value")]
 # What is there before, and then the command; collections have ten items.
@@ -22,8 +24,9 @@ FILL = {
     "set": ("SADD", "set:__rand_int__", *FIELDS[::2]),
     "zset": ("ZADD", "zset:__rand_int__", *(word for number in range(10) for word in (str(number), f"member:{number}"))),
 }
-MAIN = {"SET": FILL["string"], "GET": ("GET", "key:__rand_int__")}
-FAMILIES = MAIN | {
+FAMILIES = {
+    "SET": FILL["string"],
+    "GET": ("GET", "key:__rand_int__"),
     "SET EX": (*FILL["string"], "EX", "1000"),
     "INCR": ("INCR", "counter:__rand_int__"),
     "APPEND": ("APPEND", "text:__rand_int__", "x"),
@@ -55,58 +58,68 @@ FAMILIES = MAIN | {
 
 
 def commands_of(chosen):
-    """By name, how each server is started."""
-    pinned = ["taskset", "-c", chosen.pin.split("/")[0]] if chosen.pin else []
-    valkey = [*pinned, *shlex.split(chosen.valkey)]
-    threads = {} if chosen.pin else {"Valkey, 2 I/O threads": [*valkey, "--io-threads", "2"]}
-    return {
-        "Valkey": valkey,
-        "HyperCache": [*pinned, *shlex.split(chosen.node), *(["--io-threads=1"] if chosen.pin else [])],
-        "Redis": [*pinned, *shlex.split(chosen.redis)],
-        **threads,
-    }
+    """By name, the kind of each server and how it is started."""
+    pinned = race.pinned(chosen)[0]
+    nodes = {"HyperCache": chosen.node} | ({"earlier build": chosen.earlier} if chosen.earlier else {})
+    commands = {name: ("hypercache", [*pinned, *shlex.split(node)]) for name, node in nodes.items()}
+    for name, peer in {"Valkey": chosen.valkey, **{f"Redis {version_of(redis)}": redis for redis in chosen.redis}}.items():
+        commands[name] = (name, [*pinned, *shlex.split(peer)])
+        for threads in [] if chosen.pin else chosen.io_threads:
+            commands[f"{name}, {threads} I/O threads"] = (name, [*shlex.split(peer), "--io-threads", str(threads), "--io-threads-do-reads", "yes"])
+    return commands
+
+
+def version_of(redis):
+    told = subprocess.run([*shlex.split(redis), "--version"], capture_output=True, text=True, check=True).stdout
+    return told.split("v=")[1].split()[0]
+
+
+def filled(chosen, servers):
+    """The race of servers that have their keys, and its loads."""
+    among = {"servers": servers, "base": "Valkey", "requests": chosen.requests, "client": race.pinned(chosen)[1]}
+    if chosen.families or chosen.only:
+        bench, commands = race.Race(**among), {name: FAMILIES[name] for name in chosen.only or FAMILIES}
+        pipelines = chosen.pipelines or [16]
+        for server in servers.values():
+            for command in FILL.values():
+                bench.send(server, race.Load("fill", command, 64, chosen.keys), 3 * chosen.keys)
+    else:
+        bench, commands = race.GeneratedRace(chosen.loadgen, threads=chosen.client_threads, **among), race.GENERATED
+        pipelines = chosen.pipelines or [1, 16, 64]
+        for server in servers.values():
+            fill(server, chosen.keys)
+    return bench, [race.Load(name, command, pipeline, chosen.keys) for pipeline in pipelines for name, command in commands.items()]
 
 
 def main():
-    options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    options = race.options(__doc__, pins=True)
     options.add_argument("--node", required=True, metavar="COMMAND", help="built for release")
-    options.add_argument("--redis", default="redis-server", metavar="COMMAND")
+    options.add_argument("--loadgen", required=True, metavar="PROGRAM", help="the same")
+    options.add_argument("--earlier", metavar="COMMAND", help="another build of the node, to be compared as well")
+    options.add_argument("--redis", nargs="*", default=["redis-server"], metavar="COMMAND", help="one for each version, or none")
+    options.add_argument("--io-threads", type=int, nargs="+", default=[2], help="that Valkey and Redis also run with, unless they are pinned")
+    options.add_argument("--client-threads", type=int, default=1, help="of the load generator")
     options.add_argument("--valkey", default="valkey-server", metavar="COMMAND")
     options.add_argument("--rounds", type=int, default=5)
     options.add_argument("--requests", type=int, default=400_000, help="of each run, an eighth of them without pipelining")
-    options.add_argument("--pipelines", type=int, nargs="+", default=[1, 16, 64], help="of SET and GET; others: 16")
+    options.add_argument("--pipelines", type=int, nargs="+", help="requests at once; 1, 16 and 64, with --families or --only 16")
     options.add_argument("--families", action="store_true", help="commands of all families, not only SET and GET")
-    options.add_argument("--only", nargs="+", metavar="NAME", help="of these commands")
+    options.add_argument("--only", nargs="+", choices=FAMILIES, metavar="NAME", help="of these commands")
     options.add_argument("--keys", type=int, default=100_000)
-    options.add_argument("--pin", metavar="SERVER/CLIENT", help="numbers of the processors that they have to themselves, such as 0/1")
-    options.add_argument("--json", metavar="FILE", help="writes all samples there")
     chosen = options.parse_args()
-    for option in ("redis", "valkey"):
-        program = shlex.split(getattr(chosen, option))[0]
+    for program in (shlex.split(peer)[0] for peer in (chosen.valkey, *chosen.redis)):
         if not shutil.which(program):
-            options.error(f"{program} is not installed; --{option} COMMAND names another")
-    if chosen.families or chosen.only:
-        wanted = {name: FAMILIES[name] for name in chosen.only or FAMILIES}
-        loads = [race.Load(name, command, 16, chosen.keys) for name, command in wanted.items()]
-    else:
-        loads = [race.Load(name, command, pipeline, chosen.keys) for pipeline in chosen.pipelines for name, command in MAIN.items()]
+            options.error(f"{program} is not installed; --redis and --valkey name other programs")
     with tempfile.TemporaryDirectory(prefix="hypercache-speed-bench.") as folder:
-        servers = {
-            name: Server(name.lower(), command, pathlib.Path(folder) / name.lower().replace(" ", "-"))
-            for name, command in commands_of(chosen).items()
-        }
+        servers = {name: Server(*start, pathlib.Path(folder) / str(number)) for number, (name, start) in enumerate(commands_of(chosen).items())}
         with race.ready(servers):
-            bench = race.Race(servers, "Valkey", chosen.requests, client_cores=chosen.pin and chosen.pin.split("/")[1])
-            for server in servers.values():
-                for fill in FILL.values():
-                    bench.send(server, race.Load("fill", fill, 64, chosen.keys), 3 * chosen.keys)
+            bench, loads = filled(chosen, servers)
             bench.run(loads, chosen.rounds)
     about = f"{race.machine()}; {chosen.rounds} rounds, {chosen.keys} keys, 50 connections{f', pinned {chosen.pin}' if chosen.pin else ''}"
     print(f"{about}; ratios to Valkey: median (lowest to highest)")
     for measure in race.MEASURES:
         print(f"\n{bench.table(loads, measure)}")
-    if chosen.json:
-        bench.write(chosen.json, {"about": about})
+    race.write(chosen, bench.rows())
 
 
 if __name__ == "__main__":

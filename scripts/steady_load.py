@@ -30,10 +30,10 @@ def fill(server, count, name=None, end=None):
                 raise RuntimeError(f"{server.name} did not take all keys")
 
 
-def on_keys(loadgen, server, keys):
-    """The command that has one thread of the load generator ask for keys that `fill` has written; what it asks is for further options to say."""
+def on_keys(loadgen, server, keys, threads=1):
+    """The command that has the load generator ask for keys that `fill` has written; what it asks is for further options to say."""
     where = ["--target", server.address, f"--keys={keys}", f"--key-pattern={key_prefix(keys)}#", "--preload=false"]
-    return [loadgen, *where, "--threads=1", "--quiet", f"--json={server.folder / REPORT}"]
+    return [loadgen, *where, f"--threads={threads}", "--quiet", f"--json={server.folder / REPORT}"]
 
 
 def reported(server):
@@ -41,11 +41,11 @@ def reported(server):
     return json.loads((server.folder / REPORT).read_text())["total"]
 
 
-def latencies(loadgen, server, keys, rate, seconds, meanwhile=None):
+def latencies(loadgen, server, keys, rate, seconds, meanwhile=None, before=()):
     """Of reads and writes of keys that `fill` has written, in microseconds by quantile. `meanwhile` is called after a second, with a function that
-    tells whether the load still goes on."""
+    tells whether the load still goes on. `before`: what starts the load generator."""
     options = ["--mix=get=50,set=50", "--value-size=64", f"--rate={rate}", "--connections=16", "--warmup=1s", f"--duration={seconds}s"]
-    load = subprocess.Popen([*on_keys(loadgen, server, keys), *options])
+    load = subprocess.Popen([*before, *on_keys(loadgen, server, keys), *options])
     try:
         if meanwhile:
             time.sleep(1)
