@@ -68,7 +68,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub(super) async fn read_more(&mut self) -> io::Result<Progress> {
         let before = self.pending.len();
         let under_way = self.parser.under_way(&self.pending).filter(|argument| argument.end > before);
-        let wanted = under_way.as_ref().map_or(ROOM_MIN, |argument| argument.end + ROOM_BEHIND - before);
+        // Behind a short argument there may be any number of requests, which are not to be read a few at a time.
+        let under_way = under_way.filter(|argument| argument.len() >= ROOM_MIN);
+        let some = ROOM_MIN.min(self.shared.settings.max_query_buffer() / 4);
+        let wanted = under_way.as_ref().map_or(some, |argument| argument.end + ROOM_BEHIND - before);
         let room = if before >= ARRIVED_FOR_ALL { wanted } else { wanted.min(before.max(ROOM_MIN)) };
         // What may be kept where it arrives is not to bring more room along than it needs. Else the buffer grows by doubling.
         if under_way.is_some_and(|argument| argument.len() >= argument.start) {

@@ -1,7 +1,9 @@
-//! Replies and the log: none goes out before what it acknowledges is kept.
+//! How requests are read and when replies go out: none before what it acknowledges is kept.
 
 use std::io::ErrorKind;
 use std::path::Path;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::io::AsyncReadExt;
 use tokio::io::AsyncWriteExt;
@@ -115,4 +117,62 @@ async fn connections_that_are_ready_together_share_a_write() {
     let all = tokio::join!(bench.pipeline(2000), bench.pipeline(2001), bench.pipeline(2002));
     assert_eq!([all.0, all.1, all.2], ["+OK\r\n+OK\r\n"; 3]);
     assert!(bench.shared.durability.log().unwrap().tally().writes < writes + 3);
+}
+
+/// Counts batches, and answers each command with its last argument.
+#[derive(Default)]
+struct Echoing {
+    batches: AtomicUsize,
+}
+
+impl Executor for Echoing {
+    fn execute(
+        &self,
+        call: &Call<'_>,
+        _: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        self.batches.fetch_add((call.position == 0).into(), Relaxed);
+        reply.raw(&call.args[call.args.len() - 1]);
+        Ok(Execution::default())
+    }
+}
+
+/// Serves connections on one thread, each of which has sent a `SET` of each of its values before any is read. Checks that each gets its own replies in
+/// order; how many batches it took.
+async fn batches_for(connections: &[Vec<String>]) -> usize {
+    let (fixture, executor, (_stop, stopping)) =
+        (Fixture::new(), Arc::<Echoing>::default(), watch::channel(false));
+    let shared = Arc::new(Shared::of(&fixture.node, executor.clone(), stopping));
+    let buffers = Rc::new(Buffers::new());
+    let talk = async |(values, port): (&Vec<String>, u16)| {
+        let (mut client, server) = tokio::io::duplex(4 << 20);
+        let set =
+            |value: &String| format!("*3\r\n$3\r\nSET\r\n$4\r\n{port}\r\n${}\r\n{value}\r\n", value.len());
+        client.write_all(values.iter().map(set).collect::<String>().as_bytes()).await.unwrap();
+        client.shutdown().await.unwrap();
+        serve(server, (fixture.connect(port).0, false), Arc::clone(&shared), Rc::clone(&buffers)).await;
+        let mut replies = String::new();
+        client.read_to_string(&mut replies).await.unwrap();
+        assert!(replies == values.concat(), "other replies at port {port}");
+    };
+    futures_util::future::join_all(connections.iter().zip(2000..).map(talk)).await;
+    executor.batches.load(Relaxed)
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_long_pipeline_is_read_in_large_pieces_wherever_they_end() {
+    for length in (60..70).chain([300, 5000]) {
+        let values = (0..(1 << 20) / (length + 30)).map(|number| format!("{number:0length$}")).collect();
+        let batches = batches_for(&[values]).await;
+        assert!(batches <= 20, "{batches} batches for a megabyte with values of {length} bytes");
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn connections_of_one_round_get_their_own_replies() {
+    let lengths = [1, 200, round::COPIED_BYTES_MAX - 40, round::COPIED_BYTES_MAX + 1];
+    let values =
+        |number: usize| vec![format!("{number:0length$}", length = lengths[number % 4]); 1 + number % 3];
+    assert_eq!(batches_for(&(0..40).map(values).collect::<Vec<_>>()).await, 40);
 }
