@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
+use std::time::Instant;
 
 use crate::engine::session::unix_millis;
 use crate::node::NodeError;
@@ -17,8 +18,8 @@ use crate::telemetry::nanoseconds;
 /// How long nobody looks unless somebody calls, and so how old news of evictions may be.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Time of work without a break, and of the break after it: commands get their turn between the two.
-const WORK: Duration = Duration::from_millis(2);
-const BREAK: Duration = Duration::from_millis(1);
+const WORK: Duration = Duration::from_micros(200);
+const BREAK: Duration = Duration::from_micros(100);
 
 /// The thread.
 pub struct EvictionThread {
@@ -36,16 +37,24 @@ impl EvictionThread {
         let stopping = Arc::new(AtomicBool::new(false));
         let (stores, stopped) = (Arc::clone(&registry), Arc::clone(&stopping));
         let run = move || {
-            let mut more = false;
+            let (mut more, mut told) = (false, Instant::now());
             while !stopped.load(Relaxed) {
-                stores.eviction().wait(if more { BREAK } else { PAUSE });
+                if more {
+                    // Every write calls meanwhile, and would end the break.
+                    std::thread::sleep(BREAK);
+                } else {
+                    stores.eviction().wait(PAUSE);
+                }
                 let freed;
                 (freed, more) = evictor.relieve(unix_millis(), WORK);
                 if freed.keys > 0 {
                     observation.latency.sample("eviction-cycle", nanoseconds(freed.took));
                 }
                 stores.eviction().note_exceeded(more);
-                teller.tell();
+                if !more || told.elapsed() >= PAUSE {
+                    teller.tell();
+                    told = Instant::now();
+                }
             }
             teller.tell();
         };

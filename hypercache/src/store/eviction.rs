@@ -4,6 +4,7 @@
 //! and the best of all goes. Work is done in steps of one entry, each under the lock of one shard that nobody else holds.
 
 pub mod evictor;
+mod overtime;
 mod settings;
 mod tally;
 mod teller;

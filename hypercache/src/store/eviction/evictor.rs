@@ -20,6 +20,7 @@ use crate::store::events::EventClass;
 use crate::store::events::Listener;
 use crate::store::events::Notices;
 use crate::store::eviction::Stripe;
+use crate::store::eviction::overtime;
 use crate::store::registry::LimitReached;
 use crate::telemetry::nanoseconds;
 use crate::value::Value;
@@ -228,14 +229,13 @@ impl Evictor {
         let mut end = self.free(scope, duty, u32::MAX, now, freed);
         let left = |freed: &Freed| over.saturating_sub(freed.bytes - before);
         if left(freed) > BATCH_BYTES {
-            let until = Instant::now().checked_add(self.registry.eviction().patience());
-            while end == End::Room
-                && left(freed) > BATCH_BYTES
-                && until.is_none_or(|until| Instant::now() < until)
-            {
-                end = self.free(scope, left(freed), STEPS_PER_LOOK, now, freed);
-                end = if end == End::Later { End::Room } else { end };
-            }
+            overtime::work(self.registry.eviction().patience(), Instant::now, || {
+                let goes_on = end == End::Room && left(freed) > BATCH_BYTES;
+                if goes_on && self.free(scope, left(freed), STEPS_PER_LOOK, now, freed) == End::Nothing {
+                    end = End::Nothing;
+                }
+                goes_on
+            });
         }
         if left(freed) > 0 {
             self.registry.eviction().wake();
