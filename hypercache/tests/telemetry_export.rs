@@ -127,6 +127,20 @@ fn spans_go_encrypted_to_who_is_trusted_and_to_nobody_else() {
 }
 
 #[test]
+fn a_complete_batch_goes_at_once_and_again_where_the_collector_was_away() {
+    let away = std::sync::atomic::AtomicBool::new(true);
+    let collector = Collector::start_guarded(Box::new(move |_| {
+        away.swap(false, std::sync::atomic::Ordering::Relaxed).then(|| tonic::Status::unavailable("starting"))
+    }));
+    let node = Node::start(|config| {
+        config.tracing.endpoint = Some(collector.endpoint());
+        (config.tracing.batch, config.tracing.flush_interval) = (3, Duration::from_secs(3600));
+    });
+    (0..7).for_each(|_| node.telemetry.succeeded(&operation::SNAPSHOT_WRITE, Duration::from_secs(1)));
+    assert_eq!(collector.wait_for_spans(6).len(), 6);
+}
+
+#[test]
 fn an_unsampled_parent_gets_a_link_and_a_new_trace() {
     let collector = Collector::start();
     let node = Node::start(|config| config.tracing.endpoint = Some(collector.endpoint()));

@@ -106,8 +106,8 @@ impl Watch {
     }
 
     fn look(&mut self) {
-        let Some(mut usage) = process::memory() else { return };
         let limit = self.state.registry.pressure().limit().bytes;
+        let Some(mut usage) = self.usage(limit) else { return };
         if limit != 0 && self.wants_purge(&usage, limit) {
             usage = self.purge(usage);
         }
@@ -129,10 +129,22 @@ impl Watch {
         self.shed();
     }
 
+    /// What the allocator holds matters only near the limit; far from it all that is resident is taken to be allocated.
+    fn usage(&self, limit: u64) -> Option<process::MemoryUsage> {
+        let resident_bytes = process::resident_bytes()?;
+        if limit != 0 && self.is_near(resident_bytes, limit) {
+            return process::memory();
+        }
+        Some(process::MemoryUsage { resident_bytes, allocated_bytes: resident_bytes, unused_bytes: 0 })
+    }
+
+    fn is_near(&self, resident_bytes: u64, limit: u64) -> bool {
+        resident_bytes >= Level::Elevated.leave_mark(limit) || self.ladder.level() > Level::Normal
+    }
+
     /// Before a level is raised, and while one holds, what nothing uses goes back first.
     fn wants_purge(&self, usage: &process::MemoryUsage, limit: u64) -> bool {
-        let near =
-            usage.resident_bytes >= Level::Elevated.leave_mark(limit) || self.ladder.level() > Level::Normal;
+        let near = self.is_near(usage.resident_bytes, limit);
         let rested = self.purged.is_none_or(|purged| self.began.elapsed() >= purged + PURGE_INTERVAL);
         near && rested && usage.unused_bytes >= limit / PURGE_SHARE
     }

@@ -32,6 +32,7 @@ use crate::telemetry::redaction::Redaction;
 use crate::telemetry::sampler::Plan;
 use crate::telemetry::sampler::Sampler;
 use crate::telemetry::slow_traces::SlowTraces;
+use crate::telemetry::spans;
 use crate::telemetry::spans::SpanBuilder;
 use crate::telemetry::voice::Voice;
 use crate::telemetry::worker::Worker;
@@ -115,7 +116,8 @@ impl<'a> Builder<'a> {
         let (spans, spans_done) = match export_settings(&config.tracing) {
             Some(settings) => {
                 let resource = resource(&config.service_name, self.node);
-                Some(SpanQueue::start(settings, &resource, &own, &voice)?).unzip()
+                let scope = spans::scope(self.node.version);
+                Some(SpanQueue::start(settings, (&resource, &scope), &own, &voice)?).unzip()
             }
             None => (None, None),
         };

@@ -19,7 +19,7 @@ use std::fmt::Write;
 catalogue! {
     HistogramDef COMMAND_DURATION ["command", "store", "outcome"] Meters
     "hypercache_command_duration_seconds" buckets &LATENCY_SECONDS;
-    "Time from a command's bytes being read to its reply being in the output buffer, waiting included."
+    "Time from the turn of a command's batch to its reply being in the output buffer, waiting included."
 
     HistogramDef COMMAND_EXECUTION ["command", "store", "outcome"] Meters
     "hypercache_command_execution_seconds" buckets &LATENCY_SECONDS;

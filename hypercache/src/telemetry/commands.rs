@@ -27,6 +27,8 @@ use std::time::SystemTime;
 
 /// Records that may wait for the telemetry thread.
 pub(super) const QUEUE_RECORDS: usize = 8192;
+/// Records for which it is woken.
+const WAKING_RECORDS: usize = 512;
 
 /// Why a command is kept, and for what.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -84,7 +86,7 @@ pub struct CommandRecord {
     pub command: u16,
     /// Index of the store.
     pub store: u16,
-    /// From the bytes being read to the reply being in the output buffer.
+    /// From the turn of its batch to the reply being in the output buffer.
     pub service_ns: u64,
     /// The part of it before the execution.
     pub queue_ns: u64,
@@ -192,8 +194,8 @@ impl Inbox {
             self.own.records_dropped.increment(size as u64);
             return;
         }
-        // The thread looks by itself a hundred times a second; it is woken only under load, once per half queue.
-        if before < QUEUE_RECORDS / 2 && before + size >= QUEUE_RECORDS / 2 {
+        // The thread looks by itself twenty times a second; it is woken only under load.
+        if before < WAKING_RECORDS && before + size >= WAKING_RECORDS {
             self.wake();
         }
     }

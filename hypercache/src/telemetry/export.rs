@@ -1,26 +1,28 @@
 //! The way of spans out of the process: a bounded queue, batches, one export at a time on a thread and runtime of
 //! their own. A receiver that is slow, dead or absent costs dropped spans, which are counted, and nothing else.
 
+mod client;
+mod request;
+
 use crate::telemetry::error::TelemetryError;
 use crate::telemetry::events::telemetry::SpanExportFailed;
 use crate::telemetry::events::telemetry::TelemetryRecovered;
+use crate::telemetry::export::client::Client;
+use crate::telemetry::export::request::Request;
 use crate::telemetry::own::OwnMeters;
 use crate::telemetry::own::Reason;
 use crate::telemetry::own::Stage;
 use crate::telemetry::voice::Voice;
-use crate::tls::client::authorities;
-use opentelemetry_otlp::SpanExporter;
-use opentelemetry_otlp::WithExportConfig;
-use opentelemetry_otlp::WithTonicConfig;
-use opentelemetry_otlp::tonic_types::transport::ClientTlsConfig;
+use bytes::Bytes;
+use opentelemetry::InstrumentationScope;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::SpanData;
-use opentelemetry_sdk::trace::SpanExporter as _;
 use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
+use tokio::sync::Notify;
 use tokio::sync::mpsc;
 use tokio::sync::oneshot;
 
@@ -38,15 +40,18 @@ pub(super) struct ExportSettings {
     pub(super) flush_interval: Duration,
 }
 
-/// A span on its way, with why it was kept.
-pub(super) struct Outgoing {
-    pub(super) span: SpanData,
-    pub(super) reason: Reason,
+/// An encoded span on its way, with why it was kept.
+struct Outgoing {
+    span: Bytes,
+    reason: Reason,
 }
 
 /// The entrance of the span queue.
 pub(super) struct SpanQueue {
     sender: mpsc::Sender<Outgoing>,
+    /// So many spans make a batch `complete`.
+    batch: usize,
+    complete: Arc<Notify>,
     stop: Mutex<Option<oneshot::Sender<Instant>>>,
     own: Arc<OwnMeters>,
 }
@@ -55,7 +60,7 @@ impl SpanQueue {
     /// Starts the exporting thread.
     pub(super) fn start(
         settings: ExportSettings,
-        resource: &Resource,
+        (resource, scope): (&Resource, &InstrumentationScope),
         own: &Arc<OwnMeters>,
         voice: &Arc<Voice>,
     ) -> Result<(Arc<Self>, crossbeam_channel::Receiver<()>), TelemetryError> {
@@ -65,9 +70,13 @@ impl SpanQueue {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let exporter = {
             let _inside = runtime.enter();
-            build(&settings, resource)?
+            Client::new(&settings, Request::new(resource, scope)).map_err(|error| {
+                TelemetryError::Endpoint { endpoint: settings.endpoint.clone(), reason: error.to_string() }
+            })?
         };
+        let (batch, complete) = (settings.batch, Arc::<Notify>::default());
         let task = Task {
+            complete: Arc::clone(&complete),
             exporter,
             settings,
             own: own.clone(),
@@ -80,18 +89,22 @@ impl SpanQueue {
             runtime.block_on(task.run(receiver, stopped));
             done.try_send(()).ok();
         })?;
-        let queue = Self { sender, stop: Mutex::new(Some(stop)), own: own.clone() };
+        let queue = Self { sender, batch, complete, stop: Mutex::new(Some(stop)), own: own.clone() };
         Ok((Arc::new(queue), finished))
     }
 
-    /// Hands a span over; one that finds the queue full is dropped and counted. Never blocks.
+    /// Encodes a span and hands it over; one that finds the queue full is dropped and counted. Never blocks.
     pub(super) fn push(&self, span: SpanData, reason: Reason) {
-        if let Err(refused) = self.sender.try_send(Outgoing { span, reason }) {
+        let sent =
+            self.sender.try_reserve().map(|room| room.send(Outgoing { span: request::encode(span), reason }));
+        if let Err(refused) = sent {
             let stage = match refused {
                 mpsc::error::TrySendError::Full(_) => Stage::QueueFull,
                 mpsc::error::TrySendError::Closed(_) => Stage::Shutdown,
             };
             self.own.span_dropped(reason, stage);
+        } else if self.waiting() >= self.batch {
+            self.complete.notify_one();
         }
     }
 
@@ -112,27 +125,9 @@ impl SpanQueue {
     }
 }
 
-fn build(settings: &ExportSettings, resource: &Resource) -> Result<SpanExporter, TelemetryError> {
-    let refused = |reason: String| TelemetryError::Endpoint { endpoint: settings.endpoint.clone(), reason };
-    if !settings.endpoint.contains("://") {
-        return Err(refused("it has no scheme, such as in http://localhost:4317".to_owned()));
-    }
-    let exporter =
-        SpanExporter::builder().with_tonic().with_endpoint(&settings.endpoint).with_timeout(settings.timeout);
-    let exporter = if settings.endpoint.starts_with("https://") {
-        let trusted =
-            authorities(settings.ca_cert_file.as_deref()).map_err(|error| refused(error.to_string()))?;
-        exporter.with_tls_config(ClientTlsConfig::new().trust_anchors(trusted.roots))
-    } else {
-        exporter
-    };
-    let mut exporter = exporter.build().map_err(|error| refused(error.to_string()))?;
-    exporter.set_resource(resource);
-    Ok(exporter)
-}
-
 struct Task {
-    exporter: SpanExporter,
+    complete: Arc<Notify>,
+    exporter: Client,
     settings: ExportSettings,
     own: Arc<OwnMeters>,
     voice: Arc<Voice>,
@@ -144,8 +139,7 @@ struct Task {
 impl Task {
     async fn run(mut self, mut receiver: mpsc::Receiver<Outgoing>, mut stopped: oneshot::Receiver<Instant>) {
         let until = loop {
-            let mut batch = Vec::new();
-            let asked = self.gather(&mut receiver, &mut batch, &mut stopped).await;
+            let (batch, asked) = self.gather(&mut receiver, &mut stopped).await;
             let asked = if batch.is_empty() { asked } else { self.export(batch, &mut stopped, asked).await };
             if let Some(until) = asked {
                 break until;
@@ -154,28 +148,27 @@ impl Task {
         self.drain(receiver, until).await;
     }
 
-    /// Fills a batch until it is complete, the interval is over or the end is asked for, whose time it returns.
+    /// A batch, once it is complete, the interval is over or the end is asked for; and the time of that end.
     async fn gather(
         &self,
         receiver: &mut mpsc::Receiver<Outgoing>,
-        batch: &mut Vec<Outgoing>,
         stopped: &mut oneshot::Receiver<Instant>,
-    ) -> Option<Instant> {
-        let flush = tokio::time::sleep(self.settings.flush_interval);
-        tokio::pin!(flush);
-        while batch.len() < self.settings.batch.max(1) {
-            let room = self.settings.batch.max(1) - batch.len();
-            tokio::select! {
-                received = receiver.recv_many(batch, room) => {
-                    if received == 0 {
-                        return Some(Instant::now());
-                    }
-                }
-                () = &mut flush => return None,
-                until = &mut *stopped => return Some(until.unwrap_or_else(|_| Instant::now())),
+    ) -> (Vec<Outgoing>, Option<Instant>) {
+        // Not woken for each span, which would cost more than the span.
+        let complete = async {
+            while receiver.len() < self.settings.batch.max(1) {
+                self.complete.notified().await;
             }
-        }
-        None
+        };
+        let asked = tokio::select! {
+            _ = tokio::time::timeout(self.settings.flush_interval, complete) => None,
+            until = &mut *stopped => Some(until.unwrap_or_else(|_| Instant::now())),
+        };
+        (self.next_batch(receiver), asked)
+    }
+
+    fn next_batch(&self, receiver: &mut mpsc::Receiver<Outgoing>) -> Vec<Outgoing> {
+        std::iter::from_fn(|| receiver.try_recv().ok()).take(self.settings.batch.max(1)).collect()
     }
 
     /// Exports a batch. If the end is asked for meanwhile, or was before, it may go on until that time, which is
@@ -203,15 +196,10 @@ impl Task {
 
     async fn export_one(&mut self, batch: Vec<Outgoing>) {
         let reasons: Vec<Reason> = batch.iter().map(|outgoing| outgoing.reason).collect();
-        let spans = batch.into_iter().map(|outgoing| outgoing.span).collect();
+        let spans: Vec<Bytes> = batch.into_iter().map(|outgoing| outgoing.span).collect();
         let pending = Pending { own: self.own.clone(), reasons };
         let began = Instant::now();
-        // The exporter keeps its own time; this one holds if it does not.
-        let limit = self.settings.timeout + Duration::from_secs(1);
-        let result = match tokio::time::timeout(limit, self.exporter.export(spans)).await {
-            Ok(result) => result.map_err(|error| error.to_string()),
-            Err(_) => Err("no answer in time".to_owned()),
-        };
+        let result = self.exporter.export(&spans).await;
         let took = began.elapsed().as_secs_f64();
         match result {
             Ok(()) => {
@@ -243,12 +231,7 @@ impl Task {
     async fn drain(mut self, mut receiver: mpsc::Receiver<Outgoing>, until: Instant) {
         receiver.close();
         loop {
-            let mut batch = Vec::new();
-            while batch.len() < self.settings.batch.max(1)
-                && let Ok(outgoing) = receiver.try_recv()
-            {
-                batch.push(outgoing);
-            }
+            let batch = self.next_batch(&mut receiver);
             if batch.is_empty() {
                 return;
             }

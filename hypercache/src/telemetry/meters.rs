@@ -80,7 +80,7 @@ pub struct CommandSample {
     pub store: u16,
     /// The reply was an error.
     pub failed: bool,
-    /// From the bytes being read to the reply being in the output buffer.
+    /// From the turn of its batch to the reply being in the output buffer.
     pub service_ns: u64,
     /// The execution alone.
     pub execution_ns: u64,

@@ -91,8 +91,7 @@ pub struct MemoryUsage {
 
 /// Reads it; none on a system that does not tell. Takes some tens of microseconds.
 pub fn memory() -> Option<MemoryUsage> {
-    let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
-    let resident_bytes = resident_pages(&statm)?.checked_mul(rustix::param::page_size() as u64)?;
+    let resident_bytes = resident_bytes()?;
     let of = allocator::by_state();
     let in_use = of("active").unwrap_or(0) + of("metadata").unwrap_or(0);
     Some(MemoryUsage {
@@ -100,6 +99,12 @@ pub fn memory() -> Option<MemoryUsage> {
         allocated_bytes: of("allocated").unwrap_or(resident_bytes),
         unused_bytes: of("resident").map_or(0, |resident| resident.saturating_sub(in_use)),
     })
+}
+
+/// As `memory`, without asking the allocator, which takes many times as long.
+pub fn resident_bytes() -> Option<u64> {
+    let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
+    resident_pages(&statm)?.checked_mul(rustix::param::page_size() as u64)
 }
 
 /// The second number of `/proc/self/statm`.

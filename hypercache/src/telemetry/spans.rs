@@ -32,6 +32,9 @@ use std::time::SystemTime;
 /// The random part of a trace identifier has this many bits.
 const RANDOM_BITS: u32 = 56;
 
+/// About as many attributes as the span of a command has.
+const COMMAND_ATTRIBUTES: usize = 24;
+
 /// Attribute with the chance a span had of being kept; Tempo multiplies by its inverse.
 pub(super) const RATIO: &str = "hypercache.sampling.ratio";
 /// Attribute with the reason a span was kept.
@@ -82,6 +85,11 @@ pub(super) fn root_state(ratio: f64) -> TraceState {
     TraceState::from_key_value([("ot", value.as_str())]).unwrap_or_default()
 }
 
+/// That of all spans of this version of the program.
+pub(super) fn scope(version: &'static str) -> InstrumentationScope {
+    InstrumentationScope::builder("hypercache").with_version(version).build()
+}
+
 /// Makes spans in the name of this program.
 pub(super) struct SpanBuilder {
     scope: InstrumentationScope,
@@ -101,7 +109,7 @@ pub(super) struct Shape<'a> {
 impl SpanBuilder {
     /// For this version of the program.
     pub(super) fn new(version: &'static str) -> Self {
-        Self { scope: InstrumentationScope::builder("hypercache").with_version(version).build() }
+        Self { scope: scope(version) }
     }
 
     /// The span of a command, below `parent` if it has one.
@@ -127,7 +135,7 @@ impl SpanBuilder {
         let is_inside = parent.is_some_and(|parent| !parent.remote);
         let kind = if is_inside { SpanKind::Internal } else { SpanKind::Server };
         let mut span = self.span(command.to_owned(), kind, &shape);
-        span.attributes.extend(command_attributes(record, command, store));
+        describe_command(&mut span.attributes, record, command, store);
         span.attributes
             .extend(record.key.field().map(|(name, value)| KeyValue::new(name, value.into_owned())));
         let executing = started + Duration::from_nanos(record.queue_ns);
@@ -229,9 +237,10 @@ pub(super) fn before(moment: SystemTime, ns: u64) -> SystemTime {
     moment.checked_sub(Duration::from_nanos(ns)).unwrap_or(SystemTime::UNIX_EPOCH)
 }
 
-fn command_attributes(record: &CommandRecord, command: &str, store: &str) -> Vec<KeyValue> {
+fn describe_command(attributes: &mut Vec<KeyValue>, record: &CommandRecord, command: &str, store: &str) {
     let peer = &record.peer;
-    let mut attributes = vec![
+    attributes.reserve(COMMAND_ATTRIBUTES);
+    attributes.extend([
         KeyValue::new("db.system.name", "redis"),
         KeyValue::new("db.operation.name", command.to_owned()),
         KeyValue::new("db.namespace", store.to_owned()),
@@ -248,7 +257,7 @@ fn command_attributes(record: &CommandRecord, command: &str, store: &str) -> Vec
         KeyValue::new("hypercache.pipeline.size", i64::from(record.batch_size)),
         KeyValue::new("hypercache.request_bytes", signed(record.request_bytes)),
         KeyValue::new("hypercache.reply_bytes", signed(record.reply_bytes)),
-    ];
+    ]);
     let named = [("hypercache.client.name", &peer.name), ("user.name", &peer.user)];
     for (name, value) in named {
         attributes.extend(value.as_ref().map(|value| KeyValue::new(name, value.to_string())));
@@ -267,7 +276,6 @@ fn command_attributes(record: &CommandRecord, command: &str, store: &str) -> Vec
         attributes.push(KeyValue::new("error.type", error.kind.to_string()));
         attributes.push(KeyValue::new("db.response.status_code", error.kind.to_string()));
     }
-    attributes
 }
 
 fn signed(value: u64) -> i64 {

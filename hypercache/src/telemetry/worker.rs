@@ -3,6 +3,7 @@
 use crate::telemetry::commands::Batch;
 use crate::telemetry::commands::CommandRecord;
 use crate::telemetry::commands::Inbox;
+use crate::telemetry::commands::QUEUE_RECORDS;
 use crate::telemetry::commands::Record;
 use crate::telemetry::events::telemetry::LogSuppressed;
 use crate::telemetry::exemplars::Exemplar;
@@ -29,7 +30,9 @@ use std::time::Duration;
 use std::time::Instant;
 
 /// How often an idle thread looks into its queue: nobody has to wake it, which would cost the one who wakes.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// For so long after a look the thread lets others have its processor after each record. Where they keep it busy, the records have to be told all the same.
+const COURTESY: Duration = Duration::from_millis(5);
 /// Time between two turns of the sampling budget.
 const ADJUST_EVERY: Duration = Duration::from_secs(1);
 /// Time between two drains of the exporter's histogram samples.
@@ -59,7 +62,7 @@ impl Worker {
         let (mut adjusted, mut kept_up) = (Instant::now(), Instant::now());
         loop {
             let stopping = self.stop.load(Relaxed);
-            let idle = self.drain() == 0;
+            let idle = self.drain() < QUEUE_RECORDS;
             let now = Instant::now();
             if now.duration_since(adjusted) >= ADJUST_EVERY {
                 let share = self.sampler.adjust(now.duration_since(adjusted).as_secs_f64());
@@ -83,7 +86,7 @@ impl Worker {
 
     /// Works off what is in the queue now; returns how many records that were.
     fn drain(&mut self) -> usize {
-        let mut records = 0;
+        let (mut records, began) = (0, Instant::now());
         while let Ok(record) = self.receiver.try_recv() {
             let size = record.size();
             match record {
@@ -92,8 +95,12 @@ impl Worker {
             }
             self.inbox.taken(size);
             records += size;
-            if records >= crate::telemetry::commands::QUEUE_RECORDS {
+            if records >= QUEUE_RECORDS {
                 break;
+            }
+            // The system lets a thread finish its slice of time, even if one that serves a client has woken up on the same processor.
+            if began.elapsed() < COURTESY {
+                std::thread::yield_now();
             }
         }
         self.lines.hand_on_all();

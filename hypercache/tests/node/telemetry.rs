@@ -302,3 +302,19 @@ fn a_real_prometheus_scrapes_the_node() {
     prometheus.wait().unwrap();
     found.unwrap();
 }
+
+#[test]
+fn spans_go_with_the_headers_and_the_compression_that_the_environment_names() {
+    let collector = Collector::start_guarded(Box::new(|headers| {
+        let has = |name: &str, wanted: &str| headers.get(name).is_some_and(|value| value == wanted);
+        let is_right = has("authorization", "Bearer secret") && has("grpc-encoding", "gzip");
+        (!is_right).then(|| tonic::Status::unauthenticated("who is there?"))
+    }));
+    let _node = TestNode::start_with(|command| {
+        command.env("OTEL_EXPORTER_OTLP_ENDPOINT", collector.endpoint());
+        command.env("OTEL_EXPORTER_OTLP_HEADERS", "authorization=other");
+        command.env("OTEL_EXPORTER_OTLP_TRACES_HEADERS", "authorization=Bearer%20secret");
+        command.env("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip");
+    });
+    collector.wait_for_spans(1);
+}

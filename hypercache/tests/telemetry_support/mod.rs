@@ -288,7 +288,11 @@ pub struct Collector {
 struct Keeper {
     received: Arc<Mutex<Vec<ExportTraceServiceRequest>>>,
     delay: Duration,
+    doorman: Doorman,
 }
+
+/// Looks at the headers of each export, and may refuse it.
+type Doorman = Box<dyn Fn(&tonic::metadata::MetadataMap) -> Option<tonic::Status> + Send + Sync>;
 
 #[tonic::async_trait]
 impl TraceService for Keeper {
@@ -297,6 +301,9 @@ impl TraceService for Keeper {
         request: tonic::Request<ExportTraceServiceRequest>,
     ) -> Result<tonic::Response<ExportTraceServiceResponse>, tonic::Status> {
         tokio::time::sleep(self.delay).await;
+        if let Some(refusal) = (self.doorman)(request.metadata()) {
+            return Err(refusal);
+        }
         self.received.lock().push(request.into_inner());
         Ok(tonic::Response::new(ExportTraceServiceResponse::default()))
     }
@@ -309,7 +316,12 @@ impl Collector {
 
     /// One that takes its time over each answer.
     pub fn start_slow(delay: Duration) -> Self {
-        Self::start_with("http", delay, tonic::transport::Server::builder())
+        Self::start_with("http", delay, Box::new(|_| None), tonic::transport::Server::builder())
+    }
+
+    /// One that may refuse.
+    pub fn start_guarded(doorman: Doorman) -> Self {
+        Self::start_with("http", Duration::ZERO, doorman, tonic::transport::Server::builder())
     }
 
     /// One that encrypts, with this certificate and its key in PEM.
@@ -317,16 +329,22 @@ impl Collector {
         let identity = tonic::transport::Identity::from_pem(certificate, key);
         let tls = tonic::transport::ServerTlsConfig::new().identity(identity);
         let server = tonic::transport::Server::builder().tls_config(tls).unwrap();
-        Self::start_with("https", Duration::ZERO, server)
+        Self::start_with("https", Duration::ZERO, Box::new(|_| None), server)
     }
 
-    fn start_with(scheme: &'static str, delay: Duration, mut server: tonic::transport::Server) -> Self {
+    fn start_with(
+        scheme: &'static str,
+        delay: Duration,
+        doorman: Doorman,
+        mut server: tonic::transport::Server,
+    ) -> Self {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let received = Arc::new(Mutex::new(Vec::new()));
         let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
         let address = listener.local_addr().unwrap();
-        let service = TraceServiceServer::new(Keeper { received: received.clone(), delay });
+        let service = TraceServiceServer::new(Keeper { received: received.clone(), delay, doorman })
+            .accept_compressed(tonic::codec::CompressionEncoding::Gzip);
         runtime.spawn(server.add_service(service).serve_with_incoming(TcpIncoming::from(listener)));
         Self { scheme, address, received, _runtime: runtime }
     }
