@@ -1,6 +1,7 @@
 //! HyperCache: a Redis-compatible cache that explains itself.
 
 pub mod allocator;
+mod background;
 pub mod cli;
 pub mod cluster;
 pub mod command;

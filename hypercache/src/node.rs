@@ -1,6 +1,5 @@
 //! The composition root: builds the parts bottom-up, starts them, and stops them in reverse order.
 
-mod background;
 mod cluster;
 #[cfg(test)]
 mod cluster_tests;

@@ -9,9 +9,10 @@ use std::path::PathBuf;
 /// Module → what it may import beside itself. The order is that of the layers, lowest first.
 const ALLOWED: &[(&str, &[&str])] = &[
     ("allocator", &[]),
+    ("background", &[]),
     ("config", &[]),
     ("tls", &["config"]),
-    ("telemetry", &["allocator", "config", "tls"]),
+    ("telemetry", &["allocator", "background", "config", "tls"]),
     ("value", &[]),
     ("resp", &["value"]),
     ("rdb", &["value"]),
@@ -81,6 +82,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "node",
         &[
             "allocator",
+            "background",
             "config",
             "tls",
             "telemetry",

@@ -157,6 +157,7 @@ impl Generator {
     }
 
     /// Compares the reply to a request of the group with what was written.
+    #[inline(always)]
     pub fn check(&mut self, request: usize, raw: &[u8], kind: Kind<'_>, at: Instant) -> Option<Fault> {
         self.ledger.as_mut()?.settle(request, raw, kind, at)
     }

@@ -366,6 +366,28 @@ mod tests {
     }
 
     #[test]
+    fn answers_that_are_alike_count_each() {
+        let (board, intended) = (Board::new(1), Instant::now());
+        let at = intended + Duration::from_millis(2);
+        let hit = Answer { operation: Operation::Get, at, verdict: Verdict::Ok, hits: 1, misses: 0 };
+        let late = Answer { at: at + Duration::from_millis(8), ..hit.clone() };
+        let answers = [vec![hit; 5], vec![late], vec![Answer::failed(Operation::Get, "OOM", at); 3]].concat();
+        board.slot(0).record(Group {
+            answers: &answers,
+            unanswered: 0,
+            intended,
+            measured: true,
+            sent: 0,
+            received: 0,
+        });
+        let (lifetime, phase) = (board.lifetime(), board.take_phase());
+        let ever = &lifetime.operations[Operation::Get.index()];
+        assert_eq!((ever.outcomes, ever.buckets.count(), ever.buckets.sum()), ([6, 3, 0], 9, 0.026));
+        let now = phase.operations[Operation::Get.index()].as_ref().unwrap();
+        assert_eq!((phase.hits, phase.error_count(), now.errors, now.latency.count()), (6, 3, 3, 9));
+    }
+
+    #[test]
     fn kinds_of_errors_are_bounded() {
         let mut tally = Tally::default();
         for number in 0..1000 {

@@ -83,7 +83,7 @@ pub struct Recent {
 
 impl Recent {
     /// As `Table::resolve`.
-    #[inline]
+    #[inline(always)]
     pub fn resolve(&mut self, args: Args<'_>) -> &'static Command {
         if let Some(command) = self.command
             && args.get(0).is_some_and(|name| same_bytes(name, &self.name[..usize::from(self.length)]))

@@ -85,7 +85,7 @@ pub struct Call<'a> {
     pub command: &'static Command,
     /// Its arguments, the name first.
     pub args: Args<'a>,
-    /// When its bytes had arrived: from here its service time counts.
+    /// When the turn of its batch came: from here its service time counts.
     pub received: Instant,
     /// Its place in the batch that arrived together, from 0.
     pub position: u32,

@@ -289,6 +289,7 @@ impl Journal {
         self.ring.get_mut(at)
     }
 
+    #[inline(always)]
     fn add(&mut self, fact: Fact) {
         if self.ring.len() < self.facts_max {
             // `next` is 0 until the ring is full: its end is the newest.

@@ -81,7 +81,7 @@ struct Total {
 }
 
 #[derive(Debug)]
-#[repr(align(128))]
+#[repr(C, align(128))]
 struct Slot {
     shard: Mutex<Shard>,
     sizes: Sizes,
@@ -258,6 +258,12 @@ impl Keyspace {
         let locked =
             if patience.is_zero() { slot.shard.try_lock() } else { slot.shard.try_lock_for(patience) };
         locked.map(|shard| LockedShard::new(shard, &slot.sizes, self))
+    }
+
+    /// Has the processor bring a shard's lock and what a lookup begins with, and does not wait for it.
+    #[inline]
+    pub fn prefetch(&self, shard: usize) {
+        prefetch::prefetch::<3>(&raw const self.shards[shard].shard);
     }
 
     /// Locks one shard to look at it, unless somebody else has it.

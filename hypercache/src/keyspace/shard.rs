@@ -105,13 +105,17 @@ pub enum Met {
 }
 
 /// The shard.
+// In this order: what even reads write lies right behind the lock, so that few cache lines go from one processor to the next.
 #[derive(Debug)]
+#[repr(C)]
 pub struct Shard {
+    /// The latest time that anybody has come with.
+    clock: UnixMillis,
+    touches: Touches,
     table: Table,
     field_deadlines: FieldDeadlines,
     watches: Watches,
     waits: Waits,
-    touches: Touches,
     biggest: Biggest,
     /// Where keys live and go by session; their entries have no deadlines then.
     sessions: Option<Box<Sessions>>,
@@ -121,8 +125,6 @@ pub struct Shard {
     history: History,
     journal: Journal,
     entry_bytes: usize,
-    /// The latest time that anybody has come with.
-    clock: UnixMillis,
     /// Somebody who wants its keys as they were at one moment.
     capture: Option<Box<Capture>>,
 }

@@ -48,12 +48,16 @@ pub fn position(hash: u64) -> Position {
 }
 
 /// The table.
+// In this order: what a lookup needs comes first, near the lock of its shard.
 #[derive(Debug)]
+#[repr(C)]
 pub struct Table {
-    hasher: KeyHasher,
+    /// Where the last entry is that somebody has looked for by its key or has added: most commands look for theirs twice.
+    last: Cell<Spot>,
     /// The bits that all hashes share are those that chose this table.
     directory: Directory,
     segments: Vec<Segment>,
+    hasher: KeyHasher,
     unused: Vec<u32>,
     len: usize,
     /// How many of them have a deadline.
@@ -64,8 +68,6 @@ pub struct Table {
     segment_bytes: usize,
     /// Bytes of the lists of segments, which every write asks for and hardly any changes.
     list_bytes: usize,
-    /// Where the last entry is that somebody has looked for by its key or has added: most commands look for theirs twice.
-    last: Cell<Spot>,
 }
 
 /// The slot where nothing is.
@@ -140,7 +142,7 @@ impl Table {
     }
 
     /// The entry of `key`, to be changed.
-    #[inline]
+    #[inline(always)]
     pub fn find_mut(&mut self, hash: u64, key: &[u8]) -> Option<&mut Entry> {
         self.spot_of(hash, key).map(|spot| self.at_mut(spot))
     }

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use crate::allocator;
 use crate::allocator::sparse::Sparse;
-use crate::node::background;
+use crate::background;
 use crate::server::node_commands::NodeState;
 use crate::store::defragmentation::defragment;
 use crate::store::pressure::Level;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use crate::background;
 use crate::config::Config;
 use crate::config::PersistenceMode;
 use crate::engine::Archive;
@@ -18,7 +19,6 @@ use crate::engine::archive::SnapshotError;
 use crate::engine::durability::Ending;
 use crate::engine::session::unix_millis;
 use crate::node::NodeError;
-use crate::node::background;
 use crate::persistence::Manifest;
 use crate::persistence::disk::RealDisk;
 use crate::server::node_commands::NodeState;

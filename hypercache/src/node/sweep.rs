@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use crate::background;
 use crate::engine::session::unix_millis;
 use crate::node::NodeError;
-use crate::node::background;
 use crate::server::node_commands::NodeState;
 use crate::store::sweep::Sweeper;
 use crate::telemetry::nanoseconds;

@@ -19,7 +19,6 @@ use std::task::Poll;
 use std::time::Duration;
 use std::time::Instant;
 
-use smallvec::SmallVec;
 use tokio::io::AsyncRead;
 use tokio::io::AsyncReadExt;
 use tokio::io::AsyncWrite;
@@ -238,13 +237,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
             // After the replies of the batch, so that a subscription is confirmed before its first message, and what a
             // command changes is told after its reply, even where others have it run.
-            if self.session.may_hear() && client.mailbox.waiting_bytes() > 0 {
-                let take = || client.mailbox.take();
-                let waiting = self.session.waiting();
-                let mail = waiting.map_or_else(|| Some(take()), |waiting| waiting.parked.while_waiting(take));
-                self.unsent.extend(&mail.unwrap_or_default());
-                client.note_unsent(self.unsent.len());
-            }
+            self.take_mail(&client);
             if std::mem::take(&mut self.gives_way) {
                 round::give_way().await;
             }
@@ -273,6 +266,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             if std::mem::take(&mut self.filled) || progress == Progress::Run {
                 tokio::task::yield_now().await;
             }
+        }
+    }
+
+    /// Has the messages sent that wait for the client, if it may hear them now.
+    fn take_mail(&mut self, client: &Client) {
+        if self.session.may_hear() && client.mailbox.waiting_bytes() > 0 {
+            let take = || client.mailbox.take();
+            let waiting = self.session.waiting();
+            let mail = waiting.map_or_else(|| Some(take()), |waiting| waiting.parked.while_waiting(take));
+            self.unsent.extend(&mail.unwrap_or_default());
+            client.note_unsent(self.unsent.len());
         }
     }
 
@@ -434,10 +438,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Has the entries brought that the next requests are about, which likely have their keys at this place among the arguments.
     #[inline(never)]
     fn look_ahead(&self, input: &[u8], place: usize) {
-        let keys = KeysAhead::new(&input[input.len() - self.parser.in_hand(input)..], place);
-        let (registry, store) = (&*self.shared.registry, self.session.store);
-        let places = keys.take(ahead::TOGETHER).filter_map(|key| Place::of(registry, store, key));
-        ahead::expect(registry, &places.collect::<SmallVec<[_; ahead::TOGETHER]>>());
+        let mut keys = KeysAhead::new(&input[input.len() - self.parser.in_hand(input)..], place);
+        let Some(store) = self.shared.registry.get(self.session.store) else { return };
+        let (mut places, mut count) = ([Place::default(); ahead::TOGETHER], 0);
+        while count < ahead::TOGETHER
+            && let Some(key) = keys.next()
+        {
+            places[count] = Place::within(store, key);
+            count += 1;
+        }
+        ahead::expect(&self.shared.registry, &places[..count]);
     }
 
     /// Whether `CLIENT PAUSE` concerns a command, and if so whether it may change data. What is only queued for `EXEC`
@@ -494,6 +504,7 @@ async fn held_up(shared: &Shared, client: &Client, unsent: usize) -> Cut {
 }
 
 /// Runs one command and writes its reply or error, unless the client wants none.
+#[inline(always)]
 fn answer(executor: &dyn Executor, call: &Call<'_>, session: &mut Session, reply: &mut ReplyWriter) -> Flow {
     let mark = reply.len();
     match executor.execute(call, session, reply) {

@@ -21,6 +21,8 @@ use crate::keyspace::LockedShard;
 
 /// How long somebody waits for a lock before looking again at what scripts want.
 const SLICE: Duration = Duration::from_micros(500);
+/// Attempts before the processor is given up, some microseconds' worth: about as long as somebody holds a shard who looks ahead for a pipeline.
+const SPINS: u32 = 128;
 
 /// What a script that has run for too long was started by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,6 +118,12 @@ impl ScriptGate {
         shard: usize,
         holding: bool,
     ) -> Result<LockedShard<'a>, Denied> {
+        for _ in 0..SPINS {
+            std::hint::spin_loop();
+            if let Some(locked) = keyspace.try_lock_for(shard, Duration::ZERO) {
+                return Ok(locked);
+            }
+        }
         loop {
             if let Some(overdue) = self.overdue() {
                 return Err(Denied::Busy(overdue));

@@ -1,5 +1,6 @@
 //! Puts telemetry together: recorder, subscriber, threads.
 
+use crate::background;
 use crate::config;
 use crate::config::TracingMode;
 use crate::telemetry::Inner;
@@ -218,7 +219,7 @@ fn start_worker(
 ) -> Result<(Telemetry, TelemetryGuard), TelemetryError> {
     let stop = worker.stop.clone();
     let (done, worker_done) = crossbeam_channel::bounded(1);
-    let thread = std::thread::Builder::new().name("hc-telemetry".to_owned()).spawn(move || {
+    let thread = background::spawn("hc-telemetry", move || {
         worker.run();
         done.try_send(()).ok();
     })?;

@@ -4,6 +4,7 @@
 mod client;
 mod request;
 
+use crate::background;
 use crate::telemetry::error::TelemetryError;
 use crate::telemetry::events::telemetry::SpanExportFailed;
 use crate::telemetry::events::telemetry::TelemetryRecovered;
@@ -85,7 +86,7 @@ impl SpanQueue {
             lost: 0,
             told: None,
         };
-        std::thread::Builder::new().name("hc-spans".to_owned()).spawn(move || {
+        background::spawn("hc-spans", move || {
             runtime.block_on(task.run(receiver, stopped));
             done.try_send(()).ok();
         })?;

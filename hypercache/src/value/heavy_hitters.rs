@@ -18,8 +18,10 @@ pub struct HeavyHitters {
     capacity: usize,
     total: u64,
     counters: Vec<Counter>,
-    /// Indices of counters as a binary heap, the smallest count first.
-    heap: Vec<usize>,
+    /// Their counts as a binary heap, the smallest first. Apart from the keys, so that few cache lines change with it.
+    heap: Vec<Count>,
+    /// The place of each counter in the heap.
+    places: Vec<usize>,
     /// Indices of counters by the hashes of their keys.
     by_key: HashTable<usize>,
     hasher: DefaultHashBuilder,
@@ -29,9 +31,13 @@ pub struct HeavyHitters {
 struct Counter {
     key: Vec<u8>,
     hash: u64,
+}
+
+#[derive(Debug)]
+struct Count {
     count: u64,
-    /// Its place in the heap.
-    place: usize,
+    /// Index of its counter.
+    of: usize,
 }
 
 impl HeavyHitters {
@@ -42,6 +48,7 @@ impl HeavyHitters {
             total: 0,
             counters: Vec::new(),
             heap: Vec::new(),
+            places: Vec::new(),
             by_key: HashTable::new(),
             hasher: DefaultHashBuilder::default(),
         }
@@ -72,15 +79,16 @@ impl HeavyHitters {
     /// The index of a counter that has counted nothing.
     fn new_counter(&mut self) -> usize {
         let at = self.counters.len();
-        self.counters.push(Counter { key: Vec::new(), hash: 0, count: 0, place: at });
-        self.heap.push(at);
+        self.counters.push(Counter { key: Vec::new(), hash: 0 });
+        self.heap.push(Count { count: 0, of: at });
+        self.places.push(at);
         self.sift_up(at);
         at
     }
 
     /// The index of the smallest counter, which its key has lost.
     fn free_smallest(&mut self) -> usize {
-        let at = self.heap[0];
+        let at = self.heap[0].of;
         if let Ok(entry) = self.by_key.find_entry(self.counters[at].hash, |other| *other == at) {
             entry.remove();
         }
@@ -91,7 +99,7 @@ impl HeavyHitters {
     pub fn halve(&mut self) {
         self.total /= 2;
         // Whoever had no less than another has no less still, so the heap stays one.
-        self.counters.iter_mut().for_each(|counter| counter.count /= 2);
+        self.heap.iter_mut().for_each(|counted| counted.count /= 2);
     }
 
     /// Forgets everything.
@@ -101,34 +109,30 @@ impl HeavyHitters {
 
     /// The heaviest keys with what was counted for them, the heaviest first.
     pub fn top(&self, count: usize) -> Vec<(&[u8], u64)> {
-        let mut all: Vec<_> = self.counters.iter().map(|counter| (&*counter.key, counter.count)).collect();
+        let mut all: Vec<_> =
+            self.heap.iter().map(|counted| (&*self.counters[counted.of].key, counted.count)).collect();
         all.sort_unstable_by(|left, right| right.1.cmp(&left.1).then_with(|| left.0.cmp(right.0)));
         all.truncate(count);
         all
     }
 
     fn raise(&mut self, at: usize, weight: u64) {
-        let counter = &mut self.counters[at];
-        counter.count = counter.count.saturating_add(weight);
-        let place = counter.place;
+        let place = self.places[at];
+        self.heap[place].count = self.heap[place].count.saturating_add(weight);
         self.sift_down(place);
-    }
-
-    fn count_at(&self, place: usize) -> u64 {
-        self.counters[self.heap[place]].count
     }
 
     fn swap(&mut self, left: usize, right: usize) {
         self.heap.swap(left, right);
         for place in [left, right] {
-            self.counters[self.heap[place]].place = place;
+            self.places[self.heap[place].of] = place;
         }
     }
 
     fn sift_up(&mut self, mut place: usize) {
         while place > 0 {
             let parent = (place - 1) / 2;
-            if self.count_at(parent) <= self.count_at(place) {
+            if self.heap[parent].count <= self.heap[place].count {
                 return;
             }
             self.swap(parent, place);
@@ -137,10 +141,10 @@ impl HeavyHitters {
     }
 
     fn sift_down(&mut self, mut place: usize) {
-        loop {
-            let children = 2 * place + 1..(2 * place + 3).min(self.heap.len());
-            let Some(least) = children.min_by_key(|child| self.count_at(*child)) else { return };
-            if self.count_at(place) <= self.count_at(least) {
+        while let Some(left) = self.heap.get(2 * place + 1) {
+            let right_is_less = self.heap.get(2 * place + 2).is_some_and(|right| right.count < left.count);
+            let least = 2 * place + 1 + usize::from(right_is_less);
+            if self.heap[place].count <= self.heap[least].count {
                 return;
             }
             self.swap(place, least);

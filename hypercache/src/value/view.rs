@@ -163,6 +163,7 @@ impl<'a> ValueRef<'a> {
     }
 
     /// The string, if it is one.
+    #[inline]
     pub fn as_str(self) -> Option<StrRef<'a>> {
         match self {
             Self::Str(string) => Some(string),

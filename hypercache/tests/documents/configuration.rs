@@ -120,7 +120,8 @@ fn section(page: &mut String, name: &str, keys: &[String], reference: &BTreeMap<
 fn standard_variables(page: &mut String) {
     page.push_str(
         "\n## Variables of OpenTelemetry\n\n\
-         The standard variables are heeded as well; those of the node win.\n\n| variable | key |\n| --- | --- |\n",
+         The standard variables are heeded as well; those of the node win. `OTEL_EXPORTER_OTLP_HEADERS` and `OTEL_EXPORTER_OTLP_COMPRESSION` (`gzip` or `none`),\n\
+         also with `TRACES_` before the last word, have no key.\n\n| variable | key |\n| --- | --- |\n",
     );
     let source = include_str!("../../src/config/environment.rs");
     let rows =

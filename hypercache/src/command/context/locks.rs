@@ -40,7 +40,7 @@ pub struct Locks<'a> {
 }
 
 /// Where a key belongs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Place {
     /// Index of its store.
     pub store: usize,
@@ -55,11 +55,19 @@ pub type Places = SmallVec<[Place; 4]>;
 
 impl Place {
     /// Where `key` belongs, unless there is no such store.
-    #[inline(always)]
     pub fn of(registry: &Registry, store: usize, key: &[u8]) -> Option<Self> {
-        let keyspace = registry.get(store)?.keyspace();
+        registry.get(store).map(|store| Self::within(store, key))
+    }
+
+    /// Where `key` belongs in a store.
+    #[inline(always)]
+    pub fn within(store: &Store, key: &[u8]) -> Self {
+        let keyspace = store.keyspace();
         let hash = keyspace.hashed(key).hash;
-        Some(Self { store, shard: keyspace.shard_of(hash), hash })
+        let shard = keyspace.shard_of(hash);
+        // Who asks is about to lock it, and may have other keys to hash first.
+        keyspace.prefetch(shard);
+        Self { store: store.index(), shard, hash }
     }
 }
 
@@ -166,10 +174,8 @@ impl<'a> Locks<'a> {
     #[inline(always)]
     pub fn try_only(&mut self, store: &'a Store, key: &[u8]) -> bool {
         debug_assert!(self.is_empty(), "locks are taken in order");
-        let keyspace = store.keyspace();
-        let hash = keyspace.hashed(key).hash;
-        let shard = keyspace.shard_of(hash);
-        let Some(data) = keyspace.try_lock_for(shard, Duration::ZERO) else { return false };
+        let Place { shard, hash, .. } = Place::within(store, key);
+        let Some(data) = store.keyspace().try_lock_for(shard, Duration::ZERO) else { return false };
         self.held.push(Lock::new(store.index(), shard, data));
         self.only_hash = NonZeroU64::new(hash);
         true

@@ -26,11 +26,12 @@ use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Acquire;
 use std::sync::atomic::Ordering::Release;
+use std::sync::mpsc::SyncSender;
+use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 use std::time::Instant;
 
 use bytes::Bytes;
-use crossbeam_channel::Sender;
 use parking_lot::Mutex;
 use tokio::runtime;
 use tokio::runtime::Runtime;
@@ -104,7 +105,7 @@ pub struct Replication {
     retires: AtomicBool,
     couriers: Mutex<BTreeMap<NodeId, Arc<Notify>>>,
     /// Who works on what a node sends, by node and kind.
-    followers: Mutex<BTreeMap<(NodeId, u8), Sender<Work>>>,
+    followers: Mutex<BTreeMap<(NodeId, u8), SyncSender<Work>>>,
     runtime: Mutex<Option<Runtime>>,
     handle: runtime::Handle,
 }
@@ -328,10 +329,11 @@ impl Replication {
     }
 
     /// The way to the thread that works on what a node sends.
-    fn follower(self: &Arc<Self>, from: NodeId, kind: Kind) -> Sender<Work> {
+    fn follower(self: &Arc<Self>, from: NodeId, kind: Kind) -> SyncSender<Work> {
         let mut followers = self.followers.lock();
         let sender = followers.entry((from, kind as u8)).or_insert_with(|| {
-            let (sender, work) = crossbeam_channel::bounded(WAITING_MAX);
+            // Unlike that of crossbeam its receiver does not spin before it sleeps, which it does after nearly every message.
+            let (sender, work) = sync_channel(WAITING_MAX);
             let replication = Arc::downgrade(self);
             let run = move || {
                 // It is held only while there is something to do, so that it can end.

@@ -135,7 +135,7 @@ impl Slots {
     }
 
     /// The first that `wanted` takes of the entries that have a bit set here, the lowest bit being for the one of this number.
-    #[inline]
+    #[inline(always)]
     fn first_of(
         &self,
         mut entries: u32,
