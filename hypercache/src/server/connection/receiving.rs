@@ -9,6 +9,7 @@ use std::task::Context;
 use std::task::Poll;
 use std::task::ready;
 
+use bytes::BufMut;
 use tokio::io::AsyncRead;
 use tokio::io::AsyncReadExt;
 use tokio::io::AsyncWrite;
@@ -21,7 +22,9 @@ use crate::server::connection::Progress;
 use crate::server::connection::ending::Ending;
 use crate::server::round;
 
-/// Room that is made when more of a request is to come and nobody knows how much.
+/// So much of a long pipeline is read and run before the thread's other connections have their turn.
+const PIECE_BYTES: usize = 16 * 1024;
+/// An argument of this length is long: room is made for it alone, and at first this much.
 const ROOM_MIN: usize = 64 * 1024;
 /// Whoever announces a long argument and sends nothing is not to be given much: there is room for as much again as has really
 /// arrived, and for all of it from so many bytes on. The system gives memory only as it is written to.
@@ -68,10 +71,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub(super) async fn read_more(&mut self) -> io::Result<Progress> {
         let before = self.pending.len();
         let under_way = self.parser.under_way(&self.pending).filter(|argument| argument.end > before);
+        let rest = under_way.as_ref().map_or(0, |argument| argument.end + ROOM_BEHIND - before);
         // Behind a short argument there may be any number of requests, which are not to be read a few at a time.
-        let under_way = under_way.filter(|argument| argument.len() >= ROOM_MIN);
-        let some = ROOM_MIN.min(self.shared.settings.max_query_buffer() / 4);
-        let wanted = under_way.as_ref().map_or(some, |argument| argument.end + ROOM_BEHIND - before);
+        let wanted = match &under_way {
+            Some(argument) if argument.len() >= ROOM_MIN => rest,
+            _ => rest.max(PIECE_BYTES.min(self.shared.settings.max_query_buffer() / 4)),
+        };
         let room = if before >= ARRIVED_FOR_ALL { wanted } else { wanted.min(before.max(ROOM_MIN)) };
         // What may be kept where it arrives is not to bring more room along than it needs. Else the buffer grows by doubling.
         if under_way.is_some_and(|argument| argument.len() >= argument.start) {
@@ -79,11 +84,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         } else {
             self.pending.try_reserve(room)?;
         }
-        let read = self.stream.read_buf(&mut self.pending).await?;
+        let read = self.stream.read_buf(&mut (&mut self.pending).limit(room)).await?;
         if read == 0 {
             return Ok(Progress::End(Ending::Client));
         }
-        self.filled = self.pending.len() == self.pending.capacity();
+        self.filled = read == room;
         if self.pending.len() > self.shared.settings.max_query_buffer() {
             self.shared.clients.pool().count_query_buffer();
             return Ok(Progress::End(Ending::QueryBuffer));

@@ -161,11 +161,14 @@ async fn batches_for(connections: &[Vec<String>]) -> usize {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_long_pipeline_is_read_in_large_pieces_wherever_they_end() {
+async fn a_long_pipeline_is_read_in_pieces_of_one_size_wherever_they_end() {
     for length in (60..70).chain([300, 5000]) {
         let values = (0..(1 << 20) / (length + 30)).map(|number| format!("{number:0length$}")).collect();
         let batches = batches_for(&[values]).await;
-        assert!(batches <= 20, "{batches} batches for a megabyte with values of {length} bytes");
+        assert!(
+            (25..=70).contains(&batches),
+            "{batches} batches for a megabyte with values of {length} bytes"
+        );
     }
 }
 
