@@ -83,17 +83,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Sends what the socket did not take at once.
     pub(super) async fn flush(&mut self) -> io::Result<()> {
+        match self.unsent.plain() {
+            Some(bytes) => self.stream.write_all(bytes).await?,
+            None => self.stream.write_all_buf(&mut self.unsent.reader()).await?,
+        }
+        // What is encrypted and not sent yet, and counts as unsent until then; without encryption there is none.
+        self.stream.flush().await?;
         if !self.unsent.is_empty() {
-            match self.unsent.plain() {
-                Some(bytes) => self.stream.write_all(bytes).await?,
-                None => self.stream.write_all_buf(&mut self.unsent.reader()).await?,
-            }
             self.buffers.round.give_back(std::mem::take(&mut self.unsent).into_buffer());
             self.session.client.note_unsent(0);
             self.session.client.account();
         }
-        // What is encrypted and not sent yet; without encryption there is none.
-        self.stream.flush().await
+        Ok(())
     }
 
     /// Notes that the system has all replies that were ready at `ready`.

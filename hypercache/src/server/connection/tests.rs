@@ -179,3 +179,22 @@ async fn connections_of_one_round_get_their_own_replies() {
         |number: usize| vec![format!("{number:0length$}", length = lengths[number % 4]); 1 + number % 3];
     assert_eq!(batches_for(&(0..40).map(values).collect::<Vec<_>>()).await, 40);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_reply_counts_as_unsent_for_as_long_as_it_is() {
+    let (fixture, (_stop, stopping)) = (Fixture::new(), watch::channel(false));
+    let shared = Arc::new(Shared::of(&fixture.node, Arc::<Echoing>::default(), stopping));
+    let ((mut client, server), (registration, _)) = (tokio::io::duplex(64), fixture.connect(2000));
+    let counted = Arc::clone(registration.client());
+    // As one that encrypts, it takes a reply at once and sends it when it is flushed.
+    let server = tokio::io::BufWriter::new(server);
+    let talking = async {
+        client.write_all(format!("ECHO {:01000}\r\n", 0).as_bytes()).await.unwrap();
+        client.read_exact(&mut [0; 10]).await.unwrap();
+        assert_eq!(counted.memory().unsent, 1000);
+        client.read_exact(&mut [0; 990]).await.unwrap();
+        assert_eq!(counted.memory().unsent, 0);
+        drop(client);
+    };
+    tokio::join!(serve(server, (registration, false), shared, Rc::new(Buffers::new())), talking);
+}
