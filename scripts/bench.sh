@@ -42,7 +42,7 @@ Builds the node for release, and measures:
   cluster     a cluster beside a Redis Cluster: throughput, latency, and what a node that is killed costs; takes about five minutes, and
               needs redis-server
 
-  layouts     what copies, partitions and forwarding cost a cluster of three nodes; takes about five minutes
+  layouts     what copies, partitions and forwarding cost a cluster of three nodes; takes about three minutes
 
   --json FILE all samples, with the machine and the settings; of all but flames
   --smoke     less than a minute: few requests, one round

@@ -24,7 +24,7 @@ VARIANTS = {
     "no log lines and spans": {"telemetry": QUIET},
 }
 # The commands that are counted, with the instructions that each may take with 16 requests at once: a tenth more than in December 2026.
-MOST = {"GET": 4050, "SET": 5250, "INCR": 5250, "SADD": 6300, "HGET": 4450, "LPUSH": 6600, "ZADD": 8500, "EVAL": 19_500}
+MOST = {"GET": 3200, "SET": 4200, "INCR": 4200, "SADD": 5350, "HGET": 3600, "LPUSH": 6000, "ZADD": 7550, "EVAL": 19_000}
 # What is called for them, by the names of functions.
 ALLOCATION = re.compile(r"_rjem_(m|c|re|r)alloc(x?)")
 SYSTEM_CALL = re.compile(r"(__)?(libc_)?(recv|send|read|write|writev|recvmsg|sendmsg|epoll_wait|syscall)(@@.*)?")

@@ -167,7 +167,8 @@ def lock_waits(server):
     return [sum(float(value) for name, value in lines if name.split("{")[0].endswith(end)) for end in ("_count", "_sum")]
 
 
-PARTS = {part.__name__: part for part in (pipelines, connections, idle, busy, stores, keys, values, threads)}
+# Many keys last: to give their memory back keeps a server busy for long.
+PARTS = {part.__name__: part for part in (pipelines, connections, idle, busy, stores, values, threads, keys)}
 
 
 def main():
