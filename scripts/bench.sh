@@ -5,7 +5,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 usage() {
   cat <<'HELP'
-Usage: bench.sh speed|scale|processors|latency|allocators|loadgen|telemetry|instructions|flames|cluster|layouts [--smoke] [--help] [OPTION OF THE PROGRAM THAT MEASURES IT ...]
+Usage: bench.sh speed|sockets|scale|processors|latency|allocators|loadgen|telemetry|instructions|flames|cluster|layouts [--smoke] [--help] [OPTION OF THE PROGRAM THAT MEASURES IT ...]
 
 Builds the node for release, and measures:
 
@@ -13,7 +13,10 @@ Builds the node for release, and measures:
               as ratios to Valkey; with --families commands of all families. Takes about ten minutes, and needs redis-server and
               valkey-server (see --redis and --valkey)
 
-  scale       the same with more: requests at once, connections, idle ones, keys, stores, threads, and longer values; takes about a quarter of an hour, and needs
+  sockets     what sockets alone cost: the node and Valkey beside servers that only answer, with and without io_uring; takes a minute, and needs
+              valkey-server and Linux 6.0
+
+  scale       speed with more: requests at once, connections, idle ones, keys, stores, threads, and longer values; takes about a quarter of an hour, and needs
               valkey-server
 
   processors  how requests a second go on with more processors than this machine has: each thread gets a slower one of its own, by a control
@@ -76,7 +79,7 @@ case $what in
     shift
     smoke=(--rounds 1 --requests 20000 --keys 20000 --rest 1)
     ;;
-  loadgen | layouts)
+  loadgen | layouts | sockets)
     shift
     smoke=(--rounds 1 --requests 20000)
     ;;
@@ -111,7 +114,7 @@ done
 for variable in $(compgen -e | grep -E '^(HYPERCACHE|OTEL)_' || true); do
   unset "$variable"
 done
-cargo build --quiet --locked --release -p hypercache -p loadgen --bin hypercache --bin loadgen --example span_sink
+cargo build --quiet --locked --release -p hypercache -p loadgen --bin hypercache --bin loadgen --example span_sink --example bare_server
 target=${CARGO_TARGET_DIR:-$PWD/target}
 [[ $target == /* ]] || target=$PWD/$target
 if [ "$what" = allocators ]; then
@@ -123,6 +126,7 @@ fi
 case $what in
   speed | scale | processors | latency | loadgen | layouts) program=${what}_bench.py options=(--loadgen "$target/release/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/release/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
+  sockets) program=sockets_bench.py options=(--loadgen "$target/release/loadgen" --bare "$target/release/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
   telemetry) program=telemetry_bench.py ;;
   instructions) program=instruction_counts.py ;;
   flames) program=flame_graph.py ;;

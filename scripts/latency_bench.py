@@ -14,7 +14,7 @@ import urllib.request
 
 import race
 from local_server import Server
-from steady_load import fill, latencies
+from steady_load import fill, latencies, pipelines, send
 
 KEYS = 100_000
 QUANTILES = {"p50": "50th percentile", "p99": "99th", "p99_9": "99.9th", "max": "longest"}
@@ -37,7 +37,9 @@ class Events:
         return lambda running: None
 
     def many_keys_come(self):
-        return lambda running: fill(self.server, self.many, OTHER)
+        """The requests are made before: that takes a processor, which would be the server's or the load's."""
+        prepared = list(pipelines(self.many, OTHER))
+        return lambda running: send(self.server, prepared)
 
     def many_keys_expire(self):
         """They are written first, and expire two seconds after the load has begun."""
@@ -55,6 +57,19 @@ class Events:
                 connection.send([b"HSET", b"big", *fields])
                 connection.reply()
         return lambda running: self.ask("DEL", "big")
+
+    def a_big_sorted_set_grows_and_is_deleted(self):
+        members = lambda first: (word for number in range(first, first + 100) for word in (b"%d" % (number * 7919 % self.many), b"member:%d" % number))
+        prepared = [b"ZADD big %b\r\n" % b" ".join(members(first)) for first in range(0, self.many, 100)]
+
+        def grow(running):
+            with self.server.connect() as connection:
+                for request in prepared:
+                    connection.socket.sendall(request)
+                    connection.reply()
+                connection.ask("DEL", "big")
+
+        return grow
 
     def all_keys_are_deleted(self):
         fill(self.server, self.many, OTHER)
@@ -117,8 +132,14 @@ def measure(chosen, name, command, rate, event):
         server.wait_until_ready()
         fill(server, KEYS)
         meanwhile = getattr(Events(server, chosen.many), event)()
+        before = stolen_ms()
         found = latencies(chosen.loadgen, server, KEYS, rate, chosen.window, meanwhile, race.pinned(chosen)[1])
-    return {quantile: found[quantile] / 1000 for quantile in QUANTILES}
+        return {quantile: found[quantile] / 1000 for quantile in QUANTILES} | {"stolen": stolen_ms() - before}
+
+
+def stolen_ms():
+    """For how long the host of a virtual machine has kept its processors from it; in steps of ten."""
+    return 10 * int(pathlib.Path("/proc/stat").read_text().split()[8])
 
 
 def table(samples, cases, what):

@@ -62,10 +62,7 @@ def main():
                 fill(cluster, KEYS)
                 for load in loads_at(LAYOUTS[name][2]):
                     bench.note(name, load, bench.measure(cluster, load))
-    print(f"{race.machine()}; {chosen.rounds} rounds; ratios to one copy: median (lowest to highest)")
-    for measure in race.MEASURES:
-        print(f"\n{bench.table(loads_at('resp'), measure)}")
-    race.write(chosen, bench.rows())
+    bench.report(loads_at("resp"), chosen)
 
 
 if __name__ == "__main__":

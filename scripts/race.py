@@ -95,6 +95,13 @@ class Race:
             lines.append(f"| {load.name} | {load.pipeline} | {self.middle(load, self.base, measure):,.2f} | {' | '.join(cells)} |")
         return "\n".join(lines)
 
+    def report(self, loads, chosen):
+        """Prints the tables of all measures, and writes the samples if that was asked for."""
+        print(f"{machine()}; {chosen.rounds} rounds; ratios to {self.base}: median (lowest to highest)")
+        for measure in MEASURES:
+            print(f"\n{self.table(loads, measure)}")
+        write(chosen, self.rows())
+
     def rows(self):
         """All samples, for `write`."""
         return [

@@ -115,11 +115,8 @@ def main():
         with race.ready(servers):
             bench, loads = filled(chosen, servers)
             bench.run(loads, chosen.rounds)
-    about = f"{race.machine()}; {chosen.rounds} rounds, {chosen.keys} keys, 50 connections{f', pinned {chosen.pin}' if chosen.pin else ''}"
-    print(f"{about}; ratios to Valkey: median (lowest to highest)")
-    for measure in race.MEASURES:
-        print(f"\n{bench.table(loads, measure)}")
-    race.write(chosen, bench.rows())
+    print(f"{chosen.keys} keys, 50 connections{f', pinned {chosen.pin}' if chosen.pin else ''}")
+    bench.report(loads, chosen)
 
 
 if __name__ == "__main__":

@@ -16,18 +16,30 @@ def key_prefix(count):
     return "key:" + "0" * (12 - len(str(count - 1)))
 
 
-def fill(server, count, name=None, end=None):
-    """Writes keys with values of 64 bytes, as the load spells them, or as `name` does with `%`. `end`: when they expire, in ms since 1970."""
+def pipelines(count, name=None, end=None):
+    """Requests for keys with values of 64 bytes, as the load spells them, or as `name` does with `%`: how many each pipeline has, and its bytes.
+    `end`: when they expire, in ms since 1970."""
     name = name or f"{key_prefix(count)}%d".encode()
     words, ending = (5, b"$4\r\nPXAT\r\n$13\r\n%d\r\n" % end) if end else (3, b"")
+    for first in range(0, count, BATCH):
+        numbers = range(first, min(first + BATCH, count))
+        yield len(numbers), b"".join(
+            b"*%d\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$64\r\n%b\r\n%b" % (words, len(key), key, POOL[at : at + 64], ending)
+            for key, at in ((name % number, number * 64 % len(POOL)) for number in numbers))
+
+
+def send(server, prepared):
+    """What `pipelines` has made, each when the one before is answered."""
     with server.connect() as connection:
-        for first in range(0, count, BATCH):
-            numbers = range(first, min(first + BATCH, count))
-            connection.socket.sendall(b"".join(
-                b"*%d\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$64\r\n%b\r\n%b" % (words, len(key), key, POOL[at : at + 64], ending)
-                for key, at in ((name % number, number * 64 % len(POOL)) for number in numbers)))
-            if connection.stream.read(5 * len(numbers)) != b"+OK\r\n" * len(numbers):
+        for count, requests in prepared:
+            connection.socket.sendall(requests)
+            if connection.stream.read(5 * count) != b"+OK\r\n" * count:
                 raise RuntimeError(f"{server.name} did not take all keys")
+
+
+def fill(server, count, name=None, end=None):
+    """Writes the keys of `pipelines`."""
+    send(server, pipelines(count, name, end))
 
 
 def on_keys(loadgen, server, keys, threads=1):
