@@ -123,6 +123,7 @@ BOARD = board(
             "",
             {
                 "{{node}} threads": gauge("process_threads", "node"),
+                "{{node}} serving clients": gauge("hypercache_io_threads_active", "node"),
                 "{{node}} virtual": gauge("process_virtual_memory_bytes", "node"),
             },
             overrides=[beside("/ virtual$/", "bytes")],

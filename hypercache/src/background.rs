@@ -1,6 +1,8 @@
 //! Threads that work for nobody who waits.
 
 use std::thread;
+use std::time::Duration;
+use std::time::Instant;
 
 /// How much less the scheduler gives them while others want the core, as `nice` counts it: about a tenth. They hold a shard's
 /// lock for some tens of microseconds at a time, so with less they would keep others waiting for it.
@@ -21,9 +23,71 @@ pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Resul
     thread::Builder::new().name(name.to_owned()).spawn(run)
 }
 
+/// Offers the processor to others between the steps of some work, which costs next to nothing where nobody wants it.
+///
+/// Linux lets a thread finish its slice of time, milliseconds, even if one that serves a client has woken up on the same processor.
+#[derive(Debug)]
+pub struct Courtesy {
+    resumed: Instant,
+    worked: Duration,
+    waited: Duration,
+}
+
+impl Courtesy {
+    /// Work between two offers.
+    const STRETCH: Duration = Duration::from_micros(50);
+    /// Work waits for at most so much longer than it takes: where others keep the processor busy it has to be done all the same.
+    const ADVANCE: Duration = Duration::from_millis(5);
+
+    /// For work that begins now.
+    pub fn begin() -> Self {
+        Self { resumed: Instant::now(), worked: Duration::ZERO, waited: Duration::ZERO }
+    }
+
+    /// To be called between two steps, without a lock that commands need.
+    pub fn step(&mut self) {
+        self.step_by(Instant::now, thread::yield_now);
+    }
+
+    fn step_by(&mut self, clock: impl Fn() -> Instant, offer: impl FnOnce()) {
+        let paused = clock();
+        if paused - self.resumed < Self::STRETCH {
+            return;
+        }
+        self.worked += paused - self.resumed;
+        if self.waited < self.worked + Self::ADVANCE {
+            offer();
+        }
+        self.resumed = clock();
+        self.waited += self.resumed - paused;
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Offers in a second of work, and the seconds that it takes, where others keep the processor for so long each time.
+    fn courteous(taken: Duration) -> (u32, f64) {
+        let (mut courtesy, mut offers) = (Courtesy::begin(), 0);
+        let (began, clock) = (courtesy.resumed, std::cell::Cell::new(courtesy.resumed));
+        for _ in 0..100_000 {
+            clock.update(|now| now + Duration::from_micros(10));
+            let offer = || {
+                offers += 1;
+                clock.update(|now| now + taken);
+            };
+            courtesy.step_by(|| clock.get(), offer);
+        }
+        (offers, (clock.get() - began).as_secs_f64())
+    }
+
+    #[test]
+    fn work_gives_way_often_and_is_not_starved_for_it() {
+        assert_eq!(courteous(Duration::from_micros(20)).0, 20_000);
+        let (_, seconds) = courteous(Duration::from_millis(4));
+        assert!((2.0..2.02).contains(&seconds), "{seconds}");
+    }
 
     #[test]
     fn others_go_first() {

@@ -80,6 +80,7 @@ use crate::server::listener;
 use crate::server::node_commands::NodeState;
 use crate::server::node_commands::Statistics;
 use crate::server::node_commands::client;
+use crate::server::seating::Seating;
 use crate::server::worker::Worker;
 use crate::store::Registry;
 use crate::telemetry::Event;
@@ -480,6 +481,7 @@ impl Parts {
             accounting(&registry, &clients, &herald, &broker, &durability, &telemetry, &scripting);
         let router = membership.map(|membership| membership.router(&registry));
         let state = Arc::new(NodeState {
+            seating: Arc::new(Seating::new(config.network.io_threads)),
             accounting,
             config_file,
             run_id: run_id(),

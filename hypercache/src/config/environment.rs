@@ -40,6 +40,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_MAX_CONNECTIONS", "network.max_connections"),
     ("HYPERCACHE_IDLE_TIMEOUT", "network.idle_timeout"),
     ("HYPERCACHE_IO_THREADS", "network.io_threads"),
+    ("HYPERCACHE_ADAPTIVE_IO_THREADS", "network.adaptive_io_threads"),
     ("HYPERCACHE_SHUTDOWN_TIMEOUT", "network.shutdown_timeout"),
     ("HYPERCACHE_MAX_MEMORY", "cache.max_memory"),
     ("HYPERCACHE_PERSISTENCE", "persistence.mode"),

@@ -67,6 +67,7 @@ section! {
         tcp_keepalive: HumanDuration,
         tcp_backlog: u32,
         io_threads: usize,
+        adaptive_io_threads: bool,
         max_bulk_bytes: Size,
         max_query_buffer: Size,
         max_inline_bytes: Size,

@@ -55,6 +55,7 @@ impl Config {
         page.key(2, "tcp_keepalive", time(network.tcp_keepalive));
         page.key(2, "tcp_backlog", network.tcp_backlog);
         page.key(2, "io_threads", network.io_threads);
+        page.key(2, "adaptive_io_threads", network.adaptive_io_threads);
         page.key(2, "max_bulk_bytes", Size(network.max_bulk_bytes as u64));
         page.key(2, "max_query_buffer", Size(network.max_query_buffer as u64));
         page.key(2, "max_inline_bytes", Size(network.max_inline_bytes as u64));

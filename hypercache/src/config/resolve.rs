@@ -95,6 +95,7 @@ fn network(config: &mut Config, said: NetworkSection) {
     set(&mut network.tcp_backlog, said.tcp_backlog);
     // The default is one thread for each core already.
     set(&mut network.io_threads, said.io_threads.filter(|threads| *threads > 0));
+    set(&mut network.adaptive_io_threads, said.adaptive_io_threads);
     set_bytes(&mut network.max_bulk_bytes, said.max_bulk_bytes);
     set_bytes(&mut network.max_query_buffer, said.max_query_buffer);
     set_bytes(&mut network.max_inline_bytes, said.max_inline_bytes);

@@ -5,6 +5,7 @@ use std::hint::cold_path;
 use std::io;
 use std::sync::mpsc;
 
+use crate::background::Courtesy;
 use crate::command::context::Garbage;
 
 /// The way to the thread.
@@ -20,7 +21,7 @@ impl Disposal {
         let (thread, garbage) = mpsc::channel();
         std::thread::Builder::new()
             .name("disposal".to_owned())
-            .spawn(move || garbage.into_iter().for_each(drop::<Garbage>))?;
+            .spawn(move || garbage.into_iter().for_each(free))?;
         Ok(Self { thread })
     }
 
@@ -33,4 +34,9 @@ impl Disposal {
             drop(self.thread.send(garbage));
         }
     }
+}
+
+fn free(garbage: Garbage) {
+    let mut courtesy = Courtesy::begin();
+    garbage.dispose(|| courtesy.step());
 }

@@ -83,7 +83,9 @@ impl<'a> LockedShard<'a> {
         if told.abs_diff(now) >= UNTOLD_BYTES {
             // Only who holds the shard's lock writes what it has told.
             self.sizes.told.store(now, Relaxed);
-            total.bytes.fetch_add(now.wrapping_sub(told), Relaxed);
+            for sum in [&total.bytes, &total.joint] {
+                sum.0.fetch_add(now.wrapping_sub(told), Relaxed);
+            }
         }
         self.shard.publish_filter(&self.sizes.filter);
     }

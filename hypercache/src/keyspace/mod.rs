@@ -34,6 +34,7 @@ pub mod watch;
 pub use locked::LockedShard;
 
 use std::ops::Deref;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::AtomicUsize;
@@ -70,12 +71,25 @@ pub struct Keyspace {
     total: Total,
 }
 
-/// On a line of its own: shards are locked without touching it.
+/// Bytes that shards have told of. On a line of its own: shards are locked without touching it.
 #[derive(Debug, Default)]
 #[repr(align(128))]
+pub struct ByteSum(AtomicUsize);
+
+impl ByteSum {
+    /// The sum: wrong by up to `locked::UNTOLD_BYTES` for each shard.
+    pub fn get(&self) -> usize {
+        // Shards that tell of less may for a moment be ahead of those that tell of more.
+        isize::try_from(self.0.load(Relaxed)).map_or(0, isize::unsigned_abs)
+    }
+}
+
+#[derive(Debug, Default)]
 struct Total {
     /// Bytes of all shards, entries and tables, up to what each shard has not told yet.
-    bytes: AtomicUsize,
+    bytes: ByteSum,
+    /// The same together with other keyspaces.
+    joint: Arc<ByteSum>,
     /// Bytes of the table of a shard without keys, which count for nobody: nothing can free them.
     empty_table: usize,
 }
@@ -152,8 +166,15 @@ impl Keyspace {
             shard_bits,
             shards: std::iter::repeat_with(slot).take(shards).collect(),
             sampler: Sampler::off(),
-            total: Total { bytes: AtomicUsize::new(0), empty_table },
+            total: Total { empty_table, ..Total::default() },
         }
+    }
+
+    /// A new keyspace whose bytes count in `joint` as well.
+    #[must_use]
+    pub fn counted_in(mut self, joint: &Arc<ByteSum>) -> Self {
+        self.total.joint = Arc::clone(joint);
+        self
     }
 
     /// The secret start of its hashes.
@@ -338,8 +359,7 @@ impl Keyspace {
 
     /// Bytes of the entries and of the tables in one load: wrong by up to `locked::UNTOLD_BYTES` for each shard.
     pub fn about_bytes(&self) -> usize {
-        // Shards that tell of less may for a moment be ahead of those that tell of more.
-        isize::try_from(self.total.bytes.load(Relaxed)).map_or(0, isize::unsigned_abs)
+        self.total.bytes.get()
     }
 
     /// Visits entries from `from` on in hash order, shard by shard and each under its lock only while it is read, until

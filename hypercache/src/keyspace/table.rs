@@ -114,6 +114,20 @@ impl Table {
         table
     }
 
+    /// Drops it segment by segment, and calls `between` after each.
+    pub fn dispose(self, mut between: impl FnMut()) {
+        for segment in self.segments {
+            segment.entries.iter().for_each(Entry::prefetch);
+            drop(segment);
+            between();
+        }
+    }
+
+    /// What it has held; it is empty then.
+    pub fn take_all(&mut self) -> Self {
+        std::mem::replace(self, Self::new(self.hasher, self.directory.prefix_bits()))
+    }
+
     /// The hash of an entry's key.
     pub fn hash_of(&self, entry: &Entry) -> u64 {
         self.hasher.hash(entry.key())
@@ -371,6 +385,8 @@ impl Table {
         let at = self.segment_of(hash);
         let depth = self.segments[at].depth;
         let old = self.take(at);
+        // Segments fill evenly, and so many are split at about the same time.
+        old.entries.iter().for_each(Entry::prefetch);
         let (hasher, bit) = (self.hasher, 63 - self.directory.prefix_bits() - depth);
         let half = || Slots::with_room(old.entries.len() / 2);
         let mut halves = [half(), half()];

@@ -2,14 +2,15 @@
 
 use rustix::process::Resource;
 
+use crate::background;
 use crate::server::node_commands::NodeState;
 use crate::telemetry::Event;
 use crate::telemetry::events::config::ConfigWarned;
 
 /// Descriptors that are kept for files, listeners, the sender of spans and the runtimes that are always there.
 const OWN: u64 = 32;
-/// Descriptors that each thread for connections takes for itself: what it waits with and what wakes it.
-const OF_THREAD: u64 = 4;
+/// Descriptors that each thread for connections takes for itself: what it waits with, what wakes it, and what tells how it fares.
+const OF_THREAD: u64 = 5;
 /// Descriptors that are kept for HTTP, so that a node whose clients take all places can still be looked at.
 const HTTP: u64 = 32;
 
@@ -24,12 +25,13 @@ pub fn raise_limit() -> Option<u64> {
     rustix::process::getrlimit(Resource::Nofile).current
 }
 
-/// Lets no more clients in than there are descriptors for, and tells where that is less than was configured.
+/// Lets no more clients in than there are descriptors for, has room made for theirs, and tells where that is less than was configured.
 pub fn limit_connections(state: &NodeState, descriptors: Option<u64>) {
     let Some(descriptors) = descriptors else { return };
     let network = &state.config.network;
     let ceiling = connections(descriptors, network.io_threads);
     state.settings.limit_connections(ceiling);
+    reserve(descriptors.saturating_sub(ceiling.saturating_sub(network.max_connections) as u64));
     if network.max_connections > ceiling {
         let message = format!(
             "is {}, but the system lets this process open {descriptors} files: {ceiling} clients are served at the \
@@ -38,6 +40,16 @@ pub fn limit_connections(state: &NodeState, descriptors: Option<u64>) {
         );
         ConfigWarned { name: "network.max_connections", message: &message }.emit();
     }
+}
+
+/// Has the system's table of descriptors made large enough for so many, up to 65,536, on a thread that nobody waits for.
+///
+/// Linux doubles it when it is full. In a process with threads it waits for a grace period of RCU then, and nobody is accepted for milliseconds.
+fn reserve(descriptors: u64) {
+    let last = u16::try_from(descriptors.saturating_sub(1)).unwrap_or(u16::MAX);
+    // The table stays when the descriptor is closed. Where any of this is refused, the table grows later.
+    let grow = move || drop(rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), last.into()));
+    drop(background::spawn("descriptors", grow));
 }
 
 /// Clients that so many descriptors are enough for; at least 1.
@@ -52,8 +64,8 @@ mod tests {
 
     #[test]
     fn what_the_node_needs_itself_is_kept() {
-        assert_eq!(connections(1024, 4), 1024 - 32 - 32 - 16);
+        assert_eq!(connections(1024, 4), 1024 - 32 - 32 - 20);
         assert_eq!(connections(10, 4), 1);
-        assert_eq!(connections(u64::MAX, 1), (u64::MAX - 68) as usize);
+        assert_eq!(connections(u64::MAX, 1), (u64::MAX - 69) as usize);
     }
 }

@@ -1,11 +1,15 @@
 //! One RESP connection: read, run the batch in place, write, and again.
 
+mod conversation;
 mod ending;
 mod gathering;
 mod receiving;
 mod sending;
 #[cfg(test)]
 mod tests;
+
+pub(super) use conversation::Admission;
+pub(super) use conversation::Conversation;
 
 use std::cell::Cell;
 use std::future::Future;
@@ -40,12 +44,10 @@ use crate::engine::Session;
 use crate::engine::client::Activity;
 use crate::engine::client::Client;
 use crate::engine::client::Cut;
-use crate::engine::client::Registration;
 use crate::engine::due::Due;
 use crate::engine::parked::Answer;
 use crate::engine::parked::Parked;
 use crate::engine::pause;
-use crate::engine::session::Door;
 use crate::engine::session::ReplyMode;
 use crate::engine::transaction;
 use crate::resp::ReplyWriter;
@@ -54,17 +56,16 @@ use crate::resp::request::Parser;
 use crate::resp::request::ProtocolError;
 use crate::resp::written::Written;
 use crate::server::Shared;
+use crate::server::connection::conversation::Closing;
 use crate::server::connection::ending::Ending;
 use crate::server::connection::gathering::Gathering;
 use crate::server::round;
+use crate::server::seating::Seat;
 use crate::server::worker::Buffers;
 use crate::telemetry::BatchSample;
 use crate::telemetry::Event;
 use crate::telemetry::Sent;
-use crate::telemetry::events::connection::ConnectionClosed;
-use crate::telemetry::events::connection::ConnectionOpened;
 use crate::telemetry::events::connection::ProtocolViolated;
-use crate::telemetry::nanoseconds;
 
 /// Replies that have grown to this many bytes are sent before the batch goes on, so that a short pipeline of long replies
 /// does not pile them all up.
@@ -101,30 +102,27 @@ enum News {
     Stopping,
 }
 
-/// Serves a connection until it ends; `redirected`: it came by the cluster port.
+/// Serves a connection until it ends, or comes back because it is another thread's turn.
 ///
 /// There may be many that do nothing. So what they may wait for one day has no room in this future, but gets some when it comes to that.
-pub fn serve<S>(
+pub(super) fn serve<S>(
     stream: S,
-    (registration, redirected): (Registration, bool),
+    conversation: Box<Conversation>,
     shared: Arc<Shared>,
     buffers: Rc<Buffers>,
-) -> impl Future<Output = ()>
+) -> impl Future<Output = Option<Box<Conversation>>>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let client = Arc::clone(registration.client());
-    let user = shared.authenticator.anonymous();
-    let mut session = Session::new(Arc::clone(&client), Door::Resp, user, rand::random());
-    session.redirected = redirected;
-    ConnectionOpened { protocol: "resp", client: client.address, client_id: client.id }.emit();
+    let Conversation { session, seat, parser, pending, closing } = *conversation;
     let mut connection = Connection {
         stream,
         session,
         shared,
         buffers,
-        parser: Parser::default(),
-        pending: Vec::new(),
+        seat,
+        parser,
+        pending,
         gathering: None,
         unsent: Written::default(),
         awaited: None,
@@ -133,34 +131,11 @@ where
         sent: Sent::default(),
         filled: false,
         recent: Recent::default(),
-        closing: Closing { registration, ending: Ending::Error },
+        closing,
     };
     async move {
-        // What is moved to a variable of its own has room twice.
-        let connection = &mut connection;
-        connection.closing.ending = connection.run().await;
-        connection.session.tell_kept(&connection.shared.telemetry, connection.sent);
-    }
-}
-
-/// A connection's place among the connected, and why it is given up.
-struct Closing {
-    registration: Registration,
-    ending: Ending,
-}
-
-impl Drop for Closing {
-    fn drop(&mut self) {
-        let client = self.registration.client();
-        ConnectionClosed {
-            protocol: "resp",
-            client: client.address,
-            client_id: client.id,
-            reason: self.ending.label(),
-            duration_ns: nanoseconds(client.since.elapsed()),
-            commands: client.traffic().commands,
-        }
-        .emit();
+        let ended = connection.run().await;
+        connection.leave(ended)
     }
 }
 
@@ -169,6 +144,7 @@ struct Connection<S> {
     session: Session,
     shared: Arc<Shared>,
     buffers: Rc<Buffers>,
+    seat: Seat,
     parser: Parser,
     /// Input that is no whole command yet, or not run yet.
     pending: Vec<u8>,
@@ -193,7 +169,8 @@ struct Connection<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
-    async fn run(&mut self) -> Ending {
+    /// Why it has ended; none: it owes no reply, and another thread is to go on.
+    async fn run(&mut self) -> Option<Ending> {
         let (client, shared) = (Arc::clone(&self.session.client), Arc::clone(&self.shared));
         let (stopping, is_target) = (Cell::new(false), Cell::new(false));
         let news = || match client.is_cut() {
@@ -214,7 +191,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 () = client.mailbox.filled(), if listens => Ok(progress),
                 heard_of = &mut heard => {
                     match heard_of {
-                        News::Cut(cut) => return Ending::Cut(cut),
+                        News::Cut(cut) => return Some(Ending::Cut(cut)),
                         // From here on it listens.
                         News::Target => is_target.set(true),
                         News::Stopping => {
@@ -228,7 +205,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                     continue;
                 }
                 // What others have been asked for is answered.
-                () = std::future::ready(()), if stopping.get() && progress != Progress::Gathering => return Ending::Shutdown,
+                () = std::future::ready(()), if stopping.get() && progress != Progress::Gathering => return Some(Ending::Shutdown),
             };
             if matches!(step, Ok(Progress::Arrived)) {
                 round::give_way().await;
@@ -244,29 +221,44 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             if let Some(due) = self.awaited.take()
                 && let Err(ending) = Box::pin(self.wait_for_log(due, &client)).await
             {
-                return ending;
+                return Some(ending);
             }
             let unsent = self.unsent.len();
             // A stop waits for replies under way; only being killed cuts them off.
             let flushed = tokio::select! {
                 biased;
                 flushed = self.flush() => flushed,
-                cut = held_up(&shared, &client, unsent) => return Ending::Cut(cut),
+                cut = held_up(&shared, &client, unsent) => return Some(Ending::Cut(cut)),
             };
             self.tell();
             match flushed.and(step) {
-                Ok(Progress::End(ending)) => return ending,
+                Ok(Progress::End(ending)) => return Some(ending),
                 Ok(next) => match client.is_cut() {
-                    Some(cut) => return Ending::Cut(cut),
+                    Some(cut) => return Some(Ending::Cut(cut)),
                     None => progress = next,
                 },
-                Err(_) => return Ending::Error,
+                Err(_) => return Some(Ending::Error),
+            }
+            let is_foreign = shared.seating.thread_of(self.seat) != self.buffers.thread;
+            if is_foreign && progress == Progress::Read && !stopping.get() {
+                return None;
             }
             // Whoever sends without end gets one buffer's worth of the thread at a time; then the others have their turn.
             if std::mem::take(&mut self.filled) || progress == Progress::Run {
                 tokio::task::yield_now().await;
             }
         }
+    }
+
+    /// Gives up what is the thread's; what is left, unless it has ended.
+    fn leave(mut self, ended: Option<Ending>) -> Option<Box<Conversation>> {
+        if let Some(ending) = ended {
+            self.closing.ending = ending;
+            self.session.tell_kept(&self.shared.telemetry, self.sent);
+            return None;
+        }
+        let Self { session, seat, parser, pending, closing, .. } = self;
+        Some(Box::new(Conversation { session, seat, parser, pending, closing }))
     }
 
     /// Has the messages sent that wait for the client, if it may hear them now.

@@ -16,7 +16,10 @@ use tokio::net::TcpStream;
 
 use crate::config;
 use crate::server::Shared;
-use crate::server::worker::Accepted;
+use crate::server::connection::Admission;
+use crate::server::crowding;
+use crate::server::seating::Seat;
+use crate::server::worker::Arrival;
 use crate::server::worker::Worker;
 use crate::telemetry::Event;
 use crate::telemetry::events::connection::ConnectionAcceptFailed;
@@ -41,16 +44,17 @@ pub struct Listener {
     /// For clients that know clusters.
     cluster: Option<TcpListener>,
     workers: Vec<Worker>,
+    /// Whether threads rest for want of processors.
+    adapts: bool,
     shared: Arc<Shared>,
 }
 
 impl Listener {
     /// Starts the I/O threads for a socket that is bound already; nobody is accepted yet.
     pub fn new(socket: TcpListener, network: &config::Network, shared: Arc<Shared>) -> io::Result<Self> {
-        let workers = (0..network.io_threads)
-            .map(|number| Worker::start(number, Arc::clone(&shared), network.shutdown_timeout))
-            .collect::<io::Result<_>>()?;
-        Ok(Self { socket, cluster: None, workers, shared })
+        let workers = Worker::start_all(network.io_threads, &shared, network.shutdown_timeout)?;
+        let adapts = network.adaptive_io_threads && workers.len() > 1;
+        Ok(Self { socket, cluster: None, workers, adapts, shared })
     }
 
     /// Has clients that know clusters come in by another socket, where there is one.
@@ -72,16 +76,20 @@ impl Listener {
     /// Accepts until the node stops; the I/O threads, to be joined.
     pub async fn serve(self) -> Vec<Worker> {
         let mut stopping = self.shared.stopping.clone();
-        let mut next = (0..self.workers.len()).cycle();
-        loop {
+        // What is in it ends with this function.
+        let mut beside = tokio::task::JoinSet::new();
+        if self.adapts {
+            let threads = self.workers.iter().map(|worker| worker.id).collect();
+            beside.spawn(crowding::watch(Arc::clone(&self.shared.seating), threads));
+        }
+        for number in 0.. {
             let accepted = tokio::select! {
                 accepted = self.accept() => accepted,
                 _ = stopping.wait_for(|stopping| *stopping) => break,
             };
             match accepted {
                 Ok(((stream, address), redirected)) => {
-                    let worker = next.next().expect("there is at least one I/O thread");
-                    self.admit(stream, (address, redirected), &self.workers[worker]);
+                    self.admit(stream, (address, redirected), self.shared.seating.seat(number));
                 }
                 Err(error) => {
                     ConnectionAcceptFailed { protocol: "resp", message: &error.to_string() }.emit();
@@ -94,7 +102,7 @@ impl Listener {
         self.workers
     }
 
-    fn admit(&self, stream: TcpStream, (address, redirected): (SocketAddr, bool), worker: &Worker) {
+    fn admit(&self, stream: TcpStream, (address, redirected): (SocketAddr, bool), seat: Seat) {
         let limit = self.shared.settings.max_connections();
         let local = stream.local_addr().unwrap_or(address);
         if self.shared.authenticator.turns_away(address.ip()) {
@@ -113,8 +121,13 @@ impl Listener {
             return;
         }
         if let Ok(stream) = stream.into_std() {
+            let worker = &self.workers[self.shared.seating.thread_of(seat)];
             // A thread that is gone takes none: the registration then ends here.
-            drop(worker.connections.send(Accepted { stream, registration, redirected }));
+            drop(
+                worker
+                    .connections
+                    .send(Arrival::Accepted(stream, Admission { registration, redirected, seat })),
+            );
         }
     }
 

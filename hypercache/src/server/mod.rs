@@ -1,22 +1,26 @@
 //! The RESP door: accepts connections, reads commands, runs them in place and writes the replies.
 //!
-//! Each I/O thread has a runtime of its own; a connection stays on the thread it was given to, and its commands run there,
-//! on the thread that read them.
+//! Each I/O thread has a runtime of its own; commands run on the thread that read them. A connection stays on the thread it was given to, unless
+//! that rests for want of processors.
 
 #[cfg(test)]
 mod admission_tests;
 pub mod certificates;
 pub mod connection;
+mod crowding;
 pub mod dispatch;
-mod encrypted;
 pub mod listener;
+#[cfg(test)]
+mod moving_tests;
 pub mod node_commands;
 pub mod pubsub;
 mod round;
 pub mod scripting;
+pub mod seating;
 pub mod session_commands;
 pub mod tracking_commands;
 pub mod transaction_commands;
+mod transport;
 pub mod worker;
 
 pub use dispatch::Dispatch;
@@ -33,6 +37,7 @@ use crate::engine::pause::Pause;
 use crate::engine::settings::Settings;
 use crate::security::Authenticator;
 use crate::server::node_commands::NodeState;
+use crate::server::seating::Seating;
 use crate::store::Registry;
 use crate::telemetry::Telemetry;
 use crate::tls::Tls;
@@ -45,6 +50,8 @@ pub struct Shared {
     pub registry: Arc<Registry>,
     /// Who is connected.
     pub clients: Arc<Clients>,
+    /// Which thread serves whom.
+    pub seating: Arc<Seating>,
     /// Knows whether clients have to authenticate.
     pub authenticator: Arc<Authenticator>,
     /// Limits that may change while the node runs.
@@ -68,6 +75,7 @@ impl Shared {
             executor,
             registry: Arc::clone(&state.registry),
             clients: Arc::clone(&state.clients),
+            seating: Arc::clone(&state.seating),
             authenticator: Arc::clone(&state.authenticator),
             settings: Arc::clone(&state.settings),
             pause: Arc::clone(&state.pause),

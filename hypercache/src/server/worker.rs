@@ -7,20 +7,21 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use rustix::process::Pid;
 use tokio::net::TcpStream;
 use tokio::runtime;
 use tokio::runtime::LocalOptions;
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 
-use crate::engine::client::Registration;
 use crate::engine::overload::Overload;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::server::Shared;
-use crate::server::connection;
-use crate::server::encrypted;
+use crate::server::connection::Admission;
 use crate::server::round::Round;
 use crate::server::scripting::STACK_BYTES;
+use crate::server::transport::Open;
 
 /// Bytes read at once.
 const READ_BYTES: usize = 64 * 1024;
@@ -28,14 +29,12 @@ const READ_BYTES: usize = 64 * 1024;
 /// broken up soon.
 const STEPS_BETWEEN_LOOKS: u32 = 256;
 
-/// An accepted connection on its way to its thread.
-pub struct Accepted {
-    /// The socket.
-    pub stream: std::net::TcpStream,
-    /// Its place among the connected.
-    pub registration: Registration,
-    /// It came by the cluster port.
-    pub redirected: bool,
+/// A connection on its way to a thread.
+pub(super) enum Arrival {
+    /// From the listener.
+    Accepted(std::net::TcpStream, Admission),
+    /// From another thread.
+    Moved(Open),
 }
 
 /// What the connections of a thread share: buffers that they use in turn, so that one that waits holds none, and the thread's load.
@@ -47,15 +46,18 @@ pub struct Buffers {
     /// Whether the thread refuses work.
     pub overload: Overload,
     pub(super) round: Round,
+    /// The number of the thread.
+    pub(super) thread: usize,
 }
 
 impl Buffers {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(thread: usize) -> Self {
         Self {
             input: RefCell::new(vec![0; READ_BYTES].into_boxed_slice()),
             reply: RefCell::new(ReplyWriter::sharing(Protocol::Resp2)),
             overload: Overload::default(),
             round: Round::default(),
+            thread,
         }
     }
 }
@@ -63,15 +65,30 @@ impl Buffers {
 /// A running I/O thread.
 pub struct Worker {
     /// Takes connections for it.
-    pub connections: mpsc::UnboundedSender<Accepted>,
+    pub(super) connections: mpsc::UnboundedSender<Arrival>,
+    /// What the system knows it by.
+    pub(super) id: Pid,
     thread: JoinHandle<()>,
 }
 
 impl Worker {
-    /// Starts a thread.
-    pub fn start(number: usize, shared: Arc<Shared>, drain: Duration) -> io::Result<Self> {
-        // Unbounded, but what is in it is counted against the limit of connections before it gets there.
-        let (connections, accepted) = mpsc::unbounded_channel();
+    /// Starts so many threads. `drain`: how long their connections may take to finish when the node stops.
+    pub(super) fn start_all(count: usize, shared: &Arc<Shared>, drain: Duration) -> io::Result<Vec<Self>> {
+        // Unbounded, but what is in them is counted against the limit of connections before it gets there.
+        let channels: Vec<_> = (0..count).map(|_| mpsc::unbounded_channel()).collect();
+        let others: Others = channels.iter().map(|(sender, _)| sender.downgrade()).collect();
+        let start =
+            |(number, channel)| Self::start(number, channel, Arc::clone(&others), Arc::clone(shared), drain);
+        channels.into_iter().enumerate().map(start).collect()
+    }
+
+    fn start(
+        number: usize,
+        (connections, arrivals): (mpsc::UnboundedSender<Arrival>, mpsc::UnboundedReceiver<Arrival>),
+        others: Others,
+        shared: Arc<Shared>,
+        drain: Duration,
+    ) -> io::Result<Self> {
         let (tell, started) = std::sync::mpsc::sync_channel(1);
         let work = move || {
             // Such a runtime cannot leave the thread that has made it.
@@ -82,16 +99,17 @@ impl Worker {
                 .build_local(LocalOptions::default())
             {
                 Ok(runtime) => {
-                    drop(tell.send(Ok(())));
-                    runtime.block_on(serve(accepted, shared, drain));
+                    drop(tell.send(Ok(rustix::thread::gettid())));
+                    let (buffers, tasks) = (Rc::new(Buffers::new(number)), JoinSet::new());
+                    runtime.block_on(Serving { shared, buffers, others, tasks }.run(arrivals, drain));
                 }
                 Err(error) => drop(tell.send(Err(error))),
             }
         };
         let thread =
             std::thread::Builder::new().name(format!("io-{number}")).stack_size(STACK_BYTES).spawn(work)?;
-        started.recv().map_err(io::Error::other)??;
-        Ok(Self { connections, thread })
+        let id = started.recv().map_err(io::Error::other)??;
+        Ok(Self { connections, id, thread })
     }
 
     /// Lets no more connections in and waits until those there are have ended; the thread sees to it that they do.
@@ -102,40 +120,83 @@ impl Worker {
     }
 }
 
-async fn serve(mut accepted: mpsc::UnboundedReceiver<Accepted>, shared: Arc<Shared>, drain: Duration) {
-    let buffers = Rc::new(Buffers::new());
-    let mut open = tokio::task::JoinSet::new();
-    if let Some(limit) = shared.settings.max_queue_delay() {
-        let buffers = Rc::clone(&buffers);
-        // It ends with the thread.
-        tokio::task::spawn_local(async move { buffers.overload.watch(limit).await });
-    }
-    loop {
-        tokio::select! {
-            next = accepted.recv() => {
-                let Some(Accepted { stream, registration, redirected }) = next else { break };
-                let Ok(stream) = TcpStream::from_std(stream) else { continue };
-                let client = Arc::clone(registration.client());
-                let (arrival, shared, buffers) = ((registration, redirected), Arc::clone(&shared), Rc::clone(&buffers));
-                match shared.tls.now().resp() {
-                    None => {
-                        let task = connection::serve(stream, arrival, shared, buffers);
-                        client.note_task(size_of_val(&task));
-                        open.spawn_local(task)
-                    }
-                    Some(door) => {
-                        let task = encrypted::serve(stream, door.clone(), arrival, shared, buffers);
-                        client.note_task(size_of_val(&task));
-                        open.spawn_local(task)
-                    }
-                };
+/// The ways to all threads by their numbers, which keep none of them from ending.
+type Others = Arc<[mpsc::WeakUnboundedSender<Arrival>]>;
+
+/// A thread from within.
+struct Serving {
+    shared: Arc<Shared>,
+    buffers: Rc<Buffers>,
+    others: Others,
+    /// Each ends with its connection, or gives it back to be served on.
+    tasks: JoinSet<Option<Open>>,
+}
+
+impl Serving {
+    async fn run(mut self, mut arrivals: mpsc::UnboundedReceiver<Arrival>, drain: Duration) {
+        if let Some(limit) = self.shared.settings.max_queue_delay() {
+            let buffers = Rc::clone(&self.buffers);
+            // It ends with the thread.
+            tokio::task::spawn_local(async move { buffers.overload.watch(limit).await });
+        }
+        loop {
+            tokio::select! {
+                next = arrivals.recv() => match next {
+                    Some(arrival) => self.receive(arrival),
+                    None => break,
+                },
+                Some(ended) = self.tasks.join_next() => if let Ok(Some(open)) = ended {
+                    self.hand_on(open);
+                },
             }
-            Some(_) = open.join_next() => {}
+        }
+        // Connections finish what they have begun when the node stops; whoever does not within the time is cut off.
+        let all = async {
+            while let Some(ended) = self.tasks.join_next().await {
+                if let Ok(Some(open)) = ended {
+                    self.serve(open);
+                }
+            }
+        };
+        if tokio::time::timeout(drain, all).await.is_err() {
+            self.tasks.shutdown().await;
         }
     }
-    // Connections finish what they have begun when the node stops; whoever does not within the time is cut off.
-    let all = async { while open.join_next().await.is_some() {} };
-    if tokio::time::timeout(drain, all).await.is_err() {
-        open.shutdown().await;
+
+    fn receive(&mut self, arrival: Arrival) {
+        match arrival {
+            Arrival::Accepted(stream, admission) => {
+                let Ok(stream) = TcpStream::from_std(stream) else { return };
+                let Some(door) = self.shared.tls.now().resp().cloned() else {
+                    return self.serve(Open::plain(stream, admission, &self.shared));
+                };
+                let client = Arc::clone(admission.registration.client());
+                let task = Open::through(door, stream, admission, Arc::clone(&self.shared));
+                client.note_task(size_of_val(&task));
+                self.tasks.spawn_local(task);
+            }
+            Arrival::Moved(mut open) => {
+                // Where that fails it is slower, and nothing is lost.
+                drop(open.listen_here());
+                self.serve(open);
+            }
+        }
+    }
+
+    /// Has a connection served by the thread whose turn it is; by this one where that is ending.
+    fn hand_on(&mut self, open: Open) {
+        let thread = self.shared.seating.thread_of(open.conversation.seat);
+        match self.others[thread].upgrade().filter(|_| thread != self.buffers.thread) {
+            // A thread receives for as long as anybody can send.
+            Some(other) => drop(other.send(Arrival::Moved(open))),
+            None => self.serve(open),
+        }
+    }
+
+    fn serve(&mut self, open: Open) {
+        let client = Arc::clone(&open.conversation.session.client);
+        let task = open.serve(Arc::clone(&self.shared), Rc::clone(&self.buffers));
+        client.note_task(size_of_val(&task));
+        self.tasks.spawn_local(task);
     }
 }

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 
 use crate::config;
 use crate::config::STORES_MAX;
+use crate::keyspace::ByteSum;
 use crate::keyspace::Keyspace;
 use crate::keyspace::LockedShard;
 use crate::keyspace::entry::UnixMillis;
@@ -50,6 +51,8 @@ pub struct Registry {
     partition_bits: u32,
     /// Bytes all stores together may hold; 0: no limit. Behind `CONFIG SET maxmemory`.
     limit_bytes: AtomicU64,
+    /// What they hold, which every write compares with that.
+    held: Arc<ByteSum>,
     limits: ArcSwap<Limits>,
     interests: Interests,
     /// Behind `CONFIG SET hz`.
@@ -91,6 +94,7 @@ impl Registry {
             seed,
             partition_bits: partitions.trailing_zeros(),
             limit_bytes: cache.max_memory.into(),
+            held: Arc::default(),
             limits: ArcSwap::default(),
             interests: Interests::default(),
             sweep_interval_ms: interval.max(1).into(),
@@ -271,7 +275,9 @@ impl Registry {
 
     /// Lets a store begin in a slot without one, under these rules; `held` are its shards, where it has had a store.
     pub(super) fn fill(&self, slot: &Store, rules: config::Store, held: &mut [LockedShard<'_>]) {
-        let keyspace = slot.keyspace.get_or_init(|| Keyspace::new(self.shards, self.setup(&rules)));
+        let keyspace = slot
+            .keyspace
+            .get_or_init(|| Keyspace::new(self.shards, self.setup(&rules)).counted_in(&self.held));
         if self.sampled {
             keyspace.start_sample(held);
         }
@@ -356,7 +362,7 @@ impl Registry {
 
     /// As `used_bytes`, as exactly as a limit of so many bytes needs it; see `Store::about_bytes`.
     pub fn about_bytes(&self, limit: u64) -> u64 {
-        self.all().map(|store| store.about_bytes(limit)).sum()
+        if limit < super::EXACT_BELOW { self.used_bytes() } else { self.held.get() as u64 }
     }
 
     /// The limit of the process, where it is so near that nothing is to grow.

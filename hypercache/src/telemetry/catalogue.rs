@@ -292,6 +292,9 @@ catalogue! {
     GaugeDef CONNECTIONS_LIMIT [] Facade "hypercache_connections_limit";
     "RESP connections that are allowed at the same time."
 
+    GaugeDef IO_THREADS_ACTIVE [] Facade "hypercache_io_threads_active";
+    "Threads that serve RESP connections: fewer than there are while other programs take their processors."
+
     GaugeDef CLIENTS_BLOCKED [] Facade "hypercache_blocked_clients";
     "Clients that wait for a key, as after BLPOP."
 

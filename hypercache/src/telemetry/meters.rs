@@ -306,6 +306,11 @@ impl Meters {
         Totals::gather(self)
     }
 
+    /// `changes` of one store's totals, which takes far less than all of them.
+    pub fn changes(&self, store: usize) -> u64 {
+        totals::changes(self, store)
+    }
+
     /// Everybody's cells, those of ended threads too.
     fn all(&self) -> Vec<Arc<Shard>> {
         self.shards.lock().all.clone()

@@ -68,6 +68,7 @@ pub use page::Format;
 pub use recent::RecentLines;
 pub use redaction::ShownKey;
 
+use crate::background::Courtesy;
 use crate::config;
 use crate::telemetry::commands::Inbox;
 use crate::telemetry::events::telemetry::LogLevelChanged;
@@ -204,14 +205,17 @@ impl Telemetry {
     /// The page for Prometheus.
     pub fn render_as(&self, format: Format) -> String {
         let began = Instant::now();
-        let inner = &self.inner;
+        let (inner, mut courtesy) = (&self.inner, Courtesy::begin());
         inner.voice.measure(|| inner.sources.lock().iter().for_each(|source| source()));
         inner.own.command_queue.set(inner.inbox.waiting() as f64);
         inner.own.span_queue.set(inner.spans.as_ref().map_or(0, |spans| spans.waiting()) as f64);
         inner.own.log_queue.set(inner.writer.waiting() as f64);
         let stores = inner.meters.store_names();
         inner.exemplars.keep_stores(&stores);
-        let mut page = Page::after(&inner.exporter.render(), &stores, format);
+        courtesy.step();
+        let exported = inner.exporter.render();
+        courtesy.step();
+        let mut page = Page::after(&exported, &stores, format);
         page.meters(&inner.meters, &inner.exemplars);
         page.process(&ProcessStats::read());
         let (text, series) = page.finish();

@@ -3,6 +3,7 @@
 mod open_metrics;
 
 use crate::allocator;
+use crate::background::Courtesy;
 use crate::telemetry::buckets::COUNTS;
 use crate::telemetry::buckets::LAG_SECONDS;
 use crate::telemetry::buckets::LATENCY_SECONDS;
@@ -39,6 +40,7 @@ pub enum Format {
 pub(super) struct Page {
     format: Format,
     out: String,
+    courtesy: Courtesy,
 }
 
 impl Page {
@@ -46,6 +48,7 @@ impl Page {
     /// is what is `ABSENT`.
     pub(super) fn after(exporter: &str, stores: &[Arc<str>], format: Format) -> Self {
         let mut out = String::with_capacity(exporter.len());
+        let mut courtesy = Courtesy::begin();
         let told = |line: &&str| {
             line.starts_with('#')
                 || !line.ends_with(" NaN") && store_of(line).is_none_or(|of| names(stores, of))
@@ -57,8 +60,9 @@ impl Page {
                 Format::OpenMetrics => out.push_str(&open_metrics::line(line)),
             }
             out.push('\n');
+            courtesy.step();
         }
-        Self { format, out }
+        Self { format, out, courtesy }
     }
 
     /// The page and how many series are on it.
@@ -261,6 +265,7 @@ impl Page {
     }
 
     fn series(&mut self, name: &str, suffix: &str, info: MetricInfo, values: &[&str], le: Option<&str>) {
+        self.courtesy.step();
         self.put(format_args!("{name}{suffix}"));
         let mut separator = '{';
         for (label, value) in

@@ -65,6 +65,10 @@ fn status_bytes(status: &str, name: &str) -> Option<u64> {
 }
 
 fn open_fds() -> Option<u64> {
+    // Linux tells it as the folder's size from 6.2 on; to list 10,000 takes milliseconds.
+    if let told @ 1.. = std::fs::metadata("/proc/self/fd").ok()?.len() {
+        return Some(told);
+    }
     let entries = std::fs::read_dir("/proc/self/fd").ok()?.count() as u64;
     // The one that reads the folder is among them.
     Some(entries.saturating_sub(1))

@@ -1,5 +1,6 @@
 //! The telemetry thread: turns records into lines and spans, adjusts the sampling, keeps the exporter's memory small.
 
+use crate::background::Courtesy;
 use crate::telemetry::commands::Batch;
 use crate::telemetry::commands::CommandRecord;
 use crate::telemetry::commands::Inbox;
@@ -31,8 +32,6 @@ use std::time::Instant;
 
 /// How often an idle thread looks into its queue: nobody has to wake it, which would cost the one who wakes.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// For so long after a look the thread lets others have its processor after each record. Where they keep it busy, the records have to be told all the same.
-const COURTESY: Duration = Duration::from_millis(5);
 /// Time between two turns of the sampling budget.
 const ADJUST_EVERY: Duration = Duration::from_secs(1);
 /// Time between two drains of the exporter's histogram samples.
@@ -86,11 +85,11 @@ impl Worker {
 
     /// Works off what is in the queue now; returns how many records that were.
     fn drain(&mut self) -> usize {
-        let (mut records, began) = (0, Instant::now());
+        let (mut records, mut courtesy) = (0, Courtesy::begin());
         while let Ok(record) = self.receiver.try_recv() {
             let size = record.size();
             match record {
-                Record::Batch(batch) => self.batch(&batch),
+                Record::Batch(batch) => self.batch(&batch, &mut courtesy),
                 Record::Http(record) => self.http(&record),
             }
             self.inbox.taken(size);
@@ -98,21 +97,19 @@ impl Worker {
             if records >= QUEUE_RECORDS {
                 break;
             }
-            // The system lets a thread finish its slice of time, even if one that serves a client has woken up on the same processor.
-            if began.elapsed() < COURTESY {
-                std::thread::yield_now();
-            }
+            courtesy.step();
         }
         self.lines.hand_on_all();
         records
     }
 
     /// Tells the commands of a batch, and what they have in common.
-    fn batch(&mut self, batch: &Batch) {
+    fn batch(&mut self, batch: &Batch, courtesy: &mut Courtesy) {
         let pipeline = self.spans.as_ref().and_then(|_| Pipeline::of(batch));
         let mut last = None;
         for record in &batch.commands {
             last = self.command(record, pipeline.as_ref()).or(last);
+            courtesy.step();
         }
         let (Some(spans), Some(first)) = (&self.spans, batch.commands.first()) else { return };
         if let Some(pipeline) = &pipeline

@@ -8,7 +8,7 @@ pub mod nodes;
 
 mod files;
 #[cfg(test)]
-mod fixture;
+pub(crate) mod fixture;
 #[cfg(test)]
 mod tests;
 

@@ -4,6 +4,7 @@
 //! There is a counter for each of so many keys. A key without one takes over the smallest counter with what it has counted,
 //! so no count is ever too small, and none is larger than true by more than the total divided by the number of counters.
 
+use std::cmp::Reverse;
 use std::hash::BuildHasher;
 
 use hashbrown::DefaultHashBuilder;
@@ -111,8 +112,11 @@ impl HeavyHitters {
     pub fn top(&self, count: usize) -> Vec<(&[u8], u64)> {
         let mut all: Vec<_> =
             self.heap.iter().map(|counted| (&*self.counters[counted.of].key, counted.count)).collect();
-        all.sort_unstable_by(|left, right| right.1.cmp(&left.1).then_with(|| left.0.cmp(right.0)));
-        all.truncate(count);
+        if count < all.len() {
+            all.select_nth_unstable_by_key(count, |&(key, count)| (Reverse(count), key));
+            all.truncate(count);
+        }
+        all.sort_unstable_by_key(|&(key, count)| (Reverse(count), key));
         all
     }
 

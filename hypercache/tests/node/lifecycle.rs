@@ -217,3 +217,31 @@ fn a_node_outlives_its_terminal_and_begins_a_moved_log_anew() {
     node.signal(Signal::TERM);
     assert!(node.ended().success());
 }
+
+#[test]
+fn threads_rest_for_want_of_processors_and_serve_again() {
+    // What this thread starts has the same one processor.
+    let mut one = rustix::thread::CpuSet::new();
+    one.set(rustix::thread::sched_getcpu());
+    rustix::thread::sched_setaffinity(None, &one).unwrap();
+    let node = TestNode::configured("network: { io_threads: 2, adaptive_io_threads: true }\n");
+    let told = |threads: u64| {
+        let mut lines = node.lines("node").into_iter();
+        lines.find(|line| {
+            line["event.action"] == "threads-adjusted" && line["hypercache.io_threads"] == threads
+        })
+    };
+    let (mut clients, mut sent) = ([node.client(), node.client()], 0);
+    let rested = wait_for("one thread rests", || {
+        for _ in 0..5 {
+            clients.iter_mut().for_each(|client| client.send("INCR n\r\n".repeat(500)));
+            clients.iter_mut().for_each(|client| (0..500).for_each(|_| drop(client.reply())));
+            sent += 1000;
+        }
+        told(1)
+    });
+    assert_eq!(rested["event.reason"], "crowded");
+    wait_for("both serve", || told(2));
+    wait_for("the gauge says so", || node.curl("/metrics", &[]).find("hypercache_io_threads_active 2"));
+    assert_eq!(clients[1].text("GET n"), sent.to_string());
+}

@@ -219,14 +219,19 @@ fn no_more_clients_are_let_in_than_there_are_descriptors_for() {
         *command = limited;
     });
     let mut client = node.client();
-    assert!(client.text("CONFIG GET maxclients").contains("184"), "{}", client.text("CONFIG GET maxclients"));
+    assert!(client.text("CONFIG GET maxclients").contains("182"), "{}", client.text("CONFIG GET maxclients"));
     let told = wait_for("the warning is told", || {
         node.lines("node").into_iter().find(|line| line.to_string().contains("network.max_connections"))
     });
     assert!(told.to_string().contains("lets this process open 256 files"), "{told}");
-    let others: Vec<_> = (0..183).map(|_| node.client()).collect();
+    wait_for("the system has room for them before they come", || {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
+        let room = status.lines().find_map(|line| line.strip_prefix("FDSize:")).unwrap();
+        (room.trim().parse::<u64>().unwrap() >= 256).then_some(())
+    });
+    let others: Vec<_> = (0..181).map(|_| node.client()).collect();
     wait_for("all have their places", || {
-        client.text("INFO clients").contains("connected_clients:184").then_some(())
+        client.text("INFO clients").contains("connected_clients:182").then_some(())
     });
     assert_eq!(text(&node.client().reply()), "ERR max number of clients reached");
     assert!(node.curl("/health", &["-w", "%{http_code}"]).ends_with("200"));

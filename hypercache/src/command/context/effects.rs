@@ -76,6 +76,16 @@ impl Garbage {
         self.0.as_ref().is_none_or(|heap| heap.shards.is_empty() && heap.values.is_empty())
     }
 
+    /// Drops it in steps, and calls `between` after each.
+    pub fn dispose(self, mut between: impl FnMut()) {
+        let Some(heap) = self.0 else { return };
+        heap.shards.into_iter().for_each(|shard| shard.dispose(&mut between));
+        for value in heap.values {
+            drop(value);
+            between();
+        }
+    }
+
     /// Keeps a value.
     pub(super) fn add(&mut self, value: Value) {
         self.0.get_or_insert_default().values.push(value);

@@ -279,7 +279,7 @@ impl Archive {
     fn begin_snapshots(&self, stores: &[usize]) -> Result<Vec<Begun>, SnapshotError> {
         let mut locks = Locks::of_stores(&self.registry, stores).map_err(SnapshotError::Busy)?;
         let (covered, taken_at) = (self.log.appended(), unix_millis());
-        let totals = self.telemetry.meters().totals();
+        let meters = self.telemetry.meters();
         let mut begun = Vec::new();
         for store in stores.iter().filter_map(|index| self.registry.get(*index)) {
             let number = store.kept_as();
@@ -304,7 +304,7 @@ impl Archive {
             for (number, shard) in (0..).zip(locks.shards_of(store.index())) {
                 taking.begin(number, shard).map_err(|_| SnapshotError::Running)?;
             }
-            let changes = totals.stores.get(store.index()).map_or(0, |totals| totals.changes);
+            let changes = meters.changes(store.index());
             begun.push(Begun {
                 index: store.index(),
                 number,
@@ -446,13 +446,13 @@ impl Archive {
     /// How the snapshots of each store stand that keeps something, by its index.
     pub fn standings(&self) -> HashMap<usize, Standing> {
         let manifest = self.manifest.lock().clone();
-        let totals = self.telemetry.meters().totals();
+        let meters = self.telemetry.meters();
         let counted = self.snapshots.counted.lock();
         let running = self.running();
         let standing = |store: &Store| {
             let kept = manifest.kept(store.kept_as())?;
             let newest = kept.snapshots.first();
-            let changes = totals.stores.get(store.index()).map_or(0, |totals| totals.changes);
+            let changes = meters.changes(store.index());
             let is_running =
                 |running: &Running| running.stores.iter().any(|(index, _)| *index == store.index());
             Some((

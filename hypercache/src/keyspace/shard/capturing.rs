@@ -129,6 +129,14 @@ impl Shard {
         });
         capture.keeper.keep(Captured { entry, lifetime, frequency: self.frequency(hash) });
     }
+
+    /// Drops it some dozens of entries at a time, and calls `between` after each such step.
+    pub fn dispose(mut self, mut between: impl FnMut()) {
+        while self.walk(64) {
+            between();
+        }
+        self.table.take_all().dispose(between);
+    }
 }
 
 /// Whoever drops keys hands them over first: that may take long, so it is done where nobody waits.

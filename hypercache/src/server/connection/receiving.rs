@@ -29,6 +29,8 @@ const ROOM_MIN: usize = 64 * 1024;
 /// Whoever announces a long argument and sends nothing is not to be given much: there is room for as much again as has really
 /// arrived, and for all of it from so many bytes on. The system gives memory only as it is written to.
 const ARRIVED_FOR_ALL: usize = 1 << 20;
+/// Or from this part of it on, as a divisor: each time that the buffer grows, what it has is copied.
+const PART_FOR_ALL: usize = 16;
 /// Room for what follows a long argument: options, most of the time.
 const ROOM_BEHIND: usize = 128;
 /// From this length on a request's buffer is not copied into a value that takes up most of it, but becomes it.
@@ -77,7 +79,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             Some(argument) if argument.len() >= ROOM_MIN => rest,
             _ => rest.max(PIECE_BYTES.min(self.shared.settings.max_query_buffer() / 4)),
         };
-        let room = if before >= ARRIVED_FOR_ALL { wanted } else { wanted.min(before.max(ROOM_MIN)) };
+        let is_believed = before >= ARRIVED_FOR_ALL.min(wanted / PART_FOR_ALL);
+        let room = if is_believed { wanted } else { wanted.min(before.max(ROOM_MIN)) };
         // What may be kept where it arrives is not to bring more room along than it needs. Else the buffer grows by doubling.
         if under_way.is_some_and(|argument| argument.len() >= argument.start) {
             self.pending.try_reserve_exact(room)?;

@@ -13,12 +13,18 @@ use super::*;
 use crate::config::Compression;
 use crate::config::Fsync;
 use crate::engine::Durability;
+use crate::engine::client::Registration;
 use crate::persistence::Log;
 use crate::persistence::disk::faulty::Fault;
 use crate::persistence::disk::faulty::FaultyDisk;
 use crate::persistence::log::Handling;
 use crate::persistence::log::LogOptions;
 use crate::server::node_commands::fixture::Fixture;
+
+/// A connection of the first thread.
+fn begin(registration: Registration, shared: &Shared) -> Box<Conversation> {
+    Conversation::begin(Admission { registration, redirected: false, seat: shared.seating.seat(0) }, shared)
+}
 
 /// Logs each command and says that it is done.
 struct Logging {
@@ -72,7 +78,12 @@ impl Bench {
     async fn pipeline(&self, port: u16) -> String {
         let (mut client, server) = tokio::io::duplex(4096);
         let (registration, _) = self.fixture.connect(port);
-        let serving = serve(server, (registration, false), Arc::clone(&self.shared), Rc::new(Buffers::new()));
+        let serving = serve(
+            server,
+            begin(registration, &self.shared),
+            Arc::clone(&self.shared),
+            Rc::new(Buffers::new(0)),
+        );
         let talking = async {
             client.write_all(b"PING\r\nPING\r\n").await.unwrap();
             let (mut all, mut part) = (Vec::new(), [0; 64]);
@@ -144,14 +155,15 @@ async fn batches_for(connections: &[Vec<String>]) -> usize {
     let (fixture, executor, (_stop, stopping)) =
         (Fixture::new(), Arc::<Echoing>::default(), watch::channel(false));
     let shared = Arc::new(Shared::of(&fixture.node, executor.clone(), stopping));
-    let buffers = Rc::new(Buffers::new());
+    let buffers = Rc::new(Buffers::new(0));
     let talk = async |(values, port): (&Vec<String>, u16)| {
         let (mut client, server) = tokio::io::duplex(4 << 20);
         let set =
             |value: &String| format!("*3\r\n$3\r\nSET\r\n$4\r\n{port}\r\n${}\r\n{value}\r\n", value.len());
         client.write_all(values.iter().map(set).collect::<String>().as_bytes()).await.unwrap();
         client.shutdown().await.unwrap();
-        serve(server, (fixture.connect(port).0, false), Arc::clone(&shared), Rc::clone(&buffers)).await;
+        serve(server, begin(fixture.connect(port).0, &shared), Arc::clone(&shared), Rc::clone(&buffers))
+            .await;
         let mut replies = String::new();
         client.read_to_string(&mut replies).await.unwrap();
         assert!(replies == values.concat(), "other replies at port {port}");
@@ -196,5 +208,5 @@ async fn a_reply_counts_as_unsent_for_as_long_as_it_is() {
         assert_eq!(counted.memory().unsent, 0);
         drop(client);
     };
-    tokio::join!(serve(server, (registration, false), shared, Rc::new(Buffers::new())), talking);
+    tokio::join!(serve(server, begin(registration, &shared), shared, Rc::new(Buffers::new(0))), talking);
 }

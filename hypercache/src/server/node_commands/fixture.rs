@@ -40,6 +40,7 @@ use crate::security::Guarded;
 use crate::server::Dispatch;
 use crate::server::node_commands::NodeState;
 use crate::server::node_commands::Statistics;
+use crate::server::seating::Seating;
 use crate::store::Registry;
 use crate::telemetry::NodeIdentity;
 use crate::telemetry::Sent;
@@ -137,6 +138,7 @@ impl Fixture {
             || 0,
         );
         let node = Arc::new(NodeState {
+            seating: Arc::new(Seating::new(2)),
             tls: Arc::default(),
             cluster: None,
             accounting: Arc::new(accounting),
@@ -150,12 +152,12 @@ impl Fixture {
             settings: Arc::new(Settings::new(&config.network)),
             pause: Arc::new(Pause::default()),
             authenticator: Arc::clone(&authenticator),
-            telemetry: telemetry.clone(),
+            telemetry,
             durability,
             stop: stop_sender,
             broker,
             waiters: Arc::default(),
-            disposal: disposal.clone(),
+            disposal,
             scripting: Arc::new(Scripting::new(Arc::clone(&registry), 0).expect("Lua states can be made")),
             router: None,
             statistics: Statistics::default(),
@@ -163,15 +165,7 @@ impl Fixture {
             config,
         });
         node.configure();
-        let (herald, waiters) = (Arc::clone(&node.herald), Arc::clone(&node.waiters));
-        let observation = Arc::clone(&node.observation);
-        let engine = Engine::new(registry, disposal, telemetry.clone(), herald, waiters, observation);
-        let dispatch = Dispatch::new(engine, Arc::clone(&authenticator), Arc::clone(&node));
-        let executor = Observed::new(
-            Guarded::new(dispatch, Arc::clone(&authenticator)),
-            telemetry,
-            Arc::clone(&node.observation),
-        );
+        let executor = executor(&node);
         let registration = connect(&node, 1001);
         let client = Arc::clone(registration.client());
         let session = Session::new(client, Door::Resp, authenticator.anonymous(), 1);
@@ -259,4 +253,15 @@ pub fn command_names() -> Vec<String> {
 fn connect(node: &NodeState, port: u16) -> Registration {
     let here = |port| SocketAddr::from(([127, 0, 0, 1], port));
     node.clients.register(here(port), here(8080), usize::MAX).unwrap()
+}
+
+/// What runs the commands of a node that stands for itself.
+pub fn executor(node: &Arc<NodeState>) -> Observed<Guarded<Dispatch>> {
+    let (herald, waiters) = (Arc::clone(&node.herald), Arc::clone(&node.waiters));
+    let (registry, observation) = (Arc::clone(&node.registry), Arc::clone(&node.observation));
+    let engine =
+        Engine::new(registry, node.disposal.clone(), node.telemetry.clone(), herald, waiters, observation);
+    let dispatch = Dispatch::new(engine, Arc::clone(&node.authenticator), Arc::clone(node));
+    let guarded = Guarded::new(dispatch, Arc::clone(&node.authenticator));
+    Observed::new(guarded, node.telemetry.clone(), Arc::clone(&node.observation))
 }

@@ -29,6 +29,7 @@ use std::time::Instant;
 
 use tokio::sync::mpsc;
 
+use crate::background::Courtesy;
 use crate::cluster::Cluster;
 use crate::command::ReplyError;
 use crate::command::spec::NodeCommand;
@@ -57,14 +58,14 @@ use crate::persistence::disk::RealDisk;
 use crate::resp::ReplyWriter;
 use crate::script::Scripting;
 use crate::security::Authenticator;
-use crate::server::node_commands::info::Memory;
 use crate::server::node_commands::statistics::Counts;
 use crate::server::pubsub;
+use crate::server::seating::Seating;
 use crate::store::Registry;
 use crate::store::prediction;
 use crate::store::traffic;
 use crate::telemetry::Telemetry;
-use crate::telemetry::process::ProcessStats;
+use crate::telemetry::process;
 use crate::tls::Tls;
 
 /// What commands about the node tell of and change.
@@ -83,6 +84,8 @@ pub struct NodeState {
     pub registry: Arc<Registry>,
     /// Who is connected.
     pub clients: Arc<Clients>,
+    /// Which thread serves whom.
+    pub seating: Arc<Seating>,
     /// Limits that may change while the node runs.
     pub settings: Arc<Settings>,
     /// Holds commands back.
@@ -122,13 +125,19 @@ pub struct NodeState {
 impl NodeState {
     /// Notes what rates and peaks in `INFO` are made from, and lets samples age; to be called about once a second.
     pub fn tick(&self) {
+        let mut courtesy = Courtesy::begin();
         let counts = Counts::read(&self.telemetry, &self.clients, &self.registry);
         self.statistics.look(Instant::now(), &counts);
-        self.statistics.memory_peak(Memory::read(&ProcessStats::read()).used());
+        courtesy.step();
+        self.statistics.memory_peak(process::memory().map_or(0, |memory| memory.allocated_bytes));
+        courtesy.step();
         prediction::tick(&self.registry);
         traffic::tick(&self.registry, &self.telemetry);
         self.limit_clients();
-        self.clients.all().iter().for_each(|client| client.check_output());
+        for client in self.clients.all() {
+            courtesy.step();
+            client.check_output();
+        }
     }
 
     /// Opens the archive below the data folder, with what its manifest tells of, unless that was done before.

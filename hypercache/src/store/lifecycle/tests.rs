@@ -104,3 +104,19 @@ fn names_and_limits_are_those_of_the_configuration() {
     }
     assert_eq!(make(&registry, &"x".repeat(64)), Ok(1));
 }
+
+#[test]
+fn a_dropped_store_counts_no_more_and_is_freed_in_steps() {
+    let registry = registry();
+    make(&registry, "a").unwrap();
+    for store in registry.all() {
+        (0..10_000).for_each(|key| write(store, &key.to_string()));
+    }
+    let error = || registry.about_bytes(u64::MAX).abs_diff(registry.used_bytes());
+    assert!(error() <= 8 * 1024 && registry.used_bytes() > 200_000, "{}", error());
+    let dropped = registry.remove(b"a", |_| {}).unwrap();
+    assert!(error() <= 8 * 1024, "{}", error());
+    let mut steps = 0;
+    dropped.shards.into_iter().for_each(|shard| shard.dispose(|| steps += 1));
+    assert!(steps >= 100, "{steps}");
+}

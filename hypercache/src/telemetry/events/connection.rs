@@ -85,6 +85,15 @@ events! {
         commands: u64 as "hypercache.commands",
     };
 
+    /// Some I/O threads rest for want of processors, or all serve again.
+    INFO Node ["process"] ["change"] success "threads.adjusted" "I/O threads adjusted"
+    ThreadsAdjusted<'a> {
+        /// How many serve now.
+        active: usize as "hypercache.io_threads",
+        /// One of a fixed set: crowded, still_waiting, saturated, calm.
+        reason: &'a str as "event.reason",
+    };
+
     /// A client sent what is no valid request, and was cut off.
     WARN Node ["network"] ["protocol" "error"] failure "protocol.violated" "protocol violated"
     ProtocolViolated<'a> {

@@ -377,6 +377,13 @@ impl StoreTotals {
     }
 }
 
+pub(super) fn changes(meters: &Meters, store: usize) -> u64 {
+    let names = meters.stores.lock();
+    let Some((_, base)) = names.get(store) else { return 0 };
+    let ever: u64 = meters.all().iter().map(|shard| load(&shard.stores[store].changes)).sum();
+    ever.saturating_sub(base.store.changes)
+}
+
 fn add_series(all: &mut BTreeMap<(usize, usize, bool), Series>, store: usize, cells: &StoreCells) {
     let commands = cells.commands.get().into_iter().flat_map(|commands| commands.iter().enumerate());
     for (command, cells) in commands.filter_map(|(index, cells)| Some((index, cells.get()?))) {

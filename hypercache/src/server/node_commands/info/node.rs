@@ -38,7 +38,7 @@ pub fn server(facts: &Facts<'_>, page: &mut Page) {
     page.line("hz", hz);
     page.line("configured_hz", hz);
     page.line("io_threads", node.config.network.io_threads);
-    page.line("io_threads_active", u8::from(node.config.network.io_threads > 1));
+    page.line("io_threads_active", u8::from(node.seating.active() > 1));
     page.line("executable", shown(std::env::current_exe().ok()));
     page.line("config_file", shown(node.config_file.clone()));
 }

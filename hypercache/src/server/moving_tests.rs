@@ -1,0 +1,175 @@
+//! Connections go from one I/O thread to another, and their clients notice nothing.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::io::AsyncRead;
+use tokio::io::AsyncReadExt;
+use tokio::io::AsyncWrite;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use crate::command::ReplyError;
+use crate::config;
+use crate::engine::Call;
+use crate::engine::Execution;
+use crate::engine::Executor;
+use crate::engine::Session;
+use crate::resp::ReplyWriter;
+use crate::server::Listener;
+use crate::server::Shared;
+use crate::server::listener::bind;
+use crate::server::node_commands::fixture::Fixture;
+use crate::server::node_commands::fixture::executor;
+use crate::server::worker::Worker;
+use crate::tls;
+use crate::tls::client::Credentials;
+use crate::tls::fixture::Authority;
+
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Answers `WHERE` with the name of the thread.
+struct Located<E>(E);
+
+impl<E: Executor> Executor for Located<E> {
+    fn execute(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        if &call.args[0] != b"WHERE" {
+            return self.0.execute(call, session, reply);
+        }
+        reply.raw(std::thread::current().name().unwrap().as_bytes());
+        Ok(Execution::default())
+    }
+}
+
+/// A door with two threads.
+struct Server {
+    fixture: Fixture,
+    authority: Authority,
+    address: SocketAddr,
+    stop: watch::Sender<bool>,
+    serving: JoinHandle<Vec<Worker>>,
+}
+
+trait Stream: AsyncRead + AsyncWrite + Unpin {}
+impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
+
+impl Server {
+    fn start() -> Self {
+        let (fixture, authority, (stop, stopping)) =
+            (Fixture::new(), Authority::new(), watch::channel(false));
+        let (node, files) = (&fixture.node, authority.sign(&["localhost"]));
+        let rules =
+            config::Tls { cert_file: Some(files.cert), key_file: Some(files.key), ..config::Tls::default() };
+        node.tls.replace(tls::State::load(rules).unwrap());
+        let shared = Shared::of(node, Arc::new(Located(executor(node))), stopping);
+        let network = config::Network {
+            io_threads: 2,
+            adaptive_io_threads: false,
+            shutdown_timeout: 2 * PATIENCE,
+            ..node.config.network.clone()
+        };
+        let socket = bind(([127, 0, 0, 1], 0).into(), 64).unwrap();
+        let address = socket.local_addr().unwrap();
+        let serving = tokio::spawn(Listener::new(socket, &network, Arc::new(shared)).unwrap().serve());
+        Self { fixture, authority, address, stop, serving }
+    }
+
+    async fn connect(&self, encrypts: bool) -> Box<dyn Stream> {
+        let socket = TcpStream::connect(self.address).await.unwrap();
+        if !encrypts {
+            return Box::new(socket);
+        }
+        let trust = Credentials { ca_cert_files: vec![self.authority.file()], ..Credentials::default() };
+        let connector = tokio_rustls::TlsConnector::from(trust.client().unwrap());
+        Box::new(connector.connect("localhost".try_into().unwrap(), socket).await.unwrap())
+    }
+
+    fn set_active(&self, threads: usize) {
+        self.fixture.node.seating.set_active(threads);
+    }
+
+    /// Stops it, which no connection may outlive or hold up.
+    async fn stop(self) {
+        self.stop.send(true).unwrap();
+        let workers = self.serving.await.unwrap();
+        let joined = tokio::task::spawn_blocking(|| workers.into_iter().for_each(Worker::join));
+        timeout(PATIENCE, joined).await.unwrap().unwrap();
+        assert_eq!(self.fixture.node.clients.len(), 1, "only the fixture's own client is left");
+    }
+}
+
+async fn hear(stream: &mut (impl AsyncRead + Unpin), expected: &str) {
+    let mut heard = vec![0; expected.len()];
+    timeout(PATIENCE, stream.read_exact(&mut heard)).await.expect(expected).unwrap();
+    assert_eq!(String::from_utf8_lossy(&heard), expected);
+}
+
+async fn talk(stream: &mut impl Stream, request: &str, expected: &str) {
+    stream.write_all(request.as_bytes()).await.unwrap();
+    hear(stream, expected).await;
+}
+
+#[tokio::test]
+async fn a_connection_takes_its_session_and_half_a_request_along() {
+    for encrypts in [false, true] {
+        let server = Server::start();
+        let (stays, moves) = (&mut server.connect(false).await, &mut server.connect(encrypts).await);
+        talk(moves, "WHERE\r\nSELECT 1\r\nMULTI\r\n", "io-1+OK\r\n+OK\r\n").await;
+        server.set_active(1);
+        talk(moves, "INCR n\r\n*2\r\n$4\r\nIN", "+QUEUED\r\n").await;
+        talk(moves, "CR\r\n$1\r\nn\r\nWHERE\r\nEXEC\r\n", "+QUEUED\r\nio-0*2\r\n:1\r\n:2\r\n").await;
+        talk(stays, "WHERE\r\nEXISTS n\r\nSELECT 1\r\n", "io-0:0\r\n+OK\r\n").await;
+
+        server.set_active(2);
+        talk(moves, "PING\r\nBLPOP l 0\r\nGET n\r\n", "+PONG\r\n").await;
+        talk(stays, "LPUSH l x\r\n", ":1\r\n").await;
+        hear(moves, "*2\r\n$1\r\nl\r\n$1\r\nx\r\n$1\r\n2\r\n").await;
+        talk(moves, "WHERE\r\nSUBSCRIBE c\r\n", "io-1*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n").await;
+
+        for number in 0..9 {
+            server.set_active(1 + number % 2);
+            talk(stays, &format!("PUBLISH c {number}\r\n"), ":1\r\n").await;
+            hear(moves, &format!("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\n{number}\r\n")).await;
+        }
+        talk(moves, "WHERE\r\n", "io-0").await;
+        talk(stays, "CLIENT KILL TYPE pubsub\r\n", ":1\r\n").await;
+        assert_eq!(timeout(PATIENCE, moves.read(&mut [0])).await.unwrap().unwrap(), 0);
+        server.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_lost_or_run_twice_while_connections_keep_moving() {
+    const REQUESTS: usize = 20_000;
+    let server = Server::start();
+    let count = async |number: usize| {
+        let (mut reader, mut writer) = tokio::io::split(server.connect(number >= 4).await);
+        let requests = format!("*2\r\n$4\r\nINCR\r\n$1\r\n{number}\r\n").repeat(REQUESTS);
+        let sending = async {
+            for piece in requests.as_bytes().chunks(997) {
+                writer.write_all(piece).await.unwrap();
+                writer.flush().await.unwrap();
+                tokio::task::yield_now().await;
+            }
+        };
+        let hearing = async {
+            for count in 1..=REQUESTS {
+                hear(&mut reader, &format!(":{count}\r\n")).await;
+                server.set_active(rand::random_range(1..=2));
+            }
+        };
+        tokio::join!(sending, hearing);
+        (reader, writer)
+    };
+    let _open = futures_util::future::join_all((0..8).map(count)).await;
+    server.stop().await;
+}
