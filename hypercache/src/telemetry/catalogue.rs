@@ -530,6 +530,7 @@ mod tests {
         "hypercache_replication_lag_entries",
         "hypercache_evicted_hits",
         "hypercache_connections",
+        "hypercache_io_threads_active",
         "hypercache_blocked_clients",
         "hypercache_pubsub_channels",
         "hypercache_connections_limit",

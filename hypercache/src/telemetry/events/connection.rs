@@ -86,7 +86,7 @@ events! {
     };
 
     /// Some I/O threads rest for want of processors, or all serve again.
-    INFO Node ["process"] ["change"] success "threads.adjusted" "I/O threads adjusted"
+    INFO Node ["process"] ["change"] success "threads.adjusted" "threads for connections adjusted"
     ThreadsAdjusted<'a> {
         /// How many serve now.
         active: usize as "hypercache.io_threads",
