@@ -19,9 +19,7 @@ impl Disposal {
     pub fn start() -> io::Result<Self> {
         // Without a bound: what waits here is memory that is in use already, and waiting would only keep it longer.
         let (thread, garbage) = mpsc::channel();
-        std::thread::Builder::new()
-            .name("disposal".to_owned())
-            .spawn(move || garbage.into_iter().for_each(free))?;
+        std::thread::Builder::new().name("disposal".to_owned()).spawn(move || free(&garbage))?;
         Ok(Self { thread })
     }
 
@@ -36,7 +34,12 @@ impl Disposal {
     }
 }
 
-fn free(garbage: Garbage) {
-    let mut courtesy = Courtesy::begin();
-    garbage.dispose(|| courtesy.step());
+fn free(queue: &mpsc::Receiver<Garbage>) {
+    for first in queue {
+        // One for all that waits: if each piece could give way anew, more might come than is freed.
+        let mut courtesy = Courtesy::begin();
+        for garbage in std::iter::once(first).chain(queue.try_iter()) {
+            garbage.dispose(|| courtesy.step());
+        }
+    }
 }
