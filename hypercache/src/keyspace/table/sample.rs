@@ -3,6 +3,9 @@
 use crate::keyspace::entry::Entry;
 use crate::keyspace::table::Table;
 
+/// Entries that are brought into the cache side by side before a walk: as many as `maxmemory-samples` has by default.
+const AHEAD: usize = 5;
+
 impl Table {
     /// Visits entries from a place that `random` chooses on, all of a segment and then those of the next one, none twice,
     /// until `visit` says that it has seen enough or `slots` entries have been looked at. Which keys share a segment is the
@@ -24,12 +27,14 @@ impl Table {
                 continue;
             }
             let (start, stride) = ((random >> 32) as usize % entries.len(), stride(entries.len()));
-            for step in 0..entries.len() {
+            let walk = (0..entries.len()).map(|step| entries.nth((start + step * stride) % entries.len()));
+            walk.clone().take(AHEAD).for_each(Entry::prefetch);
+            for entry in walk {
                 if left == 0 {
                     return;
                 }
                 left -= 1;
-                if !visit(entries.nth((start + step * stride) % entries.len())) {
+                if !visit(entry) {
                     return;
                 }
             }

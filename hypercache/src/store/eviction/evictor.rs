@@ -26,8 +26,8 @@ use crate::telemetry::nanoseconds;
 use crate::value::Value;
 
 /// What a command frees at least, if that much is to be freed: somewhat more than small writes bring, so that memory which
-/// is over its limit comes down.
-const DUTY_BYTES_MIN: u64 = 4096;
+/// is over its limit comes down. Not much more: that is some ten small keys, and writes that take many times as long as usual queue up.
+const DUTY_BYTES_MIN: u64 = 1024;
 /// Memory may be over its limit by so much before a command works longer than for what it brings itself.
 const BATCH_BYTES: u64 = 1 << 20;
 /// Steps between two looks at the clock.
