@@ -70,10 +70,8 @@ def memory(server, keys, rest):
 
 
 def main():
-    options = race.options(__doc__, pins=True)
-    options.add_argument("--node", required=True, metavar="PROGRAM", help="built for release")
+    options = race.options(__doc__, valkey=True, pins=True)
     options.add_argument("--system", required=True, metavar="PROGRAM", help="the same, built with --features system-allocator")
-    options.add_argument("--valkey", default="valkey-server", metavar="COMMAND")
     options.add_argument("--rounds", type=int, default=5)
     options.add_argument("--requests", type=int, default=400_000, help="of each run, 16 at once")
     options.add_argument("--keys", type=int, default=500_000, help="whose memory is measured")

@@ -207,7 +207,6 @@ def throughput(cluster, chosen):
 
 def main():
     options = race.options(__doc__)
-    options.add_argument("--node", required=True, metavar="PROGRAM", help="built for release")
     options.add_argument("--redis", default="redis-server", metavar="COMMAND")
     options.add_argument("--node-timeout", type=int, default=15_000, metavar="MS", help="Redis's cluster-node-timeout; 15000 as it comes")
     options.add_argument("--rounds", type=int, default=3)

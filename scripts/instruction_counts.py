@@ -94,7 +94,6 @@ def count(chosen, sections, commands):
 
 def main():
     options = race.options(__doc__)
-    options.add_argument("--node", required=True, metavar="PROGRAM", help="built for release")
     options.add_argument("--keys", type=int, default=100_000)
     options.add_argument("--requests", type=int, default=100_000)
     options.add_argument("--pipeline", type=int, default=16)

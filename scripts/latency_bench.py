@@ -164,10 +164,7 @@ def first_answers(commands, rounds, folder):
 
 
 def main():
-    options = race.options(__doc__, pins=True)
-    options.add_argument("--node", required=True, metavar="COMMAND", help="built for release")
-    options.add_argument("--loadgen", required=True, metavar="PROGRAM")
-    options.add_argument("--valkey", default="valkey-server", metavar="COMMAND")
+    options = race.options(__doc__, loadgen=True, valkey=True, pins=True)
     options.add_argument("--rounds", type=int, default=3)
     options.add_argument("--rates", type=int, nargs="*", default=[1_000, 10_000, 30_000], help="requests a second")
     options.add_argument("--rate", type=int, default=5_000, help="requests a second while something else happens")

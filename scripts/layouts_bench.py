@@ -47,9 +47,7 @@ def loads_at(door):
 
 
 def main():
-    options = race.options(__doc__)
-    options.add_argument("--node", required=True, metavar="PROGRAM", help="built for release")
-    options.add_argument("--loadgen", required=True, metavar="PROGRAM", help="the same")
+    options = race.options(__doc__, loadgen=True)
     options.add_argument("--rounds", type=int, default=3)
     options.add_argument("--requests", type=int, default=200_000, help="of each run, an eighth of them without pipelining")
     chosen = options.parse_args()

@@ -55,9 +55,7 @@ CLIENTS = {"redis-benchmark": redis_benchmark, "loadgen": loadgen, "memtier_benc
 
 
 def main():
-    options = race.options(__doc__, pins=True)
-    options.add_argument("--node", required=True, metavar="PROGRAM", help="built for release")
-    options.add_argument("--loadgen", required=True, metavar="PROGRAM", help="the same")
+    options = race.options(__doc__, loadgen=True, pins=True)
     options.add_argument("--memtier", metavar="PROGRAM", help="memtier_benchmark, to be compared as well")
     options.add_argument("--rounds", type=int, default=5)
     options.add_argument("--requests", type=int, default=1_000_000, help="of each run, an eighth of them without pipelining")

@@ -125,6 +125,10 @@ class Server:
     def processor_seconds(self):
         return processor_seconds(self.pid)
 
+    def commands_processed(self):
+        with self.connect() as connection:
+            return int(connection.info("stats")["total_commands_processed"])
+
     def memory(self, field="VmRSS"):
         """Resident bytes; `VmHWM`: the most since `forget_peak`."""
         status = pathlib.Path(f"/proc/{self.pid}/status").read_text()

@@ -39,10 +39,7 @@ def rate(server, load, chosen):
 
 
 def main():
-    options = race.options(__doc__)
-    options.add_argument("--node", required=True, metavar="COMMAND", help="built for release")
-    options.add_argument("--loadgen", required=True, metavar="PROGRAM", help="the same")
-    options.add_argument("--valkey", default="valkey-server", metavar="COMMAND")
+    options = race.options(__doc__, loadgen=True, valkey=True)
     options.add_argument("--threads", type=int, nargs="+", default=[1, 2, 4], help="for connections, of nodes that are compared")
     options.add_argument("--share", type=float, default=0.25, help="of a processor that each thread has")
     options.add_argument("--pipelines", type=int, nargs="+", default=[1, 16, 64], help="requests at once")
@@ -51,9 +48,9 @@ def main():
     chosen = options.parse_args()
     if os.geteuid() != 0:
         options.error("only root may make control groups")
-    node, valkey = shlex.split(chosen.node), shlex.split(chosen.valkey)
+    valkey = shlex.split(chosen.valkey)
     commands = {"Valkey": valkey, "Valkey, I/O thread": [*valkey, "--io-threads", "2"]}
-    commands |= {f"HyperCache, {number}": [*node, f"--io-threads={number}"] for number in chosen.threads}
+    commands |= {f"HyperCache, {number}": race.with_threads(chosen.node, number) for number in chosen.threads}
     print(f"{race.machine()}; {chosen.rounds} rounds, {chosen.share} of a processor for each thread; ratios to Valkey: median (lowest to highest)\n")
     print(f"| requests a second | at once | {' | '.join(commands)} |\n{'| --- ' * (2 + len(commands))}|")
     results = []

@@ -62,11 +62,16 @@ class Race:
         # Without pipelining a request takes some ten times as long.
         requests = max(4, int(load.part * (self.requests if load.pipeline > 1 else self.requests // 8)))
         with alone(server, self.servers):
-            self.send(server, load, requests // 10)
+            answered = self.warm_up(server, load, requests)
             before = server.processor_seconds()
             rate, p99 = self.send(server, load, requests)
-            used = 1e6 * (server.processor_seconds() - before) / requests
+            used = 1e6 * (server.processor_seconds() - before) / answered()
         return {"throughput": rate, "p99": p99, "processor": used}
+
+    def warm_up(self, server, load, requests):
+        """Gets ready for a run. Gives a function that tells after it how many requests the server has had in it."""
+        self.send(server, load, requests // 10)
+        return lambda: requests
 
     def send(self, server, load, requests):
         """Requests a second, and the 99th percentile of their latency in milliseconds."""
@@ -113,15 +118,22 @@ class Race:
 class GeneratedRace(Race):
     """One whose requests come from the load generator, which leaves the servers more of the machine than `redis-benchmark` does.
 
-    The `command` of a load is options of the generator, and the keys are those of `steady_load.fill`."""
+    The `command` of a load is options of the generator, and the keys are those of `steady_load.fill`. `warmup`: seconds for which the connections
+    of a run send before requests a second and latencies are measured."""
 
-    def __init__(self, loadgen, *arguments, threads=1, **named):
+    def __init__(self, loadgen, *arguments, threads=1, warmup=0, **named):
         super().__init__(*arguments, **named)
-        self.loadgen, self.threads = loadgen, threads
+        self.loadgen, self.threads, self.warmup = loadgen, threads, warmup
+
+    def warm_up(self, server, load, requests):
+        if not self.warmup:
+            return super().warm_up(server, load, requests)
+        before = server.commands_processed()
+        return lambda: server.commands_processed() - before
 
     def send(self, server, load, requests):
         shape = [f"--pipeline={load.pipeline}", f"--connections={load.connections or self.connections}", f"--requests={max(requests, 1)}"]
-        command = on_keys(self.loadgen, server, load.keys, self.threads)
+        command = [*on_keys(self.loadgen, server, load.keys, self.threads), f"--warmup={round(1000 * self.warmup)}ms"]
         subprocess.run([*self.client, *command, "--rate=max", "--key-dist=uniform", *shape, *load.command], check=True)
         total = reported(server)
         return total["rate_reached"], total["latency_us"]["p99"] / 1000
@@ -143,10 +155,15 @@ def in_turn(names, number):
     return names[number % len(names) :] + names[: number % len(names)]
 
 
-def options(description, pins=False):
-    """Those that all benchmarks have, and the one for `pinned`."""
+def options(description, loadgen=False, valkey=False, pins=False):
+    """Those that all benchmarks have, those for the programs that this one needs, and the one for `pinned`."""
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--json", metavar="FILE", help="writes all samples there, with the machine and the settings")
+    parser.add_argument("--node", required=True, metavar="PROGRAM", help="built for release")
+    if loadgen:
+        parser.add_argument("--loadgen", required=True, metavar="PROGRAM", help="the same")
+    if valkey:
+        parser.add_argument("--valkey", default="valkey-server", metavar="COMMAND")
     if pins:
         parser.add_argument("--pin", metavar="SERVER/CLIENT", help="numbers of the processors that they have to themselves, such as 0/1")
     return parser
@@ -155,6 +172,11 @@ def options(description, pins=False):
 def pinned(chosen):
     """What to put before the commands of servers, and of clients. A node has as many threads as it has processors."""
     return [["taskset", "-c", cores] for cores in chosen.pin.split("/")] if chosen.pin else [[], []]
+
+
+def with_threads(node, count):
+    """How a node is started that has so many threads for connections at work, even with fewer processors."""
+    return ["env", "HYPERCACHE_ADAPTIVE_IO_THREADS=false", *shlex.split(node), f"--io-threads={count}"]
 
 
 def node_and_valkey(chosen):

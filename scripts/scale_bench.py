@@ -7,7 +7,6 @@ Shown are medians of rounds with the lowest and the highest. The node has its te
 import contextlib
 import pathlib
 import resource
-import shlex
 import subprocess
 import tempfile
 import time
@@ -143,7 +142,7 @@ def values(bench, chosen):
 def threads(bench, chosen):
     """What threads cost each other: of each other's requests, how many waited for the lock of a shard, and how long."""
     loads = [race.Load(f"{name} on several threads", mix, keys=KEYS) for name, mix in race.GENERATED.items()]
-    starts = {f"{number} threads": ("hypercache", [*shlex.split(chosen.node), f"--io-threads={number}"], None) for number in chosen.threads}
+    starts = {f"{number} threads": ("hypercache", race.with_threads(chosen.node, number), None) for number in chosen.threads}
     with started(starts) as servers:
         own = race.GeneratedRace(chosen.loadgen, servers, f"{chosen.threads[0]} threads", chosen.requests, threads=2)
         for server in servers.values():
@@ -152,8 +151,7 @@ def threads(bench, chosen):
         print(f"\n| threads for connections | {' | '.join(f'{load.name}, processor time' for load in loads)} | waited for a lock | for |\n{'| --- ' * 5}|")
         for name, server in servers.items():
             waits, waited = lock_waits(server)
-            with server.connect() as connection:
-                requests = int(connection.info("stats")["total_commands_processed"])
+            requests = server.commands_processed()
             cells = [own.cell(load, name, "processor") for load in loads]
             print(f"| {name} | {' | '.join(cells)} | {100 * waits / requests:.3f} % | {1e6 * waited / max(waits, 1):.1f} µs |")
     bench.samples |= own.samples
@@ -172,10 +170,7 @@ PARTS = {part.__name__: part for part in (pipelines, connections, idle, busy, st
 
 
 def main():
-    options = race.options(__doc__, pins=True)
-    options.add_argument("--node", required=True, metavar="COMMAND", help="built for release")
-    options.add_argument("--loadgen", required=True, metavar="PROGRAM", help="the same")
-    options.add_argument("--valkey", default="valkey-server", metavar="COMMAND")
+    options = race.options(__doc__, loadgen=True, valkey=True, pins=True)
     options.add_argument("--only", nargs="+", choices=PARTS, default=list(PARTS))
     options.add_argument("--rounds", type=int, default=3)
     options.add_argument("--requests", type=int, default=400_000, help="of each run, fewer without pipelining and of long values")

@@ -9,11 +9,8 @@ from local_server import Server
 
 
 def main():
-    options = race.options(__doc__, pins=True)
-    options.add_argument("--node", required=True, metavar="COMMAND", help="built for release")
-    options.add_argument("--loadgen", required=True, metavar="PROGRAM", help="the same")
+    options = race.options(__doc__, loadgen=True, valkey=True, pins=True)
     options.add_argument("--bare", required=True, metavar="PROGRAM", help="the example bare_server")
-    options.add_argument("--valkey", default="valkey-server", metavar="COMMAND")
     options.add_argument("--rounds", type=int, default=21)
     options.add_argument("--requests", type=int, default=400_000, help="an eighth of them is sent in each run")
     chosen = options.parse_args()

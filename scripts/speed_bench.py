@@ -84,7 +84,7 @@ def filled(chosen, servers):
             for command in FILL.values():
                 bench.send(server, race.Load("fill", command, 64, chosen.keys), 3 * chosen.keys)
     else:
-        bench, commands = race.GeneratedRace(chosen.loadgen, threads=chosen.client_threads, **among), race.GENERATED
+        bench, commands = race.GeneratedRace(chosen.loadgen, threads=chosen.client_threads, warmup=chosen.warmup, **among), race.GENERATED
         pipelines = chosen.pipelines or [1, 16, 64]
         for server in servers.values():
             fill(server, chosen.keys)
@@ -92,14 +92,12 @@ def filled(chosen, servers):
 
 
 def main():
-    options = race.options(__doc__, pins=True)
-    options.add_argument("--node", required=True, metavar="COMMAND", help="built for release")
-    options.add_argument("--loadgen", required=True, metavar="PROGRAM", help="the same")
+    options = race.options(__doc__, loadgen=True, valkey=True, pins=True)
     options.add_argument("--earlier", metavar="COMMAND", help="another build of the node, to be compared as well")
     options.add_argument("--redis", nargs="*", default=["redis-server"], metavar="COMMAND", help="one for each version, or none")
     options.add_argument("--io-threads", type=int, nargs="+", default=[2], help="that Valkey and Redis also run with, unless they are pinned")
     options.add_argument("--client-threads", type=int, default=1, help="of the load generator")
-    options.add_argument("--valkey", default="valkey-server", metavar="COMMAND")
+    options.add_argument("--warmup", type=float, default=0, metavar="SECONDS", help="for which its connections send before they are measured")
     options.add_argument("--rounds", type=int, default=5)
     options.add_argument("--requests", type=int, default=400_000, help="of each run, an eighth of them without pipelining")
     options.add_argument("--pipelines", type=int, nargs="+", help="requests at once; 1, 16 and 64, with --families or --only 16")

@@ -21,7 +21,6 @@ SETTINGS = {
 
 def main():
     options = race.options(__doc__)
-    options.add_argument("--node", required=True, metavar="PROGRAM")
     options.add_argument("--rounds", type=int, default=7)
     options.add_argument("--requests", type=int, default=1_000_000, help="of each run, an eighth of them without pipelining")
     options.add_argument("--pipelines", type=int, nargs="+", default=[1, 16])
@@ -36,10 +35,7 @@ def main():
         with race.ready(servers):
             bench = race.Race(servers, "telemetry off", chosen.requests)
             bench.run(loads, chosen.rounds)
-    print(f"{race.machine()}; {chosen.rounds} rounds; ratios to a node with telemetry off: median (lowest to highest)")
-    for measure in race.MEASURES:
-        print(f"\n{bench.table(loads, measure)}")
-    race.write(chosen, bench.rows())
+    bench.report(loads, chosen)
 
 
 if __name__ == "__main__":
