@@ -155,10 +155,12 @@ fn whoever_deletes_keys_here_and_there_may_write_again() {
     let left: u64 = client.text("DBSIZE").parse().unwrap();
     wait_for("memory is given back", || (node.resident_bytes() < before * 7 / 10).then_some(()));
     wait_for("writes are taken again", || (client.text("SET a 1") == "OK").then_some(()));
-    let told = wait_for("it is told", || {
-        node.lines("node").into_iter().find(|line| line["event.action"] == "memory-defragmented")
+    // A first pass may come while few keys are deleted yet.
+    wait_for("it is told", || {
+        node.lines("node").into_iter().find(|line| {
+            line["event.action"] == "memory-defragmented" && line["hypercache.keys"].as_u64() > Some(1000)
+        })
     });
-    assert!(told["hypercache.keys"].as_u64() > Some(1000), "{told}");
     let stats = client.text("INFO stats");
     assert!(stats.contains("active_defrag_hits:") && !stats.contains("active_defrag_hits:0"), "{stats}");
     assert_eq!(client.text("DBSIZE"), (left + 1).to_string(), "nothing else has gone");
