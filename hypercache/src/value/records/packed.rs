@@ -3,6 +3,7 @@
 use std::marker::PhantomData;
 
 use crate::value::counted::Counted;
+use crate::value::equality::same_bytes;
 use crate::value::records::Layout;
 use crate::value::records::Place;
 use crate::value::varint;
@@ -44,7 +45,7 @@ impl<L: Layout> Packed<L> {
     }
 
     pub(super) fn find(&self, key: &[u8]) -> Option<Place> {
-        self.placed().find(|(_, record)| L::key(record) == key).map(|(place, _)| place)
+        self.placed().find(|(_, record)| same_bytes(L::key(record), key)).map(|(place, _)| place)
     }
 
     pub(super) fn nth(&self, number: usize) -> Place {
