@@ -35,8 +35,9 @@ network:
   tcp_backlog: 511
   # Threads that serve connections. 0 (one for each core), or 1 to 1024.
   io_threads: 0
-  # Whether some of them rest while other programs take their processors, and the others serve their connections.
-  adaptive_io_threads: false
+  # Whether connections change threads under load: those whose packets arrive on one processor come together on one thread,
+  # and threads rest while other programs take their processors.
+  adaptive_io_threads: true
   # Longest single argument, such as a value. 1KB to 3GB.
   max_bulk_bytes: 512MB
   # Most bytes of unanswered input of one client; at least max_bulk_bytes. 64KB to 3GB.

@@ -143,13 +143,14 @@ BOARD = board(
         ),
         graph(
             "Connections",
-            "Those that wait stand in line for a key, as after BLPOP.",
+            "Those that wait stand in line for a key, as after BLPOP. Moved: to another I/O thread.",
             {
                 "{{node}} {{proto}}": gauge("hypercache_connections", "node", "proto"),
                 "{{node}} waiting": gauge("hypercache_blocked_clients", "node"),
                 "opened/s": rate("hypercache_connections_opened_total"),
+                "moved/s": rate("hypercache_connections_moved_total"),
             },
-            overrides=[beside("/opened/", "ops")],
+            overrides=[beside("/opened|moved/", "ops")],
             links=[to("errors", "node")],
         ),
     ],

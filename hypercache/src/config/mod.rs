@@ -108,7 +108,7 @@ pub struct Network {
     pub tcp_backlog: u32,
     /// Threads that serve connections; at least 1.
     pub io_threads: usize,
-    /// Whether some of them rest while other programs take their processors.
+    /// Whether connections change threads as the load and the machine suggest.
     pub adaptive_io_threads: bool,
     /// Longest single argument, in bytes.
     pub max_bulk_bytes: usize,
@@ -456,7 +456,7 @@ impl Default for Config {
                 tcp_keepalive: Duration::from_secs(300),
                 tcp_backlog: 511,
                 io_threads: std::thread::available_parallelism().map_or(1, usize::from),
-                adaptive_io_threads: false,
+                adaptive_io_threads: true,
                 max_bulk_bytes: 512 << 20,
                 max_query_buffer: 1 << 30,
                 max_inline_bytes: 64 << 10,

@@ -102,7 +102,7 @@ enum News {
     Stopping,
 }
 
-/// Serves a connection until it ends, or comes back because it is another thread's turn.
+/// Serves a connection until it ends, or comes back because its seat has to be renewed.
 ///
 /// There may be many that do nothing. So what they may wait for one day has no room in this future, but gets some when it comes to that.
 pub(super) fn serve<S>(
@@ -169,7 +169,7 @@ struct Connection<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
-    /// Why it has ended; none: it owes no reply, and another thread is to go on.
+    /// Why it has ended; none: it owes no reply, and it may be another thread's turn.
     async fn run(&mut self) -> Option<Ending> {
         let (client, shared) = (Arc::clone(&self.session.client), Arc::clone(&self.shared));
         let (stopping, is_target) = (Cell::new(false), Cell::new(false));
@@ -239,8 +239,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 },
                 Err(_) => return Some(Ending::Error),
             }
-            let is_foreign = shared.seating.thread_of(self.seat) != self.buffers.thread;
-            if is_foreign && progress == Progress::Read && !stopping.get() {
+            if shared.seating.is_revised(&self.seat) && progress == Progress::Read && !stopping.get() {
                 return None;
             }
             // Whoever sends without end gets one buffer's worth of the thread at a time; then the others have their turn.

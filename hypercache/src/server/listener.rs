@@ -16,8 +16,8 @@ use tokio::net::TcpStream;
 
 use crate::config;
 use crate::server::Shared;
+use crate::server::adaptation;
 use crate::server::connection::Admission;
-use crate::server::crowding;
 use crate::server::seating::Seat;
 use crate::server::worker::Arrival;
 use crate::server::worker::Worker;
@@ -44,7 +44,7 @@ pub struct Listener {
     /// For clients that know clusters.
     cluster: Option<TcpListener>,
     workers: Vec<Worker>,
-    /// Whether threads rest for want of processors.
+    /// Whether connections change threads.
     adapts: bool,
     shared: Arc<Shared>,
 }
@@ -80,7 +80,7 @@ impl Listener {
         let mut beside = tokio::task::JoinSet::new();
         if self.adapts {
             let threads = self.workers.iter().map(|worker| worker.id).collect();
-            beside.spawn(crowding::watch(Arc::clone(&self.shared.seating), threads));
+            beside.spawn(adaptation::watch(Arc::clone(&self.shared.seating), threads));
         }
         for number in 0.. {
             let accepted = tokio::select! {
@@ -121,7 +121,7 @@ impl Listener {
             return;
         }
         if let Ok(stream) = stream.into_std() {
-            let worker = &self.workers[self.shared.seating.thread_of(seat)];
+            let worker = &self.workers[seat.thread];
             // A thread that is gone takes none: the registration then ends here.
             drop(
                 worker

@@ -3,11 +3,11 @@
 //! Each I/O thread has a runtime of its own; commands run on the thread that read them. A connection stays on the thread it was given to, unless
 //! that rests for want of processors.
 
+mod adaptation;
 #[cfg(test)]
 mod admission_tests;
 pub mod certificates;
 pub mod connection;
-mod crowding;
 pub mod dispatch;
 pub mod listener;
 #[cfg(test)]

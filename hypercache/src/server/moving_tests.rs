@@ -148,6 +148,31 @@ async fn a_connection_takes_its_session_and_half_a_request_along() {
 }
 
 #[tokio::test]
+async fn connections_tell_where_their_packets_arrive_and_trade_threads() {
+    let mut here = rustix::thread::CpuSet::new();
+    let processor = rustix::thread::sched_getcpu();
+    here.set(processor);
+    rustix::thread::sched_setaffinity(None, &here).unwrap();
+    let server = Server::start();
+    let mut streams = [server.connect(false).await, server.connect(true).await];
+    let seating = &server.fixture.node.seating;
+    for (moves, threads) in [(vec![], [0, 1]), (vec![(0, 1), (1, 0)], [1, 0]), (vec![], [1, 0])] {
+        seating.revise(moves.into_iter().collect());
+        for (stream, thread) in streams.iter_mut().zip(threads) {
+            talk(stream, "PING\r\n", "+PONG\r\n").await;
+            talk(stream, "WHERE\r\n", &format!("io-{thread}")).await;
+        }
+        let mut told = Vec::from_iter(
+            seating.take_sightings().iter().map(|told| (told.seat, told.thread, told.processor)),
+        );
+        told.sort_unstable();
+        assert_eq!(told, [(0, threads[0], processor), (1, threads[1], processor)]);
+    }
+    assert_eq!(seating.moved(), 2);
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn nothing_is_lost_or_run_twice_while_connections_keep_moving() {
     const REQUESTS: usize = 20_000;
     let server = Server::start();

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use socket2::SockRef;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -31,6 +32,15 @@ const FAREWELL_TIME: Duration = Duration::from_secs(1);
 enum Transport {
     Plain(TcpStream),
     Encrypted(Box<TlsStream<TcpStream>>),
+}
+
+impl Transport {
+    fn socket(&mut self) -> &mut TcpStream {
+        match self {
+            Self::Plain(socket) => socket,
+            Self::Encrypted(stream) => stream.get_mut().0,
+        }
+    }
 }
 
 /// A connection that is ready to be served, by any thread.
@@ -83,10 +93,7 @@ impl Open {
     /// # Errors
     /// No descriptor is left. The thread that did so before goes on with it then, and wakes this one.
     pub(super) fn listen_here(&mut self) -> io::Result<()> {
-        let socket = match &mut self.transport {
-            Transport::Plain(socket) => socket,
-            Transport::Encrypted(stream) => stream.get_mut().0,
-        };
+        let socket = self.transport.socket();
         // An encrypted stream does not give its socket back, but lets it be replaced.
         *socket = TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())?;
         Ok(())
@@ -94,17 +101,26 @@ impl Open {
 
     /// Serves it until it ends, or comes back because it is another thread's turn.
     pub(super) async fn serve(mut self, shared: Arc<Shared>, buffers: Rc<Buffers>) -> Option<Self> {
-        self.conversation = match &mut self.transport {
-            Transport::Plain(stream) => connection::serve(stream, self.conversation, shared, buffers).await?,
-            Transport::Encrypted(stream) => {
-                let goes_on = connection::serve(&mut *stream, self.conversation, shared, buffers).await;
-                if goes_on.is_none() {
-                    // Without a farewell the client could not tell the end from an attack. It may have gone already.
-                    drop(timeout(FAREWELL_TIME, stream.shutdown()).await);
+        loop {
+            let (of_node, of_thread) = (Arc::clone(&shared), Rc::clone(&buffers));
+            self.conversation = match &mut self.transport {
+                Transport::Plain(stream) => {
+                    connection::serve(stream, self.conversation, of_node, of_thread).await?
                 }
-                goes_on?
+                Transport::Encrypted(stream) => {
+                    let goes_on =
+                        connection::serve(&mut *stream, self.conversation, of_node, of_thread).await;
+                    if goes_on.is_none() {
+                        // Without a farewell the client could not tell the end from an attack. It may have gone already.
+                        drop(timeout(FAREWELL_TIME, stream.shutdown()).await);
+                    }
+                    goes_on?
+                }
+            };
+            let processor = || SockRef::from(&*self.transport.socket()).cpu_affinity().ok();
+            if shared.seating.renew(&mut self.conversation.seat, processor) {
+                return Some(self);
             }
-        };
-        Some(self)
+        }
     }
 }

@@ -46,18 +46,15 @@ pub struct Buffers {
     /// Whether the thread refuses work.
     pub overload: Overload,
     pub(super) round: Round,
-    /// The number of the thread.
-    pub(super) thread: usize,
 }
 
 impl Buffers {
-    pub(super) fn new(thread: usize) -> Self {
+    pub(super) fn new() -> Self {
         Self {
             input: RefCell::new(vec![0; READ_BYTES].into_boxed_slice()),
             reply: RefCell::new(ReplyWriter::sharing(Protocol::Resp2)),
             overload: Overload::default(),
             round: Round::default(),
-            thread,
         }
     }
 }
@@ -100,8 +97,8 @@ impl Worker {
             {
                 Ok(runtime) => {
                     drop(tell.send(Ok(rustix::thread::gettid())));
-                    let (buffers, tasks) = (Rc::new(Buffers::new(number)), JoinSet::new());
-                    runtime.block_on(Serving { shared, buffers, others, tasks }.run(arrivals, drain));
+                    let (buffers, tasks) = (Rc::new(Buffers::new()), JoinSet::new());
+                    runtime.block_on(Serving { number, shared, buffers, others, tasks }.run(arrivals, drain));
                 }
                 Err(error) => drop(tell.send(Err(error))),
             }
@@ -125,6 +122,7 @@ type Others = Arc<[mpsc::WeakUnboundedSender<Arrival>]>;
 
 /// A thread from within.
 struct Serving {
+    number: usize,
     shared: Arc<Shared>,
     buffers: Rc<Buffers>,
     others: Others,
@@ -185,8 +183,8 @@ impl Serving {
 
     /// Has a connection served by the thread whose turn it is; by this one where that is ending.
     fn hand_on(&mut self, open: Open) {
-        let thread = self.shared.seating.thread_of(open.conversation.seat);
-        match self.others[thread].upgrade().filter(|_| thread != self.buffers.thread) {
+        let thread = open.conversation.seat.thread;
+        match self.others[thread].upgrade().filter(|_| thread != self.number) {
             // A thread receives for as long as anybody can send.
             Some(other) => drop(other.send(Arrival::Moved(open))),
             None => self.serve(open),

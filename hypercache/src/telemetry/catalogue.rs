@@ -295,6 +295,9 @@ catalogue! {
     GaugeDef IO_THREADS_ACTIVE [] Facade "hypercache_io_threads_active";
     "Threads that serve RESP connections: fewer than there are while other programs take their processors."
 
+    CounterDef CONNECTIONS_MOVED [] Facade "hypercache_connections_moved_total";
+    "Times that a RESP connection has gone to another I/O thread."
+
     GaugeDef CLIENTS_BLOCKED [] Facade "hypercache_blocked_clients";
     "Clients that wait for a key, as after BLPOP."
 

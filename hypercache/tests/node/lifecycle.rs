@@ -224,7 +224,7 @@ fn threads_rest_for_want_of_processors_and_serve_again() {
     let mut one = rustix::thread::CpuSet::new();
     one.set(rustix::thread::sched_getcpu());
     rustix::thread::sched_setaffinity(None, &one).unwrap();
-    let node = TestNode::configured("network: { io_threads: 2, adaptive_io_threads: true }\n");
+    let node = TestNode::configured("network: { io_threads: 2 }\n");
     let told = |threads: u64| {
         let mut lines = node.lines("node").into_iter();
         lines.find(|line| {

@@ -82,7 +82,7 @@ impl Bench {
             server,
             begin(registration, &self.shared),
             Arc::clone(&self.shared),
-            Rc::new(Buffers::new(0)),
+            Rc::new(Buffers::new()),
         );
         let talking = async {
             client.write_all(b"PING\r\nPING\r\n").await.unwrap();
@@ -155,7 +155,7 @@ async fn batches_for(connections: &[Vec<String>]) -> usize {
     let (fixture, executor, (_stop, stopping)) =
         (Fixture::new(), Arc::<Echoing>::default(), watch::channel(false));
     let shared = Arc::new(Shared::of(&fixture.node, executor.clone(), stopping));
-    let buffers = Rc::new(Buffers::new(0));
+    let buffers = Rc::new(Buffers::new());
     let talk = async |(values, port): (&Vec<String>, u16)| {
         let (mut client, server) = tokio::io::duplex(4 << 20);
         let set =
@@ -208,5 +208,5 @@ async fn a_reply_counts_as_unsent_for_as_long_as_it_is() {
         assert_eq!(counted.memory().unsent, 0);
         drop(client);
     };
-    tokio::join!(serve(server, begin(registration, &shared), shared, Rc::new(Buffers::new(0))), talking);
+    tokio::join!(serve(server, begin(registration, &shared), shared, Rc::new(Buffers::new())), talking);
 }

@@ -85,12 +85,12 @@ events! {
         commands: u64 as "hypercache.commands",
     };
 
-    /// Some I/O threads rest for want of processors, or all serve again.
+    /// Some I/O threads rest for want of processors, or all serve their own connections again.
     INFO Node ["process"] ["change"] success "threads.adjusted" "threads for connections adjusted"
     ThreadsAdjusted<'a> {
         /// How many serve now.
         active: usize as "hypercache.io_threads",
-        /// One of a fixed set: crowded, still_waiting, saturated, calm.
+        /// One of a fixed set: crowded, still_waiting, saturated, calm, retry, uneven.
         reason: &'a str as "event.reason",
     };
 

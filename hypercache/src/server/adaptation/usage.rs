@@ -19,42 +19,62 @@ pub(super) struct Usage {
     pub waiting: f64,
     /// What nobody used of the processors that they may run on; none where they have little to do, or the system does not tell.
     pub idle: Option<f64>,
+    /// The most that one of them had.
+    pub most_running: f64,
+    /// The least that one of them was ready for, whether it got it or not.
+    pub least_wanted: f64,
+}
+
+impl Usage {
+    /// Whether it matters where the threads run.
+    pub(super) fn is_busy(&self) -> bool {
+        self.running + self.waiting >= BUSY
+    }
 }
 
 /// Remembers the last look.
 pub(super) struct Meter {
-    threads: Vec<File>,
+    /// With the seconds for which each had run and waited.
+    threads: Vec<(File, (f64, f64))>,
     looked: Instant,
-    /// Sums so far, in seconds.
-    totals: Usage,
+    idle_seconds: Option<f64>,
 }
 
 impl Meter {
     /// For these threads of the process; none where the system keeps no such figures.
     pub(super) fn open(threads: &[Pid]) -> Option<Self> {
-        let open = |thread: &Pid| File::open(format!("/proc/self/task/{thread}/schedstat")).ok();
+        let open = |thread: &Pid| {
+            let file = File::open(format!("/proc/self/task/{thread}/schedstat")).ok()?;
+            thread_seconds(&file).map(|seconds| (file, seconds))
+        };
         let threads = threads.iter().map(open).collect::<Option<_>>()?;
-        Some(Self { threads, looked: Instant::now(), totals: Usage::default() })
+        Some(Self { threads, looked: Instant::now(), idle_seconds: None })
     }
 
     /// Takes a look.
     pub(super) fn read(&mut self) -> Usage {
         let seconds = std::mem::replace(&mut self.looked, Instant::now()).elapsed().as_secs_f64();
-        let (before, now) = (std::mem::take(&mut self.totals), &mut self.totals);
-        for (running, waiting) in self.threads.iter().filter_map(thread_seconds) {
-            now.running += running;
-            now.waiting += waiting;
-        }
         let rate = |(now, before): (f64, f64)| (now - before).max(0.0) / seconds;
-        let (running, waiting) = (rate((now.running, before.running)), rate((now.waiting, before.waiting)));
-        if running + waiting >= BUSY
+        let mut usage = Usage { least_wanted: 1.0, ..Usage::default() };
+        for (file, before) in &mut self.threads {
+            let now = thread_seconds(file).unwrap_or(*before);
+            let (running, waiting) = (rate((now.0, before.0)), rate((now.1, before.1)));
+            *before = now;
+            usage.running += running;
+            usage.waiting += waiting;
+            usage.most_running = usage.most_running.max(running);
+            usage.least_wanted = usage.least_wanted.min(running + waiting);
+        }
+        let before = self.idle_seconds.take();
+        if usage.is_busy()
             && let Ok(allowed) = rustix::thread::sched_getaffinity(None)
             && let Ok(page) = std::fs::read_to_string("/proc/stat")
         {
             let ticks = idle_ticks(&page, &allowed);
-            now.idle = ticks.map(|ticks| ticks as f64 / rustix::param::clock_ticks_per_second() as f64);
+            self.idle_seconds =
+                ticks.map(|ticks| ticks as f64 / rustix::param::clock_ticks_per_second() as f64);
         }
-        Usage { running, waiting, idle: now.idle.zip(before.idle).map(rate) }
+        Usage { idle: self.idle_seconds.zip(before).map(rate), ..usage }
     }
 }
 
