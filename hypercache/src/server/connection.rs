@@ -239,12 +239,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 },
                 Err(_) => return Some(Ending::Error),
             }
-            if shared.seating.is_revised(&self.seat) && progress == Progress::Read && !stopping.get() {
-                return None;
-            }
             // Whoever sends without end gets one buffer's worth of the thread at a time; then the others have their turn.
             if std::mem::take(&mut self.filled) || progress == Progress::Run {
                 tokio::task::yield_now().await;
+            }
+            if shared.seating.is_revised(&self.seat) && progress == Progress::Read && !stopping.get() {
+                return None;
             }
         }
     }
