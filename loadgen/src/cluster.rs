@@ -19,6 +19,7 @@ use crate::operation::Operation;
 use crate::plan::Admission;
 use crate::request::Generator;
 use crate::request::write_command;
+use crate::slots::Address;
 use crate::slots::SlotMap;
 use crate::slots::address;
 use crate::slots::slot_of;
@@ -38,14 +39,16 @@ const MAP_PATIENCE: Duration = Duration::from_millis(500);
 pub struct ClusterClient {
     admission: Admission,
     /// The node that was asked first; it gets what concerns no key.
-    home: String,
+    home: Address,
     map: SlotMap,
-    connections: BTreeMap<String, RespConnection>,
+    connections: BTreeMap<Address, RespConnection>,
     /// Whether a node has said or shown that the map is old.
     stale: bool,
     asked: Instant,
     /// Requests of the group that got no answer.
     lost: u64,
+    /// The requests of the group; kept from group to group for its memory.
+    out: Vec<u8>,
 }
 
 /// A request on its way.
@@ -55,7 +58,7 @@ struct Letter {
     number: usize,
     /// Where its bytes are.
     bytes: Range<usize>,
-    node: String,
+    node: Address,
     /// Whether the node has to be told that the slot is on its way there.
     asking: bool,
 }
@@ -77,9 +80,18 @@ impl ClusterClient {
     pub async fn open(target: &str, admission: &Admission, deadline: Instant) -> Result<Self, LinkError> {
         let mut connection = RespConnection::open(target, admission, deadline).await?;
         let map = ask_map(&mut connection, target, deadline).await?;
-        let connections = BTreeMap::from([(target.to_owned(), connection)]);
-        let (admission, home) = (admission.clone(), target.to_owned());
-        Ok(Self { admission, home, map, connections, stale: false, asked: Instant::now(), lost: 0 })
+        let (admission, home) = (admission.clone(), Address::from(target));
+        let connections = BTreeMap::from([(home.clone(), connection)]);
+        Ok(Self {
+            admission,
+            home,
+            map,
+            connections,
+            stale: false,
+            asked: Instant::now(),
+            lost: 0,
+            out: Vec::new(),
+        })
     }
 
     /// Sends each request of the group to the node that has its key, and collects the answers; what a node does not answer counts as
@@ -97,13 +109,14 @@ impl ClusterClient {
             self.refresh(deadline).await?;
         }
         self.lost = 0;
-        let mut out = Vec::new();
+        let mut out = std::mem::take(&mut self.out);
+        out.clear();
         let mut letters: Vec<Letter> = Vec::with_capacity(exchange.operations.len());
         for (number, operation) in exchange.operations.iter().enumerate() {
             let start = out.len();
             generator.write_resp(*operation, &mut out);
             let key = operation.key_position().and_then(|position| argument(&out[start..], position));
-            let node = key.and_then(|key| self.map.node(slot_of(key))).unwrap_or(&self.home).to_owned();
+            let node = key.and_then(|key| self.map.node(slot_of(key))).unwrap_or(&self.home).clone();
             letters.push(Letter { number, bytes: start..out.len(), node, asking: false });
         }
         let mut answers = vec![None; letters.len()];
@@ -126,6 +139,9 @@ impl ClusterClient {
         }
         exchange.unanswered = self.lost;
         exchange.sent = out.len() as u64;
+        if out.capacity() <= Exchange::KEEP_BYTES {
+            self.out = out;
+        }
         exchange.received = self.connections.values_mut().map(RespConnection::take_received).sum();
         if self.connections.is_empty() { Err(LinkError::Closed) } else { Ok(()) }
     }
@@ -133,18 +149,18 @@ impl ClusterClient {
     /// Sends letters to all their nodes at the same time; gives those that have to go elsewhere.
     async fn deliver(
         &mut self,
-        letters: Vec<Letter>,
+        mut letters: Vec<Letter>,
         bytes: &[u8],
         trace: Option<Trace>,
         round: Round<'_>,
         deadline: Instant,
     ) -> Vec<Letter> {
-        let mut by_node: BTreeMap<String, Vec<Letter>> = BTreeMap::new();
-        for letter in letters {
-            by_node.entry(letter.node.clone()).or_default().push(letter);
-        }
+        // Those for one node keep their order.
+        letters.sort_by(|one, other| one.node.cmp(&other.node));
+        let by_node = letters.chunk_by(|one, other| one.node == other.node);
         let round = Mutex::new(round);
-        let deliveries = by_node.iter().map(|(node, letters)| {
+        let deliveries = by_node.clone().map(|letters| {
+            let node = &letters[0].node;
             let connection = self.connections.remove(node);
             let (admission, round) = (&self.admission, &round);
             async move {
@@ -159,17 +175,17 @@ impl ClusterClient {
         let delivered = join_all(deliveries).await;
         let Round { operations, answers, redirected, moved, .. } = round.into_inner();
         self.stale |= moved;
-        for ((node, letters), connection) in by_node.into_iter().zip(delivered) {
+        for (letters, connection) in by_node.zip(delivered) {
             let error = match connection {
                 Ok(connection) => {
-                    self.connections.insert(node, connection);
+                    self.connections.insert(letters[0].node.clone(), connection);
                     continue;
                 }
                 Err(error) => error,
             };
             // Somebody else may have its slots soon.
             self.stale = true;
-            for Letter { number, .. } in letters {
+            for &Letter { number, .. } in letters {
                 if answers[number].is_none() && redirected.iter().all(|letter| letter.number != number) {
                     answers[number] = Some(Answer::failed(operations[number], error.label(), Instant::now()));
                     self.lost += 1;
@@ -197,7 +213,7 @@ impl ClusterClient {
     /// Asks one node after the other for the map, until one tells it.
     async fn refresh(&mut self, deadline: Instant) -> Result<(), LinkError> {
         self.asked = Instant::now();
-        let mut nodes: Vec<String> = self.map.nodes().map(str::to_owned).collect();
+        let mut nodes: Vec<Address> = self.map.nodes().cloned().collect();
         nodes.push(self.home.clone());
         nodes.sort_unstable();
         nodes.dedup();
@@ -252,7 +268,7 @@ async fn hand_over(
     round: &Mutex<Round<'_>>,
     deadline: Instant,
 ) -> Result<(), LinkError> {
-    let mut out = Vec::new();
+    let mut out = Vec::with_capacity(letters.iter().map(|letter| letter.bytes.len()).sum());
     // What the replies answer; none is for what goes ahead of a request.
     let mut expected: Vec<Option<&Letter>> = Vec::with_capacity(letters.len() + 1);
     let trace = trace.filter(|_| connection.takes_traces);
@@ -286,7 +302,7 @@ impl Round<'_> {
         {
             let asking = kind == Kind::Error(b"ASK");
             self.moved |= !asking;
-            self.redirected.push(Letter { node, asking, ..letter.clone() });
+            self.redirected.push(Letter { node: node.into(), asking, ..letter.clone() });
             return;
         }
         let request = (letter.number, self.operations[letter.number]);

@@ -52,7 +52,7 @@ pub struct Exchange {
 
 impl Exchange {
     /// Memory kept for the next group; a larger buffer is given back.
-    const KEEP_BYTES: usize = 1024 * 1024;
+    pub const KEEP_BYTES: usize = 1024 * 1024;
 
     /// Draws a group of `size` requests.
     pub fn draw(&mut self, generator: &mut Generator, size: usize) {

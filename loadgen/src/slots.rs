@@ -1,5 +1,7 @@
 //! Which node of a cluster has which keys, as clients of Redis Cluster know it.
 
+use std::sync::Arc;
+
 use hypercache::resp::frame::Frame;
 
 /// How many slots there are.
@@ -15,23 +17,23 @@ pub fn slot_of(key: &[u8]) -> u16 {
     crc16(tag().unwrap_or(key)) % SLOTS
 }
 
-/// CRC-16/XMODEM.
+/// CRC-16/XMODEM, a byte at a time: the remainder of x^16 + x^12 + x^5 + 1 needs no table.
 fn crc16(bytes: &[u8]) -> u16 {
     bytes.iter().fold(0, |crc, byte| {
-        (0..8).fold(
-            crc ^ u16::from(*byte) << 8,
-            |crc, _| {
-                if crc & 0x8000 == 0 { crc << 1 } else { crc << 1 ^ 0x1021 }
-            },
-        )
+        let top = crc >> 8 ^ u16::from(*byte);
+        let quotient = top ^ top >> 4;
+        crc << 8 ^ quotient << 12 ^ quotient << 5 ^ quotient
     })
 }
+
+/// Where a node is reached, as `host:port`; each request has a copy.
+pub type Address = Arc<str>;
 
 /// Runs of slots, and the address of whoever answers for each.
 #[derive(Debug, Default)]
 pub struct SlotMap {
     /// First and last slot, in ascending order.
-    runs: Vec<(u16, u16, String)>,
+    runs: Vec<(u16, u16, Address)>,
 }
 
 impl SlotMap {
@@ -44,19 +46,19 @@ impl SlotMap {
     }
 
     /// The address of the node that answers for a slot, as far as is known.
-    pub fn node(&self, slot: u16) -> Option<&str> {
+    pub fn node(&self, slot: u16) -> Option<&Address> {
         let after = self.runs.partition_point(|(first, ..)| *first <= slot);
         let (_, last, node) = self.runs.get(after.checked_sub(1)?)?;
         (slot <= *last).then_some(node)
     }
 
     /// The addresses of all nodes; some may come more than once.
-    pub fn nodes(&self) -> impl Iterator<Item = &str> {
-        self.runs.iter().map(|(_, _, node)| node.as_str())
+    pub fn nodes(&self) -> impl Iterator<Item = &Address> {
+        self.runs.iter().map(|(_, _, node)| node)
     }
 }
 
-fn run(entry: &Frame, asked: &str) -> Option<(u16, u16, String)> {
+fn run(entry: &Frame, asked: &str) -> Option<(u16, u16, Address)> {
     let Frame::Array(parts) = entry else { return None };
     let [Frame::Integer(first), Frame::Integer(last), Frame::Array(leader), ..] = parts.as_slice() else {
         return None;
@@ -67,7 +69,7 @@ fn run(entry: &Frame, asked: &str) -> Option<(u16, u16, String)> {
         _ => "",
     };
     let slot = |slot: i64| u16::try_from(slot).ok().filter(|slot| *slot < SLOTS);
-    Some((slot(*first)?, slot(*last)?, address(host, &port.to_string(), asked)))
+    Some((slot(*first)?, slot(*last)?, address(host, &port.to_string(), asked).into()))
 }
 
 /// An address as nodes tell it; one that does not know its own host is where it was asked.
@@ -105,7 +107,7 @@ mod tests {
             *3\r\n:0\r\n:100\r\n*2\r\n$-1\r\n:7000\r\n*3\r\n:101\r\n:8000\r\n*2\r\n$1\r\nh\r\n:7002\r\n";
         let (frame, _) = decode(told, &FrameLimits::default()).unwrap().unwrap();
         let map = SlotMap::read(&frame, "seed:1").unwrap();
-        let nodes = [0, 100, 101, 8001, 16_383].map(|slot| map.node(slot));
+        let nodes = [0, 100, 101, 8001, 16_383].map(|slot| map.node(slot).map(|node| &**node));
         assert_eq!(nodes, [Some("seed:7000"), Some("seed:7000"), Some("h:7002"), None, Some("[::1]:7001")]);
         assert!(SlotMap::read(&Frame::Array(Vec::new()), "a:1").is_none());
         assert!(SlotMap::read(&Frame::Null, "a:1").is_none());
