@@ -16,33 +16,38 @@ pub fn partition_of(slot: u16, bits: u32) -> usize {
 
 /// What stands between the first `{` and the first `}` after it, unless nothing does.
 pub fn hash_tag(key: &[u8]) -> Option<&[u8]> {
-    let begin = key.iter().position(|byte| *byte == b'{')? + 1;
+    let begin = memchr::memchr(b'{', key)? + 1;
     let length = key[begin..].iter().position(|byte| *byte == b'}')?;
     (length > 0).then(|| &key[begin..begin + length])
 }
 
-/// CRC-16/XMODEM: polynomial 0x1021, beginning with 0.
+/// CRC-16/XMODEM: polynomial 0x1021, beginning with 0. Eight bytes are looked up side by side (slicing-by-8; Kounavis and Berry, ISCC 2005).
 fn crc16(bytes: &[u8]) -> u16 {
-    bytes.iter().fold(0, |crc, byte| crc << 8 ^ TABLE[usize::from(crc >> 8 ^ u16::from(*byte))])
+    let (slices, rest) = bytes.as_chunks::<SLICE>();
+    let crc = slices.iter().fold(0, |crc: u16, slice| {
+        let slice = (u64::from_be_bytes(*slice) ^ u64::from(crc) << 48).to_le_bytes();
+        slice.iter().zip(&TABLES).fold(0, |sum, (byte, table)| sum ^ table[usize::from(*byte)])
+    });
+    rest.iter().fold(crc, |crc, byte| crc << 8 ^ TABLES[0][usize::from(crc >> 8 ^ u16::from(*byte))])
 }
 
-const TABLE: [u16; 256] = table();
+const SLICE: usize = 8;
 
-const fn table() -> [u16; 256] {
-    let mut table = [0; 256];
+/// By `n` and a byte, the sum of that byte with `n` zeros behind it.
+static TABLES: [[u16; 256]; SLICE] = {
+    let mut tables = [[0; 256]; SLICE];
     let mut byte = 0;
     while byte < 256 {
-        let mut crc = (byte as u16) << 8;
-        let mut bit = 0;
-        while bit < 8 {
+        let (mut crc, mut bit) = ((byte as u16) << 8, 0);
+        while bit < 8 * SLICE {
             crc = if crc & 0x8000 == 0 { crc << 1 } else { crc << 1 ^ 0x1021 };
+            tables[bit / 8][byte] = crc;
             bit += 1;
         }
-        table[byte] = crc;
         byte += 1;
     }
-    table
-}
+    tables
+};
 
 #[cfg(test)]
 mod tests {
@@ -53,6 +58,15 @@ mod tests {
         assert_eq!(crc16(b"123456789"), 0x31C3);
         assert_eq!(slot_of(b"123456789"), 12_739);
         assert_eq!(slot_of(b""), 0);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn the_sum_is_the_remainder_of_a_division_bit_by_bit(bytes: Vec<u8>) {
+            let step = |crc: u16, _| if crc & 0x8000 == 0 { crc << 1 } else { crc << 1 ^ 0x1021 };
+            let divided = bytes.iter().fold(0, |crc, byte| (0..8).fold(crc ^ u16::from(*byte) << 8, step));
+            proptest::prop_assert_eq!(crc16(&bytes), divided);
+        }
     }
 
     #[test]
