@@ -134,7 +134,7 @@ BOARD = board(
         durations(
             "p99 of the wait for copies",
             "What a reply to a write waits for other nodes.",
-            {"{{node}}": quantile(0.99, "hypercache_replication_wait_seconds", "node")},
+            {"{{node}}": quantile(0.99, "hypercache_copies_wait_seconds", "node")},
         ),
     ],
     [

@@ -7,6 +7,7 @@ pub mod agreement;
 #[cfg(test)]
 mod fixture;
 pub mod gossip;
+pub mod host;
 pub mod identity;
 pub mod lease;
 pub mod map;

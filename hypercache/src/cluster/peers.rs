@@ -9,6 +9,7 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde::Serialize;
 use thiserror::Error;
+use tokio::runtime::Handle;
 
 use crate::cluster::NodeId;
 use crate::telemetry::TraceContext;
@@ -109,6 +110,11 @@ impl Lane {
     /// Every one.
     pub const ALL: [Self; 4] = [Self::Control, Self::Data, Self::Replication, Self::Bulk];
 
+    /// Whether its requests come with those of clients, and as often.
+    pub fn is_hot(self) -> bool {
+        matches!(self, Self::Data | Self::Replication)
+    }
+
     /// The word for it.
     pub fn word(self) -> &'static str {
         match self {
@@ -138,12 +144,18 @@ pub type Answer<E> = Pin<Box<dyn Future<Output = Result<Bytes, E>> + Send>>;
 
 /// Asks other nodes. Requests to one node overtake each other: whoever needs an order waits for the answer.
 pub trait Peers: Debug + Send + Sync {
-    /// Sends a request. The future may be awaited on any runtime, and may be given up.
+    /// Sends a request. The future may be awaited on any runtime, and may be given up. What clients wait for (`Lane::is_hot`) is written, and its
+    /// answer read, by the runtime that this is called on, which must not be blocked for it.
     fn call(&self, to: NodeId, request: Request) -> Answer<CallError>;
 }
 
 /// Answers the requests of one kind. An error, in words, refuses the request.
 pub trait Respond: Send + Sync {
-    /// Takes a request in. The future runs on the cluster's runtime and must not block it.
+    /// Takes a request in. This and the future run on the cluster's runtime or at `home`, and must not block.
     fn respond(&self, from: NodeId, request: Request) -> Answer<String>;
+
+    /// The runtime on which one more connection of a node with requests of this kind is best read and written; none: the cluster's.
+    fn home(&self, _from: NodeId, _kind: Kind) -> Option<Handle> {
+        None
+    }
 }

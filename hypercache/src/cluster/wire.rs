@@ -1,9 +1,10 @@
 //! How nodes talk to each other: requests and answers in frames over TCP. Each node calls those that it wants something of, with a
-//! connection for each lane.
+//! connection for each lane. For what clients wait for each runtime has connections of its own, so that no other thread has to be woken.
 
 pub mod conversation;
 pub mod frame;
 pub mod hello;
+mod hosting;
 pub mod line;
 pub mod pending;
 pub mod stream;
@@ -64,6 +65,8 @@ const BACKOFF: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(1
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Connections of others that may be open at the same time.
 const CONNECTIONS_MAX: usize = 4096;
+/// Runtimes that have a connection of their own to a node for a lane; further ones share that of the cluster's runtime.
+pub const OWN_LINES_MAX: usize = 16;
 /// Why a node cannot be called of which neither the agreement nor gossip has told yet.
 const UNHEARD_OF: &str = "nobody knows yet where it is reached";
 
@@ -100,7 +103,16 @@ impl Speaker {
     }
 }
 
-type Lines = BTreeMap<(NodeId, Lane), Arc<Line>>;
+type Lines = BTreeMap<(NodeId, Lane), Vec<Arc<Line>>>;
+
+/// Closes a line when nobody serves it any more: its runtime may end before others do.
+struct Served(Arc<Line>);
+
+impl Drop for Served {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
 
 struct Inner {
     speaker: Speaker,
@@ -130,7 +142,7 @@ impl fmt::Debug for Wire {
 }
 
 impl Wire {
-    /// Begins to listen. Connections are served on the runtime that this is called on.
+    /// Begins to listen. What is served nowhere else is served on the runtime that this is called on.
     pub fn start(speaker: Speaker, connector: Arc<dyn Connector>, listener: Box<dyn Listener>) -> Self {
         let runtime = Handle::current();
         let wire = Self {
@@ -174,41 +186,55 @@ impl Wire {
 
     /// Ends all ways to other nodes: whoever waits for an answer is told that there is none.
     pub fn close(&self) {
-        self.inner.lines.load().values().for_each(|line| line.close());
+        self.inner.lines.load().values().flatten().for_each(|line| line.close());
     }
 
     /// Tells all who wait for an answer of a node that there is none, and sends it nothing more of what was on its way, but for signs of life.
     pub fn give_up_on(&self, node: NodeId) {
-        let lines = self.inner.lines.load();
-        let waited_for = lines.iter().filter(|((to, lane), _)| *to == node && *lane != Lane::Control);
-        waited_for.for_each(|(_, line)| line.give_up_on_node());
+        self.for_lines_to(node, |line| {
+            if line.lane != Lane::Control {
+                line.give_up_on_node();
+            }
+        });
     }
 
     /// A node that calls can be called.
     fn meet(&self, node: NodeId) {
-        let lines = self.inner.lines.load();
-        lines.iter().filter(|((to, _), _)| *to == node).for_each(|(_, line)| line.is_there.notify_waiters());
+        self.for_lines_to(node, |line| line.is_there.notify_waiters());
     }
 
+    fn for_lines_to(&self, node: NodeId, act: impl Fn(&Line)) {
+        self.inner.lines.load().values().flatten().filter(|line| line.to == node).for_each(|line| act(line));
+    }
+
+    /// The caller's way to a node.
     fn line(&self, to: NodeId, lane: Lane) -> Arc<Line> {
-        if let Some(line) = self.inner.lines.load().get(&(to, lane)) {
-            return Arc::clone(line);
-        }
-        // One at a time: a way has one task that serves it.
-        let _known = self.inner.known.lock();
-        let mut lines = Lines::clone(&self.inner.lines.load());
-        if let Some(line) = lines.get(&(to, lane)) {
-            return Arc::clone(line);
-        }
-        let line = Arc::new(Line::new(to, lane, Arc::clone(&self.inner.tally)));
-        lines.insert((to, lane), Arc::clone(&line));
-        self.inner.lines.store(Arc::new(lines));
-        self.inner.runtime.spawn(self.clone().serve(Arc::clone(&line)));
-        line
+        let own = Handle::try_current().ok().filter(|_| lane.is_hot());
+        // The line, or else the runtime that is to serve a new one.
+        let find = |lines: &Lines| {
+            let lines = lines.get(&(to, lane)).map_or(&[][..], Vec::as_slice);
+            let on = |runtime: &Handle| lines.iter().find(|line| line.runtime == runtime.id());
+            let own = own.as_ref().filter(|own| lines.len() < OWN_LINES_MAX || on(own).is_some());
+            let runtime = own.unwrap_or(&self.inner.runtime);
+            on(runtime).cloned().ok_or_else(|| runtime.clone())
+        };
+        find(&self.inner.lines.load()).unwrap_or_else(|_| {
+            // One at a time: a way has one task that serves it.
+            let _known = self.inner.known.lock();
+            let mut lines = Lines::clone(&self.inner.lines.load());
+            find(&lines).unwrap_or_else(|runtime| {
+                let line = Arc::new(Line::new(to, lane, runtime.id(), Arc::clone(&self.inner.tally)));
+                lines.entry((to, lane)).or_default().push(Arc::clone(&line));
+                self.inner.lines.store(Arc::new(lines));
+                runtime.spawn(self.clone().serve(Served(Arc::clone(&line))));
+                line
+            })
+        })
     }
 
     /// Connects a way when it is wanted, and again when the connection has ended.
-    async fn serve(self, line: Arc<Line>) {
+    async fn serve(self, served: Served) {
+        let line = &served.0;
         let mut backoff = BACKOFF[0];
         let mut last_reason = String::new();
         loop {
@@ -300,13 +326,10 @@ impl Wire {
         match timeout(HELLO_TIME, hello::answer(&mut stream, &me, &speaker.key)).await {
             Ok(Ok(other)) => {
                 self.meet(other.node);
-                // How a connection ends is told by who has opened it.
-                let responders = Arc::clone(&self.inner.responders);
-                let mut conversation = Conversation::new(stream, other.node, responders);
-                tokio::select! {
-                    _ = &mut conversation => {}
-                    () = self.inner.leaving.cancelled() => drop(conversation.take_leave().await),
-                }
+                let responders = &self.inner.responders;
+                let conversation = Conversation::new(stream, other.node, Arc::clone(responders));
+                let home = responders.home(other.node, other.lane);
+                hosting::hold(conversation, home, self.inner.leaving.clone()).await;
                 Ok(())
             }
             Ok(Err(HelloError::Connection(_))) => Ok(()),

@@ -35,6 +35,7 @@ impl Membership {
             peers: Arc::clone(&self.peers),
             durability: Arc::clone(&state.durability),
             waiters: Arc::clone(&state.waiters),
+            disposal: state.disposal.clone(),
         })?;
         state.registry.pass_on_by(Arc::clone(&replication) as _);
         state.durability.set_replication(Arc::clone(&replication));

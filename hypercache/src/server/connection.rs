@@ -29,8 +29,7 @@ use tokio::io::AsyncWrite;
 
 use crate::command::Command;
 use crate::command::ReplyError;
-use crate::command::context::Place;
-use crate::command::context::ahead;
+use crate::command::context::ahead::Lookahead;
 use crate::command::context::wait::Unserved;
 use crate::command::spec::NodeCommand;
 use crate::command::spec::Run;
@@ -51,7 +50,6 @@ use crate::engine::pause;
 use crate::engine::session::ReplyMode;
 use crate::engine::transaction;
 use crate::resp::ReplyWriter;
-use crate::resp::request::KeysAhead;
 use crate::resp::request::Parser;
 use crate::resp::request::ProtocolError;
 use crate::resp::written::Written;
@@ -363,7 +361,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let arrived = Instant::now();
         self.session.begin_batch(arrived);
         let (mut commands, mut last) = (0, self.session.client.last_command());
-        let mut expected = 0;
+        let mut lookahead = Lookahead::default();
         // Whoever passes its limit runs nothing more of its batch.
         let most = match self.session.client.output_limit().hard_bytes {
             0 => REPLY_BYTES_MAX,
@@ -389,13 +387,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 cold_path();
                 self.session.client.note_query_bytes(self.parser.in_hand(input));
             }
-            if commands >= expected
-                && let Some(place) = command.place_of_only_key(args)
-                && self.parser.unread(input) > 0
-            {
-                expected = commands + ahead::TOGETHER as u32;
-                self.look_ahead(input, place);
-            }
+            lookahead.step(command, (&self.parser, input), &self.shared.registry, self.session.store);
             let call = Call { command, args, received: arrived, position: commands };
             commands += 1;
             last = command.id;
@@ -424,21 +416,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         self.session.end_batch(commands);
         self.note(last, commands, (received, self.parser.unread(input)), reply.len());
         progress
-    }
-
-    /// Has the entries brought that the next requests are about, which likely have their keys at this place among the arguments.
-    #[inline(never)]
-    fn look_ahead(&self, input: &[u8], place: usize) {
-        let mut keys = KeysAhead::new(&input[input.len() - self.parser.in_hand(input)..], place);
-        let Some(store) = self.shared.registry.get(self.session.store) else { return };
-        let (mut places, mut count) = ([Place::default(); ahead::TOGETHER], 0);
-        while count < ahead::TOGETHER
-            && let Some(key) = keys.next()
-        {
-            places[count] = Place::within(store, key);
-            count += 1;
-        }
-        ahead::expect(&self.shared.registry, &places[..count]);
     }
 
     /// Whether `CLIENT PAUSE` concerns a command, and if so whether it may change data. What is only queued for `EXEC`

@@ -1,7 +1,6 @@
 //! The socket of an open connection, encrypted or not, and how it is taken to another thread.
 
 use std::io;
-use std::os::fd::AsFd;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +22,7 @@ use crate::telemetry::events::tls::HandshakeFailed;
 use crate::tls::door::Door;
 use crate::tls::door::Opened;
 use crate::tls::door::agreed;
+use crate::tls::nodes::Connection as _;
 
 /// What a client is told that does not encrypt where it has to.
 const HINT: &[u8] = b"-ERR this port takes TLS connections only (redis-cli --tls)\r\n";
@@ -93,10 +93,7 @@ impl Open {
     /// # Errors
     /// No descriptor is left. The thread that did so before goes on with it then, and wakes this one.
     pub(super) fn listen_here(&mut self) -> io::Result<()> {
-        let socket = self.transport.socket();
-        // An encrypted stream does not give its socket back, but lets it be replaced.
-        *socket = TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())?;
-        Ok(())
+        self.transport.socket().listen_here()
     }
 
     /// Serves it until it ends, or comes back because it is another thread's turn.

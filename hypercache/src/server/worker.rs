@@ -159,6 +159,8 @@ impl Serving {
         if tokio::time::timeout(drain, all).await.is_err() {
             self.tasks.shutdown().await;
         }
+        // This thread's lines to other nodes tell there who has gone, so that nothing is taken from a list for them.
+        tokio::task::yield_now().await;
     }
 
     fn receive(&mut self, arrival: Arrival) {

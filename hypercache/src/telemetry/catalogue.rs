@@ -139,9 +139,6 @@ catalogue! {
     CounterDef REPLICATION_BYTES ["direction"] Facade "hypercache_replication_bytes_total";
     "Bytes of messages with changes to nodes that have copies (sent), and from their leaders (received)."
 
-    HistogramDef REPLICATION_WAIT [] Facade "hypercache_replication_wait_seconds" buckets &LATENCY_SECONDS;
-    "Time that replies waited for nodes that have copies."
-
     CounterDef REPLICATION_COPIES ["outcome"] Facade "hypercache_replication_copies_total";
     "Copies of whole partitions, for nodes that had missed too much: sent, failed (and tried again), or taken in here."
 

@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::io;
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Context;
@@ -20,6 +21,7 @@ use thiserror::Error;
 use tokio::io::AsyncRead;
 use tokio::io::AsyncWrite;
 use tokio::io::ReadBuf;
+use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::TlsStream;
@@ -65,9 +67,23 @@ impl Nodes {
 }
 
 /// What carries the bytes between two nodes.
-pub trait Connection: AsyncRead + AsyncWrite + Debug + Send + Unpin {}
+pub trait Connection: AsyncRead + AsyncWrite + Debug + Send + Unpin {
+    /// Has the runtime that this is called on hear of it from now on, where that makes a difference.
+    ///
+    /// # Errors
+    /// No descriptor is left. The runtime that did so before goes on with it then, and wakes this one.
+    fn listen_here(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
 
-impl<C: AsyncRead + AsyncWrite + Debug + Send + Unpin> Connection for C {}
+impl Connection for TcpStream {
+    fn listen_here(&mut self) -> io::Result<()> {
+        // An encrypted stream does not give its socket back, but lets it be replaced.
+        *self = Self::from_std(self.as_fd().try_clone_to_owned()?.into())?;
+        Ok(())
+    }
+}
 
 /// A connection between nodes.
 #[derive(Debug)]
@@ -140,6 +156,14 @@ fn explained(error: io::Error) -> io::Error {
 }
 
 impl NodeStream {
+    /// What carries it.
+    pub fn connection(&mut self) -> &mut dyn Connection {
+        match self {
+            Self::Plain(connection) => &mut **connection,
+            Self::Encrypted(encrypted) => &mut **encrypted.get_mut().0,
+        }
+    }
+
     /// Whether the other node may call itself so.
     ///
     /// # Errors

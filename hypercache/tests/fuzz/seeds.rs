@@ -116,8 +116,8 @@ pub fn nodes() -> Seeds {
     frame::put_answer(&mut frames, 1, &Ok("answer".into()));
     frame::put_answer(&mut frames, 2, &Err("refused".to_owned()));
     let mut outcomes = Vec::new();
-    Outcome::Ran("+OK\r\n".into()).write(&mut outcomes);
-    Outcome::Elsewhere(12).write(&mut outcomes);
+    Outcome::Ran("+OK\r\n").write(&mut outcomes);
+    Outcome::<&str>::Elsewhere(12).write(&mut outcomes);
     let letters = ["RUN 3 12 127.0.0.1:5000 name user default 0", "STAY 1 2 3", "LEAVE 4"];
     let letters = letters.iter().map(|line| line.as_bytes().to_vec()).chain([outcomes]);
     vec![

@@ -14,6 +14,8 @@ use tokio::io::AsyncWrite;
 use tokio::io::ReadBuf;
 use turmoil::net::TcpStream;
 
+use crate::tls::nodes::Connection;
+
 /// What all nodes have sent, in bytes.
 #[derive(Debug, Default)]
 pub(super) struct Traffic {
@@ -27,6 +29,8 @@ pub(super) struct Counted {
     pub(super) stream: TcpStream,
     pub(super) traffic: Arc<Traffic>,
 }
+
+impl Connection for Counted {}
 
 impl AsyncRead for Counted {
     fn poll_read(

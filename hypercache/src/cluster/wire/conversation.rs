@@ -1,12 +1,10 @@
 //! The answering end of a connection between nodes.
 
-use std::collections::HashMap;
 use std::future::Future;
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::OnceLock;
 use std::task::Context;
 use std::task::Poll;
 
@@ -15,10 +13,14 @@ use futures_util::future::AbortHandle;
 use futures_util::future::Abortable;
 use futures_util::stream::FuturesUnordered;
 use futures_util::stream::Stream;
+use hashbrown::HashMap;
+use tokio::runtime::Handle;
+use tokio::sync::SetOnce;
 
 use crate::cluster::NodeId;
 use crate::cluster::peers::Answer;
 use crate::cluster::peers::Kind;
+use crate::cluster::peers::Lane;
 use crate::cluster::peers::Request;
 use crate::cluster::peers::Respond;
 use crate::cluster::wire::frame;
@@ -33,12 +35,23 @@ const ROUNDS: usize = 16;
 
 /// Who answers which kind of requests.
 #[derive(Default)]
-pub struct Responders([OnceLock<Arc<dyn Respond>>; Kind::ALL.len()]);
+pub struct Responders([SetOnce<Arc<dyn Respond>>; Kind::ALL.len()]);
 
 impl Responders {
     /// Has requests of a kind answered from now on; the first one to come stays.
     pub fn set(&self, kind: Kind, responder: Arc<dyn Respond>) {
-        self.0[place(kind)].get_or_init(|| responder);
+        drop(self.0[place(kind)].set(responder));
+    }
+
+    /// Waits until it is known where a connection of a node is best served; for ever where that is the cluster's runtime.
+    pub async fn home(&self, from: NodeId, lane: Option<Lane>) -> Handle {
+        // Of the kinds in a lane the first is the frequent one.
+        if let Some(kind) = Kind::ALL.into_iter().find(|kind| Some(kind.lane()) == lane)
+            && let Some(home) = self.0[place(kind)].wait().await.home(from, kind)
+        {
+            return home;
+        }
+        std::future::pending().await
     }
 
     /// Has a request answered.
@@ -88,6 +101,20 @@ impl Conversation {
     /// With the node that a connection comes from.
     pub fn new(stream: FramedStream, from: NodeId, responders: Arc<Responders>) -> Self {
         Self { stream, from, responders, running: FuturesUnordered::new(), handles: HashMap::new(), taken: 0 }
+    }
+
+    /// Has a runtime hear of its connection from now on.
+    pub fn listen_on(&mut self, runtime: &Handle) {
+        self.stream.listen_on(runtime);
+    }
+
+    /// Lets the other node hear something, without reading what it asks.
+    pub fn give_sign_of_life(&mut self, context: &mut Context<'_>) {
+        if !self.stream.has_outgoing() {
+            frame::put_answer(&mut self.stream.outgoing, frame::NO_REQUEST, &Ok(Bytes::new()));
+        }
+        // An error shows again when the conversation goes on.
+        drop(self.stream.poll_write(context));
     }
 
     /// Begins to answer what has come. Most answers are there at once.

@@ -32,6 +32,8 @@ pub const FRAME_BYTES_MAX: usize = 1 << 30;
 pub const PING: u8 = 0;
 /// Nobody waits for the answer to the request of this number any more.
 pub const GIVE_UP: u8 = 255;
+/// The number of signs of life, which no request has.
+pub const NO_REQUEST: u64 = u64::MAX;
 
 const ANSWERED: u8 = 0;
 const REFUSED: u8 = 1;

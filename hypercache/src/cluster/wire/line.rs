@@ -14,6 +14,7 @@ use bytes::BytesMut;
 use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 use parking_lot::MutexGuard;
+use tokio::runtime;
 use tokio::sync::Notify;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -40,8 +41,8 @@ const QUEUED_BYTES_MAX: usize = 64 << 20;
 const LOOK: Duration = Duration::from_millis(50);
 /// After so long without a word the other node is asked for a sign of life,
 const QUIET: Duration = Duration::from_secs(1);
-/// and after so long it is taken for lost.
-const SILENT: Duration = Duration::from_secs(3);
+/// and when it was asked so often in vain it is taken for lost. Time does not tell that: this side's thread may have been held up.
+const PINGS_MAX: u8 = 2;
 /// Rounds of reading and writing before others have their turn.
 const ROUNDS: usize = 16;
 
@@ -52,6 +53,8 @@ pub struct Line {
     pub to: NodeId,
     /// What it is for.
     pub lane: Lane,
+    /// Who writes and reads it.
+    pub runtime: runtime::Id,
     state: Mutex<State>,
     /// Wakes who writes.
     writer: AtomicWaker,
@@ -83,9 +86,9 @@ impl State {
 
 impl Line {
     /// The way to a node, on which nothing is under way.
-    pub fn new(to: NodeId, lane: Lane, tally: Arc<Tally>) -> Self {
+    pub fn new(to: NodeId, lane: Lane, runtime: runtime::Id, tally: Arc<Tally>) -> Self {
         let (writer, is_there) = (AtomicWaker::new(), Notify::new());
-        Self { to, lane, state: Mutex::default(), writer, is_there, tally }
+        Self { to, lane, runtime, state: Mutex::default(), writer, is_there, tally }
     }
 
     /// Sends a request.
@@ -116,11 +119,6 @@ impl Line {
         Box::pin(Waiting { line: Arc::clone(self), number, answered, is_over: false })
     }
 
-    /// Whether somebody waits for an answer.
-    pub fn is_busy(&self) -> bool {
-        self.state.lock().pending.waiting() > 0
-    }
-
     /// Waits until there is something to be sent.
     pub(super) async fn wanted(&self) {
         poll_fn(|context| {
@@ -139,10 +137,20 @@ impl Line {
             state.is_given_up = false;
             state.given_to
         };
-        let now = Instant::now();
-        let exchange =
-            Exchange { line: self, stream, look, heard: now, asked: now, begins_at, answers: Vec::new() };
-        let reason = exchange.await.to_string();
+        let mut exchange = Exchange {
+            line: self,
+            stream,
+            look,
+            quiet_since: Instant::now(),
+            pings: 0,
+            begins_at,
+            answers: Vec::new(),
+        };
+        // A node that stops says so right behind its greeting, and both may have been read together.
+        let reason = match exchange.hand_on() {
+            Ok(()) => exchange.await.to_string(),
+            Err(error) => error.to_string(),
+        };
         let state = self.state.lock();
         if state.is_given_up {
             return Ended { reason, is_given_up: true };
@@ -258,10 +266,10 @@ struct Exchange<'a> {
     line: &'a Line,
     stream: FramedStream,
     look: Interval,
-    /// When the other node last said something.
-    heard: Instant,
-    /// When it was last asked for a sign of life.
-    asked: Instant,
+    /// When the other node last said something, or was asked for a sign of life.
+    quiet_since: Instant,
+    /// How often it was asked since it has said something.
+    pings: u8,
     /// Bytes that had been given to connections before.
     begins_at: u64,
     /// Answers that are about to be handed on.
@@ -313,13 +321,13 @@ impl Exchange<'_> {
     /// Ends requests whose time is over, and notices a node that says nothing more.
     fn look_after(&mut self) -> io::Result<()> {
         let now = Instant::now();
-        if now.duration_since(self.heard) >= SILENT && now.duration_since(self.asked) >= QUIET {
-            return Err(io::ErrorKind::TimedOut.into());
-        }
         let mut state = self.line.state.lock();
-        if now.duration_since(self.heard) >= QUIET && now.duration_since(self.asked) >= QUIET {
-            self.asked = now;
-            self.line.put_sign(&mut state, u64::MAX, frame::PING);
+        if now.duration_since(self.quiet_since) >= QUIET {
+            if self.pings == PINGS_MAX {
+                return Err(io::ErrorKind::TimedOut.into());
+            }
+            (self.quiet_since, self.pings) = (now, self.pings + 1);
+            self.line.put_sign(&mut state, frame::NO_REQUEST, frame::PING);
         }
         let overdue = state.pending.take_where(|waiter| waiter.deadline <= now);
         for (number, waiter) in &overdue {
@@ -332,25 +340,32 @@ impl Exchange<'_> {
         Ok(())
     }
 
-    fn advance(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn advance(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         self.line.writer.register(context.waker());
+        // First what has come: that is not overdue, however long it has lain there.
+        self.transfer(context)?;
         while self.look.poll_tick(context).is_ready() {
             self.look_after()?;
         }
+        Ok(())
+    }
+
+    /// Writes and reads as far as the connection lets it.
+    fn transfer(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         for _ in 0..ROUNDS {
             self.fetch()?;
             let has_written = self.stream.has_outgoing() && self.stream.poll_write(context)?.is_ready();
             let has_read = self.stream.poll_read(context)?.is_ready();
             if has_read {
-                self.heard = Instant::now();
+                (self.quiet_since, self.pings) = (Instant::now(), 0);
                 self.hand_on()?;
             }
             if !has_written && !has_read {
-                return Poll::Pending;
+                return Ok(());
             }
         }
         context.waker().wake_by_ref();
-        Poll::Pending
+        Ok(())
     }
 }
 
@@ -358,9 +373,6 @@ impl Future for Exchange<'_> {
     type Output = io::Error;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Error> {
-        match self.advance(context) {
-            Poll::Ready(Err(error)) => Poll::Ready(error),
-            Poll::Ready(Ok(())) | Poll::Pending => Poll::Pending,
-        }
+        self.advance(context).map_or_else(Poll::Ready, |()| Poll::Pending)
     }
 }

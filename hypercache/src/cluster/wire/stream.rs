@@ -14,6 +14,7 @@ use bytes::Bytes;
 use bytes::BytesMut;
 use tokio::io::AsyncReadExt;
 use tokio::io::AsyncWrite;
+use tokio::runtime::Handle;
 
 use crate::cluster::wire::frame;
 use crate::tls::nodes::NodeStream;
@@ -46,6 +47,12 @@ impl FramedStream {
     /// In words: that is for others.
     pub fn certifies(&self, name: &str) -> Result<(), String> {
         self.stream.certifies(name)
+    }
+
+    /// Has a runtime hear of the connection from now on. Where that fails it is slower, and nothing is lost.
+    pub fn listen_on(&mut self, runtime: &Handle) {
+        let _there = runtime.enter();
+        drop(self.stream.connection().listen_here());
     }
 
     /// Whether there is something to write.

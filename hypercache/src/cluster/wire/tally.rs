@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use crate::cluster::peers::CallError;
 use crate::cluster::peers::Kind;
-use crate::cluster::peers::Lane;
 use crate::telemetry::catalogue;
 
 /// How requests end.
@@ -31,7 +30,7 @@ impl Tally {
         let place = Kind::ALL.iter().position(|known| *known == kind).unwrap_or(0);
         let before = self.0[place][outcome].fetch_add(1, Relaxed);
         let lane = kind.lane();
-        if !matches!(lane, Lane::Data | Lane::Replication) || before.is_multiple_of(NOTED) {
+        if !lane.is_hot() || before.is_multiple_of(NOTED) {
             let labels = [lane.word(), kind.word(), OUTCOMES[outcome]];
             catalogue::RPC_DURATION.of(&labels).record(took.as_secs_f64());
         }

@@ -10,6 +10,7 @@ use tokio::net::TcpListener;
 use tokio::net::TcpStream;
 
 use super::*;
+use crate::cluster::host::Host;
 use crate::cluster::network::Network;
 use crate::config::Secret;
 use crate::persistence::disk::faulty::FaultyDisk;
@@ -189,6 +190,78 @@ async fn who_leaves_tells_what_was_not_begun() {
     let outcomes = asking.await.unwrap();
     assert!(outcomes.iter().any(Result::is_ok));
     assert!(outcomes.iter().all(|outcome| outcome.is_ok() || *outcome == Err(CallError::Unreachable(TWO))));
+}
+
+/// Longer than a node may say nothing.
+const HELD_UP: Duration = Duration::from_millis(4500);
+
+/// Tells on which thread it was asked, after it has held that up if it is told to.
+struct Resident(Host);
+
+impl Respond for Resident {
+    fn respond(&self, _: NodeId, request: Request) -> Answer<String> {
+        let thread = std::thread::current().name().unwrap_or_default().to_owned();
+        let working = self.0.runtime().spawn(async move {
+            if request.body == "hold" {
+                std::thread::sleep(HELD_UP);
+            }
+        });
+        Box::pin(async move { working.await.map(|()| thread.into()).map_err(|error| error.to_string()) })
+    }
+
+    fn home(&self, _: NodeId, _: Kind) -> Option<Handle> {
+        Some(self.0.runtime().clone())
+    }
+}
+
+fn host(name: &str) -> Host {
+    Host::start(std::thread::Builder::new().name(name.to_owned())).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_connection_comes_to_who_answers_and_lasts_while_that_is_held_up() {
+    let (one, two) = (node(1, "s"), node(2, "s"));
+    one.wire.learn(TWO, two.endpoint.clone());
+    let ask = |body: &[u8]| one.wire.call(TWO, Request { kind: Kind::Replicate, ..request(body, 6 * SOON) });
+    assert!(matches!(ask(b"").await, Err(CallError::Refused(_))), "nobody answers yet");
+    two.wire.answer(Kind::Replicate, Arc::new(Resident(host("resident"))));
+    assert_eq!(ask(b"").await, Ok("resident".into()));
+    assert_eq!(ask(b"hold").await, Ok("resident".into()));
+    two.wire.take_leave(6 * SOON).await;
+    assert_eq!(ask(b"").await, Err(CallError::Unreachable(TWO)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_was_held_up_does_not_take_the_other_node_for_lost() {
+    let (one, two, caller) = (node(1, "s"), node(2, "s"), host("caller"));
+    one.wire.learn(TWO, two.endpoint.clone());
+    let asking = caller.runtime().spawn(async move {
+        one.wire.call(TWO, request(b"first", SOON)).await.unwrap();
+        let under_way = one.wire.call(TWO, request(b"late", 6 * SOON));
+        tokio::task::yield_now().await;
+        std::thread::sleep(HELD_UP);
+        under_way.await
+    });
+    assert_eq!(asking.await.unwrap(), Ok("late".into()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn runtimes_have_lines_of_their_own_which_end_with_them() {
+    let (one, two) = (node(1, "s"), node(2, "s"));
+    one.wire.learn(TWO, two.endpoint.clone());
+    let callers: Vec<Host> = (0..OWN_LINES_MAX + 3).map(|_| host("caller")).collect();
+    let ask = |caller: &Host, body: &[u8]| {
+        let _there = caller.runtime().enter();
+        one.wire.call(TWO, request(body, 6 * SOON))
+    };
+    for caller in callers.iter().chain(&callers) {
+        assert_eq!(ask(caller, b"a").await, Ok("a".into()));
+    }
+    assert_eq!(two.wire.inner.conversations.len(), OWN_LINES_MAX + 1);
+    let (ended, other) = (ask(&callers[0], b"never"), ask(&callers[1], b"late"));
+    assert!(callers[0].stop(std::time::Instant::now() + 6 * SOON));
+    assert!(timeout(SOON, ended).await.unwrap().is_err());
+    assert_eq!(other.await, Ok("late".into()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

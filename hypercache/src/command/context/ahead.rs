@@ -2,10 +2,13 @@
 
 use smallvec::SmallVec;
 
+use crate::command::Command;
 use crate::command::context::locks::Lock;
 use crate::command::context::locks::Place;
 use crate::keyspace::table::ahead;
 use crate::keyspace::table::ahead::Ahead;
+use crate::resp::request::KeysAhead;
+use crate::resp::request::Parser;
 use crate::store::Registry;
 
 /// Keys that are brought together.
@@ -20,6 +23,52 @@ pub(super) fn bring(held: &[Lock<'_>], places: &[Place]) {
     });
     let mut keys: SmallVec<[Ahead<'_>; TOGETHER]> = keys.collect();
     ahead::bring(&mut keys);
+}
+
+/// Has the entries brought that the requests of a pipeline are about, `TOGETHER` at a time.
+#[derive(Debug, Default)]
+pub struct Lookahead {
+    /// How many of the next requests were looked at already.
+    expected: usize,
+}
+
+impl Lookahead {
+    /// To be called before each request runs in a store, which the parser has just found in `input`. Those behind it likely have their keys at the
+    /// same place among the arguments.
+    #[inline(always)]
+    pub fn step(
+        &mut self,
+        command: &Command,
+        (parser, input): (&Parser, &[u8]),
+        registry: &Registry,
+        store: usize,
+    ) {
+        if self.expected > 0 {
+            self.expected -= 1;
+        } else if let Some(place) = command.place_of_only_key(parser.args(input))
+            && parser.unread(input) > 0
+        {
+            self.expected = TOGETHER - 1;
+            expect_keys(
+                registry,
+                store,
+                KeysAhead::new(&input[input.len() - parser.in_hand(input)..], place),
+            );
+        }
+    }
+}
+
+#[inline(never)]
+fn expect_keys(registry: &Registry, store: usize, mut keys: KeysAhead<'_>) {
+    let Some(store) = registry.get(store) else { return };
+    let (mut places, mut count) = ([Place::default(); TOGETHER], 0);
+    while count < TOGETHER
+        && let Some(key) = keys.next()
+    {
+        places[count] = Place::within(store, key);
+        count += 1;
+    }
+    expect(registry, &places[..count]);
 }
 
 /// Brings the entries at the first `TOGETHER` places, which somebody is about to ask for, as far as nobody else is at their shards.

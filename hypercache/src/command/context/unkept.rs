@@ -32,7 +32,7 @@ struct Work<'a> {
     store: usize,
     promise: Option<Promise>,
     /// What other nodes are to be told.
-    passing: Vec<Passing>,
+    passing: SmallVec<[Passing; 1]>,
     streams: Option<&'a dyn Streams>,
 }
 

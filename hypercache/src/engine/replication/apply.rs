@@ -3,16 +3,22 @@
 use smallvec::SmallVec;
 use thiserror::Error;
 
+use crate::command::Command;
 use crate::command::Context;
+use crate::command::context::Garbage;
 use crate::command::context::Locks;
 use crate::command::context::Place;
 use crate::command::context::Places;
 use crate::command::context::Stamp;
+use crate::command::context::ahead;
 use crate::command::spec::Run;
-use crate::command::table::table;
+use crate::command::table::Recent;
+use crate::engine::Disposal;
 use crate::engine::Reach;
 use crate::engine::due::Due;
 use crate::engine::replay::ReplayError;
+use crate::engine::replication::Means;
+use crate::engine::replication::Replication;
 use crate::engine::replication::compare;
 use crate::keyspace::capture::Captured;
 use crate::keyspace::entry::Entry;
@@ -57,14 +63,53 @@ pub enum ApplyError {
 /// A request of an entry, to be run under locks that all of them share.
 struct Step {
     store: usize,
+    command: &'static Command,
     with: Circumstances,
     args: OwnedArgs,
+}
+
+/// Entries whose turn is to come. What they change is brought into the processor's caches side by side, as for the requests of a pipeline.
+pub struct Upcoming<E> {
+    entries: E,
+    /// How many of the next were looked at already.
+    expected: usize,
+    requests: Requests,
+}
+
+impl<'e, E: Iterator<Item = &'e [u8]>> Upcoming<E> {
+    /// All of them, in order.
+    pub fn new(entries: E) -> Self {
+        Self { entries, expected: 0, requests: Requests::default() }
+    }
+
+    /// To be called before each. One that is left out makes the others slower, and nothing else.
+    pub fn step(&mut self, registry: &Registry) {
+        if self.expected == 0 {
+            let mut places = SmallVec::<[Place; ahead::TOGETHER]>::new();
+            for entry in self.entries.by_ref().take(ahead::TOGETHER) {
+                // Most commands have their key first. What is wrong with an entry is told in its turn.
+                let _malformed = self.requests.read(entry, |request| {
+                    let key = registry.shared(request.circumstances.store).zip(request.args.get(1));
+                    let key = key.filter(|_| places.len() < ahead::TOGETHER);
+                    places.extend(key.map(|(store, key)| Place::within(store, key)));
+                });
+            }
+            if places.len() > 1 {
+                ahead::expect(registry, &places);
+            }
+            self.expected = ahead::TOGETHER;
+        }
+        self.expected -= 1;
+    }
 }
 
 /// For one thread.
 pub struct Apply<'a> {
     registry: &'a Registry,
+    /// Replies of the leader wait for this thread, which so frees nothing large itself.
+    disposal: &'a Disposal,
     requests: Requests,
+    recent: Recent,
     reply: ReplyWriter,
     /// What the log has to have before the leader is told.
     pub due: Due,
@@ -72,9 +117,17 @@ pub struct Apply<'a> {
 
 impl<'a> Apply<'a> {
     /// On the stores of this node.
-    pub fn new(registry: &'a Registry) -> Self {
+    pub fn new(replication: &'a Replication) -> Self {
+        let Means { registry, disposal, .. } = &replication.means;
         let reply = ReplyWriter::new(Protocol::Resp3);
-        Self { registry, requests: Requests::default(), reply, due: Due::default() }
+        Self {
+            registry,
+            disposal,
+            requests: Requests::default(),
+            recent: Recent::default(),
+            reply,
+            due: Due::default(),
+        }
     }
 
     /// Makes the changes of an entry: all at the same moment, as its leader did.
@@ -87,6 +140,7 @@ impl<'a> Apply<'a> {
             self.requests.read(entry, |request| match locate(self.registry, request.circumstances.store) {
                 Ok(Some(store)) => steps.push(Step {
                     store: store.index(),
+                    command: self.recent.resolve(request.args),
                     with: request.circumstances,
                     args: request.args.to_owned(),
                 }),
@@ -99,7 +153,7 @@ impl<'a> Apply<'a> {
         }
         let mut places = Places::new();
         for step in &steps {
-            let command = table().resolve(step.args.view());
+            let command = step.command;
             let refused = |reason| ReplayError::Refused { command: command.name.clone(), reason };
             match Reach::of(self.registry, command, step.args.view(), step.store).map_err(refused)? {
                 Reach::Keys(keys) => places.extend(keys),
@@ -147,8 +201,7 @@ impl<'a> Apply<'a> {
     }
 
     fn step(&mut self, step: &Step, mut locks: Locks<'a>) -> Result<Locks<'a>, ApplyError> {
-        let (args, with) = (step.args.view(), step.with);
-        let command = table().resolve(args);
+        let (command, args, with) = (step.command, step.args.view(), step.with);
         let store = self.registry.get(step.store).ok_or(ApplyError::NoStore(with.store))?;
         let Run::Data(handler) = command.spec.run else {
             return Err(unknown(args));
@@ -166,6 +219,9 @@ impl<'a> Apply<'a> {
         context.replay_with(with.default_ttl);
         self.reply.clear(REPLY_BYTES_KEPT);
         let outcome = handler(&mut context, args, &mut self.reply);
+        if let Some(aside) = context.take_aside() {
+            self.disposal.discard(aside.garbage);
+        }
         let mut locks = context.into_locks();
         keep(self.registry, store, with, args, &mut locks);
         outcome.map_err(|reason| ReplayError::Refused { command: command.name.clone(), reason })?;
@@ -192,7 +248,7 @@ impl<'a> Apply<'a> {
             self.due.add_logged(sequence, promise.fsync);
         }
         drop(locks);
-        drop(taken);
+        self.disposal.discard(Garbage::of_shards(taken));
     }
 
     /// Puts entries in that were captured at `time`.

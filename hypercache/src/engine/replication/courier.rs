@@ -3,7 +3,6 @@
 //! What gathers while an answer is under way goes out together with it: so there are as many messages as the other node can take. One that
 //! goes on from somewhere else is told what it lacks, or gets a copy.
 
-use std::collections::HashMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::Weak;
@@ -14,6 +13,7 @@ use bytes::Bytes;
 use futures_util::future::Future;
 use futures_util::stream::FuturesUnordered;
 use futures_util::stream::StreamExt;
+use hashbrown::HashMap;
 use tokio::sync::Notify;
 
 use crate::cluster::NodeId;
@@ -32,7 +32,6 @@ use crate::engine::replication::stream::Stream;
 use crate::store::streams::Partition;
 use crate::telemetry::Operation;
 use crate::telemetry::TraceContext;
-use crate::telemetry::catalogue;
 use crate::telemetry::operation;
 
 /// Bytes of entries in a message, unless one entry has more.
@@ -167,8 +166,8 @@ impl Courier {
         }
         let entries: usize = portions.iter().map(|portion| portion.run.entries.len()).sum();
         let body = Bytes::from(Message::Entries(portions).write());
-        catalogue::REPLICATION_ENTRIES.of(&["sent"]).increment(entries as u64);
-        catalogue::REPLICATION_BYTES.of(&["sent"]).increment(body.len() as u64);
+        replication.sent.entries.increment(entries as u64);
+        replication.sent.bytes.increment(body.len() as u64);
         let sending = self.trace.take().map(|trace| trace.scope(|| operation::REPLICATION_SEND.start()));
         let trace = sending.as_ref().and_then(Operation::context);
         let request = Request { kind: Kind::Replicate, body, deadline: DEADLINE, trace };

@@ -7,13 +7,13 @@ use std::panic::AssertUnwindSafe;
 use std::panic::catch_unwind;
 
 use bytes::Bytes;
-use tokio::sync::oneshot;
 
 use crate::cluster::NodeId;
 use crate::engine::due::Due;
 use crate::engine::replication::Replication;
 use crate::engine::replication::apply::Apply;
 use crate::engine::replication::apply::ApplyError;
+use crate::engine::replication::apply::Upcoming;
 use crate::engine::replication::backlog::Position;
 use crate::engine::replication::message;
 use crate::engine::replication::message::Mark;
@@ -26,7 +26,6 @@ use crate::engine::replication::office::id;
 use crate::engine::replication::stream::Stream;
 use crate::telemetry::Event;
 use crate::telemetry::TraceContext;
-use crate::telemetry::catalogue;
 use crate::telemetry::events::replication::CopyDiffers;
 use crate::telemetry::events::replication::CopyTaken;
 use crate::telemetry::events::replication::EntryRefused;
@@ -39,28 +38,20 @@ const NOWHERE: Position = Position { era: u64::MAX, index: u64::MAX };
 /// Stands for the copy that is to come, where nobody has begun it.
 const NO_COPY: u64 = 0;
 
-/// A message on its way to the thread that works on it.
-pub struct Work {
-    /// Who has sent it.
-    pub from: NodeId,
-    /// The message.
-    pub message: Message,
-    /// What it is a part of, if anybody traces that.
-    pub trace: Option<TraceContext>,
-    /// Takes the answer, and what it has to wait for.
-    pub answer: oneshot::Sender<(Vec<u8>, Due)>,
-}
-
-/// Works on a message.
-pub fn work(replication: &Replication, Work { from, message, trace, answer }: Work) {
+/// Works on a message of a node, which may be a part of a trace; the answer, and what that has to wait for.
+pub fn work(
+    replication: &Replication,
+    from: NodeId,
+    message: &Message,
+    trace: Option<TraceContext>,
+) -> (Vec<u8>, Due) {
     let applying = trace.map(|trace| operation::REPLICATION_APPLY.serve(&trace));
-    let mut follower = Follower { replication, apply: Apply::new(replication.registry()), from };
+    let mut follower = Follower { replication, apply: Apply::new(replication), from };
     let answered = follower.answer(message);
     if let Some(applying) = applying {
         applying.succeed();
     }
-    // Who has asked may have gone.
-    drop(answer.send((answered, std::mem::take(&mut follower.apply.due))));
+    (answered, follower.apply.due)
 }
 
 struct Follower<'a> {
@@ -83,22 +74,29 @@ impl Follower<'_> {
         true
     }
 
-    fn answer(&mut self, message: Message) -> Vec<u8> {
+    fn answer(&mut self, message: &Message) -> Vec<u8> {
         match message {
             Message::Entries(portions) => {
+                // Each partition has few entries of a message, so the look ahead goes across them.
+                let entries = portions.iter().flat_map(|portion| &portion.run.entries);
+                let mut upcoming = Upcoming::new(entries.map(|entry| &entry[..]));
                 let standings: Vec<Standing> =
-                    portions.into_iter().map(|portion| self.take(portion)).collect();
+                    portions.iter().map(|portion| self.take(portion, &mut upcoming)).collect();
                 message::write_standings(&standings)
             }
-            Message::Question(question) => self.tell(question),
-            Message::CopyBegins(mark) => message::write_standings(&[self.begin_copy(mark)]),
-            Message::CopyGoesOn(piece) => message::write_standings(&[self.go_on(&piece)]),
-            Message::CopyEnds(mark) => message::write_standings(&[self.end_copy(mark)]),
+            Message::Question(question) => self.tell(*question),
+            Message::CopyBegins(mark) => message::write_standings(&[self.begin_copy(*mark)]),
+            Message::CopyGoesOn(piece) => message::write_standings(&[self.go_on(piece)]),
+            Message::CopyEnds(mark) => message::write_standings(&[self.end_copy(*mark)]),
         }
     }
 
     /// Takes entries, where they go on from what is here.
-    fn take(&mut self, Portion { partition, generation, run }: Portion) -> Standing {
+    fn take<'e>(
+        &mut self,
+        &Portion { partition, generation, ref run }: &Portion,
+        upcoming: &mut Upcoming<impl Iterator<Item = &'e [u8]>>,
+    ) -> Standing {
         let Some(stream) = self.replication.stream(partition) else { return Standing::Waits };
         let _turn = stream.turn.lock();
         if !self.admits(stream, generation) {
@@ -116,6 +114,7 @@ impl Follower<'_> {
         }
         let mut done = 0;
         for entry in &run.entries {
+            upcoming.step(self.apply.registry());
             let applied = catch_unwind(AssertUnwindSafe(|| self.apply.entry(entry)));
             match applied.unwrap_or(Err(ApplyError::Panicked)) {
                 Ok(()) => done += 1,
@@ -127,9 +126,9 @@ impl Follower<'_> {
                 }
             }
         }
-        catalogue::REPLICATION_ENTRIES.of(&["applied"]).increment(done as u64);
+        self.replication.received.entries.increment(done as u64);
         let is_whole = done == run.entries.len();
-        let last = stream.follow(run.era, run.entries.into_iter().take(done));
+        let last = stream.follow(run.era, &run.entries[..done]);
         match done {
             _ if is_whole => Standing::Has(last),
             0 => Standing::Waits,

@@ -7,6 +7,7 @@
 
 pub mod apply;
 pub mod backlog;
+mod bell;
 pub mod compare;
 mod copy;
 mod courier;
@@ -18,6 +19,7 @@ pub mod standing;
 pub mod stream;
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::fmt;
 use std::future::Future;
 use std::io;
@@ -26,31 +28,30 @@ use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Acquire;
 use std::sync::atomic::Ordering::Release;
-use std::sync::mpsc::SyncSender;
-use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 use std::time::Instant;
 
 use bytes::Bytes;
+use metrics::Counter;
 use parking_lot::Mutex;
 use tokio::runtime;
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
-use tokio::sync::oneshot;
+use tokio::sync::Semaphore;
 
 use crate::cluster::NodeId;
 use crate::cluster::Peers;
 use crate::cluster::View;
+use crate::cluster::host::Host;
 use crate::cluster::map;
 use crate::cluster::peers::Answer;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
 use crate::cluster::peers::Respond;
+use crate::engine::Disposal;
 use crate::engine::Durability;
 use crate::engine::archive::Place;
-use crate::engine::due::Due;
 use crate::engine::replication::backlog::Position;
-use crate::engine::replication::follower::Work;
 use crate::engine::replication::keeping::Council;
 use crate::engine::replication::message::Message;
 use crate::engine::replication::stream::Over;
@@ -90,6 +91,21 @@ pub struct Means {
     pub durability: Arc<Durability>,
     /// Clients that wait for keys.
     pub waiters: Arc<Waiters>,
+    /// Frees what takes long.
+    pub disposal: Disposal,
+}
+
+/// The thread that works on what a node sends of one kind.
+struct Following {
+    host: Host,
+    /// For messages that wait there.
+    room: Arc<Semaphore>,
+}
+
+/// The counters of entries and bytes that go one way.
+struct Flow {
+    entries: Counter,
+    bytes: Counter,
 }
 
 /// See the module.
@@ -105,9 +121,11 @@ pub struct Replication {
     retires: AtomicBool,
     couriers: Mutex<BTreeMap<NodeId, Arc<Notify>>>,
     /// Who works on what a node sends, by node and kind.
-    followers: Mutex<BTreeMap<(NodeId, u8), SyncSender<Work>>>,
+    followers: Mutex<BTreeMap<(NodeId, u8), Arc<Following>>>,
     runtime: Mutex<Option<Runtime>>,
     handle: runtime::Handle,
+    sent: Flow,
+    received: Flow,
 }
 
 impl fmt::Debug for Replication {
@@ -127,7 +145,13 @@ impl Replication {
             .thread_name("replication")
             .enable_all()
             .build()?;
+        let flow = |entries, bytes| Flow {
+            entries: catalogue::REPLICATION_ENTRIES.of(&[entries]),
+            bytes: catalogue::REPLICATION_BYTES.of(&[bytes]),
+        };
         Ok(Arc::new(Self {
+            sent: flow("sent", "sent"),
+            received: flow("applied", "received"),
             means,
             council: OnceLock::new(),
             streams: Default::default(),
@@ -185,7 +209,6 @@ impl Replication {
         if let Some(runtime) = self.runtime.lock().take() {
             runtime.shutdown_background();
         }
-        // The threads that work for others end when nobody can send to them.
         self.followers.lock().clear();
     }
 
@@ -321,32 +344,20 @@ impl Replication {
     /// # Errors
     /// Nobody knows whether it will be there.
     pub async fn confirmed(&self, Awaited { partition, term, index }: Awaited) -> Result<(), Over> {
-        let stream = self.stream(partition).ok_or(Over)?;
-        let began = Instant::now();
-        let confirmed = stream.until_confirmed(term, index).await;
-        catalogue::REPLICATION_WAIT.of(&[]).record(began.elapsed().as_secs_f64());
-        confirmed
+        self.stream(partition).ok_or(Over)?.until_confirmed(term, index).await
     }
 
-    /// The way to the thread that works on what a node sends.
-    fn follower(self: &Arc<Self>, from: NodeId, kind: Kind) -> SyncSender<Work> {
+    /// Who works on what a node sends; none: the system has no thread for that.
+    fn follower(&self, from: NodeId, kind: Kind) -> Option<Arc<Following>> {
         let mut followers = self.followers.lock();
-        let sender = followers.entry((from, kind as u8)).or_insert_with(|| {
-            // Unlike that of crossbeam its receiver does not spin before it sleeps, which it does after nearly every message.
-            let (sender, work) = sync_channel(WAITING_MAX);
-            let replication = Arc::downgrade(self);
-            let run = move || {
-                // It is held only while there is something to do, so that it can end.
-                while let Ok(next) = work.recv() {
-                    let Some(replication) = replication.upgrade() else { return };
-                    follower::work(&replication, next);
-                }
-            };
-            // Without a thread the sender has nobody, and whoever sends is told so.
-            drop(std::thread::Builder::new().name("follower".to_owned()).spawn(run));
-            sender
-        });
-        sender.clone()
+        let following = match followers.entry((from, kind as u8)) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                let host = Host::start(std::thread::Builder::new().name("follower".to_owned())).ok()?;
+                new.insert(Arc::new(Following { host, room: Arc::new(Semaphore::new(WAITING_MAX)) }))
+            }
+        };
+        Some(Arc::clone(following))
     }
 }
 
@@ -356,27 +367,30 @@ impl Respond for Arc<Replication> {
         if !self.has_begun.load(Acquire) {
             return refused("the node has not loaded its data yet".to_owned());
         }
-        catalogue::REPLICATION_BYTES.of(&["received"]).increment(request.body.len() as u64);
+        self.received.bytes.increment(request.body.len() as u64);
         let message = match Message::read(request.body) {
             Ok(message) => message,
             Err(error) => return refused(error.to_string()),
         };
-        let (answer, answered) = oneshot::channel();
-        // In the order in which they have come: the runtime of the cluster hands them over one after the other.
-        if self
+        let admitted = self
             .follower(from, request.kind)
-            .try_send(Work { from, message, trace: request.trace, answer })
-            .is_err()
-        {
+            .and_then(|following| Some((Arc::clone(&following.room).try_acquire_owned().ok()?, following)));
+        let Some((place, following)) = admitted else {
             return refused("the node cannot take more at the moment".to_owned());
-        }
-        let durability = Arc::clone(&self.means.durability);
-        Box::pin(async move {
-            let (answer, due): (Vec<u8>, Due) =
-                answered.await.map_err(|_| "what was sent could not be worked on".to_owned())?;
-            durability.committed(&due).await.map_err(|uncertain| uncertain.to_string())?;
+        };
+        let replication = Arc::clone(self);
+        // In the order in which they have come.
+        let working = following.host.runtime().spawn(async move {
+            let (answer, due) = follower::work(&replication, from, &message, request.trace);
+            drop((place, message));
+            replication.means.durability.committed(&due).await.map_err(|uncertain| uncertain.to_string())?;
             Ok(Bytes::from(answer))
-        })
+        });
+        Box::pin(async move { working.await.map_err(|_| "what was sent could not be worked on".to_owned())? })
+    }
+
+    fn home(&self, from: NodeId, kind: Kind) -> Option<runtime::Handle> {
+        self.follower(from, kind).map(|following| following.host.runtime().clone())
     }
 }
 

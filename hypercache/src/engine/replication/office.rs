@@ -217,7 +217,7 @@ impl Office {
             if let Some(stream) = replication.stream(partition) {
                 let _turn = stream.turn.lock();
                 if !stream.is_sealed() {
-                    Apply::new(replication.registry()).empty(partition);
+                    Apply::new(&replication).empty(partition);
                     stream.state().backlog.begin_at(Position::default());
                 }
             }
@@ -232,14 +232,14 @@ impl Office {
 fn catch_up(replication: &Replication, partition: Partition, runs: Vec<Run>) {
     let Some(stream) = replication.stream(partition) else { return };
     let _turn = stream.turn.lock();
-    let mut apply = Apply::new(replication.registry());
+    let mut apply = Apply::new(replication);
     for run in runs {
         if stream.state().backlog.last() != run.after || stream.is_sealed() {
             return;
         }
         let done = run.entries.iter().take_while(|entry| apply.entry(entry).is_ok()).count();
         let is_whole = done == run.entries.len();
-        stream.follow(run.era, run.entries.into_iter().take(done));
+        stream.follow(run.era, &run.entries[..done]);
         if !is_whole {
             return;
         }

@@ -14,13 +14,16 @@ use std::sync::atomic::Ordering::Release;
 use std::time::Instant;
 
 use bytes::Bytes;
+use bytes::BytesMut;
 use parking_lot::Mutex;
 use parking_lot::MutexGuard;
+use smallvec::SmallVec;
 use tokio::sync::Notify;
 
 use crate::cluster::NodeId;
 use crate::engine::replication::backlog::Backlog;
 use crate::engine::replication::backlog::Position;
+use crate::engine::replication::bell;
 use crate::store::streams::Awaited;
 use crate::store::streams::Partition;
 use crate::telemetry::TraceContext;
@@ -35,6 +38,10 @@ const TERMS_REMEMBERED: usize = 8;
 const SEALED: u32 = u32::MAX;
 /// Entries whose traces are remembered until they are sent.
 const TRACED_MAX: usize = 16;
+/// Entries leave in the order in which they have come, so short ones share pieces of memory of so many bytes.
+const CHUNK_BYTES: usize = 8 << 10;
+/// Longer ones have their own, so that little of a chunk stays empty.
+const SHARING_BYTES_MAX: usize = CHUNK_BYTES / 8;
 
 /// The node leads no more, and nobody knows what became of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,6 +114,8 @@ pub struct Stream {
     /// The last entry that changed each shard.
     changed: Box<[AtomicU64]>,
     state: Mutex<State>,
+    /// Room for the next short entries.
+    chunk: Mutex<BytesMut>,
     advanced: Notify,
 }
 
@@ -125,6 +134,7 @@ impl Stream {
             seen: AtomicU64::new(0),
             changed: std::iter::repeat_with(AtomicU64::default).take(shards).collect(),
             state: Mutex::default(),
+            chunk: Mutex::default(),
             advanced: Notify::new(),
         }
     }
@@ -202,9 +212,22 @@ impl Stream {
         self.advanced.notify_waiters();
     }
 
+    /// A copy of an entry for the backlog.
+    fn copy_of(&self, entry: &[u8]) -> Bytes {
+        if entry.len() > SHARING_BYTES_MAX {
+            return Bytes::copy_from_slice(entry);
+        }
+        let mut chunk = self.chunk.lock();
+        if chunk.capacity() < entry.len() {
+            *chunk = BytesMut::with_capacity(CHUNK_BYTES);
+        }
+        chunk.extend_from_slice(entry);
+        chunk.split().freeze()
+    }
+
     /// Takes in what was done to these shards, which are locked.
     pub fn push(&self, record: &[u8], shards: impl IntoIterator<Item = u32>) {
-        let entry = Bytes::copy_from_slice(record);
+        let entry = self.copy_of(record);
         let mut state = self.state.lock();
         if !self.is_open() {
             return;
@@ -219,7 +242,7 @@ impl Stream {
             changed.store(index, Release);
         }
         self.advance(&mut state);
-        state.followers.values().for_each(|follower| follower.bell.notify_one());
+        state.followers.values().for_each(|follower| bell::ring_soon(&follower.bell));
     }
 
     /// Says who follows: each node with whether replies wait for it and what wakes who sends to it.
@@ -314,9 +337,9 @@ impl Stream {
     }
 
     /// Adds what its leader has sent, and was done here as well.
-    pub fn follow(&self, era: u64, entries: impl IntoIterator<Item = Bytes>) -> Position {
+    pub fn follow(&self, era: u64, entries: &[Bytes]) -> Position {
         // Each is a part of the buffer that it was read into, and would keep that whole for as long as it is here itself.
-        let entries: Vec<Bytes> = entries.into_iter().map(|entry| Bytes::copy_from_slice(&entry)).collect();
+        let entries: SmallVec<[Bytes; 8]> = entries.iter().map(|entry| self.copy_of(entry)).collect();
         let mut state = self.state.lock();
         state.backlog.extend(era, entries);
         state.backlog.trim(BACKLOG_BYTES, u64::MAX);
@@ -444,7 +467,7 @@ mod tests {
         let mut frame = Bytes::from(vec![1; 16 << 10]);
         let entry = frame.split_to(10);
         assert!(!frame.is_unique());
-        stream.follow(5, [entry]);
+        stream.follow(5, &[entry]);
         assert!(frame.is_unique());
     }
 

@@ -6,23 +6,26 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::Weak;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use std::time::Instant;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
-use tokio::runtime;
-use tokio::runtime::Runtime;
+use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
+use crate::cluster::host::Host;
 use crate::cluster::peers::Answer;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
 use crate::cluster::peers::Respond;
+use crate::command::Command;
 use crate::command::ReplyError;
+use crate::command::context::ahead::Lookahead;
 use crate::command::context::wait::Unserved;
 use crate::command::error::NOT_LED;
 use crate::command::spec::NodeCommand;
@@ -30,6 +33,7 @@ use crate::command::spec::ReplicationCommand;
 use crate::command::spec::Route;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
+use crate::command::table::Recent;
 use crate::command::table::table;
 use crate::config::Fsync;
 use crate::engine::Call;
@@ -57,7 +61,6 @@ use crate::engine::routing::routed::held;
 use crate::engine::routing::visit::STAY_INTERVAL;
 use crate::engine::settings::Settings;
 use crate::resp::Args;
-use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::resp::request::Limits;
 use crate::resp::request::Parser;
@@ -126,23 +129,21 @@ pub struct Desk {
     unanswered: TaskTracker,
     /// Nothing new is begun.
     closed: CancellationToken,
-    /// Gone once it has stopped.
-    runtime: Mutex<Option<Runtime>>,
+    hosts: Vec<Host>,
+    /// Connections of other nodes that were given one of them so far.
+    seated: AtomicUsize,
 }
 
 impl Desk {
-    /// Begins to answer, on so many threads.
+    /// Begins to answer, on so many threads, at least one.
     ///
     /// # Errors
     /// A thread cannot be started.
     pub fn start(router: Arc<Router>, means: Means, threads: usize) -> io::Result<Arc<Self>> {
-        let runtime = runtime::Builder::new_multi_thread()
-            .worker_threads(threads)
-            .thread_name("desk")
-            .thread_stack_size(STACK_BYTES)
-            .enable_all()
-            .build()?;
-        let handle = runtime.handle().clone();
+        let thread =
+            |number| std::thread::Builder::new().name(format!("desk-{number}")).stack_size(STACK_BYTES);
+        let hosts = (0..threads.max(1)).map(thread).map(Host::start).collect::<io::Result<Vec<_>>>()?;
+        let handle = hosts[0].runtime().clone();
         let messages = relay::connect(&means.broker);
         let desk = Arc::new(Self {
             router,
@@ -150,7 +151,8 @@ impl Desk {
             guests: Guests::default(),
             unanswered: TaskTracker::new(),
             closed: CancellationToken::new(),
-            runtime: Mutex::new(Some(runtime)),
+            hosts,
+            seated: AtomicUsize::new(0),
         });
         // The first one is who answers; a router has one desk.
         desk.router.desk.get_or_init(|| Arc::downgrade(&desk));
@@ -171,10 +173,18 @@ impl Desk {
 
     /// Waits until what it has begun is over, but not for longer than that. Blocks its thread.
     pub fn stop(&self, patience: Duration) {
-        let runtime = self.runtime.lock().take();
-        if let Some(runtime) = runtime {
-            runtime.shutdown_timeout(patience);
+        self.closed.cancel();
+        let deadline = Instant::now() + patience;
+        for host in &self.hosts {
+            host.stop(deadline);
         }
+    }
+
+    /// Who runs what a node asks: the thread that has read it, or else always the same.
+    fn runtime_for(&self, from: NodeId) -> &Handle {
+        let here = Handle::try_current().ok().map(|runtime| runtime.id());
+        let own = self.hosts.iter().find(|host| Some(host.runtime().id()) == here);
+        own.unwrap_or(&self.hosts[from.0 as usize % self.hosts.len()]).runtime()
     }
 
     async fn serve(&self, from: NodeId, request: Request) -> Result<Bytes, String> {
@@ -227,23 +237,24 @@ impl Desk {
             session.select(store);
             session.set_trace(trace);
         }
-        let (mut answer, mut position) = (Vec::new(), 0);
+        let (mut answer, mut reply, mut position) = (Vec::new(), ReplyWriter::new(head.protocol), 0);
+        let (mut recent, mut lookahead) = (Recent::default(), Lookahead::default());
         while parser.advance(body, &limits).map_err(|error| error.to_string())? {
             let args = parser.args(body);
-            let outcome = match &mut session {
-                _ if elsewhere || !self.has(&map, store.index, args, may_serve) => {
-                    Outcome::Elsewhere(map.version)
+            let command = recent.resolve(args);
+            lookahead.step(command, (parser, body), &self.router.registry, store.index);
+            reply.truncate(0);
+            let mut has_run = !elsewhere && self.has(&map, store.index, (command, args), may_serve);
+            match &mut session {
+                _ if !has_run => {}
+                Some(session) => {
+                    has_run = self.execute((command, args), position, session, &mut reply).await?;
+                    // What follows may be for the same key, and must not overtake it.
+                    elsewhere = !has_run;
                 }
-                Some(session) => match self.execute(args, position, session).await? {
-                    Some(reply) => Outcome::Ran(reply.into()),
-                    None => {
-                        // What follows may be for the same key, and must not overtake it.
-                        elsewhere = true;
-                        Outcome::Elsewhere(map.version)
-                    }
-                },
-                None => Outcome::Ran(forgotten(args, head.protocol).into()),
-            };
+                None => forgotten(command, &mut reply),
+            }
+            let outcome = if has_run { Outcome::Ran(reply.bytes()) } else { Outcome::Elsewhere(map.version) };
             outcome.write(&mut answer);
             position += 1;
         }
@@ -264,8 +275,14 @@ impl Desk {
     }
 
     /// Whether the keys of a request belong to this node.
-    fn has(&self, map: &ClusterMap, store: usize, args: Args<'_>, may_serve: bool) -> bool {
-        let (command, atlas) = (table().resolve(args), self.router.atlas(map));
+    fn has(
+        &self,
+        map: &ClusterMap,
+        store: usize,
+        (command, args): (&Command, Args<'_>),
+        may_serve: bool,
+    ) -> bool {
+        let atlas = self.router.atlas(map);
         match command.spec.answered_by() {
             Route::Keys | Route::EachKey(_) if !may_serve => false,
             Route::Keys | Route::EachKey(_) => match atlas.owners(command, args, store) {
@@ -290,7 +307,8 @@ impl Desk {
         let mut has_all = true;
         while parser.advance(body, limits).map_err(|error| error.to_string())? {
             // The first one, which tells what the letter is about, is no command and has no keys.
-            has_all &= self.has(map, store, parser.args(body), may_serve);
+            let args = parser.args(body);
+            has_all &= self.has(map, store, (table().resolve(args), args), may_serve);
         }
         Ok(has_all)
     }
@@ -302,15 +320,15 @@ impl Desk {
         session
     }
 
-    /// Runs a request, which may take as long as it waits for something; its reply. None where it has not run because its keys are
+    /// Runs a request, which may take as long as it waits for something, and writes its reply. False where it has not run because its keys are
     /// changing hands.
     async fn execute(
         &self,
-        args: Args<'_>,
+        (command, args): (&'static Command, Args<'_>),
         position: u32,
         session: &mut Session,
-    ) -> Result<Option<Vec<u8>>, String> {
-        let command = table().resolve(args);
+        reply: &mut ReplyWriter,
+    ) -> Result<bool, String> {
         if let Some(writes) = pause::concerns(command.spec)
             && self.means.pause.holds(writes)
         {
@@ -325,22 +343,22 @@ impl Desk {
             session.note_logged(log.appended(), Fsync::Never);
         }
         let call = Call { command, args, received, position };
-        let mut reply = ReplyWriter::new(session.protocol());
+        reply.set_protocol(session.protocol());
         let mut result = gate::shape(command, args).map(|()| Execution::default());
         if result.is_ok() {
-            result = self.means.executor.execute(&call, session, &mut reply);
+            result = self.means.executor.execute(&call, session, reply);
         }
         if matches!(result, Ok(Execution { flow: Flow::Wait, .. })) {
-            result = self.wait(&call, session, &mut reply).await?;
+            result = self.wait(&call, session, reply).await?;
         }
         if matches!(result, Ok(Execution { flow: Flow::Hold, .. })) {
-            return Ok(None);
+            return Ok(false);
         }
         if let Err(error) = result {
             reply.truncate(0);
             reply.error(error.prefix, &error.text);
         }
-        Ok(Some(reply.take()))
+        Ok(true)
     }
 
     /// Waits for the reply to a request. An error where its client has gone.
@@ -393,13 +411,11 @@ fn client(from: NodeId, head: &Head) -> Arc<Client> {
 }
 
 /// What is answered where a visit is over: what its client watched may have changed.
-fn forgotten(args: Args<'_>, protocol: Protocol) -> Vec<u8> {
-    let mut reply = ReplyWriter::new(protocol);
-    match table().resolve(args).spec.run {
+fn forgotten(command: &Command, reply: &mut ReplyWriter) {
+    match command.spec.run {
         Run::Session(SessionCommand::Exec) => reply.null_array(),
         _ => reply.error(VISIT_OVER.prefix, &VISIT_OVER.text),
     }
-    reply.take()
 }
 
 /// Ends visits that are over, and tells other nodes which of this one's go on.
@@ -420,10 +436,9 @@ impl Respond for Arc<Desk> {
         let desk = Arc::clone(self);
         // Counted before the look whether it is closed, so that whoever closes it waits for this one.
         let unanswered = self.unanswered.token();
-        let runtime = self.runtime.lock();
-        let open = runtime.as_ref().filter(|_| !self.closed.is_cancelled());
+        let open = (!self.closed.is_cancelled()).then(|| self.runtime_for(from));
+        // A task of its own: what has begun is finished even if nobody waits for it any more, and a panic ends nothing else.
         let running = open.map(|runtime| runtime.spawn(async move { desk.serve(from, request).await }));
-        drop(runtime);
         Box::pin(async move {
             let _unanswered = unanswered;
             match running {
@@ -435,13 +450,8 @@ impl Respond for Arc<Desk> {
             }
         })
     }
-}
 
-impl Drop for Desk {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.get_mut().take() {
-            // It may be one of its own threads that drops it.
-            runtime.shutdown_background();
-        }
+    fn home(&self, _: NodeId, _: Kind) -> Option<Handle> {
+        Some(self.hosts[self.seated.fetch_add(1, Relaxed) % self.hosts.len()].runtime().clone())
     }
 }

@@ -175,19 +175,19 @@ pub fn push<'a>(letter: &mut Vec<u8>, args: impl ExactSizeIterator<Item = &'a [u
 
 /// What became of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
+pub enum Outcome<R = Bytes> {
     /// It ran, and this is its reply.
-    Ran(Bytes),
+    Ran(R),
     /// It did not run: by the map of this version another node has its keys.
     Elsewhere(u64),
 }
 
-impl Outcome {
+impl<R: AsRef<[u8]>> Outcome<R> {
     /// Adds it to an answer.
     pub fn write(&self, answer: &mut Vec<u8>) {
         let version;
         let (mark, bytes) = match self {
-            Self::Ran(reply) => (b'+', &reply[..]),
+            Self::Ran(reply) => (b'+', reply.as_ref()),
             Self::Elsewhere(number) => {
                 version = number.to_le_bytes();
                 (b'>', &version[..])
@@ -198,7 +198,9 @@ impl Outcome {
         answer.extend_from_slice(&u32::try_from(bytes.len()).unwrap_or(u32::MAX).to_le_bytes());
         answer.extend_from_slice(bytes);
     }
+}
 
+impl Outcome {
     /// Takes the next one from the front of an answer; none where there is no whole one.
     pub fn take(answer: &mut Bytes) -> Option<Self> {
         let (mark, length) = (*answer.first()?, answer.get(1..5)?.first_chunk().copied()?);

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use std::time::Instant;
 
+use metrics::Counter;
+use metrics::Histogram;
 use parking_lot::Mutex;
 
 use crate::cluster::NodeId;
@@ -24,32 +26,59 @@ struct Silence {
     told: bool,
 }
 
-/// The nodes that do not answer at present.
+/// A node that is asked.
+#[derive(Debug)]
+struct Link {
+    name: String,
+    answered: Counter,
+    duration: Histogram,
+    /// None: it answers.
+    silence: Option<Silence>,
+}
+
+impl Link {
+    fn to(name: &str) -> Self {
+        let answered = catalogue::CLUSTER_LETTERS.of(&[name, outcome(None)]);
+        Self {
+            name: name.to_owned(),
+            answered,
+            duration: catalogue::CLUSTER_LETTER_DURATION.of(&[name]),
+            silence: None,
+        }
+    }
+}
+
+/// The nodes that were asked.
 #[derive(Debug, Default)]
-pub struct Links(Mutex<BTreeMap<NodeId, Silence>>);
+pub struct Links(Mutex<BTreeMap<NodeId, Link>>);
 
 impl Links {
     /// Notes how a request to a node, which goes by this name, has ended, and how long that took. A refusal is an answer.
     pub fn note(&self, (node, name): (NodeId, &str), error: Option<&CallError>, took: Duration) {
-        catalogue::CLUSTER_LETTERS.of(&[name, outcome(error)]).increment(1);
-        catalogue::CLUSTER_LETTER_DURATION.of(&[name]).record(took.as_secs_f64());
-        let failure = error.filter(|error| !matches!(error, CallError::Refused(_)));
-        let mut silent = self.0.lock();
-        match failure {
-            None if silent.is_empty() => {}
+        let mut links = self.0.lock();
+        let link = links.entry(node).or_insert_with(|| Link::to(name));
+        if link.name != name {
+            *link = Link { silence: link.silence, ..Link::to(name) };
+        }
+        link.duration.record(took.as_secs_f64());
+        match error {
+            None => link.answered.increment(1),
+            Some(_) => catalogue::CLUSTER_LETTERS.of(&[name, outcome(error)]).increment(1),
+        }
+        match error.filter(|error| !matches!(error, CallError::Refused(_))) {
             None => {
-                let ended = silent.remove(&node).filter(|silence| silence.told);
-                drop(silent);
+                let ended = link.silence.take().filter(|silence| silence.told);
+                drop(links);
                 if let Some(silence) = ended {
                     PeerAnswers { node: name, duration_ns: nanoseconds(silence.since.elapsed()) }.emit();
                 }
             }
             Some(error) => {
-                let silence = silent.entry(node).or_insert(Silence { since: Instant::now(), told: false });
+                let silence = link.silence.get_or_insert(Silence { since: Instant::now(), told: false });
                 let duration = silence.since.elapsed();
                 let news = !silence.told && duration >= TOLD_AFTER;
                 silence.told |= news;
-                drop(silent);
+                drop(links);
                 if news {
                     let (duration_ns, message) = (nanoseconds(duration), error.to_string());
                     PeerFails { node: name, duration_ns, message: &message }.emit();
