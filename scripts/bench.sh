@@ -23,7 +23,7 @@ Builds the node for release, and measures:
               group; beside Valkey; takes five minutes, and needs valkey-server and root
 
   latency     how long requests take at constant rates, and while keys expire, are evicted or deleted, a snapshot is taken, and more; beside
-              Valkey; takes about ten minutes, and needs valkey-server
+              Valkey; with --own-work the longest wait without what the machine adds; takes about ten minutes, and needs valkey-server
 
   allocators  the node on other allocators: throughput, processor time, and, beside Valkey, memory for each key after keys were written, changed
               and deleted; takes about ten minutes, needs valkey-server, and leaves out libmimalloc and libtcmalloc_minimal where they are not
@@ -45,7 +45,8 @@ Builds the node for release, and measures:
   cluster     a cluster beside a Redis Cluster: throughput, latency, and what a node that is killed costs; takes about five minutes, and
               needs redis-server
 
-  layouts     what copies, partitions and forwarding cost a cluster of three nodes; takes about three minutes
+  layouts     what copies, partitions and forwarding cost a cluster of three nodes; with --stalls how long its requests take while much is
+              deleted; takes about three minutes
 
   --json FILE all samples, with the machine and the settings; of all but flames
   --smoke     less than a minute: few requests, one round
@@ -124,13 +125,12 @@ if [ "$what" = allocators ]; then
   cargo build --quiet --locked --release -p hypercache --bin hypercache
 fi
 case $what in
-  speed | scale | processors | latency | loadgen | layouts) program=${what}_bench.py options=(--loadgen "$target/release/loadgen" ${options[@]+"${options[@]}"}) ;;
+  speed | scale | processors | latency | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/release/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/release/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$target/release/loadgen" --bare "$target/release/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
   telemetry) program=telemetry_bench.py ;;
   instructions) program=instruction_counts.py ;;
   flames) program=flame_graph.py ;;
-  cluster) program=cluster_bench.py ;;
 esac
 # A node builds spans only where somebody takes them. Instructions are counted of the thread for connections, which builds none.
 if [ "$what" != instructions ]; then

@@ -4,7 +4,7 @@ machine and in one run.
 
 Throughput and latency are measured with all of them up. Then one node, or one primary, is killed under writes: how long do writes of its
 keys fail, and are all there that were acknowledged? Redis acknowledges before a replica has the write, unless a client sends `WAIT 1` with each.
-Needs redis-server, redis-cli and redis-benchmark.
+Needs redis-server and redis-cli; --redis may also name Valkey.
 """
 
 import contextlib
@@ -18,10 +18,11 @@ import time
 
 import race
 from local_cluster import Cluster, Loopback
-from local_server import free_port
+from local_server import free_port, processor_seconds
 from resp_client import Connection, Refused
 
 PRIMARIES = 3
+KEYS = 100_000
 WRITERS = 12
 # How long an acknowledgement by a replica is waited for, in milliseconds.
 WAIT_MAX = 1000
@@ -34,6 +35,7 @@ class Own(Cluster):
     def __init__(self, chosen, folder):
         super().__init__(chosen.node, folder, Loopback(PRIMARIES), {"mode": "disabled"}, {"replication_factor": 2})
         self.doors = [node.at["cluster"] for node in self.nodes]
+        self.address = self.doors[0]
 
     def form(self):
         self.wait_until_whole()
@@ -49,6 +51,10 @@ class Redis:
         self.chosen, self.folder, self.processes = chosen, pathlib.Path(folder), []
         self.ports = [free_port() for _ in range(2 * PRIMARIES)]
         self.doors = [f"127.0.0.1:{port}" for port in self.ports]
+        self.address = self.doors[0]
+
+    def processor_seconds(self):
+        return sum(processor_seconds(process.pid) for process in self.processes)
 
     def __enter__(self):
         for port in self.ports:
@@ -192,21 +198,19 @@ def under_writes(cluster, waits, chosen):
 
 
 def throughput(cluster, chosen):
-    """Requests a second of a client that knows who has which slot."""
-    host, port = cluster.doors[0].split(":")
-    found = {}
-    for pipeline in (1, 16):
-        for command in ("SET", "GET"):
-            requests = chosen.requests // (1 if pipeline > 1 else 8)
-            options = ["-h", host, "-p", port, "--cluster", "-c", 48, "-n", requests, "-P", pipeline, "-r", 100_000, "-d", 64]
-            row = race.benchmark(*options, "-t", command.lower())
-            found[f"{command}, {pipeline} at once: requests a second"] = float(row[1])
-            found[f"{command}, {pipeline} at once: 99th percentile, ms"] = float(row[6])
+    """Of a client that knows who has which slot; processor time is that of all nodes."""
+    bench, found = race.GeneratedRace(chosen.loadgen, {}, None, chosen.requests), {}
+    loads = [race.Load(name, (*mix, "--cluster"), pipeline, KEYS) for pipeline in (16, 1) for name, mix in race.GENERATED.items()]
+    # Nearly all keys are there after that.
+    bench.send(cluster, loads[0], min(4 * KEYS, 2 * chosen.requests))
+    for load in loads:
+        for measure, value in bench.measure(cluster, load).items():
+            found[f"{load.name}, {load.pipeline} at once: {race.MEASURES[measure]}"] = value
     return found
 
 
 def main():
-    options = race.options(__doc__)
+    options = race.options(__doc__, loadgen=True)
     options.add_argument("--redis", default="redis-server", metavar="COMMAND")
     options.add_argument("--node-timeout", type=int, default=15_000, metavar="MS", help="Redis's cluster-node-timeout; 15000 as it comes")
     options.add_argument("--rounds", type=int, default=3)

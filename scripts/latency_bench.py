@@ -2,7 +2,7 @@
 """Measures how long requests take at constant rates, and while the server has other work, of a node and of Valkey on this machine in one run.
 
 The rates are far below what the servers can do: so what a request waits for is something else that the server does. All values are medians of rounds,
-in milliseconds. Latency counts from when a request was meant to be sent.
+in milliseconds. Latency counts from when a request was meant to be sent. --own-work tells the longest wait without what the machine adds to it.
 """
 
 import pathlib
@@ -12,12 +12,14 @@ import tempfile
 import time
 import urllib.request
 
+import own_stalls
 import race
 from local_server import Server
 from steady_load import fill, latencies, pipelines, send
 
 KEYS = 100_000
 QUANTILES = {"p50": "50th percentile", "p99": "99th", "p99_9": "99.9th", "max": "longest"}
+OWN_WORK = {"own": "longest wait for own work"}
 # How many keys, or fields of one key, the events are about.
 MANY = 1_000_000
 OTHER = b"other:%08d"
@@ -68,6 +70,14 @@ class Events:
                     connection.socket.sendall(request)
                     connection.reply()
                 connection.ask("DEL", "big")
+
+        return grow
+
+    def a_long_string_grows(self):
+        def grow(running):
+            with self.server.connect() as connection:
+                for _ in range(self.many // 100):
+                    connection.ask("APPEND", "long", "x" * 3200)
 
         return grow
 
@@ -132,6 +142,9 @@ def measure(chosen, name, command, rate, event):
         server.wait_until_ready()
         fill(server, KEYS)
         meanwhile = getattr(Events(server, chosen.many), event)()
+        if chosen.own_work:
+            client = {int(chosen.pin.split("/")[1])} if chosen.pin else None
+            return {"own": own_stalls.longest(server, KEYS, chosen.window, meanwhile, client)}
         before = stolen_ms()
         found = latencies(chosen.loadgen, server, KEYS, rate, chosen.window, meanwhile, race.pinned(chosen)[1])
         return {quantile: found[quantile] / 1000 for quantile in QUANTILES} | {"stolen": stolen_ms() - before}
@@ -142,13 +155,15 @@ def stolen_ms():
     return 10 * int(pathlib.Path("/proc/stat").read_text().split()[8])
 
 
-def table(samples, cases, what):
-    print(f"\n| {what} | | {' | '.join(QUANTILES.values())} |\n{'| --- ' * (2 + len(QUANTILES))}|")
+def table(samples, cases, what, columns):
+    if not cases:
+        return
+    print(f"\n| {what} | | {' | '.join(columns.values())} |\n{'| --- ' * (2 + len(columns))}|")
     for case in cases:
         own, other = samples[case, "HyperCache"], samples[case, "Valkey"]
-        ratios = [{quantile: one[quantile] / base[quantile] for quantile in QUANTILES} for one, base in zip(own, other)]
+        ratios = [{column: one[column] / base[column] for column in columns} for one, base in zip(own, other)]
         for name, rounds in (("Valkey", other), ("HyperCache", own), ("ratio", ratios)):
-            print(f"| {case} | {name} | {' | '.join(race.spread([found[quantile] for found in rounds]) for quantile in QUANTILES)} |")
+            print(f"| {case} | {name} | {' | '.join(race.spread([found[column] for found in rounds]) for column in columns)} |")
 
 
 def first_answers(commands, rounds, folder):
@@ -171,9 +186,10 @@ def main():
     options.add_argument("--only", nargs="*", choices=EVENTS, default=EVENTS, help="of what else happens")
     options.add_argument("--window", type=int, default=6, help="seconds for which latencies are measured")
     options.add_argument("--many", type=int, default=MANY, help="keys or fields that this is about")
+    options.add_argument("--own-work", action="store_true", help="of each wait only what the server has worked meanwhile; at no fixed rate")
     chosen = options.parse_args()
     commands = race.node_and_valkey(chosen)
-    rates = {f"{rate:,} a second": (rate, "nothing_else") for rate in chosen.rates}
+    rates = {f"{rate:,} a second": (rate, "nothing_else") for rate in ([] if chosen.own_work else chosen.rates)}
     events, samples = {event.replace("_", " "): (chosen.rate, event) for event in chosen.only}, {}
     with tempfile.TemporaryDirectory(prefix="hypercache-latency-bench.") as folder:
         started = first_answers(commands, 5 * chosen.rounds, pathlib.Path(folder))
@@ -185,8 +201,8 @@ def main():
                 print(f"{case} {name}: {', '.join(f'{quantile} {took:.2f}' for quantile, took in found.items())}", file=sys.stderr, flush=True)
     print(f"{race.machine()}; {chosen.rounds} rounds of {chosen.window} s; milliseconds")
     print("first answer after the start, without data:", ", ".join(f"{name} {took:.0f}" for name, took in started.items()))
-    table(samples, rates, "requests")
-    table(samples, events, f"{chosen.rate:,} a second, while")
+    table(samples, rates, "requests", QUANTILES)
+    table(samples, events, *(("while", OWN_WORK) if chosen.own_work else (f"{chosen.rate:,} a second, while", QUANTILES)))
     race.write(chosen, [{"case": case, "server": name, "milliseconds": found} for (case, name), found in samples.items()])
 
 

@@ -10,7 +10,7 @@ import subprocess
 import time
 
 from cluster_state import Door, wait_until_whole
-from local_server import free_port
+from local_server import free_port, processor_seconds
 from slow_wire import SlowWire
 
 # How a program has a network, processes and mounts of its own, which all end with it: as root, or where users may have that.
@@ -195,6 +195,9 @@ class Cluster:
     def wait_until_whole(self, limit=60):
         """Until every node finds that all is as it should be; how long that took."""
         return wait_until_whole([node.door for node in self.nodes], limit, self.check_running)
+
+    def processor_seconds(self):
+        return sum(processor_seconds(node.process.pid) for node in self.nodes)
 
     def check_running(self):
         """That no node has ended by itself."""
