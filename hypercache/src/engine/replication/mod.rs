@@ -7,7 +7,6 @@
 
 pub mod apply;
 pub mod backlog;
-mod bell;
 pub mod compare;
 mod copy;
 mod courier;

@@ -23,7 +23,6 @@ use tokio::sync::Notify;
 use crate::cluster::NodeId;
 use crate::engine::replication::backlog::Backlog;
 use crate::engine::replication::backlog::Position;
-use crate::engine::replication::bell;
 use crate::store::streams::Awaited;
 use crate::store::streams::Partition;
 use crate::telemetry::TraceContext;
@@ -242,7 +241,7 @@ impl Stream {
             changed.store(index, Release);
         }
         self.advance(&mut state);
-        state.followers.values().for_each(|follower| bell::ring_soon(&follower.bell));
+        state.followers.values().for_each(|follower| follower.bell.notify_one());
     }
 
     /// Says who follows: each node with whether replies wait for it and what wakes who sends to it.
