@@ -192,6 +192,14 @@ impl Hash {
         }
     }
 
+    /// As `Value::dispose`.
+    pub fn dispose(self, between: &mut dyn FnMut()) {
+        match self.0 {
+            Form::Plain(records) => records.dispose(between),
+            Form::Timed(timed) => timed.0.dispose(between),
+        }
+    }
+
     /// Bytes on the heap; constant time.
     pub fn heap_bytes(&self) -> usize {
         match &self.0 {

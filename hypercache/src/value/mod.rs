@@ -83,6 +83,16 @@ impl Value {
         self.view().encoding()
     }
 
+    /// Drops it. Where each element has memory of its own, `between` is called after some hundreds of them.
+    pub fn dispose(self, between: &mut dyn FnMut()) {
+        match self {
+            Self::Hash(hash) => hash.dispose(between),
+            Self::Set(set) => set.dispose(between),
+            Self::ZSet(zset) => zset.dispose(between),
+            Self::Bloom(_) | Self::Cuckoo(_) | Self::List(_) | Self::Str(_) | Self::Stream(_) => {}
+        }
+    }
+
     /// Bytes on the heap; constant time. What the value itself points to counts as what the allocator gives for it, what is
     /// within as what the allocator is asked for.
     pub fn heap_bytes(&self) -> usize {

@@ -212,6 +212,13 @@ impl Set {
         }
     }
 
+    /// As `Value::dispose`.
+    pub fn dispose(self, between: &mut dyn FnMut()) {
+        if let Form::Strings(records) = self.0 {
+            records.dispose(between);
+        }
+    }
+
     /// Bytes on the heap; constant time.
     pub fn heap_bytes(&self) -> usize {
         match &self.0 {

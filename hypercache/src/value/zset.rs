@@ -81,6 +81,13 @@ impl ZSet {
         }
     }
 
+    /// As `Value::dispose`.
+    pub fn dispose(self, between: &mut dyn FnMut()) {
+        if let Form::Large(large) = self.0 {
+            large.dispose(between);
+        }
+    }
+
     /// Bytes on the heap; constant time.
     pub fn heap_bytes(&self) -> usize {
         match &self.0 {

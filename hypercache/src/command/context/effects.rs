@@ -81,7 +81,7 @@ impl Garbage {
         let Some(heap) = self.0 else { return };
         heap.shards.into_iter().for_each(|shard| shard.dispose(&mut between));
         for value in heap.values {
-            drop(value);
+            value.dispose(&mut between);
             between();
         }
     }

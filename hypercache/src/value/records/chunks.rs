@@ -79,6 +79,14 @@ impl<T> Chunks<T> {
         self.chunks.iter().flatten()
     }
 
+    /// Drops it piece by piece, and calls `between` after each.
+    pub(super) fn dispose(self, between: &mut dyn FnMut()) {
+        for chunk in self.chunks {
+            drop(chunk);
+            between();
+        }
+    }
+
     /// Bytes on the heap, those of the elements themselves not counted.
     pub(super) fn heap_bytes(&self) -> usize {
         self.capacity * size_of::<T>() + self.chunks.capacity() * size_of::<Vec<T>>()

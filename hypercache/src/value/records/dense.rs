@@ -114,6 +114,10 @@ impl<L: Layout> Dense<L> {
         }
     }
 
+    pub(super) fn dispose(self, between: &mut dyn FnMut()) {
+        self.records.dispose(between);
+    }
+
     pub(super) fn heap_bytes(&self) -> usize {
         self.record_bytes + self.records.heap_bytes() + self.index.as_ref().map_or(0, Index::heap_bytes)
     }

@@ -177,6 +177,13 @@ impl<L: Layout> Records<L> {
         }
     }
 
+    /// As `Value::dispose`.
+    pub fn dispose(self, between: &mut dyn FnMut()) {
+        if let Self::Dense(dense) = self {
+            dense.dispose(between);
+        }
+    }
+
     /// Bytes on the heap; constant time.
     pub fn heap_bytes(&self) -> usize {
         match self {

@@ -101,6 +101,10 @@ impl Large {
         self.records.scan(from, count, |record| visit(pair(record)))
     }
 
+    pub(super) fn dispose(self, between: &mut dyn FnMut()) {
+        self.records.dispose(between);
+    }
+
     pub(super) fn heap_bytes(&self) -> usize {
         self.records.heap_bytes() + self.tree.heap_bytes()
     }

@@ -1,5 +1,6 @@
 use std::collections::BTreeSet;
 
+use crate::command::context::Garbage;
 use crate::command::test_bench::Bench;
 use crate::resp::Protocol;
 use crate::value::limits::Limits;
@@ -167,7 +168,15 @@ fn big_hashes_are_put_aside_instead_of_dropped() {
         }
     };
     fill(&mut bench);
-    assert!(!bench.garbage("DEL h").is_empty());
+    let steps = |garbage: Garbage| {
+        let mut steps = 0;
+        garbage.dispose(|| steps += 1);
+        steps
+    };
+    assert!(steps(bench.garbage("DEL h")) > 20);
+    let empty = steps(bench.garbage("FLUSHALL ASYNC"));
+    fill(&mut bench);
+    assert!(steps(bench.garbage("FLUSHALL ASYNC")) > empty + 20);
     bench.run_line("HSET h a 1");
     assert!(bench.garbage("DEL h").is_empty());
 }
