@@ -136,14 +136,15 @@ measure() {
   resident=$(($(awk '/^VmRSS:/ {print $2}' "/proc/$server/status") * 1024))
 }
 
-# Waits until a server has no table left to move to a larger one, and its memory stands still.
+# Waits until a server has no table left to move, and its memory has stood still for three seconds: allocators give pages back by and by.
 settle() {
-  local before=''
-  for _ in {1..100}; do
+  local before='' still=0
+  for _ in {1..150}; do
     sleep 0.2
     measure
-    [ "$used" != "$before" ] || return 0
-    before=$used
+    if [ "$((used >> 18)) $((resident >> 18))" = "$before" ]; then still=$((still + 1)); else still=0; fi
+    [ "$still" -lt 15 ] || return 0
+    before="$((used >> 18)) $((resident >> 18))"
   done
 }
 

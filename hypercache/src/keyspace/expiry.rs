@@ -55,9 +55,9 @@ pub struct Timed {
 }
 
 impl Timed {
-    /// Moves them if `is_sparse` says so.
-    pub(super) fn relocate(&mut self, is_sparse: IsSparse<'_>) {
-        relocate_list(&mut self.ordered, is_sparse);
+    /// Moves them if `is_sparse` says so; how many bytes were moved.
+    pub(super) fn relocate(&mut self, is_sparse: IsSparse<'_>) -> usize {
+        relocate_list(&mut self.ordered, is_sparse)
     }
 
     /// Notes a deadline.

@@ -21,7 +21,7 @@ pub mod miss_ratio;
 mod partitions;
 mod prefetch;
 pub mod refilter;
-mod relocation;
+pub mod relocation;
 pub mod seen;
 pub mod sessions;
 pub mod setup;

@@ -114,11 +114,15 @@ impl Table {
         table
     }
 
-    /// Drops it segment by segment, and calls `between` after each.
+    /// Drops it segment by segment, large values in steps of their own, and calls `between` after each.
     pub fn dispose(self, mut between: impl FnMut()) {
         for segment in self.segments {
             segment.entries.iter().for_each(Entry::prefetch);
-            drop(segment);
+            for mut entry in segment.entries.into_entries() {
+                if entry.value().takes_long_to_drop() {
+                    entry.take_own().into_iter().for_each(|value| value.dispose(&mut between));
+                }
+            }
             between();
         }
     }
@@ -309,17 +313,17 @@ impl Table {
     }
 
     /// Moves a segment in memory if `is_sparse` says so, by its number from 0 on, and lets `relocate` do the same with each of its entries, whose
-    /// hashes are found by the hasher. Whether there is such a segment.
+    /// hashes are found by the hasher. How many bytes of the segment itself were moved; none: there is no such segment.
     pub fn relocate(
         &mut self,
         at: usize,
         is_sparse: IsSparse<'_>,
         mut relocate: impl FnMut(&mut Entry, KeyHasher, IsSparse<'_>),
-    ) -> bool {
-        let Some(segment) = self.segments.get_mut(at) else { return false };
-        segment.deadlines.relocate(is_sparse);
-        segment.entries.relocate(is_sparse, |entry, is_sparse| relocate(entry, self.hasher, is_sparse));
-        true
+    ) -> Option<usize> {
+        let segment = self.segments.get_mut(at)?;
+        let lists =
+            segment.entries.relocate(is_sparse, |entry, is_sparse| relocate(entry, self.hasher, is_sparse));
+        Some(lists + segment.deadlines.relocate(is_sparse))
     }
 
     /// An entry chosen by `random`; every entry has a fair chance within the segment that `random` leads to.

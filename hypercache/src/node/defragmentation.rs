@@ -11,6 +11,7 @@ use std::time::Instant;
 use crate::allocator;
 use crate::allocator::sparse::Sparse;
 use crate::background;
+use crate::keyspace::relocation::Extent;
 use crate::server::node_commands::NodeState;
 use crate::store::defragmentation::defragment;
 use crate::store::pressure::Level;
@@ -23,6 +24,11 @@ use crate::telemetry::operation;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Less than so many idle bytes are not worth the work, unless memory is short.
 const IDLE_BYTES_MIN: u64 = 16 << 20;
+/// The lists of a table grow in step, from one size class of the allocator to the next, and leave half-empty pages behind. To look at them alone is little work,
+/// which is worth it for so many bytes,
+const TABLES_IDLE_BYTES_MIN: u64 = 2 << 20;
+/// if they are this part of what is allocated, as a divisor.
+const TABLES_IDLE_PART: u64 = 128;
 
 /// One key of so many is much: it is likely that the next run will find something to do as well.
 const MUCH: u64 = 16;
@@ -42,16 +48,15 @@ impl DefragmentationThread {
         let (stop, stopped) = mpsc::channel();
         let run = move || {
             let Some(mut sparse) = Sparse::finder() else { return };
-            let mut left = 0;
+            let mut left = Left::default();
             // The sender's end is also an end: the node is gone then.
             while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                let idle = idle_bytes(&state, left);
-                left = left.min(idle.bytes);
-                if idle.is_worth_it {
+                let pressure = state.registry.pressure();
+                let short_of = (pressure.level() >= Level::Elevated).then(|| pressure.limit().bytes);
+                if let Some(extent) = left.worth(Heap::now(), short_of) {
                     let goes_on = || stopped.try_recv() == Err(TryRecvError::Empty);
-                    let moved_much = run_once(&state, &mut sparse, &goes_on);
-                    // Keys may have gone meanwhile, from where it had been already.
-                    left = if moved_much { 0 } else { idle_bytes(&state, 0).bytes };
+                    let moved_much = run_once(&state, extent, &mut sparse, &goes_on);
+                    left.note(extent, moved_much, Heap::now().idle);
                 }
             }
         };
@@ -66,36 +71,83 @@ impl DefragmentationThread {
     }
 }
 
-/// Bytes of pages that something lies in and that nothing uses.
-struct Idle {
-    bytes: u64,
-    is_worth_it: bool,
+/// What the allocator holds, in bytes.
+#[derive(Clone, Copy)]
+struct Heap {
+    allocated: u64,
+    /// Of pages that something lies in, what nothing uses.
+    idle: u64,
 }
 
-/// How many there are, where the last run could do nothing about `left` of them.
-fn idle_bytes(state: &NodeState, left: u64) -> Idle {
-    let states = allocator::by_state();
-    let of = |state| states(state).unwrap_or(0);
-    let (allocated, pressure) = (of("allocated"), state.registry.pressure());
-    let bytes = of("active").saturating_sub(allocated);
-    let worth = if pressure.level() >= Level::Elevated {
-        pressure.limit().bytes / 50
-    } else {
-        IDLE_BYTES_MIN.max(allocated / 4)
-    };
-    Idle { bytes, is_worth_it: bytes >= worth && bytes > left + left / 4 }
+impl Heap {
+    fn now() -> Self {
+        let states = allocator::by_state();
+        let of = |state| states(state).unwrap_or(0);
+        Self { allocated: of("allocated"), idle: of("active").saturating_sub(of("allocated")) }
+    }
 }
 
-/// Looks at all keys once; whether many had to be moved.
-fn run_once(state: &NodeState, sparse: &mut Sparse, goes_on: &dyn Fn() -> bool) -> bool {
+/// Idle bytes that the last runs could do nothing about.
+#[derive(Default)]
+struct Left {
+    by_everything: u64,
+    by_tables: u64,
+}
+
+impl Left {
+    /// What is worth a look now. `short_of`: the limit of the process in bytes, where memory is short.
+    fn worth(&mut self, Heap { allocated, idle }: Heap, short_of: Option<u64>) -> Option<Extent> {
+        (self.by_everything, self.by_tables) = (self.by_everything.min(idle), self.by_tables.min(idle));
+        let much = short_of.map_or(IDLE_BYTES_MIN.max(allocated / 4), |limit| limit / 50);
+        if idle >= much && idle > self.by_everything + self.by_everything / 4 {
+            return Some(Extent::Everything);
+        }
+        (idle - self.by_tables >= TABLES_IDLE_BYTES_MIN.max(allocated / TABLES_IDLE_PART))
+            .then_some(Extent::Tables)
+    }
+
+    /// Notes that so many bytes are `idle` after a run.
+    fn note(&mut self, extent: Extent, moved_much: bool, idle: u64) {
+        self.by_tables = idle;
+        if extent == Extent::Everything {
+            // Keys may have gone meanwhile, from where it had been already.
+            self.by_everything = if moved_much { 0 } else { idle };
+        }
+    }
+}
+
+/// Looks at all stores once; whether many keys had to be moved.
+fn run_once(state: &NodeState, extent: Extent, sparse: &mut Sparse, goes_on: &dyn Fn() -> bool) -> bool {
     let (began, running) = (Instant::now(), operation::MEMORY_DEFRAGMENT.start());
     let totals = &state.observation.defragmentation;
     totals.set_running(true);
-    let relocated = defragment(&state.registry, &mut |address| sparse.holds(address), goes_on);
+    let relocated = defragment(&state.registry, extent, &mut |address| sparse.holds(address), goes_on);
     totals.count(relocated.keys, relocated.kept);
     totals.set_running(false);
     running.succeed();
     let duration_ns = nanoseconds(began.elapsed());
     MemoryDefragmented { keys: relocated.keys, bytes: relocated.bytes, duration_ns }.emit();
     relocated.keys > relocated.kept / MUCH
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tables_are_looked_at_long_before_entries_and_neither_again_in_vain() {
+        let heap = |idle_mb: u64| Heap { allocated: 512 << 20, idle: idle_mb << 20 };
+        let mut left = Left::default();
+        assert_eq!(left.worth(heap(3), None), None);
+        assert_eq!(left.worth(heap(30), None), Some(Extent::Tables));
+        assert_eq!(left.worth(heap(30), Some(1 << 30)), Some(Extent::Everything));
+        left.note(Extent::Tables, false, heap(20).idle);
+        assert_eq!(left.worth(heap(23), None), None);
+        assert_eq!(left.worth(heap(24), None), Some(Extent::Tables));
+        assert_eq!(left.worth(heap(200), None), Some(Extent::Everything));
+        left.note(Extent::Everything, true, heap(200).idle);
+        assert_eq!(left.worth(heap(200), None), Some(Extent::Everything));
+        left.note(Extent::Everything, false, heap(200).idle);
+        assert_eq!(left.worth(heap(200), None), None);
+    }
 }

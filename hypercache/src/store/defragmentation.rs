@@ -2,14 +2,16 @@
 
 use std::time::Duration;
 
+use crate::keyspace::relocation::Extent;
 use crate::keyspace::shard::relocating::Relocated;
 use crate::store::Registry;
 use crate::store::slices::Slices;
 
-/// Looks at all entries of all stores once and moves those that `is_sparse` finds, by their addresses. Takes no more than a small part of the time
+/// Looks at all stores once and moves what `is_sparse` finds, by its address. Takes no more than a small part of the time
 /// while others work, holds a shard for some tens of microseconds at a time, and ends early once `goes_on` says no.
 pub fn defragment(
     registry: &Registry,
+    extent: Extent,
     is_sparse: &mut dyn FnMut(*const u8) -> bool,
     goes_on: impl Fn() -> bool,
 ) -> Relocated {
@@ -17,7 +19,9 @@ pub fn defragment(
     for store in registry.all() {
         for shard in 0..store.keyspace().shards() {
             for part in 0.. {
-                let Some(relocated) = store.keyspace().lock(shard).relocate(part, is_sparse) else { break };
+                let Some(relocated) = store.keyspace().lock(shard).relocate(part, extent, is_sparse) else {
+                    break;
+                };
                 total.add(relocated);
                 if !goes_on() {
                     return total;

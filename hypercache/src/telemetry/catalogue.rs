@@ -357,7 +357,7 @@ catalogue! {
     "Resident bytes given back to the system because the process was near its memory limit."
 
     CounterDef MEMORY_DEFRAGMENTED [] Facade "hypercache_memory_defragmented_bytes_total";
-    "Bytes of entries that were moved together, so that pages became free."
+    "Bytes of entries and tables that were moved together, so that pages became free."
 
     GaugeDef CLUSTER_OK [] Facade "hypercache_cluster_ok";
     "1 where the cluster answers for all keys as far as this node knows, else 0; not there where the node stands for itself."

@@ -1,5 +1,6 @@
 //! Moves entries in memory, while everything else about them stays as it is.
 
+use crate::keyspace::relocation::Extent;
 use crate::keyspace::relocation::IsSparse;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::shard::noted::Noted;
@@ -25,12 +26,15 @@ impl Relocated {
 }
 
 impl Shard {
-    /// Moves what of the entries in one part of the shard lies where it should not: `is_sparse` tells that by an address. Parts are
+    /// Moves what of one part of the shard lies where it should not: `is_sparse` tells that by an address. Parts are
     /// numbered from 0 on and have some tens of entries each. None where there is no such part.
-    pub fn relocate(&mut self, part: usize, is_sparse: IsSparse<'_>) -> Option<Relocated> {
+    pub fn relocate(&mut self, part: usize, extent: Extent, is_sparse: IsSparse<'_>) -> Option<Relocated> {
         let (mut relocated, biggest, entry_bytes) =
             (Relocated::default(), &mut self.biggest, &mut self.entry_bytes);
-        let is_there = self.table.relocate(part, is_sparse, |entry, hasher, is_sparse| {
+        let lists = self.table.relocate(part, is_sparse, |entry, hasher, is_sparse| {
+            if extent == Extent::Tables {
+                return;
+            }
             let before = Noted::of(entry);
             let bytes = entry.relocate(is_sparse) as u64;
             let (keys, kept) = if bytes > 0 { (1, 0) } else { (0, 1) };
@@ -45,8 +49,8 @@ impl Shard {
                     (after.kind, after.bytes),
                 );
             }
-        });
-        is_there.then_some(relocated)
+        })?;
+        Some(Relocated { bytes: relocated.bytes + lists as u64, ..relocated })
     }
 }
 
@@ -90,23 +94,27 @@ mod tests {
             names.iter().map(|name| format!("{:?}", shard.get(key(name)).unwrap())).collect()
         };
         let (before, bytes) = (told(&shard), shard.entry_bytes());
-        let relocate = |shard: &mut Shard, is_sparse: IsSparse<'_>| {
+        let relocate = |shard: &mut Shard, extent, is_sparse: IsSparse<'_>| {
             let mut total = Relocated::default();
-            (0..).map_while(|part| shard.relocate(part, is_sparse)).for_each(|one| total.add(one));
+            (0..).map_while(|part| shard.relocate(part, extent, is_sparse)).for_each(|one| total.add(one));
             total
         };
         let nothing = Relocated { keys: 0, kept: 300, bytes: 0 };
-        assert_eq!(relocate(&mut shard, &mut |_| false), nothing);
+        assert_eq!(relocate(&mut shard, Extent::Everything, &mut |_| false), nothing);
+        // Ten bytes for each key, and eight for each of 100 deadlines.
+        let lists = Relocated { keys: 0, kept: 0, bytes: 10 * 300 + 8 * 100 };
+        assert_eq!(relocate(&mut shard, Extent::Tables, &mut |_| true), lists);
         assert_eq!((told(&shard), shard.entry_bytes()), (before.clone(), bytes));
         let mut seen = std::collections::HashSet::new();
-        let moved = relocate(&mut shard, &mut |address| seen.insert(address));
+        let moved = relocate(&mut shard, Extent::Everything, &mut |address| seen.insert(address));
         assert!(
             seen.len() >= 450,
             "{} addresses: those of 300 entries and 150 values of their own",
             seen.len()
         );
         assert_eq!((moved.keys, moved.kept), (300, 0));
-        assert!(moved.bytes <= bytes as u64 && moved.bytes > bytes as u64 / 2, "{moved:?} of {bytes}");
+        let of_entries = moved.bytes - lists.bytes;
+        assert!(of_entries <= bytes as u64 && of_entries > bytes as u64 / 2, "{moved:?} of {bytes}");
         assert_eq!(told(&shard), before);
         let footprints: usize = names.iter().map(|name| shard.get(key(name)).unwrap().footprint()).sum();
         assert_eq!(shard.entry_bytes(), footprints, "75 strings have lost their room to spare");

@@ -77,15 +77,14 @@ impl Slots {
         self.entries.iter()
     }
 
-    /// Moves the lists if `is_sparse` says so, and lets `relocate` do the same with each entry.
+    /// Moves the lists if `is_sparse` says so, and lets `relocate` do the same with each entry. How many bytes of the lists were moved.
     pub(super) fn relocate(
         &mut self,
         is_sparse: IsSparse<'_>,
         mut relocate: impl FnMut(&mut Entry, IsSparse<'_>),
-    ) {
-        relocate_list(&mut self.tags, is_sparse);
-        relocate_list(&mut self.entries, is_sparse);
+    ) -> usize {
         self.entries.iter_mut().for_each(|entry| relocate(entry, is_sparse));
+        relocate_list(&mut self.tags, is_sparse) + relocate_list(&mut self.entries, is_sparse)
     }
 
     pub(super) fn into_entries(self) -> impl Iterator<Item = Entry> {

@@ -87,10 +87,10 @@ events! {
         duration_ns: u64 as "event.duration",
     } => |e| catalogue::MEMORY_PURGED.of(&[]).increment(e.bytes);
 
-    /// Entries were moved together, because much memory lay idle between them.
+    /// Entries, or the tables that find them, were moved together, because memory lay idle between them.
     INFO Node ["process"] ["change"] success "memory.defragmented" "entries moved together in memory"
     MemoryDefragmented {
-        /// Keys that were moved.
+        /// Keys that were moved; none where only tables were looked at.
         keys: u64 as "hypercache.keys",
         /// Bytes that were moved.
         bytes: u64 as "hypercache.bytes",
