@@ -142,10 +142,10 @@ def measure(chosen, name, command, rate, event):
         server.wait_until_ready()
         fill(server, KEYS)
         meanwhile = getattr(Events(server, chosen.many), event)()
+        before = stolen_ms()
         if chosen.own_work:
             client = {int(chosen.pin.split("/")[1])} if chosen.pin else None
-            return {"own": own_stalls.longest(server, KEYS, chosen.window, meanwhile, client)}
-        before = stolen_ms()
+            return {"own": own_stalls.longest(server, KEYS, chosen.window, meanwhile, client), "stolen": stolen_ms() - before}
         found = latencies(chosen.loadgen, server, KEYS, rate, chosen.window, meanwhile, race.pinned(chosen)[1])
         return {quantile: found[quantile] / 1000 for quantile in QUANTILES} | {"stolen": stolen_ms() - before}
 
@@ -164,6 +164,8 @@ def table(samples, cases, what, columns):
         ratios = [{column: one[column] / base[column] for column in columns} for one, base in zip(own, other)]
         for name, rounds in (("Valkey", other), ("HyperCache", own), ("ratio", ratios)):
             print(f"| {case} | {name} | {' | '.join(race.spread([found[column] for found in rounds]) for column in columns)} |")
+    stolen = [found["stolen"] for case in cases for name in ("HyperCache", "Valkey") for found in samples[case, name]]
+    print(f"\nMilliseconds that the machine's host took from its processors in a run: {race.spread(stolen)}")
 
 
 def first_answers(commands, rounds, folder):
