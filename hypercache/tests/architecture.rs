@@ -17,7 +17,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("resp", &["value"]),
     ("rdb", &["value"]),
     ("keyspace", &["value"]),
-    ("store", &["keyspace", "value", "config", "telemetry"]),
+    ("store", &["background", "keyspace", "value", "config", "telemetry"]),
     ("persistence", &["keyspace", "value", "resp", "rdb", "config", "telemetry"]),
     ("cluster", &["keyspace", "persistence", "config", "tls", "telemetry"]),
     ("command", &["resp", "rdb", "value", "keyspace", "store"]),

@@ -7,6 +7,8 @@ use std::time::Instant;
 use rustix::time::ClockId;
 use rustix::time::clock_gettime;
 
+use crate::background::Courtesy;
+
 /// A slice of work that nobody waits for. A thread that wakes up on the same processor to serve a client may have to wait for as long,
 /// whatever the niceness of the one that works.
 pub const SLICE: Duration = Duration::from_micros(50);
@@ -41,6 +43,8 @@ pub struct Slices {
     rested: Duration,
     window: Window,
     others_work: bool,
+    /// Of the work since the last rest.
+    courtesy: Courtesy,
 }
 
 /// Time on the clock, and what this thread and the whole process have used of processors.
@@ -72,7 +76,8 @@ impl Slices {
     /// For the thread that calls it, which begins to work.
     pub fn begin() -> Self {
         let rested = used(ClockId::ThreadCPUTime);
-        Self { began: Instant::now(), rested, window: Window::now(rested), others_work: true }
+        let (window, courtesy) = (Window::now(rested), Courtesy::begin());
+        Self { began: Instant::now(), rested, window, others_work: true, courtesy }
     }
 
     /// To be called between two steps of some microseconds: rests if a slice is over and others are at work. Whether they are.
@@ -90,6 +95,10 @@ impl Slices {
         }
         if self.others_work {
             thread::sleep(rest_after(worked, waited, self.began.elapsed()));
+            self.courtesy = Courtesy::begin();
+        } else {
+            // Clients that are too few to count as work are not to wait for the end of a slice of the system's either.
+            self.courtesy.step();
         }
         self.rested = own;
         self.others_work
