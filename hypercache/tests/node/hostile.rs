@@ -13,8 +13,11 @@ use crate::process::TestNode;
 use crate::telemetry_support::value_of;
 use crate::telemetry_support::wait_for;
 
+/// Those of log files are left out: each is opened with its first line, whenever that is written.
 fn descriptors(node: &TestNode) -> usize {
-    std::fs::read_dir(format!("/proc/{}/fd", node.pid().as_raw_nonzero())).unwrap().count()
+    let open = std::fs::read_dir(format!("/proc/{}/fd", node.pid().as_raw_nonzero())).unwrap();
+    let targets = open.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
+    targets.filter(|target| target.extension().is_none_or(|extension| extension != "ndjson")).count()
 }
 
 #[test]
