@@ -136,15 +136,16 @@ measure() {
   resident=$(($(awk '/^VmRSS:/ {print $2}' "/proc/$server/status") * 1024))
 }
 
-# Waits until a server has no table left to move, and its memory has stood still for three seconds: allocators give pages back by and by.
+# Waits until a server has no table left to move, and its memory stands still.
 settle() {
-  local before='' still=0
-  for _ in {1..150}; do
+  local before=''
+  # jemalloc gives pages back within ten seconds of their last use.
+  sleep 15
+  for _ in {1..100}; do
     sleep 0.2
     measure
-    if [ "$((used >> 18)) $((resident >> 18))" = "$before" ]; then still=$((still + 1)); else still=0; fi
-    [ "$still" -lt 15 ] || return 0
-    before="$((used >> 18)) $((resident >> 18))"
+    [ "$used" != "$before" ] || return 0
+    before=$used
   done
 }
 
