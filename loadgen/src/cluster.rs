@@ -47,8 +47,6 @@ pub struct ClusterClient {
     asked: Instant,
     /// Requests of the group that got no answer.
     lost: u64,
-    /// The requests of the group; kept from group to group for its memory.
-    out: Vec<u8>,
 }
 
 /// A request on its way.
@@ -82,16 +80,7 @@ impl ClusterClient {
         let map = ask_map(&mut connection, target, deadline).await?;
         let (admission, home) = (admission.clone(), Address::from(target));
         let connections = BTreeMap::from([(home.clone(), connection)]);
-        Ok(Self {
-            admission,
-            home,
-            map,
-            connections,
-            stale: false,
-            asked: Instant::now(),
-            lost: 0,
-            out: Vec::new(),
-        })
+        Ok(Self { admission, home, map, connections, stale: false, asked: Instant::now(), lost: 0 })
     }
 
     /// Sends each request of the group to the node that has its key, and collects the answers; what a node does not answer counts as
@@ -109,12 +98,11 @@ impl ClusterClient {
             self.refresh(deadline).await?;
         }
         self.lost = 0;
-        let mut out = std::mem::take(&mut self.out);
-        out.clear();
+        let out = &mut exchange.out;
         let mut letters: Vec<Letter> = Vec::with_capacity(exchange.operations.len());
         for (number, operation) in exchange.operations.iter().enumerate() {
             let start = out.len();
-            generator.write_resp(*operation, &mut out);
+            generator.write_resp(*operation, out);
             let key = operation.key_position().and_then(|position| argument(&out[start..], position));
             let node = key.and_then(|key| self.map.node(slot_of(key))).unwrap_or(&self.home).clone();
             letters.push(Letter { number, bytes: start..out.len(), node, asking: false });
@@ -131,7 +119,7 @@ impl ClusterClient {
                 redirected: Vec::new(),
                 moved: false,
             };
-            letters = self.deliver(letters, &out, exchange.trace, round, deadline).await;
+            letters = self.deliver(letters, out, exchange.trace, round, deadline).await;
         }
         for (operation, answer) in exchange.operations.iter().zip(answers) {
             let lost = || Answer::failed(*operation, "REDIRECTS", Instant::now());
@@ -139,9 +127,6 @@ impl ClusterClient {
         }
         exchange.unanswered = self.lost;
         exchange.sent = out.len() as u64;
-        if out.capacity() <= Exchange::KEEP_BYTES {
-            self.out = out;
-        }
         exchange.received = self.connections.values_mut().map(RespConnection::take_received).sum();
         if self.connections.is_empty() { Err(LinkError::Closed) } else { Ok(()) }
     }

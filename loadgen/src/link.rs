@@ -47,12 +47,13 @@ pub struct Exchange {
     pub received: u64,
     /// The trace that they belong to, if to any.
     pub trace: Option<Trace>,
-    out: Vec<u8>,
+    /// Room for the requests as RESP.
+    pub out: Vec<u8>,
 }
 
 impl Exchange {
     /// Memory kept for the next group; a larger buffer is given back.
-    pub const KEEP_BYTES: usize = 1024 * 1024;
+    const KEEP_BYTES: usize = 1024 * 1024;
 
     /// Draws a group of `size` requests.
     pub fn draw(&mut self, generator: &mut Generator, size: usize) {
@@ -124,11 +125,16 @@ impl Link {
         generator: &mut Generator,
         deadline: Instant,
     ) -> Result<(), LinkError> {
-        match self {
+        exchange.out.clear();
+        let result = match self {
             Self::Resp(connection) => resp(connection, exchange, generator, deadline).await,
             Self::Cluster(client) => client.carry(exchange, generator, deadline).await,
             Self::Http(connection) => http(connection, exchange, generator, deadline).await,
+        };
+        if exchange.out.capacity() > Exchange::KEEP_BYTES {
+            exchange.out = Vec::new();
         }
+        result
     }
 }
 
@@ -139,7 +145,6 @@ async fn resp(
     deadline: Instant,
 ) -> Result<(), LinkError> {
     let Exchange { operations, answers, trace, out, .. } = exchange;
-    out.clear();
     let trace = trace.filter(|_| connection.takes_traces);
     if let Some(trace) = trace {
         write_command(out, &[b"CLIENT", b"TRACECONTEXT", trace.parent().as_bytes()]);
@@ -161,9 +166,6 @@ async fn resp(
     connection.takes_traces &= !refused;
     exchange.sent = exchange.out.len() as u64;
     exchange.received = connection.take_received();
-    if exchange.out.capacity() > Exchange::KEEP_BYTES {
-        exchange.out = Vec::new();
-    }
     result
 }
 
