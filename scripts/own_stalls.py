@@ -1,8 +1,8 @@
 """Finds the longest time for which a server's own work keeps a request waiting.
 
 On a shared machine the longest latency tells of the machine: its host and its kernel take a processor for milliseconds. What they take is not the server's
-processor time. So a probe asks again and again, and of each wait counts no more than the server has worked meanwhile. That is exact where the server has one
-processor, and too much where it has several. A server that sleeps while a request waits is not noticed here, but by its latency.
+processor time. So a probe asks again and again, and of each wait counts no more than the server has worked meanwhile. That is near the truth where the server has
+one processor, and too much where it has several. A server that sleeps while a request waits is not noticed here, but by its latency.
 """
 
 import concurrent.futures
