@@ -124,15 +124,7 @@ pub fn make_dense(bytes: &mut Vec<u8>) {
     let mut wide = bytes[..HEADER_BYTES].to_vec();
     wide[ENCODING_AT] = DENSE;
     wide.resize(HEADER_BYTES + dense::BYTES, 0);
-    let mut register = 0;
-    for (rank, run) in sparse::runs(&bytes[HEADER_BYTES..]) {
-        if rank > 0 {
-            (register..register + run).for_each(|at| {
-                dense::raise(&mut wide[HEADER_BYTES..], at, rank);
-            });
-        }
-        register += run;
-    }
+    dense::merge_sparse(&mut wide[HEADER_BYTES..], &bytes[HEADER_BYTES..]);
     *bytes = wide;
 }
 

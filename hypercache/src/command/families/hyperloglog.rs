@@ -159,7 +159,7 @@ fn pfmerge(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
         if dense {
             hyperloglog::make_dense(bytes);
         }
-        registers.raise(bytes, narrow);
+        registers.store(bytes, narrow);
         hyperloglog::forget_cached(bytes);
     })?;
     cx.notify(EventClass::String, "pfadd", key);
@@ -176,7 +176,7 @@ fn pfdebug(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
         let registers = Registers::of(&bytes)?;
         to_dense(cx, key, encoding)?;
         reply.array(hyperloglog::REGISTERS);
-        registers.all().iter().for_each(|rank| reply.count(usize::from(*rank)));
+        registers.all().for_each(|rank| reply.count(usize::from(rank)));
     } else if is("DECODE") {
         reply.bulk(hyperloglog::told_runs(&bytes)?.ok_or(NOT_SPARSE)?);
     } else if is("ENCODING") {

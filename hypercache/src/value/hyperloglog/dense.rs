@@ -1,6 +1,8 @@
 //! Registers of 6 bits each, one after the other from the lowest bit of the first byte on.
 
 use crate::value::hyperloglog::REGISTERS;
+use crate::value::hyperloglog::estimate::Histogram;
+use crate::value::hyperloglog::sparse;
 
 const BITS: usize = 6;
 /// Bytes of all registers.
@@ -17,6 +19,66 @@ pub fn all(bytes: &[u8]) -> impl Iterator<Item = u8> {
         let four = quartet(three);
         [0, 1, 2, 3].map(|at| (four >> (BITS * at)) as u8 & 0x3f)
     })
+}
+
+/// Eight registers, and the six bytes that they fill.
+fn octet(six: &[u8; 6]) -> u64 {
+    u64::from_le_bytes([six[0], six[1], six[2], six[3], six[4], six[5], 0, 0])
+}
+
+/// Raises each register to that of `other`; both have the same multiple of six bytes.
+pub fn merge(bytes: &mut [u8], other: &[u8]) {
+    // Of eight registers two lie within each of three words, and two within the words that begin a byte later.
+    raise_fields(bytes, other, [[0x3f, 0x3f << 2, 0x3f << 4], [0x3f << 6, 0x3f << 8, 0x3f << 10]]);
+    raise_fields(&mut bytes[1..], &other[1..], [[0x3f << 4, 0x3f << 6, 0]]);
+}
+
+/// Raises fields of words of 16 bits to those of `other`. The masks tell where they lie in three words, and so on in the next three.
+#[inline(always)]
+fn raise_fields<const N: usize>(bytes: &mut [u8], other: &[u8], masks: [[u16; 3]; N]) {
+    /// As many words as three vector registers have.
+    const BLOCK: usize = 24;
+    let masks: [[u16; BLOCK]; N] = masks.map(|three| std::array::from_fn(|at| three[at % 3]));
+    let raised = |own: [u8; 2], other: [u8; 2], at: usize| {
+        let (own, other) = (u16::from_le_bytes(own), u16::from_le_bytes(other));
+        let lacks = |masks: &[u16; BLOCK]| (other & masks[at]).saturating_sub(own & masks[at]);
+        masks.iter().map(lacks).fold(own, u16::wrapping_add).to_le_bytes()
+    };
+    let (blocks, rest) = bytes.as_chunks_mut::<2>().0.as_chunks_mut::<BLOCK>();
+    let (other_blocks, other_rest) = other.as_chunks::<2>().0.as_chunks::<BLOCK>();
+    for (block, other) in blocks.iter_mut().zip(other_blocks) {
+        for at in 0..BLOCK {
+            block[at] = raised(block[at], other[at], at);
+        }
+    }
+    for (at, (own, other)) in rest.iter_mut().zip(other_rest).enumerate() {
+        *own = raised(*own, *other, at);
+    }
+}
+
+/// How many registers have each value.
+pub fn histogram(bytes: &[u8]) -> Histogram {
+    // Neighbours mostly have the same value, and would wait for each other's count.
+    let mut apart = [[0; 64]; 8];
+    for eight in bytes.as_chunks::<6>().0.iter().map(octet) {
+        for (at, histogram) in apart.iter_mut().enumerate() {
+            histogram[(eight >> (BITS * at) & 0x3f) as usize] += 1;
+        }
+    }
+    std::array::from_fn(|rank| apart.iter().map(|histogram| histogram[rank]).sum())
+}
+
+/// Raises the registers to those of sparse ones that are whole.
+pub fn merge_sparse(bytes: &mut [u8], runs: &[u8]) {
+    let mut first = 0;
+    for (rank, run) in sparse::runs(runs) {
+        if rank > 0 {
+            for register in first..first + run {
+                raise(bytes, register, rank);
+            }
+        }
+        first += run;
+    }
 }
 
 /// One register.

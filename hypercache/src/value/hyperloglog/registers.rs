@@ -1,9 +1,8 @@
-//! Registers of several HyperLogLogs brought together, one byte each.
+//! Registers of several HyperLogLogs brought together, kept densely.
 
 use crate::value::hyperloglog::Encoding;
 use crate::value::hyperloglog::Fault;
 use crate::value::hyperloglog::HEADER_BYTES;
-use crate::value::hyperloglog::REGISTERS;
 use crate::value::hyperloglog::add;
 use crate::value::hyperloglog::check;
 use crate::value::hyperloglog::dense;
@@ -12,7 +11,9 @@ use crate::value::hyperloglog::encoding;
 use crate::value::hyperloglog::estimate;
 use crate::value::hyperloglog::make_dense;
 use crate::value::hyperloglog::raise;
-use crate::value::hyperloglog::sparse;
+
+/// The registers of no element.
+static NONE: [u8; dense::BYTES] = [0; dense::BYTES];
 
 /// The registers, each the highest of those brought together.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,7 +28,7 @@ impl Default for Registers {
 impl Registers {
     /// Those of no element.
     pub fn new() -> Self {
-        Self(vec![0; REGISTERS])
+        Self(vec![0; dense::BYTES])
     }
 
     /// Those of one HyperLogLog; an error where it is none, or damaged.
@@ -39,38 +40,33 @@ impl Registers {
 
     /// Takes in those of one more; nothing is taken in where it is none, or damaged.
     pub fn merge(&mut self, bytes: &[u8]) -> Result<(), Fault> {
-        let found = check(bytes)?;
-        let bytes = &bytes[HEADER_BYTES..];
-        if found == Encoding::Dense {
-            for (register, rank) in self.0.iter_mut().zip(dense::all(bytes)) {
-                *register = rank.max(*register);
-            }
-            return Ok(());
-        }
-        let mut registers = self.0.iter_mut();
-        for (rank, run) in sparse::runs(bytes) {
-            registers.by_ref().take(run).for_each(|register| *register = rank.max(*register));
+        match (check(bytes)?, &bytes[HEADER_BYTES..]) {
+            // The first of several; of others this is soon found out.
+            (Encoding::Dense, registers) if self.0 == NONE => self.0.copy_from_slice(registers),
+            (Encoding::Dense, registers) => dense::merge(&mut self.0, registers),
+            (Encoding::Sparse, runs) => dense::merge_sparse(&mut self.0, runs),
         }
         Ok(())
     }
 
-    /// Raises those of a HyperLogLog that is whole to these.
-    pub fn raise(&self, bytes: &mut Vec<u8>, sparse_bytes_max: usize) {
-        for (register, rank) in self.0.iter().enumerate().filter(|(_, rank)| **rank > 0) {
-            raise(bytes, register, *rank, sparse_bytes_max);
+    /// Gives them to a HyperLogLog that is whole, and among those that were taken in.
+    pub fn store(&self, bytes: &mut Vec<u8>, sparse_bytes_max: usize) {
+        if encoding(bytes) == Ok(Encoding::Dense) {
+            return bytes[HEADER_BYTES..].copy_from_slice(&self.0);
+        }
+        for (register, rank) in self.all().enumerate().filter(|(_, rank)| *rank > 0) {
+            raise(bytes, register, rank, sparse_bytes_max);
         }
     }
 
     /// All in order.
-    pub fn all(&self) -> &[u8] {
-        &self.0
+    pub fn all(&self) -> impl Iterator<Item = u8> {
+        dense::all(&self.0)
     }
 
     /// The estimated cardinality.
     pub fn cardinality(&self) -> u64 {
-        let mut histogram = [0; 64];
-        self.0.iter().for_each(|rank| histogram[usize::from(rank & 0x3f)] += 1);
-        estimate::cardinality(&histogram)
+        estimate::cardinality(&dense::histogram(&self.0))
     }
 }
 

@@ -37,7 +37,7 @@ fn sparse_registers_become_dense_where_they_are_too_long_or_too_high() {
     let mut bytes = empty();
     assert!(raise(&mut bytes, 9, 1, 18));
     assert_eq!(encoding(&bytes), Ok(Encoding::Dense));
-    assert_eq!(Registers::of(&bytes).unwrap().all()[9], 1);
+    assert_eq!(Registers::of(&bytes).unwrap().all().nth(9), Some(1));
 }
 
 #[test]
@@ -116,14 +116,27 @@ proptest! {
         }
         for bytes in [&one, &other] {
             let registers = Registers::of(bytes).unwrap();
-            prop_assert_eq!(registers.all(), &model[..]);
+            prop_assert!(registers.all().eq(model.iter().copied()));
             let different = elements.iter().collect::<HashSet<_>>().len() as u64;
             prop_assert!(registers.cardinality().abs_diff(different) <= different / 20 + 2);
         }
         let mut merged = empty();
-        Registers::of(&other).unwrap().raise(&mut merged, SPARSE_BYTES);
+        Registers::of(&other).unwrap().store(&mut merged, SPARSE_BYTES);
         let merged = Registers::of(&merged).unwrap();
-        prop_assert_eq!(merged.all(), &model[..]);
+        prop_assert!(merged.all().eq(model.iter().copied()));
+    }
+
+    #[test]
+    fn dense_registers_are_merged_and_counted_as_they_are_one_by_one(
+        mut one in prop::collection::vec(any::<u8>(), 96),
+        other in prop::collection::vec(any::<u8>(), 96),
+    ) {
+        let expected: Vec<u8> = dense::all(&one).zip(dense::all(&other)).map(|(a, b)| a.max(b)).collect();
+        dense::merge(&mut one, &other);
+        prop_assert_eq!(&dense::all(&one).collect::<Vec<_>>(), &expected);
+        let mut histogram = [0; 64];
+        expected.iter().for_each(|rank| histogram[usize::from(*rank)] += 1);
+        prop_assert_eq!(dense::histogram(&one), histogram);
     }
 
     /// Whatever a string holds, it is refused or worked on.
