@@ -286,23 +286,26 @@ impl Table {
         let mut seen = 0;
         loop {
             let segment = &self.segments[self.segment_of(hash)];
-            let mut rest: Vec<(Position, &Entry)> = segment
-                .entries
-                .iter()
-                .map(|entry| (position(self.hasher.hash(entry.key())), entry))
-                .filter(|(at, _)| *at >= from)
-                .collect();
             let room = count.saturating_sub(seen).max(1);
-            if rest.len() > room {
-                rest.sort_unstable_by_key(|(at, _)| *at);
-            }
-            let cut = rest.get(room).map(|_| rest[room - 1].0);
-            for (at, entry) in &rest {
-                if cut.is_some_and(|cut| *at > cut) {
-                    return Some(*at);
+            // Hashes are needed only where a part of a segment is wanted.
+            if (seen > 0 || from == 0) && segment.entries.len() <= room {
+                segment.entries.iter().for_each(&mut visit);
+                seen += segment.entries.len();
+            } else {
+                let mut rest = Vec::with_capacity(segment.entries.len());
+                let placed =
+                    segment.entries.iter().map(|entry| (position(self.hasher.hash(entry.key())), entry));
+                rest.extend(placed.filter(|(at, _)| *at >= from));
+                let last =
+                    (rest.len() > room).then(|| rest.select_nth_unstable_by_key(room - 1, |(at, _)| *at).1.0);
+                let is_left = |at: Position| last.is_some_and(|last| at > last);
+                for (_, entry) in rest.iter().filter(|(at, _)| !is_left(*at)) {
+                    visit(entry);
+                    seen += 1;
                 }
-                visit(entry);
-                seen += 1;
+                if let Some(next) = rest.iter().map(|(at, _)| *at).filter(|at| is_left(*at)).min() {
+                    return Some(next);
+                }
             }
             let next = self.segment_end(hash)?;
             if seen >= count {

@@ -43,14 +43,36 @@ pub fn visit<'a>(
 
 /// A listpack of these elements; `bytes` are expected.
 pub fn write<'a>(elements: impl Iterator<Item = Element<'a>>, bytes: usize) -> Vec<u8> {
-    let mut written = Vec::with_capacity(bytes);
-    written.resize(HEADER_BYTES, 0);
-    let mut count = 0_usize;
-    for element in elements {
-        written.extend_from_slice(&element.written());
-        count += 1;
+    let mut listpack = Listpack::with_room(bytes);
+    elements.for_each(|element| listpack.push(element));
+    listpack.finish()
+}
+
+/// One that is being written.
+pub struct Listpack {
+    written: Vec<u8>,
+    count: usize,
+}
+
+impl Listpack {
+    /// An empty one; `bytes` are expected.
+    pub fn with_room(bytes: usize) -> Self {
+        let mut written = Vec::with_capacity(bytes);
+        written.resize(HEADER_BYTES, 0);
+        Self { written, count: 0 }
     }
-    close(written, count)
+
+    /// Adds an element.
+    #[inline]
+    pub fn push(&mut self, element: Element<'_>) {
+        element.write(&mut self.written);
+        self.count += 1;
+    }
+
+    /// Its bytes.
+    pub fn finish(self) -> Vec<u8> {
+        close(self.written, self.count)
+    }
 }
 
 /// A listpack of these elements and of others that are written already, so many.
@@ -59,14 +81,11 @@ pub fn write_before<'a>(
     written: &[u8],
     count: usize,
 ) -> Vec<u8> {
-    let mut bytes = vec![0; HEADER_BYTES];
-    let mut before = 0;
-    for element in elements {
-        bytes.extend_from_slice(&element.written());
-        before += 1;
-    }
-    bytes.extend_from_slice(written);
-    close(bytes, before + count)
+    let mut listpack = Listpack::with_room(2 * written.len());
+    elements.for_each(|element| listpack.push(element));
+    listpack.written.extend_from_slice(written);
+    listpack.count += count;
+    listpack.finish()
 }
 
 fn close(mut written: Vec<u8>, count: usize) -> Vec<u8> {

@@ -60,27 +60,41 @@ pub fn compress(text: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
     // Where three bytes were seen last, by their hash; 1 more than the place.
     let mut seen = vec![0_u32; 1 << bits];
     let (mut bytes, mut at, mut literals) = (Vec::with_capacity(bytes_max.min(text.len())), 0, 0);
+    let three_at = |at: usize| {
+        let three = &text[at..at + REPEAT_MIN];
+        u32::from_le_bytes([three[0], three[1], three[2], 0])
+    };
     while at + REPEAT_MIN <= text.len() && bytes.len() <= bytes_max {
-        let three = u32::from_le_bytes([text[at], text[at + 1], text[at + 2], 0]);
+        let three = three_at(at);
         let slot = &mut seen[(three.wrapping_mul(0x9e37_79b1) >> (32 - bits)) as usize];
         let before = (*slot as usize).checked_sub(1);
         *slot = u32::try_from(at + 1).ok()?;
-        let found = before.filter(|before| {
-            at - before <= DISTANCE_MAX && text[*before..].starts_with(&text[at..at + REPEAT_MIN])
-        });
+        let found = before.filter(|before| at - before <= DISTANCE_MAX && three_at(*before) == three);
         let Some(before) = found else {
             at += 1;
             continue;
         };
         push_literals(&mut bytes, &text[literals..at]);
-        let same = text[at..].iter().zip(&text[before..]).take(REPEAT_MAX);
-        let repeat = same.take_while(|(one, other)| one == other).count();
+        let repeat = in_common(&text[at..text.len().min(at + REPEAT_MAX)], &text[before..]);
         push_repetition(&mut bytes, repeat, at - before);
         at += repeat;
         literals = at;
     }
     push_literals(&mut bytes, &text[literals..]);
     (bytes.len() <= bytes_max).then_some(bytes)
+}
+
+/// With how many of the same bytes both begin.
+fn in_common(one: &[u8], other: &[u8]) -> usize {
+    let mut same = 0;
+    for (one, other) in one.as_chunks::<8>().0.iter().zip(other.as_chunks::<8>().0) {
+        let different = u64::from_le_bytes(*one) ^ u64::from_le_bytes(*other);
+        same += different.trailing_zeros() as usize / 8;
+        if different != 0 {
+            return same;
+        }
+    }
+    same + one[same..].iter().zip(&other[same..]).take_while(|(one, other)| one == other).count()
 }
 
 fn push_literals(bytes: &mut Vec<u8>, literals: &[u8]) {

@@ -5,6 +5,7 @@ use crate::rdb::Writer;
 use crate::rdb::filter;
 use crate::rdb::kind;
 use crate::rdb::listpack;
+use crate::rdb::listpack::Listpack;
 use crate::rdb::stream::write_stream;
 use crate::value::hash::Hash;
 use crate::value::hash::Pair;
@@ -64,7 +65,7 @@ fn write_set(format: Format, set: &Set, writer: &mut Writer) {
             writer.byte(kind::SET_LISTPACK);
             let members: Vec<_> = members.collect();
             let elements = members.iter().map(|member| Element::new(member));
-            writer.string(&listpack::write(elements, set.heap_bytes()));
+            writer.string(&listpack::write(elements, 2 * set.heap_bytes()));
         }
         _ => {
             writer.byte(kind::SET);
@@ -95,9 +96,12 @@ fn integers(set: &Set) -> Vec<u8> {
 fn write_zset(zset: &ZSet, writer: &mut Writer) {
     if zset.encoding() == "listpack" {
         writer.byte(kind::ZSET_LISTPACK);
-        let scores: Vec<String> = zset.iter().map(|pair| score_text(pair.score)).collect();
-        let elements = zset.iter().zip(&scores).flat_map(|(pair, score)| [pair.member, score.as_bytes()]);
-        writer.string(&listpack::write(elements.map(Element::new), 2 * zset.heap_bytes()));
+        let mut listpack = Listpack::with_room(2 * zset.heap_bytes());
+        zset.scan(0, usize::MAX, |pair| {
+            listpack.push(Element::new(pair.member));
+            push_score(&mut listpack, pair.score);
+        });
+        writer.string(&listpack.finish());
         return;
     }
     writer.byte(kind::ZSET);
@@ -110,16 +114,14 @@ fn write_zset(zset: &ZSet, writer: &mut Writer) {
 }
 
 /// A score as the C library reads it back, integers as such.
-fn score_text(score: f64) -> String {
-    if score.is_infinite() {
-        return if score > 0.0 { "inf" } else { "-inf" }.to_owned();
-    }
+fn push_score(listpack: &mut Listpack, score: f64) {
     let whole = score as i64;
     // Beyond 2^53 not every integer is a double, and the text with an exponent is as good.
     if whole as f64 == score && whole.unsigned_abs() < 1 << 53 {
-        return whole.to_string();
+        listpack.push(Element::Int(whole));
+    } else {
+        listpack.push(Element::Bytes(ryu::Buffer::new().format(score).as_bytes()));
     }
-    ryu::Buffer::new().format_finite(score).to_owned()
 }
 
 fn write_hash(hash: &Hash, writer: &mut Writer) {
@@ -146,7 +148,7 @@ fn write_hash(hash: &Hash, writer: &mut Writer) {
         (_, None) => {
             writer.byte(kind::HASH_LISTPACK);
             let elements = hash.iter().flat_map(|pair| [pair.field, pair.value]).map(Element::new);
-            writer.string(&listpack::write(elements, hash.heap_bytes()));
+            writer.string(&listpack::write(elements, 2 * hash.heap_bytes()));
         }
         (_, Some(earliest)) => {
             writer.byte(kind::HASH_TIMED_LISTPACK);

@@ -11,6 +11,9 @@ const PLAIN_BYTES_MAX: usize = 20;
 /// Bytes that compressing has to save.
 const SAVED_MIN: usize = 4;
 
+/// Room for the lengths before a string, and for the end of a payload behind it.
+const FRAME_BYTES: usize = 32;
+
 /// What has been written.
 #[derive(Debug, Default)]
 pub struct Writer {
@@ -98,11 +101,13 @@ impl Writer {
         let compressed = (string.len() > PLAIN_BYTES_MAX && !self.is_exact)
             .then(|| lzf::compress(string, string.len() - SAVED_MIN));
         if let Some(compressed) = compressed.flatten() {
+            self.bytes.reserve(compressed.len() + FRAME_BYTES);
             self.special(kind::COMPRESSED);
             self.count(compressed.len());
             self.count(string.len());
             return self.bytes(&compressed);
         }
+        self.bytes.reserve(string.len() + FRAME_BYTES);
         self.count(string.len());
         self.bytes(string);
     }

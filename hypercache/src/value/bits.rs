@@ -43,12 +43,22 @@ pub fn position(bytes: &[u8], bit: bool, first: u64, last: u64) -> Option<u64> {
     let (at, byte) = if head != 0 {
         (start, head)
     } else {
-        let rest = bytes[start + 1..=end].iter().position(|byte| byte ^ flip != 0)?;
-        let at = start + 1 + rest;
+        let (blocks, _) = bytes[start + 1..=end].as_chunks::<64>();
+        // Without a way out of a block the compiler takes many of its bytes at once.
+        let lacks = |block: &&[u8; 64]| block.iter().fold(0, |found, byte| found | byte ^ flip) == 0;
+        let from = start + 1 + 64 * blocks.iter().take_while(lacks).count();
+        let at = from + bytes[from..=end].iter().position(|byte| byte ^ flip != 0)?;
         (at, bytes[at] ^ flip)
     };
     let found = at as u64 * 8 + u64::from(byte.leading_zeros());
     (found <= last).then_some(found)
+}
+
+/// Has each byte combined with that of `other`, which is no longer, and counts as filled up with zeros.
+pub fn combine(bytes: &mut [u8], other: &[u8], with: impl Fn(u8, u8) -> u8) {
+    let (both, rest) = bytes.split_at_mut(other.len());
+    both.iter_mut().zip(other).for_each(|(byte, other)| *byte = with(*byte, *other));
+    rest.iter_mut().for_each(|byte| *byte = with(*byte, 0));
 }
 
 /// The `width` (1 to 64) bits from `offset` on as an unsigned number; beyond the end all bits are 0.

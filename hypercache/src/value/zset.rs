@@ -52,6 +52,20 @@ impl ZSet {
         Self(Form::Packed(Packed::new()))
     }
 
+    /// Of pairs in any order, each with a member of its own and a score that is a number.
+    pub fn of(mut pairs: Vec<Pair<'_>>, limits: &Limits) -> Self {
+        // As in `set`.
+        pairs.iter_mut().for_each(|pair| pair.score += 0.0);
+        pairs.sort_by(Pair::order);
+        let mut zset = Self::new();
+        zset.expect(pairs.len(), pairs.iter().map(|pair| pair.member.len()).max().unwrap_or(0), limits);
+        match &mut zset.0 {
+            Form::Packed(packed) => *packed = Packed::of(&pairs),
+            Form::Large(large) => pairs.into_iter().for_each(|pair| large.insert(pair)),
+        }
+        zset
+    }
+
     /// How many members it has.
     pub fn len(&self) -> usize {
         match &self.0 {
@@ -107,7 +121,7 @@ impl ZSet {
     /// The score of a member.
     pub fn score(&self, member: &[u8]) -> Option<f64> {
         match &self.0 {
-            Form::Packed(packed) => packed.iter().find(|pair| pair.member == member).map(|pair| pair.score),
+            Form::Packed(packed) => packed.find(member).map(|(_, score)| score),
             Form::Large(large) => large.score(member),
         }
     }
@@ -115,10 +129,7 @@ impl ZSet {
     /// The rank of a member, and its score.
     pub fn rank(&self, member: &[u8]) -> Option<(usize, f64)> {
         match &self.0 {
-            Form::Packed(packed) => {
-                let mut pairs = packed.iter().enumerate();
-                pairs.find(|(_, pair)| pair.member == member).map(|(rank, pair)| (rank, pair.score))
-            }
+            Form::Packed(packed) => packed.find(member),
             Form::Large(large) => {
                 let score = large.score(member)?;
                 Some((large.rank(Pair { member, score }), score))
@@ -187,7 +198,8 @@ impl ZSet {
     pub fn range(&self, ranks: std::ops::Range<usize>) -> Pairs<'_> {
         match &self.0 {
             Form::Packed(packed) => {
-                let pairs: Vec<_> = packed.iter().skip(ranks.start).take(ranks.len()).collect();
+                let mut pairs = Vec::with_capacity(ranks.len());
+                pairs.extend(packed.iter().skip(ranks.start).take(ranks.len()));
                 Pairs::Packed(pairs.into_iter())
             }
             Form::Large(large) => Pairs::Large(large.range(ranks)),

@@ -174,9 +174,12 @@ fn bitpos(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
 }
 
 fn bitop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    type Combine = fn(u8, u8) -> u8;
-    const OPERATIONS: [(&str, Combine); 3] =
-        [("AND", |a, b| a & b), ("OR", |a, b| a | b), ("XOR", |a, b| a ^ b)];
+    type Combine = fn(&mut [u8], &[u8]);
+    const OPERATIONS: [(&str, Combine); 3] = [
+        ("AND", |bytes, other| bits::combine(bytes, other, |a, b| a & b)),
+        ("OR", |bytes, other| bits::combine(bytes, other, |a, b| a | b)),
+        ("XOR", |bytes, other| bits::combine(bytes, other, |a, b| a ^ b)),
+    ];
     let mut cursor = Cursor::at(args, 1);
     let combine = OPERATIONS.iter().find(|(word, _)| cursor.word(word)).map(|(_, combine)| *combine);
     if combine.is_none() && !cursor.word("NOT") {
@@ -185,23 +188,19 @@ fn bitop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     if combine.is_none() && args.len() != 4 {
         return Err(ReplyError::err("BITOP NOT must be called with a single source key."));
     }
-    let mut sources = Vec::with_capacity(args.len() - 3);
-    for key in args.from(3).iter() {
-        sources.push(cx.read_string(key)?.map(|string| string.bytes().into_owned()).unwrap_or_default());
-    }
-    let longest = sources.iter().map(Vec::len).max().unwrap_or(0);
-    let mut sources = sources.into_iter();
-    let mut result = sources.next().unwrap_or_default();
-    result.resize(longest, 0);
-    match combine {
-        None => result.iter_mut().for_each(|byte| *byte = !*byte),
-        Some(combine) => {
-            for mut source in sources {
-                source.resize(longest, 0);
-                result.iter_mut().zip(source).for_each(|(byte, other)| *byte = combine(*byte, other));
+    let mut result = Vec::new();
+    for (number, key) in args.from(3).iter().enumerate() {
+        let source = cx.read_string(key)?.map(StrRef::bytes).unwrap_or_default();
+        match combine {
+            None => result.extend(source.iter().map(|byte| !byte)),
+            Some(_) if number == 0 => result.extend_from_slice(&source),
+            Some(combine) => {
+                result.resize(result.len().max(source.len()), 0);
+                combine(&mut result, &source);
             }
         }
     }
+    let longest = result.len();
     let destination = &args[2];
     if longest > 0 {
         cx.set(destination, StrRef::new(&result), None);

@@ -72,7 +72,9 @@ pub(super) fn place_of(zset: &ZSet, member: &[u8]) -> Option<Place> {
 
 /// Writes a distance in a unit of so many metres.
 pub(super) fn write_distance(reply: &mut ReplyWriter, metres: f64, unit: f64) {
-    reply.bulk(format!("{:.4}", metres / unit));
+    // `{:.4}` takes longer than all the rest.
+    let units = (10_000.0 * (metres / unit)).round_ties_even() as u64;
+    reply.bulk(format!("{}.{:04}", units / 10_000, units % 10_000));
 }
 
 /// Writes longitude and latitude.

@@ -2,6 +2,9 @@
 
 use std::borrow::Cow;
 
+use hashbrown::HashMap;
+use hashbrown::hash_map::Entry;
+
 use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::ReplyError;
@@ -22,6 +25,7 @@ use crate::value::limits::Limits;
 use crate::value::set::Member;
 use crate::value::set::Set;
 use crate::value::view::ValueRef;
+use crate::value::zset::Pair;
 use crate::value::zset::ZSet;
 
 /// Their entries.
@@ -74,8 +78,7 @@ const TIME_OF_DIFFERENCE: &str = "O(N*K)+O(M*log(M)) where N is the size of the 
      in the result";
 const TIME_OF_INTERSECTION: &str = "O(N*K)+O(M*log(M)) where N is the size of the smallest sorted set, K the number of sorted sets and M that of \
      members in the result";
-const TIME_OF_UNION: &str =
-    "O(N*log(M)) where N is the number of members of all sorted sets and M that of members in the result";
+const TIME_OF_UNION: &str = "O(N)+O(M*log(M)) where N is the number of members of all sorted sets and M that of members in the result";
 
 const NOT_A_WEIGHT: ReplyError = ReplyError::err("weight value is not a float");
 const NEGATIVE_LIMIT: ReplyError = ReplyError::err("LIMIT can't be negative");
@@ -173,7 +176,6 @@ struct Inputs<'c> {
     /// Members to be counted at most.
     limit: usize,
     limits: Limits,
-    result: ZSet,
 }
 
 /// Which options a command has.
@@ -202,7 +204,7 @@ fn read<'c>(
     if count >= args.len() - at {
         return Err(error::SYNTAX);
     }
-    let (end, limits, result) = (at + 1 + count, cx.limits(), ZSet::new());
+    let (end, limits) = (at + 1 + count, cx.limits());
     let keys = args.first(end).from(at + 1);
     for key in keys.iter() {
         if cx.read(key).is_some_and(|entry| Source::of(entry.value()).is_none()) {
@@ -210,7 +212,7 @@ fn read<'c>(
         }
     }
     let (sources, aggregate) = (Vec::with_capacity(count), Aggregate::Sum);
-    let mut inputs = Inputs { sources, aggregate, with_scores: false, limit: usize::MAX, limits, result };
+    let mut inputs = Inputs { sources, aggregate, with_scores: false, limit: usize::MAX, limits };
     let mut weights = vec![1.0; count];
     inputs.options(Cursor::at(args, end), &mut weights, allowed)?;
     let cx = &*cx;
@@ -251,16 +253,13 @@ impl<'c> Inputs<'c> {
         Ok(())
     }
 
-    fn add(&mut self, member: &[u8], score: f64) {
-        self.result.set(member, score, &self.limits);
-    }
-
-    fn combine(self, operation: Operation) -> ZSet {
-        match operation {
-            Operation::Intersect => self.intersect(),
-            Operation::Subtract => self.subtract(),
-            Operation::Unite => self.unite(),
-        }
+    fn combine(&self, operation: Operation) -> ZSet {
+        let found = match operation {
+            Operation::Intersect => self.intersection().collect(),
+            Operation::Subtract => self.difference(),
+            Operation::Unite => self.union(),
+        };
+        ZSet::of(found.iter().map(|(member, score)| Pair { member, score: *score }).collect(), &self.limits)
     }
 
     /// The sources from the smallest on, as Redis takes them: the last digit of a sum depends on the order.
@@ -270,15 +269,27 @@ impl<'c> Inputs<'c> {
         sources
     }
 
-    fn unite(mut self) -> ZSet {
-        for (source, weight) in self.rising() {
+    fn union(&self) -> Vec<Scored<'_>> {
+        let sources = self.rising();
+        let most = sources.last().map_or(0, |(source, _)| source.len());
+        // Members stay in the order in which they were found, which is near the one that they are to get.
+        let (mut found, mut places) = (Vec::<Scored<'_>>::with_capacity(most), HashMap::with_capacity(most));
+        for (source, weight) in sources {
             for (member, score) in source.iter() {
                 let score = number_or_zero(score * weight);
-                let other = self.result.score(&member);
-                self.add(&member, other.map_or(score, |other| self.aggregate.of(other, score)));
+                match places.entry(member) {
+                    Entry::Vacant(new) => {
+                        found.push((Cow::clone(new.key()), score));
+                        new.insert(found.len() - 1);
+                    }
+                    Entry::Occupied(place) => {
+                        let so_far = &mut found[*place.get()].1;
+                        *so_far = self.aggregate.of(*so_far, score);
+                    }
+                }
             }
         }
-        self.result
+        found
     }
 
     /// Members that all sources have, in the order of the smallest, with their scores.
@@ -299,21 +310,12 @@ impl<'c> Inputs<'c> {
         })
     }
 
-    fn intersect(mut self) -> ZSet {
-        let found: Vec<_> = self.intersection().map(|(member, score)| (member.into_owned(), score)).collect();
-        found.iter().for_each(|(member, score)| self.add(member, *score));
-        self.result
-    }
-
-    fn subtract(mut self) -> ZSet {
-        let sources = std::mem::take(&mut self.sources);
-        let Some(((first, _), others)) = sources.split_first() else { return self.result };
-        for (member, score) in first.iter() {
-            if !others.iter().any(|(other, _)| other.score(&member).is_some()) {
-                self.add(&member, score);
-            }
-        }
-        self.result
+    fn difference(&self) -> Vec<Scored<'_>> {
+        let Some(((first, _), others)) = self.sources.split_first() else { return Vec::new() };
+        first
+            .iter()
+            .filter(|(member, _)| others.iter().all(|(other, _)| other.score(member).is_none()))
+            .collect()
     }
 }
 

@@ -106,9 +106,10 @@ impl Chunk {
     }
 
     pub(super) fn replace(&mut self, number: usize, entry: &[u8]) {
-        let old = entry::first(&self.bytes[self.offset(number)..]).1;
+        let within = self.entries().offset(number);
+        let old = entry::first_width(&self.entries().bytes[within..]);
         self.make_room(entry.len().saturating_sub(old));
-        let at = self.offset(number);
+        let at = self.start() + within;
         self.bytes.splice(at..at + old, entry.iter().copied());
         self.give_back();
     }
@@ -129,7 +130,7 @@ impl Chunk {
         let Entries { bytes, len } = self.entries();
         let (half, mut at, mut number) = (bytes.len() / 2, 0, 0);
         while number == 0 || (at < half && number + 1 < len) {
-            at += entry::first(&bytes[at..]).1;
+            at += entry::first_width(&bytes[at..]);
             number += 1;
         }
         let upper = Entries { bytes: &bytes[at..], len: len - number }.into();

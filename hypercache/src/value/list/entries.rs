@@ -36,9 +36,9 @@ impl<'a> Entries<'a> {
     /// Where the entry of this number begins; the end for the number after the last.
     pub fn offset(self, number: usize) -> usize {
         if number <= self.len / 2 {
-            return (0..number).fold(0, |at, _| at + entry::first(&self.bytes[at..]).1);
+            return (0..number).fold(0, |at, _| at + entry::first_width(&self.bytes[at..]));
         }
-        (number..self.len).fold(self.bytes.len(), |end, _| end - entry::last(&self.bytes[..end]).1)
+        (number..self.len).fold(self.bytes.len(), |end, _| end - entry::last_width(&self.bytes[..end]))
     }
 
     /// The elements.
@@ -65,7 +65,7 @@ impl<'a> Entries<'a> {
         let (mut kept, mut gone) = (Vec::with_capacity(self.bytes.len()), numbers.into_iter().peekable());
         let mut rest = self.bytes;
         for number in 0..self.len {
-            let (entry, after) = rest.split_at(entry::first(rest).1);
+            let (entry, after) = rest.split_at(entry::first_width(rest));
             if gone.next_if_eq(&number).is_none() {
                 kept.extend_from_slice(entry);
             }

@@ -49,50 +49,65 @@ impl<'a> Element<'a> {
     /// The entry that it is written as.
     pub fn written(self) -> Written {
         let mut entry = Written::new();
-        match self {
-            Self::Int(number) => write_number(&mut entry, number),
-            Self::Bytes(bytes) => {
-                write_length(&mut entry, bytes.len());
-                entry.extend_from_slice(bytes);
-            }
-        }
-        let length = entry.len();
-        for group in (1..varint::width(length)).rev() {
-            let more = if group + 1 == varint::width(length) { 0 } else { 0x80 };
-            entry.push((length >> (7 * group)) as u8 & 0x7f | more);
-        }
-        let more = if varint::width(length) > 1 { 0x80 } else { 0 };
-        entry.push(length as u8 & 0x7f | more);
+        self.write_by(|bytes| entry.extend_from_slice(bytes));
         entry
     }
-}
 
-fn write_number(entry: &mut Written, number: i64) {
-    let low = number.to_le_bytes();
-    match number {
-        0..=127 => entry.push(low[0]),
-        -4096..=4095 => entry.extend_from_slice(&[INT_13 | low[1] & 0x1f, low[0]]),
-        -0x8000..=0x7fff => entry.extend_from_slice(&[INT_16, low[0], low[1]]),
-        -0x80_0000..=0x7f_ffff => entry.extend_from_slice(&[INT_24, low[0], low[1], low[2]]),
-        -0x8000_0000..=0x7fff_ffff => {
-            entry.push(INT_32);
-            entry.extend_from_slice(&low[..4]);
+    /// Appends that entry.
+    #[inline]
+    pub fn write(self, entries: &mut Vec<u8>) {
+        self.write_by(|bytes| entries.extend_from_slice(bytes));
+    }
+
+    #[inline(always)]
+    fn write_by(self, mut put: impl FnMut(&[u8])) {
+        let length = match self {
+            Self::Int(number) => write_number(&mut put, number),
+            Self::Bytes(bytes) => {
+                let head = write_length(&mut put, bytes.len());
+                put(bytes);
+                head + bytes.len()
+            }
+        };
+        if length < 0x80 {
+            return put(&[length as u8]);
         }
-        _ => {
-            entry.push(INT_64);
-            entry.extend_from_slice(&low);
+        let groups = varint::width(length);
+        for group in (0..groups).rev() {
+            let more = if group + 1 == groups { 0 } else { 0x80 };
+            put(&[(length >> (7 * group)) as u8 & 0x7f | more]);
         }
     }
 }
 
-fn write_length(entry: &mut Written, length: usize) {
+/// Puts bytes, and tells how many.
+#[inline(always)]
+fn counted<const N: usize>(put: &mut impl FnMut(&[u8]), bytes: [u8; N]) -> usize {
+    put(&bytes);
+    N
+}
+
+#[inline(always)]
+fn write_number(put: &mut impl FnMut(&[u8]), number: i64) -> usize {
+    let low = number.to_le_bytes();
+    match number {
+        0..=127 => counted(put, [low[0]]),
+        -4096..=4095 => counted(put, [INT_13 | low[1] & 0x1f, low[0]]),
+        -0x8000..=0x7fff => counted(put, [INT_16, low[0], low[1]]),
+        -0x80_0000..=0x7f_ffff => counted(put, [INT_24, low[0], low[1], low[2]]),
+        -0x8000_0000..=0x7fff_ffff => counted(put, [INT_32, low[0], low[1], low[2], low[3]]),
+        _ => counted(put, [INT_64]) + counted(put, low),
+    }
+}
+
+#[inline(always)]
+fn write_length(put: &mut impl FnMut(&[u8]), length: usize) -> usize {
     match length {
-        0..0x40 => entry.push(SHORT_TEXT | length as u8),
-        0x40..0x1000 => entry.extend_from_slice(&[TEXT_12 | (length >> 8) as u8, length as u8]),
+        0..0x40 => counted(put, [SHORT_TEXT | length as u8]),
+        0x40..0x1000 => counted(put, [TEXT_12 | (length >> 8) as u8, length as u8]),
         _ => {
             let length = u32::try_from(length).expect("an argument is shorter than 4 GiB");
-            entry.push(TEXT_32);
-            entry.extend_from_slice(&length.to_le_bytes());
+            counted(put, [TEXT_32]) + counted(put, length.to_le_bytes())
         }
     }
 }
@@ -146,6 +161,25 @@ pub(in crate::value) fn first(bytes: &[u8]) -> (Element<'_>, usize) {
         _ => number(8),
     };
     (element, length + varint::width(length))
+}
+
+/// How many bytes the entry has that `bytes` begin with.
+#[inline]
+pub(in crate::value) fn first_width(bytes: &[u8]) -> usize {
+    match bytes[0] {
+        0..SHORT_TEXT => 2,
+        mark @ SHORT_TEXT..INT_13 => 2 + usize::from(mark & 0x3f),
+        _ => first(bytes).1,
+    }
+}
+
+/// How many bytes the entry has that `bytes` end with.
+#[inline]
+pub(in crate::value) fn last_width(bytes: &[u8]) -> usize {
+    match bytes[bytes.len() - 1] {
+        length @ 0..0x80 => usize::from(length) + 1,
+        _ => last(bytes).1,
+    }
 }
 
 /// The entry that `bytes` end with, and how many bytes it has.
@@ -203,6 +237,7 @@ mod tests {
             assert_eq!(checked_first(&damaged), None, "{length} damaged");
             all.extend_from_slice(&entry);
             assert_eq!(last(&all), (element, length));
+            assert_eq!((first_width(&entry), last_width(&all)), (length, length));
         }
     }
 }

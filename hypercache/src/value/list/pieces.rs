@@ -33,10 +33,7 @@ impl Pieces {
 
     /// The only piece, if there is just one.
     pub(super) fn only(&mut self) -> Option<&mut Chunk> {
-        match self.chunks.make_contiguous() {
-            [only] => Some(only),
-            _ => None,
-        }
+        if self.chunks.len() == 1 { self.chunks.front_mut() } else { None }
     }
 
     /// Bytes on the heap; constant time.

@@ -30,17 +30,11 @@ impl Integers {
 
     /// Where a number is, or else where it would be.
     pub(super) fn find(&self, number: i64) -> Result<usize, usize> {
-        let (mut low, mut high) = (0, self.len());
-        let (width, bytes) = (self.width(), self.0.bytes());
-        while low < high {
-            let middle = low.midpoint(high);
-            match read(&bytes[middle * width..(middle + 1) * width]).cmp(&number) {
-                std::cmp::Ordering::Equal => return Ok(middle),
-                std::cmp::Ordering::Less => low = middle + 1,
-                std::cmp::Ordering::Greater => high = middle,
-            }
+        match (self.width(), self.0.bytes()) {
+            (2, bytes) => search::<2>(bytes, number),
+            (4, bytes) => search::<4>(bytes, number),
+            (_, bytes) => search::<8>(bytes, number),
         }
-        Err(low)
     }
 
     /// Adds a number; whether it was not there.
@@ -77,9 +71,11 @@ impl Integers {
         self.0.address()
     }
 
-    /// Bytes of each, at least 1.
+    /// Bytes of each; 2 where there are none.
     fn width(&self) -> usize {
-        self.0.bytes().len().checked_div(self.len()).unwrap_or(1)
+        let (len, bytes) = self.0.read();
+        // A division takes longer.
+        [2, 4].into_iter().find(|width| width * len == bytes.len()).unwrap_or(8)
     }
 
     fn widen(&mut self, width: usize) {
@@ -89,6 +85,10 @@ impl Integers {
             self.0.splice(0..self.0.bytes().len(), &[&wider], self.len());
         }
     }
+}
+
+fn search<const WIDTH: usize>(bytes: &[u8], number: i64) -> Result<usize, usize> {
+    bytes.as_chunks::<WIDTH>().0.binary_search_by_key(&number, |kept| read(kept))
 }
 
 fn width_of(number: i64) -> usize {

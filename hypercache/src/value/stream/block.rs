@@ -92,7 +92,7 @@ fn take_count(rest: &mut &[u8]) -> usize {
 }
 
 fn push(bytes: &mut Vec<u8>, element: Element<'_>) {
-    bytes.extend_from_slice(&element.written());
+    element.write(bytes);
 }
 
 fn push_count(bytes: &mut Vec<u8>, count: usize) {

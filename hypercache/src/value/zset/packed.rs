@@ -1,6 +1,7 @@
 //! Few and short members with their scores, in order, in one piece of memory.
 
 use crate::value::counted::Counted;
+use crate::value::equality::same_bytes;
 use crate::value::varint;
 use crate::value::zset::Pair;
 
@@ -20,23 +21,43 @@ impl Packed {
         self.0.len()
     }
 
+    /// Of pairs that are in order, each with a member of its own.
+    pub(super) fn of(pairs: &[Pair<'_>]) -> Self {
+        let mut bytes = Vec::with_capacity(16 * pairs.len());
+        pairs.iter().for_each(|pair| {
+            write(*pair, |parts| parts.iter().for_each(|part| bytes.extend_from_slice(part)))
+        });
+        let mut all = Counted::new();
+        all.splice(0..0, &[&bytes], pairs.len());
+        Self(all)
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = Pair<'_>> {
-        self.placed().map(|(_, pair)| pair)
+        self.placed().map(|placed| placed.pair())
+    }
+
+    /// The rank of a member, and its score.
+    pub(super) fn find(&self, member: &[u8]) -> Option<(usize, f64)> {
+        let (rank, placed) =
+            self.placed().enumerate().find(|(_, placed)| same_bytes(placed.member, member))?;
+        Some((rank, placed.pair().score))
     }
 
     /// Adds a pair whose member is not there yet.
     pub(super) fn insert(&mut self, pair: Pair<'_>) {
-        let after = self.placed().find(|(_, other)| other.order(&pair).is_gt());
-        let at = after.map_or(self.0.bytes().len(), |(at, _)| at);
-        let ((kind, score), len) = (written(pair.score), self.len() + 1);
-        let (head, width) = varint::written(pair.member.len() << KIND_BITS | kind);
-        self.0.splice(at..at, &[&head[..width], &score[..1 << kind], pair.member], len);
+        let after = self.placed().find(|other| other.pair().order(&pair).is_gt());
+        let (at, len) = (after.map_or(self.0.bytes().len(), |after| after.at), self.len() + 1);
+        write(pair, |parts| self.0.splice(at..at, parts, len));
     }
 
     /// Removes the pairs of these ranks.
     pub(super) fn remove(&mut self, ranks: std::ops::Range<usize>) {
-        let offset = |rank| self.placed().nth(rank).map_or(self.0.bytes().len(), |(at, _)| at);
-        self.0.splice(offset(ranks.start)..offset(ranks.end), &[], self.len() - ranks.len());
+        let end = self.0.bytes().len();
+        let mut offsets = self.placed().map(|placed| placed.at);
+        let from = offsets.nth(ranks.start).unwrap_or(end);
+        let to = ranks.len().checked_sub(1).map_or(from, |more| offsets.nth(more).unwrap_or(end));
+        drop(offsets);
+        self.0.splice(from..to, &[], self.len() - ranks.len());
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
@@ -47,20 +68,52 @@ impl Packed {
         self.0.address()
     }
 
-    /// Pairs with where they begin.
-    fn placed(&self) -> impl Iterator<Item = (usize, Pair<'_>)> {
+    #[inline]
+    fn placed(&self) -> impl Iterator<Item = Placed<'_>> {
         let all = self.0.bytes();
         let mut rest = all;
         std::iter::from_fn(move || {
-            if rest.is_empty() {
-                return None;
-            }
             let at = all.len() - rest.len();
-            let (pair, after) = read(rest);
-            rest = after;
-            Some((at, pair))
+            let (head, after) = match rest {
+                [] => return None,
+                [head @ 0..0x80, after @ ..] => (usize::from(*head), after),
+                _ => varint::split(rest),
+            };
+            let (score, after) = after.split_at(1 << (head & 3));
+            let member;
+            (member, rest) = after.split_at(head >> KIND_BITS);
+            Some(Placed { at, score, member })
         })
     }
+}
+
+/// A pair as it is kept, and where it begins.
+#[derive(Clone, Copy)]
+struct Placed<'a> {
+    at: usize,
+    score: &'a [u8],
+    member: &'a [u8],
+}
+
+impl<'a> Placed<'a> {
+    #[inline]
+    fn pair(self) -> Pair<'a> {
+        let score = match *self.score {
+            [a] => i8::from_le_bytes([a]).into(),
+            [a, b] => i16::from_le_bytes([a, b]).into(),
+            [a, b, c, d] => i32::from_le_bytes([a, b, c, d]).into(),
+            [a, b, c, d, e, f, g, h] => f64::from_le_bytes([a, b, c, d, e, f, g, h]),
+            _ => unreachable!("scores are kept in 1, 2, 4 or 8 bytes"),
+        };
+        Pair { member: self.member, score }
+    }
+}
+
+/// Hands over the parts that a pair is kept in.
+fn write(pair: Pair<'_>, put: impl FnOnce(&[&[u8]])) {
+    let (kind, score) = written(pair.score);
+    let (head, width) = varint::written(pair.member.len() << KIND_BITS | kind);
+    put(&[&head[..width], &score[..1 << kind], pair.member]);
 }
 
 /// How a score is kept: its kind, and its bytes, of which there are as many as two to the power of that.
@@ -78,19 +131,4 @@ fn written(score: f64) -> (usize, [u8; 8]) {
         2
     };
     (kind, i64::from(whole).to_le_bytes())
-}
-
-/// The pair that `bytes` begin with, and what follows it.
-fn read(bytes: &[u8]) -> (Pair<'_>, &[u8]) {
-    let (head, rest) = varint::split(bytes);
-    let (score, rest) = rest.split_at(1 << (head & 3));
-    let number = match *score {
-        [a] => i8::from_le_bytes([a]).into(),
-        [a, b] => i16::from_le_bytes([a, b]).into(),
-        [a, b, c, d] => i32::from_le_bytes([a, b, c, d]).into(),
-        [a, b, c, d, e, f, g, h] => f64::from_le_bytes([a, b, c, d, e, f, g, h]),
-        _ => unreachable!("scores are kept in 1, 2, 4 or 8 bytes"),
-    };
-    let (member, rest) = rest.split_at(head >> KIND_BITS);
-    (Pair { member, score: number }, rest)
 }
