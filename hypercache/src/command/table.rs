@@ -1,5 +1,6 @@
 //! All commands, numbered: the one place that knows which there are.
 
+use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
 use hashbrown::HashMap;
@@ -41,12 +42,13 @@ impl Command {
         args.len() <= self.arguments_of_one_key
     }
 
-    /// Where among the arguments its key stands, of those commands that have one for the most part and find it only when they run.
+    /// Where among the arguments the keys stand that are worth to be brought before it runs: one or two. Many are brought side by side then.
     #[inline]
-    pub fn place_of_only_key(&self, args: Args<'_>) -> Option<usize> {
+    pub fn places_of_few_keys(&self, args: Args<'_>) -> Option<RangeInclusive<usize>> {
         match self.spec.keys {
-            _ if self.has_one_key(args) => Some(1),
-            Keys::Numkeys { at } => Some(at + 1),
+            _ if self.has_one_key(args) => Some(1..=1),
+            Keys::Range { first, last: last @ 1..=2, .. } => Some(first..=last as usize),
+            Keys::Numkeys { at } => Some(at + 1..=at + 1),
             _ => None,
         }
     }
@@ -174,9 +176,8 @@ impl Table {
     /// Subcommands of a container.
     pub fn subcommands_of(&self, container: &Command) -> impl Iterator<Item = &Command> {
         let spec = container.spec;
-        self.commands
-            .iter()
-            .filter(move |command| command.container.is_some_and(|parent| std::ptr::eq(parent, spec)))
+        let among = if spec.subcommands.is_empty() { &[] } else { &self.commands[..] };
+        among.iter().filter(move |command| command.container.is_some_and(|parent| std::ptr::eq(parent, spec)))
     }
 
     fn named(&self, parts: &[&[u8]]) -> Option<&Command> {
@@ -257,10 +258,11 @@ mod tests {
         assert!(!has_one_key(&["DEL", "a", "b"]) && !has_one_key(&["MSET", "a", "1", "b", "2"]));
         let place = |parts: &[&str]| {
             let request = OwnedArgs::new(parts);
-            table().resolve(request.view()).place_of_only_key(request.view())
+            table().resolve(request.view()).places_of_few_keys(request.view())
         };
         let found = [place(&["GET", "a"]), place(&["EVAL", "return 1", "1", "a"]), place(&["PING"])];
-        assert_eq!(found, [Some(1), Some(3), None]);
+        assert_eq!(found, [Some(1..=1), Some(3..=3), None]);
+        assert_eq!([place(&["RENAME", "a", "b"]), place(&["MGET", "a", "b"])], [Some(1..=2), None]);
     }
 
     #[test]

@@ -249,10 +249,12 @@ impl Engine {
                 return Ok(locks);
             }
         }
-        let mut wanted = keys.clone();
+        let mut further = Places::new();
         loop {
-            let mut locks = Locks::of_places(&self.registry, wanted.clone())?;
-            if self.serves_nobody(writes) || !self.add_lines(&keys, &mut locks, &mut wanted) {
+            let mut wanted = Places::from_slice(&keys);
+            wanted.extend_from_slice(&further);
+            let mut locks = Locks::of_places(&self.registry, wanted)?;
+            if self.serves_nobody(writes) || !self.add_lines(&keys, &mut locks, &mut further) {
                 return Ok(locks);
             }
             // Somebody waits for a key here and touches another, whose lock may have to be taken first.

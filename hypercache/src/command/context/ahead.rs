@@ -45,26 +45,26 @@ impl Lookahead {
     ) {
         if self.expected > 0 {
             self.expected -= 1;
-        } else if let Some(place) = command.place_of_only_key(parser.args(input))
+        } else if let Some(places) = command.places_of_few_keys(parser.args(input))
             && parser.unread(input) > 0
         {
             self.expected = TOGETHER - 1;
-            expect_keys(
-                registry,
-                store,
-                KeysAhead::new(&input[input.len() - parser.in_hand(input)..], place),
-            );
+            for place in places {
+                expect_keys(
+                    registry,
+                    store,
+                    KeysAhead::new(&input[input.len() - parser.in_hand(input)..], place),
+                );
+            }
         }
     }
 }
 
 #[inline(never)]
-fn expect_keys(registry: &Registry, store: usize, mut keys: KeysAhead<'_>) {
+fn expect_keys(registry: &Registry, store: usize, keys: KeysAhead<'_>) {
     let Some(store) = registry.get(store) else { return };
     let (mut places, mut count) = ([Place::default(); TOGETHER], 0);
-    while count < TOGETHER
-        && let Some(key) = keys.next()
-    {
+    for key in keys.take(TOGETHER).flatten() {
         places[count] = Place::within(store, key);
         count += 1;
     }

@@ -156,7 +156,8 @@ impl<'a> Locks<'a> {
             wanted.iter().map(|place| (place.store, place.shard)).collect();
         shards.dedup();
         let (held, waited_ns) = lock_in_order(registry, shards.iter().copied())?;
-        if wanted.len() > 1 {
+        // Two were brought with those of other requests.
+        if wanted.len() > 2 {
             ahead::bring(&held, &wanted);
         }
         Ok(Self { held, waited_ns, epoch, ..Self::default() })

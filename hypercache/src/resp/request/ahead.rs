@@ -7,8 +7,8 @@ const ARGUMENTS_MAX: usize = 8;
 /// Digits of a length that is looked at; what is longer is not here as a whole.
 const DIGITS_MAX: usize = 9;
 
-/// The argument that is likely the key of each request at the front of a buffer. It ends at the first request that is not whole, has no such argument or
-/// many of them, or is written in another way; the parser tells what is wrong with it when its turn comes.
+/// The argument that is likely the key of each request at the front of a buffer; none of one that has no such argument. It ends at the first request that is not whole, has
+/// many arguments, or is written in another way; the parser tells what is wrong with it when its turn comes.
 #[derive(Debug, Clone)]
 pub struct KeysAhead<'a> {
     rest: &'a [u8],
@@ -24,7 +24,7 @@ impl<'a> KeysAhead<'a> {
 
     /// The key of the only request, if there is one and nothing behind it.
     pub fn only(mut self) -> Option<&'a [u8]> {
-        self.next().filter(|_| self.rest.is_empty())
+        self.next().flatten().filter(|_| self.rest.is_empty())
     }
 
     /// The number in the header line at the front, which is taken.
@@ -55,16 +55,16 @@ fn long_header(data: &[u8], mark: u8) -> Option<(usize, usize)> {
 }
 
 impl<'a> Iterator for KeysAhead<'a> {
-    type Item = &'a [u8];
+    type Item = Option<&'a [u8]>;
 
     #[inline(always)]
-    fn next(&mut self) -> Option<&'a [u8]> {
-        let arguments = self.number(b'*').filter(|arguments| (2..=ARGUMENTS_MAX).contains(arguments))?;
+    fn next(&mut self) -> Option<Self::Item> {
+        let arguments = self.number(b'*').filter(|arguments| (1..=ARGUMENTS_MAX).contains(arguments))?;
         let mut key = None;
         for at in 0..arguments {
             let argument = self.argument()?;
             key = if at == self.place { Some(argument) } else { key };
         }
-        key
+        Some(key)
     }
 }

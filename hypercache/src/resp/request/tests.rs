@@ -88,7 +88,7 @@ proptest! {
                 wire.extend(b"\r\n");
             }
         }
-        let keys: Vec<_> = commands.iter().map_while(|command| command.get(place)).map(Vec::as_slice).collect();
+        let keys: Vec<_> = commands.iter().map(|command| command.get(place).map(Vec::as_slice)).collect();
         prop_assert_eq!(KeysAhead::new(&wire, place).collect::<Vec<_>>(), keys);
         let (mut parser, mut buffer, mut seen) = (Parser::default(), Vec::new(), Vec::new());
         let mut rest = &wire[..];
