@@ -80,6 +80,22 @@ impl Laps {
     }
 }
 
+/// Measures how long a command within another takes.
+#[derive(Debug, Clone, Copy)]
+pub struct Stopwatch(u64);
+
+impl Stopwatch {
+    /// From now on.
+    pub fn start() -> Self {
+        Self(COUNTER.clock.raw())
+    }
+
+    /// Nanoseconds since then.
+    pub fn elapsed_ns(self) -> u64 {
+        COUNTER.between(self.0, COUNTER.clock.raw())
+    }
+}
+
 /// Keeps the length of a tick as the system's clock has it.
 #[derive(Debug)]
 pub struct Pace {

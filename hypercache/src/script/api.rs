@@ -18,6 +18,7 @@ use crate::script::arguments::Arguments;
 use crate::script::fault;
 use crate::script::library::add;
 use crate::script::library::one;
+use crate::script::library::values_of;
 use crate::script::reply;
 use crate::telemetry::Event;
 use crate::telemetry::events::script::ScriptLogged;
@@ -27,9 +28,6 @@ use crate::telemetry::events::script::ScriptWarned;
 /// The version whose semantics scripts find, and the same as a number: a byte each for major, minor and patch.
 const VERSION: &str = "7.2.6";
 const VERSION_NUMBER: u32 = 0x0007_0206;
-
-/// Replies that a script's memory has room for, however little is left.
-const SMALL_REPLY_BYTES: usize = 64 * 1024;
 
 /// What a script asks the node for while it runs.
 pub trait Host {
@@ -76,7 +74,7 @@ impl Exchange {
         for value in args.values() {
             match value {
                 Value::String(text) => self.args.push(&text.as_bytes()),
-                Value::Integer(number) => self.args.push(number.to_string().as_bytes()),
+                Value::Integer(number) => self.args.push(itoa::Buffer::new().format(*number).as_bytes()),
                 Value::Number(number) => self.args.push(reply::number_text(*number).as_bytes()),
                 _ => {
                     return Err(fault::reply(
@@ -183,14 +181,7 @@ fn call(lua: &Lua, exchange: &Mutex<Exchange>, args: &Arguments<'_>) -> Result<M
     exchange.ask(args, |host, command, reply| host.call(command, reply))?.map_err(mlua::Error::external)?;
     match exchange.reply.bytes() {
         [b'-', text @ ..] => Err(fault::reply(text.strip_suffix(b"\r\n").unwrap_or(text))),
-        reply if reply.len() <= SMALL_REPLY_BYTES => {
-            // Under the limit each value takes several times as long; the script's next step heeds it again.
-            let limit = lua.set_memory_limit(0)?;
-            let value = reply::to_lua(lua, reply);
-            lua.set_memory_limit(limit)?;
-            one(value?, lua)
-        }
-        reply => one(reply::to_lua(lua, reply)?, lua),
+        reply => one(values_of(lua, reply.len(), || reply::to_lua(lua, reply))?, lua),
     }
 }
 

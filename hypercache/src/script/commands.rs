@@ -11,7 +11,6 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use hashbrown::HashMap;
 use parking_lot::Mutex;
 use parking_lot::MutexGuard;
 
@@ -69,9 +68,16 @@ fn not_kept(reason: String) -> ReplyError {
 pub struct World {
     scripts: Scripts,
     functions: Functions,
-    /// Those that do not run on a thread that serves others, too, by digest or name.
-    elsewhere: HashMap<String, calls::Reason>,
 }
+
+// SAFETY: what is not `Send` in it are the two Lua states and the handles to their values, which share counts that are not atomic. All of these handles lie in
+// it or in those states, or on the stack of a call that has borrowed it: none leaves `script`, and none is kept in a static. So they change threads all at once.
+// Lua itself keeps nothing by thread.
+#[expect(
+    unsafe_code,
+    reason = "the bindings' own way to be `Send` takes a lock for each value that is touched"
+)]
+unsafe impl Send for World {}
 
 /// What the scripts and functions measured when they were last used: read by whoever must not wait.
 #[derive(Debug, Default)]
@@ -120,7 +126,6 @@ impl Scripting {
         let world = World {
             scripts: Scripts::new(Arc::clone(&running)).map_err(told)?,
             functions: Functions::new(Arc::clone(&running)).map_err(told)?,
-            elsewhere: HashMap::new(),
         };
         let scripting = Self {
             registry,
@@ -214,7 +219,6 @@ impl Scripting {
             C::ScriptFlush => {
                 flush_mode(args, "SCRIPT FLUSH only support SYNC|ASYNC option")?;
                 world.scripts.flush()?;
-                world.elsewhere.clear();
                 reply.ok();
             }
             C::FunctionLoad | C::FunctionDelete | C::FunctionFlush | C::FunctionRestore => {

@@ -22,12 +22,12 @@ use crate::script::sandbox;
 use crate::script::sandbox::Callee;
 use crate::script::shebang;
 use crate::script::shebang::Flags;
+use crate::script::track_record::TrackRecord;
 
 /// The one engine there is.
 pub const ENGINE: &str = "LUA";
 
 /// A function that a library has registered.
-#[derive(Clone)]
 pub struct Registered {
     /// Its name.
     pub name: String,
@@ -35,8 +35,12 @@ pub struct Registered {
     pub description: Option<Vec<u8>>,
     /// What it says about itself.
     pub flags: Flags,
+    /// How its runs went.
+    pub record: TrackRecord,
     /// Where its callback lies in the table of them.
     callback: u64,
+    /// As `sandbox::may_leave_traces` says of its library.
+    may_leave_traces: bool,
 }
 
 /// A library.
@@ -237,9 +241,9 @@ impl Functions {
     }
 
     /// The function of this name, in any case.
-    pub fn find(&self, name: &[u8]) -> Option<Registered> {
+    pub fn find(&self, name: &[u8]) -> Option<&Registered> {
         let named = |function: &&Registered| function.name.as_bytes().eq_ignore_ascii_case(name);
-        self.libraries.values().find_map(|library| library.functions.values().find(named)).cloned()
+        self.libraries.values().find_map(|library| library.functions.values().find(named))
     }
 
     /// Calls a function.
@@ -257,7 +261,7 @@ impl Functions {
             keys: Some(machine.list(keys.iter()).map_err(told)?),
             arguments: Some(machine.list(arguments.iter()).map_err(told)?),
             are_globals: false,
-            may_leave_traces: true,
+            may_leave_traces: function.may_leave_traces,
         };
         machine.run(&function.name, callee, host, reply)
     }
@@ -284,7 +288,9 @@ impl Functions {
             return Err(ReplyError::text(format!("Engine '{engine}' not found")));
         }
         check(name)?;
-        let functions = self.register(line.code)?;
+        let mut functions = self.register(line.code)?;
+        let may_leave_traces = sandbox::may_leave_traces(line.code);
+        functions.values_mut().for_each(|function| function.may_leave_traces = may_leave_traces);
         if functions.is_empty() {
             return Err(ReplyError::err("No functions registered"));
         }

@@ -19,6 +19,7 @@ mod scripts;
 mod shebang;
 #[cfg(test)]
 mod test_bench;
+mod track_record;
 
 pub use api::Host;
 pub use commands::Census;

@@ -104,14 +104,13 @@ local function runner(visible, globals, shown, handler)
     local body, keys, arguments
 
     local function start()
-        return body(keys, arguments)
+        local its_body, its_keys, its_arguments = body, keys, arguments
+        body, keys, arguments = nil, nil, nil
+        return its_body(its_keys, its_arguments)
     end
 
-    local function ended(may_leave_traces, ...)
-        body, keys, arguments = nil, nil, nil
-        if may_leave_traces then
-            tidy()
-        end
+    local function tidied(...)
+        tidy()
         return ...
     end
 
@@ -126,7 +125,10 @@ local function runner(visible, globals, shown, handler)
             keys, arguments = its_keys, its_arguments
         end
         body = script
-        return ended(may_leave_traces, native_xpcall(start, handler))
+        if may_leave_traces then
+            return tidied(native_xpcall(start, handler))
+        end
+        return native_xpcall(start, handler)
     end
 end
 

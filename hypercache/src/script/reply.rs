@@ -8,6 +8,10 @@ use mlua::Value;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::script::library::NESTING_MAX;
+use crate::script::library::is_list_of;
+
+/// Elements of a list that counts as short.
+const SHORT_LIST: usize = 16;
 
 /// A number as an argument of a command: whole ones without a point or exponent, others in the shortest form that reads
 /// back the same.
@@ -167,14 +171,18 @@ fn truncated(number: f64) -> i64 {
 }
 
 fn write_table(table: &Table, spoken: Protocol, depth: usize, reply: &mut ReplyWriter) -> Result<()> {
+    // To go through a short list takes less time than to look for each of the names that would make it something else.
+    if let count @ 1..=SHORT_LIST = table.raw_len()
+        && is_list_of(table, count)?
+    {
+        return write_list(table, count, spoken, depth, reply);
+    }
     if let Value::String(text) = table.raw_get("err")? {
         error(&text.as_bytes(), reply);
     } else if let Value::String(text) = table.raw_get("ok")? {
         reply.status(&one_line(&text.as_bytes()));
-    } else if let Value::Number(number) = table.raw_get("double")? {
+    } else if let Some(number) = number(&table.raw_get("double")?) {
         reply.double(number);
-    } else if let Value::Integer(number) = table.raw_get("double")? {
-        reply.double(number as f64);
     } else if let Value::String(digits) = table.raw_get("big_number")? {
         reply.big_number(&one_line(&digits.as_bytes()));
     } else if let Some((format, text)) = verbatim(table)? {
@@ -192,14 +200,25 @@ fn write_table(table: &Table, spoken: Protocol, depth: usize, reply: &mut ReplyW
         reply.set(set.pairs::<Value, Value>().count());
         set.pairs::<Value, Value>().try_for_each(|pair| write(&pair?.0, spoken, depth, reply))?;
     } else {
-        let mut count = 0;
-        while !table.raw_get::<Value>(count + 1)?.is_nil() {
-            count += 1;
-        }
-        reply.array(count);
-        (1..=count).try_for_each(|index| write(&table.raw_get(index)?, spoken, depth, reply))?;
+        // The elements up to the first that is missing.
+        write_list(table, table.sequence_values::<bool>().count(), spoken, depth, reply)?;
     }
     Ok(())
+}
+
+fn number(value: &Value) -> Option<f64> {
+    value.as_number().or_else(|| value.as_integer().map(|number| number as f64))
+}
+
+fn write_list(
+    table: &Table,
+    count: usize,
+    spoken: Protocol,
+    depth: usize,
+    reply: &mut ReplyWriter,
+) -> Result<()> {
+    reply.array(count);
+    table.sequence_values().try_for_each(|element| write(&element?, spoken, depth, reply))
 }
 
 fn verbatim(table: &Table) -> Result<Option<(mlua::LuaString, mlua::LuaString)>> {

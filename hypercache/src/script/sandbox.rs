@@ -97,7 +97,7 @@ pub struct Callee<'a> {
 impl Sandbox {
     /// A fresh state; `alive` fails once a script is to end, and `extend` adds to the globals before they are closed.
     pub fn new(
-        alive: impl Fn() -> std::result::Result<(), Fault> + Send + 'static,
+        alive: impl Fn() -> std::result::Result<(), Fault> + 'static,
         extend: impl FnOnce(&Lua, &Table) -> Result<()>,
     ) -> Result<Self> {
         let lua = Lua::new_with(

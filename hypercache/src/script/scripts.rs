@@ -18,6 +18,7 @@ use crate::script::sandbox;
 use crate::script::sandbox::Callee;
 use crate::script::shebang;
 use crate::script::shebang::Flags;
+use crate::script::track_record::TrackRecord;
 
 /// A script that is known.
 pub struct Script {
@@ -27,6 +28,8 @@ pub struct Script {
     pub flags: Option<Flags>,
     /// It has neither loops nor functions of its own, and so comes to its end whatever it does.
     pub is_straight: bool,
+    /// How its runs went.
+    pub record: TrackRecord,
     may_leave_traces: bool,
     /// It may look at the list of its keys.
     reads_keys: bool,
@@ -99,6 +102,7 @@ impl Scripts {
             digest: Arc::clone(&digest),
             flags,
             is_straight: is_straight(code),
+            record: TrackRecord::default(),
             may_leave_traces,
             reads_keys: sandbox::may_read(code, b"KEYS"),
             reads_arguments: sandbox::may_read(code, b"ARGV"),

@@ -3,7 +3,6 @@
 use std::hint::cold_path;
 use std::sync::Arc;
 use std::sync::mpsc;
-use std::time::Instant;
 
 use crate::command::ReplyError;
 use crate::command::context::Effects;
@@ -20,6 +19,7 @@ use crate::engine::Execution;
 use crate::engine::Executor;
 use crate::engine::Flow;
 use crate::engine::Session;
+use crate::engine::laps::Stopwatch;
 use crate::engine::loading::LOADING;
 use crate::engine::observation::Measured;
 use crate::engine::observation::monitors::Origin;
@@ -37,7 +37,6 @@ use crate::server::session_commands;
 use crate::server::transaction_commands;
 use crate::store::Selected;
 use crate::telemetry::CommandSample;
-use crate::telemetry::nanoseconds;
 
 /// Answers for sessions and the node, hands data commands to the engine, and has scripts run.
 #[derive(Clone)]
@@ -277,7 +276,7 @@ impl Dispatch {
         session.in_transaction = true;
         for queued in &transaction.queued {
             let inner = Call { command: queued.command, args: queued.args.view(), ..*call };
-            let (mark, began, store) = (reply.len(), Instant::now(), session.store);
+            let (mark, began, store) = (reply.len(), Stopwatch::start(), session.store);
             let allowed = self.node.authenticator.check(&inner, session, Scene::Multi);
             let outcome = if let Err((denied, user)) = allowed {
                 Err(denied.reply_in_exec(&user, inner.command))
@@ -361,10 +360,10 @@ impl Dispatch {
         &self,
         call: &Call<'_>,
         session: &Session,
-        (began, reply_bytes): (Instant, usize),
+        (began, reply_bytes): (Stopwatch, usize),
         outcome: &Result<Execution, ReplyError>,
     ) {
-        let took = nanoseconds(began.elapsed());
+        let took = began.elapsed_ns();
         self.node.observation.executed(call, session, Measured { execution_ns: took, reply_bytes });
         let meters = self.node.telemetry.meters();
         meters.command(CommandSample {

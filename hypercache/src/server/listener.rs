@@ -46,6 +46,8 @@ pub struct Listener {
     workers: Vec<Worker>,
     /// Whether connections change threads.
     adapts: bool,
+    /// How long connections may take to finish when the node stops.
+    drain: Duration,
     shared: Arc<Shared>,
 }
 
@@ -54,7 +56,7 @@ impl Listener {
     pub fn new(socket: TcpListener, network: &config::Network, shared: Arc<Shared>) -> io::Result<Self> {
         let workers = Worker::start_all(network.io_threads, &shared, network.shutdown_timeout)?;
         let adapts = network.adaptive_io_threads && workers.len() > 1;
-        Ok(Self { socket, cluster: None, workers, adapts, shared })
+        Ok(Self { socket, cluster: None, workers, adapts, drain: network.shutdown_timeout, shared })
     }
 
     /// Has clients that know clusters come in by another socket, where there is one.
@@ -74,7 +76,7 @@ impl Listener {
     }
 
     /// Accepts until the node stops; the I/O threads, to be joined.
-    pub async fn serve(self) -> Vec<Worker> {
+    pub async fn serve(mut self) -> Vec<Worker> {
         let mut stopping = self.shared.stopping.clone();
         // What is in it ends with this function.
         let mut beside = tokio::task::JoinSet::new();
@@ -102,7 +104,7 @@ impl Listener {
         self.workers
     }
 
-    fn admit(&self, stream: TcpStream, (address, redirected): (SocketAddr, bool), seat: Seat) {
+    fn admit(&mut self, stream: TcpStream, (address, redirected): (SocketAddr, bool), seat: Seat) {
         let limit = self.shared.settings.max_connections();
         let local = stream.local_addr().unwrap_or(address);
         if self.shared.authenticator.turns_away(address.ip()) {
@@ -121,7 +123,7 @@ impl Listener {
             return;
         }
         if let Ok(stream) = stream.into_std() {
-            let worker = &self.workers[seat.thread];
+            let worker = self.free_worker(seat.thread);
             // A thread that is gone takes none: the registration then ends here.
             drop(
                 worker
@@ -129,6 +131,20 @@ impl Listener {
                     .send(Arrival::Accepted(stream, Admission { registration, redirected, seat })),
             );
         }
+    }
+
+    /// That of this number, unless a script keeps it for too long: whoever comes then is to hear `BUSY`, and may stop the node.
+    fn free_worker(&mut self, number: usize) -> &Worker {
+        if !self.workers[number].is_held(&self.shared) {
+            return &self.workers[number];
+        }
+        if self.workers.len() == 1 {
+            match Worker::start_spare(&self.workers, &self.shared, self.drain) {
+                Ok(spare) => self.workers.push(spare),
+                Err(error) => ConnectionAcceptFailed { protocol: "resp", message: &error.to_string() }.emit(),
+            }
+        }
+        &self.workers[(number + 1) % self.workers.len()]
     }
 
     fn prepare(&self, stream: &TcpStream) -> io::Result<()> {

@@ -28,6 +28,7 @@ use crate::engine::Execution;
 use crate::engine::Flow;
 use crate::engine::Reach;
 use crate::engine::Session;
+use crate::engine::laps::Stopwatch;
 use crate::engine::observation::monitors::Origin;
 use crate::engine::parked::Answer;
 use crate::engine::parked::Parked;
@@ -202,7 +203,7 @@ impl Dispatch {
             call: *call,
             session,
             locks: Some(locks),
-            rules: Rules { read_only: true, allow_oom: false, refused_when_full: false, is_straight: false },
+            rules: Rules { read_only: true, ..Rules::default() },
             full: false,
             effects: Effects::default(),
             written: Places::new(),
@@ -288,7 +289,7 @@ impl Host for Actor<'_, '_, '_> {
     fn call(&mut self, args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), Fault> {
         let command = table().resolve(args);
         let inner = Call { command, args, ..self.call };
-        let began = Instant::now();
+        let began = Stopwatch::start();
         if let Err(refusal) = self.check(&inner) {
             let error = ReplyError::text(refusal.clone());
             if !matches!(command.spec.run, Run::Unknown | Run::Container) {
@@ -297,7 +298,7 @@ impl Host for Actor<'_, '_, '_> {
             return Err(Fault::Reply(refusal.into_bytes()));
         }
         let running = self.dispatch.node.scripting.running();
-        if self.patience.is_some() && !self.rules.is_straight && !command.spec.flags.has(Flags::READONLY) {
+        if !command.spec.flags.has(Flags::READONLY) && !self.may_act_here() {
             running.put_off();
             return Err(Fault::PutOff);
         }
@@ -332,6 +333,11 @@ impl Host for Actor<'_, '_, '_> {
 }
 
 impl<'a> Actor<'a, '_, '_> {
+    /// Whether it may do what cannot be done again, and then keeps its thread until it ends.
+    fn may_act_here(&self) -> bool {
+        self.patience.is_none() || self.rules.is_straight || self.rules.is_proven
+    }
+
     fn check(&self, call: &Call<'_>) -> Result<(), String> {
         let spec = call.command.spec;
         if matches!(spec.run, Run::Unknown) || (!spec.subcommands.is_empty() && call.args.len() > 1) {

@@ -79,6 +79,17 @@ impl Worker {
         channels.into_iter().enumerate().map(start).collect()
     }
 
+    /// Starts one more, which no seat names. Its connections go to these others when their seats change.
+    pub(super) fn start_spare(others: &[Self], shared: &Arc<Shared>, drain: Duration) -> io::Result<Self> {
+        let ways = others.iter().map(|other| other.connections.downgrade()).collect();
+        Self::start(others.len(), mpsc::unbounded_channel(), ways, Arc::clone(shared), drain)
+    }
+
+    /// Whether a script keeps it that has run for too long.
+    pub(super) fn is_held(&self, shared: &Shared) -> bool {
+        shared.registry.script_gate().held_thread() == Some(self.thread.thread().id())
+    }
+
     fn start(
         number: usize,
         (connections, arrivals): (mpsc::UnboundedSender<Arrival>, mpsc::UnboundedReceiver<Arrival>),
@@ -183,10 +194,11 @@ impl Serving {
         }
     }
 
-    /// Has a connection served by the thread whose turn it is; by this one where that is ending.
+    /// Has a connection served by the thread whose turn it is; by this one where that is ending, or may be kept by a script.
     fn hand_on(&mut self, open: Open) {
         let thread = open.conversation.seat.thread;
-        match self.others[thread].upgrade().filter(|_| thread != self.number) {
+        let stays = thread == self.number || self.shared.registry.script_gate().overdue().is_some();
+        match self.others[thread].upgrade().filter(|_| !stays) {
             // A thread receives for as long as anybody can send.
             Some(other) => drop(other.send(Arrival::Moved(open))),
             None => self.serve(open),

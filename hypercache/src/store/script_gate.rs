@@ -10,6 +10,8 @@ use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::AcqRel;
 use std::sync::atomic::Ordering::Acquire;
 use std::sync::atomic::Ordering::Release;
+use std::thread;
+use std::thread::ThreadId;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -48,6 +50,8 @@ pub struct ScriptGate {
     escalating: AtomicBool,
     /// 0: none, 1: a script, 2: a function.
     overdue: AtomicU8,
+    /// Where the last script ran that was overdue.
+    thread: Mutex<Option<ThreadId>>,
     passed: Mutex<()>,
     changed: Condvar,
     deferred: Mutex<Deferred>,
@@ -73,8 +77,16 @@ impl ScriptGate {
         }
     }
 
-    /// Tells everybody that the script which is running has run for too long, or that it has ended.
+    /// The thread of a script that has run for too long, if one has.
+    pub fn held_thread(&self) -> Option<ThreadId> {
+        self.overdue().and_then(|_| *self.thread.lock())
+    }
+
+    /// Tells everybody that the script which the calling thread runs has run for too long, or that it has ended.
     pub fn set_overdue(&self, overdue: Option<Overdue>) {
+        if overdue.is_some() {
+            *self.thread.lock() = Some(thread::current().id());
+        }
         let code = match overdue {
             None => 0,
             Some(Overdue::Script) => 1,

@@ -121,6 +121,27 @@ fn one_thread_for_connections_is_enough_to_end_a_script() {
     assert!(other.text("SCRIPT KILL").starts_with("UNKILLABLE"));
 }
 
+/// One that was always short runs where its client is served, although it changes data and has a loop.
+#[test]
+fn whoever_comes_can_stop_a_node_whose_only_thread_a_proven_script_keeps() {
+    let node = with_one_thread();
+    let mut client = node.client();
+    assert_eq!(client.text("CONFIG SET busy-reply-threshold 50"), "OK");
+    let script = "local count = redis.call('INCR', KEYS[1]) while ARGV[1] do end return count";
+    // A busy machine makes some of its runs long.
+    for count in 1..=1000 {
+        assert_eq!(eval(&mut client, script, &["count"], &[]), count.to_string());
+    }
+    client.send(wire(&call(script, &["count"], &["for ever"])));
+    let is_overdue = |line: &serde_json::Value| line["event.action"] == "script-overdue";
+    wait_for("it is overdue", || node.lines("node").iter().any(is_overdue).then_some(()));
+    let mut other = node.client();
+    assert!(other.text("GET other").starts_with("BUSY"));
+    assert!(other.text("SCRIPT KILL").starts_with("UNKILLABLE"));
+    other.send(wire(&["SHUTDOWN", "NOSAVE"]));
+    assert!(other.has_ended());
+}
+
 #[test]
 fn a_script_that_goes_on_elsewhere_has_done_everything_once() {
     let node = with_one_thread();

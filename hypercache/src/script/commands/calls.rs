@@ -14,6 +14,8 @@ use crate::script::Stage;
 use crate::script::World;
 use crate::script::scripts::NO_SCRIPT;
 use crate::script::shebang::Flags;
+use crate::script::track_record::Ended;
+use crate::script::track_record::TrackRecord;
 use crate::store::script_gate::Overdue;
 
 /// A script that takes longer is long: it runs where nobody waits for it who has nothing to do with it.
@@ -24,7 +26,7 @@ const COMMAND_BYTES_KEPT: usize = 64 * 1024;
 const DIGEST_DIGITS: usize = 40;
 
 /// What holds for a script while it runs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Rules {
     /// It must not change data.
     pub read_only: bool,
@@ -34,36 +36,22 @@ pub struct Rules {
     pub refused_when_full: bool,
     /// It comes to its end whatever it does.
     pub is_straight: bool,
+    /// It has often changed data, and was soon done each time.
+    pub is_proven: bool,
 }
 
 impl Rules {
     /// What a script's flags, none where it has no first line for them, make of it when a command for reading calls it.
     fn of(flags: Option<Flags>, reading: bool) -> Result<Self, ReplyError> {
-        let Some(flags) = flags else {
-            return Ok(Self {
-                read_only: reading,
-                allow_oom: false,
-                refused_when_full: false,
-                is_straight: false,
-            });
-        };
+        let Some(flags) = flags else { return Ok(Self { read_only: reading, ..Self::default() }) };
         let no_writes = flags.has(Flags::NO_WRITES);
         if reading && !no_writes {
             return Err(ReplyError::err("Can not execute a script with write flag using *_ro command."));
         }
         let allow_oom = flags.has(Flags::ALLOW_OOM);
         let refused_when_full = !allow_oom && !no_writes;
-        Ok(Self { read_only: no_writes, allow_oom, refused_when_full, is_straight: false })
+        Ok(Self { read_only: no_writes, allow_oom, refused_when_full, ..Self::default() })
     }
-}
-
-/// Why a script does not run where others are served.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reason {
-    /// It took long when it ran last.
-    Long,
-    /// It changes data and may go on for ever: nobody could end it.
-    Endless,
 }
 
 /// A script or a function that was called.
@@ -73,6 +61,7 @@ struct Called<'a> {
     /// Its digest, or its name.
     name: &'a str,
     rules: Rules,
+    record: &'a TrackRecord,
     /// The command that calls it.
     args: Args<'a>,
     /// How many keys that declares.
@@ -113,45 +102,42 @@ impl Scripting {
         };
         let rules = Rules::of(script.flags, matches!(command, C::EvalRo | C::EvalShaRo))?;
         let rules = Rules { is_straight: script.is_straight, ..rules };
-        let called = Called { kind: Overdue::Script, name: &script.digest, rules, args, keys };
-        self.perform(world, called, stage, |world, stage| {
-            world.scripts.run(&script, called.given(), stage, reply)
-        })
+        let called =
+            Called { kind: Overdue::Script, name: &script.digest, rules, record: &script.record, args, keys };
+        self.perform(called, stage, |stage| world.scripts.run(&script, called.given(), stage, reply))
     }
 
     /// Makes ready for what was called and has `body` run it.
     fn perform(
         &self,
-        world: &mut World,
         called: Called<'_>,
         stage: &mut dyn Stage,
-        body: impl FnOnce(&World, &mut dyn Stage) -> Outcome,
+        body: impl FnOnce(&mut dyn Stage) -> Outcome,
     ) -> Outcome {
         let patience = stage.patience();
-        if patience.is_some() && world.elsewhere.contains_key(called.name) {
+        if patience.is_some() && called.record.runs_elsewhere() {
             stage.put_off();
             return Ok(());
         }
-        stage.begin(called.rules, called.given().0)?;
+        stage.begin(Rules { is_proven: called.record.is_proven(), ..called.rules }, called.given().0)?;
         let began = Instant::now();
         let ending = self.running.begin((called.kind, called.name), called.shown(), (began, patience));
-        let outcome = body(world, stage);
+        let outcome = body(stage);
         let is_long = began.elapsed() >= LONG;
         if ending.is_put_off() {
             stage.put_off();
         }
-        if is_long || ending.is_put_off() {
-            let reason = if is_long { Reason::Long } else { Reason::Endless };
-            world.elsewhere.entry(called.name.to_owned()).or_insert(reason);
-        } else if world.elsewhere.get(called.name) == Some(&Reason::Long) {
-            world.elsewhere.remove(called.name);
-        }
+        called.record.note(match (is_long, ending.is_put_off()) {
+            (true, _) => Ended::Long,
+            (false, true) => Ended::BeforeWriting,
+            (false, false) => Ended::Short,
+        });
         outcome
     }
 
     pub(super) fn fcall(
         &self,
-        world: &mut World,
+        world: &World,
         reading: bool,
         args: Args<'_>,
         stage: &mut dyn Stage,
@@ -161,10 +147,15 @@ impl Scripting {
         let count = args::integer(&args[2]).map_err(|_| ReplyError::err("Bad number of keys provided"))?;
         let keys = numkeys(args, count)?;
         let rules = Rules::of(Some(function.flags), reading)?;
-        let called = Called { kind: Overdue::Function, name: &function.name, rules, args, keys };
-        self.perform(world, called, stage, |world, stage| {
-            world.functions.run(&function, called.given(), stage, reply)
-        })
+        let called = Called {
+            kind: Overdue::Function,
+            name: &function.name,
+            rules,
+            record: &function.record,
+            args,
+            keys,
+        };
+        self.perform(called, stage, |stage| world.functions.run(function, called.given(), stage, reply))
     }
 }
 

@@ -19,6 +19,7 @@ use crate::script::functions::Registered;
 use crate::script::functions::is_name;
 use crate::script::library;
 use crate::script::shebang::Flags;
+use crate::script::track_record::TrackRecord;
 
 /// Adds it to the `redis` that libraries find.
 pub fn add(lua: &Lua, table: &Table, loading: &Loading, callbacks: &Table) -> Result<()> {
@@ -67,7 +68,8 @@ fn registered(
             "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long",
         )
     })?;
-    Ok((Registered { name, description, flags, callback: 0 }, callback))
+    let record = TrackRecord::default();
+    Ok((Registered { name, description, flags, record, callback: 0, may_leave_traces: true }, callback))
 }
 
 fn positional(lua: &Lua, args: &Arguments<'_>) -> Result<(Registered, Function)> {

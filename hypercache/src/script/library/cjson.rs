@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use crate::script::arguments::Arguments;
 use crate::script::library::add;
 use crate::script::library::one;
+use crate::script::library::one_string;
 
 /// What is done with numbers that JSON does not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,8 +99,7 @@ fn encode(lua: &Lua, args: &Arguments<'_>, settings: &Settings) -> Result<MultiV
     if args.len() != 1 {
         return Err(args.refuse(0, "expected 1 argument"));
     }
-    let json = encode::encode(args, settings)?;
-    one(lua.create_string(&json)?, lua)
+    one_string(&encode::encode(args, settings)?, lua)
 }
 
 fn decode(lua: &Lua, args: &Arguments<'_>, settings: &Settings) -> Result<MultiValue> {

@@ -11,7 +11,7 @@ use mlua::Value;
 
 use crate::script::arguments::Arguments;
 use crate::script::library::add;
-use crate::script::library::one;
+use crate::script::library::one_string;
 
 /// The library.
 pub fn open(lua: &Lua) -> Result<Table> {
@@ -39,9 +39,9 @@ fn pack(lua: &Lua, args: Arguments<'_>) -> Result<MultiValue> {
     if args.len() == 0 {
         return Err(args.fail("bad argument #0 to 'pack' (MessagePack pack needs input.)"));
     }
-    let mut packed = Vec::new();
+    let mut packed = Vec::with_capacity(128);
     args.values().iter().try_for_each(|value: &Value| pack::pack(value, 0, &mut packed))?;
-    one(lua.create_string(&packed)?, lua)
+    one_string(&packed, lua)
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! JSON to Lua.
 
+use std::borrow::Cow;
+
 use mlua::Lua;
 use mlua::Result;
 use mlua::Value;
@@ -8,13 +10,14 @@ use crate::script::arguments::Arguments;
 use crate::script::library::NESTING_MAX;
 use crate::script::library::cjson::Settings;
 use crate::script::library::cjson::number;
+use crate::script::library::values_of;
 
-enum Token {
+enum Token<'a> {
     ObjectBegin,
     ObjectEnd,
     ArrayBegin,
     ArrayEnd,
-    String(Vec<u8>),
+    String(Cow<'a, [u8]>),
     Number(f64),
     Boolean(bool),
     Null,
@@ -24,7 +27,7 @@ enum Token {
     Bad(&'static str),
 }
 
-impl Token {
+impl Token<'_> {
     fn name(&self) -> &'static str {
         match self {
             Self::ObjectBegin => "T_OBJ_BEGIN",
@@ -63,20 +66,20 @@ pub fn decode(lua: &Lua, args: &Arguments<'_>, settings: &Settings) -> Result<Va
     }
     let mut decoder = Decoder { lua, args, settings, data: &data, at: 0, depth: 0, token_at: 0 };
     let first = decoder.next();
-    let value = decoder.value(first)?;
+    let value = values_of(lua, data.len(), || decoder.value(first))?;
     match decoder.next() {
         Token::End => Ok(value),
         other => Err(decoder.expected("the end", &other)),
     }
 }
 
-impl Decoder<'_> {
+impl<'a> Decoder<'a> {
     /// The byte at `at`; zero past the end, which ends the text like a zero byte in it does.
     fn byte(&self, at: usize) -> u8 {
         self.data.get(at).copied().unwrap_or(0)
     }
 
-    fn expected(&self, what: &str, found: &Token) -> mlua::Error {
+    fn expected(&self, what: &str, found: &Token<'_>) -> mlua::Error {
         self.args.fail(format!(
             "Expected {what} but found {} at character {}",
             found.name(),
@@ -84,9 +87,9 @@ impl Decoder<'_> {
         ))
     }
 
-    fn value(&mut self, token: Token) -> Result<Value> {
+    fn value(&mut self, token: Token<'_>) -> Result<Value> {
         Ok(match token {
-            Token::String(text) => Value::String(self.lua.create_string(&text)?),
+            Token::String(text) => Value::String(self.lua.create_string(&*text)?),
             Token::Number(number) => Value::Number(number),
             Token::Boolean(truth) => Value::Boolean(truth),
             Token::Null => Value::NULL,
@@ -125,7 +128,7 @@ impl Decoder<'_> {
             }
             let next = self.next();
             let value = self.value(next)?;
-            table.raw_set(self.lua.create_string(&key)?, value)?;
+            table.raw_set(self.lua.create_string(&*key)?, value)?;
             match self.next() {
                 Token::ObjectEnd => break,
                 Token::Comma => token = self.next(),
@@ -138,12 +141,13 @@ impl Decoder<'_> {
 
     fn array(&mut self) -> Result<Value> {
         self.descend()?;
-        let table = self.lua.create_table()?;
         let mut token = self.next();
         if matches!(token, Token::ArrayEnd) {
             self.depth -= 1;
-            return Ok(Value::Table(table));
+            return Ok(Value::Table(self.lua.create_table()?));
         }
+        // Or it would grow three times for as many.
+        let table = self.lua.create_table_with_capacity(4, 0)?;
         for index in 1.. {
             let value = self.value(token)?;
             table.raw_seti(index, value)?;
@@ -157,7 +161,7 @@ impl Decoder<'_> {
         Ok(Value::Table(table))
     }
 
-    fn next(&mut self) -> Token {
+    fn next(&mut self) -> Token<'a> {
         while matches!(self.byte(self.at), b' ' | b'\t' | b'\n' | b'\r') {
             self.at += 1;
         }
@@ -182,7 +186,7 @@ impl Decoder<'_> {
         single
     }
 
-    fn word(&mut self) -> Token {
+    fn word(&mut self) -> Token<'a> {
         let rest = &self.data[self.at..];
         let words = [("true", Token::Boolean(true)), ("false", Token::Boolean(false)), ("null", Token::Null)];
         for (word, token) in words {
@@ -215,7 +219,7 @@ impl Decoder<'_> {
         }
     }
 
-    fn number(&mut self) -> Token {
+    fn number(&mut self) -> Token<'a> {
         match number::leading(&self.data[self.at..]) {
             Some((number, length)) => {
                 self.at += length;
@@ -225,14 +229,17 @@ impl Decoder<'_> {
         }
     }
 
-    fn bad(&mut self, why: &'static str) -> Token {
+    fn bad(&mut self, why: &'static str) -> Token<'a> {
         self.token_at = self.at;
         Token::Bad(why)
     }
 
-    fn string(&mut self) -> Token {
+    fn string(&mut self) -> Token<'a> {
         self.at += 1;
-        let mut text = Vec::new();
+        let rest = &self.data[self.at..];
+        let plain = &rest[..memchr::memchr3(b'"', b'\\', 0, rest).unwrap_or(rest.len())];
+        self.at += plain.len();
+        let mut text = Cow::Borrowed(plain);
         loop {
             match self.byte(self.at) {
                 b'"' => break,
@@ -243,7 +250,7 @@ impl Decoder<'_> {
                             let Some((character, length)) = self.unicode_escape() else {
                                 return self.bad("invalid unicode escape code");
                             };
-                            push_character(&mut text, character);
+                            push_character(text.to_mut(), character);
                             self.at += length;
                             continue;
                         }
@@ -255,11 +262,11 @@ impl Decoder<'_> {
                         b'r' => b'\r',
                         _ => return self.bad("invalid escape code"),
                     };
-                    text.push(escaped);
+                    text.to_mut().push(escaped);
                     self.at += 2;
                 }
                 byte => {
-                    text.push(byte);
+                    text.to_mut().push(byte);
                     self.at += 1;
                 }
             }

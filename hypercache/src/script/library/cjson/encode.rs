@@ -24,7 +24,7 @@ struct Encoder<'a> {
 
 /// The first argument as JSON.
 pub fn encode(args: &Arguments<'_>, settings: &Settings) -> Result<Vec<u8>> {
-    let mut encoder = Encoder { args, settings, json: Vec::new() };
+    let mut encoder = Encoder { args, settings, json: Vec::with_capacity(128) };
     encoder.value(args.value(0), 0)?;
     Ok(encoder.json)
 }
@@ -102,6 +102,7 @@ impl Encoder<'_> {
 
     fn object(&mut self, table: &Table, depth: usize) -> Result<()> {
         self.json.push(b'{');
+        // `for_each` would take a level of Lua's stack of calls for each of the data.
         for (count, pair) in table.pairs::<Value, Value>().enumerate() {
             let (key, value) = pair?;
             if count > 0 {
@@ -128,10 +129,13 @@ impl Encoder<'_> {
     }
 
     fn number(&mut self, value: f64) -> Result<()> {
+        let digits = self.settings.number_precision.unsigned_abs();
+        if let Some(whole) = number::whole(value, digits) {
+            self.json.extend_from_slice(itoa::Buffer::new().format(whole).as_bytes());
+            return Ok(());
+        }
         let text = match self.settings.encode_invalid {
-            _ if value.is_finite() => {
-                number::general(value, self.settings.number_precision.unsigned_abs() as usize)
-            }
+            _ if value.is_finite() => number::general(value, digits as usize),
             InvalidNumbers::Refused => {
                 return Err(self.refused(&Value::Number(value), "must not be NaN or Inf"));
             }

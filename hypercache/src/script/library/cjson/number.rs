@@ -27,6 +27,14 @@ pub fn general(number: f64, precision: usize) -> String {
     trimmed(&format!("{number:.decimals$}"))
 }
 
+/// `number` where `general` writes it as an integer is written, which takes a twentieth of the time; `precision` up to 18.
+pub fn whole(number: f64, precision: u32) -> Option<i64> {
+    let whole = number as i64;
+    // The bits tell the negative zero from the other.
+    ((whole as f64).to_bits() == number.to_bits() && whole.unsigned_abs() < 10_u64.pow(precision))
+        .then_some(whole)
+}
+
 /// The number that `text` begins with, as `strtod` reads it, and how many bytes it takes; none where there is no number.
 pub fn leading(text: &[u8]) -> Option<(f64, usize)> {
     let signed = text.first().is_some_and(|byte| matches!(byte, b'+' | b'-'));
@@ -156,6 +164,22 @@ mod tests {
         assert!(leading(b"nan").is_some_and(|(number, length)| number.is_nan() && length == 3));
         for text in ["", "-", ".", "e5", "x", "-.e1"] {
             assert_eq!(leading(text.as_bytes()), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn whole_numbers_are_written_alike_either_way() {
+        for precision in [1, 3, 14] {
+            for number in
+                [0.0, -0.0, 9.0, -10.0, 999.0, 1000.0, 0.5, 99_999_999_999_999.0, 1e14, 1e30, f64::NAN]
+            {
+                let text = general(number, precision as usize);
+                let integer = text
+                    .parse()
+                    .ok()
+                    .filter(|whole: &i64| whole.to_string() == text && *whole as f64 == number);
+                assert_eq!(whole(number, precision), integer, "{number} with {precision} digits");
+            }
         }
     }
 }

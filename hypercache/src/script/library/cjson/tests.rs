@@ -34,6 +34,7 @@ fn what_has_no_json_is_refused() {
         ("cjson.encode(tostring)", "Cannot serialise function: type not supported"),
         ("cjson.encode({[true] = 1})", "Cannot serialise boolean: table key must be a number or string"),
         ("cjson.encode({[1] = 1, [100] = 1})", "Cannot serialise table: excessively sparse array"),
+        ("local t = {} t.own = t cjson.encode(t)", "Cannot serialise, excessive nesting (1001)"),
         ("cjson.encode()", "bad argument #1 to 'encode' (expected 1 argument)"),
         ("local t = {} t[1] = t cjson.encode(t)", "Cannot serialise, excessive nesting (1001)"),
         (

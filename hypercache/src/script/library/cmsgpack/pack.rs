@@ -4,6 +4,8 @@ use mlua::Result;
 use mlua::Table;
 use mlua::Value;
 
+use crate::script::library::is_list_of;
+
 /// A table nested deeper than this is written as nil, and so a table that holds itself ends, too.
 const NESTING_MAX: usize = 16;
 
@@ -83,25 +85,21 @@ fn header(length: usize, small: u8, marks: [u8; 2], packed: &mut Vec<u8>) {
 }
 
 fn table(table: &Table, level: usize, packed: &mut Vec<u8>) -> Result<()> {
-    let (mut count, mut longest, mut is_array) = (0_usize, 0.0_f64, true);
-    for pair in table.pairs::<Value, Value>() {
-        let index = match pair?.0 {
-            Value::Integer(index) => index as f64,
-            Value::Number(index) => index,
-            _ => 0.0,
-        };
-        is_array &= index > 0.0 && index.fract() == 0.0 && index <= f64::from(i32::MAX);
-        longest = longest.max(index);
+    let length = table.raw_len();
+    if length > 0 && is_list_of(table, length)? {
+        header(length, 0x90, [0xdc, 0xdd], packed);
+        return table.sequence_values().try_for_each(|value| pack(&value?, level + 1, packed));
+    }
+    let (begin, mut count) = (packed.len(), 0);
+    table.for_each(|key: Value, value: Value| {
         count += 1;
-    }
-    if is_array && longest == count as f64 {
-        header(count, 0x90, [0xdc, 0xdd], packed);
-        return (1..=count).try_for_each(|index| pack(&table.raw_get(index)?, level + 1, packed));
-    }
-    header(count, 0x80, [0xde, 0xdf], packed);
-    table.pairs::<Value, Value>().try_for_each(|pair| {
-        let (key, value) = pair?;
         pack(&key, level + 1, packed)?;
         pack(&value, level + 1, packed)
-    })
+    })?;
+    let end = packed.len();
+    // A table with nothing in it is an array.
+    header(count, if count == 0 { 0x90 } else { 0x80 }, [0xde, 0xdf], packed);
+    let header_bytes = packed.len() - end;
+    packed[begin..].rotate_right(header_bytes);
+    Ok(())
 }

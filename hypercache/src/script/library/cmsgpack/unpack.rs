@@ -7,6 +7,7 @@ use mlua::Value;
 
 use crate::script::arguments::Arguments;
 use crate::script::library::NESTING_MAX;
+use crate::script::library::values_of;
 
 /// Values that one call returns at the most: a state has handles for some more.
 const RESULTS_MAX: usize = 7000;
@@ -54,7 +55,8 @@ pub fn unpack(lua: &Lua, args: &Arguments<'_>, limit: Option<i64>, offset: i64) 
         if results.len() >= RESULTS_MAX {
             return Err(args.fail(TOO_MANY));
         }
-        results.push(reader.value().map_err(|trouble| match trouble {
+        let read = values_of(lua, reader.rest.len(), || Ok(reader.value()))?;
+        results.push(read.map_err(|trouble| match trouble {
             Trouble::Missing => args.fail("Missing bytes in input."),
             Trouble::Format => args.fail("Bad data format in input."),
             Trouble::Nesting => args.fail(TOO_MANY),
@@ -138,7 +140,7 @@ impl<'a> Reader<'a> {
     fn list(&mut self, length: usize) -> Read<Value> {
         self.descend()?;
         // The length is somebody's word: the table grows by what is really there.
-        let table = self.lua.create_table()?;
+        let table = self.lua.create_table_with_capacity(length.min(16), 0)?;
         for index in 1..=length {
             let value = self.value()?;
             table.raw_seti(index, value)?;
