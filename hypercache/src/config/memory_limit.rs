@@ -9,6 +9,7 @@ use std::path::Component;
 use std::path::Path;
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::sync::LazyLock;
 
 use super::units::Size;
 
@@ -114,9 +115,11 @@ impl MemoryLimit {
     }
 }
 
-/// The machine's memory in bytes; none where the system does not tell.
+/// The machine's memory in bytes, as it was when this was first asked; none where the system does not tell.
 pub fn machine_memory() -> Option<u64> {
-    of_machine(Path::new("/")).map(|machine| machine.bytes)
+    static BYTES: LazyLock<Option<u64>> =
+        LazyLock::new(|| of_machine(Path::new("/")).map(|machine| machine.bytes));
+    *BYTES
 }
 
 fn of_machine(root: &Path) -> Option<ProcessLimit> {

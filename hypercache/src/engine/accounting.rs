@@ -144,11 +144,15 @@ impl Accounting {
     /// The areas now. Takes time in proportion to the numbers of shards and threads, and no lock that a command waits for
     /// long.
     pub fn read(&self) -> Areas {
+        self.read_by(allocator::by_state())
+    }
+
+    /// The same, for whoever has asked `allocator::by_state` already.
+    pub fn read_by(&self, state: impl Fn(&str) -> Option<u64>) -> Areas {
         let entries = self.registry.all().map(|store| store.census().bytes as u64).sum();
         let keyspaces = self.registry.all().map(|store| store.keyspace());
         let tables =
             keyspaces.map(|keyspace| (keyspace.all_table_bytes() + keyspace.recall_bytes()) as u64).sum();
-        let state = allocator::by_state();
         let bytes = Area::ALL.map(|area| match area {
             Area::Data => entries,
             Area::Tables => tables,

@@ -456,9 +456,16 @@ impl Clients {
 
     /// Those connected now, by id. Whoever is being closed is gone for everybody else.
     pub fn all(&self) -> Vec<Arc<Client>> {
-        let mut all: Vec<_> =
-            self.connected.lock().values().filter(|client| client.is_cut().is_none()).cloned().collect();
+        let mut all = self.in_any_order();
         all.sort_unstable_by_key(|client| client.id);
+        all
+    }
+
+    /// The same for whoever only counts them, or sees to each.
+    pub fn in_any_order(&self) -> Vec<Arc<Client>> {
+        let connected = self.connected.lock();
+        let mut all = Vec::with_capacity(connected.len());
+        all.extend(connected.values().filter(|client| client.is_cut().is_none()).cloned());
         all
     }
 

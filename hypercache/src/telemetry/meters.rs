@@ -6,10 +6,12 @@
 
 mod cells;
 mod names;
+mod sums;
 mod totals;
 mod weight;
 
 pub use cells::Proto;
+pub use sums::Sums;
 pub use totals::CommandTotals;
 pub use totals::LatencyTotals;
 pub use totals::Series;
@@ -304,6 +306,11 @@ impl Meters {
     /// The sums over all threads.
     pub fn totals(&self) -> Totals {
         Totals::gather(self)
+    }
+
+    /// What all commands and stores have counted together.
+    pub fn sums(&self) -> Sums {
+        Sums::gather(self)
     }
 
     /// `changes` of one store's totals, which takes far less than all of them.

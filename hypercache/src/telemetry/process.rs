@@ -1,6 +1,16 @@
 //! What the operating system and the allocator say about this process.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::sync::LazyLock;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use nix::sys::resource::Usage;
+use nix::sys::resource::UsageWho;
+use nix::sys::resource::getrusage;
+use nix::sys::time::TimeVal;
+use nix::sys::time::TimeValLike;
 
 use crate::allocator;
 
@@ -12,10 +22,6 @@ const TICKS_PER_SECOND: f64 = 100.0;
 pub struct ProcessStats {
     /// Processor time, user and system.
     pub cpu_seconds: Option<f64>,
-    /// Processor time in user mode.
-    pub user_seconds: Option<f64>,
-    /// Processor time in the kernel.
-    pub system_seconds: Option<f64>,
     /// Resident memory.
     pub resident_bytes: Option<u64>,
     /// Virtual memory.
@@ -33,12 +39,10 @@ pub struct ProcessStats {
 impl ProcessStats {
     /// Reads them from `/proc`; all are missing on a system without it.
     pub fn read() -> Self {
-        let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-        let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-        let mut stats = Self { open_fds: open_fds(), max_fds: limit, ..Self::default() };
-        stats.take(&stat, boot_seconds());
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        stats.resident_bytes = status_bytes(&status, "VmRSS:");
+        let max_fds = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+        let mut stats =
+            Self { open_fds: open_fds(), max_fds, resident_bytes: resident_bytes(), ..Self::default() };
+        stats.take(&std::fs::read_to_string("/proc/self/stat").unwrap_or_default(), boot_seconds());
         stats
     }
 
@@ -49,19 +53,10 @@ impl ProcessStats {
         let field = |number: usize| fields.get(number - 3).and_then(|text| text.parse::<u64>().ok());
         let ticks = TICKS_PER_SECOND;
         self.cpu_seconds = field(14).zip(field(15)).map(|(user, system)| (user + system) as f64 / ticks);
-        self.user_seconds = field(14).map(|user| user as f64 / ticks);
-        self.system_seconds = field(15).map(|system| system as f64 / ticks);
         self.threads = field(20);
         self.start_seconds = field(22).zip(boot_seconds).map(|(start, boot)| boot + start as f64 / ticks);
         self.virtual_bytes = field(23);
     }
-}
-
-/// A line of `/proc/self/status` that counts in kB.
-fn status_bytes(status: &str, name: &str) -> Option<u64> {
-    let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-    let kilobytes: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    Some(kilobytes << 10)
 }
 
 fn open_fds() -> Option<u64> {
@@ -80,6 +75,25 @@ fn boot_seconds() -> Option<f64> {
         stat.lines().find_map(|line| line.strip_prefix("btime "))?.trim().parse().ok()
     });
     *BOOT
+}
+
+/// Processor time of all threads so far, to the microsecond.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ProcessorTime {
+    /// In user mode.
+    pub user: Duration,
+    /// In the kernel.
+    pub system: Duration,
+}
+
+impl ProcessorTime {
+    /// Nothing on a system that does not tell.
+    pub fn read() -> Self {
+        let duration = |time: TimeVal| Duration::from_micros(time.num_microseconds().unsigned_abs());
+        let of =
+            |usage: Usage| Self { user: duration(usage.user_time()), system: duration(usage.system_time()) };
+        getrusage(UsageWho::RUSAGE_SELF).map(of).unwrap_or_default()
+    }
 }
 
 /// What the process takes in memory, as far as limits are concerned.
@@ -107,8 +121,14 @@ pub fn memory() -> Option<MemoryUsage> {
 
 /// As `memory`, without asking the allocator, which takes many times as long.
 pub fn resident_bytes() -> Option<u64> {
-    let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
-    resident_pages(&statm)?.checked_mul(rustix::param::page_size() as u64)
+    // It stays open: to open it takes several times as long as to read it, and a descriptor, of which none may be left.
+    static STATM: OnceLock<File> = OnceLock::new();
+    if STATM.get().is_none() {
+        STATM.set(File::open("/proc/self/statm").ok()?).ok();
+    }
+    let mut line = [0; 128];
+    let bytes = STATM.get()?.read_at(&mut line, 0).ok()?;
+    resident_pages(std::str::from_utf8(&line[..bytes]).ok()?)?.checked_mul(rustix::param::page_size() as u64)
 }
 
 /// The second number of `/proc/self/statm`.
@@ -128,9 +148,7 @@ mod tests {
         assert_eq!(stats.threads, Some(2000));
         assert_eq!(stats.virtual_bytes, Some(2300));
         assert_eq!(stats.cpu_seconds, Some(29.0));
-        assert_eq!((stats.user_seconds, stats.system_seconds), (Some(14.0), Some(15.0)));
         assert_eq!(stats.start_seconds, Some(1022.0));
-        assert_eq!(status_bytes("Name: x\nVmRSS:\t   12 kB\n", "VmRSS:"), Some(12 << 10));
     }
 
     #[test]
@@ -143,6 +161,8 @@ mod tests {
             (resident_pages("9 8 7"), resident_pages("9 x"), resident_pages("")),
             (Some(8), None, None)
         );
+        let ProcessorTime { user, system } = ProcessorTime::read();
+        assert!((0.0..60.0).contains(&((user + system).as_secs_f64() + 0.001 - stats.cpu_seconds.unwrap())));
         assert!(stats.open_fds.unwrap() >= 3 && stats.threads.unwrap() >= 1);
         assert!(stats.open_fds.unwrap() < stats.max_fds.unwrap());
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs_f64();

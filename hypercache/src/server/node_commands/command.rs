@@ -75,7 +75,7 @@ fn describe(command: &Command, reply: &mut ReplyWriter) {
     reply.count(first);
     reply.integer(last.into());
     reply.count(step);
-    words(spec.categories().into_iter().map(|category| format!("@{category}")), reply);
+    words(spec.categories().into_iter().map(|category| ["@", category].concat()), reply);
     reply.set(0);
     key_specifications(command, reply);
     let subcommands: Vec<&Command> = table().subcommands_of(command).collect();

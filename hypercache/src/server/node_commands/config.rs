@@ -105,9 +105,11 @@ impl Known {
 /// `CONFIG GET`: each parameter that matches a pattern, once.
 pub fn get(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) {
     let patterns = args.from(2);
-    let wanted =
-        |name: &str| patterns.iter().any(|pattern| glob::matches_ignoring_case(pattern, name.as_bytes()));
-    let called = |name: &str| patterns.iter().any(|pattern| pattern.eq_ignore_ascii_case(name.as_bytes()));
+    let (globs, names): (Vec<_>, Vec<_>) = patterns.iter().partition(|pattern| is_glob(pattern));
+    let called = |name: &str| names.iter().any(|called| called.eq_ignore_ascii_case(name.as_bytes()));
+    let wanted = |name: &str| {
+        called(name) || globs.iter().any(|pattern| glob::matches_ignoring_case(pattern, name.as_bytes()))
+    };
     let real = parameters::all().filter(|parameter| wanted(parameter.name)).map(Known::Real);
     let absent =
         ABSENT.iter().filter(|absent| wanted(absent.name) && (!absent.hidden || called(absent.name)));
@@ -128,7 +130,11 @@ fn may_mean_own(pattern: &[u8]) -> bool {
     let own = pattern
         .get(..OWN_PREFIX.len())
         .is_some_and(|start| start.eq_ignore_ascii_case(OWN_PREFIX.as_bytes()));
-    own || pattern.iter().any(|byte| b"*?[\\".contains(byte))
+    own || is_glob(pattern)
+}
+
+fn is_glob(pattern: &[u8]) -> bool {
+    pattern.iter().any(|byte| b"*?[\\".contains(byte))
 }
 
 /// Our own configuration, key by key; passwords are not in it.
@@ -283,7 +289,8 @@ fn encrypt(changes: &[Change<'_>], node: &NodeState) -> Result<Option<State>, Re
 
 /// `CONFIG RESETSTAT`: lets what `INFO` counts begin anew.
 pub fn reset_stat(node: &NodeState, reply: &mut ReplyWriter) {
-    node.statistics.reset(Counts::read(&node.telemetry, &node.clients, &node.registry));
+    node.statistics
+        .reset(Counts::read(&node.telemetry, &node.clients, &node.registry).with_commands(&node.telemetry));
     node.authenticator.log().reset_counts();
     reply.ok();
 }

@@ -15,7 +15,7 @@ use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::server::node_commands::NodeState;
 use crate::server::node_commands::help;
-use crate::telemetry::process::ProcessStats;
+use crate::telemetry::process::ProcessorTime;
 
 /// Keys that are told unless a number is given.
 const KEYS_DEFAULT: usize = 10;
@@ -125,9 +125,8 @@ fn number(cursor: &mut Cursor<'_>, most: i64, wrong: &ReplyError) -> Result<u64,
 
 /// Processor time of the process so far.
 fn cpu_time() -> CpuTime {
-    let stats = ProcessStats::read();
-    let millis = |seconds: Option<f64>| (seconds.unwrap_or_default() * 1000.0) as u64;
-    CpuTime { user_ms: millis(stats.user_seconds), system_ms: millis(stats.system_seconds) }
+    let ProcessorTime { user, system } = ProcessorTime::read();
+    CpuTime { user_ms: user.as_millis() as u64, system_ms: system.as_millis() as u64 }
 }
 
 /// As Redis does it, an array around the only map there is.

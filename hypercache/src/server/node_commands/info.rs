@@ -15,7 +15,9 @@ use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::server::node_commands::NodeState;
 use crate::server::node_commands::statistics::Counts;
-use crate::telemetry::process::ProcessStats;
+
+/// Room for the default sections.
+const PAGE_BYTES: usize = 8 << 10;
 
 /// A text of sections, each with lines `key:value`.
 struct Page {
@@ -28,8 +30,11 @@ impl Page {
         self.put(format_args!("{gap}# {title}\r\n"));
     }
 
-    fn line(&mut self, key: impl Display, value: impl Display) {
-        self.put(format_args!("{key}:{value}\r\n"));
+    fn line(&mut self, key: &str, value: impl Display) {
+        self.text.push_str(key);
+        self.text.push(':');
+        self.put(format_args!("{value}"));
+        self.text.push_str("\r\n");
     }
 
     fn put(&mut self, text: std::fmt::Arguments<'_>) {
@@ -46,7 +51,6 @@ struct Facts<'a> {
     /// Whether it is told by the cluster port.
     in_cluster: bool,
     counts: Lazy<'a, Counts>,
-    process: Lazy<'a, ProcessStats>,
 }
 
 /// A section: its name for the caller, its title, whether it is among the default ones, and what writes its lines.
@@ -85,14 +89,13 @@ pub fn info(args: Args<'_>, in_cluster: bool, node: &NodeState, reply: &mut Repl
     let asked = |name: &str| named.iter().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
     let all = asked("all") || asked("everything");
     let default = named.is_empty() || asked("default");
-    let counts = || node.statistics.counts(Counts::read(&node.telemetry, &node.clients, &node.registry));
-    let facts = Facts {
-        node,
-        in_cluster,
-        counts: LazyCell::new(Box::new(counts)),
-        process: LazyCell::new(Box::new(ProcessStats::read)),
+    let by_command = all || asked("commandstats") || asked("latencystats");
+    let counts = move || {
+        let counts = Counts::read(&node.telemetry, &node.clients, &node.registry);
+        node.statistics.counts(if by_command { counts.with_commands(&node.telemetry) } else { counts })
     };
-    let mut page = Page { text: String::new() };
+    let facts = Facts { node, in_cluster, counts: LazyCell::new(Box::new(counts)) };
+    let mut page = Page { text: String::with_capacity(PAGE_BYTES) };
     for section in &SECTIONS {
         if all || (default && section.default) || asked(section.title) {
             page.section(section.title);

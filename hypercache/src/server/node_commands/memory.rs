@@ -8,7 +8,6 @@ use crate::resp::ReplyWriter;
 use crate::server::node_commands::NodeState;
 use crate::server::node_commands::info::Memory;
 use crate::store::pressure::Level;
-use crate::telemetry::process::ProcessStats;
 
 const NO_PURGE: ReplyError = ReplyError::err("Error purging dirty pages");
 /// Below this much memory in use there is nothing to diagnose.
@@ -20,7 +19,7 @@ const CLIENT_BYTES: u64 = 200 << 10;
 
 /// `MEMORY STATS`: Redis's names; what there is not is left out or 0.
 pub fn stats(node: &NodeState, reply: &mut ReplyWriter) {
-    let memory = Memory::read(&ProcessStats::read());
+    let memory = Memory::read();
     let used = memory.used();
     let peak = node.statistics.memory_peak(used);
     let dataset = node.registry.used_bytes().min(used);
@@ -91,7 +90,7 @@ fn ratio(larger: u64, smaller: u64) -> f64 {
 
 /// `MEMORY DOCTOR`.
 pub fn doctor(node: &NodeState, reply: &mut ReplyWriter) {
-    let memory = Memory::read(&ProcessStats::read());
+    let memory = Memory::read();
     let peak = node.statistics.memory_peak(memory.used());
     let clients = node.clients.len().max(1) as u64;
     let held = node.clients.pool().held_bytes() as u64;

@@ -134,7 +134,7 @@ impl NodeState {
         prediction::tick(&self.registry);
         traffic::tick(&self.registry, &self.telemetry);
         self.limit_clients();
-        for client in self.clients.all() {
+        for client in self.clients.in_any_order() {
             courtesy.step();
             client.check_output();
         }
@@ -177,7 +177,7 @@ impl NodeState {
     /// How many clients wait for keys or replicas.
     pub fn blocked_clients(&self) -> usize {
         let waits = |client: &Arc<Client>| client.parked().is_some_and(|parked| parked.waits_for_replicas());
-        self.waiters.len() + self.clients.all().iter().filter(|client| waits(client)).count()
+        self.waiters.len() + self.clients.in_any_order().iter().filter(|client| waits(client)).count()
     }
 
     /// Lets the limit of all clients together hold as it is set now.

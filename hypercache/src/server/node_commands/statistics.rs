@@ -62,43 +62,44 @@ pub struct Counts {
     pub admitted: u64,
     /// Connections turned away because there were too many.
     pub refused: u64,
-    /// By number of the command.
+    /// By number of the command; none unless they were asked for.
     pub by_command: Vec<CommandCounts>,
     /// Error replies by prefix.
     pub errors: BTreeMap<&'static str, u64>,
 }
 
 impl Counts {
-    /// Reads the counters as they are since the start.
+    /// Reads the counters as they are since the start, without those by command.
     pub fn read(telemetry: &Telemetry, clients: &Clients, registry: &Registry) -> Self {
-        let totals = telemetry.meters().totals();
-        let (bytes_in, bytes_out) = (totals.bytes_in(), totals.bytes_out());
-        let misses_by_reason = totals.misses_by_reason();
-        let (hits, misses, expired) = (totals.hits(), totals.misses(), totals.expired());
-        let expired_fields = totals.all.expired_fields_lazy + totals.all.expired_fields_active;
-        let changes = totals.all.changes;
-        let by_command = totals.by_command.into_iter().map(|command| CommandCounts {
+        let sums = telemetry.meters().sums();
+        Self {
+            commands: sums.commands,
+            bytes_in: sums.bytes_in,
+            bytes_out: sums.bytes_out,
+            hits: sums.hits,
+            misses: sums.misses_by_reason.iter().sum(),
+            misses_by_reason: sums.misses_by_reason,
+            changes: sums.changes,
+            expired: sums.expired,
+            expired_fields: sums.expired_fields,
+            evicted: registry.evicted_keys(),
+            admitted: clients.admitted(),
+            refused: clients.refused(),
+            by_command: Vec::new(),
+            errors: sums.errors,
+        }
+    }
+
+    /// With those by command, which take many times as long as the others.
+    #[must_use]
+    pub fn with_commands(self, telemetry: &Telemetry) -> Self {
+        let by_command = telemetry.meters().totals().by_command.into_iter().map(|command| CommandCounts {
             calls: command.calls,
             failed: command.failed,
             execution: command.execution,
             refused: command.refused,
         });
-        Self {
-            commands: totals.commands,
-            bytes_in,
-            bytes_out,
-            hits,
-            misses,
-            misses_by_reason,
-            changes,
-            expired,
-            expired_fields,
-            evicted: registry.evicted_keys(),
-            admitted: clients.admitted(),
-            refused: clients.refused(),
-            by_command: by_command.collect(),
-            errors: totals.errors,
-        }
+        Self { by_command: by_command.collect(), ..self }
     }
 
     /// What was counted after `base`.

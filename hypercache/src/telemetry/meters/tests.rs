@@ -123,6 +123,12 @@ fn an_index_that_is_used_anew_begins_at_nothing_and_the_node_forgets_nothing() {
     assert_eq!(seen, [(false, 2), (true, 2)]);
     assert_eq!((totals.series[0].service.sum_ns, totals.series[0].execution.sum_ns), (3000, 1500));
     assert_eq!((totals.commands, totals.by_command[0].calls, totals.hits(), totals.misses()), (6, 3, 10, 3));
+    let sums = meters.sums();
+    assert_eq!((sums.commands, sums.hits, sums.misses_by_reason), (6, 10, totals.all.misses_by_reason));
+    assert_eq!(
+        (sums.expired, sums.errors),
+        (totals.all.expired_lazy + totals.all.expired_active, totals.errors)
+    );
     meters.name_store(200, Some("beyond"));
     meters.command(sample(0, 200, false, 1));
 }

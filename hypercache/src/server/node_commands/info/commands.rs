@@ -27,7 +27,7 @@ pub fn command_stats(facts: &Facts<'_>, page: &mut Page) {
         let micros = counts.execution.sum_ns / 1000;
         let each = if calls == 0 { 0.0 } else { counts.execution.sum_ns as f64 / 1e3 / calls as f64 };
         page.line(
-            format_args!("cmdstat_{name}"),
+            &format!("cmdstat_{name}"),
             format_args!(
                 "calls={calls},usec={micros},usec_per_call={each:.2},rejected_calls={refused},failed_calls={}",
                 counts.failed - refused
@@ -39,7 +39,7 @@ pub fn command_stats(facts: &Facts<'_>, page: &mut Page) {
 /// `# Errorstats`
 pub fn error_stats(facts: &Facts<'_>, page: &mut Page) {
     for (kind, count) in &facts.counts.errors {
-        page.line(format_args!("errorstat_{kind}"), format_args!("count={count}"));
+        page.line(&format!("errorstat_{kind}"), format_args!("count={count}"));
     }
 }
 
@@ -55,7 +55,7 @@ pub fn latency_stats(facts: &Facts<'_>, page: &mut Page) {
             format!("p{percentile}={:.3}", quantile(&counts.execution, percentile / 100.0) / 1e3)
         };
         let values: Vec<String> = percentiles.iter().map(value).collect();
-        page.line(format_args!("latency_percentiles_usec_{name}"), values.join(","));
+        page.line(&format!("latency_percentiles_usec_{name}"), values.join(","));
     }
 }
 

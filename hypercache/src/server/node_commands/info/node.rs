@@ -1,6 +1,7 @@
 //! Sections about what the node is and has. What there is not reads as in a Redis where it is switched off.
 
 use std::sync::Arc;
+use std::sync::LazyLock;
 use std::time::SystemTime;
 
 use crate::engine::version::COMPATIBLE_REDIS_VERSION;
@@ -13,6 +14,9 @@ use crate::store::Store;
 /// An id that belongs to nothing.
 const NO_ID: &str = "0000000000000000000000000000000000000000";
 
+static OPERATING_SYSTEM: LazyLock<String> = LazyLock::new(operating_system);
+static EXECUTABLE: LazyLock<String> = LazyLock::new(|| shown(std::env::current_exe().ok()));
+
 /// `# Server`
 pub fn server(facts: &Facts<'_>, page: &mut Page) {
     let node = facts.node;
@@ -24,7 +28,7 @@ pub fn server(facts: &Facts<'_>, page: &mut Page) {
     page.line("hypercache_version", VERSION);
     page.line("node_id", &node.config.node.id);
     page.line("redis_mode", if facts.in_cluster { "cluster" } else { "standalone" });
-    page.line("os", operating_system());
+    page.line("os", &*OPERATING_SYSTEM);
     page.line("arch_bits", usize::BITS);
     page.line("multiplexing_api", "epoll");
     page.line("process_id", std::process::id());
@@ -39,7 +43,7 @@ pub fn server(facts: &Facts<'_>, page: &mut Page) {
     page.line("configured_hz", hz);
     page.line("io_threads", node.config.network.io_threads);
     page.line("io_threads_active", u8::from(node.seating.active() > 1));
-    page.line("executable", shown(std::env::current_exe().ok()));
+    page.line("executable", &*EXECUTABLE);
     page.line("config_file", shown(node.config_file.clone()));
 }
 
@@ -58,7 +62,7 @@ fn operating_system() -> String {
 
 /// `# Clients`
 pub fn clients(facts: &Facts<'_>, page: &mut Page) {
-    let clients = facts.node.clients.all();
+    let clients = facts.node.clients.in_any_order();
     let pending = clients.iter().map(|client| client.traffic().query_bytes).max();
     let waiting = clients.iter().map(|client| client.memory()).map(|held| held.unsent + held.mailbox).max();
     let pubsub = clients.iter().filter(|client| client.subscriptions.any()).count();
@@ -93,7 +97,7 @@ pub fn replication(facts: &Facts<'_>, page: &mut Page) {
         let state = if follower.is_in_sync { "online" } else { "wait_bgsave" };
         let (host, port, lag) = (&endpoint.host, endpoint.port, follower.late.as_secs());
         let line = format!("ip={host},port={port},state={state},offset={},lag={lag}", follower.has);
-        page.line(format_args!("slave{number}"), line);
+        page.line(&format!("slave{number}"), line);
     }
     page.line("master_failover_state", "no-failover");
     page.line("master_replid", NO_ID);
@@ -118,7 +122,7 @@ pub fn keyspace(facts: &Facts<'_>, page: &mut Page) {
         if census.keys > 0 {
             let value =
                 format_args!("keys={},expires={},avg_ttl=0", census.keys, census.expiring).to_string();
-            page.line(format_args!("db{}", store.index()), value);
+            page.line(&format!("db{}", store.index()), value);
         }
     }
 }
@@ -126,9 +130,9 @@ pub fn keyspace(facts: &Facts<'_>, page: &mut Page) {
 /// `# Stores`
 pub fn stores(facts: &Facts<'_>, page: &mut Page) {
     for store in facts.node.registry.all() {
-        page.line(format_args!("store{}", store.index()), described(store));
+        page.line(&format!("store{}", store.index()), described(store));
         if let Some(filter) = store.keyspace().filter_standing() {
-            page.line(format_args!("filter{}", store.index()), described_filter(&filter));
+            page.line(&format!("filter{}", store.index()), described_filter(&filter));
         }
     }
 }

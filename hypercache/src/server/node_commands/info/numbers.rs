@@ -1,5 +1,7 @@
 //! Sections of measurements: memory, counters, processor time.
 
+use std::time::Duration;
+
 use crate::allocator;
 use crate::config::memory_limit;
 use crate::engine::accounting::Area;
@@ -11,7 +13,7 @@ use crate::server::node_commands::config::eviction::policy;
 use crate::server::node_commands::info::Facts;
 use crate::server::node_commands::info::Page;
 use crate::telemetry::meters::MISS_REASONS;
-use crate::telemetry::process::ProcessStats;
+use crate::telemetry::process;
 
 /// Bytes in use and what the allocator made of them. Where the allocator does not tell, resident memory stands for both.
 pub struct Memory {
@@ -23,9 +25,12 @@ pub struct Memory {
 
 impl Memory {
     /// Asks the allocator and the system.
-    pub fn read(process: &ProcessStats) -> Self {
-        let resident = process.resident_bytes.unwrap_or(0);
-        let states = allocator::by_state();
+    pub fn read() -> Self {
+        Self::read_by(allocator::by_state())
+    }
+
+    fn read_by(states: impl Fn(&str) -> Option<u64>) -> Self {
+        let resident = process::resident_bytes().unwrap_or(0);
         let of = |state| states(state).unwrap_or(resident);
         Self { used: of("allocated"), active: of("active"), resident_in_allocator: of("resident"), resident }
     }
@@ -60,7 +65,8 @@ impl Memory {
 /// `# Memory`
 pub fn memory(facts: &Facts<'_>, page: &mut Page) {
     let node = facts.node;
-    let memory = Memory::read(&facts.process);
+    let states = allocator::by_state();
+    let memory = Memory::read_by(&states);
     let peak = node.statistics.memory_peak(memory.used);
     let dataset = node.registry.used_bytes().min(memory.used);
     let limit = node.registry.limit_bytes();
@@ -82,7 +88,7 @@ pub fn memory(facts: &Facts<'_>, page: &mut Page) {
     page.line("allocator_resident", memory.resident_in_allocator);
     page.line("total_system_memory", system);
     page.line("total_system_memory_human", human(system));
-    let areas = node.accounting.read();
+    let areas = node.accounting.read_by(&states);
     let backlog = areas.of(Area::Replication);
     let scripts = node.scripting.census();
     page.line("used_memory_vm_eval", scripts.script_state_bytes);
@@ -140,17 +146,23 @@ fn own_memory(facts: &Facts<'_>, areas: &Areas, page: &mut Page) {
 fn human(bytes: u64) -> String {
     const UNITS: [(&str, u32); 4] = [("T", 40), ("G", 30), ("M", 20), ("K", 10)];
     match UNITS.into_iter().find(|(_, bits)| bytes >> bits > 0) {
-        Some((unit, bits)) => format!("{:.2}{unit}", bytes as f64 / (1_u64 << bits) as f64),
+        Some((unit, bits)) => hundredths(bytes as f64 / (1_u64 << bits) as f64, unit),
         None => format!("{bytes}B"),
     }
 }
 
+/// A number that is not negative, with two digits behind the point. `{:.2}` takes several times as long.
+fn hundredths(number: f64, unit: &str) -> String {
+    let all = (100.0 * number).round_ties_even() as u64;
+    format!("{}.{:02}{unit}", all / 100, all % 100)
+}
+
 fn ratio(part: u64, whole: u64) -> String {
-    format!("{:.2}", if whole == 0 { 0.0 } else { part as f64 / whole as f64 })
+    hundredths(if whole == 0 { 0.0 } else { part as f64 / whole as f64 }, "")
 }
 
 fn percent(part: u64, whole: u64) -> String {
-    format!("{:.2}%", if whole == 0 { 0.0 } else { 100.0 * part as f64 / whole as f64 })
+    hundredths(if whole == 0 { 0.0 } else { 100.0 * part as f64 / whole as f64 }, "%")
 }
 
 fn difference(larger: u64, smaller: u64) -> i64 {
@@ -172,8 +184,8 @@ pub fn stats(facts: &Facts<'_>, page: &mut Page) {
     page.line("total_net_output_bytes", counts.bytes_out);
     page.line("total_net_repl_input_bytes", 0);
     page.line("total_net_repl_output_bytes", 0);
-    page.line("instantaneous_input_kbps", format!("{:.2}", rates.bytes_in / 1024.0));
-    page.line("instantaneous_output_kbps", format!("{:.2}", rates.bytes_out / 1024.0));
+    page.line("instantaneous_input_kbps", hundredths(rates.bytes_in / 1024.0, ""));
+    page.line("instantaneous_output_kbps", hundredths(rates.bytes_out / 1024.0, ""));
     page.line("instantaneous_input_repl_kbps", "0.00");
     page.line("instantaneous_output_repl_kbps", "0.00");
     page.line("rejected_connections", counts.refused);
@@ -192,7 +204,7 @@ pub fn stats(facts: &Facts<'_>, page: &mut Page) {
     page.line("keyspace_hits", counts.hits);
     page.line("keyspace_misses", counts.misses);
     for (reason, misses) in MISS_REASONS.into_iter().zip(counts.misses_by_reason) {
-        page.line(format_args!("keyspace_misses_{reason}"), misses);
+        page.line(&format!("keyspace_misses_{reason}"), misses);
     }
     page.line("pubsub_channels", broker.count_active(Topic::Channel));
     page.line("pubsub_patterns", broker.count_active(Topic::Pattern));
@@ -224,12 +236,13 @@ pub fn stats(facts: &Facts<'_>, page: &mut Page) {
 }
 
 /// `# CPU`, in seconds. There are no child processes.
-pub fn cpu(facts: &Facts<'_>, page: &mut Page) {
-    let seconds = |value: Option<f64>| format!("{:.6}", value.unwrap_or(0.0));
-    page.line("used_cpu_sys", seconds(facts.process.system_seconds));
-    page.line("used_cpu_user", seconds(facts.process.user_seconds));
-    page.line("used_cpu_sys_children", seconds(None));
-    page.line("used_cpu_user_children", seconds(None));
+pub fn cpu(_: &Facts<'_>, page: &mut Page) {
+    let seconds = |time: Duration| format!("{}.{:06}", time.as_secs(), time.subsec_micros());
+    let used = process::ProcessorTime::read();
+    page.line("used_cpu_sys", seconds(used.system));
+    page.line("used_cpu_user", seconds(used.user));
+    page.line("used_cpu_sys_children", "0.000000");
+    page.line("used_cpu_user_children", "0.000000");
 }
 
 #[cfg(test)]
