@@ -79,7 +79,7 @@ def main():
     chosen = options.parse_args()
     commands = starts(chosen)
     loads = [race.Load(name, command) for name, command in COMMANDS.items()]
-    print(f"{race.machine()}; {chosen.rounds} rounds; ratios to {OWN}: median (lowest to highest)")
+    print(f"{race.machine()}; {chosen.rounds} rounds; ratios to {OWN}: {race.SPREAD}")
     with tempfile.TemporaryDirectory(prefix="hypercache-allocator-bench.") as folder:
         servers = {name: Server("hypercache", command, pathlib.Path(folder) / name) for name, command in commands.items()}
         with race.ready(servers):

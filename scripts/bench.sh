@@ -5,13 +5,15 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 usage() {
   cat <<'HELP'
-Usage: bench.sh speed|sockets|scale|processors|latency|allocators|loadgen|telemetry|instructions|flames|cluster|layouts [--smoke] [--help] [OPTION OF THE PROGRAM THAT MEASURES IT ...]
+Usage: bench.sh speed|families|sockets|scale|processors|latency|allocators|loadgen|telemetry|instructions|flames|cluster|layouts [--smoke] [--help] [OPTION OF THE PROGRAM THAT MEASURES IT ...]
 
 Builds the node for release, and measures:
 
   speed       SET and GET beside Valkey and Redis, one, 16 and 64 at once: throughput, the 99th percentile of latency and processor time,
-              as ratios to Valkey; with --families commands of all families. Takes about ten minutes, and needs redis-server and
-              valkey-server (see --redis and --valkey)
+              as ratios to Valkey. Takes about ten minutes, and needs redis-server and valkey-server (see --redis and --valkey)
+
+  families    some 150 cases of commands of all families beside Valkey: the worst and the best of each family, and all of them; takes about five
+              minutes, and needs valkey-server
 
   sockets     what sockets alone cost: the node and Valkey beside servers that only answer, with and without io_uring; takes a minute, and needs
               valkey-server and Linux 6.0
@@ -23,7 +25,8 @@ Builds the node for release, and measures:
               group; beside Valkey; takes five minutes, and needs valkey-server and root
 
   latency     how long requests take at constant rates, and while keys expire, are evicted or deleted, a snapshot is taken, and more; beside
-              Valkey; with --own-work the longest wait without what the machine adds; takes about ten minutes, and needs valkey-server
+              Valkey; takes about ten minutes, and needs valkey-server. With --own-work the longest wait without what the machine adds, which
+              needs --pin, perf and root
 
   allocators  the node on other allocators: throughput, processor time, and, beside Valkey, memory for each key after keys were written, changed
               and deleted; takes about ten minutes, needs valkey-server, and leaves out libmimalloc and libtcmalloc_minimal where they are not
@@ -64,6 +67,10 @@ case $what in
     shift
     smoke=(--rounds 1 --requests 20000 --keys 5000)
     ;;
+  families)
+    shift
+    smoke=(--rounds 1 --window 0.02 --keys 2000)
+    ;;
   scale)
     shift
     smoke=(--rounds 1 --requests 20000 --keys 1000 --idle 1000)
@@ -74,7 +81,7 @@ case $what in
     ;;
   latency)
     shift
-    smoke=(--rounds 1 --window 2 --rates 1000 --many 20000)
+    smoke=(--rounds 1 --rate-rounds 1 --window 2 --rates 1000 --many 20000)
     ;;
   allocators)
     shift
@@ -128,7 +135,7 @@ case $what in
   speed | scale | processors | latency | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/release/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/release/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$target/release/loadgen" --bare "$target/release/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
-  telemetry) program=telemetry_bench.py ;;
+  families | telemetry) program=${what}_bench.py ;;
   instructions) program=instruction_counts.py ;;
   flames) program=flame_graph.py ;;
 esac

@@ -227,7 +227,7 @@ def main():
             for measure, value in figures.items():
                 samples[name].setdefault(measure, []).append(value)
                 print(f"{number + 1}/{chosen.rounds} {name}: {measure} {value:,.2f}", file=sys.stderr, flush=True)
-    print(f"{race.machine()}; {chosen.rounds} rounds, cluster-node-timeout {chosen.node_timeout} ms; medians (lowest to highest)\n")
+    print(f"{race.machine()}; {chosen.rounds} rounds, cluster-node-timeout {chosen.node_timeout} ms; {race.SPREAD}\n")
     print(f"| | {' | '.join(VARIANTS)} |\n{'| --- ' * (1 + len(VARIANTS))}|")
     for measure in samples["HyperCache"]:
         cells = [race.spread(samples[name].get(measure)) for name in VARIANTS]

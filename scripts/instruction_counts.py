@@ -15,7 +15,6 @@ import tempfile
 
 import race
 from local_server import Server
-from speed_bench import FAMILIES, FILL
 
 QUIET = {"log": {"stdout": False, "files": False, "command_log": "off"}, "tracing": {"mode": "off"}}
 # What is switched off, and what it is compared with.
@@ -23,7 +22,26 @@ VARIANTS = {
     "no miss-ratio curves": {"cache": {"miss_ratio_curves": False}},
     "no log lines and spans": {"telemetry": QUIET},
 }
-# The commands that are counted, with the instructions that each may take with 16 requests at once: a tenth more than in December 2026.
+FIELDS = [word for number in range(10) for word in (f"field:{number}", "value")]
+# What is there before; collections have ten items.
+FILL = [
+    ("SET", "key:__rand_int__", race.VALUE),
+    ("HSET", "hash:__rand_int__", *FIELDS),
+    ("RPUSH", "list:__rand_int__", *FIELDS[::2]),
+    ("SADD", "set:__rand_int__", *FIELDS[::2]),
+    ("ZADD", "zset:__rand_int__", *(word for number in range(10) for word in (str(number), f"member:{number}"))),
+]
+COMMANDS = {
+    "GET": ("GET", "key:__rand_int__"),
+    "SET": FILL[0],
+    "INCR": ("INCR", "counter:__rand_int__"),
+    "SADD": ("SADD", "set:__rand_int__", "field:3"),
+    "HGET": ("HGET", "hash:__rand_int__", "field:3"),
+    "LPUSH": ("LPUSH", "list:__rand_int__", "value"),
+    "ZADD": ("ZADD", "zset:__rand_int__", "5", "member:3"),
+    "EVAL": ("EVAL", "return redis.call('GET', KEYS[1])", "1", "key:__rand_int__"),
+}
+# The instructions that each may take with 16 requests at once: a tenth more than in December 2026.
 MOST = {"GET": 3200, "SET": 4200, "INCR": 4200, "SADD": 5350, "HGET": 3600, "LPUSH": 6000, "ZADD": 7550, "EVAL": 19_000}
 # What is called for them, by the names of functions.
 ALLOCATION = re.compile(r"_rjem_(m|c|re|r)alloc(x?)")
@@ -83,11 +101,11 @@ class Counted:
 def count(chosen, sections, commands):
     """By command; the node has keys of all types, in each variant the same."""
     with tempfile.TemporaryDirectory(prefix="hypercache-counts.") as folder, Counted(chosen.node, pathlib.Path(folder), sections) as node:
-        for fill in FILL.values():
+        for fill in FILL:
             node.load(chosen, fill, chosen.keys)
         counts = {}
         for command in commands:
-            counts[command] = node.count(chosen, FAMILIES[command])
+            counts[command] = node.count(chosen, COMMANDS[command])
             print(f"{command} {sections or ''}: {counts[command][0]:.0f}", file=sys.stderr, flush=True)
         return counts
 

@@ -5,7 +5,9 @@ The rates are far below what the servers can do: so what a request waits for is 
 in milliseconds. Latency counts from when a request was meant to be sent. --own-work tells the longest wait without what the machine adds to it.
 """
 
+import itertools
 import pathlib
+import re
 import statistics
 import sys
 import tempfile
@@ -35,6 +37,12 @@ class Events:
         with self.server.connect() as connection:
             return connection.ask(*words)
 
+    def ask_each(self, requests):
+        with self.server.connect() as connection:
+            for request in requests:
+                connection.socket.sendall(request)
+                connection.reply()
+
     def nothing_else(self):
         return lambda running: None
 
@@ -63,15 +71,13 @@ class Events:
     def a_big_sorted_set_grows_and_is_deleted(self):
         members = lambda first: (word for number in range(first, first + 100) for word in (b"%d" % (number * 7919 % self.many), b"member:%d" % number))
         prepared = [b"ZADD big %b\r\n" % b" ".join(members(first)) for first in range(0, self.many, 100)]
+        return lambda running: self.ask_each([*prepared, b"DEL big\r\n"])
 
-        def grow(running):
-            with self.server.connect() as connection:
-                for request in prepared:
-                    connection.socket.sendall(request)
-                    connection.reply()
-                connection.ask("DEL", "big")
-
-        return grow
+    def a_big_hash_a_set_and_a_list_grow(self):
+        some = lambda first, form: b" ".join(form % number for number in range(first, first + 100))
+        forms = ((b"HSET hash", b"field:%d value"), (b"SADD set", b"member:%d"), (b"RPUSH list", b"element:%d"))
+        prepared = [b"%b %b\r\n" % (begin, some(first, form)) for first in range(0, self.many, 100) for begin, form in forms]
+        return lambda running: self.ask_each(prepared)
 
     def a_long_string_grows(self):
         def grow(running):
@@ -127,7 +133,7 @@ class Events:
         return scrape
 
 
-EVENTS = [name for name in vars(Events) if not name.startswith("_") and name != "ask"]
+EVENTS = [name for name in vars(Events) if not name.startswith(("_", "ask"))]
 # How servers are started for some of them; for all others with snapshots alone.
 STARTS = {
     "the_log_is_compacted": {"mode": "aof_only"},
@@ -135,19 +141,38 @@ STARTS = {
 }
 
 
-def measure(chosen, name, command, rate, event):
+def under_load(chosen, server, rate, seconds, meanwhile=None):
+    """Milliseconds by quantile."""
+    before = stolen_ms()
+    found = latencies(chosen.loadgen, server, KEYS, rate, seconds, meanwhile, race.pinned(chosen)[1])
+    return {quantile: found[quantile] / 1000 for quantile in QUANTILES} | {"stolen": stolen_ms() - before}
+
+
+def at_rates(chosen, commands, rates, folder, note):
+    """The servers take turns by the second, so that both have the same machine as nearly as can be."""
+    servers = {name: Server(name.lower(), command, folder / name, mode="snapshot_only") for name, command in commands.items()}
+    with race.ready(servers):
+        for server in servers.values():
+            fill(server, KEYS)
+        for number, (case, rate) in itertools.product(range(chosen.rate_rounds), rates.items()):
+            for name in race.in_turn(servers, number):
+                with race.alone(servers[name], servers):
+                    note(case, name, under_load(chosen, servers[name], rate, 1))
+
+
+def during(chosen, name, command, event):
     """Milliseconds by quantile, of a server that is alone on the machine and has nothing left to do from before."""
     start = {"mode": "snapshot_only", **STARTS.get(event, {})}
     with tempfile.TemporaryDirectory(prefix="hypercache-latency-bench.") as folder, Server(name.lower(), command, folder, **start) as server:
         server.wait_until_ready()
         fill(server, KEYS)
         meanwhile = getattr(Events(server, chosen.many), event)()
+        if not chosen.own_work:
+            return under_load(chosen, server, chosen.rate, chosen.window, meanwhile)
         before = stolen_ms()
-        if chosen.own_work:
-            client = {int(chosen.pin.split("/")[1])} if chosen.pin else None
-            return {"own": own_stalls.longest(server, KEYS, chosen.window, meanwhile, client), "stolen": stolen_ms() - before}
-        found = latencies(chosen.loadgen, server, KEYS, rate, chosen.window, meanwhile, race.pinned(chosen)[1])
-        return {quantile: found[quantile] / 1000 for quantile in QUANTILES} | {"stolen": stolen_ms() - before}
+        own, doing = own_stalls.longest(server, KEYS, chosen.window, meanwhile, [int(number) for number in chosen.pin.split("/")])
+        print(f"the longest wait was spent in {', '.join(doing)}", file=sys.stderr)
+        return {"own": own, "stolen": stolen_ms() - before}
 
 
 def stolen_ms():
@@ -182,26 +207,32 @@ def first_answers(commands, rounds, folder):
 
 def main():
     options = race.options(__doc__, loadgen=True, valkey=True, pins=True)
-    options.add_argument("--rounds", type=int, default=3)
+    options.add_argument("--rounds", type=int, default=3, help="of each thing that happens")
     options.add_argument("--rates", type=int, nargs="*", default=[1_000, 10_000, 30_000], help="requests a second")
+    options.add_argument("--rate-rounds", type=int, default=31, help="seconds for which each of them is measured")
     options.add_argument("--rate", type=int, default=5_000, help="requests a second while something else happens")
     options.add_argument("--only", nargs="*", choices=EVENTS, default=EVENTS, help="of what else happens")
-    options.add_argument("--window", type=int, default=6, help="seconds for which latencies are measured")
+    options.add_argument("--window", type=int, default=6, help="seconds for which latencies are measured meanwhile")
     options.add_argument("--many", type=int, default=MANY, help="keys or fields that this is about")
-    options.add_argument("--own-work", action="store_true", help="of each wait only what the server has worked meanwhile; at no fixed rate")
+    options.add_argument("--own-work", action="store_true", help="of each wait only what is the server's doing; at no fixed rate; needs --pin, perf and root")
     chosen = options.parse_args()
+    if chosen.own_work and not re.fullmatch(r"\d+/\d+", chosen.pin or ""):
+        options.error("--own-work needs --pin with one processor each, such as 0/1")
     commands = race.node_and_valkey(chosen)
-    rates = {f"{rate:,} a second": (rate, "nothing_else") for rate in ([] if chosen.own_work else chosen.rates)}
-    events, samples = {event.replace("_", " "): (chosen.rate, event) for event in chosen.only}, {}
+    rates = {f"{rate:,} a second": rate for rate in ([] if chosen.own_work else chosen.rates)}
+    events, samples = {event.replace("_", " "): event for event in chosen.only}, {}
+
+    def note(case, name, found):
+        samples.setdefault((case, name), []).append(found)
+        print(f"{case} {name}: {', '.join(f'{quantile} {took:.2f}' for quantile, took in found.items())}", file=sys.stderr, flush=True)
+
     with tempfile.TemporaryDirectory(prefix="hypercache-latency-bench.") as folder:
         started = first_answers(commands, 5 * chosen.rounds, pathlib.Path(folder))
-    for number in range(chosen.rounds):
-        for case, (rate, event) in (rates | events).items():
-            for name in race.in_turn(commands, number):
-                found = measure(chosen, name, commands[name], rate, event)
-                samples.setdefault((case, name), []).append(found)
-                print(f"{case} {name}: {', '.join(f'{quantile} {took:.2f}' for quantile, took in found.items())}", file=sys.stderr, flush=True)
-    print(f"{race.machine()}; {chosen.rounds} rounds of {chosen.window} s; milliseconds")
+        at_rates(chosen, commands, rates, pathlib.Path(folder), note)
+    for number, (case, event) in itertools.product(range(chosen.rounds), events.items()):
+        for name in race.in_turn(commands, number):
+            note(case, name, during(chosen, name, commands[name], event))
+    print(f"{race.machine()}; {chosen.rate_rounds} rounds of rates, {chosen.rounds} of {chosen.window} s of others; milliseconds: {race.SPREAD}")
     print("first answer after the start, without data:", ", ".join(f"{name} {took:.0f}" for name, took in started.items()))
     table(samples, rates, "requests", QUANTILES)
     table(samples, events, *(("while", OWN_WORK) if chosen.own_work else (f"{chosen.rate:,} a second, while", QUANTILES)))

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Shows what copies, partitions and forwarding cost a cluster of three nodes, all on this machine and in one run.
 
-Ratios are to one copy of each key in 16 partitions, asked by a client that knows who has which slot: medians of rounds with the lowest and the highest.
+Ratios are to one copy of each key in 16 partitions, asked by a client that knows who has which slot: medians of rounds with their spread.
 Processor time is that of all three nodes. With --stalls: how long requests take at a constant rate while the cluster has other work.
 """
 
@@ -75,7 +75,7 @@ def stalls(chosen, layouts):
             with filled(*layouts[name]) as cluster:
                 meanwhile = getattr(Events(cluster, chosen.many), event)()
                 samples[event, name].append(latencies(chosen.loadgen, cluster, KEYS, RATE, 2, meanwhile))
-    print(f"{race.machine()}; {chosen.rounds} rounds; milliseconds: median (lowest to highest)")
+    print(f"{race.machine()}; {chosen.rounds} rounds; milliseconds: {race.SPREAD}")
     print(f"\n| {RATE:,} a second, while | | {' | '.join(QUANTILES.values())} |\n{'| --- ' * (2 + len(QUANTILES))}|")
     for (event, name), rounds in samples.items():
         cells = [race.spread([found[quantile] / 1000 for found in rounds]) for quantile in QUANTILES]

@@ -2,7 +2,7 @@
 """Compares the load generator with redis-benchmark, and with memtier_benchmark if there is one, at the same node: do they measure the same, and which of
 them, or the node, is at its limit?
 
-They ask for as much as they get, with one thread and as many connections. Shown are medians of rounds with the lowest and the highest. Needs
+They ask for as much as they get, with one thread and as many connections. Shown are medians of rounds with their spread. Needs
 redis-benchmark, and taskset for --pin.
 """
 

@@ -32,16 +32,11 @@ def free_port(kind=socket.SOCK_STREAM):
                 return port
 
 
-def processor_clock(pid):
-    """The clock of `clock_getcpuclockid`: what all threads of a process have worked."""
-    return ~pid << 3 | 2
-
-
 def processor_seconds(pid):
     """Of all threads of a process, and of its children that have ended."""
     children = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[13:15]
-    # That file counts in hundredths of a second, which is too coarse for a short run.
-    return time.clock_gettime(processor_clock(pid)) + sum(map(int, children)) / TICKS
+    # That file counts in hundredths of a second, which is too coarse for a short run. The clock is that of `clock_getcpuclockid`.
+    return time.clock_gettime(~pid << 3 | 2) + sum(map(int, children)) / TICKS
 
 
 class Server:

@@ -1,53 +1,83 @@
-"""Finds the longest time for which a server's own work keeps a request waiting.
+"""Finds the longest time for which a server keeps a request waiting by its own doing.
 
-On a shared machine the longest latency tells of the machine: its host and its kernel take a processor for milliseconds. What they take is not the server's
-processor time. So a probe asks again and again, and of each wait counts no more than the server has worked meanwhile. That is near the truth where the server has
-one processor, and too much where it has several. A server that sleeps while a request waits is not noticed here, but by its latency.
+On a shared machine the longest latency tells of the machine: its host and its kernel's own threads take a processor for milliseconds. So while a probe asks again
+and again, `perf` looks at the server's processor ten thousand times a second. Of each wait those looks count that find the server at work, or find nobody at work,
+as the server sleeps with a request before it. Those that find others do not, and there are none while the host has the processor.
 """
 
+import bisect
+import collections
 import concurrent.futures
+import contextlib
 import itertools
 import os
+import signal
 import socket
 import struct
+import subprocess
 import time
 
-from local_server import processor_clock
 from steady_load import key_prefix
 
 # Of socket(7): the system tells when a reply has arrived, however late the probe gets to see it.
 SO_TIMESTAMPNS = 35
 TIMESPEC = struct.Struct("ll")
-# Seconds between two requests. Linux adds up what a thread has worked when that stops, so the clock is read behind this pause.
+# Seconds between two requests, and between two looks.
 PAUSE = 0.0001
+LOOK = 0.0001
+
+Look = collections.namedtuple("Look", "time process doing")
 
 
-def probe(port, pid, keys, seconds, processors):
-    """In milliseconds."""
-    if processors:
-        os.sched_setaffinity(0, processors)
-    clock, longest, end = processor_clock(pid), 0, time.monotonic() + seconds
+def probe(port, keys, seconds, processor):
+    """When each request was with the server and when its reply was back, in seconds since 1970."""
+    os.sched_setaffinity(0, {processor})
+    waits, end = [], time.monotonic() + seconds
     with socket.create_connection(("127.0.0.1", port), timeout=60) as connection:
         connection.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
         for number in itertools.takewhile(lambda _: time.monotonic() < end, itertools.count()):
-            request = f"SET {key_prefix(keys)}{number % keys} {'x' * 64}\r\n".encode()
-            worked, sent = time.clock_gettime(clock), time.time()
-            connection.sendall(request)
+            connection.sendall(f"SET {key_prefix(keys)}{number % keys} {'x' * 64}\r\n".encode())
+            sent = time.time()
             reply, told, *_ = connection.recvmsg(1024, socket.CMSG_SPACE(TIMESPEC.size))
             if reply != b"+OK\r\n":
                 raise RuntimeError(f"the probe was answered with {reply}")
             # The system begins to note times a moment after it was asked to.
             whole, nanoseconds = TIMESPEC.unpack(told[0][2]) if told else (time.time(), 0)
+            waits.append((sent, whole + nanoseconds / 1e9))
             time.sleep(PAUSE)
-            longest = max(longest, min(whole + nanoseconds / 1e9 - sent, time.clock_gettime(clock) - worked))
-    return 1000 * longest
+    return waits
 
 
-def longest(server, keys, seconds, meanwhile, processors=None):
-    """Milliseconds, while keys are written that `steady_load.fill` has written. `meanwhile` is called after a second, with a function that tells whether the
-    probe still goes on, for so many `seconds` more. `processors`: the numbers of those that the probe may use."""
-    with concurrent.futures.ProcessPoolExecutor(1) as pool:
-        probing = pool.submit(probe, server.port, server.pid, keys, 1 + seconds, processors)
+@contextlib.contextmanager
+def watched(processor, beside, file):
+    """Gives a list that has the looks at `processor` afterwards. `perf` itself runs on the processor `beside`."""
+    record = ["perf", "record", "--quiet", "--event=cpu-clock", f"--count={round(1e9 * LOOK)}", f"--cpu={processor}", "--clockid=realtime"]
+    perf = subprocess.Popen(["taskset", "-c", str(beside), *record, "--no-buildid", "--mmap-pages=2048", f"--output={file}"])
+    looks = []
+    try:
+        yield looks
+    finally:
+        perf.send_signal(signal.SIGINT)
+        perf.wait()
+    told = subprocess.run(["perf", "script", f"--input={file}", "--fields=pid,time,ip,sym"], capture_output=True, text=True, check=True)
+    for process, moment, _, doing in (line.split(maxsplit=3) for line in told.stdout.splitlines()):
+        looks.append(Look(float(moment.rstrip(":")), int(process), doing))
+    if not looks:
+        raise RuntimeError("perf has seen nothing")
+
+
+def longest(server, keys, seconds, meanwhile, processors):
+    """Milliseconds, and the functions that were seen most in them, while keys are written that `steady_load.fill` has written. `meanwhile` is called after a
+    second, with a function that tells whether the probe still goes on, for so many `seconds` more. `processors`: the server's and the probe's."""
+    # Processes that come later are the server's children.
+    others = {int(name) for name in os.listdir("/proc") if name.isdigit()} - {server.pid}
+    with watched(*processors, server.folder / "perf.data") as looks, concurrent.futures.ProcessPoolExecutor(1) as pool:
+        probing = pool.submit(probe, server.port, keys, 1 + seconds, processors[1])
         time.sleep(1)
         meanwhile(lambda: not probing.done())
-        return probing.result()
+        waits = probing.result()
+    own = [look for look in looks if look.process not in others]
+    times = [look.time for look in own]
+    worst = max((own[bisect.bisect(times, sent) : bisect.bisect(times, back)] for sent, back in waits), key=len)
+    seen = collections.Counter(look.doing for look in worst).most_common(3)
+    return 1000 * LOOK * len(worst), [f"{doing} ({count})" for doing, count in seen]

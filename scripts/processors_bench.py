@@ -51,7 +51,7 @@ def main():
     valkey = shlex.split(chosen.valkey)
     commands = {"Valkey": valkey, "Valkey, I/O thread": [*valkey, "--io-threads", "2"]}
     commands |= {f"HyperCache, {number}": race.with_threads(chosen.node, number) for number in chosen.threads}
-    print(f"{race.machine()}; {chosen.rounds} rounds, {chosen.share} of a processor for each thread; ratios to Valkey: median (lowest to highest)\n")
+    print(f"{race.machine()}; {chosen.rounds} rounds, {chosen.share} of a processor for each thread; ratios to Valkey: {race.SPREAD}\n")
     print(f"| requests a second | at once | {' | '.join(commands)} |\n{'| --- ' * (2 + len(commands))}|")
     results = []
     with tempfile.TemporaryDirectory(prefix="hypercache-processors-bench.") as folder:

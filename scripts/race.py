@@ -8,7 +8,9 @@ import argparse
 import contextlib
 import csv
 import dataclasses
+import itertools
 import json
+import math
 import os
 import pathlib
 import shlex
@@ -22,6 +24,9 @@ from steady_load import on_keys, reported
 VALUE = "x" * 64
 # The same requests for the load generator.
 GENERATED = {"SET": ("--mix=set=1", f"--value-size={len(VALUE)}"), "GET": ("--mix=get=1",)}
+# From so many on the lowest and the highest tell little but that there were many.
+MANY_ROUNDS = 15
+SPREAD = "median (lowest to highest) or [its confidence interval of 95 %]"
 MEASURES = {"throughput": "requests a second", "p99": "99th percentile of latency, ms", "processor": "processor time, µs a request"}
 
 
@@ -102,7 +107,7 @@ class Race:
 
     def report(self, loads, chosen):
         """Prints the tables of all measures, and writes the samples if that was asked for."""
-        print(f"{machine()}; {chosen.rounds} rounds; ratios to {self.base}: median (lowest to highest)")
+        print(f"{machine()}; {chosen.rounds} rounds; ratios to {self.base}: {SPREAD}")
         for measure in MEASURES:
             print(f"\n{self.table(loads, measure)}")
         write(chosen, self.rows())
@@ -191,8 +196,13 @@ def write(chosen, results):
 
 
 def spread(values):
-    """The median with the lowest and the highest."""
-    return f"{statistics.median(values):,.2f} ({min(values):,.2f} to {max(values):,.2f})" if values else "-"
+    """The median: with the lowest and the highest in round brackets, or, of many, with its confidence interval of 95 % in square ones."""
+    if len(values) < MANY_ROUNDS:
+        return f"{statistics.median(values):,.2f} ({min(values):,.2f} to {max(values):,.2f})" if values else "-"
+    # Each value lies below the true median by the toss of a coin, whatever their distribution (Hahn and Meeker, Statistical Intervals, 5.2).
+    chances = itertools.accumulate(math.comb(len(values), below) / 2 ** len(values) for below in itertools.count())
+    rank, ordered = len(list(itertools.takewhile(lambda chance: chance <= 0.025, chances))), sorted(values)
+    return f"{statistics.median(values):,.2f} [{ordered[rank - 1]:,.2f}, {ordered[-rank]:,.2f}]"
 
 
 def machine():

@@ -7,6 +7,11 @@ class Refused(RuntimeError):
     """The server has answered with an error."""
 
 
+def encoded(*commands):
+    """Each is a list of words."""
+    return b"".join(b"*%d\r\n%b" % (len(words), b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)) for words in commands)
+
+
 class Connection:
     def __init__(self, address, timeout=60):
         host, port = address.rsplit(":", 1)
@@ -17,15 +22,14 @@ class Connection:
         return self
 
     def __exit__(self, *_):
+        self.close()
+
+    def close(self):
         self.stream.close()
         self.socket.close()
 
     def send(self, *commands):
-        parts = []
-        for words in commands:
-            parts.append(b"*%d\r\n" % len(words))
-            parts.extend(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
-        self.socket.sendall(b"".join(parts))
+        self.socket.sendall(encoded(*commands))
 
     def reply(self):
         line = self.stream.readline()
@@ -43,6 +47,10 @@ class Connection:
     def ask(self, *words):
         self.send([word.encode() for word in words])
         return self.reply()
+
+    def ask_all(self, commands):
+        self.send(*commands)
+        return [self.reply() for _ in commands]
 
     def info(self, section):
         lines = self.ask("INFO", section).decode().splitlines()

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Shows how a node goes on with more: requests at once, connections, keys, stores, threads, and longer values, beside Valkey on this machine and in one run.
 
-Shown are medians of rounds with the lowest and the highest. The node has its telemetry on, as it comes. Needs redis-benchmark, and taskset for --pin.
+Shown are medians of rounds with their spread. The node has its telemetry on, as it comes. Needs redis-benchmark, and taskset for --pin.
 """
 
 import contextlib
@@ -180,7 +180,7 @@ def main():
     chosen = options.parse_args()
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (FILES_MAX if most < 0 else min(FILES_MAX, most), most))
-    print(f"{race.machine()}; {chosen.rounds} rounds; ratios to Valkey: median (lowest to highest)")
+    print(f"{race.machine()}; {chosen.rounds} rounds; ratios to Valkey: {race.SPREAD}")
     with started({name: (name.lower(), command, None) for name, command in race.node_and_valkey(chosen).items()}) as servers:
         bench = race.Race(servers, "Valkey", chosen.requests, client=race.pinned(chosen)[1])
         for server in servers.values():

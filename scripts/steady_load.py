@@ -56,7 +56,8 @@ def reported(server):
 def latencies(loadgen, server, keys, rate, seconds, meanwhile=None, before=()):
     """Of reads and writes of keys that `fill` has written, in microseconds by quantile. `meanwhile` is called after a second, with a function that
     tells whether the load still goes on. `before`: what starts the load generator."""
-    options = ["--mix=get=50,set=50", "--value-size=64", f"--rate={rate}", "--connections=16", "--warmup=1s", f"--duration={seconds}s"]
+    warmup = "--warmup=1s" if meanwhile else "--warmup=200ms"
+    options = ["--mix=get=50,set=50", "--value-size=64", f"--rate={rate}", "--connections=16", warmup, f"--duration={seconds}s"]
     load = subprocess.Popen([*before, *on_keys(loadgen, server, keys), *options])
     try:
         if meanwhile:

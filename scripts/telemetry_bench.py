@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures what telemetry costs a node: the same program with it off, with its defaults, and with every command in the log.
 
-Spans go to OTEL_EXPORTER_OTLP_ENDPOINT. Needs redis-benchmark. What is shown is the median of the rounds with the lowest and the highest.
+Spans go to OTEL_EXPORTER_OTLP_ENDPOINT. Needs redis-benchmark. What is shown is the median of the rounds with their spread.
 """
 
 import pathlib
