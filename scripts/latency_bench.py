@@ -113,7 +113,14 @@ class Events:
 
     def the_log_is_compacted(self):
         fill(self.server, self.many, OTHER)
-        return lambda running: self.ask("BGREWRITEAOF")
+
+        def compact(running):
+            with self.server.connect() as connection:
+                connection.ask("BGREWRITEAOF")
+                while connection.info("persistence")["aof_rewrite_in_progress"] == "1":
+                    time.sleep(0.1)
+
+        return compact
 
     def log_files_are_rotated(self):
         """A node tells of every command, in files of a megabyte; Valkey has nothing of the kind."""

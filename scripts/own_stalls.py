@@ -29,13 +29,13 @@ LOOK = 0.0001
 Look = collections.namedtuple("Look", "time process doing")
 
 
-def probe(port, keys, seconds, processor):
-    """When each request was with the server and when its reply was back, in seconds since 1970."""
+def probe(port, keys, processor, done):
+    """When each request was with the server and when its reply was back, in seconds since 1970; until the file `done` is there."""
     os.sched_setaffinity(0, {processor})
-    waits, end = [], time.monotonic() + seconds
+    waits = []
     with socket.create_connection(("127.0.0.1", port), timeout=60) as connection:
         connection.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
-        for number in itertools.takewhile(lambda _: time.monotonic() < end, itertools.count()):
+        for number in itertools.takewhile(lambda _: not done.exists(), itertools.count()):
             connection.sendall(f"SET {key_prefix(keys)}{number % keys} {'x' * 64}\r\n".encode())
             sent = time.time()
             reply, told, *_ = connection.recvmsg(1024, socket.CMSG_SPACE(TIMESPEC.size))
@@ -68,13 +68,18 @@ def watched(processor, beside, file):
 
 def longest(server, keys, seconds, meanwhile, processors):
     """Milliseconds, and the functions that were seen most in them, while keys are written that `steady_load.fill` has written. `meanwhile` is called after a
-    second, with a function that tells whether the probe still goes on, for so many `seconds` more. `processors`: the server's and the probe's."""
+    second, with a function that tells whether so many `seconds` more are yet to pass; the probe goes on until both are over. `processors`: the server's and the probe's."""
     # Processes that come later are the server's children.
     others = {int(name) for name in os.listdir("/proc") if name.isdigit()} - {server.pid}
     with watched(*processors, server.folder / "perf.data") as looks, concurrent.futures.ProcessPoolExecutor(1) as pool:
-        probing = pool.submit(probe, server.port, keys, 1 + seconds, processors[1])
-        time.sleep(1)
-        meanwhile(lambda: not probing.done())
+        done, end = server.folder / "done", time.monotonic() + 1 + seconds
+        probing = pool.submit(probe, server.port, keys, processors[1], done)
+        try:
+            time.sleep(1)
+            meanwhile(lambda: time.monotonic() < end)
+            time.sleep(max(0, end - time.monotonic()))
+        finally:
+            done.touch()
         waits = probing.result()
     own = [look for look in looks if look.process not in others]
     times = [look.time for look in own]
