@@ -167,6 +167,13 @@ pub fn plain(number: f64) -> String {
     trimmed(format!("{number:.17}"))
 }
 
+/// A number that is not negative with so many `digits` after the point, up to 18 digits in all: sooner than `{:.*}`, which rounds exactly.
+pub fn fixed(number: f64, digits: u32) -> String {
+    let (factor, width) = (10_u64.pow(digits), digits as usize);
+    let units = (factor as f64 * number).round_ties_even() as u64;
+    format!("{}.{:0width$}", units / factor, units % factor)
+}
+
 fn trimmed(text: String) -> String {
     if !text.contains('.') {
         return text;

@@ -15,6 +15,7 @@ use crate::command::spec::Spec;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::value::geo::Place;
+use crate::value::number;
 use crate::value::zset::Pair;
 use crate::value::zset::ZSet;
 
@@ -72,9 +73,7 @@ pub(super) fn place_of(zset: &ZSet, member: &[u8]) -> Option<Place> {
 
 /// Writes a distance in a unit of so many metres.
 pub(super) fn write_distance(reply: &mut ReplyWriter, metres: f64, unit: f64) {
-    // `{:.4}` takes longer than all the rest.
-    let units = (10_000.0 * (metres / unit)).round_ties_even() as u64;
-    reply.bulk(format!("{}.{:04}", units / 10_000, units % 10_000));
+    reply.bulk(number::fixed(metres / unit, 4));
 }
 
 /// Writes longitude and latitude.

@@ -27,7 +27,7 @@ pub fn general(number: f64, precision: usize) -> String {
     trimmed(&format!("{number:.decimals$}"))
 }
 
-/// `number` where `general` writes it as an integer is written, which takes a twentieth of the time; `precision` up to 18.
+/// `number` where `general` writes it as an integer is written, which takes less time; `precision` up to 18.
 pub fn whole(number: f64, precision: u32) -> Option<i64> {
     let whole = number as i64;
     // The bits tell the negative zero from the other.

@@ -14,6 +14,7 @@ use crate::server::node_commands::info::Facts;
 use crate::server::node_commands::info::Page;
 use crate::telemetry::meters::MISS_REASONS;
 use crate::telemetry::process;
+use crate::value::number::fixed;
 
 /// Bytes in use and what the allocator made of them. Where the allocator does not tell, resident memory stands for both.
 pub struct Memory {
@@ -146,23 +147,17 @@ fn own_memory(facts: &Facts<'_>, areas: &Areas, page: &mut Page) {
 fn human(bytes: u64) -> String {
     const UNITS: [(&str, u32); 4] = [("T", 40), ("G", 30), ("M", 20), ("K", 10)];
     match UNITS.into_iter().find(|(_, bits)| bytes >> bits > 0) {
-        Some((unit, bits)) => hundredths(bytes as f64 / (1_u64 << bits) as f64, unit),
+        Some((unit, bits)) => fixed(bytes as f64 / (1_u64 << bits) as f64, 2) + unit,
         None => format!("{bytes}B"),
     }
 }
 
-/// A number that is not negative, with two digits behind the point. `{:.2}` takes several times as long.
-fn hundredths(number: f64, unit: &str) -> String {
-    let all = (100.0 * number).round_ties_even() as u64;
-    format!("{}.{:02}{unit}", all / 100, all % 100)
-}
-
 fn ratio(part: u64, whole: u64) -> String {
-    hundredths(if whole == 0 { 0.0 } else { part as f64 / whole as f64 }, "")
+    fixed(if whole == 0 { 0.0 } else { part as f64 / whole as f64 }, 2)
 }
 
 fn percent(part: u64, whole: u64) -> String {
-    hundredths(if whole == 0 { 0.0 } else { 100.0 * part as f64 / whole as f64 }, "%")
+    fixed(if whole == 0 { 0.0 } else { 100.0 * part as f64 / whole as f64 }, 2) + "%"
 }
 
 fn difference(larger: u64, smaller: u64) -> i64 {
@@ -184,8 +179,8 @@ pub fn stats(facts: &Facts<'_>, page: &mut Page) {
     page.line("total_net_output_bytes", counts.bytes_out);
     page.line("total_net_repl_input_bytes", 0);
     page.line("total_net_repl_output_bytes", 0);
-    page.line("instantaneous_input_kbps", hundredths(rates.bytes_in / 1024.0, ""));
-    page.line("instantaneous_output_kbps", hundredths(rates.bytes_out / 1024.0, ""));
+    page.line("instantaneous_input_kbps", fixed(rates.bytes_in / 1024.0, 2));
+    page.line("instantaneous_output_kbps", fixed(rates.bytes_out / 1024.0, 2));
     page.line("instantaneous_input_repl_kbps", "0.00");
     page.line("instantaneous_output_repl_kbps", "0.00");
     page.line("rejected_connections", counts.refused);
