@@ -9,6 +9,7 @@ LIMITER = "local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.call('PEXP
 READING_LOOP = "local all = {} for i = 1, #KEYS do all[i] = redis.call('GET', KEYS[i]) end return all"
 WRITING_LOOP = "for i = 1, #KEYS do redis.call('SET', KEYS[i], ARGV[1]) end return #KEYS"
 CODING = "return cjson.encode(cjson.decode(ARGV[1]))"
+WALKING = "local sum = 0 for name, n in pairs({a = 1, b = 2, c = 3}) do sum = bit.bxor(sum, bit.lshift(n, #name)) end return struct.pack('>I4', sum)"
 LIBRARY = """#!lua name=bench
 redis.register_function{function_name='read', callback=function(keys) return redis.call('GET', keys[1]) end, flags={'no-writes'}}
 redis.register_function('count', function(keys) return redis.call('INCR', keys[1]) end)"""
@@ -231,6 +232,7 @@ FAMILIES = {
         "EVAL, cjson": f"""EVAL "{CODING}" 0 '{{"name":"somebody","visits":[1,2,3],"id":{{key}}}}'""",
         "FCALL, one read": "FCALL_RO read 1 key:{key}",
         "EVAL, cmsgpack": 'EVAL "return cmsgpack.unpack(cmsgpack.pack({ARGV[1], 1, 2, {name = ARGV[1]}}))" 0 {key}',
+        "EVAL, pairs and bits": f'EVAL "{WALKING}" 0',
         "FCALL, one write": "FCALL count 1 counter:{key}",
     },
 }

@@ -44,6 +44,12 @@ impl ReplyWriter {
         self.bytes_max = bytes_max.min(BYTES_MAX);
     }
 
+    /// Whether it has grown too long for more.
+    #[inline]
+    pub fn is_full(&self) -> bool {
+        self.len() >= self.bytes_max
+    }
+
     /// Whether something was not written because the reply had grown too long; asks once. What is there is not whole then,
     /// and has to be taken back.
     pub fn take_cut(&mut self) -> bool {
@@ -165,7 +171,7 @@ impl ReplyWriter {
     /// A bulk string; nothing where the reply has grown too long already.
     pub fn bulk(&mut self, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
-        if self.len() >= self.bytes_max {
+        if self.is_full() {
             self.cut = true;
             return;
         }

@@ -1,13 +1,11 @@
 //! `redis`: what scripts ask of the node.
 
-use std::sync::Arc;
+use std::cell::RefCell;
+use std::rc::Rc;
 
 use mlua::Lua;
-use mlua::MultiValue;
 use mlua::Result;
 use mlua::Table;
-use mlua::Value;
-use parking_lot::Mutex;
 use scoped_tls_hkt::scoped_thread_local;
 
 use crate::resp::Args;
@@ -17,9 +15,8 @@ use crate::resp::ReplyWriter;
 use crate::script::arguments::Arguments;
 use crate::script::fault;
 use crate::script::library::add;
-use crate::script::library::one;
-use crate::script::library::values_of;
 use crate::script::reply;
+use crate::script::stack::Item;
 use crate::telemetry::Event;
 use crate::telemetry::events::script::ScriptLogged;
 use crate::telemetry::events::script::ScriptLoggedDetail;
@@ -64,18 +61,20 @@ impl Exchange {
     /// Takes the arguments of a call, and has them seen to by whom the script runs for.
     fn ask<R>(
         &mut self,
-        args: &Arguments<'_>,
+        args: &Arguments<'_, '_>,
         see_to: impl FnOnce(&mut dyn Host, Args<'_>, &mut ReplyWriter) -> R,
     ) -> Result<R> {
         self.args.clear();
         if args.len() == 0 {
             return Err(fault::reply("ERR Please specify at least one argument for this redis lib call"));
         }
-        for value in args.values() {
-            match value {
-                Value::String(text) => self.args.push(&text.as_bytes()),
-                Value::Integer(number) => self.args.push(itoa::Buffer::new().format(*number).as_bytes()),
-                Value::Number(number) => self.args.push(reply::number_text(*number).as_bytes()),
+        for index in 0..args.len() {
+            match args.value(index) {
+                Item::String(text) => self.args.push(text),
+                Item::Number(number) if number as i64 as f64 == number && number as i64 != i64::MAX => {
+                    self.args.push(itoa::Buffer::new().format(number as i64).as_bytes());
+                }
+                Item::Number(number) => self.args.push(reply::number_text(number).as_bytes()),
                 _ => {
                     return Err(fault::reply(
                         "ERR Lua redis lib command arguments must be strings or integers",
@@ -93,46 +92,43 @@ impl Exchange {
 }
 
 /// The table, for scripts and functions alike.
-pub fn open(lua: &Lua, exchange: &Arc<Mutex<Exchange>>) -> Result<Table> {
+pub fn open(lua: &Lua, exchange: &Rc<RefCell<Exchange>>) -> Result<Table> {
     let table = lua.create_table()?;
-    let own = Arc::clone(exchange);
-    add(lua, &table, "call", move |lua, args| call(lua, &own, &args))?;
-    let own = Arc::clone(exchange);
-    add(lua, &table, "pcall", move |lua, args| match call(lua, &own, &args) {
-        Ok(value) => Ok(value),
-        Err(error) => match error.downcast_ref::<fault::Fault>() {
-            Some(fault::Fault::Reply(text)) => one(reply::error_table(lua, text)?, lua),
+    let own = Rc::clone(exchange);
+    add(lua, &table, "call", move |args| call(&mut own.borrow_mut(), args))?;
+    let own = Rc::clone(exchange);
+    add(lua, &table, "pcall", move |args| {
+        call(&mut own.borrow_mut(), args).or_else(|error| match error.downcast_ref::<fault::Fault>() {
+            Some(fault::Fault::Reply(text)) => reply::push_error(args.stack, text),
             _ => Err(error),
-        },
+        })
     })?;
     log_and_version(lua, &table)?;
-    add(lua, &table, "sha1hex", |lua, args| {
+    add(lua, &table, "sha1hex", |args| {
         if args.len() != 1 {
             return Err(fault::reply("ERR wrong number of arguments"));
         }
         // As in Redis, what is no text has the digest of none.
-        let text = lua.coerce_string(args.value(0).clone())?;
-        let digest = text.map_or_else(|| sha1(b""), |text| sha1(&text.as_bytes()));
-        one(digest, lua)
+        args.stack.push_string(sha1(args.stack.text(0)?.unwrap_or_default()))
     })?;
     replies(lua, &table)?;
-    let own = Arc::clone(exchange);
-    add(lua, &table, "setresp", move |_, args| {
+    let own = Rc::clone(exchange);
+    add(lua, &table, "setresp", move |args| {
         if args.len() != 1 {
             return Err(fault::reply("ERR redis.setresp() requires one argument."));
         }
-        own.lock().protocol = match number(args.value(0)) {
+        own.borrow_mut().protocol = match args.stack.number(0) {
             Some(2.0) => Protocol::Resp2,
             Some(3.0) => Protocol::Resp3,
             _ => return Err(fault::reply("ERR RESP version must be 2 or 3.")),
         };
-        Ok(MultiValue::new())
+        Ok(())
     })?;
     replication(lua, &table)?;
-    let own = Arc::clone(exchange);
-    add(lua, &table, "acl_check_cmd", move |lua, args| {
-        match own.lock().ask(&args, |host, command, _| host.may_run(command))? {
-            Some(allowed) => one(allowed, lua),
+    let own = Rc::clone(exchange);
+    add(lua, &table, "acl_check_cmd", move |args| {
+        match own.borrow_mut().ask(args, |host, command, _| host.may_run(command))? {
+            Some(allowed) => args.stack.push(allowed),
             None => Err(fault::reply("ERR Invalid command passed to redis.acl_check_cmd()")),
         }
     })?;
@@ -141,14 +137,14 @@ pub fn open(lua: &Lua, exchange: &Arc<Mutex<Exchange>>) -> Result<Table> {
 
 /// What only scripts find, not functions: outside of a debugging session these do nothing.
 pub fn debugging(lua: &Lua, table: &Table) -> Result<()> {
-    add(lua, table, "breakpoint", |lua, _| one(false, lua))?;
-    add(lua, table, "debug", |_, _| Ok(MultiValue::new()))?;
-    add(lua, table, "replicate_commands", |lua, _| one(true, lua))
+    add(lua, table, "breakpoint", |args| args.stack.push(false))?;
+    add(lua, table, "debug", |_| Ok(()))?;
+    add(lua, table, "replicate_commands", |args| args.stack.push(true))
 }
 
 /// The functions and constants that libraries find already while they are loaded.
 pub fn log_and_version(lua: &Lua, table: &Table) -> Result<()> {
-    add(lua, table, "log", |lua, args| log(lua, &args))?;
+    add(lua, table, "log", log)?;
     for (name, level) in [("LOG_DEBUG", 0), ("LOG_VERBOSE", 1), ("LOG_NOTICE", 2), ("LOG_WARNING", 3)] {
         table.raw_set(name, level)?;
     }
@@ -167,54 +163,33 @@ pub fn sha1(text: &[u8]) -> String {
     String::from_utf8(digits.to_vec()).expect("the digits are ASCII")
 }
 
-fn number(value: &Value) -> Option<f64> {
-    match value {
-        Value::Integer(number) => Some(*number as f64),
-        Value::Number(number) => Some(*number),
-        Value::String(text) => text.to_string_lossy().trim().parse().ok(),
-        _ => None,
-    }
-}
-
-fn call(lua: &Lua, exchange: &Mutex<Exchange>, args: &Arguments<'_>) -> Result<MultiValue> {
-    let mut exchange = exchange.lock();
+fn call(exchange: &mut Exchange, args: &mut Arguments<'_, '_>) -> Result<()> {
     exchange.ask(args, |host, command, reply| host.call(command, reply))?.map_err(mlua::Error::external)?;
     match exchange.reply.bytes() {
         [b'-', text @ ..] => Err(fault::reply(text.strip_suffix(b"\r\n").unwrap_or(text))),
-        reply => one(values_of(lua, reply.len(), || reply::to_lua(lua, reply))?, lua),
+        reply => reply::to_lua(args.stack, reply),
     }
 }
 
 fn replies(lua: &Lua, table: &Table) -> Result<()> {
-    add(lua, table, "error_reply", |lua, args| {
-        let Value::String(text) = args.value(0) else { return wrong_arguments(lua) };
-        if args.len() != 1 {
-            return wrong_arguments(lua);
-        }
-        let text = text.as_bytes();
-        let text = text.strip_prefix(b"-").unwrap_or(&text);
-        let text = text.trim_ascii_end();
+    add(lua, table, "error_reply", |args| {
+        let Some(text) = only_string(args)? else { return Ok(()) };
+        let text = text.strip_prefix(b"-").unwrap_or(text).trim_ascii_end();
         // Whoever names no prefix means the general one.
-        let full = if text.contains(&b' ') { text.to_vec() } else { [b"ERR ", text].concat() };
-        let table = lua.create_table()?;
-        table.raw_set("err", lua.create_string(full)?)?;
-        one(table, lua)
+        let prefix: &[u8] = if text.contains(&b' ') { b"" } else { b"ERR " };
+        reply::push_tagged(args.stack, "err", &[prefix, text].concat())
     })?;
-    add(lua, table, "status_reply", |lua, args| {
-        let Value::String(text) = args.value(0) else { return wrong_arguments(lua) };
-        if args.len() != 1 {
-            return wrong_arguments(lua);
-        }
-        let table = lua.create_table()?;
-        table.raw_set("ok", text)?;
-        one(table, lua)
+    add(lua, table, "status_reply", |args| {
+        only_string(args)?.map_or(Ok(()), |text| reply::push_tagged(args.stack, "ok", text))
     })
 }
 
-fn wrong_arguments(lua: &Lua) -> Result<MultiValue> {
-    let table = lua.create_table()?;
-    table.raw_set("err", "ERR wrong number or type of arguments")?;
-    one(table, lua)
+/// The one argument, a string; else an error reply is pushed.
+fn only_string<'lua>(args: &mut Arguments<'_, 'lua>) -> Result<Option<&'lua [u8]>> {
+    if args.len() == 1 && matches!(args.value(0), Item::String(_)) {
+        return args.stack.text(0);
+    }
+    reply::push_tagged(args.stack, "err", b"ERR wrong number or type of arguments").map(|()| None)
 }
 
 fn replication(lua: &Lua, table: &Table) -> Result<()> {
@@ -224,34 +199,34 @@ fn replication(lua: &Lua, table: &Table) -> Result<()> {
     {
         table.raw_set(name, flags)?;
     }
-    add(lua, table, "set_repl", |_, args| {
+    add(lua, table, "set_repl", |args| {
         if args.len() != 1 {
             return Err(fault::reply("ERR redis.set_repl() requires one argument."));
         }
-        let flags = number(args.value(0)).unwrap_or(0.0) as i64;
+        let flags = args.stack.number(0).unwrap_or(0.0) as i64;
         if flags & !3 != 0 {
             return Err(fault::reply(
                 "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.",
             ));
         }
-        Ok(MultiValue::new())
+        Ok(())
     })
 }
 
-fn log(lua: &Lua, args: &Arguments<'_>) -> Result<MultiValue> {
+fn log(args: &mut Arguments<'_, '_>) -> Result<()> {
     if args.len() < 2 {
         return Err(fault::reply("ERR redis.log() requires two arguments or more."));
     }
-    let level = number(args.value(0))
+    let level = args
+        .stack
+        .number(0)
         .ok_or_else(|| fault::reply("ERR First argument must be a number (log level)."))?;
     if !(0.0..4.0).contains(&level) {
         return Err(fault::reply("ERR Invalid debug level."));
     }
     let mut parts = Vec::new();
-    for value in &args.values()[1..] {
-        if let Value::String(_) | Value::Integer(_) | Value::Number(_) = value {
-            parts.extend(lua.coerce_string(value.clone())?.map(|text| text.to_string_lossy()));
-        }
+    for index in 1..args.len() {
+        parts.extend(args.stack.text(index)?.map(String::from_utf8_lossy));
     }
     let text = parts.join(" ");
     match level as u8 {
@@ -259,5 +234,5 @@ fn log(lua: &Lua, args: &Arguments<'_>) -> Result<MultiValue> {
         2 => ScriptLogged { text: &text }.emit(),
         _ => ScriptWarned { text: &text }.emit(),
     }
-    Ok(MultiValue::new())
+    Ok(())
 }

@@ -11,7 +11,6 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use parking_lot::MutexGuard;
 
 use crate::command::Outcome;
@@ -27,14 +26,13 @@ use crate::script::functions::Policy;
 use crate::script::running::Running;
 use crate::script::sandbox;
 use crate::script::scripts::Scripts;
+use crate::script::turns::Turns;
 use crate::store::Registry;
 use crate::store::script_gate::Overdue;
 use crate::value::glob;
 
 /// How long somebody waits for scripts of others before looking again whether one runs for too long.
 const SLICE: Duration = Duration::from_millis(1);
-/// How long a thread that serves others, too, waits for a script of somebody else: most take less.
-const SHORT: Duration = Duration::from_micros(50);
 
 /// What a script runs on: it is made ready before, and then serves it.
 pub trait Stage: Host {
@@ -52,7 +50,7 @@ pub trait Stage: Host {
 pub struct Scripting {
     registry: Arc<Registry>,
     running: Arc<Running>,
-    world: Mutex<World>,
+    world: Turns<World>,
     sizes: Sizes,
     keep: OnceLock<KeepFunctions>,
 }
@@ -70,7 +68,7 @@ pub struct World {
     functions: Functions,
 }
 
-// SAFETY: what is not `Send` in it are the two Lua states and the handles to their values, which share counts that are not atomic. All of these handles lie in
+// SAFETY: what is not `Send` in it are the two Lua states, the handles to their values and what our functions in them share, by counts that are not atomic. All of these handles lie in
 // it or in those states, or on the stack of a call that has borrowed it: none leaves `script`, and none is kept in a static. So they change threads all at once.
 // Lua itself keeps nothing by thread.
 #[expect(
@@ -127,14 +125,9 @@ impl Scripting {
             scripts: Scripts::new(Arc::clone(&running)).map_err(told)?,
             functions: Functions::new(Arc::clone(&running)).map_err(told)?,
         };
-        let scripting = Self {
-            registry,
-            running,
-            world: Mutex::new(world),
-            sizes: Sizes::default(),
-            keep: OnceLock::new(),
-        };
-        scripting.measure(&scripting.world.lock());
+        let (world, sizes, keep) = (Turns::new(world), Sizes::default(), OnceLock::new());
+        let scripting = Self { registry, running, world, sizes, keep };
+        scripting.measure(&*scripting.enter()?);
         Ok(scripting)
     }
 
@@ -161,7 +154,7 @@ impl Scripting {
     /// locked: whoever runs a script locks shards, too.
     pub fn enter(&self) -> Result<MutexGuard<'_, World>, ReplyError> {
         loop {
-            if let Some(world) = self.world.try_lock_for(SLICE) {
+            if let Some(world) = self.world.take_within(SLICE) {
                 return Ok(world);
             }
             if let Some(overdue) = self.registry.script_gate().overdue() {
@@ -170,9 +163,9 @@ impl Scripting {
         }
     }
 
-    /// As `enter`, for whoever cannot wait for scripts of others; none where one runs.
+    /// As `enter`, for whoever cannot wait for scripts of others; none where a long one runs.
     pub fn enter_at_once(&self) -> Option<MutexGuard<'_, World>> {
-        self.world.try_lock_for(SHORT)
+        self.world.take_soon()
     }
 
     /// Runs a command. `answer_at_once` has had its turn.

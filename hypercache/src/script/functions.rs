@@ -254,16 +254,13 @@ impl Functions {
         host: &mut dyn Host,
         reply: &mut ReplyWriter,
     ) -> Result<(), ReplyError> {
-        let machine = &self.state.machine;
-        let told = |error| told(&error);
         let callee = Callee {
-            function: &self.state.callbacks.raw_get(function.callback).map_err(told)?,
-            keys: Some(machine.list(keys.iter()).map_err(told)?),
-            arguments: Some(machine.list(arguments.iter()).map_err(told)?),
+            function: (&self.state.callbacks, function.callback),
+            lists: [Some(keys), Some(arguments)],
             are_globals: false,
             may_leave_traces: function.may_leave_traces,
         };
-        machine.run(&function.name, callee, host, reply)
+        self.state.machine.run(&function.name, callee, host, reply)
     }
 
     /// An error where a function of `library` is in another library that is not among those to be `replaced`.
@@ -303,25 +300,26 @@ impl Functions {
         let function = sandbox.compile(code, "@user_function").map_err(|error| {
             ReplyError::text(format!("Error compiling function: {}", sandbox::message(&error)))
         })?;
+        let function = sandbox.lua().create_sequence_from([function]).map_err(|error| told(&error))?;
         sandbox.look_up_in(Some(loading_globals)).map_err(|error| told(&error))?;
         *loading.lock() = Some(BTreeMap::new());
         let outcome = {
             let _ending = self.running.begin_load();
-            sandbox.call(Callee {
-                function: &function,
-                keys: None,
-                arguments: None,
+            let callee = Callee {
+                function: (&function, 1),
+                lists: [None; 2],
                 are_globals: false,
                 may_leave_traces: true,
-            })
+            };
+            sandbox.call(callee, |_| Ok(()))
         };
         let registered = loading.lock().take().unwrap_or_default();
         sandbox.look_up_in(None).map_err(|error| told(&error))?;
-        if !matches!(outcome, Ok(Ok(_))) {
+        if !matches!(outcome, Ok(Ok(()))) {
             self.state.forget(registered.values());
         }
         match outcome {
-            Ok(Ok(_)) => Ok(registered),
+            Ok(Ok(())) => Ok(registered),
             Ok(Err(fault)) => {
                 let text = match &fault {
                     Value::Table(table) => table.raw_get::<mlua::LuaString>("err").ok(),

@@ -1,18 +1,18 @@
 //! Runs functions of Lua on behalf of a client, in one of the node's two Lua states.
 
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::sync::Arc;
 
-use mlua::BString;
-use mlua::Either;
 use mlua::HookTriggers;
 use mlua::Lua;
 use mlua::Result;
 use mlua::Table;
 use mlua::Value;
 use mlua::VmState;
-use parking_lot::Mutex;
 
 use crate::command::ReplyError;
+use crate::command::error::REPLY_TOO_LONG;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::script::api;
@@ -23,6 +23,7 @@ use crate::script::running::Running;
 use crate::script::sandbox;
 use crate::script::sandbox::Callee;
 use crate::script::sandbox::Sandbox;
+use crate::script::stack::Item;
 
 /// Instructions of Lua between two looks at whether the script is to end.
 const INSTRUCTIONS_BETWEEN_LOOKS: u32 = 10_000;
@@ -54,13 +55,13 @@ const PREFIXES: &[&str] = &[
 /// A Lua state and what connects it with the node.
 pub struct Machine {
     sandbox: Sandbox,
-    exchange: Arc<Mutex<Exchange>>,
+    exchange: Rc<RefCell<Exchange>>,
 }
 
 impl Machine {
     /// A fresh state, where `extend` adds to `redis`.
     pub fn new(running: &Arc<Running>, extend: fn(&Lua, &Table) -> Result<()>) -> Result<Self> {
-        let exchange = Arc::default();
+        let exchange = Rc::default();
         let watch = Arc::clone(running);
         let sandbox = Sandbox::new(
             move || watch.look(),
@@ -89,16 +90,6 @@ impl Machine {
         self.sandbox.lua().used_memory()
     }
 
-    /// Strings as a list of Lua.
-    pub fn list<'a>(&self, strings: impl Iterator<Item = &'a [u8]>) -> Result<Table> {
-        // What is text takes a shorter way.
-        let told = |string: &'a [u8]| match std::str::from_utf8(string) {
-            Ok(text) => Either::Left(text),
-            Err(_) => Either::Right(BString::from(string)),
-        };
-        self.sandbox.lua().create_sequence_from(strings.map(told))
-    }
-
     /// Calls a function on behalf of `host` and writes what it returns, or returns the error that it ends with, told as from the script
     /// `name`.
     pub fn run(
@@ -108,20 +99,19 @@ impl Machine {
         host: &mut dyn Host,
         reply: &mut ReplyWriter,
     ) -> std::result::Result<(), ReplyError> {
-        self.exchange.lock().protocol = Protocol::Resp2;
-        let outcome = api::serve(host, || self.sandbox.call(callee));
-        let spoken = self.exchange.lock().protocol;
-        let written = match outcome {
-            Ok(Ok(value)) => match returned_error(&value) {
-                Some(error) => return Err(error),
-                None => reply::from_lua(&value, spoken, reply),
+        self.exchange.borrow_mut().protocol = Protocol::Resp2;
+        let write = |value: Item<'_>| match returned_error(value)? {
+            Some(error) => Ok(Err(error)),
+            None => match reply::from_lua(value, self.exchange.borrow().protocol, reply) {
+                Err(_) if reply.is_full() => Ok(Err(REPLY_TOO_LONG)),
+                written => written.map(Ok),
             },
-            Ok(Err(fault)) => return Err(self.failed(name, &fault)),
-            Err(error) => Err(error),
         };
-        written.map_err(|error| {
-            ReplyError::text(format!("Error running script {name}, {}", sandbox::message(&error)))
-        })
+        match api::serve(host, || self.sandbox.call(callee, write)) {
+            Ok(Ok(written)) => written,
+            Ok(Err(fault)) => Err(self.failed(name, &fault)),
+            Err(error) => Err(self.failed(name, &Value::Error(error.into()))),
+        }
     }
 
     fn failed(&self, name: &str, fault: &Value) -> ReplyError {
@@ -147,11 +137,12 @@ impl Machine {
 }
 
 /// The error that a script has returned as its value.
-fn returned_error(value: &Value) -> Option<ReplyError> {
-    match value.as_table()?.raw_get("err").ok()? {
-        Value::String(text) => Some(error_reply(&text.to_string_lossy())),
-        _ => None,
-    }
+fn returned_error(value: Item<'_>) -> Result<Option<ReplyError>> {
+    let Item::Table(table) = value else { return Ok(None) };
+    table.field("err", |text| match text {
+        Item::String(text) => Ok(Some(error_reply(&String::from_utf8_lossy(text)))),
+        _ => Ok(None),
+    })
 }
 
 /// An error reply whose text begins with its prefix.

@@ -2,7 +2,7 @@
 //!
 //! `commands` is the way in: it runs one script or function at a time in one of two Lua states, `scripts` for `EVAL` and
 //! `functions` for `FCALL`. A state is a `sandbox` with the libraries of `library` and with `api`, the table `redis`;
-//! `machine` connects it with whoever runs commands for it. `running` is what others may know of the script that runs.
+//! `machine` connects it with whoever runs commands for it, and values go in and out by its `stack`. `running` is what others may know of the script that runs.
 
 mod api;
 mod arguments;
@@ -17,9 +17,11 @@ mod running;
 mod sandbox;
 mod scripts;
 mod shebang;
+mod stack;
 #[cfg(test)]
 mod test_bench;
 mod track_record;
+mod turns;
 
 pub use api::Host;
 pub use commands::Census;

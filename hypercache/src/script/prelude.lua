@@ -82,10 +82,10 @@ function builtins.collectgarbage(option, number)
     return collect(option, number)
 end
 
--- What runs scripts, and gives what one returns or, where it fails, what `handler` makes of that. Names are looked up in `visible`, and
--- there in `globals`; `shown` are the tables that nobody may change: Lua's own functions on lists write past metatables.
-local function runner(visible, globals, shown, handler)
-    local function tidy()
+-- Makes what takes away whatever a script has left behind. Names are looked up in `visible`; `shown` are the tables that nobody may
+-- change: Lua's own functions on lists write past metatables.
+local function tidier(visible, shown)
+    return function()
         setfenv(0, visible)
         if collector_was_told then
             collector_was_told = false
@@ -99,37 +99,6 @@ local function runner(visible, globals, shown, handler)
             end
         end
     end
-
-    -- Kept here, so that not every script needs a closure of its own.
-    local body, keys, arguments
-
-    local function start()
-        local its_body, its_keys, its_arguments = body, keys, arguments
-        body, keys, arguments = nil, nil, nil
-        return its_body(its_keys, its_arguments)
-    end
-
-    local function tidied(...)
-        tidy()
-        return ...
-    end
-
-    return function(script, its_keys, its_arguments, are_globals, may_leave_traces)
-        if are_globals then
-            globals.KEYS, globals.ARGV = its_keys, its_arguments
-            if not may_leave_traces then
-                -- It is handed nothing, and there is nothing to tidy up.
-                return native_xpcall(script, handler)
-            end
-        else
-            keys, arguments = its_keys, its_arguments
-        end
-        body = script
-        if may_leave_traces then
-            return tidied(native_xpcall(start, handler))
-        end
-        return native_xpcall(start, handler)
-    end
 end
 
-return builtins, runner
+return builtins, tidier

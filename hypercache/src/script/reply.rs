@@ -1,14 +1,15 @@
 //! Replies of commands as values of Lua, and values of Lua as replies.
 
-use mlua::Lua;
 use mlua::Result;
-use mlua::Table;
 use mlua::Value;
 
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::script::library::NESTING_MAX;
-use crate::script::library::is_list_of;
+use crate::script::stack::Entries;
+use crate::script::stack::Item;
+use crate::script::stack::Stack;
+use crate::value::number;
 
 /// Elements of a list that counts as short.
 const SHORT_LIST: usize = 16;
@@ -44,26 +45,37 @@ pub fn number_text(number: f64) -> String {
     format!("{sign}{point}e{exponent_sign}{}", exponent.abs())
 }
 
-/// A table that stands for an error reply; `text` begins with its prefix.
-pub fn error_table(lua: &Lua, text: &[u8]) -> Result<Table> {
-    let table = lua.create_table()?;
-    table.raw_set("err", lua.create_string(text)?)?;
-    table.raw_set("ignore_error_stats_update", true)?;
-    Ok(table)
+/// Pushes a table with one string.
+pub fn push_tagged(stack: &mut Stack<'_>, field: &str, text: &[u8]) -> Result<()> {
+    stack.push_table(0, 1)?;
+    add_string(stack, field, text)
 }
 
-/// The value that stands for a reply which was written here.
-pub fn to_lua(lua: &Lua, reply: &[u8]) -> Result<Value> {
-    let mut reader = Reader { lua, rest: reply };
-    reader.value()
+fn add_string(stack: &mut Stack<'_>, field: &str, text: &[u8]) -> Result<()> {
+    stack.push_string(field)?;
+    stack.push_string(text)?;
+    stack.set_field().map(drop)
 }
 
-struct Reader<'a> {
-    lua: &'a Lua,
+/// Pushes a table that stands for an error reply; `text` begins with its prefix.
+pub fn push_error(stack: &mut Stack<'_>, text: &[u8]) -> Result<()> {
+    push_tagged(stack, "err", text)?;
+    stack.push_string("ignore_error_stats_update")?;
+    stack.push(true)?;
+    stack.set_field().map(drop)
+}
+
+/// Pushes the value that stands for a reply which was written here.
+pub fn to_lua(stack: &mut Stack<'_>, reply: &[u8]) -> Result<()> {
+    Reader { stack, rest: reply }.value()
+}
+
+struct Reader<'a, 'lua> {
+    stack: &'a mut Stack<'lua>,
     rest: &'a [u8],
 }
 
-impl<'a> Reader<'a> {
+impl<'a> Reader<'a, '_> {
     fn line(&mut self) -> &'a [u8] {
         let end = memchr::memchr(b'\r', self.rest).unwrap_or(self.rest.len());
         let (line, rest) = self.rest.split_at(end);
@@ -77,88 +89,87 @@ impl<'a> Reader<'a> {
         text
     }
 
-    fn with(&self, field: &str, value: impl mlua::IntoLua) -> Result<Value> {
-        let table = self.lua.create_table()?;
-        table.raw_set(field, value)?;
-        Ok(Value::Table(table))
+    /// Pushes a table whose one field has what `push` pushes.
+    fn with(&mut self, field: &str, push: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
+        self.stack.push_table(0, 1)?;
+        self.stack.push_string(field)?;
+        push(self)?;
+        self.stack.set_field().map(drop)
     }
 
-    fn value(&mut self) -> Result<Value> {
-        let Some((mark, rest)) = self.rest.split_first() else { return Ok(Value::Nil) };
+    fn value(&mut self) -> Result<()> {
+        let Some((mark, rest)) = self.rest.split_first() else { return self.stack.push(Value::Nil) };
         self.rest = rest;
         let line = self.line();
-        let text = std::str::from_utf8(line).unwrap_or_default();
-        let count = text.parse::<usize>();
-        Ok(match (mark, count) {
-            (b':', _) => Value::Number(text.parse::<i64>().unwrap_or_default() as f64),
-            (b'$', Ok(length)) => Value::String(self.lua.create_string(self.string(length))?),
-            (b'$' | b'*', Err(_)) => Value::Boolean(false),
-            (b'+', _) => self.with("ok", self.lua.create_string(line)?)?,
-            (b'-', _) => Value::Table(error_table(self.lua, line)?),
-            (b'*' | b'>', Ok(count)) => self.array(count)?,
-            (b'%', Ok(count)) => self.map(count)?,
-            (b'~', Ok(count)) => self.set(count)?,
-            (b'#', _) => Value::Boolean(line == b"t"),
-            (b',', _) => self.with("double", text.parse::<f64>().unwrap_or(f64::NAN))?,
-            (b'(', _) => self.with("big_number", self.lua.create_string(line)?)?,
-            (b'=', Ok(length)) => self.verbatim(length)?,
-            _ => Value::Nil,
+        let number = number::decimal(line);
+        match (mark, number.and_then(|count| usize::try_from(count).ok())) {
+            (b':', _) => self.stack.push_number(number.unwrap_or_default() as f64),
+            (b'$', Some(length)) => {
+                let text = self.string(length);
+                self.stack.push_string(text)
+            }
+            (b'$' | b'*', None) => self.stack.push(false),
+            (b'+', _) => push_tagged(self.stack, "ok", line),
+            (b'-', _) => push_error(self.stack, line),
+            (b'*' | b'>', Some(count)) => self.array(count),
+            (b'%', Some(count)) => self.with("map", |own| own.entries(count, Self::value)),
+            (b'~', Some(count)) => self.with("set", |own| own.entries(count, |own| own.stack.push(true))),
+            (b'#', _) => self.stack.push(line == b"t"),
+            (b',', _) => {
+                let number = String::from_utf8_lossy(line).parse().unwrap_or(f64::NAN);
+                self.with("double", |own| own.stack.push_number(number))
+            }
+            (b'(', _) => push_tagged(self.stack, "big_number", line),
+            (b'=', Some(length)) => self.with("verbatim_string", |own| own.verbatim(length)),
+            _ => self.stack.push(Value::Nil),
+        }
+    }
+
+    fn array(&mut self, count: usize) -> Result<()> {
+        self.stack.push_table(count, 0)?;
+        (1..=count).try_for_each(|index| {
+            self.value()?;
+            self.stack.set_element(index)
         })
     }
 
-    fn array(&mut self, count: usize) -> Result<Value> {
-        let table = self.lua.create_table_with_capacity(count, 0)?;
-        for index in 1..=count {
-            let value = self.value()?;
-            table.raw_set(index, value)?;
-        }
-        Ok(Value::Table(table))
+    /// Pushes a table with the next values as its keys, each with what `push` pushes.
+    fn entries(&mut self, count: usize, push: fn(&mut Self) -> Result<()>) -> Result<()> {
+        self.stack.push_table(0, count)?;
+        (0..count).try_for_each(|_| {
+            self.value()?;
+            push(self)?;
+            if self.stack.set_field()? { Ok(()) } else { Err(mlua::Error::runtime("table index is nil")) }
+        })
     }
 
-    fn map(&mut self, count: usize) -> Result<Value> {
-        let table = self.lua.create_table_with_capacity(0, count)?;
-        for _ in 0..count {
-            let (key, value) = (self.value()?, self.value()?);
-            table.raw_set(key, value)?;
-        }
-        self.with("map", table)
-    }
-
-    fn set(&mut self, count: usize) -> Result<Value> {
-        let table = self.lua.create_table_with_capacity(0, count)?;
-        for _ in 0..count {
-            let member = self.value()?;
-            table.raw_set(member, true)?;
-        }
-        self.with("set", table)
-    }
-
-    fn verbatim(&mut self, length: usize) -> Result<Value> {
+    fn verbatim(&mut self, length: usize) -> Result<()> {
         let text = self.string(length);
-        let table = self.lua.create_table()?;
-        table.raw_set("format", self.lua.create_string(text.get(..3).unwrap_or_default())?)?;
-        table.raw_set("string", self.lua.create_string(text.get(4..).unwrap_or_default())?)?;
-        self.with("verbatim_string", table)
+        push_tagged(self.stack, "format", text.get(..3).unwrap_or_default())?;
+        add_string(self.stack, "string", text.get(4..).unwrap_or_default())
     }
 }
 
-/// Writes the value that a script returned; `spoken` is the protocol version that the script has chosen for itself.
-pub fn from_lua(value: &Value, spoken: Protocol, reply: &mut ReplyWriter) -> Result<()> {
+/// Writes the value that a script returned; `spoken` is the protocol version that the script has chosen for itself. An error where `reply` gets full.
+pub fn from_lua(value: Item<'_>, spoken: Protocol, reply: &mut ReplyWriter) -> Result<()> {
     write(value, spoken, 0, reply)
 }
 
-fn write(value: &Value, spoken: Protocol, depth: usize, reply: &mut ReplyWriter) -> Result<()> {
+fn write(value: Item<'_>, spoken: Protocol, depth: usize, reply: &mut ReplyWriter) -> Result<()> {
+    // A table that holds itself twice has no end.
+    if reply.is_full() {
+        return Err(mlua::Error::runtime("the reply is too long"));
+    }
     if depth > NESTING_MAX {
         reply.error("ERR", "reached lua stack limit");
         return Ok(());
     }
     match value {
-        Value::String(text) => reply.bulk(&*text.as_bytes()),
-        Value::Boolean(truth) if spoken == Protocol::Resp3 => reply.boolean(*truth),
-        Value::Boolean(true) => reply.integer(1),
-        Value::Integer(number) => reply.integer(*number),
-        Value::Number(number) => reply.integer(truncated(*number)),
-        Value::Table(table) => write_table(table, spoken, depth + 1, reply)?,
+        Item::String(text) => reply.bulk(text),
+        Item::Boolean(truth) if spoken == Protocol::Resp3 => reply.boolean(truth),
+        Item::Boolean(true) => reply.integer(1),
+        Item::Number(number) => reply.integer(truncated(number)),
+        Item::Table(table) => write_table(table, spoken, depth + 1, reply)?,
         _ => reply.null(),
     }
     Ok(())
@@ -170,63 +181,68 @@ fn truncated(number: f64) -> i64 {
     if (-BEYOND..BEYOND).contains(&number) { number as i64 } else { i64::MIN }
 }
 
-fn write_table(table: &Table, spoken: Protocol, depth: usize, reply: &mut ReplyWriter) -> Result<()> {
-    // To go through a short list takes less time than to look for each of the names that would make it something else.
-    if let count @ 1..=SHORT_LIST = table.raw_len()
-        && is_list_of(table, count)?
-    {
-        return write_list(table, count, spoken, depth, reply);
-    }
-    if let Value::String(text) = table.raw_get("err")? {
-        error(&text.as_bytes(), reply);
-    } else if let Value::String(text) = table.raw_get("ok")? {
-        reply.status(&one_line(&text.as_bytes()));
-    } else if let Some(number) = number(&table.raw_get("double")?) {
-        reply.double(number);
-    } else if let Value::String(digits) = table.raw_get("big_number")? {
-        reply.big_number(&one_line(&digits.as_bytes()));
-    } else if let Some((format, text)) = verbatim(table)? {
-        let mut letters = [b' '; 3];
-        letters.iter_mut().zip(&*format.as_bytes()).for_each(|(to, from)| *to = *from);
-        reply.verbatim_bytes(letters, &text.as_bytes());
-    } else if let Value::Table(map) = table.raw_get("map")? {
-        reply.map(map.pairs::<Value, Value>().count());
-        map.pairs::<Value, Value>().try_for_each(|pair| {
-            let (key, value) = pair?;
-            write(&key, spoken, depth, reply)?;
-            write(&value, spoken, depth, reply)
-        })?;
-    } else if let Value::Table(set) = table.raw_get("set")? {
-        reply.set(set.pairs::<Value, Value>().count());
-        set.pairs::<Value, Value>().try_for_each(|pair| write(&pair?.0, spoken, depth, reply))?;
-    } else {
+/// Fields that make a table something else than a list, in the order in which Redis looks for them.
+const TAGS: [&str; 7] = ["err", "ok", "double", "big_number", "verbatim_string", "map", "set"];
+
+fn write_table(table: Entries<'_>, spoken: Protocol, depth: usize, reply: &mut ReplyWriter) -> Result<()> {
+    let mut count = table.border();
+    // To go through a short list takes less time than to look for each of the tags.
+    if count > SHORT_LIST || !table.is_list_of(count)? {
+        for tag in TAGS {
+            if table.field(tag, |value| write_tagged(tag, value, spoken, depth, reply))? {
+                return Ok(());
+            }
+        }
         // The elements up to the first that is missing.
-        write_list(table, table.sequence_values::<bool>().count(), spoken, depth, reply)?;
+        count = 0;
+        while table.element(count + 1, |value| Ok(!matches!(value, Item::Nil)))? {
+            count += 1;
+        }
     }
-    Ok(())
+    reply.array(count);
+    (1..=count).try_for_each(|index| table.element(index, |value| write(value, spoken, depth, reply)))
 }
 
-fn number(value: &Value) -> Option<f64> {
-    value.as_number().or_else(|| value.as_integer().map(|number| number as f64))
-}
-
-fn write_list(
-    table: &Table,
-    count: usize,
+/// Writes what a table with this value under one of the `TAGS` stands for; false where that means nothing.
+fn write_tagged(
+    tag: &str,
+    value: Item<'_>,
     spoken: Protocol,
     depth: usize,
     reply: &mut ReplyWriter,
-) -> Result<()> {
-    reply.array(count);
-    table.sequence_values().try_for_each(|element| write(&element?, spoken, depth, reply))
+) -> Result<bool> {
+    match (value, tag) {
+        (Item::String(text), "err") => error(text, reply),
+        (Item::String(text), "ok") => reply.status(&one_line(text)),
+        (Item::Number(number), "double") => reply.double(number),
+        (Item::String(digits), "big_number") => reply.big_number(&one_line(digits)),
+        (Item::Table(parts), "verbatim_string") => return write_verbatim(parts, reply),
+        (Item::Table(map), "map") => {
+            reply.map(map.count()?);
+            return map.all(|key, value| {
+                write(key, spoken, depth, reply)?;
+                write(value, spoken, depth, reply).map(|()| true)
+            });
+        }
+        (Item::Table(set), "set") => {
+            reply.set(set.count()?);
+            return set.all(|member, _| write(member, spoken, depth, reply).map(|()| true));
+        }
+        _ => return Ok(false),
+    }
+    Ok(true)
 }
 
-fn verbatim(table: &Table) -> Result<Option<(mlua::LuaString, mlua::LuaString)>> {
-    let Value::Table(parts) = table.raw_get("verbatim_string")? else { return Ok(None) };
-    match (parts.raw_get("format")?, parts.raw_get("string")?) {
-        (Value::String(format), Value::String(text)) => Ok(Some((format, text))),
-        _ => Ok(None),
-    }
+fn write_verbatim(parts: Entries<'_>, reply: &mut ReplyWriter) -> Result<bool> {
+    parts.field("format", |format| {
+        parts.field("string", |text| {
+            let (Item::String(format), Item::String(text)) = (format, text) else { return Ok(false) };
+            let mut letters = [b' '; 3];
+            letters.iter_mut().zip(format).for_each(|(to, from)| *to = *from);
+            reply.verbatim_bytes(letters, text);
+            Ok(true)
+        })
+    })
 }
 
 /// Writes an error whose text begins with its prefix.

@@ -3,6 +3,13 @@
 //! Lua 5.1 has no read-only tables. What scripts must not change stands in for the real table: an empty one whose
 //! metatable reads from the real table and refuses to write, and which cannot be taken off.
 
+use std::any::Any;
+use std::cell::Cell;
+use std::panic::AssertUnwindSafe;
+use std::panic::catch_unwind;
+use std::panic::resume_unwind;
+use std::rc::Rc;
+
 use mlua::Function;
 use mlua::Lua;
 use mlua::LuaOptions;
@@ -13,14 +20,17 @@ use mlua::Table;
 use mlua::Value;
 use mlua::chunk::ChunkMode;
 
-use crate::script::fault;
+use crate::resp::Args;
 use crate::script::fault::Fault;
 use crate::script::library;
 use crate::script::library::native;
-use crate::script::library::one;
+use crate::script::stack::Item;
+use crate::script::stack::Stack;
 
 /// Memory that the state of scripts, or of functions, may take, in bytes.
 pub const MEMORY_BYTES_MAX: usize = 512 << 20;
+/// What one call may add to that, in bytes, without garbage being collected after it.
+const GARBAGE_BYTES_MAX: usize = 32 << 20;
 
 const READ_ONLY: &str = "Attempt to modify a readonly table";
 
@@ -66,8 +76,12 @@ const KEPT: &[&str] = &[
 /// A Lua state for scripts.
 pub struct Sandbox {
     lua: Lua,
-    /// Calls a script, has its errors made plain, and tidies up after it.
-    run: Function,
+    /// Gives an error that ends a script its final form.
+    handler: Function,
+    /// The panic of a function of ours, on its way through Lua.
+    panic: Panic,
+    /// Takes away what a script has left behind.
+    tidy: Function,
     /// What names nobody declared are looked up in; scripts cannot reach it.
     globals: Table,
     /// What stands in for it.
@@ -80,14 +94,14 @@ pub struct Sandbox {
     told: Table,
 }
 
+type Panic = Rc<Cell<Option<Box<dyn Any + Send>>>>;
+
 /// A function that is to be called, and what it gets.
 pub struct Callee<'a> {
-    /// The function.
-    pub function: &'a Function,
-    /// Keys, as a list.
-    pub keys: Option<Table>,
-    /// What it gets besides, as a list.
-    pub arguments: Option<Table>,
+    /// A table, and the number under which that has it.
+    pub function: (&'a Table, u64),
+    /// Its keys and what it gets besides, unless it has no use for them.
+    pub lists: [Option<Args<'a>>; 2],
     /// It finds both lists as the globals `KEYS` and `ARGV`, and not as its arguments.
     pub are_globals: bool,
     /// Whether it may leave something behind in the state, which is taken away then.
@@ -109,11 +123,8 @@ impl Sandbox {
         for name in KEPT {
             globals.raw_set(*name, native.raw_get::<Value>(*name)?)?;
         }
-        let alive = self::native(&lua, "alive", move |_, _| match alive() {
-            Ok(()) => Ok(MultiValue::new()),
-            Err(fault) => Err(mlua::Error::external(fault)),
-        })?;
-        let runner = protected_calls(&lua, &native, &globals, alive)?;
+        let alive = self::native(&lua, "alive", move |_| alive().map_err(mlua::Error::external))?;
+        let tidier = protected_calls(&lua, &native, &globals, alive)?;
         table_functions(&lua, &native, &globals, &frozen)?;
         let math: Table = native.raw_get("math")?;
         library::random::replace(&lua, &math)?;
@@ -127,8 +138,9 @@ impl Sandbox {
         globals.raw_set("struct", library::structs::open(&lua)?)?;
         extend(&lua, &globals)?;
         let (visible, shown, told) = (lua.create_table()?, lua.create_table()?, lua.create_table()?);
-        let run = runner.call((&visible, &globals, &shown, handler(&lua)?))?;
-        let sandbox = Self { run, visible, globals, frozen, shown, told, lua };
+        let (tidy, panic) = (tidier.call((&visible, &shown))?, Panic::default());
+        let handler = handler(&lua, Rc::clone(&panic))?;
+        let sandbox = Self { handler, panic, tidy, visible, globals, frozen, shown, told, lua };
         let nothing = sandbox.lua.create_table()?;
         sandbox.refuse_missing(&nothing)?;
         sandbox.dress(&sandbox.told, &nothing, Value::Boolean(false))?;
@@ -143,18 +155,11 @@ impl Sandbox {
 
     /// Compiles a script, which finds the globals of the sandbox.
     pub fn compile(&self, source: &[u8], name: &str) -> Result<Function> {
-        self.within_limit(|| {
-            let chunk = self.lua.load(source).set_name(name).set_mode(ChunkMode::Text);
-            chunk.set_environment(self.visible.clone()).into_function()
-        })
-    }
-
-    /// Does what a script may make take any amount of memory. The limit holds meanwhile only: each step is several times as slow under it.
-    fn within_limit<R>(&self, work: impl FnOnce() -> Result<R>) -> Result<R> {
+        let chunk = self.lua.load(source).set_name(name).set_mode(ChunkMode::Text);
         self.lua.set_memory_limit(MEMORY_BYTES_MAX)?;
-        let done = work();
+        let compiled = chunk.set_environment(self.visible.clone()).into_function();
         self.lua.set_memory_limit(0)?;
-        done
+        compiled
     }
 
     /// What names are looked up in from here on: another table than the globals, or they again.
@@ -163,13 +168,43 @@ impl Sandbox {
         metatable.raw_set("__index", other.unwrap_or(&self.globals))
     }
 
-    /// Calls a function. What it returns first, or what its error has become: a table with `err`, and with `source` and `line` where
+    /// Calls a function. What `see` makes of what it returns first, or what its error has become: a table with `err`, and with `source` and `line` where
     /// these are known.
-    pub fn call(&self, callee: Callee<'_>) -> Result<std::result::Result<Value, Value>> {
-        let Callee { function, keys, arguments, are_globals, may_leave_traces } = callee;
-        let given = (function, keys, arguments, are_globals, may_leave_traces);
-        let (done, value) = self.within_limit(|| self.run.call::<(bool, Value)>(given))?;
-        Ok(if done { Ok(value) } else { Err(value) })
+    pub fn call<R>(
+        &self,
+        callee: Callee<'_>,
+        see: impl FnOnce(Item<'_>) -> Result<R>,
+    ) -> Result<std::result::Result<R, Value>> {
+        let Callee { function: (functions, number), lists, are_globals, may_leave_traces } = callee;
+        let mut stack = Stack::outside(&self.lua);
+        if are_globals {
+            stack.push(&self.globals)?;
+            for (name, list) in ["KEYS", "ARGV"].into_iter().zip(lists) {
+                stack.push_string(name)?;
+                push_list(&mut stack, list)?;
+                stack.set_field()?;
+            }
+            stack.clear();
+        }
+        stack.push(&self.handler)?;
+        stack.push_element(functions, number)?;
+        if !are_globals {
+            lists.into_iter().try_for_each(|list| push_list(&mut stack, list))?;
+        }
+        let before = self.lua.used_memory();
+        let fault = stack.call(MEMORY_BYTES_MAX)?;
+        // Lua collects garbage again when its memory has doubled, which the limit may never let it do.
+        let after = self.lua.used_memory();
+        if after > before + GARBAGE_BYTES_MAX || fault.is_some() && after > MEMORY_BYTES_MAX / 2 {
+            self.lua.gc_collect()?;
+        }
+        if may_leave_traces {
+            self.tidy.call::<()>(())?;
+        }
+        if let Some(panic) = self.panic.take() {
+            resume_unwind(panic);
+        }
+        fault.map_or_else(|| see(stack.last()).map(Ok), |fault| Ok(Err(fault)))
     }
 
     /// A table in the place of `real` that reads as it and cannot be changed.
@@ -190,10 +225,8 @@ impl Sandbox {
     fn dress(&self, shown: &Table, real: &Table, told: Value) -> Result<()> {
         let metatable = self.lua.create_table()?;
         metatable.raw_set("__index", real)?;
-        metatable.raw_set(
-            "__newindex",
-            native(&self.lua, "__newindex", |lua, _| Err(fault::text(lua, READ_ONLY)))?,
-        )?;
+        metatable
+            .raw_set("__newindex", native(&self.lua, "__newindex", |args| Err(args.fail(READ_ONLY)))?)?;
         metatable.raw_set("__metatable", told)?;
         shown.set_metatable(Some(metatable))?;
         self.frozen.raw_set(shown, real)?;
@@ -220,12 +253,23 @@ impl Sandbox {
     }
 }
 
-/// Functions of Lua that call others in protected mode, in our edition; and what makes the function that runs scripts.
+/// Pushes strings as a list; nil for none.
+fn push_list(stack: &mut Stack<'_>, strings: Option<Args<'_>>) -> Result<()> {
+    let Some(strings) = strings else { return stack.push(Value::Nil) };
+    stack.push_table(strings.len(), 0)?;
+    strings.iter().zip(1..).try_for_each(|(string, index)| {
+        stack.push_string(string)?;
+        stack.set_element(index)
+    })
+}
+
+/// Functions of Lua that call others in protected mode, in our edition; and what makes the function that tidies up.
 fn protected_calls(lua: &Lua, original: &Table, globals: &Table, alive: Function) -> Result<Function> {
     let coroutine: Table = original.raw_get("coroutine")?;
     let of = |table: &Table, name: &str| table.raw_get::<Value>(name);
     let (string, table): (Table, Table) = (original.raw_get("string")?, original.raw_get("table")?);
-    let plain = native(lua, "plain", |lua, args| one(plain(lua, args.value(0).clone())?, lua))?;
+    let plain =
+        native(lua, "plain", |args| args.stack.push(plain(args.stack.lua(), args.stack.handle(0)?)?))?;
     let arguments = (
         of(original, "pcall")?,
         of(original, "xpcall")?,
@@ -243,58 +287,62 @@ fn protected_calls(lua: &Lua, original: &Table, globals: &Table, alive: Function
         of(original, "next")?,
     );
     let prelude = lua.load(include_str!("prelude.lua")).set_name("=[C]").set_environment(lua.create_table()?);
-    let (builtins, runner): (Table, Function) = prelude.call(arguments)?;
+    let (builtins, tidier): (Table, Function) = prelude.call(arguments)?;
     for name in ["pcall", "xpcall", "load", "loadstring", "collectgarbage"] {
         globals.raw_set(name, builtins.raw_get::<Function>(name)?)?;
     }
     coroutine.raw_set("resume", builtins.raw_get::<Function>("resume")?)?;
     globals.raw_set("coroutine", coroutine)?;
-    Ok(runner)
+    Ok(tidier)
 }
 
 /// Functions of Lua that look behind metatables, in an edition that knows what is frozen.
 fn table_functions(lua: &Lua, original: &Table, globals: &Table, frozen: &Table) -> Result<()> {
     let (known, next) = (frozen.clone(), original.raw_get::<Function>("next")?);
-    library::add(lua, globals, "pairs", move |lua, args| {
-        let Value::Table(table) = args.value(0) else { return Err(args.unexpected(0, "table")) };
-        let step = match known.raw_get::<Option<Table>>(table)? {
-            None => next.clone(),
+    library::add(lua, globals, "pairs", move |args| {
+        let table = args.table(0)?;
+        match known.raw_get::<Option<Table>>(&table)? {
+            None => args.stack.push(&next)?,
             // Whoever gets hold of the real table can change it.
             Some(real) => {
                 let next = next.clone();
-                native(lua, "next", move |_, args| next.call((&real, args.value(1).clone())))?
+                args.stack.push(native(args.stack.lua(), "next", move |args| {
+                    let found: MultiValue = next.call((&real, args.stack.handle(1)?))?;
+                    found.iter().try_for_each(|value| args.stack.push(value))
+                })?)?;
             }
-        };
-        Ok(MultiValue::from_iter([Value::Function(step), Value::Table(table.clone()), Value::Nil]))
+        }
+        args.stack.push(&table)?;
+        args.stack.push(Value::Nil)
     })?;
     let known = frozen.clone();
-    library::add(lua, globals, "rawget", move |lua, args| {
-        let Value::Table(table) = args.value(0) else { return Err(args.unexpected(0, "table")) };
-        let real = known.raw_get::<Option<Table>>(table)?;
-        one(real.as_ref().unwrap_or(table).raw_get::<Value>(args.value(1).clone())?, lua)
+    library::add(lua, globals, "rawget", move |args| {
+        let table = args.table(0)?;
+        let real = known.raw_get::<Option<Table>>(&table)?.unwrap_or(table);
+        args.stack.push(real.raw_get::<Value>(args.stack.handle(1)?)?)
     })?;
     let known = frozen.clone();
-    library::add(lua, globals, "rawset", move |lua, args| {
-        let Value::Table(table) = args.value(0) else { return Err(args.unexpected(0, "table")) };
-        if known.contains_key(table)? {
+    library::add(lua, globals, "rawset", move |args| {
+        let table = args.table(0)?;
+        if known.contains_key(&table)? {
             return Err(mlua::Error::external(Fault::Text(READ_ONLY.into())));
         }
-        match args.value(1) {
+        match args.stack.handle(1)? {
             Value::Nil => return Err(args.fail("table index is nil")),
             Value::Number(number) if number.is_nan() => return Err(args.fail("table index is NaN")),
-            key => table.raw_set(key.clone(), args.value(2).clone())?,
+            key => table.raw_set(key, args.stack.handle(2)?)?,
         }
-        one(table, lua)
+        args.stack.push(&table)
     })?;
     let known = frozen.clone();
-    library::add(lua, globals, "setmetatable", move |lua, args| {
-        let Value::Table(table) = args.value(0) else { return Err(args.unexpected(0, "table")) };
-        let metatable = match args.value(1) {
+    library::add(lua, globals, "setmetatable", move |args| {
+        let table = args.table(0)?;
+        let metatable = match args.stack.handle(1)? {
             Value::Nil if args.len() > 1 => None,
-            Value::Table(metatable) => Some(metatable.clone()),
+            Value::Table(metatable) => Some(metatable),
             _ => return Err(args.refuse(1, "nil or table expected")),
         };
-        if known.contains_key(table)? {
+        if known.contains_key(&table)? {
             return Err(mlua::Error::external(Fault::Text(READ_ONLY.into())));
         }
         if let Some(present) = table.metatable()
@@ -303,18 +351,17 @@ fn table_functions(lua: &Lua, original: &Table, globals: &Table, frozen: &Table)
             return Err(args.fail("cannot change a protected metatable"));
         }
         table.set_metatable(metatable)?;
-        one(table, lua)
+        args.stack.push(&table)
     })
 }
 
 /// What looks up names that do not exist.
 fn missing(lua: &Lua) -> Result<Function> {
-    native(lua, "__index", |lua, args| {
-        if !matches!(args.value(1), Value::String(_) | Value::Integer(_) | Value::Number(_)) {
+    native(lua, "__index", |args| {
+        let Some(name) = args.stack.text(1)?.map(String::from_utf8_lossy) else {
             return Err(args.fail("Second argument to luaProtectedTableError must be a string or number"));
-        }
-        let name = args.string(1)?.to_string_lossy();
-        Err(fault::text(lua, format!("Script attempted to access nonexistent global variable '{name}'")))
+        };
+        Err(args.fail(format!("Script attempted to access nonexistent global variable '{name}'")))
     })
 }
 
@@ -351,9 +398,19 @@ fn message_of_cause(cause: &mlua::Error) -> String {
 }
 
 /// What gives an error that ends a script its final form, while it is still known where it was raised.
-fn handler(lua: &Lua) -> Result<Function> {
-    native(lua, "handler", |lua, args| {
-        let table = match args.value(0) {
+fn handler(lua: &Lua, panic: Panic) -> Result<Function> {
+    native(lua, "handler", move |args| {
+        // Whatever fails here is handed to this function again.
+        let lua = args.stack.lua();
+        args.stack.lift_limit()?;
+        let raised = match catch_unwind(AssertUnwindSafe(|| args.stack.handle(0))) {
+            Ok(raised) => raised?,
+            Err(payload) => {
+                panic.set(Some(payload));
+                return Ok(());
+            }
+        };
+        let table = match &raised {
             Value::Table(table) => table.clone(),
             Value::Error(error) => match error.downcast_ref::<Fault>() {
                 Some(Fault::Reply(text)) => final_table(lua, text)?,
@@ -373,7 +430,7 @@ fn handler(lua: &Lua) -> Result<Function> {
             table.raw_set("source", source)?;
             table.raw_set("line", line)?;
         }
-        one(table, lua)
+        args.stack.push(&table)
     })
 }
 
@@ -399,10 +456,9 @@ fn place(lua: &Lua) -> Option<(String, i64)> {
             (source.what == "C", source.source.unwrap_or_default().into_owned(), line)
         })
     };
-    // Below the handler itself there is what called it, a function of the bindings.
-    let (native, source, line) = look(2)?;
+    let (native, source, line) = look(1)?;
     if !native {
         return Some((source, line));
     }
-    look(3).map(|(_, source, line)| (source, line))
+    look(2).map(|(_, source, line)| (source, line))
 }

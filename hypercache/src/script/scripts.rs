@@ -1,10 +1,8 @@
 //! `EVAL`: scripts by the digest of their source.
 
-use std::cell::Cell;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
-use mlua::Function;
 use mlua::Table;
 
 use crate::command::ReplyError;
@@ -36,7 +34,7 @@ pub struct Script {
     /// It may look at the list of its arguments.
     reads_arguments: bool,
     /// Where its function lies in the table of them.
-    function: usize,
+    function: u64,
 }
 
 /// The scripts that are known, and the Lua state they are compiled in.
@@ -45,8 +43,6 @@ pub struct Scripts {
     machine: Machine,
     /// Their functions, as a list: in Lua, since a state has handles for some thousands of values only.
     functions: Table,
-    /// The one that ran last, with its place there.
-    recent: Cell<Option<(usize, Function)>>,
     known: HashMap<Arc<str>, Arc<Script>>,
     /// The same by their sources: to find one there takes less time than to make its digest.
     by_source: HashMap<Box<[u8]>, Arc<Script>>,
@@ -69,7 +65,6 @@ impl Scripts {
         let functions = machine.sandbox().lua().create_table()?;
         Ok(Self {
             functions,
-            recent: Cell::new(None),
             machine,
             running,
             known: HashMap::new(),
@@ -91,7 +86,7 @@ impl Scripts {
             return Ok(Arc::clone(script));
         }
         let (flags, code) = shebang::of_script(source)?;
-        let function = self.by_source.len() + 1;
+        let function = self.by_source.len() as u64 + 1;
         let compiled = self.machine.sandbox().compile(code, "@user_script");
         compiled.and_then(|compiled| self.functions.raw_set(function, compiled)).map_err(|error| {
             ReplyError::text(format!("Error compiling script (new function): {}", sandbox::message(&error)))
@@ -131,25 +126,14 @@ impl Scripts {
         host: &mut dyn Host,
         reply: &mut ReplyWriter,
     ) -> Result<(), ReplyError> {
-        let told = |error: mlua::Error| ReplyError::text(sandbox::message(&error));
-        let function = match self.recent.take() {
-            Some((place, function)) if place == script.function => function,
-            _ => self.functions.raw_get(script.function).map_err(told)?,
-        };
         // Nobody misses a list that is not looked at.
-        let list = |strings: Args<'_>, is_read: bool| {
-            is_read.then(|| self.machine.list(strings.iter())).transpose().map_err(told)
-        };
         let callee = Callee {
-            function: &function,
-            keys: list(keys, script.reads_keys)?,
-            arguments: list(arguments, script.reads_arguments)?,
+            function: (&self.functions, script.function),
+            lists: [script.reads_keys.then_some(keys), script.reads_arguments.then_some(arguments)],
             are_globals: true,
             may_leave_traces: script.may_leave_traces,
         };
-        let outcome = self.machine.run(&script.digest, callee, host, reply);
-        self.recent.set(Some((script.function, function)));
-        outcome
+        self.machine.run(&script.digest, callee, host, reply)
     }
 
     /// How many scripts are known.

@@ -21,14 +21,15 @@ use crate::store::Registry;
 /// Deeply nested data takes stack, in debug builds most of all.
 const STACK_BYTES: usize = 64 << 20;
 
-/// Knows two commands: `ECHO`, and `FAIL`, which fails.
-struct Echo;
+/// Knows `ECHO`; `RAW`, whose argument is its reply; `FAIL`, which fails; and `PANIC`.
+pub struct Echo;
 
 impl Host for Echo {
     fn call(&mut self, args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), Fault> {
         match &args[0] {
             b"ECHO" if args.len() == 2 => reply.bulk(&args[1]),
             b"FAIL" => reply.error("FAILED", "as asked for"),
+            b"PANIC" => panic!("as asked for"),
             b"RAW" => reply.raw(&args[1]),
             _ => return Err(Fault::Reply(b"ERR Unknown Redis command called from script".to_vec())),
         }

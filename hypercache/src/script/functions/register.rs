@@ -7,12 +7,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use mlua::Error;
 use mlua::Function;
 use mlua::Lua;
-use mlua::MultiValue;
 use mlua::Result;
 use mlua::Table;
 use mlua::Value;
 
-use crate::script::arguments::Arguments;
 use crate::script::fault;
 use crate::script::functions::Loading;
 use crate::script::functions::Registered;
@@ -25,14 +23,14 @@ use crate::script::track_record::TrackRecord;
 pub fn add(lua: &Lua, table: &Table, loading: &Loading, callbacks: &Table) -> Result<()> {
     let (loading, callbacks) = (Arc::clone(loading), callbacks.clone());
     let last = AtomicU64::new(0);
-    library::add(lua, table, "register_function", move |lua, args| {
+    library::add(lua, table, "register_function", move |args| {
         let mut loading = loading.lock();
         let registered = loading
             .as_mut()
             .ok_or_else(|| refused("redis.register_function can only be called on FUNCTION LOAD command"))?;
         let (mut function, callback) = match args.len() {
-            1 => named(lua, &args)?,
-            2 => positional(lua, &args)?,
+            1 => named(args.stack.lua(), &args.stack.handle(0)?)?,
+            2 => positional(args.stack.lua(), &args.stack.handle(0)?, args.stack.handle(1)?)?,
             _ => return Err(refused("wrong number of arguments to redis.register_function")),
         };
         if registered.contains_key(&function.name) {
@@ -41,7 +39,7 @@ pub fn add(lua: &Lua, table: &Table, loading: &Loading, callbacks: &Table) -> Re
         function.callback = last.fetch_add(1, Relaxed) + 1;
         callbacks.raw_set(function.callback, callback)?;
         registered.insert(function.name.clone(), function);
-        Ok(MultiValue::new())
+        Ok(())
     })
 }
 
@@ -72,16 +70,16 @@ fn registered(
     Ok((Registered { name, description, flags, record, callback: 0, may_leave_traces: true }, callback))
 }
 
-fn positional(lua: &Lua, args: &Arguments<'_>) -> Result<(Registered, Function)> {
-    let name = text(lua, args.value(0), "first argument to redis.register_function must be a string")?;
-    let Value::Function(callback) = args.value(1) else {
+fn positional(lua: &Lua, name: &Value, callback: Value) -> Result<(Registered, Function)> {
+    let name = text(lua, name, "first argument to redis.register_function must be a string")?;
+    let Value::Function(callback) = callback else {
         return Err(refused("second argument to redis.register_function must be a function"));
     };
-    registered(name, None, Flags::default(), callback.clone())
+    registered(name, None, Flags::default(), callback)
 }
 
-fn named(lua: &Lua, args: &Arguments<'_>) -> Result<(Registered, Function)> {
-    let Value::Table(table) = args.value(0) else {
+fn named(lua: &Lua, given: &Value) -> Result<(Registered, Function)> {
+    let Value::Table(table) = given else {
         return Err(refused(
             "calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).",
         ));

@@ -1,13 +1,11 @@
 //! `bit`: operations on 32 bits, with the semantics of Lua BitOp.
 
 use mlua::Lua;
-use mlua::MultiValue;
 use mlua::Result;
 use mlua::Table;
 
 use crate::script::arguments::Arguments;
 use crate::script::library::add;
-use crate::script::library::one;
 
 /// Added to a number it moves the number's lowest 32 bits, rounded, into those of the sum's mantissa (2^52 + 2^51).
 const SHIFT: f64 = 6_755_399_441_055_744.0;
@@ -30,37 +28,36 @@ pub fn open(lua: &Lua) -> Result<Table> {
     Ok(table)
 }
 
-fn bits(args: &Arguments<'_>, index: usize) -> Result<u32> {
+fn bits(args: &Arguments<'_, '_>, index: usize) -> Result<u32> {
     Ok((args.number(index)? + SHIFT).to_bits() as u32)
 }
 
-fn number(lua: &Lua, bits: u32) -> Result<MultiValue> {
-    one(f64::from(bits.cast_signed()), lua)
+fn give(args: &mut Arguments<'_, '_>, bits: u32) -> Result<()> {
+    args.stack.push_number(f64::from(bits.cast_signed()))
 }
 
 fn unary(lua: &Lua, table: &Table, name: &'static str, operation: fn(u32) -> u32) -> Result<()> {
-    add(lua, table, name, move |lua, args| number(lua, operation(bits(&args, 0)?)))
+    add(lua, table, name, move |args| give(args, operation(bits(args, 0)?)))
 }
 
 fn folded(lua: &Lua, table: &Table, name: &'static str, operation: fn(u32, u32) -> u32) -> Result<()> {
-    add(lua, table, name, move |lua, args| {
-        let first = bits(&args, 0)?;
-        let others = (1..args.len()).map(|index| bits(&args, index));
-        let all = others.collect::<Result<Vec<_>>>()?.into_iter().fold(first, operation);
-        number(lua, all)
+    add(lua, table, name, move |args| {
+        let fold = |all, index| bits(args, index).map(|next| operation(all, next));
+        let all = (1..args.len()).try_fold(bits(args, 0)?, fold)?;
+        give(args, all)
     })
 }
 
 fn shift(lua: &Lua, table: &Table, name: &'static str, operation: fn(u32, u32) -> u32) -> Result<()> {
-    add(lua, table, name, move |lua, args| number(lua, operation(bits(&args, 0)?, bits(&args, 1)? & 31)))
+    add(lua, table, name, move |args| give(args, operation(bits(args, 0)?, bits(args, 1)? & 31)))
 }
 
-fn tohex(lua: &Lua, args: Arguments<'_>) -> Result<MultiValue> {
-    let value = bits(&args, 0)?;
-    let wanted = if args.len() > 1 { bits(&args, 1)?.cast_signed() } else { 8 };
+fn tohex(args: &mut Arguments<'_, '_>) -> Result<()> {
+    let value = bits(args, 0)?;
+    let wanted = if args.len() > 1 { bits(args, 1)?.cast_signed() } else { 8 };
     let digits = wanted.unsigned_abs().min(8) as usize;
     let text = if wanted < 0 { format!("{value:08X}") } else { format!("{value:08x}") };
-    one(&text[8 - digits..], lua)
+    args.stack.push_string(&text[8 - digits..])
 }
 
 #[cfg(test)]

@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use mlua::Lua;
-use mlua::MultiValue;
 use mlua::Result;
 use mlua::Table;
 use parking_lot::Mutex;
 
 use crate::script::arguments::Arguments;
 use crate::script::library::add;
-use crate::script::library::one;
 
 /// The linear congruential generator of `drand48`: 48 bits, constants from POSIX.
 const FACTOR: u64 = 0x5_deec_e66d;
@@ -46,17 +44,20 @@ impl Generator {
 pub fn replace(lua: &Lua, math: &Table) -> Result<()> {
     let generator = Arc::new(Mutex::new(Generator(INITIAL)));
     let seeding = Arc::clone(&generator);
-    add(lua, math, "random", move |lua, args| random(lua, &args, generator.lock().fraction()))?;
-    add(lua, math, "randomseed", move |_, args| {
+    add(lua, math, "random", move |args| {
+        let drawn = random(args, generator.lock().fraction())?;
+        args.stack.push_number(drawn)
+    })?;
+    add(lua, math, "randomseed", move |args| {
         *seeding.lock() = Generator::seeded(args.integer(0)? as i32);
-        Ok(MultiValue::new())
+        Ok(())
     })
 }
 
-fn random(lua: &Lua, args: &Arguments<'_>, fraction: f64) -> Result<MultiValue> {
+fn random(args: &Arguments<'_, '_>, fraction: f64) -> Result<f64> {
     let bound = |index| args.integer(index).map(|bound| f64::from(bound as i32));
     let (low, high, last) = match args.len() {
-        0 => return one(fraction, lua),
+        0 => return Ok(fraction),
         1 => (1.0, bound(0)?, 0),
         2 => (bound(0)?, bound(1)?, 1),
         _ => return Err(args.fail("wrong number of arguments")),
@@ -64,7 +65,7 @@ fn random(lua: &Lua, args: &Arguments<'_>, fraction: f64) -> Result<MultiValue> 
     if low > high {
         return Err(args.refuse(last, "interval is empty"));
     }
-    one((fraction * (high - low + 1.0)).floor() + low, lua)
+    Ok((fraction * (high - low + 1.0)).floor() + low)
 }
 
 #[cfg(test)]

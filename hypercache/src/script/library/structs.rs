@@ -1,30 +1,26 @@
 //! `struct`: packs values into bytes and back, in the formats of Roberto Ierusalimschy's library.
 
 use mlua::Lua;
-use mlua::MultiValue;
 use mlua::Result;
 use mlua::Table;
-use mlua::Value;
 
 use crate::script::arguments::Arguments;
+use crate::script::library::TEXT_BYTES_MAX;
 use crate::script::library::add;
-use crate::script::library::one;
 
 /// Longest integer, in bytes.
 const INTEGER_BYTES_MAX: usize = 32;
 /// Alignment that `!` alone asks for.
 const ALIGNMENT_DEFAULT: usize = 8;
-/// Bytes that one call packs at the most.
-const PACKED_BYTES_MAX: usize = 512 << 20;
 /// Values that one call unpacks at the most: a state has handles for some more.
 const RESULTS_MAX: usize = 7000;
 
 /// The library.
 pub fn open(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
-    add(lua, &table, "pack", |lua, args| pack(lua, &args))?;
-    add(lua, &table, "unpack", |lua, args| unpack(lua, &args))?;
-    add(lua, &table, "size", |lua, args| size(lua, &args))?;
+    add(lua, &table, "pack", pack)?;
+    add(lua, &table, "unpack", unpack)?;
+    add(lua, &table, "size", size)?;
     Ok(table)
 }
 
@@ -42,7 +38,7 @@ struct Item {
 }
 
 impl Format<'_> {
-    fn number(&mut self, args: &Arguments<'_>, default: usize) -> Result<usize> {
+    fn number(&mut self, args: &Arguments<'_, '_>, default: usize) -> Result<usize> {
         if !self.text.first().is_some_and(u8::is_ascii_digit) {
             return Ok(default);
         }
@@ -55,7 +51,7 @@ impl Format<'_> {
         Ok(number.unsigned_abs() as usize)
     }
 
-    fn next(&mut self, args: &Arguments<'_>) -> Result<Option<Item>> {
+    fn next(&mut self, args: &Arguments<'_, '_>) -> Result<Option<Item>> {
         let Some((option, rest)) = self.text.split_first() else { return Ok(None) };
         self.text = rest;
         let size = match option {
@@ -86,7 +82,7 @@ impl Format<'_> {
         size.wrapping_sub(position & (size - 1)) & (size - 1)
     }
 
-    fn control(&mut self, args: &Arguments<'_>, option: u8) -> Result<()> {
+    fn control(&mut self, args: &Arguments<'_, '_>, option: u8) -> Result<()> {
         match option {
             b' ' => {}
             b'>' => self.little_endian = false,
@@ -143,10 +139,9 @@ fn format<'a>(text: &'a [u8]) -> Format<'a> {
     Format { text: &text[..end], little_endian: true, alignment: 1 }
 }
 
-fn pack(lua: &Lua, args: &Arguments<'_>) -> Result<MultiValue> {
+fn pack(args: &mut Arguments<'_, '_>) -> Result<()> {
     let text = args.string(0)?;
-    let text = text.as_bytes();
-    let mut format = format(&text);
+    let mut format = format(text);
     let (mut packed, mut at) = (Vec::new(), 1);
     while let Some(item) = format.next(args)? {
         packed.resize(packed.len() + format.padding(packed.len(), &item), 0);
@@ -165,8 +160,7 @@ fn pack(lua: &Lua, args: &Arguments<'_>) -> Result<MultiValue> {
                 at += 1;
             }
             b'c' | b's' => {
-                let value = args.string(at)?;
-                let bytes = value.as_bytes();
+                let bytes = args.string(at)?;
                 at += 1;
                 let size = if item.size == 0 { bytes.len() } else { item.size };
                 let part = bytes.get(..size).ok_or_else(|| args.refuse(at, "string too short"))?;
@@ -177,75 +171,73 @@ fn pack(lua: &Lua, args: &Arguments<'_>) -> Result<MultiValue> {
             }
             option => format.control(args, option)?,
         }
-        if packed.len() > PACKED_BYTES_MAX {
+        if packed.len() > TEXT_BYTES_MAX {
             return Err(args.fail("result too long"));
         }
     }
-    one(lua.create_string(&packed)?, lua)
+    args.stack.push_string(packed)
 }
 
-fn unpack(lua: &Lua, args: &Arguments<'_>) -> Result<MultiValue> {
+fn unpack(args: &mut Arguments<'_, '_>) -> Result<()> {
     let (text, data) = (args.string(0)?, args.string(1)?);
-    let (text, data) = (text.as_bytes(), data.as_bytes());
     let from = args.integer_or(2, 1)?;
     let mut position =
         usize::try_from(from.wrapping_sub(1)).map_err(|_| args.refuse(2, "offset must be 1 or greater"))?;
-    let too_short = || args.refuse(1, "data string too short");
-    let mut format = format(&text);
-    let mut results = Vec::new();
+    let mut format = format(text);
     while let Some(item) = format.next(args)? {
         position = position.saturating_add(format.padding(position, &item));
-        let rest = data.get(position..).ok_or_else(too_short)?;
-        let bytes = rest.get(..item.size).ok_or_else(too_short)?;
-        if results.len() >= RESULTS_MAX {
+        let rest = data.get(position..).ok_or_else(|| too_short(args))?;
+        let bytes = rest.get(..item.size).ok_or_else(|| too_short(args))?;
+        if args.stack.pushed() >= RESULTS_MAX {
             return Err(args.fail("stack overflow (too many results)"));
         }
         let mut used = item.size;
         match item.option {
-            b'b' | b'h' | b'l' | b'i' => results.push(Value::Number(format.read_integer(bytes, true))),
+            b'b' | b'h' | b'l' | b'i' => args.stack.push_number(format.read_integer(bytes, true))?,
             b'B' | b'H' | b'L' | b'T' | b'I' => {
-                results.push(Value::Number(format.read_integer(bytes, false)));
+                args.stack.push_number(format.read_integer(bytes, false))?;
             }
             b'x' => {}
             b'f' => {
                 let bytes = bytes.try_into().expect("the item has four bytes");
-                results.push(Value::Number(f32::from_le_bytes(format.ordered(bytes)).into()));
+                args.stack.push_number(f32::from_le_bytes(format.ordered(bytes)).into())?;
             }
             b'd' => {
                 let bytes = bytes.try_into().expect("the item has eight bytes");
-                results.push(Value::Number(f64::from_le_bytes(format.ordered(bytes))));
+                args.stack.push_number(f64::from_le_bytes(format.ordered(bytes)))?;
             }
             b'c' => {
                 if item.size == 0 {
-                    used = previous_size(lua, args, &mut results)?;
+                    used = previous_size(args)?;
                 }
-                let bytes = rest.get(..used).ok_or_else(too_short)?;
-                results.push(Value::String(lua.create_string(bytes)?));
+                let bytes = rest.get(..used).ok_or_else(|| too_short(args))?;
+                args.stack.push_string(bytes)?;
             }
             b's' => {
                 let end = memchr::memchr(0, rest).ok_or_else(|| args.fail("unfinished string in data"))?;
-                results.push(Value::String(lua.create_string(&rest[..end])?));
+                args.stack.push_string(&rest[..end])?;
                 used = end + 1;
             }
             option => format.control(args, option)?,
         }
         position += used;
     }
-    results.push(Value::Number((position + 1) as f64));
-    Ok(MultiValue::from_vec(results))
+    args.stack.push_number((position + 1) as f64)
+}
+
+fn too_short(args: &Arguments<'_, '_>) -> mlua::Error {
+    args.refuse(1, "data string too short")
 }
 
 /// The size that the last result tells; it is used up.
-fn previous_size(lua: &Lua, args: &Arguments<'_>, results: &mut Vec<Value>) -> Result<usize> {
-    let size = results.pop().map(|value| lua.coerce_number(value)).transpose()?.flatten();
-    let size = size.ok_or_else(|| args.fail("format 'c0' needs a previous size"))?;
-    if size < 0.0 { Err(args.refuse(1, "data string too short")) } else { Ok(size as usize) }
+fn previous_size(args: &mut Arguments<'_, '_>) -> Result<usize> {
+    let size = args.stack.pop_number().ok_or_else(|| args.fail("format 'c0' needs a previous size"))?;
+    if size < 0.0 { Err(too_short(args)) } else { Ok(size as usize) }
 }
 
-fn size(lua: &Lua, args: &Arguments<'_>) -> Result<MultiValue> {
+fn size(args: &mut Arguments<'_, '_>) -> Result<()> {
     let text = args.string(0)?;
-    let text = text.as_bytes();
-    let mut format = format(&text);
+    let mut format = format(text);
     let mut position: usize = 0;
     while let Some(item) = format.next(args)? {
         position = position.saturating_add(format.padding(position, &item));
@@ -257,7 +249,7 @@ fn size(lua: &Lua, args: &Arguments<'_>) -> Result<MultiValue> {
         }
         position = position.saturating_add(item.size);
     }
-    one(position as f64, lua)
+    args.stack.push_number(position as f64)
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-use mlua::Lua;
 use mlua::Result;
 use mlua::Value;
 
@@ -10,7 +9,6 @@ use crate::script::arguments::Arguments;
 use crate::script::library::NESTING_MAX;
 use crate::script::library::cjson::Settings;
 use crate::script::library::cjson::number;
-use crate::script::library::values_of;
 
 enum Token<'a> {
     ObjectBegin,
@@ -46,9 +44,8 @@ impl Token<'_> {
     }
 }
 
-struct Decoder<'a> {
-    lua: &'a Lua,
-    args: &'a Arguments<'a>,
+struct Decoder<'a, 's, 'lua> {
+    args: &'a mut Arguments<'s, 'lua>,
     settings: &'a Settings,
     data: &'a [u8],
     at: usize,
@@ -57,23 +54,22 @@ struct Decoder<'a> {
     token_at: usize,
 }
 
-/// The value that the first argument is the JSON of.
-pub fn decode(lua: &Lua, args: &Arguments<'_>, settings: &Settings) -> Result<Value> {
-    let text = args.string(0)?;
-    let data = text.as_bytes();
+/// Pushes the value that the first argument is the JSON of.
+pub fn decode(args: &mut Arguments<'_, '_>, settings: &Settings) -> Result<()> {
+    let data = args.string(0)?;
     if data.len() >= 2 && data[..2].contains(&0) {
         return Err(args.fail("JSON parser does not support UTF-16 or UTF-32"));
     }
-    let mut decoder = Decoder { lua, args, settings, data: &data, at: 0, depth: 0, token_at: 0 };
+    let mut decoder = Decoder { args, settings, data, at: 0, depth: 0, token_at: 0 };
     let first = decoder.next();
-    let value = values_of(lua, data.len(), || decoder.value(first))?;
+    decoder.value(first)?;
     match decoder.next() {
-        Token::End => Ok(value),
+        Token::End => Ok(()),
         other => Err(decoder.expected("the end", &other)),
     }
 }
 
-impl<'a> Decoder<'a> {
+impl<'a> Decoder<'a, '_, '_> {
     /// The byte at `at`; zero past the end, which ends the text like a zero byte in it does.
     fn byte(&self, at: usize) -> u8 {
         self.data.get(at).copied().unwrap_or(0)
@@ -87,16 +83,17 @@ impl<'a> Decoder<'a> {
         ))
     }
 
-    fn value(&mut self, token: Token<'_>) -> Result<Value> {
-        Ok(match token {
-            Token::String(text) => Value::String(self.lua.create_string(&*text)?),
-            Token::Number(number) => Value::Number(number),
-            Token::Boolean(truth) => Value::Boolean(truth),
-            Token::Null => Value::NULL,
-            Token::ObjectBegin => self.object()?,
-            Token::ArrayBegin => self.array()?,
-            other => return Err(self.expected("value", &other)),
-        })
+    /// Pushes the value that begins with this token.
+    fn value(&mut self, token: Token<'_>) -> Result<()> {
+        match token {
+            Token::String(text) => self.args.stack.push_string(text),
+            Token::Number(number) => self.args.stack.push_number(number),
+            Token::Boolean(truth) => self.args.stack.push(truth),
+            Token::Null => self.args.stack.push(Value::NULL),
+            Token::ObjectBegin => self.object(),
+            Token::ArrayBegin => self.array(),
+            other => Err(self.expected("value", &other)),
+        }
     }
 
     fn descend(&mut self) -> Result<()> {
@@ -112,13 +109,13 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn object(&mut self) -> Result<Value> {
+    fn object(&mut self) -> Result<()> {
         self.descend()?;
-        let table = self.lua.create_table()?;
+        self.args.stack.push_table(0, 0)?;
         let mut token = self.next();
         if matches!(token, Token::ObjectEnd) {
             self.depth -= 1;
-            return Ok(Value::Table(table));
+            return Ok(());
         }
         loop {
             let Token::String(key) = token else { return Err(self.expected("object key string", &token)) };
@@ -126,9 +123,10 @@ impl<'a> Decoder<'a> {
                 Token::Colon => {}
                 other => return Err(self.expected("colon", &other)),
             }
+            self.args.stack.push_string(key)?;
             let next = self.next();
-            let value = self.value(next)?;
-            table.raw_set(self.lua.create_string(&*key)?, value)?;
+            self.value(next)?;
+            self.args.stack.set_field()?;
             match self.next() {
                 Token::ObjectEnd => break,
                 Token::Comma => token = self.next(),
@@ -136,21 +134,21 @@ impl<'a> Decoder<'a> {
             }
         }
         self.depth -= 1;
-        Ok(Value::Table(table))
+        Ok(())
     }
 
-    fn array(&mut self) -> Result<Value> {
+    fn array(&mut self) -> Result<()> {
         self.descend()?;
         let mut token = self.next();
         if matches!(token, Token::ArrayEnd) {
             self.depth -= 1;
-            return Ok(Value::Table(self.lua.create_table()?));
+            return self.args.stack.push_table(0, 0);
         }
         // Or it would grow three times for as many.
-        let table = self.lua.create_table_with_capacity(4, 0)?;
+        self.args.stack.push_table(4, 0)?;
         for index in 1.. {
-            let value = self.value(token)?;
-            table.raw_seti(index, value)?;
+            self.value(token)?;
+            self.args.stack.set_element(index)?;
             match self.next() {
                 Token::ArrayEnd => break,
                 Token::Comma => token = self.next(),
@@ -158,7 +156,7 @@ impl<'a> Decoder<'a> {
             }
         }
         self.depth -= 1;
-        Ok(Value::Table(table))
+        Ok(())
     }
 
     fn next(&mut self) -> Token<'a> {

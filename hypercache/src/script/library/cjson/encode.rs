@@ -1,55 +1,51 @@
 //! Lua to JSON.
 
 use mlua::Result;
-use mlua::Table;
-use mlua::Value;
 
 use crate::script::arguments::Arguments;
-use crate::script::arguments::type_name;
 use crate::script::library::NESTING_MAX;
+use crate::script::library::TEXT_BYTES_MAX;
 use crate::script::library::cjson::InvalidNumbers;
 use crate::script::library::cjson::Settings;
 use crate::script::library::cjson::number;
+use crate::script::stack::Entries;
+use crate::script::stack::Item;
 
-/// Longest JSON that is written, in bytes: a sparse array may be short in memory and long here.
-const JSON_BYTES_MAX: usize = 512 << 20;
 /// Elements of a sparse array are written one by one, missing ones too: so many at the most.
 const ARRAY_MAX: f64 = 2_147_483_647.0;
 
-struct Encoder<'a> {
-    args: &'a Arguments<'a>,
+struct Encoder<'a, 'lua> {
+    args: &'a Arguments<'a, 'lua>,
     settings: &'a Settings,
     json: Vec<u8>,
 }
 
 /// The first argument as JSON.
-pub fn encode(args: &Arguments<'_>, settings: &Settings) -> Result<Vec<u8>> {
+pub fn encode(args: &Arguments<'_, '_>, settings: &Settings) -> Result<Vec<u8>> {
     let mut encoder = Encoder { args, settings, json: Vec::with_capacity(128) };
     encoder.value(args.value(0), 0)?;
     Ok(encoder.json)
 }
 
-impl Encoder<'_> {
-    fn value(&mut self, value: &Value, depth: usize) -> Result<()> {
+impl Encoder<'_, '_> {
+    fn value(&mut self, value: Item<'_>, depth: usize) -> Result<()> {
         match value {
-            Value::String(text) => self.string(&text.as_bytes()),
-            Value::Integer(number) => self.number(*number as f64)?,
-            Value::Number(number) => self.number(*number)?,
-            Value::Boolean(true) => self.json.extend_from_slice(b"true"),
-            Value::Boolean(false) => self.json.extend_from_slice(b"false"),
-            Value::Table(table) => self.table(table, depth + 1)?,
-            Value::Nil => self.json.extend_from_slice(b"null"),
-            value if *value == Value::NULL => self.json.extend_from_slice(b"null"),
-            _ => return Err(self.refused(value, "type not supported")),
+            Item::String(text) => self.string(text),
+            Item::Number(number) => self.number(number)?,
+            Item::Boolean(true) => self.json.extend_from_slice(b"true"),
+            Item::Boolean(false) => self.json.extend_from_slice(b"false"),
+            Item::Table(table) => self.table(table, depth + 1)?,
+            Item::Nil | Item::Null => self.json.extend_from_slice(b"null"),
+            Item::Other(_) => return Err(self.refused(value, "type not supported")),
         }
-        Ok(())
+        if self.json.len() > TEXT_BYTES_MAX { Err(self.refused(value, "result too long")) } else { Ok(()) }
     }
 
-    fn refused(&self, value: &Value, why: &str) -> mlua::Error {
-        self.args.fail(format!("Cannot serialise {}: {why}", type_name(value)))
+    fn refused(&self, value: Item<'_>, why: &str) -> mlua::Error {
+        self.args.fail(format!("Cannot serialise {}: {why}", value.type_name()))
     }
 
-    fn table(&mut self, table: &Table, depth: usize) -> Result<()> {
+    fn table(&mut self, table: Entries<'_>, depth: usize) -> Result<()> {
         if depth > NESTING_MAX || depth as u64 > self.settings.encode_max_depth.unsigned_abs().into() {
             return Err(self.args.fail(format!("Cannot serialise, excessive nesting ({depth})")));
         }
@@ -60,19 +56,16 @@ impl Encoder<'_> {
     }
 
     /// How long the array is that a table makes; none where it makes none.
-    fn array_length(&self, table: &Table) -> Result<Option<usize>> {
+    fn array_length(&self, table: Entries<'_>) -> Result<Option<usize>> {
         let (mut longest, mut items) = (0.0_f64, 0_u64);
-        for pair in table.pairs::<Value, Value>() {
-            let index = match pair?.0 {
-                Value::Integer(index) => index as f64,
-                Value::Number(index) => index,
-                _ => return Ok(None),
-            };
-            if index.floor() != index || index < 1.0 {
-                return Ok(None);
-            }
+        let has_only_indices = table.all(|key, _| {
+            let Item::Number(index) = key else { return Ok(false) };
             longest = longest.max(index);
             items += 1;
+            Ok(index >= 1.0 && index.floor() == index)
+        })?;
+        if !has_only_indices {
+            return Ok(None);
         }
         let (ratio, safe) = (self.settings.sparse_ratio, self.settings.sparse_safe);
         let sparse = ratio > 0 && longest > items as f64 * f64::from(ratio) && longest > f64::from(safe);
@@ -85,38 +78,33 @@ impl Encoder<'_> {
         Ok((!sparse).then_some(longest as usize))
     }
 
-    fn array(&mut self, table: &Table, length: usize, depth: usize) -> Result<()> {
+    fn array(&mut self, table: Entries<'_>, length: usize, depth: usize) -> Result<()> {
         self.json.push(b'[');
         for index in 1..=length {
             if index > 1 {
                 self.json.push(b',');
             }
-            self.value(&table.raw_get(index)?, depth)?;
-            if self.json.len() > JSON_BYTES_MAX {
-                return Err(self.args.fail("Cannot serialise table: result too long"));
-            }
+            table.element(index, |value| self.value(value, depth))?;
         }
         self.json.push(b']');
         Ok(())
     }
 
-    fn object(&mut self, table: &Table, depth: usize) -> Result<()> {
+    fn object(&mut self, table: Entries<'_>, depth: usize) -> Result<()> {
         self.json.push(b'{');
-        // `for_each` would take a level of Lua's stack of calls for each of the data.
-        for (count, pair) in table.pairs::<Value, Value>().enumerate() {
-            let (key, value) = pair?;
-            if count > 0 {
+        let begin = self.json.len();
+        table.all(|key, value| {
+            if self.json.len() > begin {
                 self.json.push(b',');
             }
-            match &key {
-                Value::String(text) => self.string(&text.as_bytes()),
-                Value::Integer(number) => self.quoted(*number as f64)?,
-                Value::Number(number) => self.quoted(*number)?,
+            match key {
+                Item::String(text) => self.string(text),
+                Item::Number(number) => self.quoted(number)?,
                 key => return Err(self.refused(key, "table key must be a number or string")),
             }
             self.json.push(b':');
-            self.value(&value, depth)?;
-        }
+            self.value(value, depth).map(|()| true)
+        })?;
         self.json.push(b'}');
         Ok(())
     }
@@ -137,7 +125,7 @@ impl Encoder<'_> {
         let text = match self.settings.encode_invalid {
             _ if value.is_finite() => number::general(value, digits as usize),
             InvalidNumbers::Refused => {
-                return Err(self.refused(&Value::Number(value), "must not be NaN or Inf"));
+                return Err(self.refused(Item::Number(value), "must not be NaN or Inf"));
             }
             InvalidNumbers::Null => "null".to_owned(),
             InvalidNumbers::Written if value.is_nan() => "nan".to_owned(),

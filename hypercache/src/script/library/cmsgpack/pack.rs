@@ -1,25 +1,24 @@
 //! Lua to MessagePack.
 
 use mlua::Result;
-use mlua::Table;
-use mlua::Value;
 
-use crate::script::library::is_list_of;
+use crate::script::library::TEXT_BYTES_MAX;
+use crate::script::stack::Entries;
+use crate::script::stack::Item;
 
 /// A table nested deeper than this is written as nil, and so a table that holds itself ends, too.
 const NESTING_MAX: usize = 16;
 
 /// Appends `value`, which is nested `level` deep.
-pub fn pack(value: &Value, level: usize, packed: &mut Vec<u8>) -> Result<()> {
+pub fn pack(value: Item<'_>, level: usize, packed: &mut Vec<u8>) -> Result<()> {
     match value {
-        Value::String(text) => string(&text.as_bytes(), packed),
-        Value::Boolean(truth) => packed.push(if *truth { 0xc3 } else { 0xc2 }),
-        Value::Integer(number) => integer(*number, packed),
-        Value::Number(number) => self::number(*number, packed),
-        Value::Table(table) if level < NESTING_MAX => self::table(table, level, packed)?,
+        Item::String(text) => string(text, packed),
+        Item::Boolean(truth) => packed.push(if truth { 0xc3 } else { 0xc2 }),
+        Item::Number(number) => self::number(number, packed),
+        Item::Table(table) if level < NESTING_MAX => self::table(table, level, packed)?,
         _ => packed.push(0xc0),
     }
-    Ok(())
+    if packed.len() > TEXT_BYTES_MAX { Err(mlua::Error::runtime("result too long")) } else { Ok(()) }
 }
 
 fn string(text: &[u8], packed: &mut Vec<u8>) {
@@ -84,17 +83,18 @@ fn header(length: usize, small: u8, marks: [u8; 2], packed: &mut Vec<u8>) {
     }
 }
 
-fn table(table: &Table, level: usize, packed: &mut Vec<u8>) -> Result<()> {
-    let length = table.raw_len();
-    if length > 0 && is_list_of(table, length)? {
+fn table(table: Entries<'_>, level: usize, packed: &mut Vec<u8>) -> Result<()> {
+    let length = table.border();
+    if length > 0 && table.is_list_of(length)? {
         header(length, 0x90, [0xdc, 0xdd], packed);
-        return table.sequence_values().try_for_each(|value| pack(&value?, level + 1, packed));
+        return (1..=length)
+            .try_for_each(|index| table.element(index, |value| pack(value, level + 1, packed)));
     }
     let (begin, mut count) = (packed.len(), 0);
-    table.for_each(|key: Value, value: Value| {
+    table.all(|key, value| {
         count += 1;
-        pack(&key, level + 1, packed)?;
-        pack(&value, level + 1, packed)
+        pack(key, level + 1, packed)?;
+        pack(value, level + 1, packed).map(|()| true)
     })?;
     let end = packed.len();
     // A table with nothing in it is an array.

@@ -1,15 +1,13 @@
 //! MessagePack to Lua.
 
-use mlua::Lua;
-use mlua::MultiValue;
 use mlua::Result;
 use mlua::Value;
 
 use crate::script::arguments::Arguments;
 use crate::script::library::NESTING_MAX;
-use crate::script::library::values_of;
+use crate::script::stack::Stack;
 
-/// Values that one call returns at the most: a state has handles for some more.
+/// Values that one call returns at the most: its stack has room for some more.
 const RESULTS_MAX: usize = 7000;
 
 /// Why a value cannot be read.
@@ -29,16 +27,15 @@ impl From<mlua::Error> for Trouble {
     }
 }
 
-struct Reader<'a> {
-    lua: &'a Lua,
+struct Reader<'a, 'lua> {
+    stack: &'a mut Stack<'lua>,
     rest: &'a [u8],
     depth: usize,
 }
 
 /// Reads the values of the first argument from `offset` on: all, or `limit` and before them where to go on.
-pub fn unpack(lua: &Lua, args: &Arguments<'_>, limit: Option<i64>, offset: i64) -> Result<MultiValue> {
-    let text = args.string(0)?;
-    let data = text.as_bytes();
+pub fn unpack(args: &mut Arguments<'_, '_>, limit: Option<i64>, offset: i64) -> Result<()> {
+    let data = args.string(0)?;
     let (Ok(from), Ok(count)) = (usize::try_from(offset), usize::try_from(limit.unwrap_or(i64::MAX))) else {
         return Err(args.fail(format!(
             "Invalid request to unpack with offset of {} and limit of {}.",
@@ -46,34 +43,34 @@ pub fn unpack(lua: &Lua, args: &Arguments<'_>, limit: Option<i64>, offset: i64) 
             data.len() as i32
         )));
     };
-    let rest = data
+    let mut rest = data
         .get(from..)
         .ok_or_else(|| args.fail(format!("Start offset {from} greater than input length {}.", data.len())))?;
-    let mut reader = Reader { lua, rest, depth: 0 };
-    let mut results = Vec::new();
-    while !reader.rest.is_empty() && results.len() < count {
-        if results.len() >= RESULTS_MAX {
+    while !rest.is_empty() && args.stack.pushed() < count {
+        if args.stack.pushed() >= RESULTS_MAX {
             return Err(args.fail(TOO_MANY));
         }
-        let read = values_of(lua, reader.rest.len(), || Ok(reader.value()))?;
-        results.push(read.map_err(|trouble| match trouble {
+        let mut reader = Reader { stack: args.stack, rest, depth: 0 };
+        let read = reader.value();
+        rest = &data[data.len() - reader.rest.len()..];
+        read.map_err(|trouble| match trouble {
             Trouble::Missing => args.fail("Missing bytes in input."),
             Trouble::Format => args.fail("Bad data format in input."),
             Trouble::Nesting => args.fail(TOO_MANY),
             Trouble::Lua(error) => error,
-        })?);
+        })?;
     }
     if limit.is_some() {
-        let next = if reader.rest.is_empty() { -1 } else { (data.len() - reader.rest.len()) as i64 };
-        results.insert(0, Value::Integer(next));
+        args.stack.push_number(if rest.is_empty() { -1.0 } else { (data.len() - rest.len()) as f64 })?;
+        args.stack.rotate();
     }
-    Ok(MultiValue::from_vec(results))
+    Ok(())
 }
 
 const TOO_MANY: &str =
     "stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)";
 
-impl<'a> Reader<'a> {
+impl<'a> Reader<'a, '_> {
     fn take(&mut self, count: usize) -> Read<&'a [u8]> {
         let (taken, rest) = self.rest.split_at_checked(count).ok_or(Trouble::Missing)?;
         self.rest = rest;
@@ -88,7 +85,8 @@ impl<'a> Reader<'a> {
         Ok(self.take(bytes)?.iter().fold(0, |length, byte| length << 8 | usize::from(*byte)))
     }
 
-    fn value(&mut self) -> Read<Value> {
+    /// Pushes the next value.
+    fn value(&mut self) -> Read<()> {
         let mark = self.take(1)?[0];
         let number = match mark {
             0x00..=0x7f => f64::from(mark),
@@ -105,14 +103,13 @@ impl<'a> Reader<'a> {
             0xcb => f64::from_be_bytes(self.array()?),
             _ => return self.other(mark),
         };
-        Ok(Value::Number(number))
+        Ok(self.stack.push_number(number)?)
     }
 
-    fn other(&mut self, mark: u8) -> Read<Value> {
+    fn other(&mut self, mark: u8) -> Read<()> {
         match mark {
-            0xc0 => Ok(Value::Nil),
-            0xc2 => Ok(Value::Boolean(false)),
-            0xc3 => Ok(Value::Boolean(true)),
+            0xc0 => Ok(self.stack.push(Value::Nil)?),
+            0xc2 | 0xc3 => Ok(self.stack.push(mark == 0xc3)?),
             0xa0..=0xbf => self.string(usize::from(mark & 0x1f)),
             0xd9 => self.length(1).and_then(|length| self.string(length)),
             0xda => self.length(2).and_then(|length| self.string(length)),
@@ -127,9 +124,9 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn string(&mut self, length: usize) -> Read<Value> {
+    fn string(&mut self, length: usize) -> Read<()> {
         let bytes = self.take(length)?;
-        Ok(Value::String(self.lua.create_string(bytes)?))
+        Ok(self.stack.push_string(bytes)?)
     }
 
     fn descend(&mut self) -> Read<()> {
@@ -137,30 +134,29 @@ impl<'a> Reader<'a> {
         if self.depth > NESTING_MAX { Err(Trouble::Nesting) } else { Ok(()) }
     }
 
-    fn list(&mut self, length: usize) -> Read<Value> {
+    fn list(&mut self, length: usize) -> Read<()> {
         self.descend()?;
         // The length is somebody's word: the table grows by what is really there.
-        let table = self.lua.create_table_with_capacity(length.min(16), 0)?;
+        self.stack.push_table(length.min(16), 0)?;
         for index in 1..=length {
-            let value = self.value()?;
-            table.raw_seti(index, value)?;
+            self.value()?;
+            self.stack.set_element(index)?;
         }
         self.depth -= 1;
-        Ok(Value::Table(table))
+        Ok(())
     }
 
-    fn map(&mut self, length: usize) -> Read<Value> {
+    fn map(&mut self, length: usize) -> Read<()> {
         self.descend()?;
-        let table = self.lua.create_table()?;
+        self.stack.push_table(0, 0)?;
         for _ in 0..length {
-            let (key, value) = (self.value()?, self.value()?);
-            match &key {
-                Value::Nil => return Err(Trouble::Format),
-                Value::Number(number) if number.is_nan() => return Err(Trouble::Format),
-                _ => table.raw_set(key, value)?,
+            self.value()?;
+            self.value()?;
+            if !self.stack.set_field()? {
+                return Err(Trouble::Format);
             }
         }
         self.depth -= 1;
-        Ok(Value::Table(table))
+        Ok(())
     }
 }
