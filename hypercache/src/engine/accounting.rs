@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 use std::sync::OnceLock;
+use std::time::Duration;
+use std::time::Instant;
+
+use parking_lot::Mutex;
 
 use crate::allocator;
 use crate::engine::Herald;
@@ -10,6 +14,12 @@ use crate::engine::durability::Durability;
 use crate::engine::pubsub::Broker;
 use crate::store::Registry;
 use crate::telemetry::Telemetry;
+use crate::telemetry::process;
+
+/// For how long a `Reading` may be told again.
+const READING_AGE_MAX: Duration = Duration::from_millis(1);
+/// By how many bytes the areas may have changed meanwhile: the allocator does not see so few either, as threads keep some for themselves.
+const READING_BYTES_OFF_MAX: u64 = 16 << 10;
 
 /// A part of the program that holds memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,6 +90,11 @@ pub struct Areas {
 }
 
 impl Areas {
+    fn with(mut self, state: impl Fn(&str) -> Option<u64>) -> Self {
+        self.bytes[Area::ThreadCaches as usize] = state("thread_caches").unwrap_or(0);
+        Self { allocated: state("allocated"), ..self }
+    }
+
     /// Bytes of an area.
     pub fn of(&self, area: Area) -> u64 {
         self.bytes[area as usize]
@@ -103,6 +118,30 @@ impl Areas {
     }
 }
 
+/// What the allocator and the system have told at one moment.
+#[derive(Debug)]
+pub struct Reading {
+    states: Vec<(&'static str, u64)>,
+    /// Resident bytes of the process; none: the system does not tell.
+    pub resident: Option<u64>,
+    taken: Instant,
+    /// Bytes that the areas held then.
+    held: u64,
+}
+
+impl Reading {
+    /// Bytes in one of `allocator::states`.
+    pub fn of(&self, state: &str) -> Option<u64> {
+        self.states.iter().find(|(known, _)| *known == state).map(|(_, bytes)| *bytes)
+    }
+
+    /// Whether another would tell about the same, now that the areas hold so many bytes.
+    fn still_holds(&self, now: Instant, held: u64) -> bool {
+        now.saturating_duration_since(self.taken) < READING_AGE_MAX
+            && held.abs_diff(self.held) <= READING_BYTES_OFF_MAX
+    }
+}
+
 /// Bytes of a part that this layer does not know.
 type Source = Box<dyn Fn() -> u64 + Send + Sync>;
 
@@ -116,6 +155,7 @@ pub struct Accounting {
     telemetry: Telemetry,
     scripts: Source,
     program: OnceLock<u64>,
+    recent: Mutex<Option<Arc<Reading>>>,
 }
 
 impl Accounting {
@@ -130,7 +170,17 @@ impl Accounting {
         scripts: impl Fn() -> u64 + Send + Sync + 'static,
     ) -> Self {
         let (scripts, program) = (Box::new(scripts), OnceLock::new());
-        Self { registry, clients, herald, broker, durability, telemetry, scripts, program }
+        Self {
+            registry,
+            clients,
+            herald,
+            broker,
+            durability,
+            telemetry,
+            scripts,
+            program,
+            recent: Mutex::default(),
+        }
     }
 
     /// Takes what nobody explains now for the program's own; only the first call counts.
@@ -144,11 +194,29 @@ impl Accounting {
     /// The areas now. Takes time in proportion to the numbers of shards and threads, and no lock that a command waits for
     /// long.
     pub fn read(&self) -> Areas {
-        self.read_by(allocator::by_state())
+        self.held().with(allocator::by_state())
     }
 
-    /// The same, for whoever has asked `allocator::by_state` already.
-    pub fn read_by(&self, state: impl Fn(&str) -> Option<u64>) -> Areas {
+    /// The same for `INFO`, which many clients send as they connect: to ask the allocator takes the locks of all its arenas, and so what it has told
+    /// in the last millisecond is told again, unless the areas have changed.
+    pub fn read_recent(&self) -> (Areas, Arc<Reading>) {
+        let areas = self.held();
+        let (now, held) = (Instant::now(), areas.explained());
+        let known = self.recent.lock().clone().filter(|reading| reading.still_holds(now, held));
+        let reading = known.unwrap_or_else(|| {
+            let reading = Reading {
+                states: allocator::states(),
+                resident: process::resident_bytes(),
+                taken: now,
+                held,
+            };
+            Arc::clone(self.recent.lock().insert(Arc::new(reading)))
+        });
+        (areas.with(|state| reading.of(state)), reading)
+    }
+
+    /// The areas without what only the allocator knows.
+    fn held(&self) -> Areas {
         let entries = self.registry.all().map(|store| store.census().bytes as u64).sum();
         let keyspaces = self.registry.all().map(|store| store.keyspace());
         let tables =
@@ -164,10 +232,10 @@ impl Accounting {
                 self.durability.replication().map_or(0, |replication| replication.entries().1 as u64)
             }
             Area::Telemetry => self.telemetry.held_bytes() as u64,
-            Area::ThreadCaches => state("thread_caches").unwrap_or(0),
+            Area::ThreadCaches => 0,
             Area::Program => self.program.get().copied().unwrap_or(0),
         });
-        Areas { bytes, allocated: state("allocated") }
+        Areas { bytes, allocated: None }
     }
 }
 
@@ -180,6 +248,17 @@ impl std::fmt::Debug for Accounting {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reading_holds_until_time_has_passed_or_memory_has_come_or_gone() {
+        let (taken, held) = (Instant::now(), 1 << 30);
+        let reading = Reading { states: Vec::new(), resident: None, taken, held };
+        assert!(reading.still_holds(taken + READING_AGE_MAX / 2, held + 100));
+        assert!(!reading.still_holds(taken + READING_AGE_MAX, held));
+        assert!(
+            !reading.still_holds(taken, held + (1 << 20)) && !reading.still_holds(taken, held - (1 << 20))
+        );
+    }
 
     #[test]
     fn what_no_area_explains_is_told_and_never_below_nothing() {

@@ -8,7 +8,6 @@ mod cells;
 mod names;
 mod sums;
 mod totals;
-mod weight;
 
 pub use cells::Proto;
 pub use sums::Sums;
@@ -311,6 +310,11 @@ impl Meters {
     /// What all commands and stores have counted together.
     pub fn sums(&self) -> Sums {
         Sums::gather(self)
+    }
+
+    /// Bytes of the cells of all threads.
+    pub fn held_bytes(&self) -> usize {
+        self.all().iter().map(|shard| shard.held_bytes()).sum()
     }
 
     /// `changes` of one store's totals, which takes far less than all of them.

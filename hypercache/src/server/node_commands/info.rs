@@ -8,7 +8,6 @@ mod persistence;
 pub use numbers::Memory;
 
 use std::cell::LazyCell;
-use std::fmt::Display;
 use std::fmt::Write;
 
 use crate::resp::Args;
@@ -27,20 +26,36 @@ struct Page {
 impl Page {
     fn section(&mut self, title: &str) {
         let gap = if self.text.is_empty() { "" } else { "\r\n" };
-        self.put(format_args!("{gap}# {title}\r\n"));
+        self.text.extend([gap, "# ", title, "\r\n"]);
     }
 
-    fn line(&mut self, key: &str, value: impl Display) {
+    fn line(&mut self, key: &str, value: impl Told) {
         self.text.push_str(key);
         self.text.push(':');
-        self.put(format_args!("{value}"));
+        value.append_to(&mut self.text);
         self.text.push_str("\r\n");
     }
-
-    fn put(&mut self, text: std::fmt::Arguments<'_>) {
-        self.text.write_fmt(text).expect("writing to a string does not fail");
-    }
 }
+
+/// The value of a line. `Display` takes several times as long for a number.
+trait Told {
+    fn append_to(self, text: &mut String);
+}
+
+macro_rules! told {
+    ($($kind:ty),* => |$value:ident, $text:ident| $append:expr) => {
+        $(impl Told for $kind {
+            fn append_to(self, $text: &mut String) {
+                let $value = self;
+                $append;
+            }
+        })*
+    };
+}
+
+told!(u8, u16, u32, u64, u128, usize, i32, i64 => |number, text| text.push_str(itoa::Buffer::new().format(number)));
+told!(&str, String, &String => |words, text| text.push_str(words.as_ref()));
+told!(std::fmt::Arguments<'_> => |parts, text| text.write_fmt(parts).expect("writing to a string does not fail"));
 
 /// Read when the first section tells of it.
 type Lazy<'a, T> = LazyCell<T, Box<dyn FnOnce() -> T + 'a>>;

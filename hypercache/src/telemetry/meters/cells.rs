@@ -50,6 +50,12 @@ fn add(cell: &AtomicU64, amount: u64) {
     cell.store(cell.load(Relaxed).wrapping_add(amount), Relaxed);
 }
 
+/// Adds the bytes of cells that have just been made to `made`.
+fn weighed<T: ?Sized>(made: &AtomicU64, cells: Box<T>) -> Box<T> {
+    add(made, size_of_val(&*cells) as u64);
+    cells
+}
+
 /// A histogram of durations.
 #[derive(Debug, Default)]
 pub(super) struct Latencies {
@@ -82,6 +88,8 @@ pub(super) struct CommandCells {
 /// One store.
 #[derive(Debug)]
 pub(super) struct StoreCells {
+    /// As many as the histograms of all `commands` have counted.
+    pub(super) calls: AtomicU64,
     pub(super) hits: AtomicU64,
     /// By reason, in the order of `MISS_REASONS`.
     pub(super) misses: [AtomicU64; MISS_REASONS.len()],
@@ -96,11 +104,14 @@ pub(super) struct StoreCells {
     pub(super) expiry_lag_ms: AtomicU64,
     pub(super) commands: OnceLock<Box<[OnceLock<Box<CommandCells>>]>>,
     command_count: usize,
+    /// Bytes of `commands`, as far as they have been made.
+    made_bytes: AtomicU64,
 }
 
 impl StoreCells {
     fn new(command_count: usize) -> Self {
         Self {
+            calls: AtomicU64::default(),
             hits: AtomicU64::default(),
             misses: Default::default(),
             changes: AtomicU64::default(),
@@ -114,15 +125,23 @@ impl StoreCells {
             expiry_lag_ms: AtomicU64::default(),
             commands: OnceLock::new(),
             command_count,
+            made_bytes: AtomicU64::default(),
         }
     }
 
     #[inline(always)]
     pub(super) fn command(&self, command: usize, sample: CommandSample) {
-        let commands =
-            self.commands.get_or_init(|| (0..self.command_count).map(|_| OnceLock::new()).collect());
-        let cells = commands[command].get_or_init(Box::default);
-        let durations = if sample.failed { cells.failed.get_or_init(Box::default) } else { &cells.ok };
+        let made = &self.made_bytes;
+        let commands = self
+            .commands
+            .get_or_init(|| weighed(made, (0..self.command_count).map(|_| OnceLock::new()).collect()));
+        let cells = commands[command].get_or_init(|| weighed(made, Box::default()));
+        let durations = if sample.failed {
+            cells.failed.get_or_init(|| weighed(made, Box::default()))
+        } else {
+            &cells.ok
+        };
+        add(&self.calls, 1);
         durations.service.record(sample.service_ns);
         durations.execution.record(sample.execution_ns);
     }
@@ -184,6 +203,10 @@ pub(super) type Errors = [AtomicU64; ERROR_TYPES.len()];
 pub(super) struct Shard {
     pub(super) stores: Box<[StoreCells]>,
     pub(super) errors: Box<[OnceLock<Box<Errors>>]>,
+    /// Those of all commands together.
+    pub(super) all_errors: Errors,
+    /// Bytes of `errors`, as far as they have been made.
+    made_bytes: AtomicU64,
     pub(super) slow: Box<[AtomicU64]>,
     pub(super) refused: Box<[AtomicU64]>,
     pub(super) resp: Traffic,
@@ -201,6 +224,8 @@ impl Shard {
         Self {
             stores: (0..stores).map(|_| StoreCells::new(commands)).collect(),
             errors: (0..commands).map(|_| OnceLock::new()).collect(),
+            all_errors: std::array::from_fn(|_| AtomicU64::default()),
+            made_bytes: AtomicU64::default(),
             slow: (0..commands).map(|_| AtomicU64::default()).collect(),
             refused: (0..commands).map(|_| AtomicU64::default()).collect(),
             resp: Traffic::default(),
@@ -220,7 +245,22 @@ impl Shard {
     }
 
     pub(super) fn error(&self, command: usize, kind: usize) {
-        add(&self.errors[command].get_or_init(Box::default)[kind], 1);
+        add(&self.errors[command].get_or_init(|| weighed(&self.made_bytes, Box::default()))[kind], 1);
+        add(&self.all_errors[kind], 1);
+    }
+
+    /// Bytes of all cells: some are made when they are first counted in.
+    pub(super) fn held_bytes(&self) -> usize {
+        let made = self.stores.iter().map(|store| &store.made_bytes).chain([&self.made_bytes]);
+        let lists = [
+            size_of_val(&*self.stores),
+            size_of_val(&*self.errors),
+            size_of_val(&*self.slow),
+            size_of_val(&*self.refused),
+        ];
+        size_of_val(self)
+            + lists.iter().sum::<usize>()
+            + made.map(|bytes| bytes.load(Relaxed) as usize).sum::<usize>()
     }
 
     pub(super) fn refused(&self, command: usize) {

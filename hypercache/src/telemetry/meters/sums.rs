@@ -44,12 +44,10 @@ impl Sums {
         self.bytes_in += sum([&shard.resp.bytes_in, &shard.http.bytes_in]);
         self.bytes_out += sum([&shard.resp.bytes_out, &shard.http.bytes_out]);
         shard.stores.iter().for_each(|cells| self.add_store(cells));
-        for errors in shard.errors.iter().filter_map(|errors| errors.get()) {
-            let counts = ERROR_TYPES.into_iter().zip(errors.iter().map(|cell| cell.load(Relaxed)));
-            counts
-                .filter(|(_, count)| *count > 0)
-                .for_each(|(kind, count)| *self.errors.entry(kind).or_default() += count);
-        }
+        let errors = ERROR_TYPES.into_iter().zip(shard.all_errors.iter().map(|cell| cell.load(Relaxed)));
+        errors
+            .filter(|(_, count)| *count > 0)
+            .for_each(|(kind, count)| *self.errors.entry(kind).or_default() += count);
     }
 
     fn add_store(&mut self, cells: &StoreCells) {
@@ -61,10 +59,7 @@ impl Sums {
         self.changes += cells.changes.load(Relaxed);
         self.expired += sum([&cells.expired_lazy, &cells.expired_active]);
         self.expired_fields += sum([&cells.expired_fields_lazy, &cells.expired_fields_active]);
-        for command in cells.commands.get().into_iter().flatten().filter_map(|command| command.get()) {
-            self.commands += sum(&command.ok.service.buckets);
-            self.commands += command.failed.get().map_or(0, |failed| sum(&failed.service.buckets));
-        }
+        self.commands += cells.calls.load(Relaxed);
     }
 }
 

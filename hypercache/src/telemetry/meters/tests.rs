@@ -109,7 +109,7 @@ fn an_index_that_is_used_anew_begins_at_nothing_and_the_node_forgets_nothing() {
     meters.lookups(1, 1, 0);
     let totals = meters.totals();
     assert_eq!((totals.series.len(), &*totals.stores[1].name, totals.stores[1].hits), (0, "", 0));
-    assert_eq!((totals.commands, totals.failed, totals.hits(), totals.expired()), (2, 1, 4, 2));
+    assert_eq!((totals.commands, totals.failed, totals.hits(), meters.sums().expired), (2, 1, 4, 2));
     assert_eq!((meters.store_names().len(), &*meters.store_name(1)), (1, "sessions"));
 
     meters.name_store(1, Some("other"));
@@ -122,7 +122,10 @@ fn an_index_that_is_used_anew_begins_at_nothing_and_the_node_forgets_nothing() {
     let seen: Vec<_> = totals.series.iter().map(|series| (series.failed, series.service.count())).collect();
     assert_eq!(seen, [(false, 2), (true, 2)]);
     assert_eq!((totals.series[0].service.sum_ns, totals.series[0].execution.sum_ns), (3000, 1500));
-    assert_eq!((totals.commands, totals.by_command[0].calls, totals.hits(), totals.misses()), (6, 3, 10, 3));
+    assert_eq!(
+        (totals.commands, totals.by_command[0].calls, totals.hits(), totals.all.misses),
+        (6, 3, 10, 3)
+    );
     let sums = meters.sums();
     assert_eq!((sums.commands, sums.hits, sums.misses_by_reason), (6, 10, totals.all.misses_by_reason));
     assert_eq!(
@@ -131,4 +134,17 @@ fn an_index_that_is_used_anew_begins_at_nothing_and_the_node_forgets_nothing() {
     );
     meters.name_store(200, Some("beyond"));
     meters.command(sample(0, 200, false, 1));
+}
+
+#[test]
+fn cells_count_when_they_are_made() {
+    let meters = Meters::new(vec!["GET".to_owned()], vec!["default".to_owned()]);
+    assert_eq!(meters.held_bytes(), 0, "no thread has counted");
+    let sample = CommandSample { command: 0, store: 0, failed: false, service_ns: 1, execution_ns: 1 };
+    meters.command(sample);
+    let one = meters.held_bytes();
+    meters.command(sample);
+    assert_eq!(meters.held_bytes(), one);
+    meters.command(CommandSample { failed: true, ..sample });
+    assert!(one > 0 && meters.held_bytes() > one);
 }

@@ -188,19 +188,9 @@ impl Totals {
         self.all.hits
     }
 
-    /// Keys not found, in all stores that there have been.
-    pub fn misses(&self) -> u64 {
-        self.all.misses
-    }
-
-    /// The same by reason, in the order of `MISS_REASONS`.
+    /// Keys not found, in all stores that there have been, by reason in the order of `MISS_REASONS`.
     pub fn misses_by_reason(&self) -> [u64; MISS_REASONS.len()] {
         self.all.misses_by_reason
-    }
-
-    /// Expired keys, in all stores that there have been.
-    pub fn expired(&self) -> u64 {
-        self.all.expired_lazy + self.all.expired_active
     }
 
     pub(super) fn gather(meters: &Meters) -> Self {

@@ -27,11 +27,11 @@ pub struct Memory {
 impl Memory {
     /// Asks the allocator and the system.
     pub fn read() -> Self {
-        Self::read_by(allocator::by_state())
+        Self::told_by(allocator::by_state(), process::resident_bytes())
     }
 
-    fn read_by(states: impl Fn(&str) -> Option<u64>) -> Self {
-        let resident = process::resident_bytes().unwrap_or(0);
+    fn told_by(states: impl Fn(&str) -> Option<u64>, resident: Option<u64>) -> Self {
+        let resident = resident.unwrap_or(0);
         let of = |state| states(state).unwrap_or(resident);
         Self { used: of("allocated"), active: of("active"), resident_in_allocator: of("resident"), resident }
     }
@@ -66,8 +66,8 @@ impl Memory {
 /// `# Memory`
 pub fn memory(facts: &Facts<'_>, page: &mut Page) {
     let node = facts.node;
-    let states = allocator::by_state();
-    let memory = Memory::read_by(&states);
+    let (areas, reading) = node.accounting.read_recent();
+    let memory = Memory::told_by(|state| reading.of(state), reading.resident);
     let peak = node.statistics.memory_peak(memory.used);
     let dataset = node.registry.used_bytes().min(memory.used);
     let limit = node.registry.limit_bytes();
@@ -89,7 +89,6 @@ pub fn memory(facts: &Facts<'_>, page: &mut Page) {
     page.line("allocator_resident", memory.resident_in_allocator);
     page.line("total_system_memory", system);
     page.line("total_system_memory_human", human(system));
-    let areas = node.accounting.read_by(&states);
     let backlog = areas.of(Area::Replication);
     let scripts = node.scripting.census();
     page.line("used_memory_vm_eval", scripts.script_state_bytes);
@@ -199,7 +198,7 @@ pub fn stats(facts: &Facts<'_>, page: &mut Page) {
     page.line("keyspace_hits", counts.hits);
     page.line("keyspace_misses", counts.misses);
     for (reason, misses) in MISS_REASONS.into_iter().zip(counts.misses_by_reason) {
-        page.line(&format!("keyspace_misses_{reason}"), misses);
+        page.line(&["keyspace_misses_", reason].concat(), misses);
     }
     page.line("pubsub_channels", broker.count_active(Topic::Channel));
     page.line("pubsub_patterns", broker.count_active(Topic::Pattern));
