@@ -1,5 +1,7 @@
 //! Commands on several sets at once.
 
+use std::collections::HashSet;
+
 use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::ReplyError;
@@ -112,8 +114,22 @@ fn subtract(sets: &[Option<&Set>], found: &mut dyn FnMut(Member<'_>)) {
 }
 
 /// All members; those of several sets come several times.
-fn unite(sets: &[Option<&Set>], found: &mut dyn FnMut(Member<'_>)) {
+fn chain(sets: &[Option<&Set>], found: &mut dyn FnMut(Member<'_>)) {
     sets.iter().flatten().flat_map(|set| set.iter()).for_each(found);
+}
+
+/// All members, each once. As in Redis, those of sets of integers come in ascending order.
+fn unite(sets: &[Option<&Set>], found: &mut dyn FnMut(Member<'_>)) {
+    let sets = || sets.iter().flatten();
+    let members = sets().flat_map(|set| set.iter());
+    if sets().all(|set| set.encoding() == "intset") {
+        let mut integers: Vec<_> = members.collect();
+        integers.sort();
+        integers.dedup();
+        return integers.into_iter().for_each(found);
+    }
+    let mut seen = HashSet::with_capacity(sets().map(|set| set.len()).max().unwrap_or(0));
+    members.filter(|member| seen.insert(member.bytes())).for_each(found);
 }
 
 fn collect(cx: &mut Context<'_>, keys: Args<'_>, combine: Combine) -> Result<Set, ReplyError> {
@@ -163,10 +179,7 @@ fn sinter(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
 }
 
 fn sunion(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let set = collect(cx, args.from(1), unite)?;
-    reply.set(set.len());
-    set.iter().for_each(|member| write_member(reply, member));
-    Ok(())
+    write(cx, args, reply, unite)
 }
 
 fn sdiffstore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
@@ -178,7 +191,7 @@ fn sinterstore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) ->
 }
 
 fn sunionstore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    store(cx, args, reply, unite, "sunionstore")
+    store(cx, args, reply, chain, "sunionstore")
 }
 
 fn sintercard(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
