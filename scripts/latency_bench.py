@@ -158,7 +158,7 @@ def under_load(chosen, server, rate, seconds, meanwhile=None):
 def at_rates(chosen, commands, rates, folder, note):
     """The servers take turns by the second, so that both have the same machine as nearly as can be."""
     servers = {name: Server(name.lower(), command, folder / name, mode="snapshot_only") for name, command in commands.items()}
-    with race.ready(servers):
+    with race.ready(servers), race.awake():
         for server in servers.values():
             fill(server, KEYS)
         for number, (case, rate) in itertools.product(range(chosen.rate_rounds), rates.items()):
@@ -175,7 +175,8 @@ def during(chosen, name, command, event):
         fill(server, KEYS)
         meanwhile = getattr(Events(server, chosen.many), event)()
         if not chosen.own_work:
-            return under_load(chosen, server, chosen.rate, chosen.window, meanwhile)
+            with race.awake():
+                return under_load(chosen, server, chosen.rate, chosen.window, meanwhile)
         before = stolen_ms()
         own, doing = own_stalls.longest(server, KEYS, chosen.window, meanwhile, [int(number) for number in chosen.pin.split("/")])
         print(f"the longest wait was spent in {', '.join(doing)}", file=sys.stderr)

@@ -225,6 +225,19 @@ def alone(server, servers):
 
 
 @contextlib.contextmanager
+def awake():
+    """No processor sleeps meanwhile: each has a loop that gives way to everybody. The host of a virtual machine may take milliseconds to wake one."""
+    loop = lambda processor: ["taskset", "-c", str(processor), "chrt", "--idle", "0", "sh", "-c", 'while [ -d "/proc/$PPID" ]; do :; done']
+    loops = [subprocess.Popen(loop(processor)) for processor in os.sched_getaffinity(0)]
+    try:
+        yield
+    finally:
+        for one in loops:
+            one.kill()
+            one.wait()
+
+
+@contextlib.contextmanager
 def ready(servers):
     """Waits until all of them answer, and ends them in the end."""
     with contextlib.ExitStack() as stack:
