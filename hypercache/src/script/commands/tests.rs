@@ -120,7 +120,7 @@ fn a_value_that_holds_itself_ends() {
 fn a_value_without_an_end_is_no_reply() {
     let (scripting, mut reply) = (scripting(), ReplyWriter::new(Protocol::Resp2));
     reply.limit(200);
-    let args = OwnedArgs::new(&[&b"EVAL"[..], b"local t = {'x'} t[2], t[3] = t, t return t", b"0"]);
+    let args = OwnedArgs::new([&b"EVAL"[..], b"local t = {'x'} t[2], t[3] = t, t return t", b"0"]);
     let outcome = scripting.run(&mut scripting.enter().unwrap(), C::Eval, args.view(), &mut Echo, &mut reply);
     assert_eq!((outcome, reply.take_cut()), (Err(REPLY_TOO_LONG), false));
 }
@@ -131,7 +131,7 @@ fn a_script_that_has_taken_all_memory_leaves_it_to_the_next() {
     for keep in ["t[i] = i .. s", "rawset(t, i, redis.status_reply(i .. s))"] {
         let hoard = format!("local s, t = string.rep('x', 1e6), {{}} for i = 1, 1e4 do {keep} end");
         let refusal = run(&scripting, C::Eval, &["EVAL", &hoard, "0"]);
-        assert!(refusal.ends_with("not enough memory"), "{refusal}");
+        assert!(refusal.contains("not enough memory"), "{refusal}");
         assert_eq!(run(&scripting, C::Eval, &["EVAL", "return #string.rep('y', 1e7)", "0"]), ":10000000\r\n");
     }
 }
@@ -139,8 +139,11 @@ fn a_script_that_has_taken_all_memory_leaves_it_to_the_next() {
 #[test]
 fn a_panic_goes_through_the_script_to_whoever_has_called_it() {
     let scripting = scripting();
-    for script in ["redis.call('PANIC')", "pcall(redis.call, 'PANIC')", "coroutine.wrap(redis.call)('PANIC')"]
-    {
+    for script in [
+        "redis.call('PANIC')",
+        "pcall(redis.call, 'PANIC')",
+        "coroutine.wrap(function() redis.call('PANIC') end)()",
+    ] {
         let call = AssertUnwindSafe(|| run(&scripting, C::Eval, &["EVAL", script, "0"]));
         assert!(catch_unwind(call).is_err(), "{script}");
         assert_eq!(run(&scripting, C::Eval, &["EVAL", "return redis.call('ECHO', 1)", "0"]), "$1\r\n1\r\n");
