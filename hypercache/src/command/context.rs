@@ -8,6 +8,7 @@ mod effects;
 mod events;
 mod everything;
 mod filter;
+mod locating;
 mod locks;
 mod past;
 mod recorded;
@@ -31,6 +32,7 @@ pub use unkept::Unkept;
 pub use wait::Wait;
 
 use crate::command::ReplyError;
+use crate::command::context::locating::Known;
 use crate::command::error;
 use crate::keyspace::departure::Departure;
 use crate::keyspace::entry::Entry;
@@ -73,28 +75,13 @@ pub struct Context<'a> {
     effects: Effects,
     recorded: Recorded,
     replayed_ttl_ms: Option<u64>,
-    known: Option<Known>,
+    known: Known,
     /// As it was once the locks were held.
     interest: Interest,
     /// The last collection that was changed is without elements and gone; its event has not been told yet.
     emptied: bool,
     /// Last, so that it is dropped after the locks.
     aside: Option<Box<Aside>>,
-}
-
-/// The command's only key, told by where its bytes lie, and its hash: the arguments stay where they are while the command
-/// runs, so nothing else lies there.
-#[derive(Clone, Copy)]
-struct Known {
-    address: usize,
-    length: usize,
-    hash: u64,
-}
-
-impl Known {
-    fn is(&self, key: &[u8]) -> bool {
-        self.address == key.as_ptr().addr() && self.length == key.len()
-    }
 }
 
 impl<'a> Context<'a> {
@@ -134,7 +121,7 @@ impl<'a> Context<'a> {
             effects: Effects::default(),
             recorded: Recorded::default(),
             replayed_ttl_ms: None,
-            known: None,
+            known: Known::Nothing,
             interest: registry.interests().now(),
             emptied: false,
             aside: None,
@@ -156,12 +143,6 @@ impl<'a> Context<'a> {
             self.locks.held.iter().for_each(|lock| lock.data.publish_sizes());
         }
         self.locks
-    }
-
-    /// Takes note of the hash that the command's only key has in the selected store. `key` is among the arguments.
-    #[inline]
-    pub fn know(&mut self, key: &[u8], hash: u64) {
-        self.known = Some(Known { address: key.as_ptr().addr(), length: key.len(), hash });
     }
 
     /// The locks under which the command runs, for whoever ends what it has done.
@@ -464,37 +445,6 @@ impl<'a> Context<'a> {
 
     fn lapsed(&self) -> (u32, u32) {
         (self.effects.expired, self.effects.expired_fields)
-    }
-
-    #[inline(always)]
-    fn locate<'k>(&self, store: usize, key: &'k [u8]) -> (HashedKey<'k>, usize) {
-        match self.known {
-            Some(known) if known.is(key) && store == self.store.index() && self.locks.held.len() == 1 => {
-                debug_assert_eq!(self.search_locks(store, key).1, 0);
-                (HashedKey { bytes: key, hash: known.hash }, 0)
-            }
-            _ => self.search_locks(store, key),
-        }
-    }
-
-    #[inline(never)]
-    fn search_locks<'k>(&self, store: usize, key: &'k [u8]) -> (HashedKey<'k>, usize) {
-        let own = store == self.store.index();
-        let keyspace = if own {
-            self.store.keyspace()
-        } else {
-            self.registry.get(store).expect("a locked store exists").keyspace()
-        };
-        let hashed = match self.known {
-            Some(known) if own && known.is(key) => HashedKey { bytes: key, hash: known.hash },
-            _ => keyspace.hashed(key),
-        };
-        let shard = keyspace.shard_of(hashed.hash);
-        let found = match self.locks.held.as_slice() {
-            [only] => (only.store() == store && only.shard() == shard).then_some(0),
-            locks => locks.binary_search_by_key(&(store, shard), |lock| (lock.store(), lock.shard())).ok(),
-        };
-        (hashed, found.expect("a handler touches only the keys that its spec names"))
     }
 
     /// Whether the key is there and its time is not over; one whose time is over is removed.

@@ -42,6 +42,13 @@ impl Command {
         args.len() <= self.arguments_of_one_key
     }
 
+    /// The two keys right after its name, if it always has these and no others in the selected store.
+    #[inline]
+    pub fn pair_of_keys<'a>(&self, args: Args<'a>) -> Option<[&'a [u8]; 2]> {
+        (self.spec.keys == Keys::TWO && self.spec.roams.is_none())
+            .then(|| Some([args.get(1)?, args.get(2)?]))?
+    }
+
     /// Where among the arguments the keys stand that are worth to be brought before it runs: one or two. Many are brought side by side then.
     #[inline]
     pub fn places_of_few_keys(&self, args: Args<'_>) -> Option<RangeInclusive<usize>> {

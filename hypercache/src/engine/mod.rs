@@ -254,11 +254,15 @@ impl Engine {
         locks: &mut Locks<'a>,
     ) -> Result<(), ReplyError> {
         let writes = call.command.spec.flags.has(Flags::WRITE);
-        if let Some(key) = only_key(call.command, call.args)
-            && locks.try_only(store, key)
-            && self.serves_nobody(writes)
-            && locks.are_current(&self.registry)
-        {
+        let has_them = match only_key(call.command, call.args) {
+            Some(key) => locks.try_only(store, key),
+            None => {
+                let pair =
+                    call.command.pair_of_keys(call.args).filter(|_| call.command.spec.other_store.is_none());
+                pair.is_some_and(|keys| locks.try_pair(store, keys))
+            }
+        };
+        if has_them && self.serves_nobody(writes) && locks.are_current(&self.registry) {
             return Ok(());
         }
         // Who holds a lock must not wait for others.
@@ -489,6 +493,8 @@ fn introduce(
     let command = call.command;
     if let Some(hash) = hash {
         context.know(&call.args[1], hash.get());
+    } else if let Some(keys) = command.pair_of_keys(call.args) {
+        context.know_pair(keys);
     }
     context.insist_on(caller.store);
     // `TOUCH` is for nothing but the trace.

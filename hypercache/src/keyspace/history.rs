@@ -17,7 +17,10 @@
 //! cells hold too little of a hash to be told apart anew; for each time that the table has grown since, one more departure on
 //! average counts among those that have gone into a departure's bucket.
 
+use wide::u16x8;
+
 use crate::keyspace::departure::Departure;
+use crate::keyspace::prefetch::prefetch;
 
 /// Cells of a bucket: 16 bytes, a part of one cache line.
 const WAYS: usize = 8;
@@ -68,6 +71,13 @@ impl History {
         let (index, tag) = self.place(hash);
         let bucket = &self.buckets[index];
         position(bucket, tag).and_then(|at| departure(bucket[at]))
+    }
+
+    /// Has the processor bring what is known of a key into its cache.
+    pub fn prefetch(&self, hash: u64) {
+        if !self.buckets.is_empty() {
+            prefetch::<1>(self.buckets.as_ptr().wrapping_add(self.place(hash).0));
+        }
     }
 
     /// Remembers that a key has left.
@@ -181,7 +191,9 @@ fn mix(hash: u64) -> u64 {
 
 /// Where a tag stands in a bucket.
 fn position(bucket: &Bucket, tag: u16) -> Option<usize> {
-    bucket.iter().position(|cell| cell & REASON != 0 && cell & !REASON == tag)
+    let cells = u16x8::from(*bucket);
+    let same = (cells & u16x8::splat(!REASON)).simd_eq(u16x8::splat(tag)) & !cells.simd_eq(u16x8::ZERO);
+    Some(same.to_bitmask().trailing_zeros() as usize).filter(|at| *at < WAYS)
 }
 
 fn code(why: Departure) -> u16 {

@@ -435,7 +435,7 @@ impl Shard {
 
     /// Where a key with this hash lies, to be brought into the caches.
     pub fn ahead(&self, hash: u64) -> Ahead<'_> {
-        self.table.ahead(hash)
+        self.table.ahead(hash, &self.history)
     }
 
     /// An entry as a scan shows it.
@@ -454,6 +454,7 @@ impl Shard {
     }
 
     fn remove_by(&mut self, hash: u64, why: Departure, wanted: impl Fn(&Entry) -> bool) -> Option<Entry> {
+        self.history.prefetch(hash);
         self.about_to_change(hash);
         let entry = self.table.remove_by(hash, wanted)?;
         self.departed(hash, &entry, why);

@@ -271,6 +271,8 @@ impl Table {
         let mut found = None;
         self.change(at, |segment| found = segment.entries.remove(hash, is_it));
         let entry = found?;
+        // Another has its slot now, which is in no cache: who looks for this key again is not to look at that one.
+        self.last.take();
         self.len -= 1;
         self.retime(hash, entry.deadline(), None);
         if self.segments[at].entries.len() < JOINED_ENTRIES_MAX / 2 {

@@ -182,6 +182,19 @@ impl<'a> Locks<'a> {
         true
     }
 
+    /// The same for two keys. Where it has not, it may hold one of the shards.
+    pub fn try_pair(&mut self, store: &'a Store, keys: [&[u8]; 2]) -> bool {
+        debug_assert!(self.is_empty(), "locks are taken in order");
+        let [one, other] = keys.map(|key| Place::within(store, key).shard);
+        let shards = &[one.min(other), one.max(other)][usize::from(one == other)..];
+        self.held = SmallVec::with_capacity(shards.len());
+        for &shard in shards {
+            let Some(data) = store.keyspace().try_lock_for(shard, Duration::ZERO) else { return false };
+            self.held.push(Lock::new(store.index(), shard, data));
+        }
+        true
+    }
+
     /// The shard of a place, if it is among them.
     pub fn shard(&mut self, place: Place) -> Option<&mut Shard> {
         self.find(place.store, place.shard).map(|lock| &mut *lock.data)

@@ -4,6 +4,7 @@
 //! them about as long as for one.
 
 use crate::keyspace::entry::Entry;
+use crate::keyspace::history::History;
 use crate::keyspace::prefetch::prefetch;
 use crate::keyspace::table::NOWHERE;
 use crate::keyspace::table::Spot;
@@ -13,15 +14,16 @@ use crate::keyspace::table::Table;
 #[derive(Debug, Clone, Copy)]
 pub struct Ahead<'a> {
     table: &'a Table,
+    history: &'a History,
     spot: Spot,
 }
 
 impl Table {
-    /// Where a key with this hash lies.
-    pub fn ahead(&self, hash: u64) -> Ahead<'_> {
+    /// Where a key with this hash lies; `history` is asked about one that is not there.
+    pub fn ahead<'a>(&'a self, hash: u64, history: &'a History) -> Ahead<'a> {
         let segment = self.segment_of(hash);
         prefetch::<2>(self.segments.as_ptr().wrapping_add(segment));
-        Ahead { table: self, spot: Spot { hash, segment, slot: 0 } }
+        Ahead { table: self, history, spot: Spot { hash, segment, slot: 0 } }
     }
 }
 
@@ -34,15 +36,21 @@ impl Ahead<'_> {
 /// Takes the steps of all lookups side by side: tags, places, entries, and what these point to. Each pass is so short that the processor is
 /// at the last keys before what the first ones need is there.
 pub fn bring(keys: &mut [Ahead<'_>]) {
-    for Ahead { table, spot } in &*keys {
+    for Ahead { table, spot, .. } in &*keys {
         table.segments[spot.segment].entries.prefetch_tags();
     }
-    for Ahead { table, spot } in &mut *keys {
+    for Ahead { table, history, spot } in &mut *keys {
         let first = |entry: &Entry| {
             prefetch::<1>(entry);
             true
         };
-        spot.slot = table.segments[spot.segment].entries.position(spot.hash, first).unwrap_or(NOWHERE);
+        let entries = &table.segments[spot.segment].entries;
+        spot.slot = entries.position(spot.hash, first).unwrap_or_else(|| {
+            // A read tells why it is missing, and a write adds it.
+            history.prefetch(spot.hash);
+            entries.prefetch_end();
+            NOWHERE
+        });
     }
     for key in &*keys {
         // Whoever looks for it compares the key.

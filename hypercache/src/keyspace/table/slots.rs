@@ -39,6 +39,11 @@ impl Slots {
         prefetch::<3>(self.tags.as_ptr());
     }
 
+    /// The same for where entries are added, and where the one is that fills the gap of another.
+    pub(super) fn prefetch_end(&self) {
+        prefetch::<1>(self.entries.as_ptr_range().end.wrapping_sub(1));
+    }
+
     /// The first entry with the tag of this hash that `wanted` takes.
     pub(super) fn find(&self, hash: u64, wanted: impl FnMut(&Entry) -> bool) -> Option<&Entry> {
         self.position(hash, wanted).map(|at| &self.entries[at])
@@ -58,6 +63,7 @@ impl Slots {
 
     /// Takes the first entry with the tag of this hash that `wanted` takes out.
     pub(super) fn remove(&mut self, hash: u64, wanted: impl Fn(&Entry) -> bool) -> Option<Entry> {
+        self.prefetch_end();
         let at = self.position(hash, wanted)?;
         self.tags.swap_remove(at);
         let entry = self.entries.swap_remove(at);

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use proptest::prelude::*;
 
 use super::*;
+use crate::keyspace::history::History;
 use crate::keyspace::key::HashSeed;
 use crate::value::string::Str;
 
@@ -98,7 +99,7 @@ fn what_was_looked_up_ahead_is_told_apart_by_its_key() {
         table.insert(hash, entry(key));
     }
     for key in [b"b", b"a", b"c"] {
-        ahead::bring(&mut [table.ahead(hash)]);
+        ahead::bring(&mut [table.ahead(hash, &History::default())]);
         let found = table.find(hash, key).map(Entry::key);
         assert_eq!(found, Some(&key[..]).filter(|key| **key != b"c"[..]));
     }
@@ -106,7 +107,8 @@ fn what_was_looked_up_ahead_is_told_apart_by_its_key() {
     let keys = keys_of_prefix(seed, 0, 0..60);
     fill(&mut table, &keys);
     for (gone, key) in keys.iter().enumerate() {
-        ahead::bring(&mut keys.iter().map(|key| table.ahead(seed.hash(key))).collect::<Vec<_>>());
+        let history = History::default();
+        ahead::bring(&mut keys.iter().map(|key| table.ahead(seed.hash(key), &history)).collect::<Vec<_>>());
         assert!(remove(&mut table, key));
         assert!(table.find(seed.hash(key), key).is_none());
         assert!(keys[gone + 1..].iter().all(|key| table.find(seed.hash(key), key).is_some()));

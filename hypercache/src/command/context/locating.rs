@@ -1,0 +1,96 @@
+//! Finds the hash of a key and the lock of its shard, which a command asks for several times.
+
+use crate::command::Context;
+use crate::keyspace::key::HashedKey;
+
+/// What is known of the command's keys in the selected store.
+#[derive(Clone, Copy)]
+pub(super) enum Known {
+    Nothing,
+    /// It has one.
+    Only(Argument),
+    /// It has two, each with the number of its lock.
+    Pair([(Argument, usize); 2]),
+}
+
+/// A key, told by where its bytes lie, and its hash: the arguments stay where they are while the command runs, so nothing else lies there.
+#[derive(Clone, Copy)]
+pub(super) struct Argument {
+    address: usize,
+    length: usize,
+    hash: u64,
+}
+
+impl Argument {
+    fn new(key: &[u8], hash: u64) -> Self {
+        Self { address: key.as_ptr().addr(), length: key.len(), hash }
+    }
+
+    fn is(&self, key: &[u8]) -> bool {
+        self.address == key.as_ptr().addr() && self.length == key.len()
+    }
+}
+
+impl Context<'_> {
+    /// Takes note of the hash that the command's only key has in the selected store. `key` is among the arguments.
+    #[inline]
+    pub fn know(&mut self, key: &[u8], hash: u64) {
+        self.known = Known::Only(Argument::new(key, hash));
+    }
+
+    /// Finds out once where two of the arguments lie that are keys in the selected store. The locks stay the same until the command has ended.
+    pub fn know_pair(&mut self, keys: [&[u8]; 2]) {
+        let [one, other] = keys.map(|key| {
+            let hash = self.store.keyspace().hashed(key).hash;
+            self.lock_of(self.store.index(), self.store.keyspace().shard_of(hash))
+                .map(|at| (Argument::new(key, hash), at))
+        });
+        self.known = one.zip(other).map_or(Known::Nothing, |pair| Known::Pair(pair.into()));
+    }
+
+    /// A key with its hash, and the number of the lock on its shard.
+    #[inline(always)]
+    pub(super) fn locate<'k>(&self, store: usize, key: &'k [u8]) -> (HashedKey<'k>, usize) {
+        match &self.known {
+            Known::Only(known)
+                if known.is(key) && store == self.store.index() && self.locks.held.len() == 1 =>
+            {
+                debug_assert_eq!(self.search_locks(store, key, Some(known.hash)).1, 0);
+                (HashedKey { bytes: key, hash: known.hash }, 0)
+            }
+            _ => self.locate_among_several(store, key),
+        }
+    }
+
+    #[inline(never)]
+    fn locate_among_several<'k>(&self, store: usize, key: &'k [u8]) -> (HashedKey<'k>, usize) {
+        let own = store == self.store.index();
+        match &self.known {
+            Known::Pair([(known, at), _] | [_, (known, at)]) if own && known.is(key) => {
+                debug_assert_eq!(self.search_locks(store, key, None).1, *at);
+                (HashedKey { bytes: key, hash: known.hash }, *at)
+            }
+            Known::Only(known) if own && known.is(key) => self.search_locks(store, key, Some(known.hash)),
+            _ => self.search_locks(store, key, None),
+        }
+    }
+
+    #[inline(never)]
+    fn search_locks<'k>(&self, store: usize, key: &'k [u8], hash: Option<u64>) -> (HashedKey<'k>, usize) {
+        let keyspace = if store == self.store.index() {
+            self.store.keyspace()
+        } else {
+            self.registry.get(store).expect("a locked store exists").keyspace()
+        };
+        let hashed = hash.map_or_else(|| keyspace.hashed(key), |hash| HashedKey { bytes: key, hash });
+        let found = self.lock_of(store, keyspace.shard_of(hashed.hash));
+        (hashed, found.expect("a handler touches only the keys that its spec names"))
+    }
+
+    fn lock_of(&self, store: usize, shard: usize) -> Option<usize> {
+        match self.locks.held.as_slice() {
+            [only] => (only.store() == store && only.shard() == shard).then_some(0),
+            locks => locks.binary_search_by_key(&(store, shard), |lock| (lock.store(), lock.shard())).ok(),
+        }
+    }
+}
