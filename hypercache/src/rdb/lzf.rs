@@ -7,6 +7,7 @@
 use crate::rdb::Malformed;
 
 const LITERALS_MAX: usize = 32;
+const FEW_LITERALS: usize = 16;
 const DISTANCE_MAX: usize = 1 << 13;
 const REPEAT_MIN: usize = 3;
 const REPEAT_MAX: usize = 264;
@@ -74,13 +75,13 @@ pub fn compress(text: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
             at += 1;
             continue;
         };
-        push_literals(&mut bytes, &text[literals..at]);
+        push_literals(&mut bytes, &text[literals..], at - literals);
         let repeat = in_common(&text[at..text.len().min(at + REPEAT_MAX)], &text[before..]);
         push_repetition(&mut bytes, repeat, at - before);
         at += repeat;
         literals = at;
     }
-    push_literals(&mut bytes, &text[literals..]);
+    push_literals(&mut bytes, &text[literals..], text.len() - literals);
     (bytes.len() <= bytes_max).then_some(bytes)
 }
 
@@ -97,8 +98,16 @@ fn in_common(one: &[u8], other: &[u8]) -> usize {
     same + one[same..].iter().zip(&other[same..]).take_while(|(one, other)| one == other).count()
 }
 
-fn push_literals(bytes: &mut Vec<u8>, literals: &[u8]) {
-    for literals in literals.chunks(LITERALS_MAX) {
+/// Appends the first `count` bytes of `rest` as they are.
+#[inline(always)]
+fn push_literals(bytes: &mut Vec<u8>, rest: &[u8], count: usize) {
+    // To copy too many, but always as many, takes no call.
+    if let (1..=FEW_LITERALS, Some(few)) = (count, rest.first_chunk::<FEW_LITERALS>()) {
+        bytes.push(count as u8 - 1);
+        bytes.extend_from_slice(few);
+        return bytes.truncate(bytes.len() - FEW_LITERALS + count);
+    }
+    for literals in rest[..count].chunks(LITERALS_MAX) {
         bytes.push(literals.len() as u8 - 1);
         bytes.extend_from_slice(literals);
     }
