@@ -2,9 +2,11 @@
 //! their own. A receiver that is slow, dead or absent costs dropped spans, which are counted, and nothing else.
 
 mod client;
+mod connector;
 mod request;
 
 use crate::background;
+use crate::background::Courtesy;
 use crate::telemetry::error::TelemetryError;
 use crate::telemetry::events::telemetry::SpanExportFailed;
 use crate::telemetry::events::telemetry::TelemetryRecovered;
@@ -14,7 +16,6 @@ use crate::telemetry::own::OwnMeters;
 use crate::telemetry::own::Reason;
 use crate::telemetry::own::Stage;
 use crate::telemetry::voice::Voice;
-use bytes::Bytes;
 use opentelemetry::InstrumentationScope;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::SpanData;
@@ -43,7 +44,7 @@ pub(super) struct ExportSettings {
 
 /// An encoded span on its way, with why it was kept.
 struct Outgoing {
-    span: Bytes,
+    span: Vec<u8>,
     reason: Reason,
 }
 
@@ -169,7 +170,11 @@ impl Task {
     }
 
     fn next_batch(&self, receiver: &mut mpsc::Receiver<Outgoing>) -> Vec<Outgoing> {
-        std::iter::from_fn(|| receiver.try_recv().ok()).take(self.settings.batch.max(1)).collect()
+        let mut courtesy = Courtesy::begin();
+        std::iter::from_fn(|| receiver.try_recv().ok())
+            .inspect(|_| courtesy.step())
+            .take(self.settings.batch.max(1))
+            .collect()
     }
 
     /// Exports a batch. If the end is asked for meanwhile, or was before, it may go on until that time, which is
@@ -197,11 +202,13 @@ impl Task {
 
     async fn export_one(&mut self, batch: Vec<Outgoing>) {
         let reasons: Vec<Reason> = batch.iter().map(|outgoing| outgoing.reason).collect();
-        let spans: Vec<Bytes> = batch.into_iter().map(|outgoing| outgoing.span).collect();
+        let spans = Arc::new(batch.into_iter().map(|outgoing| outgoing.span).collect());
         let pending = Pending { own: self.own.clone(), reasons };
         let began = Instant::now();
         let result = self.exporter.export(&spans).await;
         let took = began.elapsed().as_secs_f64();
+        let mut courtesy = Courtesy::begin();
+        Arc::into_inner(spans).into_iter().flatten().for_each(|_| courtesy.step());
         match result {
             Ok(()) => {
                 self.own.export_ok.record(took);

@@ -1,9 +1,10 @@
 //! Sends spans by OTLP/gRPC, again where the specification allows it (<https://opentelemetry.io/docs/specs/otlp/>, "Failures").
 
 use crate::telemetry::export::ExportSettings;
+use crate::telemetry::export::connector;
 use crate::telemetry::export::request::Request;
+use crate::telemetry::export::request::SizedCodec;
 use crate::tls::client::authorities;
-use bytes::Bytes;
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
 use hyper::header::HeaderValue;
@@ -13,7 +14,9 @@ use opentelemetry_otlp::OTEL_EXPORTER_OTLP_HEADERS;
 use opentelemetry_otlp::OTEL_EXPORTER_OTLP_TRACES_COMPRESSION;
 use opentelemetry_otlp::OTEL_EXPORTER_OTLP_TRACES_HEADERS;
 use percent_encoding::percent_decode_str;
+use prost::Message;
 use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Code;
@@ -24,7 +27,6 @@ use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 use tonic::transport::ClientTlsConfig;
 use tonic::transport::Endpoint;
-use tonic_prost::ProstCodec;
 use tonic_types::StatusExt;
 
 const METHOD: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
@@ -55,7 +57,8 @@ impl Client {
             let trusted = authorities(settings.ca_cert_file.as_deref())?;
             endpoint = endpoint.tls_config(ClientTlsConfig::new().trust_anchors(trusted.roots))?;
         }
-        let grpc = Grpc::new(endpoint.connect_lazy());
+        let is_local = settings.endpoint.starts_with("unix:");
+        let grpc = Grpc::new(if is_local { endpoint.connect_lazy() } else { connector::channel(&endpoint) });
         let compression = variable([OTEL_EXPORTER_OTLP_TRACES_COMPRESSION, OTEL_EXPORTER_OTLP_COMPRESSION]);
         let grpc = match compression.trim().to_ascii_lowercase().as_str() {
             "" | "none" => grpc,
@@ -78,7 +81,7 @@ impl Client {
     ///
     /// # Errors
     /// Why the last attempt has failed.
-    pub(super) async fn export(&mut self, spans: &[Bytes]) -> Result<(), String> {
+    pub(super) async fn export(&mut self, spans: &Arc<Vec<Vec<u8>>>) -> Result<(), String> {
         let (until, mut retries) = (Instant::now() + self.timeout, 0);
         loop {
             let attempt = tokio::time::timeout_at(until, self.attempt(spans)).await;
@@ -91,11 +94,11 @@ impl Client {
         }
     }
 
-    async fn attempt(&mut self, spans: &[Bytes]) -> Result<(), Status> {
+    async fn attempt(&mut self, spans: &Arc<Vec<Vec<u8>>>) -> Result<(), Status> {
         self.grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
         let mut request = tonic::Request::new(self.empty.with(spans));
         *request.metadata_mut() = self.headers.clone();
-        let codec = ProstCodec::<Request, ()>::default();
+        let codec = SizedCodec(request.get_ref().encoded_len());
         self.grpc.unary(request, PathAndQuery::from_static(METHOD), codec).await.map(drop)
     }
 }
