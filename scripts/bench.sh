@@ -25,7 +25,7 @@ Builds the node for release, and measures:
               group; beside Valkey; takes five minutes, and needs valkey-server and root
 
   latency     how long requests take at constant rates, and while keys expire, are evicted or deleted, a snapshot is taken, and more; beside
-              Valkey; takes about ten minutes, and needs valkey-server. With --own-work the longest wait without what the machine adds, which
+              Valkey; takes about ten minutes, and needs valkey-server. With --own-work the same without what the machine adds, which
               needs --pin, perf and root
 
   allocators  the node on other allocators: throughput, processor time, and, beside Valkey, memory for each key after keys were written, changed
@@ -108,8 +108,11 @@ case $what in
   --help | -h) usage; exit 0 ;;
   *) echo "bench.sh: say what to measure (see --help)" >&2; exit 2 ;;
 esac
-options=()
+options=() beside_client=() previous=
 for argument in "$@"; do
+  # Who takes the spans has no business on the server's processor.
+  [ "$previous" != --pin ] || beside_client=(taskset -c "${argument#*/}")
+  previous=$argument
   case $argument in
     --help | -h) usage; exit 0 ;;
     --smoke) options+=("${smoke[@]}") ;;
@@ -141,7 +144,7 @@ case $what in
 esac
 # A node builds spans only where somebody takes them. Instructions are counted of the thread for connections, which builds none.
 if [ "$what" != instructions ]; then
-  coproc sink { exec "$target/release/examples/span_sink"; }
+  coproc sink { exec ${beside_client[@]+"${beside_client[@]}"} "$target/release/examples/span_sink"; }
   # shellcheck disable=SC2064 # the process is the one that was started just now
   trap "kill $!" EXIT
   read -r OTEL_EXPORTER_OTLP_ENDPOINT <&"${sink[0]}"

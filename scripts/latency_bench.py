@@ -2,10 +2,11 @@
 """Measures how long requests take at constant rates, and while the server has other work, of a node and of Valkey on this machine in one run.
 
 The rates are far below what the servers can do: so what a request waits for is something else that the server does. All values are medians of rounds,
-in milliseconds. Latency counts from when a request was meant to be sent. --own-work tells the longest wait without what the machine adds to it.
+in milliseconds. Latency counts from when a request was meant to be sent. --own-work leaves out what the machine adds.
 """
 
 import itertools
+import math
 import pathlib
 import re
 import statistics
@@ -155,16 +156,28 @@ def under_load(chosen, server, rate, seconds, meanwhile=None):
     return {quantile: found[quantile] / 1000 for quantile in QUANTILES} | {"stolen": stolen_ms() - before}
 
 
+def undisturbed(chosen, server, rate, idlers):
+    """Milliseconds by quantile, of the requests that the machine has left alone."""
+    before = stolen_ms()
+    took, left_out = own_stalls.at_rate(server, KEYS, rate, 2, processors(chosen), idlers)
+    found = {quantile: took[round(share * (len(took) - 1))] for quantile, share in zip(QUANTILES, (0.5, 0.99, 0.999, 1))}
+    return found | {"left out, %": 100 * left_out, "stolen": stolen_ms() - before}
+
+
+def processors(chosen):
+    return [int(number) for number in chosen.pin.split("/")]
+
+
 def at_rates(chosen, commands, rates, folder, note):
     """The servers take turns by the second, so that both have the same machine as nearly as can be."""
     servers = {name: Server(name.lower(), command, folder / name, mode="snapshot_only") for name, command in commands.items()}
-    with race.ready(servers), race.awake():
+    with race.ready(servers), race.awake() as idlers:
         for server in servers.values():
             fill(server, KEYS)
         for number, (case, rate) in itertools.product(range(chosen.rate_rounds), rates.items()):
             for name in race.in_turn(servers, number):
                 with race.alone(servers[name], servers):
-                    note(case, name, under_load(chosen, servers[name], rate, 1))
+                    note(case, name, undisturbed(chosen, servers[name], rate, idlers) if chosen.own_work else under_load(chosen, servers[name], rate, 1))
 
 
 def during(chosen, name, command, event):
@@ -178,7 +191,7 @@ def during(chosen, name, command, event):
             with race.awake():
                 return under_load(chosen, server, chosen.rate, chosen.window, meanwhile)
         before = stolen_ms()
-        own, doing = own_stalls.longest(server, KEYS, chosen.window, meanwhile, [int(number) for number in chosen.pin.split("/")])
+        own, doing = own_stalls.longest(server, KEYS, chosen.window, meanwhile, processors(chosen))
         print(f"the longest wait was spent in {', '.join(doing)}", file=sys.stderr)
         return {"own": own, "stolen": stolen_ms() - before}
 
@@ -194,7 +207,7 @@ def table(samples, cases, what, columns):
     print(f"\n| {what} | | {' | '.join(columns.values())} |\n{'| --- ' * (2 + len(columns))}|")
     for case in cases:
         own, other = samples[case, "HyperCache"], samples[case, "Valkey"]
-        ratios = [{column: one[column] / base[column] for column in columns} for one, base in zip(own, other)]
+        ratios = [{column: one[column] / (base[column] or math.nan) for column in columns} for one, base in zip(own, other)]
         for name, rounds in (("Valkey", other), ("HyperCache", own), ("ratio", ratios)):
             print(f"| {case} | {name} | {' | '.join(race.spread([found[column] for found in rounds]) for column in columns)} |")
     stolen = [found["stolen"] for case in cases for name in ("HyperCache", "Valkey") for found in samples[case, name]]
@@ -217,17 +230,17 @@ def main():
     options = race.options(__doc__, loadgen=True, valkey=True, pins=True)
     options.add_argument("--rounds", type=int, default=3, help="of each thing that happens")
     options.add_argument("--rates", type=int, nargs="*", default=[1_000, 10_000, 30_000], help="requests a second")
-    options.add_argument("--rate-rounds", type=int, default=31, help="seconds for which each of them is measured")
+    options.add_argument("--rate-rounds", type=int, default=31, help="turns of a second for each of them, or of two with --own-work")
     options.add_argument("--rate", type=int, default=5_000, help="requests a second while something else happens")
     options.add_argument("--only", nargs="*", choices=EVENTS, default=EVENTS, help="of what else happens")
     options.add_argument("--window", type=int, default=6, help="seconds for which latencies are measured meanwhile")
     options.add_argument("--many", type=int, default=MANY, help="keys or fields that this is about")
-    options.add_argument("--own-work", action="store_true", help="of each wait only what is the server's doing; at no fixed rate; needs --pin, perf and root")
+    options.add_argument("--own-work", action="store_true", help="only what is the server's doing; what else happens does so at no fixed rate; needs --pin, perf and root")
     chosen = options.parse_args()
     if chosen.own_work and not re.fullmatch(r"\d+/\d+", chosen.pin or ""):
         options.error("--own-work needs --pin with one processor each, such as 0/1")
     commands = race.node_and_valkey(chosen)
-    rates = {f"{rate:,} a second": rate for rate in ([] if chosen.own_work else chosen.rates)}
+    rates = {f"{rate:,} a second": rate for rate in chosen.rates}
     events, samples = {event.replace("_", " "): event for event in chosen.only}, {}
 
     def note(case, name, found):
@@ -242,7 +255,7 @@ def main():
             note(case, name, during(chosen, name, commands[name], event))
     print(f"{race.machine()}; {chosen.rate_rounds} rounds of rates, {chosen.rounds} of {chosen.window} s of others; milliseconds: {race.SPREAD}")
     print("first answer after the start, without data:", ", ".join(f"{name} {took:.0f}" for name, took in started.items()))
-    table(samples, rates, "requests", QUANTILES)
+    table(samples, rates, "requests", QUANTILES | ({"left out, %": "left out, %"} if chosen.own_work else {}))
     table(samples, events, *(("while", OWN_WORK) if chosen.own_work else (f"{chosen.rate:,} a second, while", QUANTILES)))
     race.write(chosen, [{"case": case, "server": name, "milliseconds": found} for (case, name), found in samples.items()])
 

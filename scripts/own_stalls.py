@@ -1,22 +1,27 @@
-"""Finds the longest time for which a server keeps a request waiting by its own doing.
+"""Finds for how long a server keeps requests waiting by its own doing: the longest time, or all times at a fixed rate.
 
 On a shared machine the longest latency tells of the machine: its host and its kernel's own threads take a processor for milliseconds. So while a probe asks again
 and again, `perf` looks at the server's processor ten thousand times a second. Of each wait those looks count that find the server at work, or find nobody at work,
 as the server sleeps with a request before it. Those that find others do not, and there are none while the host has the processor.
+At a fixed rate those requests are left out that have met either.
 """
 
 import bisect
 import collections
 import concurrent.futures
 import contextlib
+import gc
 import itertools
+import math
 import os
+import random
 import signal
 import socket
 import struct
 import subprocess
 import time
 
+from resp_client import encoded
 from steady_load import key_prefix
 
 # Of socket(7): the system tells when a reply has arrived, however late the probe gets to see it.
@@ -25,27 +30,65 @@ TIMESPEC = struct.Struct("ll")
 # Seconds between two requests, and between two looks.
 PAUSE = 0.0001
 LOOK = 0.0001
+# Looks that are further apart, in seconds, tell that the host has had the processor.
+GAP = 2.5 * LOOK
+# A server that stands still finds so many requests waiting before the probe waits, too.
+CONNECTIONS = 200
 
 Look = collections.namedtuple("Look", "time process doing")
+
+
+def connected(port):
+    connection = socket.create_connection(("127.0.0.1", port))
+    connection.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
+    # With a timeout of Python's each call would be two.
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, TIMESPEC.pack(60, 0))
+    return connection
+
+
+def arrival(connection):
+    """When the next reply has come, in seconds since 1970."""
+    reply, told, *_ = connection.recvmsg(1024, 64)
+    if not reply.startswith((b"+OK", b"$64")):
+        raise RuntimeError(f"the probe was answered with {reply}")
+    # The system begins to note times a moment after it was asked to.
+    whole, nanoseconds = TIMESPEC.unpack(told[0][2]) if told else (time.time(), 0)
+    return whole + nanoseconds / 1e9
 
 
 def probe(port, keys, processor, done):
     """When each request was with the server and when its reply was back, in seconds since 1970; until the file `done` is there."""
     os.sched_setaffinity(0, {processor})
     waits = []
-    with socket.create_connection(("127.0.0.1", port), timeout=60) as connection:
-        connection.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
+    with connected(port) as connection:
         for number in itertools.takewhile(lambda _: not done.exists(), itertools.count()):
             connection.sendall(f"SET {key_prefix(keys)}{number % keys} {'x' * 64}\r\n".encode())
-            sent = time.time()
-            reply, told, *_ = connection.recvmsg(1024, socket.CMSG_SPACE(TIMESPEC.size))
-            if reply != b"+OK\r\n":
-                raise RuntimeError(f"the probe was answered with {reply}")
-            # The system begins to note times a moment after it was asked to.
-            whole, nanoseconds = TIMESPEC.unpack(told[0][2]) if told else (time.time(), 0)
-            waits.append((sent, whole + nanoseconds / 1e9))
+            waits.append((time.time(), arrival(connection)))
             time.sleep(PAUSE)
     return waits
+
+
+def steady_probe(port, keys, processor, rate, seconds):
+    """The same for reads and writes at random moments, so many a second, which do not wait for each other's replies. What it has missed while it was held up
+    itself is not made up for, and a request that it was held up in is left out."""
+    os.sched_setaffinity(0, {processor})
+    chance = random.Random(1)
+    key = lambda: f"{key_prefix(keys)}{chance.randrange(keys)}".encode()
+    requests = [(encoded(chance.choice(([b"GET", key()], [b"SET", key(), b"x" * 64]))), chance.expovariate(rate)) for _ in range(rate * seconds)]
+    gc.disable()
+    with contextlib.ExitStack() as stack:
+        connections = [stack.enter_context(connected(port)) for _ in range(CONNECTIONS)]
+        sent, back, due = [], [], time.time()
+        for connection, (request, pause) in zip(itertools.cycle(connections), requests):
+            if len(sent) >= CONNECTIONS:
+                back.append(arrival(connection))
+            due += pause
+            while (now := time.time()) < due:
+                pass
+            connection.send(request)
+            sent.append((now, time.time()))
+            due = max(due, now - GAP)
+    return [(began, came) for (began, ended), came in zip(sent, back) if ended - began < GAP]
 
 
 @contextlib.contextmanager
@@ -66,11 +109,38 @@ def watched(processor, beside, file):
         raise RuntimeError("perf has seen nothing")
 
 
+def processes():
+    """Those that there are now; who comes later is a server's child."""
+    return {int(name) for name in os.listdir("/proc") if name.isdigit()}
+
+
+def disturbances(looks, others):
+    """From when to when the host or `others` have had the processor, and for as long again, in which a server catches up; in order, and apart."""
+    found = []
+    for before, look in itertools.pairwise(looks):
+        if look.process in others or look.time - before.time > GAP:
+            begin, end = found.pop() if found and found[-1][1] >= before.time else (before.time, 0)
+            found.append((begin, max(end, look.time + LOOK) + look.time - before.time))
+    return found
+
+
+def at_rate(server, keys, rate, seconds, processors, idlers):
+    """Milliseconds that requests took, in order, after a second that is not measured; and the share of requests that was left out. `idlers`: processes that
+    only have a processor which nobody wants."""
+    others = processes() - {server.pid, *idlers}
+    with watched(*processors, server.folder / "perf.data") as looks, concurrent.futures.ProcessPoolExecutor(1) as pool:
+        waits = pool.submit(steady_probe, server.port, keys, processors[1], rate, 1 + seconds).result()[rate:]
+    # Before the first look and after the last nothing is known.
+    disturbed = [(0, looks[0].time), *disturbances(looks, others), (looks[-1].time, math.inf)]
+    begins = [begin for begin, _ in disturbed]
+    took = sorted(1000 * (back - sent) for sent, back in waits if disturbed[bisect.bisect(begins, back) - 1][1] < sent)
+    return took, 1 - len(took) / len(waits)
+
+
 def longest(server, keys, seconds, meanwhile, processors):
     """Milliseconds, and the functions that were seen most in them, while keys are written that `steady_load.fill` has written. `meanwhile` is called after a
     second, with a function that tells whether so many `seconds` more are yet to pass; the probe goes on until both are over. `processors`: the server's and the probe's."""
-    # Processes that come later are the server's children.
-    others = {int(name) for name in os.listdir("/proc") if name.isdigit()} - {server.pid}
+    others = processes() - {server.pid}
     with watched(*processors, server.folder / "perf.data") as looks, concurrent.futures.ProcessPoolExecutor(1) as pool:
         done, end = server.folder / "done", time.monotonic() + 1 + seconds
         probing = pool.submit(probe, server.port, keys, processors[1], done)

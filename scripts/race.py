@@ -226,11 +226,12 @@ def alone(server, servers):
 
 @contextlib.contextmanager
 def awake():
-    """No processor sleeps meanwhile: each has a loop that gives way to everybody. The host of a virtual machine may take milliseconds to wake one."""
-    loop = lambda processor: ["taskset", "-c", str(processor), "chrt", "--idle", "0", "sh", "-c", 'while [ -d "/proc/$PPID" ]; do :; done']
-    loops = [subprocess.Popen(loop(processor)) for processor in os.sched_getaffinity(0)]
+    """No processor sleeps meanwhile: each has a loop that gives way to everybody. The host of a virtual machine may take milliseconds to wake one. Gives the loops' ids."""
+    # Even in the idle class it gets a turn now and then, which would last until the next tick.
+    loop = [sys.executable, "-c", f"import os\nwhile os.getppid() == {os.getpid()}: os.sched_yield()"]
+    loops = [subprocess.Popen(["taskset", "-c", str(processor), "chrt", "--idle", "0", *loop]) for processor in os.sched_getaffinity(0)]
     try:
-        yield
+        yield [one.pid for one in loops]
     finally:
         for one in loops:
             one.kill()
