@@ -156,7 +156,7 @@ def under_load(chosen, server, rate, seconds, meanwhile=None):
     return {quantile: found[quantile] / 1000 for quantile in QUANTILES} | {"stolen": stolen_ms() - before}
 
 
-def undisturbed(chosen, server, rate, idlers):
+def without_the_machine(chosen, server, rate, idlers):
     """Milliseconds by quantile, of the requests that the machine has left alone."""
     before = stolen_ms()
     took, left_out = own_stalls.at_rate(server, KEYS, rate, 2, processors(chosen), idlers)
@@ -177,7 +177,7 @@ def at_rates(chosen, commands, rates, folder, note):
         for number, (case, rate) in itertools.product(range(chosen.rate_rounds), rates.items()):
             for name in race.in_turn(servers, number):
                 with race.alone(servers[name], servers):
-                    note(case, name, undisturbed(chosen, servers[name], rate, idlers) if chosen.own_work else under_load(chosen, servers[name], rate, 1))
+                    note(case, name, without_the_machine(chosen, servers[name], rate, idlers) if chosen.own_work else under_load(chosen, servers[name], rate, 1))
 
 
 def during(chosen, name, command, event):

@@ -3,7 +3,7 @@
 On a shared machine the longest latency tells of the machine: its host and its kernel's own threads take a processor for milliseconds. So while a probe asks again
 and again, `perf` looks at the server's processor ten thousand times a second. Of each wait those looks count that find the server at work, or find nobody at work,
 as the server sleeps with a request before it. Those that find others do not, and there are none while the host has the processor.
-At a fixed rate those requests are left out that have met either.
+At a fixed rate those requests are left out that have met either, or have stood in a queue behind one that has.
 """
 
 import bisect
@@ -114,14 +114,17 @@ def processes():
     return {int(name) for name in os.listdir("/proc") if name.isdigit()}
 
 
-def disturbances(looks, others):
-    """From when to when the host or `others` have had the processor, and for as long again, in which a server catches up; in order, and apart."""
-    found = []
-    for before, look in itertools.pairwise(looks):
-        if look.process in others or look.time - before.time > GAP:
-            begin, end = found.pop() if found and found[-1][1] >= before.time else (before.time, 0)
-            found.append((begin, max(end, look.time + LOOK) + look.time - before.time))
-    return found
+def undisturbed(waits, looks, others):
+    """Those of the waits, in the order in which they began, that have met neither the host nor `others` on the processor, nor a queue that these have left."""
+    taken = [(before.time, look.time + LOOK) for before, look in itertools.pairwise(looks) if look.process in others or look.time - before.time > GAP]
+    # Before the first look and after the last nothing is known.
+    begins, ends = zip((0, looks[0].time), *taken, (looks[-1].time, math.inf))
+    queued_until = 0
+    for sent, back in waits:
+        if sent < max(queued_until, ends[bisect.bisect(begins, back) - 1]):
+            queued_until = max(queued_until, back)
+        else:
+            yield sent, back
 
 
 def at_rate(server, keys, rate, seconds, processors, idlers):
@@ -130,10 +133,7 @@ def at_rate(server, keys, rate, seconds, processors, idlers):
     others = processes() - {server.pid, *idlers}
     with watched(*processors, server.folder / "perf.data") as looks, concurrent.futures.ProcessPoolExecutor(1) as pool:
         waits = pool.submit(steady_probe, server.port, keys, processors[1], rate, 1 + seconds).result()[rate:]
-    # Before the first look and after the last nothing is known.
-    disturbed = [(0, looks[0].time), *disturbances(looks, others), (looks[-1].time, math.inf)]
-    begins = [begin for begin, _ in disturbed]
-    took = sorted(1000 * (back - sent) for sent, back in waits if disturbed[bisect.bisect(begins, back) - 1][1] < sent)
+    took = sorted(1000 * (back - sent) for sent, back in undisturbed(waits, looks, others))
     return took, 1 - len(took) / len(waits)
 
 
