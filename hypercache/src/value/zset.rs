@@ -206,6 +206,21 @@ impl ZSet {
         }
     }
 
+    /// The pairs with these scores that `make` makes something of, in order, each with that.
+    pub fn sift<T>(
+        &self,
+        scores: std::ops::Range<f64>,
+        make: impl Fn(f64) -> Option<T> + Copy,
+    ) -> impl Iterator<Item = (Pair<'_>, T)> {
+        let (packed, large) = match &self.0 {
+            Form::Packed(packed) => (Some(packed.iter()), None),
+            Form::Large(large) => (None, Some(large.sift(scores.clone(), make))),
+        };
+        let within = packed.into_iter().flatten().take_while(move |pair| pair.score < scores.end);
+        let within = within.filter(move |pair| pair.score >= scores.start);
+        within.filter_map(move |pair| Some((pair, make(pair.score)?))).chain(large.into_iter().flatten())
+    }
+
     /// All pairs in order.
     pub fn iter(&self) -> Pairs<'_> {
         self.range(0..self.len())

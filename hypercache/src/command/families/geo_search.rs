@@ -291,14 +291,12 @@ impl<'a> Query<'a> {
     /// Members within the shape, in the order in which they are told.
     fn find<'z>(&self, zset: &'z ZSet) -> Vec<Found<'z>> {
         let Some(shape) = self.shape() else { return Vec::new() };
-        let pairs = shape.scores().into_iter().flat_map(|(first, end)| {
-            let rank = |limit: f64| zset.rank_by_score(|score| score < limit);
-            zset.range(rank(first)..rank(end))
-        });
-        let within = pairs.filter_map(|pair| {
-            let place = Place::of_score(pair.score);
-            shape.distance(place).map(|distance| Found { pair, place, distance })
-        });
+        let inside = |score| {
+            let place = Place::of_score(score);
+            Some((place, shape.distance(place)?))
+        };
+        let within = shape.scores().into_iter().flat_map(|(first, end)| zset.sift(first..end, inside));
+        let within = within.map(|(pair, (place, distance))| Found { pair, place, distance });
         let wanted = self.count.unwrap_or(usize::MAX);
         let mut found: Vec<_> = within.take(if self.any { wanted } else { usize::MAX }).collect();
         // The nearest are meant where only some are wanted.

@@ -113,6 +113,17 @@ impl Large {
         Range { large: self, ranks, leaf: &[], leaf_start: 0 }
     }
 
+    /// See `ZSet::sift`. Scores are in the tree, and so the record of a pair that is passed over is not read.
+    pub(super) fn sift<T>(
+        &self,
+        scores: std::ops::Range<f64>,
+        make: impl Fn(f64) -> Option<T>,
+    ) -> impl Iterator<Item = (Pair<'_>, T)> {
+        let entries = self.range(self.rank_by_score(|score| score < scores.start)..self.len()).entries();
+        let within = entries.take_while(move |entry| entry.score() < scores.end);
+        within.filter_map(move |entry| make(entry.score()).map(|made| (self.pair(entry.slot), made)))
+    }
+
     fn pair(&self, slot: u32) -> Pair<'_> {
         pair(self.records.get(self.records.nth(slot as usize)))
     }
@@ -155,11 +166,19 @@ pub struct Range<'a> {
 }
 
 impl<'a> Range<'a> {
+    fn entries(mut self) -> impl Iterator<Item = Entry> {
+        self.ranks.clone().map(move |rank| self.entry(rank))
+    }
+
     fn at(&mut self, rank: usize) -> Pair<'a> {
+        self.large.pair(self.entry(rank).slot)
+    }
+
+    fn entry(&mut self, rank: usize) -> Entry {
         if rank.checked_sub(self.leaf_start).is_none_or(|within| within >= self.leaf.len()) {
             (self.leaf, self.leaf_start) = self.large.tree.leaf(rank);
         }
-        self.large.pair(self.leaf[rank - self.leaf_start].slot)
+        self.leaf[rank - self.leaf_start]
     }
 }
 

@@ -115,6 +115,11 @@ fn check(zset: &ZSet, model: &Model, bound: f64) {
         zset.rank_by_score(|score| score <= bound),
         model.iter().filter(|pair| pair.0 <= bound).count()
     );
+    let (scores, doubled) = (bound..bound + 5.0, |score: f64| (score != bound + 1.0).then_some(2.0 * score));
+    let within = model.iter().filter(|pair| scores.contains(&pair.0));
+    let wanted: Vec<_> = within.filter_map(|(score, member)| Some((&member[..], doubled(*score)?))).collect();
+    let sifted: Vec<_> = zset.sift(scores, doubled).map(|(pair, made)| (pair.member, made)).collect();
+    assert_eq!(sifted, wanted);
     if let Form::Large(large) = &zset.0 {
         large.check();
     }
