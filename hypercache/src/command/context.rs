@@ -23,6 +23,7 @@ pub use aside::Aside;
 pub use effects::Effects;
 pub use effects::Garbage;
 pub use events::EventClass;
+pub use locks::Hashes;
 pub use locks::Locks;
 pub use locks::Place;
 pub use locks::Places;

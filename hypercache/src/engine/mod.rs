@@ -46,7 +46,6 @@ pub use observed::Observed;
 pub use session::Session;
 
 use std::hint::cold_path;
-use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
@@ -56,6 +55,7 @@ use crate::command::Context;
 use crate::command::ReplyError;
 use crate::command::context::Aside;
 use crate::command::context::Effects;
+use crate::command::context::Hashes;
 use crate::command::context::Locks;
 use crate::command::context::Place;
 use crate::command::context::Places;
@@ -256,11 +256,7 @@ impl Engine {
         let writes = call.command.spec.flags.has(Flags::WRITE);
         let has_them = match only_key(call.command, call.args) {
             Some(key) => locks.try_only(store, key),
-            None => {
-                let pair =
-                    call.command.pair_of_keys(call.args).filter(|_| call.command.spec.other_store.is_none());
-                pair.is_some_and(|keys| locks.try_pair(store, keys))
-            }
+            None => self.only_pair(call).is_some_and(|keys| locks.try_pair(store, keys)),
         };
         if has_them && self.serves_nobody(writes) && locks.are_current(&self.registry) {
             return Ok(());
@@ -269,6 +265,13 @@ impl Engine {
         *locks = Locks::default();
         *locks = self.wait_for_locks(call, session, writes)?;
         Ok(())
+    }
+
+    /// The keys of a data command that touches two in the selected store and nothing else.
+    fn only_pair<'k>(&self, call: &Call<'k>) -> Option<[&'k [u8]; 2]> {
+        let stays =
+            || call.command.spec.other_store.is_none_or(|plan| plan(call.args, &self.registry) == Ok(None));
+        call.command.pair_of_keys(call.args).filter(|_| stays())
     }
 
     #[inline(never)]
@@ -326,10 +329,10 @@ impl Engine {
         locks: &mut Locks<'a>,
         reply: &mut ReplyWriter,
     ) -> Result<(Execution, Option<Wait>), ReplyError> {
-        let hash = self.take_only_hash(locks);
+        let hashes = self.take_hashes(locks);
         let store = self.admit(call, caller, locks)?;
         let mut context = Context::with_locks(stamp, &self.registry, store, std::mem::take(locks));
-        introduce(&mut context, (call, hash), caller, manner);
+        introduce(&mut context, (call, hashes), caller, manner);
         let outcome = self.run(call, caller, &mut context, reply);
         let effects = *context.effects();
         *locks = context.into_locks();
@@ -358,11 +361,11 @@ impl Engine {
         }
     }
 
-    /// The hash of the only key of the command that runs next under these locks, if it is known. Keys may be hashed in another way once stores
-    /// have changed.
+    /// What is known of the hashes of the command that runs next under these locks. Keys may be hashed in another way once stores have changed.
     #[inline]
-    fn take_only_hash(&self, locks: &mut Locks<'_>) -> Option<NonZeroU64> {
-        locks.only_hash.take().filter(|_| locks.are_current(&self.registry))
+    fn take_hashes(&self, locks: &mut Locks<'_>) -> Hashes {
+        let hashes = std::mem::take(&mut locks.hashes);
+        if locks.are_current(&self.registry) { hashes } else { Hashes::default() }
     }
 
     /// The store in which a command is to run under these locks, unless something is in its way.
@@ -486,15 +489,15 @@ impl Engine {
 #[inline(always)]
 fn introduce(
     context: &mut Context<'_>,
-    (call, hash): (&Call<'_>, Option<NonZeroU64>),
+    (call, hashes): (&Call<'_>, Hashes),
     caller: &Caller<'_>,
     manner: Manner,
 ) {
     let command = call.command;
-    if let Some(hash) = hash {
+    if let [Some(hash), None] = hashes {
         context.know(&call.args[1], hash.get());
     } else if let Some(keys) = command.pair_of_keys(call.args) {
-        context.know_pair(keys);
+        context.know_pair(keys, hashes);
     }
     context.insist_on(caller.store);
     // `TOUCH` is for nothing but the trace.
@@ -536,11 +539,11 @@ impl Executor for Engine {
         let lock_wait_ns = self.note_lock_wait(context.locks());
         let manner = if session.may_wait() { Manner::MayWait } else { Manner::AtOnce };
         let caller = session.caller();
-        let hash = self.take_only_hash(context.locks());
+        let hashes = self.take_hashes(context.locks());
         self.admit(call, &caller, context.locks())?;
         let flushing = empties_stores(call.command).then(|| operation::STORE_FLUSH.start());
         context.begin();
-        introduce(&mut context, (call, hash), &caller, manner);
+        introduce(&mut context, (call, hashes), &caller, manner);
         let outcome = self.run(call, &caller, &mut context, reply);
         if let Some(flushing) = flushing {
             cold_path();

@@ -387,7 +387,7 @@ impl<'a> Actor<'a, '_, '_> {
         if let Reach::Keys(places) = &reach
             && call.command.has_one_key(call.args)
         {
-            locks.only_hash = places.first().and_then(|place| NonZeroU64::new(place.hash));
+            locks.hashes[0] = places.first().and_then(|place| NonZeroU64::new(place.hash));
         }
         let outcome = engine.run_locked(call, self.session, &mut locks, reply);
         self.dispatch.note_read(self.session);

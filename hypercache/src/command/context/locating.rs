@@ -1,6 +1,9 @@
 //! Finds the hash of a key and the lock of its shard, which a command asks for several times.
 
+use std::num::NonZeroU64;
+
 use crate::command::Context;
+use crate::command::context::Hashes;
 use crate::keyspace::key::HashedKey;
 
 /// What is known of the command's keys in the selected store.
@@ -39,11 +42,13 @@ impl Context<'_> {
     }
 
     /// Finds out once where two of the arguments lie that are keys in the selected store. The locks stay the same until the command has ended.
-    pub fn know_pair(&mut self, keys: [&[u8]; 2]) {
-        let [one, other] = keys.map(|key| {
-            let hash = self.store.keyspace().hashed(key).hash;
-            self.lock_of(self.store.index(), self.store.keyspace().shard_of(hash))
-                .map(|at| (Argument::new(key, hash), at))
+    pub fn know_pair(&mut self, keys: [&[u8]; 2], hashes: Hashes) {
+        let keyspace = self.store.keyspace();
+        let [one, other] = [0, 1].map(|which| {
+            let key = keys[which];
+            let hash = hashes[which].map_or_else(|| keyspace.hashed(key).hash, NonZeroU64::get);
+            let at = self.locks.position((self.store.index(), keyspace.shard_of(hash))).ok()?;
+            Some((Argument::new(key, hash), at))
         });
         self.known = one.zip(other).map_or(Known::Nothing, |pair| Known::Pair(pair.into()));
     }
@@ -83,14 +88,7 @@ impl Context<'_> {
             self.registry.get(store).expect("a locked store exists").keyspace()
         };
         let hashed = hash.map_or_else(|| keyspace.hashed(key), |hash| HashedKey { bytes: key, hash });
-        let found = self.lock_of(store, keyspace.shard_of(hashed.hash));
+        let found = self.locks.position((store, keyspace.shard_of(hashed.hash)));
         (hashed, found.expect("a handler touches only the keys that its spec names"))
-    }
-
-    fn lock_of(&self, store: usize, shard: usize) -> Option<usize> {
-        match self.locks.held.as_slice() {
-            [only] => (only.store() == store && only.shard() == shard).then_some(0),
-            locks => locks.binary_search_by_key(&(store, shard), |lock| (lock.store(), lock.shard())).ok(),
-        }
     }
 }

@@ -32,12 +32,14 @@ pub struct Locks<'a> {
     epoch: u64,
     /// How long they were waited for, in nanoseconds.
     pub waited_ns: u64,
-    /// The hash of the key for which they were taken, where it is the only one; for the command that runs next. A key whose hash
-    /// is 0 is hashed again.
-    pub only_hash: Option<NonZeroU64>,
+    /// The hashes of the keys for which they were taken; for the command that runs next.
+    pub hashes: Hashes,
     /// Keys that were changed under them, each with the client that did it: what is yet to be told of them all together.
     pub changes: Vec<(Box<[u8]>, u64)>,
 }
+
+/// The hashes of a command's first key and its second, as far as they are known. A key whose hash is 0 is hashed again.
+pub type Hashes = [Option<NonZeroU64>; 2];
 
 /// Where a key belongs.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -178,20 +180,22 @@ impl<'a> Locks<'a> {
         let Place { shard, hash, .. } = Place::within(store, key);
         let Some(data) = store.keyspace().try_lock_for(shard, Duration::ZERO) else { return false };
         self.held.push(Lock::new(store.index(), shard, data));
-        self.only_hash = NonZeroU64::new(hash);
+        self.hashes[0] = NonZeroU64::new(hash);
         true
     }
 
     /// The same for two keys. Where it has not, it may hold one of the shards.
     pub fn try_pair(&mut self, store: &'a Store, keys: [&[u8]; 2]) -> bool {
         debug_assert!(self.is_empty(), "locks are taken in order");
-        let [one, other] = keys.map(|key| Place::within(store, key).shard);
+        let places = keys.map(|key| Place::within(store, key));
+        let [one, other] = places.map(|place| place.shard);
         let shards = &[one.min(other), one.max(other)][usize::from(one == other)..];
         self.held = SmallVec::with_capacity(shards.len());
         for &shard in shards {
             let Some(data) = store.keyspace().try_lock_for(shard, Duration::ZERO) else { return false };
             self.held.push(Lock::new(store.index(), shard, data));
         }
+        self.hashes = places.map(|place| NonZeroU64::new(place.hash));
         true
     }
 
@@ -348,7 +352,8 @@ impl<'a> Locks<'a> {
         });
     }
 
-    fn position(&self, wanted: (usize, usize)) -> Result<usize, usize> {
+    /// The number of the lock on a shard of a store, or where it would stand.
+    pub(super) fn position(&self, wanted: (usize, usize)) -> Result<usize, usize> {
         self.held.binary_search_by_key(&wanted, |lock| (lock.store(), lock.shard()))
     }
 

@@ -74,10 +74,10 @@ pub const COMMANDS: &[Spec] = &[
 
 const SAME_OBJECT: ReplyError = ReplyError::err("source and destination objects are the same");
 
-/// The index of the store that `argument` tells by index or by name; `unreadable` where it can be neither.
 /// What follows the name of `FLUSHDB` where one partition is meant.
 const PARTITION: &str = "PARTITION";
 
+/// The index of the store that `argument` tells by index or by name; `unreadable` where it can be neither.
 fn store_index(argument: &[u8], registry: &Registry, unreadable: ReplyError) -> Result<usize, ReplyError> {
     match registry.find(argument) {
         Some(store) => Ok(store.index()),
@@ -118,7 +118,7 @@ fn copy(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     let options = CopyOptions::parse(args, cx.registry())?;
     let here = cx.store().index();
     let there = options.store.unwrap_or(here);
-    if !cx.covers(there, destination) {
+    if there != here && !cx.covers(there, destination) {
         return Err(error::DB_OUT_OF_RANGE);
     }
     if there == here && source == destination {
