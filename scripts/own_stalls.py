@@ -46,10 +46,10 @@ def connected(port):
     return connection
 
 
-def arrival(connection):
-    """When the next reply has come, in seconds since 1970."""
+def arrival(connection, *expected):
+    """When the next reply has come, in seconds since 1970. It is to begin with one of `expected`."""
     reply, told, *_ = connection.recvmsg(1024, 64)
-    if not reply.startswith((b"+OK", b"$64")):
+    if not reply.startswith(expected):
         raise RuntimeError(f"the probe was answered with {reply}")
     # The system begins to note times a moment after it was asked to.
     whole, nanoseconds = TIMESPEC.unpack(told[0][2]) if told else (time.time(), 0)
@@ -63,7 +63,7 @@ def probe(port, keys, processor, done):
     with connected(port) as connection:
         for number in itertools.takewhile(lambda _: not done.exists(), itertools.count()):
             connection.sendall(f"SET {key_prefix(keys)}{number % keys} {'x' * 64}\r\n".encode())
-            waits.append((time.time(), arrival(connection)))
+            waits.append((time.time(), arrival(connection, b"+OK")))
             time.sleep(PAUSE)
     return waits
 
@@ -81,7 +81,7 @@ def steady_probe(port, keys, processor, rate, seconds):
         sent, back, due = [], [], time.time()
         for connection, (request, pause) in zip(itertools.cycle(connections), requests):
             if len(sent) >= CONNECTIONS:
-                back.append(arrival(connection))
+                back.append(arrival(connection, b"+OK", b"$64"))
             due += pause
             while (now := time.time()) < due:
                 pass

@@ -3,6 +3,7 @@
 use mlua::Result;
 use mlua::Value;
 
+use crate::command::error::REPLY_TOO_LONG;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::script::library::NESTING_MAX;
@@ -158,7 +159,7 @@ pub fn from_lua(value: Item<'_>, spoken: Protocol, reply: &mut ReplyWriter) -> R
 fn write(value: Item<'_>, spoken: Protocol, depth: usize, reply: &mut ReplyWriter) -> Result<()> {
     // A table that holds itself twice has no end.
     if reply.is_full() {
-        return Err(mlua::Error::runtime("the reply is too long"));
+        return Err(mlua::Error::runtime(REPLY_TOO_LONG.text));
     }
     if depth > NESTING_MAX {
         reply.error("ERR", "reached lua stack limit");
