@@ -17,28 +17,38 @@ const PROBE_BYTES: usize = 64 << 10;
 /// What all arenas together have in the caches of threads; 4096 is `MALLCTL_ARENAS_ALL`.
 const THREAD_CACHES: &str = "stats.arenas.4096.tcache_bytes\0";
 
-/// Bytes the allocator holds, by state; nothing if the process does not run on jemalloc.
-pub fn states() -> Vec<(&'static str, u64)> {
-    if !is_jemalloc() || epoch::advance().is_err() {
-        return Vec::new();
-    }
-    let states = [
-        ("allocated", stats::allocated::read()),
-        ("active", stats::active::read()),
-        ("resident", stats::resident::read()),
-        ("retained", stats::retained::read()),
-        ("metadata", stats::metadata::read()),
-        ("mapped", stats::mapped::read()),
-        // Part of what is allocated: freed, but kept by a thread for itself.
-        ("thread_caches", Access::read(THREAD_CACHES.name())),
-    ];
-    states.into_iter().filter_map(|(state, bytes)| Some((state, bytes.ok()? as u64))).collect()
-}
+/// Bytes that the allocator has held at one moment, by state.
+#[derive(Debug, Default)]
+pub struct States(Vec<(&'static str, u64)>);
 
-/// Looks up one of the `states`, as they are now; none where there is no such state.
-pub fn by_state() -> impl Fn(&str) -> Option<u64> {
-    let states = states();
-    move |wanted| states.iter().find(|(state, _)| *state == wanted).map(|(_, bytes)| *bytes)
+impl States {
+    /// Asks the allocator; there are none if the process does not run on jemalloc.
+    pub fn read() -> Self {
+        if !is_jemalloc() || epoch::advance().is_err() {
+            return Self::default();
+        }
+        let states = [
+            ("allocated", stats::allocated::read()),
+            ("active", stats::active::read()),
+            ("resident", stats::resident::read()),
+            ("retained", stats::retained::read()),
+            ("metadata", stats::metadata::read()),
+            ("mapped", stats::mapped::read()),
+            // Part of what is allocated: freed, but kept by a thread for itself.
+            ("thread_caches", Access::read(THREAD_CACHES.name())),
+        ];
+        Self(states.into_iter().filter_map(|(state, bytes)| Some((state, bytes.ok()? as u64))).collect())
+    }
+
+    /// Bytes in one state; none where there is no such state.
+    pub fn of(&self, wanted: &str) -> Option<u64> {
+        self.0.iter().find(|(state, _)| *state == wanted).map(|(_, bytes)| *bytes)
+    }
+
+    /// Each state with its bytes.
+    pub fn all(self) -> Vec<(&'static str, u64)> {
+        self.0
+    }
 }
 
 /// Has the allocator return all memory that it keeps unused to the system; whether it could.

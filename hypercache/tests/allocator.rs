@@ -8,7 +8,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Bytes of the pages that something lies in.
 fn active() -> u64 {
-    allocator::by_state()("active").expect("jemalloc tells it")
+    allocator::States::read().of("active").expect("jemalloc tells it")
 }
 
 /// Pieces of this size from two threads, which have their memory from arenas of their own, of which three of four are gone.

@@ -90,9 +90,9 @@ pub struct Areas {
 }
 
 impl Areas {
-    fn with(mut self, state: impl Fn(&str) -> Option<u64>) -> Self {
-        self.bytes[Area::ThreadCaches as usize] = state("thread_caches").unwrap_or(0);
-        Self { allocated: state("allocated"), ..self }
+    fn with(mut self, states: &allocator::States) -> Self {
+        self.bytes[Area::ThreadCaches as usize] = states.of("thread_caches").unwrap_or(0);
+        Self { allocated: states.of("allocated"), ..self }
     }
 
     /// Bytes of an area.
@@ -121,7 +121,8 @@ impl Areas {
 /// What the allocator and the system have told at one moment.
 #[derive(Debug)]
 pub struct Reading {
-    states: Vec<(&'static str, u64)>,
+    /// What the allocator holds.
+    pub states: allocator::States,
     /// Resident bytes of the process; none: the system does not tell.
     pub resident: Option<u64>,
     taken: Instant,
@@ -130,11 +131,6 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// Bytes in one of `allocator::states`.
-    pub fn of(&self, state: &str) -> Option<u64> {
-        self.states.iter().find(|(known, _)| *known == state).map(|(_, bytes)| *bytes)
-    }
-
     /// Whether another would tell about the same, now that the areas hold so many bytes.
     fn still_holds(&self, now: Instant, held: u64) -> bool {
         now.saturating_duration_since(self.taken) < READING_AGE_MAX
@@ -194,7 +190,7 @@ impl Accounting {
     /// The areas now. Takes time in proportion to the numbers of shards and threads, and no lock that a command waits for
     /// long.
     pub fn read(&self) -> Areas {
-        self.held().with(allocator::by_state())
+        self.held().with(&allocator::States::read())
     }
 
     /// The same for `INFO`, which many clients send as they connect: to ask the allocator takes the locks of all its arenas, and so what it has told
@@ -205,14 +201,14 @@ impl Accounting {
         let known = self.recent.lock().clone().filter(|reading| reading.still_holds(now, held));
         let reading = known.unwrap_or_else(|| {
             let reading = Reading {
-                states: allocator::states(),
+                states: allocator::States::read(),
                 resident: process::resident_bytes(),
                 taken: now,
                 held,
             };
             Arc::clone(self.recent.lock().insert(Arc::new(reading)))
         });
-        (areas.with(|state| reading.of(state)), reading)
+        (areas.with(&reading.states), reading)
     }
 
     /// The areas without what only the allocator knows.
@@ -252,7 +248,7 @@ mod tests {
     #[test]
     fn a_reading_holds_until_time_has_passed_or_memory_has_come_or_gone() {
         let (taken, held) = (Instant::now(), 1 << 30);
-        let reading = Reading { states: Vec::new(), resident: None, taken, held };
+        let reading = Reading { states: allocator::States::default(), resident: None, taken, held };
         assert!(reading.still_holds(taken + READING_AGE_MAX / 2, held + 100));
         assert!(!reading.still_holds(taken + READING_AGE_MAX, held));
         assert!(

@@ -28,7 +28,7 @@ pub async fn node(place: Place) -> Result<Json<Value>, Problem> {
     let state = &place.state;
     let totals = state.telemetry.meters().totals();
     let areas = state.accounting.read();
-    let allocator: Map<_, _> = allocator::states().into_iter().map(by_name).collect();
+    let allocator: Map<_, _> = allocator::States::read().all().into_iter().map(by_name).collect();
     Ok(Json(json!({
         "node": state.node,
         "version": VERSION,

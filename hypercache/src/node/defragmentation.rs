@@ -81,8 +81,8 @@ struct Heap {
 
 impl Heap {
     fn now() -> Self {
-        let states = allocator::by_state();
-        let of = |state| states(state).unwrap_or(0);
+        let states = allocator::States::read();
+        let of = |state| states.of(state).unwrap_or(0);
         Self { allocated: of("allocated"), idle: of("active").saturating_sub(of("allocated")) }
     }
 }

@@ -199,7 +199,7 @@ impl Page {
                 self.sample(info, &[], value);
             }
         }
-        let states = allocator::states();
+        let states = allocator::States::read().all();
         if !states.is_empty() {
             self.family(catalogue::ALLOCATOR_BYTES.info());
             for (state, bytes) in states {

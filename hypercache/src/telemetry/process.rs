@@ -110,12 +110,12 @@ pub struct MemoryUsage {
 /// Reads it; none on a system that does not tell. Takes some tens of microseconds.
 pub fn memory() -> Option<MemoryUsage> {
     let resident_bytes = resident_bytes()?;
-    let of = allocator::by_state();
-    let in_use = of("active").unwrap_or(0) + of("metadata").unwrap_or(0);
+    let states = allocator::States::read();
+    let in_use = states.of("active").unwrap_or(0) + states.of("metadata").unwrap_or(0);
     Some(MemoryUsage {
         resident_bytes,
-        allocated_bytes: of("allocated").unwrap_or(resident_bytes),
-        unused_bytes: of("resident").map_or(0, |resident| resident.saturating_sub(in_use)),
+        allocated_bytes: states.of("allocated").unwrap_or(resident_bytes),
+        unused_bytes: states.of("resident").map_or(0, |resident| resident.saturating_sub(in_use)),
     })
 }
 

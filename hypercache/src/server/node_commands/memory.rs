@@ -153,7 +153,7 @@ fn diagnosis(memory: &Memory, peak: u64, bytes_per_client: u64, level: Level) ->
 
 /// `MEMORY MALLOC-STATS`.
 pub fn malloc_stats(reply: &mut ReplyWriter) {
-    let states = allocator::states();
+    let states = allocator::States::read().all();
     if states.is_empty() {
         return reply.bulk("Stats not supported for the current allocator");
     }

@@ -27,12 +27,12 @@ pub struct Memory {
 impl Memory {
     /// Asks the allocator and the system.
     pub fn read() -> Self {
-        Self::told_by(allocator::by_state(), process::resident_bytes())
+        Self::told_by(&allocator::States::read(), process::resident_bytes())
     }
 
-    fn told_by(states: impl Fn(&str) -> Option<u64>, resident: Option<u64>) -> Self {
+    fn told_by(states: &allocator::States, resident: Option<u64>) -> Self {
         let resident = resident.unwrap_or(0);
-        let of = |state| states(state).unwrap_or(resident);
+        let of = |state| states.of(state).unwrap_or(resident);
         Self { used: of("allocated"), active: of("active"), resident_in_allocator: of("resident"), resident }
     }
 
@@ -67,7 +67,7 @@ impl Memory {
 pub fn memory(facts: &Facts<'_>, page: &mut Page) {
     let node = facts.node;
     let (areas, reading) = node.accounting.read_recent();
-    let memory = Memory::told_by(|state| reading.of(state), reading.resident);
+    let memory = Memory::told_by(&reading.states, reading.resident);
     let peak = node.statistics.memory_peak(memory.used);
     let dataset = node.registry.used_bytes().min(memory.used);
     let limit = node.registry.limit_bytes();
