@@ -1,5 +1,7 @@
 //! Registers of several HyperLogLogs brought together, kept densely.
 
+use std::borrow::Cow;
+
 use crate::value::hyperloglog::Encoding;
 use crate::value::hyperloglog::Fault;
 use crate::value::hyperloglog::HEADER_BYTES;
@@ -17,7 +19,7 @@ static NONE: [u8; dense::BYTES] = [0; dense::BYTES];
 
 /// The registers, each the highest of those brought together.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Registers(Vec<u8>);
+pub struct Registers(Cow<'static, [u8]>);
 
 impl Default for Registers {
     fn default() -> Self {
@@ -28,7 +30,7 @@ impl Default for Registers {
 impl Registers {
     /// Those of no element.
     pub fn new() -> Self {
-        Self(vec![0; dense::BYTES])
+        Self(Cow::Borrowed(&NONE))
     }
 
     /// Those of one HyperLogLog; an error where it is none, or damaged.
@@ -41,10 +43,12 @@ impl Registers {
     /// Takes in those of one more; nothing is taken in where it is none, or damaged.
     pub fn merge(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         match (check(bytes)?, &bytes[HEADER_BYTES..]) {
-            // The first of several; of others this is soon found out.
-            (Encoding::Dense, registers) if self.0 == NONE => self.0.copy_from_slice(registers),
-            (Encoding::Dense, registers) => dense::merge(&mut self.0, registers),
-            (Encoding::Sparse, runs) => dense::merge_sparse(&mut self.0, runs),
+            // The first of several.
+            (Encoding::Dense, registers) if matches!(self.0, Cow::Borrowed(_)) => {
+                self.0 = registers.to_vec().into()
+            }
+            (Encoding::Dense, registers) => dense::merge(self.0.to_mut(), registers),
+            (Encoding::Sparse, runs) => dense::merge_sparse(self.0.to_mut(), runs),
         }
         Ok(())
     }
