@@ -46,6 +46,7 @@ pub use observed::Observed;
 pub use session::Session;
 
 use std::hint::cold_path;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
@@ -329,8 +330,11 @@ impl Engine {
         locks: &mut Locks<'a>,
         reply: &mut ReplyWriter,
     ) -> Result<(Execution, Option<Wait>), ReplyError> {
-        let hashes = self.take_hashes(locks);
+        let mut hashes = self.take_hashes(locks);
         let store = self.admit(call, caller, locks)?;
+        if let (None, Some(key)) = (hashes[0], only_key(call.command, call.args)) {
+            hashes[0] = NonZeroU64::new(store.keyspace().hashed(key).hash);
+        }
         let mut context = Context::with_locks(stamp, &self.registry, store, std::mem::take(locks));
         introduce(&mut context, (call, hashes), caller, manner);
         let outcome = self.run(call, caller, &mut context, reply);
