@@ -1,8 +1,15 @@
 //! Objects in the order of their last use, with the bytes of those used after each: a Fenwick tree (Fenwick 1994) over places
-//! that are given out in ascending order. When all are given out, those still in use close ranks.
+//! that are given out in ascending order. When few are left, those still in use close ranks, some for each place that is given out:
+//! a request waits meanwhile.
+
+use std::ops::Range;
 
 /// Places that there are at first.
 const PLACES_MIN: usize = 64;
+/// Ranks begin to close when one of so many places is left.
+const RESERVE: usize = 8;
+/// Places that are looked at for each that is given out meanwhile: the end is reached before the reserve is used up.
+const STEP: usize = 2 * RESERVE;
 
 /// The order.
 #[derive(Debug)]
@@ -12,11 +19,13 @@ pub(super) struct Order {
     /// The tree over the bytes at each place, counted from 1. Sums wrap while one is changed.
     sums: Vec<u64>,
     total: u64,
+    /// While ranks close: the free places between those that have moved up and those that have yet to.
+    gap: Option<Range<usize>>,
 }
 
 impl Order {
     pub(super) fn new() -> Self {
-        Self { owners: Vec::new(), sums: vec![0; PLACES_MIN + 1], total: 0 }
+        Self { owners: Vec::new(), sums: vec![0; PLACES_MIN + 1], total: 0, gap: None }
     }
 
     /// Bytes that it takes itself.
@@ -29,14 +38,9 @@ impl Order {
         self.total
     }
 
-    /// Whether no place is left; `close_ranks` then.
-    pub(super) fn is_full(&self) -> bool {
-        self.owners.len() + 1 == self.sums.len()
-    }
-
-    /// Gives the last place to `owner`.
+    /// Gives the last place to `owner`; to be called after `make_room`.
     pub(super) fn push(&mut self, owner: u64, bytes: u64) -> usize {
-        assert!(!self.is_full(), "whoever adds looks first whether there is room");
+        assert!(self.owners.len() < self.places(), "whoever adds has made room");
         let place = self.owners.len();
         self.owners.push(Some(owner));
         self.add(place, bytes);
@@ -64,23 +68,43 @@ impl Order {
         self.owners.iter().copied().flatten()
     }
 
-    /// Lays the places of those in use side by side, with room for as many again. `moved` is told of each and its new place,
-    /// and says how many bytes it has.
-    pub(super) fn close_ranks(&mut self, mut moved: impl FnMut(u64, usize) -> u64) {
-        self.owners.retain(Option::is_some);
-        let places = (self.owners.len() * 2).next_power_of_two().max(PLACES_MIN);
-        self.sums = vec![0; places + 1];
-        self.total = 0;
-        for (place, owner) in self.owners.iter().copied().flatten().enumerate() {
-            let bytes = moved(owner, place);
-            self.sums[place + 1] = bytes;
-            self.total = self.total.wrapping_add(bytes);
+    /// Sees to it that there is a place for the next object. `moved` is told of each that gets another place for that, at most `STEP`, and says
+    /// how many bytes it has.
+    pub(super) fn make_room(&mut self, mut moved: impl FnMut(u64, usize) -> u64) {
+        let is_short = self.places() - self.owners.len() <= self.places() / RESERVE;
+        let Some(mut gap) = self.gap.take().or(is_short.then_some(0..0)) else { return };
+        for from in gap.end..self.owners.len().min(gap.end + STEP) {
+            gap.end += 1;
+            let Some(owner) = self.owners[from].take() else { continue };
+            self.owners[gap.start] = Some(owner);
+            self.shift(from, gap.start, moved(owner, gap.start));
+            gap.start += 1;
         }
-        for at in 1..=places {
-            let above = at + (at & at.wrapping_neg());
-            if above <= places {
-                self.sums[above] = self.sums[above].wrapping_add(self.sums[at]);
-            }
+        if gap.end < self.owners.len() {
+            self.gap = Some(gap);
+            return;
+        }
+        self.owners.truncate(gap.start);
+        // Twice as many at most. Of the sums that come with them only the last covers places that are in use.
+        let places = (gap.start + gap.start / 2).next_power_of_two().max(PLACES_MIN);
+        self.sums.reserve_exact((places + 1).saturating_sub(self.sums.len()));
+        self.sums.resize(places + 1, 0);
+        self.sums.shrink_to_fit();
+        self.sums[places] = self.total;
+    }
+
+    /// How many there are: a power of two.
+    fn places(&self) -> usize {
+        self.sums.len() - 1
+    }
+
+    /// Counts bytes at another place. Sums that cover both stay as they are.
+    fn shift(&mut self, from: usize, to: usize, bytes: u64) {
+        let (mut from, mut to) = (from + 1, to + 1);
+        while from != to {
+            let (at, bytes) = if from < to { (&mut from, bytes.wrapping_neg()) } else { (&mut to, bytes) };
+            self.sums[*at] = self.sums[*at].wrapping_add(bytes);
+            *at += *at & at.wrapping_neg();
         }
     }
 

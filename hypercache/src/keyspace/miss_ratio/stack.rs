@@ -58,9 +58,7 @@ impl Stack {
 
     /// Lays a key on top, which has so many bytes and such a deadline from here on.
     pub(super) fn put(&mut self, hash: u64, bytes: u64, deadline: Option<UnixMillis>) {
-        if self.order.is_full() {
-            self.close_ranks();
-        }
+        self.make_room();
         let place = self.order.push(hash, bytes);
         if let Some(before) = self.keys.insert(hash, Sampled { place, bytes, deadline }) {
             self.order.remove(before.place, before.bytes);
@@ -98,9 +96,9 @@ impl Stack {
         self.keys.keys().copied()
     }
 
-    fn close_ranks(&mut self) {
+    fn make_room(&mut self) {
         let keys = &mut self.keys;
-        self.order.close_ranks(|hash, place| {
+        self.order.make_room(|hash, place| {
             let sampled = keys.get_mut(&hash).expect("who owns a place is in the map");
             sampled.place = place;
             sampled.bytes
@@ -126,6 +124,25 @@ mod tests {
         let above = model[..at].iter().map(|(_, bytes, _)| bytes).sum();
         model.insert(0, found);
         Some(Depth { above, own: found.1 })
+    }
+
+    #[test]
+    fn few_keys_move_at_a_time_while_the_stack_grows_and_shrinks() {
+        let (mut stack, mut model) = (Stack::new(), Model::new());
+        for (step, keys) in [700, 3, 300].into_iter().flat_map(|keys| [keys; 3000]).enumerate() {
+            let step = step as u64;
+            stack.retain(|hash| hash < keys);
+            model.retain(|(hash, ..)| *hash < keys);
+            let hash = (step.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) % keys;
+            let places: Vec<_> = stack.keys.iter().map(|(hash, sampled)| (*hash, sampled.place)).collect();
+            let depth = stack.use_key(hash, 0);
+            assert_eq!(depth, model_use(&mut model, hash, 0));
+            if depth.is_none() {
+                stack.put(hash, 1 + step % 100, None);
+                model.insert(0, (hash, 1 + step % 100, None));
+            }
+            assert!(places.iter().filter(|(hash, place)| stack.keys[hash].place != *place).count() <= 17);
+        }
     }
 
     proptest! {
