@@ -108,7 +108,7 @@ impl Worker {
         let pipeline = self.spans.as_ref().and_then(|_| Pipeline::of(batch));
         let mut last = None;
         for record in &batch.commands {
-            last = self.command(record, pipeline.as_ref()).or(last);
+            last = self.command(record, pipeline.as_ref(), courtesy).or(last);
             courtesy.step();
         }
         let (Some(spans), Some(first)) = (&self.spans, batch.commands.first()) else { return };
@@ -123,7 +123,12 @@ impl Worker {
     }
 
     /// Makes the line and the span of a command, as far as they are wanted; the ids of the latter.
-    fn command(&mut self, record: &CommandRecord, pipeline: Option<&Pipeline>) -> Option<Ids> {
+    fn command(
+        &mut self,
+        record: &CommandRecord,
+        pipeline: Option<&Pipeline>,
+        courtesy: &mut Courtesy,
+    ) -> Option<Ids> {
         let ratio = record.keep.span_ratio.filter(|_| self.spans.is_some());
         let parent = pipeline.map(|pipeline| pipeline.above(record)).or(record.parent.as_deref());
         let ids = ratio.map(|ratio| Ids::choose(parent, ratio));
@@ -132,7 +137,10 @@ impl Worker {
             let command = self.meters.command_name(record.command);
             let error = record.error.as_ref().map(|error| redaction::error_text(&error.message));
             let span = self.builder.command(record, (ids, parent), (command, &store), error.as_deref());
+            // After a sleep none of this code is in the processor's caches, and each part takes as long as a step may.
+            courtesy.step();
             spans.push(span, record.keep.reason);
+            courtesy.step();
             let phases = self.builder.phases(record, ids);
             phases.into_iter().for_each(|span| spans.push(span, record.keep.reason));
             let series = (&store, usize::from(record.command), record.error.is_some());
@@ -140,6 +148,7 @@ impl Worker {
             self.slow_traces.note(record, ids.trace_id);
         }
         if record.keep.line_ratio.is_some() {
+            courtesy.step();
             self.lines.write(|lines| lines.command(record, &self.meters, ids));
         }
         ids

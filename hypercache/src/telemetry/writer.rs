@@ -188,7 +188,13 @@ impl Thread {
     fn run(&mut self, receiver: &Receiver<Message>, outlet: &mut impl Outlet) {
         let mut checked = Instant::now();
         loop {
-            match receiver.recv_timeout(CHECK_EVERY) {
+            let sleeps = receiver.is_empty();
+            let message = receiver.recv_timeout(CHECK_EVERY);
+            if sleeps {
+                // Who has woken it has just had the processor, and a client may have been waiting for that.
+                std::thread::yield_now();
+            }
+            match message {
                 Ok(Message::Chunk(chunk)) => self.write(&chunk, outlet),
                 Ok(Message::Flush(done)) => {
                     // Whoever asked may have stopped waiting.

@@ -132,7 +132,9 @@ impl NodeState {
         self.statistics.memory_peak(process::memory().map_or(0, |memory| memory.allocated_bytes));
         courtesy.step();
         prediction::tick(&self.registry);
+        courtesy.step();
         traffic::tick(&self.registry, &self.telemetry);
+        courtesy.step();
         self.limit_clients();
         for client in self.clients.in_any_order() {
             courtesy.step();
