@@ -46,7 +46,6 @@ pub use observed::Observed;
 pub use session::Session;
 
 use std::hint::cold_path;
-use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
@@ -330,11 +329,8 @@ impl Engine {
         locks: &mut Locks<'a>,
         reply: &mut ReplyWriter,
     ) -> Result<(Execution, Option<Wait>), ReplyError> {
-        let mut hashes = self.take_hashes(locks);
+        let hashes = self.take_hashes(locks);
         let store = self.admit(call, caller, locks)?;
-        if let (None, Some(key)) = (hashes[0], only_key(call.command, call.args)) {
-            hashes[0] = NonZeroU64::new(store.keyspace().hashed(key).hash);
-        }
         let mut context = Context::with_locks(stamp, &self.registry, store, std::mem::take(locks));
         introduce(&mut context, (call, hashes), caller, manner);
         let outcome = self.run(call, caller, &mut context, reply);
@@ -498,8 +494,8 @@ fn introduce(
     manner: Manner,
 ) {
     let command = call.command;
-    if let [Some(hash), None] = hashes {
-        context.know(&call.args[1], hash.get());
+    if let Some(key) = only_key(command, call.args) {
+        context.know(key, hashes[0]);
     } else if let Some(keys) = command.pair_of_keys(call.args) {
         context.know_pair(keys, hashes);
     }

@@ -205,7 +205,5 @@ pub fn places(
     }
     let watched = watched.into_iter().flat_map(|list| &list.keys);
     places.extend(watched.filter_map(|watched| Place::of(registry, watched.place.store, &watched.key)));
-    // Many transactions are about one key, and one place is locked in less time.
-    places.dedup();
     Some((places, writes))
 }

@@ -242,7 +242,9 @@ impl Waiter {
 impl Engine {
     /// Locks the shards of these keys and, for whoever may change them, of all keys that have to be touched to serve
     /// those who wait for them.
-    pub fn lock(&self, keys: Places, writes: bool) -> Result<Locks<'_>, ReplyError> {
+    pub fn lock(&self, mut keys: Places, writes: bool) -> Result<Locks<'_>, ReplyError> {
+        // Many transactions are about one key, and one place is locked in less time.
+        keys.dedup();
         if let [only] = keys[..] {
             let locks = Locks::of_place(&self.registry, only)?;
             if self.serves_nobody(writes) {

@@ -37,8 +37,13 @@ impl Argument {
 impl Context<'_> {
     /// Takes note of the hash that the command's only key has in the selected store. `key` is among the arguments.
     #[inline]
-    pub fn know(&mut self, key: &[u8], hash: u64) {
-        self.known = Known::Only(Argument::new(key, hash));
+    pub fn know(&mut self, key: &[u8], hash: Option<NonZeroU64>) {
+        self.known = Known::Only(Argument::new(key, self.hash_unless_known(key, hash)));
+    }
+
+    #[inline(always)]
+    fn hash_unless_known(&self, key: &[u8], hash: Option<NonZeroU64>) -> u64 {
+        hash.map_or_else(|| self.store.keyspace().hashed(key).hash, NonZeroU64::get)
     }
 
     /// Finds out once where two of the arguments lie that are keys in the selected store. The locks stay the same until the command has ended.
@@ -46,7 +51,7 @@ impl Context<'_> {
         let keyspace = self.store.keyspace();
         let [one, other] = [0, 1].map(|which| {
             let key = keys[which];
-            let hash = hashes[which].map_or_else(|| keyspace.hashed(key).hash, NonZeroU64::get);
+            let hash = self.hash_unless_known(key, hashes[which]);
             let at = self.locks.position((self.store.index(), keyspace.shard_of(hash))).ok()?;
             Some((Argument::new(key, hash), at))
         });
