@@ -46,8 +46,8 @@ impl States {
     }
 
     /// Each state with its bytes.
-    pub fn all(self) -> Vec<(&'static str, u64)> {
-        self.0
+    pub fn all(&self) -> Vec<(&'static str, u64)> {
+        self.0.clone()
     }
 }
 

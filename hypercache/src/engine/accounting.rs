@@ -193,8 +193,8 @@ impl Accounting {
         self.held().with(&allocator::States::read())
     }
 
-    /// The same for `INFO`, which many clients send as they connect: to ask the allocator takes the locks of all its arenas, and so what it has told
-    /// in the last millisecond is told again, unless the areas have changed.
+    /// The same with what the allocator has told, as for `INFO`, which many clients send as they connect: to ask it takes the locks of all its
+    /// arenas, and so what it has told in the last millisecond is told again, unless the areas have changed.
     pub fn read_recent(&self) -> (Areas, Arc<Reading>) {
         let areas = self.held();
         let (now, held) = (Instant::now(), areas.explained());

@@ -7,7 +7,6 @@ use serde_json::Map;
 use serde_json::Value;
 use serde_json::json;
 
-use crate::allocator;
 use crate::config::Persistence;
 use crate::config::Word;
 use crate::engine::session::unix_millis;
@@ -27,8 +26,8 @@ pub async fn node(place: Place) -> Result<Json<Value>, Problem> {
     place.permit("INFO")?;
     let state = &place.state;
     let totals = state.telemetry.meters().totals();
-    let areas = state.accounting.read();
-    let allocator: Map<_, _> = allocator::States::read().all().into_iter().map(by_name).collect();
+    let (areas, reading) = state.accounting.read_recent();
+    let allocator: Map<_, _> = reading.states.all().into_iter().map(by_name).collect();
     Ok(Json(json!({
         "node": state.node,
         "version": VERSION,
