@@ -4,6 +4,9 @@ use std::thread;
 use std::time::Duration;
 use std::time::Instant;
 
+use crossbeam_channel::Receiver;
+use crossbeam_channel::RecvTimeoutError;
+
 /// How much less the scheduler gives them while others want the core, as `nice` counts it: about a tenth. They hold a shard's
 /// lock for some tens of microseconds at a time, so with less they would keep others waiting for it.
 const NICENESS: i32 = 10;
@@ -23,6 +26,15 @@ pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Resul
     thread::Builder::new().name(name.to_owned()).spawn(run)
 }
 
+/// The next piece of work. Where that has to be waited for, the processor is offered to others first: who sent it has just had it, and a client may
+/// have been waiting for that.
+///
+/// # Errors
+/// None has come in time, or none will any more.
+pub fn receive<T>(work: &Receiver<T>, patience: Duration) -> Result<T, RecvTimeoutError> {
+    work.try_recv().or_else(|_| work.recv_timeout(patience).inspect(|_| thread::yield_now()))
+}
+
 /// Offers the processor to others between the steps of some work, which costs next to nothing where nobody wants it.
 ///
 /// Linux lets a thread finish its slice of time, milliseconds, even if one that serves a client has woken up on the same processor.
@@ -35,7 +47,7 @@ pub struct Courtesy {
 
 impl Courtesy {
     /// Work between two offers.
-    const STRETCH: Duration = Duration::from_micros(50);
+    const STRETCH: Duration = Duration::from_micros(25);
     /// Work waits for at most so much longer than it takes: where others keep the processor busy it has to be done all the same.
     const ADVANCE: Duration = Duration::from_millis(5);
 
@@ -71,8 +83,8 @@ mod tests {
     fn courteous(taken: Duration) -> (u32, f64) {
         let (mut courtesy, mut offers) = (Courtesy::begin(), 0);
         let (began, clock) = (courtesy.resumed, std::cell::Cell::new(courtesy.resumed));
-        for _ in 0..100_000 {
-            clock.update(|now| now + Duration::from_micros(10));
+        for _ in 0..200_000 {
+            clock.update(|now| now + Duration::from_micros(5));
             let offer = || {
                 offers += 1;
                 clock.update(|now| now + taken);
@@ -84,7 +96,7 @@ mod tests {
 
     #[test]
     fn work_gives_way_often_and_is_not_starved_for_it() {
-        assert_eq!(courteous(Duration::from_micros(20)).0, 20_000);
+        assert_eq!(courteous(Duration::from_micros(20)).0, 40_000);
         let (_, seconds) = courteous(Duration::from_millis(4));
         assert!((2.0..2.02).contains(&seconds), "{seconds}");
     }

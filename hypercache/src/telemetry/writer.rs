@@ -1,6 +1,7 @@
 //! The way of log lines out of the process: bounded queues, one thread for files and one for standard output, so
 //! that neither a blocked pipe nor a full disk ever holds up the one who logs, or the other.
 
+use crate::background;
 use crate::telemetry::events::telemetry::TelemetryDegraded;
 use crate::telemetry::events::telemetry::TelemetryRecovered;
 use crate::telemetry::files::Limits;
@@ -188,13 +189,7 @@ impl Thread {
     fn run(&mut self, receiver: &Receiver<Message>, outlet: &mut impl Outlet) {
         let mut checked = Instant::now();
         loop {
-            let sleeps = receiver.is_empty();
-            let message = receiver.recv_timeout(CHECK_EVERY);
-            if sleeps {
-                // Who has woken it has just had the processor, and a client may have been waiting for that.
-                std::thread::yield_now();
-            }
-            match message {
+            match background::receive(receiver, CHECK_EVERY) {
                 Ok(Message::Chunk(chunk)) => self.write(&chunk, outlet),
                 Ok(Message::Flush(done)) => {
                     // Whoever asked may have stopped waiting.
