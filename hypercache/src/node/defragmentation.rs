@@ -26,7 +26,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_BYTES_MIN: u64 = 16 << 20;
 /// The lists of a table grow in step, from one size class of the allocator to the next, and leave half-empty pages behind. To look at them alone is little work,
 /// which is worth it for so many bytes,
-const TABLES_IDLE_BYTES_MIN: u64 = 2 << 20;
+const TABLES_IDLE_BYTES_MIN: u64 = 1 << 20;
 /// if they are this part of what is allocated, as a divisor.
 const TABLES_IDLE_PART: u64 = 128;
 

@@ -17,7 +17,8 @@ pub(super) struct Stack {
 struct Sampled {
     place: usize,
     bytes: u64,
-    deadline: Option<UnixMillis>,
+    /// `UnixMillis::MAX`: none.
+    deadline: UnixMillis,
 }
 
 /// Where a key was found.
@@ -45,13 +46,13 @@ impl Stack {
     /// How deep the key lies, which then lies on top; none where it is not there, or its time is over.
     pub(super) fn use_key(&mut self, hash: u64, now: UnixMillis) -> Option<Depth> {
         let Sampled { place, bytes, deadline } = *self.keys.get(&hash)?;
-        if deadline.is_some_and(|deadline| deadline <= now) {
+        if deadline <= now {
             self.remove(hash);
             return None;
         }
         let depth = Depth { above: self.order.after(place), own: bytes };
         if depth.above > 0 {
-            self.put(hash, bytes, deadline);
+            self.put(hash, bytes, Some(deadline));
         }
         Some(depth)
     }
@@ -59,7 +60,7 @@ impl Stack {
     /// Lays a key on top, which has so many bytes and such a deadline from here on.
     pub(super) fn put(&mut self, hash: u64, bytes: u64, deadline: Option<UnixMillis>) {
         self.make_room();
-        let place = self.order.push(hash, bytes);
+        let (place, deadline) = (self.order.push(hash, bytes), deadline.unwrap_or(UnixMillis::MAX));
         if let Some(before) = self.keys.insert(hash, Sampled { place, bytes, deadline }) {
             self.order.remove(before.place, before.bytes);
         }
