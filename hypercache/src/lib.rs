@@ -11,6 +11,7 @@ pub mod http;
 pub mod keyspace;
 pub mod node;
 pub mod persistence;
+mod prefetch;
 pub mod rdb;
 pub mod resp;
 pub mod script;

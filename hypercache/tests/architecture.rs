@@ -10,13 +10,14 @@ use std::path::PathBuf;
 const ALLOWED: &[(&str, &[&str])] = &[
     ("allocator", &[]),
     ("background", &[]),
+    ("prefetch", &[]),
     ("config", &[]),
     ("tls", &["config"]),
     ("telemetry", &["allocator", "background", "config", "tls"]),
     ("value", &[]),
     ("resp", &["value"]),
     ("rdb", &["value"]),
-    ("keyspace", &["value"]),
+    ("keyspace", &["prefetch", "value"]),
     ("store", &["background", "keyspace", "value", "config", "telemetry"]),
     ("persistence", &["keyspace", "value", "resp", "rdb", "config", "telemetry"]),
     ("cluster", &["keyspace", "persistence", "config", "tls", "telemetry"]),
@@ -44,6 +45,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "server",
         &[
             "background",
+            "prefetch",
             "allocator",
             "security",
             "engine",

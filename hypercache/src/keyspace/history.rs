@@ -20,7 +20,7 @@
 use wide::u16x8;
 
 use crate::keyspace::departure::Departure;
-use crate::keyspace::prefetch::prefetch;
+use crate::prefetch::prefetch;
 
 /// Cells of a bucket: 16 bytes, a part of one cache line.
 const WAYS: usize = 8;

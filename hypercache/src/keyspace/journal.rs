@@ -11,7 +11,7 @@ use core::net::SocketAddr;
 use crate::keyspace::departure::Departure;
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
-use crate::keyspace::prefetch::prefetch;
+use crate::prefetch::prefetch;
 
 /// Facts that there is room for when the first comes.
 const FACTS_MIN: usize = 4;
@@ -72,7 +72,9 @@ impl Via {
 }
 
 /// On whose behalf something happens.
+// Packed, so that a fact has 96 bytes and lies in two cache lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(Rust, packed(4))]
 pub struct Author {
     /// Number of the connection.
     pub client: u64,
@@ -127,6 +129,7 @@ pub struct Fact {
 
 /// What an entry was like when it left.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+#[repr(Rust, packed(2))]
 pub struct Life {
     /// Seconds since it was made or last written whole.
     pub age: u32,
@@ -302,7 +305,7 @@ impl Journal {
             *oldest = fact;
             self.next = if self.next + 1 == self.facts_max { 0 } else { self.next + 1 };
             // The oldest fact has long left the caches, and a lock is not given back before what was written under it is there.
-            prefetch::<3>(self.ring.as_ptr().wrapping_add(self.next));
+            prefetch::<2>(self.ring.as_ptr().wrapping_add(self.next));
         }
     }
 }

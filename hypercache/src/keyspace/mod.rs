@@ -19,7 +19,6 @@ pub mod lag;
 mod locked;
 pub mod miss_ratio;
 mod partitions;
-mod prefetch;
 pub mod refilter;
 pub mod relocation;
 pub mod seen;
@@ -54,6 +53,7 @@ use crate::keyspace::seen::Seen;
 use crate::keyspace::setup::Setup;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::table::Position;
+use crate::prefetch::prefetch;
 
 /// A map in shards.
 #[derive(Debug)]
@@ -284,7 +284,7 @@ impl Keyspace {
     /// Has the processor bring a shard's lock and what a lookup begins with, and does not wait for it.
     #[inline]
     pub fn prefetch(&self, shard: usize) {
-        prefetch::prefetch::<3>(&raw const self.shards[shard].shard);
+        prefetch::<3>(&raw const self.shards[shard].shard);
     }
 
     /// Locks one shard to look at it, unless somebody else has it.

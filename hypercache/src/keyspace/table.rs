@@ -187,8 +187,11 @@ impl Table {
     fn search(&self, hash: u64, key: &[u8]) -> Option<Spot> {
         let segment = self.segment_of(hash);
         let mut has_others = false;
-        let slot = self.segments[segment].entries.position(hash, |entry| {
+        let entries = &self.segments[segment].entries;
+        entries.prefetch_all();
+        let slot = entries.position(hash, |entry| {
             has_others = true;
+            entry.prefetch();
             same_bytes(entry.key(), key)
         });
         let spot = Spot { hash, segment, slot: slot.unwrap_or(NOWHERE) };

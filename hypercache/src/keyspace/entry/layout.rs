@@ -16,7 +16,7 @@ use std::alloc::dealloc;
 use std::alloc::handle_alloc_error;
 use std::ptr::NonNull;
 
-use crate::keyspace::prefetch::prefetch;
+use crate::prefetch::prefetch;
 use crate::value::Value;
 use crate::value::bloom::Bloom;
 use crate::value::cuckoo::Cuckoo;

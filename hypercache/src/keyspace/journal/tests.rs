@@ -30,7 +30,7 @@ fn facts_are_told_newest_first_until_newer_ones_take_their_place() {
 
 #[test]
 fn a_fact_is_small() {
-    assert!(size_of::<Fact>() <= 104, "{}", size_of::<Fact>());
+    assert!(size_of::<Fact>() <= 96, "{}", size_of::<Fact>());
 }
 
 #[test]

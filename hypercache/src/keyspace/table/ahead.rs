@@ -5,10 +5,10 @@
 
 use crate::keyspace::entry::Entry;
 use crate::keyspace::history::History;
-use crate::keyspace::prefetch::prefetch;
 use crate::keyspace::table::NOWHERE;
 use crate::keyspace::table::Spot;
 use crate::keyspace::table::Table;
+use crate::prefetch::prefetch;
 
 /// Where a key that is about to be looked up lies, if it is there.
 #[derive(Debug, Clone, Copy)]

@@ -3,9 +3,10 @@
 use wide::u16x16;
 
 use crate::keyspace::entry::Entry;
-use crate::keyspace::prefetch::prefetch;
 use crate::keyspace::relocation::IsSparse;
 use crate::keyspace::relocation::relocate_list;
+use crate::prefetch::prefetch;
+use crate::prefetch::prefetch_all;
 use crate::value::size_class::size_class;
 
 /// Tags that are compared at once, in vector registers.
@@ -42,6 +43,12 @@ impl Slots {
     /// The same for where entries are added, and where the one is that fills the gap of another.
     pub(super) fn prefetch_end(&self) {
         prefetch::<1>(self.entries.as_ptr_range().end.wrapping_sub(1));
+    }
+
+    /// Has the tags brought and the places of all entries: one lookup by itself waits for them at once then, not for one after the other.
+    pub(super) fn prefetch_all(&self) {
+        self.prefetch_tags();
+        prefetch_all(self.entries.as_slice());
     }
 
     /// The first entry with the tag of this hash that `wanted` takes.
