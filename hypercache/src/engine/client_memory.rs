@@ -242,6 +242,14 @@ impl Client {
         }
     }
 
+    /// Notes that the socket has taken all of its replies.
+    pub fn note_all_sent(&self) {
+        if self.holdings.unsent.load(Relaxed) > 0 {
+            self.note_unsent(0);
+            self.account();
+        }
+    }
+
     /// Notes bytes of commands that wait for `EXEC`.
     pub fn note_queued(&self, bytes: usize) {
         self.holdings.queued.store(bytes, Relaxed);

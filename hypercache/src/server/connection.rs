@@ -123,6 +123,7 @@ where
         pending,
         gathering: None,
         unsent: Written::default(),
+        unflushed: 0,
         awaited: None,
         ready: None,
         gives_way: false,
@@ -150,6 +151,8 @@ struct Connection<S> {
     gathering: Option<Box<Gathering>>,
     /// Replies that the socket did not take at once.
     unsent: Written,
+    /// Bytes of replies that it took at once and whole. One that encrypts may hold them until it is flushed.
+    unflushed: usize,
     /// What `unsent` waits for, if for anything.
     awaited: Option<Due>,
     /// Since when `unsent` could be sent; none: all is.
@@ -221,7 +224,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             {
                 return Some(ending);
             }
-            let unsent = self.unsent.len();
+            let unsent = self.unsent.len() + std::mem::take(&mut self.unflushed);
             // A stop waits for replies under way; only being killed cuts them off.
             let flushed = tokio::select! {
                 biased;

@@ -1,7 +1,10 @@
-//! The connections of a thread that are ready together take their steps together: all read, then all run, then all send.
+//! Where many connections of a thread are ready together, they take their steps together: all read, then all run, then all send.
 //!
 //! A system call leaves little of the program in the processor's caches. Commands that run one right after the other find it there, and their
 //! entries can be brought side by side, as those of a pipeline are. A client with many connections is woken once and finds many replies.
+//!
+//! But a reply waits then for the reads of those who came later, and of all orders that of arrival lets waits differ least (Kingman, "The effect of
+//! queue discipline on waiting time variance", 1962). So a thread that finds few at a time answers each at once.
 
 use std::cell::Cell;
 use std::cell::RefCell;
@@ -18,10 +21,27 @@ pub(super) const COPIED_BYTES_MAX: usize = 16 * 1024;
 const SPARE_BYTES_MAX: usize = 256 * 1024;
 /// Room of a new buffer: most single requests and replies fit.
 const BUFFER_BYTES_MIN: usize = 128;
+/// From so many arrivals for each look at the sockets on, on average, rounds are worth their while.
+const CROWD: u32 = 4;
+/// Arrivals of which that average is taken: more than queue up while a thread is held up once.
+const ARRIVALS: u32 = 1024;
+
+thread_local! {
+    /// Looks of this thread at its sockets, during the arrivals that are being counted.
+    static LOOKS: Cell<u32> = const { Cell::new(0) };
+}
+
+/// To be called whenever a thread has had nothing left to do, and has looked at its sockets.
+pub(super) fn note_look() {
+    LOOKS.set(LOOKS.get().saturating_add(1));
+}
 
 /// What the connections of a thread have in common between their steps.
 #[derive(Default)]
 pub(super) struct Round {
+    /// How often requests have arrived since it was last decided whether the thread is crowded.
+    arrivals: Cell<u32>,
+    is_crowded: Cell<bool>,
     /// Where the keys of requests lie that were read and have yet to run; one for each connection at the most.
     expected: RefCell<Vec<Place>>,
     spare: RefCell<Vec<Vec<u8>>>,
@@ -30,6 +50,19 @@ pub(super) struct Round {
 }
 
 impl Round {
+    /// Counts that a connection has got requests.
+    pub(super) fn note_arrival(&self) {
+        self.arrivals.update(|arrivals| (arrivals + 1) % ARRIVALS);
+        if self.arrivals.get() == 0 {
+            self.is_crowded.set(LOOKS.take().saturating_mul(CROWD) <= ARRIVALS);
+        }
+    }
+
+    /// Whether requests or replies of so many bytes wait for those of other connections.
+    pub(super) fn holds(&self, bytes: usize) -> bool {
+        self.is_crowded.get() && bytes <= COPIED_BYTES_MAX
+    }
+
     /// An empty buffer for what waits until the next step.
     pub(super) fn buffer(&self) -> Vec<u8> {
         let Some(buffer) = self.spare.borrow_mut().pop() else { return Vec::with_capacity(BUFFER_BYTES_MIN) };
@@ -77,8 +110,40 @@ pub(super) async fn give_way() {
 }
 
 #[cfg(test)]
+impl Round {
+    /// Has its thread find so many arrivals at each look, for as long as it takes to decide by that.
+    pub(super) fn find(&self, arrivals: u32) {
+        for arrival in 0..ARRIVALS {
+            if arrival % arrivals == 0 {
+                note_look();
+            }
+            self.note_arrival();
+        }
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn there_are_rounds_while_many_are_found_at_a_time() {
+        let round = Round::default();
+        assert!(!round.holds(1));
+        for (found, holds) in [(1, false), (CROWD, true), (200, true), (CROWD - 1, false)] {
+            round.find(found);
+            assert_eq!(round.holds(COPIED_BYTES_MAX), holds, "{found} at a time");
+            assert!(!round.holds(COPIED_BYTES_MAX + 1));
+        }
+    }
+
+    #[test]
+    fn one_queue_is_no_crowd() {
+        let round = Round::default();
+        (0..200).for_each(|_| round.note_arrival());
+        round.find(1);
+        assert!(!round.holds(1));
+    }
 
     #[test]
     fn a_buffer_is_used_again_without_what_it_held() {

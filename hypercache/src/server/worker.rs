@@ -19,6 +19,7 @@ use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::server::Shared;
 use crate::server::connection::Admission;
+use crate::server::round;
 use crate::server::round::Round;
 use crate::server::scripting::STACK_BYTES;
 use crate::server::transport::Open;
@@ -104,6 +105,7 @@ impl Worker {
             match builder
                 .enable_all()
                 .event_interval(STEPS_BETWEEN_LOOKS)
+                .on_thread_unpark(round::note_look)
                 .build_local(LocalOptions::default())
             {
                 Ok(runtime) => {

@@ -16,11 +16,11 @@ use tokio::io::AsyncWrite;
 use tokio::io::ReadBuf;
 
 use crate::command::context::Place;
+use crate::prefetch::prefetch_all;
 use crate::resp::request::KeysAhead;
 use crate::server::connection::Connection;
 use crate::server::connection::Progress;
 use crate::server::connection::ending::Ending;
-use crate::server::round;
 
 /// So much of a long pipeline is read and run before the thread's other connections have their turn.
 const PIECE_BYTES: usize = 16 * 1024;
@@ -37,8 +37,11 @@ const ROOM_BEHIND: usize = 128;
 const KEPT_BYTES_MIN: usize = 256 * 1024;
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
-    /// Waits for input while none is pending. A little of it waits for its round; much is run at once, in the thread's shared buffer.
+    /// Waits for input while none is pending. It waits for its round, or is run at once, in the thread's shared buffer.
     pub(super) fn read(&mut self, cx: &mut Context<'_>) -> Poll<Progress> {
+        // Of many connections each has left the caches when its turn comes. It is back when the system has copied the input.
+        prefetch_all(self);
+        prefetch_all(&*self.session.client);
         let buffers = Rc::clone(&self.buffers);
         let mut input = buffers.input.borrow_mut();
         let mut read = ReadBuf::new(&mut input);
@@ -50,7 +53,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         if input.is_empty() {
             return Poll::Ready(Progress::End(Ending::Client));
         }
-        if input.len() <= round::COPIED_BYTES_MAX {
+        buffers.round.note_arrival();
+        if buffers.round.holds(input.len()) {
             self.pending = buffers.round.buffer();
             self.pending.extend_from_slice(input);
             // A pipeline looks ahead by itself.

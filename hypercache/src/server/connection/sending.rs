@@ -17,7 +17,6 @@ use crate::engine::durability::Uncertain;
 use crate::resp::written::Written;
 use crate::server::connection::Connection;
 use crate::server::connection::ending::Ending;
-use crate::server::round;
 use crate::telemetry::nanoseconds;
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
@@ -36,7 +35,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         // The replies were ready when the last command ended.
         let ready = self.session.laps.last();
         let waits = self.awaited.is_some();
-        self.gives_way = !waits && reply.len() <= round::COPIED_BYTES_MAX;
+        self.gives_way = !waits && buffers.round.holds(reply.len());
         // Nothing overtakes a reply that is not sent yet.
         let goes_now = !waits && !self.gives_way && self.unsent.is_empty();
         let sent = match reply.written().plain() {
@@ -54,6 +53,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
         };
         if sent == reply.len() {
+            self.unflushed = sent;
             self.note_flush(ready);
         } else {
             self.ready.get_or_insert(ready);
@@ -91,9 +91,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         self.stream.flush().await?;
         if !self.unsent.is_empty() {
             self.buffers.round.give_back(std::mem::take(&mut self.unsent).into_buffer());
-            self.session.client.note_unsent(0);
-            self.session.client.account();
         }
+        self.session.client.note_all_sent();
         Ok(())
     }
 

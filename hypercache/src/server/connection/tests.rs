@@ -1,12 +1,15 @@
 //! How requests are read and when replies go out: none before what it acknowledges is kept.
 
 use std::io::ErrorKind;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
+use parking_lot::Mutex;
 use tokio::io::AsyncReadExt;
 use tokio::io::AsyncWriteExt;
+use tokio::io::Interest;
 use tokio::sync::watch;
 
 use super::*;
@@ -24,6 +27,17 @@ use crate::server::node_commands::fixture::Fixture;
 /// A connection of the first thread.
 fn begin(registration: Registration, shared: &Shared) -> Box<Conversation> {
     Conversation::begin(Admission { registration, redirected: false, seat: shared.seating.seat(0) }, shared)
+}
+
+/// Arrivals for each look at the sockets of a thread that answers each at once, and of one that has rounds.
+const ALONE: u32 = 1;
+const CROWDED: u32 = 50;
+
+/// Of a thread that has found so many arrivals at each look.
+fn buffers(found: u32) -> Rc<Buffers> {
+    let buffers = Rc::new(Buffers::new());
+    buffers.round.find(found);
+    buffers
 }
 
 /// Logs each command and says that it is done.
@@ -75,15 +89,11 @@ impl Bench {
     }
 
     /// Sends a pipeline of two commands, and all that comes back until there are two replies or the connection is closed.
-    async fn pipeline(&self, port: u16) -> String {
+    async fn pipeline(&self, port: u16, found: u32) -> String {
         let (mut client, server) = tokio::io::duplex(4096);
         let (registration, _) = self.fixture.connect(port);
-        let serving = serve(
-            server,
-            begin(registration, &self.shared),
-            Arc::clone(&self.shared),
-            Rc::new(Buffers::new()),
-        );
+        let serving =
+            serve(server, begin(registration, &self.shared), Arc::clone(&self.shared), buffers(found));
         let talking = async {
             client.write_all(b"PING\r\nPING\r\n").await.unwrap();
             let (mut all, mut part) = (Vec::new(), [0; 64]);
@@ -104,20 +114,24 @@ impl Bench {
 async fn what_is_acknowledged_is_in_the_file_or_on_disk() {
     for fsync in [Fsync::Never, Fsync::Periodic, Fsync::Always] {
         let bench = Bench::new(fsync);
-        assert_eq!(bench.pipeline(2000).await, "+OK\r\n+OK\r\n");
-        let log = bench.shared.durability.log().unwrap();
-        assert_eq!(log.written(), log.appended());
-        assert!(fsync != Fsync::Always || log.synced() == log.appended());
+        for (port, found) in [(2000, ALONE), (2001, CROWDED)] {
+            assert_eq!(bench.pipeline(port, found).await, "+OK\r\n+OK\r\n");
+            let log = bench.shared.durability.log().unwrap();
+            assert_eq!(log.written(), log.appended());
+            assert!(fsync != Fsync::Always || log.synced() == log.appended());
+        }
     }
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn what_could_not_be_kept_is_not_acknowledged() {
     for (fsync, call) in [(Fsync::Periodic, "append"), (Fsync::Always, "append"), (Fsync::Always, "sync")] {
-        let bench = Bench::new(fsync);
-        bench.disk.fail_only(call, 1, Fault::From(ErrorKind::StorageFull));
-        assert_eq!(bench.pipeline(2000).await, "", "{fsync:?} {call}");
-        assert!(bench.shared.durability.log().unwrap().check().is_err());
+        for found in [ALONE, CROWDED] {
+            let bench = Bench::new(fsync);
+            bench.disk.fail_only(call, 1, Fault::From(ErrorKind::StorageFull));
+            assert_eq!(bench.pipeline(2000, found).await, "", "{fsync:?} {call} {found}");
+            assert!(bench.shared.durability.log().unwrap().check().is_err());
+        }
     }
 }
 
@@ -125,7 +139,8 @@ async fn what_could_not_be_kept_is_not_acknowledged() {
 async fn connections_that_are_ready_together_share_a_write() {
     let bench = Bench::new(Fsync::Periodic);
     let writes = bench.shared.durability.log().unwrap().tally().writes;
-    let all = tokio::join!(bench.pipeline(2000), bench.pipeline(2001), bench.pipeline(2002));
+    let all =
+        tokio::join!(bench.pipeline(2000, ALONE), bench.pipeline(2001, ALONE), bench.pipeline(2002, ALONE));
     assert_eq!([all.0, all.1, all.2], ["+OK\r\n+OK\r\n"; 3]);
     assert!(bench.shared.durability.log().unwrap().tally().writes < writes + 3);
 }
@@ -151,11 +166,11 @@ impl Executor for Echoing {
 
 /// Serves connections on one thread, each of which has sent a `SET` of each of its values before any is read. Checks that each gets its own replies in
 /// order; how many batches it took.
-async fn batches_for(connections: &[Vec<String>]) -> usize {
+async fn batches_for(connections: &[Vec<String>], found: u32) -> usize {
     let (fixture, executor, (_stop, stopping)) =
         (Fixture::new(), Arc::<Echoing>::default(), watch::channel(false));
     let shared = Arc::new(Shared::of(&fixture.node, executor.clone(), stopping));
-    let buffers = Rc::new(Buffers::new());
+    let buffers = buffers(found);
     let talk = async |(values, port): (&Vec<String>, u16)| {
         let (mut client, server) = tokio::io::duplex(4 << 20);
         let set =
@@ -176,7 +191,7 @@ async fn batches_for(connections: &[Vec<String>]) -> usize {
 async fn a_long_pipeline_is_read_in_pieces_of_one_size_wherever_they_end() {
     for length in (60..70).chain([300, 5000]) {
         let values = (0..(1 << 20) / (length + 30)).map(|number| format!("{number:0length$}")).collect();
-        let batches = batches_for(&[values]).await;
+        let batches = batches_for(&[values], ALONE).await;
         assert!(
             (25..=70).contains(&batches),
             "{batches} batches for a megabyte with values of {length} bytes"
@@ -189,24 +204,76 @@ async fn connections_of_one_round_get_their_own_replies() {
     let lengths = [1, 200, round::COPIED_BYTES_MAX - 40, round::COPIED_BYTES_MAX + 1];
     let values =
         |number: usize| vec![format!("{number:0length$}", length = lengths[number % 4]); 1 + number % 3];
-    assert_eq!(batches_for(&(0..40).map(values).collect::<Vec<_>>()).await, 40);
+    for found in [ALONE, CROWDED] {
+        assert_eq!(batches_for(&(0..40).map(values).collect::<Vec<_>>(), found).await, 40);
+    }
+}
+
+/// Notes for each command how many replies have left before it runs.
+#[derive(Default)]
+struct Watching {
+    clients: Mutex<Vec<UnixStream>>,
+    replies: Mutex<Vec<usize>>,
+}
+
+impl Executor for Watching {
+    fn execute(
+        &self,
+        _: &Call<'_>,
+        _: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        let has_reply = |client: &&UnixStream| rustix::io::ioctl_fionread(client).unwrap() > 0;
+        self.replies.lock().push(self.clients.lock().iter().filter(has_reply).count());
+        reply.ok();
+        Ok(Execution::default())
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_reply_waits_for_the_commands_of_others_only_in_a_crowd() {
+    for (found, replies) in [(ALONE, [0, 1, 2]), (CROWDED, [0, 0, 0])] {
+        let (fixture, executor, (_stop, stopping)) =
+            (Fixture::new(), Arc::<Watching>::default(), watch::channel(false));
+        let (shared, buffers) =
+            (Arc::new(Shared::of(&fixture.node, executor.clone(), stopping)), buffers(found));
+        let mut served = Vec::new();
+        for port in 2000..2003 {
+            let (mut client, server) = tokio::net::UnixStream::pair().unwrap();
+            client.write_all(b"PING\r\n").await.unwrap();
+            client.shutdown().await.unwrap();
+            server.ready(Interest::READABLE).await.unwrap();
+            server.ready(Interest::WRITABLE).await.unwrap();
+            executor.clients.lock().push(client.into_std().unwrap());
+            served.push(serve(
+                server,
+                begin(fixture.connect(port).0, &shared),
+                Arc::clone(&shared),
+                Rc::clone(&buffers),
+            ));
+        }
+        futures_util::future::join_all(served).await;
+        assert_eq!(*executor.replies.lock(), replies);
+    }
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn a_reply_counts_as_unsent_for_as_long_as_it_is() {
-    let (fixture, (_stop, stopping)) = (Fixture::new(), watch::channel(false));
-    let shared = Arc::new(Shared::of(&fixture.node, Arc::<Echoing>::default(), stopping));
-    let ((mut client, server), (registration, _)) = (tokio::io::duplex(64), fixture.connect(2000));
-    let counted = Arc::clone(registration.client());
-    // As one that encrypts, it takes a reply at once and sends it when it is flushed.
-    let server = tokio::io::BufWriter::new(server);
-    let talking = async {
-        client.write_all(format!("ECHO {:01000}\r\n", 0).as_bytes()).await.unwrap();
-        client.read_exact(&mut [0; 10]).await.unwrap();
-        assert_eq!(counted.memory().unsent, 1000);
-        client.read_exact(&mut [0; 990]).await.unwrap();
-        assert_eq!(counted.memory().unsent, 0);
-        drop(client);
-    };
-    tokio::join!(serve(server, begin(registration, &shared), shared, Rc::new(Buffers::new())), talking);
+    for found in [ALONE, CROWDED] {
+        let (fixture, (_stop, stopping)) = (Fixture::new(), watch::channel(false));
+        let shared = Arc::new(Shared::of(&fixture.node, Arc::<Echoing>::default(), stopping));
+        let ((mut client, server), (registration, _)) = (tokio::io::duplex(64), fixture.connect(2000));
+        let counted = Arc::clone(registration.client());
+        // As one that encrypts, it takes a reply at once and sends it when it is flushed.
+        let server = tokio::io::BufWriter::new(server);
+        let talking = async {
+            client.write_all(format!("ECHO {:01000}\r\n", 0).as_bytes()).await.unwrap();
+            client.read_exact(&mut [0; 10]).await.unwrap();
+            assert_eq!(counted.memory().unsent, 1000);
+            client.read_exact(&mut [0; 990]).await.unwrap();
+            assert_eq!(counted.memory().unsent, 0);
+            drop(client);
+        };
+        tokio::join!(serve(server, begin(registration, &shared), shared, buffers(found)), talking);
+    }
 }
