@@ -28,6 +28,13 @@ use tokio::signal::unix::signal;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
+/// Its options, as a C string; `_RJEM_MALLOC_CONF` overrides them. Pieces of these sizes would have slabs of one page, and the record of each slab would
+/// add 3 % to them.
+#[cfg(not(feature = "system-allocator"))]
+#[expect(unsafe_code, reason = "the allocator looks for its options by this name, before `main`")]
+#[unsafe(export_name = "_rjem_malloc_conf")]
+static ALLOCATOR_OPTIONS: &u8 = &c"slab_sizes:64-64:2|128-128:4|256-256:4".to_bytes_with_nul()[0];
+
 /// How long logs and spans may take to get out at the end.
 const FLUSH_TIME: Duration = Duration::from_secs(5);
 

@@ -115,6 +115,13 @@ fn a_node_refuses_wrong_flags_and_variables() {
 }
 
 #[test]
+#[cfg(not(feature = "system-allocator"))]
+fn the_allocator_finds_its_options_and_takes_them() {
+    let (code, _, told) = run(hypercache(&["--version"]).env("_RJEM_MALLOC_CONF", "confirm_conf:true"));
+    assert!(code == 0 && told.contains("Set conf value: slab_sizes:") && !told.contains("Invalid"), "{told}");
+}
+
+#[test]
 fn help_and_version_are_told() {
     let (code, out, _) = run(&mut hypercache(&["--version"]));
     assert_eq!((code, out), (0, format!("hypercache {}\n", env!("CARGO_PKG_VERSION"))));
