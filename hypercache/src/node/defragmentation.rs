@@ -12,6 +12,7 @@ use crate::allocator;
 use crate::allocator::sparse::Sparse;
 use crate::background;
 use crate::keyspace::relocation::Extent;
+use crate::keyspace::shard::relocating::Relocated;
 use crate::server::node_commands::NodeState;
 use crate::store::defragmentation::defragment;
 use crate::store::pressure::Level;
@@ -32,6 +33,9 @@ const TABLES_IDLE_PART: u64 = 128;
 
 /// One key of so many is much: it is likely that the next run will find something to do as well.
 const MUCH: u64 = 16;
+/// So are lists of tables that come to this part of what is allocated, as a divisor, and to so many bytes.
+const MUCH_OF_TABLES: u64 = 512;
+const MUCH_OF_TABLES_BYTES_MIN: u64 = 256 << 10;
 
 /// The thread.
 pub struct DefragmentationThread {
@@ -55,8 +59,8 @@ impl DefragmentationThread {
                 let short_of = (pressure.level() >= Level::Elevated).then(|| pressure.limit().bytes);
                 if let Some(extent) = left.worth(Heap::now(), short_of) {
                     let goes_on = || stopped.try_recv() == Err(TryRecvError::Empty);
-                    let moved_much = run_once(&state, extent, &mut sparse, &goes_on);
-                    left.note(extent, moved_much, Heap::now().idle);
+                    let relocated = run_once(&state, extent, &mut sparse, &goes_on);
+                    left.note(extent, relocated, Heap::now());
                 }
             }
         };
@@ -106,18 +110,24 @@ impl Left {
             .then_some(Extent::Tables)
     }
 
-    /// Notes that so many bytes are `idle` after a run.
-    fn note(&mut self, extent: Extent, moved_much: bool, idle: u64) {
-        self.by_tables = idle;
-        if extent == Extent::Everything {
-            // Keys may have gone meanwhile, from where it had been already.
-            self.by_everything = if moved_much { 0 } else { idle };
+    /// Notes what a run has moved, and the heap after it. One that has moved much is not the last: keys may have come or gone meanwhile, where it had
+    /// been already.
+    fn note(&mut self, extent: Extent, moved: Relocated, Heap { allocated, idle }: Heap) {
+        let left_unless = |moved_much: bool| if moved_much { 0 } else { idle };
+        match extent {
+            Extent::Tables => {
+                let much = MUCH_OF_TABLES_BYTES_MIN.max(allocated / MUCH_OF_TABLES);
+                self.by_tables = left_unless(moved.bytes >= much);
+            }
+            Extent::Everything => {
+                (self.by_tables, self.by_everything) = (idle, left_unless(moved.keys > moved.kept / MUCH));
+            }
         }
     }
 }
 
-/// Looks at all stores once; whether many keys had to be moved.
-fn run_once(state: &NodeState, extent: Extent, sparse: &mut Sparse, goes_on: &dyn Fn() -> bool) -> bool {
+/// Looks at all stores once.
+fn run_once(state: &NodeState, extent: Extent, sparse: &mut Sparse, goes_on: &dyn Fn() -> bool) -> Relocated {
     let (began, running) = (Instant::now(), operation::MEMORY_DEFRAGMENT.start());
     let totals = &state.observation.defragmentation;
     totals.set_running(true);
@@ -127,7 +137,7 @@ fn run_once(state: &NodeState, extent: Extent, sparse: &mut Sparse, goes_on: &dy
     running.succeed();
     let duration_ns = nanoseconds(began.elapsed());
     MemoryDefragmented { keys: relocated.keys, bytes: relocated.bytes, duration_ns }.emit();
-    relocated.keys > relocated.kept / MUCH
+    relocated
 }
 
 #[cfg(test)]
@@ -141,13 +151,17 @@ mod tests {
         assert_eq!(left.worth(heap(3), None), None);
         assert_eq!(left.worth(heap(30), None), Some(Extent::Tables));
         assert_eq!(left.worth(heap(30), Some(1 << 30)), Some(Extent::Everything));
-        left.note(Extent::Tables, false, heap(20).idle);
+        let (much, little) =
+            (Relocated { keys: 9, kept: 9, bytes: 1 << 20 }, Relocated { keys: 1, kept: 99, bytes: 1 << 19 });
+        left.note(Extent::Tables, much, heap(20));
+        assert_eq!(left.worth(heap(20), None), Some(Extent::Tables));
+        left.note(Extent::Tables, little, heap(20));
         assert_eq!(left.worth(heap(23), None), None);
         assert_eq!(left.worth(heap(24), None), Some(Extent::Tables));
         assert_eq!(left.worth(heap(200), None), Some(Extent::Everything));
-        left.note(Extent::Everything, true, heap(200).idle);
+        left.note(Extent::Everything, much, heap(200));
         assert_eq!(left.worth(heap(200), None), Some(Extent::Everything));
-        left.note(Extent::Everything, false, heap(200).idle);
+        left.note(Extent::Everything, little, heap(200));
         assert_eq!(left.worth(heap(200), None), None);
     }
 }
