@@ -139,8 +139,8 @@ measure() {
 # Waits until a server has no table left to move, and its memory stands still.
 settle() {
   local before=''
-  # jemalloc gives pages back within ten seconds of their last use.
-  sleep 15
+  # jemalloc gives pages back within ten seconds of their last use, and a node may move its tables together for as long before that.
+  sleep 25
   for _ in {1..100}; do
     sleep 0.2
     measure
