@@ -27,7 +27,7 @@ pub async fn node(place: Place) -> Result<Json<Value>, Problem> {
     let state = &place.state;
     let totals = state.telemetry.meters().totals();
     let (areas, reading) = state.accounting.read_recent();
-    let allocator: Map<_, _> = reading.states.all().into_iter().map(by_name).collect();
+    let allocator: Map<_, _> = reading.states.all().iter().copied().map(by_name).collect();
     Ok(Json(json!({
         "node": state.node,
         "version": VERSION,

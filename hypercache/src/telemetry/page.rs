@@ -199,10 +199,10 @@ impl Page {
                 self.sample(info, &[], value);
             }
         }
-        let states = allocator::States::read().all();
-        if !states.is_empty() {
+        let states = allocator::States::read();
+        if !states.all().is_empty() {
             self.family(catalogue::ALLOCATOR_BYTES.info());
-            for (state, bytes) in states {
+            for &(state, bytes) in states.all() {
                 self.sample(catalogue::ALLOCATOR_BYTES.info(), &[state], bytes);
             }
         }

@@ -169,13 +169,16 @@ fn slow_steps_leave_traces() {
 fn memory_is_purged() {
     let node = TestNode::start();
     let mut client = node.client();
-    for key in 0..64 {
-        client.run(&format!("SETRANGE k{key} 999999 x"));
+    // So much at once wakes the allocator's own thread, which a purge meets in some of the rounds.
+    for round in 0..30 {
+        for key in 0..64 {
+            client.run(&format!("SETRANGE k{key} 999999 x"));
+        }
+        let before: u64 = info(&mut client, "allocator_resident").parse().unwrap();
+        client.run("FLUSHALL SYNC");
+        assert_eq!(client.text("MEMORY PURGE"), "OK");
+        let after: u64 = info(&mut client, "allocator_resident").parse().unwrap();
+        assert!(before > after + (50 << 20), "round {round}: {before} before, {after} after");
     }
-    let before: u64 = info(&mut client, "allocator_resident").parse().unwrap();
-    client.run("FLUSHALL SYNC");
-    assert_eq!(client.text("MEMORY PURGE"), "OK");
-    let after: u64 = info(&mut client, "allocator_resident").parse().unwrap();
-    assert!(before - after > 50 << 20, "{before} before, {after} after");
     assert!(client.text("MEMORY MALLOC-STATS").starts_with("Allocator: jemalloc\nallocated: "));
 }

@@ -153,12 +153,12 @@ fn diagnosis(memory: &Memory, peak: u64, bytes_per_client: u64, level: Level) ->
 
 /// `MEMORY MALLOC-STATS`.
 pub fn malloc_stats(reply: &mut ReplyWriter) {
-    let states = allocator::States::read().all();
-    if states.is_empty() {
+    let states = allocator::States::read();
+    if states.all().is_empty() {
         return reply.bulk("Stats not supported for the current allocator");
     }
     let mut text = String::from("Allocator: jemalloc\n");
-    for (state, bytes) in states {
+    for (state, bytes) in states.all() {
         writeln!(text, "{state}: {bytes}").expect("writing to a string does not fail");
     }
     reply.verbatim("txt", &text);
