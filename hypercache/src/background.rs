@@ -38,6 +38,9 @@ pub fn receive<T>(work: &Receiver<T>, patience: Duration) -> Result<T, RecvTimeo
 /// Offers the processor to others between the steps of some work, which costs next to nothing where nobody wants it.
 ///
 /// Linux lets a thread finish its slice of time, milliseconds, even if one that serves a client has woken up on the same processor.
+///
+/// But an offer that a busy thread takes costs the whole slice. So work that has fallen behind makes none, and takes a nap now and then instead: that
+/// lets others run, too, and leaves it its share of the processor.
 #[derive(Debug)]
 pub struct Courtesy {
     resumed: Instant,
@@ -48,8 +51,14 @@ pub struct Courtesy {
 impl Courtesy {
     /// Work between two offers.
     const STRETCH: Duration = Duration::from_micros(25);
-    /// Work waits for at most so much longer than it takes: where others keep the processor busy it has to be done all the same.
-    const ADVANCE: Duration = Duration::from_millis(5);
+    /// Work has fallen behind when it has waited so much longer than it has worked.
+    const BEHIND: Duration = Duration::from_millis(5);
+    /// Waits beyond this are forgotten, so that offers begin again soon after others have ceased to be busy.
+    const BEHIND_MAX: Duration = Duration::from_millis(20);
+    /// Work between two naps.
+    const STRETCH_BEHIND: Duration = Duration::from_micros(500);
+    /// Long enough that the thread does leave the processor.
+    const NAP: Duration = Duration::from_micros(20);
 
     /// For work that begins now.
     pub fn begin() -> Self {
@@ -58,47 +67,75 @@ impl Courtesy {
 
     /// To be called between two steps, without a lock that commands need.
     pub fn step(&mut self) {
-        self.step_by(Instant::now, thread::yield_now);
+        self.step_by(Instant::now, thread::yield_now, || thread::sleep(Self::NAP));
     }
 
-    fn step_by(&mut self, clock: impl Fn() -> Instant, offer: impl FnOnce()) {
+    fn step_by(&mut self, clock: impl Fn() -> Instant, offer: impl FnOnce(), nap: impl FnOnce()) {
         let paused = clock();
-        if paused - self.resumed < Self::STRETCH {
-            return;
-        }
-        self.worked += paused - self.resumed;
-        if self.waited < self.worked + Self::ADVANCE {
-            offer();
+        let (stretch, is_behind) = (paused - self.resumed, self.waited >= self.worked + Self::BEHIND);
+        match is_behind {
+            false if stretch >= Self::STRETCH => offer(),
+            true if stretch >= Self::STRETCH_BEHIND => nap(),
+            _ => return,
         }
         self.resumed = clock();
-        self.waited += self.resumed - paused;
+        self.worked += stretch;
+        self.waited = (self.waited + (self.resumed - paused)).min(self.worked + Self::BEHIND_MAX);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
 
-    /// Offers in a second of work, and the seconds that it takes, where others keep the processor for so long each time.
-    fn courteous(taken: Duration) -> (u32, f64) {
-        let (mut courtesy, mut offers) = (Courtesy::begin(), 0);
-        let (began, clock) = (courtesy.resumed, std::cell::Cell::new(courtesy.resumed));
+    /// How some work went.
+    struct Course {
+        offers: u32,
+        /// The most work between two pauses.
+        longest: Duration,
+        seconds: f64,
+    }
+
+    /// A second of work, where others keep the processor for so many microseconds after an offer and after a nap.
+    fn work(courtesy: &mut Courtesy, after_offer: u64, after_nap: u64) -> Course {
+        let (began, clock) = (courtesy.resumed, Cell::new(courtesy.resumed));
+        let (mut offers, mut longest, paused) = (0, Duration::ZERO, Cell::new(began));
+        let pause = |taken| {
+            clock.update(|now| now + Duration::from_micros(taken));
+            paused.set(clock.get());
+        };
         for _ in 0..200_000 {
             clock.update(|now| now + Duration::from_micros(5));
+            longest = longest.max(clock.get() - paused.get());
             let offer = || {
                 offers += 1;
-                clock.update(|now| now + taken);
+                pause(after_offer);
             };
-            courtesy.step_by(|| clock.get(), offer);
+            courtesy.step_by(|| clock.get(), offer, || pause(after_nap));
         }
-        (offers, (clock.get() - began).as_secs_f64())
+        Course { offers, longest, seconds: (clock.get() - began).as_secs_f64() }
     }
 
     #[test]
-    fn work_gives_way_often_and_is_not_starved_for_it() {
-        assert_eq!(courteous(Duration::from_micros(20)).0, 40_000);
-        let (_, seconds) = courteous(Duration::from_millis(4));
+    fn work_gives_way_often_where_others_want_little() {
+        let course = work(&mut Courtesy::begin(), 20, 70);
+        assert_eq!((course.offers, course.longest), (40_000, Courtesy::STRETCH));
+    }
+
+    #[test]
+    fn work_beside_a_busy_thread_is_not_starved_and_never_keeps_the_processor_for_long() {
+        let Course { longest, seconds, .. } = work(&mut Courtesy::begin(), 4000, 500);
+        assert_eq!(longest, Courtesy::STRETCH_BEHIND);
         assert!((2.0..2.02).contains(&seconds), "{seconds}");
+    }
+
+    #[test]
+    fn offers_begin_again_soon_after_long_waits() {
+        let mut courtesy = Courtesy::begin();
+        assert_eq!(work(&mut courtesy, 13_000, 4500).offers, 1);
+        assert!(work(&mut courtesy, 1, 70).offers > 39_000);
     }
 
     #[test]
