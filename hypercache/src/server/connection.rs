@@ -285,7 +285,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Goes one step on: reads, or runs what is there.
     async fn step(&mut self, progress: Progress) -> io::Result<Progress> {
         Ok(match progress {
-            Progress::Read if self.pending.is_empty() => poll_fn(|cx| self.read(cx)).await,
+            Progress::Read if self.pending.is_empty() => self.read().await,
             Progress::Read => self.read_more().await?,
             Progress::Run => poll_fn(|cx| Poll::Ready(self.run_pending(cx, 0))).await,
             Progress::Paused { writes } => {

@@ -140,9 +140,14 @@ mod tests {
     #[test]
     fn one_queue_is_no_crowd() {
         let round = Round::default();
-        (0..200).for_each(|_| round.note_arrival());
-        round.find(1);
-        assert!(!round.holds(1));
+        let queued = 200;
+        for arrival in 0..2 * ARRIVALS {
+            if arrival >= queued {
+                note_look();
+            }
+            round.note_arrival();
+            assert!(!round.holds(1), "after {arrival} arrivals");
+        }
     }
 
     #[test]

@@ -52,15 +52,19 @@ impl Stack {
         }
         let depth = Depth { above: self.order.after(place), own: bytes };
         if depth.above > 0 {
-            self.put(hash, bytes, Some(deadline));
+            self.lay_on_top(hash, bytes, deadline);
         }
         Some(depth)
     }
 
     /// Lays a key on top, which has so many bytes and such a deadline from here on.
     pub(super) fn put(&mut self, hash: u64, bytes: u64, deadline: Option<UnixMillis>) {
+        self.lay_on_top(hash, bytes, deadline.unwrap_or(UnixMillis::MAX));
+    }
+
+    fn lay_on_top(&mut self, hash: u64, bytes: u64, deadline: UnixMillis) {
         self.make_room();
-        let (place, deadline) = (self.order.push(hash, bytes), deadline.unwrap_or(UnixMillis::MAX));
+        let place = self.order.push(hash, bytes);
         if let Some(before) = self.keys.insert(hash, Sampled { place, bytes, deadline }) {
             self.order.remove(before.place, before.bytes);
         }

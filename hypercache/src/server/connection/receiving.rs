@@ -38,10 +38,19 @@ const KEPT_BYTES_MIN: usize = 256 * 1024;
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Waits for input while none is pending. It waits for its round, or is run at once, in the thread's shared buffer.
-    pub(super) fn read(&mut self, cx: &mut Context<'_>) -> Poll<Progress> {
-        // Of many connections each has left the caches when its turn comes. It is back when the system has copied the input.
-        prefetch_all(self);
-        prefetch_all(&*self.session.client);
+    pub(super) fn read(&mut self) -> impl Future<Output = Progress> {
+        let mut has_waited = false;
+        poll_fn(move |cx| {
+            // Of many connections each has left the caches when its turn comes. It is back when the system has copied the input.
+            if std::mem::replace(&mut has_waited, true) {
+                prefetch_all(self);
+                prefetch_all(&*self.session.client);
+            }
+            self.poll_read(cx)
+        })
+    }
+
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Progress> {
         let buffers = Rc::clone(&self.buffers);
         let mut input = buffers.input.borrow_mut();
         let mut read = ReadBuf::new(&mut input);
