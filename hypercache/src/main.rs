@@ -28,12 +28,13 @@ use tokio::signal::unix::signal;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Its options, as a C string; `_RJEM_MALLOC_CONF` overrides them. Pieces of these sizes would have slabs of one page, and the record of each slab would
-/// add 3 % to them.
+/// Its options, as a C string; `_RJEM_MALLOC_CONF` overrides them. Pieces of these sizes would have slabs of less than four pages. The record of
+/// such a slab adds up to 3 %, and free ones are not merged as they come, but all at once when the first is purged: for milliseconds after a flush.
 #[cfg(not(feature = "system-allocator"))]
 #[expect(unsafe_code, reason = "the allocator looks for its options by this name, before `main`")]
 #[unsafe(export_name = "_rjem_malloc_conf")]
-static ALLOCATOR_OPTIONS: &u8 = &c"slab_sizes:64-64:2|128-128:4|256-256:4".to_bytes_with_nul()[0];
+static ALLOCATOR_OPTIONS: &u8 = &c"slab_sizes:32-32:4|48-48:6|64-64:4|96-96:6|128-128:4|192-192:6|256-256:4|384-384:6|512-512:4|\
+    768-768:6|1024-1024:4|1536-1536:6|2048-2048:4|3072-3072:6|4096-4096:4|6144-6144:6|8192-8192:4|12288-12288:6".to_bytes_with_nul()[0];
 
 /// How long logs and spans may take to get out at the end.
 const FLUSH_TIME: Duration = Duration::from_secs(5);
