@@ -7,6 +7,7 @@ in milliseconds. Latency counts from when a request was meant to be sent. --own-
 
 import itertools
 import math
+import os
 import pathlib
 import re
 import statistics
@@ -127,6 +128,16 @@ class Events:
         """A node tells of every command, in files of a megabyte; Valkey has nothing of the kind."""
         return lambda running: None
 
+    def long_log_files_are_rotated(self):
+        """The same, but the older files have the 64 MB that they have by default, and are a minute old."""
+        for path in self.server.folder.glob("logs/*.ndjson.*"):
+            with path.open("wb", buffering=0) as file:
+                for _ in range(16 * 1024):
+                    file.write(b"\n" * 4096)
+                os.fsync(file)
+            os.utime(path, (time.time() - 60,) * 2)
+        return lambda running: None
+
     def metrics_are_asked_for(self):
         """Ten times a second; Valkey has none, so its `INFO` is."""
 
@@ -142,10 +153,12 @@ class Events:
 
 
 EVENTS = [name for name in vars(Events) if not name.startswith(("_", "ask"))]
-# How servers are started for some of them; for all others with snapshots alone.
+EVERY_COMMAND_LOGGED = {"sections": {"telemetry": {"log": {"stdout": False, "command_log": "all", "max_file_size": "1MB"}}}}
+# How servers are started for some events; for all others with snapshots alone.
 STARTS = {
     "the_log_is_compacted": {"mode": "aof_only"},
-    "log_files_are_rotated": {"sections": {"telemetry": {"log": {"stdout": False, "command_log": "all", "max_file_size": "1MB"}}}},
+    "log_files_are_rotated": EVERY_COMMAND_LOGGED,
+    "long_log_files_are_rotated": EVERY_COMMAND_LOGGED,
 }
 
 

@@ -10,6 +10,7 @@ pub mod engine;
 pub mod http;
 pub mod keyspace;
 pub mod node;
+mod page_cache;
 pub mod persistence;
 mod prefetch;
 pub mod rdb;

@@ -11,6 +11,8 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::page_cache;
+
 #[cfg(test)]
 pub mod faulty;
 
@@ -204,6 +206,7 @@ impl Disk for RealDisk {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
+        page_cache::release(path);
         fs::remove_file(path)
     }
 

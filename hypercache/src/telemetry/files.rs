@@ -1,5 +1,6 @@
 //! The log files of one folder: whole lines are appended, a full file is renamed, the oldest is deleted.
 
+use crate::page_cache;
 use crate::telemetry::line::LineContext;
 use crate::telemetry::line::Stream;
 use std::fs::File;
@@ -14,6 +15,8 @@ use std::time::Instant;
 
 /// After a failure, the file is not tried again for this long.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
+/// After this long Linux has written a file to disk, unless it was told otherwise (`vm.dirty_expire_centisecs`).
+const WRITTEN_AFTER: Duration = Duration::from_secs(30);
 
 /// Where the files are and how large they get.
 #[derive(Debug, Clone)]
@@ -135,8 +138,14 @@ impl StreamFile {
     fn rotate(&mut self) -> io::Result<()> {
         self.open = None;
         let last = self.limits.max_files.max(1) - 1;
+        let oldest = self.path(last);
+        let age = oldest.metadata().and_then(|found| found.modified()).ok().and_then(|at| at.elapsed().ok());
+        // A younger one would be written to disk for that, and where lines come so fast the disk may not keep up.
+        if age.is_some_and(|age| age >= WRITTEN_AFTER) {
+            page_cache::release(&oldest);
+        }
         // To put a file in the place of another makes ext4 write it to disk at once, though it may soon be removed itself.
-        ignore_missing(std::fs::remove_file(self.path(last)))?;
+        ignore_missing(std::fs::remove_file(oldest))?;
         for number in (0..last).rev() {
             ignore_missing(std::fs::rename(self.path(number), self.path(number + 1)))?;
         }
