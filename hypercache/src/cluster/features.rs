@@ -18,8 +18,14 @@ pub type Level = u32;
 /// Adds `Change::CreateDatabase` and `Change::SwapDatabases`.
 pub const DATABASES: Level = 1;
 
+/// Elects the leader of a partition from what its replicas report, when every in-sync replica has restarted.
+pub const RECOVERY: Level = 2;
+
+/// Keeps ACL users and function libraries in the cluster metadata.
+pub const SHARED_STATE: Level = 2;
+
 /// The highest level that this build supports.
-pub const SUPPORTED: Level = DATABASES;
+pub const SUPPORTED: Level = 2;
 
 /// Whether the cluster can use a feature.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,12 +1,17 @@
 //! Nodes that form a cluster, as processes of their own.
 
 mod databases;
+mod failover;
+mod founding;
 mod members;
+mod recovery;
 mod redis_rs;
 mod replicated;
 mod store_wide;
 mod tls;
 mod traces;
+mod transfer;
+mod users;
 
 use std::net::UdpSocket;
 use std::path::Path;

@@ -1,0 +1,1 @@
+//! What clients and health checks see while nodes fail.

@@ -1,0 +1,1 @@
+//! Forming a cluster from nodes that have data, and recovering a lost quorum.

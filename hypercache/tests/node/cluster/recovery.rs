@@ -1,0 +1,1 @@
+//! Recovery after every in-sync replica of a partition has restarted.

@@ -1,0 +1,1 @@
+//! Backup, restore, import and export between clusters and standalone nodes.

@@ -1,0 +1,1 @@
+//! ACL users, passwords and function libraries as cluster state.
