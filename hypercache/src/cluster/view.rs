@@ -88,6 +88,16 @@ impl View {
         self.nanos(now().checked_sub(time).unwrap_or(self.began)) <= last
     }
 
+    /// How long the lease still lasts; zero without one.
+    pub fn lease_left(&self) -> Duration {
+        Duration::from_nanos(self.until.load(Acquire).saturating_sub(self.nanos(now())))
+    }
+
+    /// Whether the node holds a lease, or its lease expired less than `time` ago. False before the first lease.
+    pub fn had_lease_within(&self, time: Duration) -> bool {
+        self.until.load(Acquire) != 0 && self.held_within(time)
+    }
+
     /// Whether the node may answer a request for its keys that was received at this time, by a map that it has looked at since: it held
     /// the lease then, so nobody else did (`cluster::lease`). Where nobody has spoken of a lease it may.
     pub fn may_serve_at(&self, received: Instant) -> bool {

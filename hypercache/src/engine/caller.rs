@@ -6,6 +6,7 @@ use crate::engine::client::Client;
 use crate::keyspace::journal::Author;
 use crate::keyspace::journal::Via;
 use crate::store::Selected;
+use crate::store::streams::Partition;
 
 /// On whose behalf a data command runs, and what it may know.
 #[derive(Clone, Copy)]
@@ -26,6 +27,8 @@ pub struct Caller<'a> {
     pub arrival: Option<&'a Arc<Vec<u8>>>,
     /// Whether a copy of the keys will do for what only reads them.
     pub reads_copies: bool,
+    /// See `Session::pinned`.
+    pub pinned: &'a [Partition],
 }
 
 impl Caller<'_> {

@@ -23,6 +23,7 @@ use crate::engine::client_memory::Holdings;
 use crate::engine::mailbox::Mailbox;
 use crate::engine::parked::Parked;
 use crate::engine::pubsub::SubscriptionCounts;
+use crate::engine::routing::forwarder::Forwarder;
 use crate::engine::tracking::ClientTracking;
 use crate::resp::Protocol;
 use crate::store::names::CLIENTS;
@@ -97,6 +98,8 @@ pub struct Client {
     pub subscriptions: SubscriptionCounts,
     /// How it is told of changes to what it has read.
     pub tracking: ClientTracking,
+    /// The node that it is connected to, if it has a remote session here.
+    pub forwarder: OnceLock<Box<Forwarder>>,
     leaving: AtomicBool,
     cut: AtomicU8,
     /// Commands queued since `MULTI`, plus one; 0 outside of one.
@@ -149,6 +152,7 @@ impl Client {
             mailbox: Mailbox::default(),
             subscriptions: SubscriptionCounts::default(),
             tracking: ClientTracking::default(),
+            forwarder: OnceLock::new(),
             leaving: AtomicBool::new(false),
             cut: AtomicU8::new(0),
             queued: AtomicUsize::new(0),

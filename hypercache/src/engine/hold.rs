@@ -1,4 +1,4 @@
-//! A request that has not run, because the database that it names is being created. It runs again afterwards.
+//! A request that has not run, because its database is being created or its partition has no leader. It runs again afterwards.
 
 use tokio::sync::watch;
 
@@ -17,6 +17,16 @@ pub struct Hold {
 }
 
 impl Hold {
+    /// A hold that concerns no database, and is released when `event` completes.
+    pub fn until(event: impl Future<Output = ()> + Send + 'static) -> Self {
+        let (sender, progress) = watch::channel(None);
+        tokio::spawn(async move {
+            event.await;
+            sender.send_replace(Some(Ok(())));
+        });
+        Self { database: usize::MAX, progress }
+    }
+
     /// Waits until the request can run again. Safe to cancel.
     pub async fn released(&mut self) {
         // If the creating thread has panicked, the request finds the database missing and starts another attempt.

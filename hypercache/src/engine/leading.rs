@@ -11,10 +11,14 @@ use crate::command::spec::Flags;
 use crate::command::spec::Run;
 use crate::engine::Call;
 use crate::engine::Engine;
+use crate::engine::Session;
 use crate::engine::caller::Caller;
 use crate::engine::client::Client;
 use crate::engine::due::Due;
 use crate::engine::session::unix_millis;
+use crate::engine::transaction;
+use crate::engine::transaction::Queued;
+use crate::engine::transaction::WatchList;
 use crate::keyspace::key::HashedKey;
 use crate::keyspace::shard::Shard;
 use crate::store::Store;
@@ -42,13 +46,14 @@ impl Engine {
         &self,
         streams: &dyn Streams,
         (call, store): (&Call<'_>, &Store),
+        caller: &Caller<'_>,
         locks: &Locks<'_>,
     ) -> Result<(), ReplyError> {
         let writes = call.command.spec.flags.has(Flags::WRITE);
         let check = |store: &Store, shard: usize| {
             let partition = self.registry.section(store, shard).partition;
             match () {
-                () if !streams.leads(partition) => Err(error::NOT_LED),
+                () if !streams.leads(partition) && !caller.pinned.contains(&partition) => Err(error::NOT_LED),
                 () if writes && streams.is_short(partition) => Err(error::NO_REPLICAS),
                 () => Ok(()),
             }
@@ -95,13 +100,44 @@ impl Engine {
         answers
     }
 
-    /// Whether this node leads all that is locked for a transaction. Where everything is, each command finds out for itself.
-    pub fn leads_all(&self, locks: &Locks<'_>) -> bool {
-        self.registry.streams().is_none()
-            || locks.are_whole()
-            || locks.places().all(|(store, shard)| {
-                self.registry.get(store).is_none_or(|store| self.registry.leads(store, shard))
-            })
+    /// Checks that this node leads these locked shards, each given by store and index, and lets the session use their
+    /// partitions until `finish`. A leadership transfer waits for the locks, so it cannot stop a transaction or a script
+    /// halfway.
+    ///
+    /// # Errors
+    /// The node does not lead one of them.
+    pub fn pin(
+        &self,
+        shards: impl Iterator<Item = (usize, usize)>,
+        session: &mut Session,
+    ) -> Result<(), ReplyError> {
+        let Some(streams) = self.registry.streams() else { return Ok(()) };
+        for (store, shard) in shards.filter_map(|(store, shard)| Some((self.registry.get(store)?, shard))) {
+            let partition = self.registry.section(store, shard).partition;
+            if session.pinned.contains(&partition) {
+                continue;
+            }
+            if !streams.leads(partition) {
+                session.pinned.clear();
+                return Err(error::NOT_LED);
+            }
+            session.pinned.push(partition);
+        }
+        Ok(())
+    }
+
+    /// Pins the partitions of a transaction, which holds these locks. Returns false if the node does not lead them all.
+    pub fn pin_transaction(
+        &self,
+        (queued, watched): (&[Queued], Option<&WatchList>),
+        locks: &Locks<'_>,
+        session: &mut Session,
+    ) -> bool {
+        if self.registry.streams().is_none() || !locks.are_whole() {
+            return self.pin(locks.places(), session).is_ok();
+        }
+        let named = transaction::named_places(&self.registry, session.store, queued, watched);
+        self.pin(named.iter().map(|place| (place.store, place.shard)), session).is_ok()
     }
 
     /// Hands over what was done under these locks; what replies wait for that tell of it, or of what others have done there before.

@@ -345,6 +345,7 @@ impl Engine {
     /// Ends what `run_locked` has done once or several times: serves who waits for it, and gives the locks back.
     pub fn finish<'a>(&'a self, mut locks: Locks<'a>, session: &mut Session) {
         self.serve(&mut locks, session);
+        session.pinned.clear();
     }
 
     /// Counts the time that these locks were waited for; in nanoseconds.
@@ -388,7 +389,7 @@ impl Engine {
         if let Some(streams) = self.registry.streams() {
             // What others are asked for takes so much longer that only a node which stands for itself is to have the straight way.
             cold_path();
-            if let Err(error) = self.check_lead(streams, (call, store), locks)
+            if let Err(error) = self.check_lead(streams, (call, store), caller, locks)
                 && !(error == error::NOT_LED && self.answers_from_copy(streams, (call, store), caller, locks))
             {
                 return Err(error);

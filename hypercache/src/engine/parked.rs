@@ -13,6 +13,7 @@ use crate::command::context::wait::Unserved;
 use crate::engine::Call;
 use crate::engine::Execution;
 use crate::engine::due::Due;
+use crate::engine::routing::Router;
 use crate::engine::waiting::Place;
 use crate::resp::OwnedArgs;
 
@@ -118,6 +119,14 @@ impl Parked {
         for_them && matches!(*self.state.lock(), State::Waiting)
     }
 
+    /// The error that it has been answered with, if any.
+    pub fn error(&self) -> Option<ReplyError> {
+        match &*self.state.lock() {
+            State::Answered(Answer::Ran { result: Err(error), .. }) => Some(error.clone()),
+            _ => None,
+        }
+    }
+
     /// Ends it as `CLIENT UNBLOCK` does. Whether it was waiting, and for something that may not come.
     pub fn unblock(&self, with_error: bool) -> bool {
         let mut unblocked = false;
@@ -182,12 +191,14 @@ pub struct Waiting {
     pub deadline: Option<Instant>,
     /// Where it stands in line for keys, if it does.
     place: Option<Place>,
+    /// Forwards the request if this node stops leading its keys before it has run.
+    pub router: Option<Arc<Router>>,
 }
 
 impl Waiting {
     /// Waits for a request, which may stand in line for keys.
     pub fn new(parked: Arc<Parked>, deadline: Option<Instant>, place: Option<Place>) -> Self {
-        Self { parked, deadline, place }
+        Self { parked, deadline, place, router: None }
     }
 
     /// Waits until there is an answer; at the deadline it is that nothing has come.

@@ -28,6 +28,7 @@ use crate::keyspace::journal::Via;
 use crate::persistence::log::Sequence;
 use crate::resp::Protocol;
 use crate::store::Selected;
+use crate::store::streams::Partition;
 use crate::telemetry::CommandRecord;
 use crate::telemetry::Peer;
 use crate::telemetry::Proto;
@@ -104,6 +105,8 @@ pub struct Session {
     pub transaction: Option<Transaction>,
     /// Whether the commands that run are those of a transaction, whose replies are one.
     pub in_transaction: bool,
+    /// The partitions that this node led when the running transaction or script took its locks; see `Engine::pin`.
+    pub pinned: Vec<Partition>,
     /// The keys that must not change before `EXEC`.
     pub watched: Option<WatchList>,
     /// The request whose reply it waits for.
@@ -176,6 +179,7 @@ impl Session {
             peer: None,
             transaction: None,
             in_transaction: false,
+            pinned: Vec::new(),
             watched: None,
             waiting: None,
             hold: None,
@@ -255,6 +259,7 @@ impl Session {
             arrival: self.arrival.as_ref(),
             unrestricted: self.user.as_ref().is_some_and(|user| user.is_unrestricted()),
             reads_copies: self.reads_copies && !self.in_transaction && !self.in_script,
+            pinned: &self.pinned,
         }
     }
 

@@ -144,6 +144,11 @@ impl WatchList {
         self.keys.is_empty()
     }
 
+    /// The watched keys, each with the index of its store.
+    pub fn keys(&self) -> impl Iterator<Item = (usize, &[u8])> {
+        self.keys.iter().map(|watched| (watched.place.store, &*watched.key))
+    }
+
     /// Whether no key has changed; `locks` cover them all.
     pub fn unchanged(&self, locks: &mut Locks<'_>, now: UnixMillis) -> bool {
         self.keys.iter().all(|watched| {
@@ -175,35 +180,50 @@ impl Drop for WatchList {
 /// whether any of it may change. None: a command that works on data and names no keys, or not all of them, may touch any.
 pub fn places(
     registry: &Registry,
-    mut store: usize,
+    store: usize,
     queued: &[Queued],
     watched: Option<&WatchList>,
 ) -> Option<(Places, bool)> {
-    let (mut places, mut writes) = (Places::new(), false);
+    let mut writes = false;
+    for Queued { command, args } in queued {
+        match command.spec.run {
+            // A script touches what it likes.
+            Run::Script(_) => return None,
+            Run::Data(_) if command.spec.keys == Keys::None || command.spec.roams_with(args.view()) => {
+                return None;
+            }
+            Run::Data(_) => writes |= command.spec.flags.has(Flags::WRITE),
+            _ => {}
+        }
+    }
+    Some((named_places(registry, store, queued, watched), writes))
+}
+
+/// The places of the watched keys, and of the keys that the queued data commands and scripts name.
+#[inline]
+pub fn named_places(
+    registry: &Registry,
+    mut store: usize,
+    queued: &[Queued],
+    watched: Option<&WatchList>,
+) -> Places {
+    let mut places = Places::new();
     for Queued { command, args } in queued {
         let args = args.view();
         if matches!(command.spec.run, Run::Session(SessionCommand::Select)) {
             // One that names no store fails later and changes nothing.
             store = args.get(1).and_then(|name| registry.find(name)).map_or(store, |found| found.index());
         }
-        if matches!(command.spec.run, Run::Script(_)) {
-            // A script touches what it likes.
-            return None;
-        }
-        if !matches!(command.spec.run, Run::Data(_)) {
+        if !matches!(command.spec.run, Run::Data(_) | Run::Script(_)) {
             continue;
         }
-        if command.spec.keys == Keys::None || command.spec.roams_with(args) {
-            return None;
-        }
-        writes |= command.spec.flags.has(Flags::WRITE);
         let keys = command.spec.keys.positions(args).filter_map(|at| args.get(at));
         places.extend(keys.filter_map(|key| Place::of(registry, store, key)));
         if let Some(Ok(Some((other, at)))) = command.spec.other_store.map(|plan| plan(args, registry)) {
             places.extend(args.get(at).and_then(|key| Place::of(registry, other, key)));
         }
     }
-    let watched = watched.into_iter().flat_map(|list| &list.keys);
-    places.extend(watched.filter_map(|watched| Place::of(registry, watched.place.store, &watched.key)));
-    Some((places, writes))
+    let watched = watched.into_iter().flat_map(WatchList::keys);
+    places.extend(watched.filter_map(|(store, key)| Place::of(registry, store, key)));
+    places
 }

@@ -21,6 +21,8 @@ use crate::command::context::Places;
 use crate::command::context::Stamp;
 use crate::command::context::Wait;
 use crate::command::context::wait::Awaited;
+use crate::command::error::NOT_LED;
+use crate::command::spec::Flags;
 use crate::engine::Call;
 use crate::engine::Engine;
 use crate::engine::Execution;
@@ -46,7 +48,7 @@ use crate::value::split_mix;
 use crate::value::view::ValueRef;
 
 /// What those are told who wait where the keys are led no more, in Redis's words.
-const MOVED_AWAY: ReplyError = ReplyError::new(
+pub const MOVED_AWAY: ReplyError = ReplyError::new(
     "UNBLOCKED",
     "force unblock from blocking operation, instance state changed (master -> replica?)",
 );
@@ -219,7 +221,14 @@ impl Waiter {
             arrival: None,
             unrestricted: self.user.as_ref().is_some_and(|user| user.is_unrestricted()),
             reads_copies: false,
+            pinned: &[],
         }
+    }
+
+    /// Whether serving it would consume something whose reply cannot reach the client.
+    fn is_orphaned(&self) -> bool {
+        self.parked.command.spec.flags.has(Flags::WRITE)
+            && self.client.forwarder.get().is_some_and(|forwarder| forwarder.is_gone())
     }
 
     fn find(&self, place: KeyPlace, locks: &mut Locks<'_>, now: u64) -> Found {
@@ -366,7 +375,8 @@ impl Engine {
             while let Some(id) = locks.shard(place).and_then(|shard| shard.waits().next(place.hash, last)) {
                 last = id;
                 let Some(waiter) = self.waiters.get(id) else { continue };
-                if !waiter.touched.iter().all(|touched| locks.shard(*touched).is_some()) {
+                let is_locked = waiter.touched.iter().all(|touched| locks.shard(*touched).is_some());
+                if !is_locked || waiter.client.is_cut().is_some() {
                     continue;
                 }
                 match waiter.find(place, locks, stamp.now) {
@@ -395,6 +405,9 @@ impl Engine {
 
     /// Runs a command that waits once more; whether it goes on waiting.
     fn run_again<'a>(&'a self, waiter: &Waiter, stamp: Stamp, locks: &mut Locks<'a>) -> bool {
+        if waiter.is_orphaned() {
+            waiter.parked.refuse(&NOT_LED);
+        }
         waiter.parked.answer_if(|| {
             let began = Instant::now();
             let mut reply = ReplyWriter::new(waiter.client.protocol());

@@ -10,8 +10,10 @@ use axum::response::IntoResponse;
 use axum::response::Response;
 use serde_json::json;
 
+use crate::cluster::ClusterMap;
 use crate::cluster::map;
 use crate::cluster::map::PartitionId;
+use crate::engine::routing::outbox::PATIENCE;
 use crate::engine::version::COMPATIBLE_REDIS_VERSION;
 use crate::engine::version::VERSION;
 use crate::http::HttpState;
@@ -20,9 +22,8 @@ use crate::store::streams::Partition;
 
 /// What the node is and how it does.
 pub async fn health(State(state): State<Arc<HttpState>>) -> Response {
-    let stopping = *state.stopping.borrow();
-    let loading = state.durability.loading.progress();
-    let ready = !stopping && loading.is_none() && !joins(&state);
+    let obstacle = obstacle(&state);
+    let ready = obstacle.is_none();
     let cluster = state.cluster.as_ref().map(|cluster| cluster.status());
     let fault = cluster.as_ref().and_then(|status| status.fault);
     let full: Vec<_> = state
@@ -31,11 +32,7 @@ pub async fn health(State(state): State<Arc<HttpState>>) -> Response {
         .filter(|store| state.registry.limit_reached(store).is_some())
         .map(|store| store.name())
         .collect();
-    let status = match (ready, full.is_empty() && fault.is_none()) {
-        (false, _) => waits_for(&state, stopping),
-        (true, false) => "degraded",
-        (true, true) => "ok",
-    };
+    let status = obstacle.unwrap_or(if full.is_empty() && fault.is_none() { "ok" } else { "degraded" });
     let body = json!({
         "status": status,
         "node": state.node,
@@ -44,7 +41,13 @@ pub async fn health(State(state): State<Arc<HttpState>>) -> Response {
         "uptime_seconds": state.started.elapsed().as_secs(),
         "stores": state.registry.all().map(|store| store.name()).collect::<Vec<_>>(),
         "checks": { "ready": ready, "stores_at_their_limit": full },
-        "cluster": cluster.map(|status| json!({ "state": cluster::state_word(&status), "reason": status.fault })),
+        "cluster": cluster.map(|status| json!({
+            "state": cluster::state_word(&status),
+            "reason": status.fault,
+            "quorum": has_quorum(&state),
+            "partitions": status.agreement.map.partitions().count(),
+            "unavailable_partitions": unavailable_partitions(&state, &status.agreement.map),
+        })),
     });
     (code(ready), Json(body)).into_response()
 }
@@ -54,11 +57,12 @@ pub async fn live() -> Response {
     Json(json!({ "status": "ok" })).into_response()
 }
 
-/// The node serves clients.
+/// The node can serve keys. It stays ready while only some partitions are unavailable: every other node would fail for the
+/// same keys, so a load balancer that removed them all would turn a partial outage into a full one.
 pub async fn ready(State(state): State<Arc<HttpState>>) -> Response {
     let stopping = *state.stopping.borrow();
     if let Some(progress) = state.durability.loading.progress().filter(|_| !stopping) {
-        let body = json!({ "status": waits_for(&state, stopping), "loading": {
+        let body = json!({ "status": "loading", "loading": {
             "started_unix": progress.started_unix,
             "total_bytes": progress.total_bytes,
             "loaded_bytes": progress.loaded_bytes,
@@ -67,9 +71,42 @@ pub async fn ready(State(state): State<Arc<HttpState>>) -> Response {
         } });
         return (code(false), [(header::RETRY_AFTER, "1")], Json(body)).into_response();
     }
-    let ready = !stopping && !joins(&state);
-    let status = if ready { "ok" } else { waits_for(&state, stopping) };
-    (code(ready), Json(json!({ "status": status }))).into_response()
+    let obstacle = obstacle(&state);
+    let unavailable =
+        state.cluster.as_ref().map(|cluster| unavailable_partitions(&state, &cluster.view().map()));
+    let status = obstacle.unwrap_or(if unavailable.unwrap_or(0) == 0 { "ok" } else { "degraded" });
+    (code(obstacle.is_none()), Json(json!({ "status": status }))).into_response()
+}
+
+/// Why the node is not ready; none if it is.
+fn obstacle(state: &HttpState) -> Option<&'static str> {
+    match () {
+        () if *state.stopping.borrow() => Some("stopping"),
+        () if state.durability.loading.progress().is_some() => Some("loading"),
+        () if joins(state) => Some("joining the cluster"),
+        () if !has_quorum(state) => Some("no quorum"),
+        () if has_no_leader(state) => Some("no partition has a leader"),
+        () => None,
+    }
+}
+
+/// Whether the node gets leases. Commands wait out a Raft election, so a gap of that length does not count.
+fn has_quorum(state: &HttpState) -> bool {
+    state.cluster.as_ref().is_none_or(|cluster| cluster.view().had_lease_within(PATIENCE))
+}
+
+/// Whether no key of any store has a leader.
+fn has_no_leader(state: &HttpState) -> bool {
+    let Some(cluster) = &state.cluster else { return false };
+    let map = cluster.view().map();
+    let mut partitions =
+        state.registry.all().filter_map(|store| map.placements.get(&store.copies())).flatten();
+    partitions.all(|partition| partition.leader.is_none())
+}
+
+/// How many partitions this node cannot serve or forward to. Without a quorum its map is stale, so all of them count.
+fn unavailable_partitions(state: &HttpState, map: &ClusterMap) -> usize {
+    if has_quorum(state) { map.unserved() } else { map.partitions().count() }
 }
 
 /// Whether the node has yet to find its place in its cluster: to hear that there is one, and to begin with the keys that it was the first
@@ -84,15 +121,6 @@ fn joins(state: &HttpState) -> bool {
             && state.registry.streams().is_some_and(|streams| !streams.leads(own))
     };
     !map.has_formed() || map.partitions().any(begins)
-}
-
-/// Why a node is not ready.
-fn waits_for(state: &HttpState, stopping: bool) -> &'static str {
-    match () {
-        () if stopping => "stopping",
-        () if state.durability.loading.progress().is_some() => "loading",
-        () => "joining the cluster",
-    }
 }
 
 fn code(ready: bool) -> StatusCode {

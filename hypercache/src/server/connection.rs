@@ -47,6 +47,7 @@ use crate::engine::due::Due;
 use crate::engine::parked::Answer;
 use crate::engine::parked::Parked;
 use crate::engine::pause;
+use crate::engine::routing::routed;
 use crate::engine::session::ReplyMode;
 use crate::engine::transaction;
 use crate::resp::ReplyWriter;
@@ -84,7 +85,7 @@ enum Progress {
     Run,
     /// A command has to wait for `CLIENT PAUSE` to end; whether it may change data.
     Paused { writes: bool },
-    /// A command waits for the database that it names to be created.
+    /// A command waits for the database that it names to be created, or for a partition's leader.
     Held,
     /// The session waits for the reply to a command.
     Waiting,
@@ -330,6 +331,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Sends the reply that has come. What is pending is a batch of its own.
     fn go_on(&mut self, cx: &mut Context<'_>) -> Progress {
         if let Some(waiting) = self.session.unpark() {
+            if routed::resend(&waiting, &mut self.session) {
+                return Progress::Waiting;
+            }
             let buffers = Rc::clone(&self.buffers);
             let reply = &mut *buffers.reply.borrow_mut();
             reply.clear(REPLY_BYTES_KEPT);

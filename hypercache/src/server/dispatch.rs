@@ -261,12 +261,13 @@ impl Dispatch {
         let mut world = runs_scripts.then(|| self.node.scripting.enter()).transpose()?;
         let mut locks = self.lock_queued(session.store, &transaction, watched.as_ref())?;
         let lock_wait_ns = self.engine.note_lock_wait(&locks);
-        if !self.engine.leads_all(&locks) {
+        if !self.engine.pin_transaction((&transaction.queued, watched.as_ref()), &locks, session) {
             drop(locks);
-            return Err(not_led(session, transaction, watched));
+            return not_led(session, transaction, watched, reply);
         }
         if watched.as_ref().is_some_and(|watched| !watched.unchanged(&mut locks, session.now())) {
             reply.null_array();
+            session.pinned.clear();
             drop(locks);
             return Ok(Execution::default());
         }
@@ -387,10 +388,16 @@ const NO_DEBUG: ReplyError = ReplyError::err(
 const SPOILED: ReplyError = ReplyError::new("EXECABORT", "Transaction discarded because of previous errors.");
 
 /// What `EXEC` answers where the keys are changing hands. Another node may run the transaction as it is, unless its client watches keys here.
-fn not_led(session: &mut Session, transaction: Transaction, watched: Option<WatchList>) -> ReplyError {
+fn not_led(
+    session: &mut Session,
+    transaction: Transaction,
+    watched: Option<WatchList>,
+    reply: &mut ReplyWriter,
+) -> Result<Execution, ReplyError> {
     if watched.is_some_and(|watched| !watched.is_empty()) {
-        return aborted(&error::NOT_LED);
+        reply.null_array();
+        return Ok(Execution::default());
     }
     session.transaction = Some(transaction);
-    error::NOT_LED
+    Err(error::NOT_LED)
 }

@@ -18,6 +18,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
+use crate::cluster::View;
 use crate::cluster::host::Host;
 use crate::cluster::peers::Answer;
 use crate::cluster::peers::Kind;
@@ -48,11 +49,15 @@ use crate::engine::Session;
 use crate::engine::client::Client;
 use crate::engine::gate;
 use crate::engine::identity::Identity;
+use crate::engine::loading::LOADING;
 use crate::engine::parked;
 use crate::engine::pause;
 use crate::engine::pause::Pause;
 use crate::engine::pubsub::Broker;
 use crate::engine::routing::Router;
+use crate::engine::routing::blocking;
+use crate::engine::routing::forwarder::Forwarder;
+use crate::engine::routing::forwarder::Leases;
 use crate::engine::routing::guests::Found;
 use crate::engine::routing::guests::Guests;
 use crate::engine::routing::letter::Head;
@@ -63,7 +68,9 @@ use crate::engine::routing::relay;
 use crate::engine::routing::routed::held;
 use crate::engine::routing::store_wide::is_store_wide;
 use crate::engine::routing::visit::STAY_INTERVAL;
+use crate::engine::routing::visit::process_of;
 use crate::engine::settings::Settings;
+use crate::engine::waiting::MOVED_AWAY;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::resp::request::Limits;
@@ -79,10 +86,12 @@ const CLIENT_BITS: u32 = 31;
 
 /// How a node refuses requests that it does not even begin.
 ///
-/// Peers compare this text and [`NO_STORE`] exactly, so both are part of the node protocol.
+/// Peers compare this text, [`NO_STORE`] and [`UNACKNOWLEDGED`], so they are part of the node protocol.
 pub const STOPPED: &str = "the node stops";
 /// Why a request is not taken that is for a store which has been dropped.
 pub const NO_STORE: &str = "the store has been dropped";
+/// How the refusal begins when a batch has run, but the WAL or the replicas have not confirmed it.
+pub const UNACKNOWLEDGED: &str = "the write may be lost";
 
 const VISIT_OVER: ReplyError =
     ReplyError::err("the remote session on the node that owns the key has ended; try again");
@@ -120,7 +129,7 @@ impl<E: Executor> Executor for Holding<E> {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         match self.0.execute(call, session, reply) {
-            Err(error) if error == NOT_LED => Ok(held()),
+            Err(error) if error == NOT_LED || error == LOADING => Ok(held()),
             result => result,
         }
     }
@@ -131,6 +140,7 @@ pub struct Desk {
     router: Arc<Router>,
     means: Means,
     guests: Guests,
+    leases: Leases,
     /// Those that have no answer yet.
     unanswered: TaskTracker,
     /// Nothing new is begun.
@@ -155,6 +165,7 @@ impl Desk {
             router,
             means,
             guests: Guests::default(),
+            leases: Leases::default(),
             unanswered: TaskTracker::new(),
             closed: CancellationToken::new(),
             hosts,
@@ -163,6 +174,7 @@ impl Desk {
         // The first one is who answers; a router has one desk.
         desk.router.desk.get_or_init(|| Arc::downgrade(&desk));
         handle.spawn(keep_visits(Arc::downgrade(&desk)));
+        handle.spawn(report_leases(Arc::clone(desk.router.view()), Arc::downgrade(&desk.router)));
         if let Some(messages) = messages {
             handle.spawn(relay::pass_on(messages, Arc::downgrade(&desk.router)));
         }
@@ -193,7 +205,13 @@ impl Desk {
         own.unwrap_or(&self.hosts[from.0 as usize % self.hosts.len()]).runtime()
     }
 
-    async fn serve(&self, from: NodeId, request: Request) -> Result<Bytes, String> {
+    /// `withdrawn` is cancelled when the sender no longer waits for the answer.
+    async fn serve(
+        &self,
+        from: NodeId,
+        request: Request,
+        withdrawn: &CancellationToken,
+    ) -> Result<Bytes, String> {
         let mut parser = Parser::default();
         let limits = self.means.settings.request_limits(true);
         let body = &request.body[..];
@@ -203,7 +221,11 @@ impl Desk {
         let is_one = parser.advance(body, &limits).map_err(|error| error.to_string())?;
         let subject = if is_one { Subject::read(parser.args(body)) } else { None };
         match subject.ok_or("unknown type of forwarded request")? {
-            Subject::Run(head) => self.run(from, &head, &mut parser, body, request.trace).await,
+            Subject::Run(head) => self.run((from, withdrawn), &head, &mut parser, body, request.trace).await,
+            Subject::Lease { process, left } => {
+                self.leases.renew((from, process), left);
+                Ok(Bytes::new())
+            }
             Subject::Stay(visits) => {
                 self.guests.stay(from, &visits);
                 Ok(Bytes::new())
@@ -218,7 +240,7 @@ impl Desk {
     /// Runs the requests of a letter one after the other.
     async fn run(
         &self,
-        from: NodeId,
+        (from, withdrawn): (NodeId, &CancellationToken),
         head: &Head,
         parser: &mut Parser,
         body: &[u8],
@@ -233,17 +255,12 @@ impl Desk {
         let map = Arc::clone(&self.router.view().map());
         let may_serve = self.router.view().may_serve_at(received);
         let limits = self.means.settings.request_limits(true);
-        let store = self.router.registry.find_by_name(&head.store).ok_or(NO_STORE)?;
-        let store = store.selected();
+        // A node that is still starting may not have loaded the store yet.
+        let store =
+            registry.find_by_name(&head.store).ok_or(if may_serve { NO_STORE } else { STOPPED })?.selected();
         let mut elsewhere = head.together && !self.has_all(&map, store.index, body, &limits, may_serve)?;
         let visit = (from, head.visit);
-        let client = client(from, head);
-        let found = if head.visit == 0 { Found::New } else { self.guests.take(visit, head.begins, &client) };
-        let mut session = match found {
-            Found::New => Some(Box::new(self.session(client, head))),
-            Found::Session(session) => Some(session),
-            Found::Over => None,
-        };
+        let mut session = self.find_session(from, head, withdrawn);
         if let Some(session) = &mut session {
             session.select(store);
             session.set_trace(trace);
@@ -268,7 +285,7 @@ impl Desk {
             match &mut session {
                 _ if !has_run => {}
                 Some(session) => {
-                    has_run = self.execute((command, args), position, session, &mut reply).await?
+                    has_run = self.execute((command, args), position, session, withdrawn, &mut reply).await?
                         && is_as_planned();
                     // What follows may be for the same key, and must not overtake it.
                     elsewhere = !has_run;
@@ -284,7 +301,7 @@ impl Desk {
         let mut sent = Sent::default();
         if let Some(due) = session.take_due() {
             let committed = self.means.durability.committed(&due).await;
-            sent.waited = committed.map_err(|failure| format!("the write may be lost: {failure}"))?;
+            sent.waited = committed.map_err(|failure| format!("{UNACKNOWLEDGED}: {failure}"))?;
             self.means.telemetry.meters().waited(sent.waited);
         }
         session.end_batch(position);
@@ -334,6 +351,28 @@ impl Desk {
         Ok(has_all)
     }
 
+    /// The session that a batch runs in. None if it belongs to a remote session that has ended.
+    fn find_session(&self, from: NodeId, head: &Head, withdrawn: &CancellationToken) -> Option<Box<Session>> {
+        let (client, view) = (client(from, head), self.router.view());
+        if head.begins {
+            let process = process_of(head.visit).filter(|_| Some(from) != view.me());
+            let lease = process.map(|process| self.leases.renew((from, process), head.lease));
+            let forwarder =
+                Forwarder { node: from, view: Arc::clone(view), lease, withdrawn: withdrawn.clone() };
+            client.forwarder.get_or_init(|| Box::new(forwarder));
+        }
+        let found = if head.visit == 0 {
+            Found::New
+        } else {
+            self.guests.take((from, head.visit), head.begins, &client)
+        };
+        match found {
+            Found::New => Some(Box::new(self.session(client, head))),
+            Found::Session(session) => Some(session),
+            Found::Over => None,
+        }
+    }
+
     fn session(&self, client: Arc<Client>, head: &Head) -> Session {
         let user = (self.means.identify)(&head.user, head.unrestricted);
         let mut session = Session::new(client, head.door, user, rand::random());
@@ -348,12 +387,19 @@ impl Desk {
         (command, args): (&'static Command, Args<'_>),
         position: u32,
         session: &mut Session,
+        withdrawn: &CancellationToken,
         reply: &mut ReplyWriter,
     ) -> Result<bool, String> {
         if let Some(writes) = pause::concerns(command.spec)
             && self.means.pause.holds(writes)
         {
             self.means.pause.released(writes).await;
+        }
+        if command.spec.flags.has(Flags::BLOCKING)
+            && session.transaction.is_none()
+            && withdrawn.is_cancelled()
+        {
+            return Ok(false);
         }
         let received = Instant::now();
         session.begin_batch(received);
@@ -370,7 +416,7 @@ impl Desk {
             result = self.means.executor.execute(&call, session, reply);
         }
         if matches!(result, Ok(Execution { flow: Flow::Wait, .. })) {
-            result = self.wait(&call, session, reply).await?;
+            result = self.wait(&call, session, withdrawn, reply).await?;
         }
         if matches!(result, Ok(Execution { flow: Flow::Hold, .. })) {
             return Ok(false);
@@ -382,24 +428,25 @@ impl Desk {
         Ok(true)
     }
 
-    /// Waits for the reply to a request. An error where its client has gone.
+    /// Waits for the reply to a request. A blocked command is returned as not executed if its client has gone or the node stops.
     async fn wait(
         &self,
         call: &Call<'_>,
         session: &mut Session,
+        withdrawn: &CancellationToken,
         reply: &mut ReplyWriter,
     ) -> Result<Result<Execution, ReplyError>, String> {
         let waiting = session.unpark().ok_or("the remote session is not blocked")?;
         let client = Arc::clone(&session.client);
         tokio::select! {
             () = waiting.over() => {}
-            _ = client.until_cut() => return Err("the client has disconnected".to_owned()),
-            () = self.closed.cancelled() => {
-                // Unless it has just been served.
-                waiting.parked.refuse(&NOT_LED);
-                waiting.over().await;
-            }
+            _ = client.until_cut() => {}
+            () = withdrawn.cancelled() => {}
+            () = self.closed.cancelled() => {}
         }
+        // Unless it has been served.
+        waiting.parked.refuse(&MOVED_AWAY);
+        waiting.over().await;
         let (result, took) = match waiting.parked.take() {
             Some(parked::Answer::Ran { reply: written, result, took, due }) => {
                 session.note_due(due);
@@ -411,9 +458,10 @@ impl Desk {
                 (Ok(Execution::default()), Duration::ZERO)
             }
         };
-        if matches!(&result, Err(error) if *error == NOT_LED) {
+        if matches!(&result, Err(error) if blocking::can_resend(call, error)) {
             return Ok(Ok(held()));
         }
+        let result = result.map_err(|error| if error == NOT_LED { MOVED_AWAY } else { error });
         self.means.executor.completed(call, session, &result, took, reply.len());
         Ok(result)
     }
@@ -435,6 +483,7 @@ fn client(from: NodeId, head: &Head) -> Arc<Client> {
 fn forgotten(command: &Command, reply: &mut ReplyWriter) {
     match command.spec.run {
         Run::Session(SessionCommand::Exec) => reply.null_array(),
+        Run::Session(SessionCommand::Watch) => reply.ok(),
         _ => reply.error(VISIT_OVER.prefix, &VISIT_OVER.text),
     }
 }
@@ -452,16 +501,30 @@ async fn keep_visits(desk: Weak<Desk>) {
     }
 }
 
+/// Records when this node joins its cluster, and from then on reports its lease to the nodes where its clients are blocked.
+async fn report_leases(view: Arc<View>, router: Weak<Router>) {
+    view.newer_than(0).await;
+    while let Some(router) = router.upgrade() {
+        router.joined.get_or_init(Instant::now);
+        let pause = router.report_lease();
+        drop(router);
+        tokio::time::sleep(pause).await;
+    }
+}
+
 impl Respond for Arc<Desk> {
     fn respond(&self, from: NodeId, request: Request) -> Answer<String> {
         let desk = Arc::clone(self);
         // Counted before the look whether it is closed, so that whoever closes it waits for this one.
         let unanswered = self.unanswered.token();
         let open = (!self.closed.is_cancelled()).then(|| self.runtime_for(from));
+        let withdrawn = CancellationToken::new();
+        let withdraw = withdrawn.clone().drop_guard();
         // A task of its own: what has begun is finished even if nobody waits for it any more, and a panic ends nothing else.
-        let running = open.map(|runtime| runtime.spawn(async move { desk.serve(from, request).await }));
+        let running =
+            open.map(|runtime| runtime.spawn(async move { desk.serve(from, request, &withdrawn).await }));
         Box::pin(async move {
-            let _unanswered = unanswered;
+            let _guards = (unanswered, withdraw);
             match running {
                 // A panic has been told by the hook.
                 Some(running) => running

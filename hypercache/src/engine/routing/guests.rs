@@ -43,23 +43,30 @@ pub enum Found {
 }
 
 impl Guests {
-    /// The session of a visit; a new visit, whose client this is, has none yet.
+    /// The session of a visit; a new visit, whose client this is, has none yet. A visit that begins again replaces
+    /// the earlier attempt.
     pub fn take(&self, key: Key, begins: bool, client: &Arc<Client>) -> Found {
         let mut guests = self.0.lock();
-        if let Some(guest) = guests.get_mut(&key) {
+        if let Some(guest) = guests.get_mut(&key).filter(|_| !begins) {
             guest.heard = Instant::now();
             return guest.session.take().map_or(Found::Over, Found::Session);
         }
         if !begins || guests.len() >= VISITS_MAX {
             return Found::Over;
         }
-        guests.insert(key, Guest { client: Arc::clone(client), heard: Instant::now(), session: None });
+        let guest = Guest { client: Arc::clone(client), heard: Instant::now(), session: None };
+        if let Some(replaced) = guests.insert(key, guest) {
+            drop(guests);
+            replaced.client.cut(Cut::Killed);
+        }
         Found::New
     }
 
     /// Brings a session back, unless the visit has ended meanwhile.
     pub fn put_back(&self, key: Key, session: Box<Session>) {
-        if let Some(guest) = self.0.lock().get_mut(&key) {
+        if let Some(guest) = self.0.lock().get_mut(&key)
+            && Arc::ptr_eq(&guest.client, &session.client)
+        {
             guest.session = Some(session);
         }
     }
@@ -109,14 +116,17 @@ mod tests {
         let (first, second) = ((NodeId(1), 7), (NodeId(2), 7));
         assert!(matches!(guests.take(first, false, &client), Found::Over), "nobody knows it");
         assert!(matches!(guests.take(first, true, &client), Found::New));
-        assert!(matches!(guests.take(first, true, &client), Found::Over), "its session is in use");
+        assert!(matches!(guests.take(first, false, &client), Found::Over), "its session is in use");
         guests.put_back(first, Box::new(Session::new(Arc::clone(&client), Door::Resp, None, 1)));
         assert!(matches!(guests.take(first, false, &client), Found::Session(_)));
         assert!(matches!(guests.take(second, true, &client), Found::New));
+        let again = Arc::new(Client::new(1, here, here));
+        assert!(matches!(guests.take(second, true, &again), Found::New));
+        assert!(client.is_cut().is_some() && again.is_cut().is_none());
         guests.sweep(Instant::now() + SILENCE_MAX / 2);
         assert_eq!(guests.len(), 2);
         guests.leave(second);
-        assert!(client.is_cut().is_some());
+        assert!(again.is_cut().is_some());
         guests.sweep(Instant::now() + SILENCE_MAX * 2);
         assert_eq!(guests.len(), 0);
     }

@@ -5,6 +5,7 @@
 //! reply as its client is to have it, or `>` and the version of the map by which another node has the keys (8 bytes, little-endian).
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -23,6 +24,10 @@ const TOGETHER: i64 = 1 << 4;
 const BEGINS: i64 = 1 << 5;
 /// Where `Head::leadership` lies among the flags. Builds without it ignore these bits.
 const LEADERSHIP_SHIFT: u32 = 16;
+/// Where `Head::lease` lies among the flags, in milliseconds. Builds without it ignore these bits.
+const LEASE_SHIFT: u32 = 48;
+/// A longer lease is reported as this many milliseconds.
+const LEASE_MILLIS_MAX: u64 = (1 << 14) - 1;
 
 /// On whose behalf the requests of a letter are to be run, and how.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,6 +58,8 @@ pub struct Head {
     pub begins: bool,
     /// The `ClusterMap::leadership` that a store-wide command was planned with; 0: not given.
     pub leadership: u32,
+    /// How long the sender's lease still lasts, if a remote session begins.
+    pub lease: Duration,
 }
 
 /// What a letter is about.
@@ -64,6 +71,13 @@ pub enum Subject {
     Stay(Vec<u64>),
     /// A visit that is over.
     Leave(u64),
+    /// The sender's lease. It is written as `STAY 0 process milliseconds`, which has no effect on older builds.
+    Lease {
+        /// The sender's process; see `visit::process_of`.
+        process: u64,
+        /// How long the lease still lasts.
+        left: Duration,
+    },
 }
 
 impl Head {
@@ -84,6 +98,7 @@ impl Head {
             visit: 0,
             begins: false,
             leadership: 0,
+            lease: Duration::ZERO,
         }
     }
 
@@ -96,6 +111,7 @@ impl Head {
             | when(self.together, TOGETHER)
             | when(self.begins, BEGINS)
             | i64::from(self.leadership) << LEADERSHIP_SHIFT
+            | (lease_millis(self.lease) << LEASE_SHIFT) as i64
     }
 
     fn read(args: Args<'_>) -> Option<Self> {
@@ -118,8 +134,13 @@ impl Head {
             together: flags & TOGETHER != 0,
             begins: flags & BEGINS != 0,
             leadership: (flags >> LEADERSHIP_SHIFT) as u32,
+            lease: Duration::from_millis((flags >> LEASE_SHIFT) as u64 & LEASE_MILLIS_MAX),
         })
     }
+}
+
+fn lease_millis(left: Duration) -> u64 {
+    left.as_millis().min(LEASE_MILLIS_MAX.into()) as u64
 }
 
 fn unsigned(digits: &[u8]) -> Option<u64> {
@@ -149,6 +170,7 @@ impl Subject {
                 let parts = std::iter::once(&b"STAY"[..]).chain(numbers.iter().map(String::as_bytes));
                 push(letter, parts.collect::<Vec<_>>().into_iter());
             }
+            Self::Lease { process, left } => Self::Stay(vec![0, *process, lease_millis(*left)]).write(letter),
             Self::Leave(visit) => push(letter, [b"LEAVE", visit.to_string().as_bytes()].into_iter()),
         }
     }
@@ -157,7 +179,15 @@ impl Subject {
     pub fn read(args: Args<'_>) -> Option<Self> {
         match args.get(0)? {
             b"RUN" => Head::read(args).map(Self::Run),
-            b"STAY" => args.from(1).iter().map(unsigned).collect::<Option<_>>().map(Self::Stay),
+            b"STAY" => {
+                let numbers: Vec<u64> = args.from(1).iter().map(unsigned).collect::<Option<_>>()?;
+                Some(match numbers[..] {
+                    [0, process, millis] => {
+                        Self::Lease { process, left: Duration::from_millis(millis.min(LEASE_MILLIS_MAX)) }
+                    }
+                    _ => Self::Stay(numbers),
+                })
+            }
             b"LEAVE" => args.get(1).and_then(unsigned).map(Self::Leave),
             _ => None,
         }
@@ -269,14 +299,16 @@ mod tests {
                 together: flags[4],
                 begins: flags[5],
                 leadership,
+                lease: Duration::from_millis(client % (LEASE_MILLIS_MAX + 1)),
             })
     }
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(head in head(), visits in prop::collection::vec(0..i64::MAX as u64, 0..9)) {
+        fn what_is_written_is_read(head in head(), visits in prop::collection::vec(1..i64::MAX as u64, 0..9)) {
             let leave = visits.first().copied().unwrap_or(7);
-            for subject in [Subject::Run(head), Subject::Stay(visits), Subject::Leave(leave)] {
+            let lease = Subject::Lease { process: leave, left: head.lease };
+            for subject in [lease, Subject::Run(head), Subject::Stay(visits), Subject::Leave(leave)] {
                 let mut letter = Vec::new();
                 subject.write(&mut letter);
                 prop_assert_eq!(read(&letter), Some(subject));

@@ -4,9 +4,14 @@
 //! same time. So replies keep their order, and so do commands that concern the same key. What changes the connection, or has to wait,
 //! is held back until the others have answered.
 
+mod blocking;
 pub mod desk;
+mod errand;
+mod failure;
+pub mod forwarder;
 mod guests;
 pub mod join;
+mod leaderless;
 pub mod letter;
 mod links;
 pub mod outbox;
@@ -18,9 +23,11 @@ pub mod routed;
 mod store_wide;
 #[cfg(test)]
 mod tests;
+mod transactions;
 pub mod visit;
 
 pub use desk::Desk;
+pub use failure::LOST;
 pub use outbox::Outbox;
 pub use routed::Routed;
 pub use visit::Visit;
@@ -42,6 +49,7 @@ use crate::cluster::peers::Answer;
 use crate::cluster::peers::CallError;
 use crate::cluster::peers::Request;
 use crate::cluster::peers::Respond;
+use crate::engine::routing::leaderless::Outage;
 use crate::engine::routing::links::Links;
 use crate::engine::routing::plan::Atlas;
 use crate::engine::routing::visit::Visits;
@@ -57,6 +65,9 @@ pub struct Router {
     desk: OnceLock<Weak<Desk>>,
     links: Links,
     visits: Visits,
+    outage: Outage,
+    /// When this process first had a map of its cluster.
+    joined: OnceLock<Instant>,
 }
 
 impl Router {
@@ -69,6 +80,8 @@ impl Router {
             desk: OnceLock::new(),
             links: Links::default(),
             visits: Visits::default(),
+            outage: Outage::default(),
+            joined: OnceLock::new(),
         }
     }
 

@@ -12,201 +12,42 @@ use crate::cluster::NodeId;
 use crate::cluster::peers::CallError;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
-use crate::command::Command;
-use crate::command::ReplyError;
-use crate::command::context::Effects;
 use crate::command::error;
 use crate::command::spec::Flags;
-use crate::command::spec::Merge;
 use crate::command::spec::Route;
 use crate::command::spec::Run;
-use crate::command::table::table;
 use crate::engine::Call;
-use crate::engine::Execution;
 use crate::engine::Session;
 use crate::engine::routing::Router;
 use crate::engine::routing::Visit;
-use crate::engine::routing::desk;
+use crate::engine::routing::errand::Errand;
+use crate::engine::routing::failure::Failure;
 use crate::engine::routing::join;
 use crate::engine::routing::letter;
 use crate::engine::routing::letter::Head;
 use crate::engine::routing::letter::Outcome;
 use crate::engine::routing::letter::Subject;
-use crate::engine::routing::pages::Pages;
-use crate::engine::routing::plan::Anchor;
-use crate::engine::routing::plan::Atlas;
 use crate::engine::routing::plan::Join;
-use crate::engine::routing::plan::NOT_SERVED;
-use crate::engine::routing::plan::Owners;
-use crate::engine::routing::plan::Part;
-use crate::engine::routing::plan::parts_for;
 use crate::engine::routing::store_wide::is_store_wide;
-use crate::resp::OwnedArgs;
-use crate::resp::Protocol;
-use crate::resp::ReplyWriter;
 use crate::telemetry::TraceContext;
 use crate::telemetry::operation;
 use crate::telemetry::operation::Operation;
+
+pub use crate::engine::routing::errand::Delivered;
 
 /// Requests that are written down before they are sent, and their bytes: what comes after them waits.
 const ERRANDS_MAX: usize = 4096;
 const BYTES_MAX: usize = 1 << 20;
 /// How long a request that surely has not run is tried again, while others take over or the map is late.
-pub(super) const PATIENCE: Duration = Duration::from_secs(3);
+pub const PATIENCE: Duration = Duration::from_secs(3);
 /// Pause before it is tried again, unless there is a newer map before.
-const PAUSE: Duration = Duration::from_millis(25);
+pub(super) const PAUSE: Duration = Duration::from_millis(25);
+/// A blocking command that is returned after this long has been blocked, and not just refused.
+const BLOCKED: Duration = Duration::from_millis(250);
 /// How long a request may run, a script for instance.
 const DEADLINE: Duration = Duration::from_secs(60);
 /// The same where it waits for something: its client decides.
 const WAITING_DEADLINE: Duration = Duration::from_secs(24 * 3600);
-
-const UNREACHABLE: ReplyError =
-    ReplyError::new("CLUSTERDOWN", "The node that owns the key is unreachable; the command was not executed");
-const LOST: ReplyError = ReplyError::err(
-    "the node that owns the key did not respond; the command may or may not have been executed",
-);
-const TRY_AGAIN: ReplyError = ReplyError::new("TRYAGAIN", "Multiple keys request during rehashing of slot");
-const UNREADABLE: ReplyError = ReplyError::err("malformed reply from another node");
-
-/// A command that other nodes answer, or have a part in.
-#[derive(Debug)]
-pub struct Errand {
-    command: &'static Command,
-    args: OwnedArgs,
-    received: Instant,
-    position: u32,
-    parts: Vec<Part>,
-    join: Join,
-    /// What it has found so far, where it is a scan.
-    pages: Option<Pages>,
-    /// What its parts that ran here have done.
-    pub effects: Effects,
-    /// Where among the replies of its batch its own belongs.
-    pub mark: usize,
-    /// Whether its client wants the reply.
-    pub wanted: bool,
-}
-
-impl Errand {
-    /// A command in these parts.
-    pub fn new(call: &Call<'_>, parts: Vec<Part>, join: Join) -> Self {
-        Self {
-            command: call.command,
-            args: call.args.to_owned(),
-            received: call.received,
-            position: call.position,
-            parts,
-            join,
-            pages: None,
-            effects: Effects::default(),
-            mark: 0,
-            wanted: true,
-        }
-    }
-
-    /// What nodes are asked.
-    pub fn parts(&mut self) -> &mut [Part] {
-        &mut self.parts
-    }
-
-    /// What a part is, where it is not the command as it was sent.
-    fn requests<'a>(&'a self, part: &'a Part) -> &'a [OwnedArgs] {
-        if part.requests.is_empty() { std::slice::from_ref(&self.args) } else { &part.requests }
-    }
-
-    /// Its reply, all its parts being answered.
-    pub fn finish(self, protocol: Protocol) -> Delivered {
-        let mut reply = ReplyWriter::new(protocol);
-        let joined = match &self.pages {
-            Some(pages) => {
-                pages.write(&mut reply);
-                Ok(())
-            }
-            None => join::join(&self.parts, self.join, &mut reply),
-        };
-        Delivered { reply: joined.map(|()| reply.take()), errand: self }
-    }
-
-    /// Whether nobody has to be asked any more.
-    pub fn is_settled(&self) -> bool {
-        !matches!(self.join, Join::Page(_)) && self.parts.iter().all(|part| part.reply.is_some())
-    }
-
-    /// Takes in the page that has come, if one has, and finds out who has the next one.
-    fn turn_page(&mut self, atlas: &Atlas<'_>, store: usize) {
-        let Join::Page(end) = self.join else { return };
-        let Some(page) = self.parts.first_mut().and_then(|part| part.reply.take()) else { return };
-        let mut pages = self.pages.take().unwrap_or_default();
-        let keyspace = atlas.registry.get(store).map(|store| store.keyspace());
-        let read = keyspace.and_then(|keyspace| pages.add(&page, end, keyspace));
-        let args = self.args.view();
-        let next =
-            if read.is_none() || pages.are_enough(args) { None } else { pages.turn(args, store, atlas) };
-        match next {
-            Some((part, end)) => (self.parts, self.join) = (vec![part], Join::Page(end)),
-            None => {
-                self.join = Join::One;
-                let reply = if read.is_some() || page.starts_with(b"-") {
-                    page
-                } else {
-                    join::written(&join::UNREADABLE).into()
-                };
-                self.parts.iter_mut().for_each(|part| part.reply = Some(reply.clone()));
-            }
-        }
-        // An error is the reply, whatever was found before.
-        self.pages = read.map(|()| pages);
-    }
-
-    /// Discards what a store-wide command has planned or received for leaders that have changed since.
-    fn start_over(&mut self, atlas: &Atlas<'_>, store: usize) {
-        match self.parts.first().map(|part| part.anchor) {
-            // The pages so far are complete. The next one may have a leader that leads no further.
-            Some(Anchor::Partition(at)) => self.join = Join::Page(at + 1),
-            _ => {
-                let unserved = |_| vec![Part::new(None, Anchor::Node)];
-                self.parts = atlas.holders(self.command, store).map_or_else(unserved, parts_for);
-            }
-        }
-    }
-
-    /// Whether a node may be left out: it is asked for what its own clients have to do with the command.
-    fn may_miss(&self) -> bool {
-        let missable = [Merge::Any, Merge::Distinct, Merge::Success, Merge::Sum, Merge::Tally];
-        matches!(self.command.spec.answered_by(), Route::Members(merge) if missable.contains(&merge))
-    }
-}
-
-/// A command that other nodes have answered.
-#[derive(Debug)]
-pub struct Delivered {
-    errand: Errand,
-    /// Its reply, or what it is answered with instead.
-    pub reply: Result<Vec<u8>, ReplyError>,
-}
-
-impl Delivered {
-    /// The command as it came.
-    pub fn call(&self) -> Call<'_> {
-        Call {
-            command: self.errand.command,
-            args: self.errand.args.view(),
-            received: self.errand.received,
-            position: self.errand.position,
-        }
-    }
-
-    /// Where among the replies of its batch its own belongs, and whether its client wants it.
-    pub fn place(&self) -> (usize, bool) {
-        (self.errand.mark, self.errand.wanted)
-    }
-
-    /// How it ended.
-    pub fn result(&self) -> Result<Execution, ReplyError> {
-        let ended = Execution { effects: self.errand.effects, ..Execution::default() };
-        self.reply.as_ref().map(|_| ended).map_err(Clone::clone)
-    }
-}
 
 /// The commands of a batch that other nodes answer.
 #[derive(Debug)]
@@ -314,8 +155,12 @@ impl Outbox {
 
     /// Has all of it answered.
     pub async fn deliver(mut self) -> Vec<Delivered> {
-        let until = Instant::now() + PATIENCE;
+        let mut failing_since = None;
         loop {
+            if self.head.begins {
+                self.head.lease = self.router.view().lease_left();
+            }
+            let blocked_at = (self.deadline == WAITING_DEADLINE).then(|| Instant::now() + BLOCKED);
             let letters = self.write();
             let (nodes, letters): (Vec<NodeId>, Vec<Letter>) = letters.into_iter().unzip();
             let (mut asked, mut sent) = (Vec::new(), Vec::new());
@@ -330,6 +175,11 @@ impl Outbox {
                 if let (Some(running), Ok(_)) = (running, &answer) {
                     running.succeed();
                 }
+                if !matches!(answer, Err(CallError::Unreachable(_)))
+                    && blocked_at.is_some_and(|at| at <= Instant::now())
+                {
+                    failing_since = None;
+                }
                 self.settle(&parts, answer);
             }
             if self.turn_pages() {
@@ -338,15 +188,14 @@ impl Outbox {
             if self.errands.iter().all(Errand::is_settled) {
                 break;
             }
-            if Instant::now() >= until {
-                self.give_up();
+            if failing_since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE {
+                self.errands.iter_mut().for_each(Errand::give_up);
                 break;
             }
             let view = Arc::clone(self.router.view());
             // An error says that there is no newer map yet; then it is tried by the old one.
             drop(tokio::time::timeout(PAUSE, view.newer_than(self.map.version)).await);
-            self.map = Arc::clone(&view.map());
-            self.plan_again();
+            self.plan_again(Arc::clone(&view.map()));
         }
         self.finish()
     }
@@ -396,70 +245,53 @@ impl Outbox {
     fn settle(&mut self, parts: &[(usize, usize, usize)], mut answer: Result<Bytes, CallError>) {
         for (number, at, requests) in parts {
             let errand = &mut self.errands[*number];
-            let may_miss = errand.may_miss();
-            let flags = errand.command.spec.flags;
-            let only_reads = flags.has(Flags::READONLY) && !flags.has(Flags::WRITE);
-            let part = &mut errand.parts[*at];
-            let outcome = match &mut answer {
-                Ok(answer) => (0..*requests).fold(None, |_, _| Outcome::take(answer)).ok_or(UNREADABLE),
-                Err(CallError::Unreachable(_) | CallError::Lost(_)) if may_miss => {
-                    Ok(Outcome::Ran(Bytes::new()))
-                }
-                Err(CallError::Unreachable(_)) => continue,
-                Err(CallError::Refused(text)) if text == desk::STOPPED => continue,
-                Err(CallError::Refused(text)) if text == desk::NO_STORE => Err(error::NO_STORE),
-                Err(CallError::Lost(_)) if only_reads => continue,
-                Err(CallError::Lost(_)) => Err(LOST),
-                Err(CallError::Refused(text)) => Err(ReplyError::text(text.clone())),
+            let failure = match &mut answer {
+                Ok(answer) => match (0..*requests).fold(None, |_, _| Outcome::take(answer)) {
+                    Some(Outcome::Ran(reply)) => {
+                        errand.parts[*at].reply = Some(reply);
+                        continue;
+                    }
+                    Some(Outcome::Elsewhere(_)) => Failure::NotRun,
+                    None => Failure::Final(join::UNREADABLE),
+                },
+                Err(error) => match Failure::from(&*error) {
+                    Failure::NoStore if self.router.registry.find_by_name(&self.head.store).is_none() => {
+                        Failure::Final(error::NO_STORE)
+                    }
+                    failure => failure,
+                },
             };
-            part.reply = match outcome {
-                Ok(Outcome::Ran(reply)) => Some(reply),
-                Ok(Outcome::Elsewhere(_)) => continue,
-                Err(error) => Some(join::written(&error).into()),
-            };
+            if self.head.visit != 0
+                && !self.head.begins
+                && let Some(reply) = errand.reply_without_watch(&failure, self.head.protocol)
+            {
+                self.router.visits.lose(self.head.visit);
+                errand.parts[*at].reply = Some(reply);
+            } else {
+                errand.fail(*at, failure);
+            }
         }
     }
 
     /// Finds out anew who is to be asked for what nobody has answered.
-    fn plan_again(&mut self) {
-        let router = Arc::clone(&self.router);
-        let atlas = router.atlas(&self.map);
-        let has_other_leaders = self.head.leadership != 0 && self.head.leadership != self.map.leadership();
-        if has_other_leaders {
+    fn plan_again(&mut self, map: Arc<ClusterMap>) {
+        let has_other_leaders = self.map.leadership() != map.leadership();
+        self.map = map;
+        if self.head.leadership != 0 {
             self.head.leadership = self.map.leadership();
         }
+        let (atlas, is_alone) = (self.router.atlas(&self.map), self.errands.len() == 1);
         for errand in self.errands.iter_mut().filter(|errand| !errand.is_settled()) {
-            if has_other_leaders {
+            if has_other_leaders
+                && matches!(errand.command.spec.answered_by(), Route::Holders(_) | Route::Scan)
+            {
                 errand.start_over(&atlas, self.store);
             }
-            if let (Join::One, Route::EachKey(merge)) = (errand.join, errand.command.spec.answered_by())
-                && atlas.owners(errand.command, errand.args.view(), self.store) == Owners::Several
-            {
-                errand.parts = atlas.split(errand.command, errand.args.view(), self.store);
-                errand.join = Join::Merge(merge);
-                continue;
-            }
-            let old = std::mem::take(&mut errand.parts);
-            for part in old {
-                if part.reply.is_some() {
-                    errand.parts.push(part);
-                    continue;
-                }
-                let again = place_again(&atlas, errand, part, self.store);
-                errand.parts.extend(again);
-            }
+            errand.plan_again(&atlas, self.store, is_alone);
         }
         let asked = self.errands.first().and_then(|errand| errand.parts.first()?.to);
-        if let (Some(visit), Some(node)) = (&mut self.visit, asked) {
-            visit.follow(node);
-        }
-    }
-
-    /// Answers with errors what nobody has answered in time.
-    fn give_up(&mut self) {
-        for part in self.errands.iter_mut().flat_map(|errand| &mut errand.parts) {
-            let error = if part.to.is_none() { NOT_SERVED } else { UNREACHABLE };
-            part.reply.get_or_insert_with(|| join::written(&error).into());
+        if let Some(node) = asked.filter(|_| self.head.begins) {
+            self.router.visits.follow(self.head.visit, node);
         }
     }
 
@@ -467,38 +299,4 @@ impl Outbox {
         let protocol = self.head.protocol;
         self.errands.into_iter().map(|errand| errand.finish(protocol)).collect()
     }
-}
-
-/// A part that was not answered, as the map is now: its keys may have come to several nodes.
-fn place_again(atlas: &Atlas<'_>, errand: &Errand, mut part: Part, store: usize) -> Vec<Part> {
-    match part.anchor {
-        Anchor::Node => {}
-        Anchor::Partition(at) => {
-            part.to = atlas.partitions(store).and_then(|partitions| partitions.get(at)?.leader);
-        }
-        Anchor::Keys => {
-            let requests = errand.requests(&part);
-            let owners = requests.iter().fold(Owners::NoKeys, |owners, args| {
-                let args = args.view();
-                match atlas.owners(table().resolve(args), args, store) {
-                    Owners::NoKeys => owners,
-                    Owners::One(owner) => owners.and(owner),
-                    Owners::Several => Owners::Several,
-                }
-            });
-            match owners {
-                Owners::NoKeys => {}
-                Owners::One(owner) => part.to = owner,
-                Owners::Several if !part.places.is_empty() => {
-                    let places = part.places;
-                    let mut parts = atlas.split(errand.command, part.requests[0].view(), store);
-                    let places_of = |part: &Part| part.places.iter().map(|at| places[*at]).collect();
-                    parts.iter_mut().for_each(|part| part.places = places_of(part));
-                    return parts;
-                }
-                Owners::Several => part.reply = Some(join::written(&TRY_AGAIN).into()),
-            }
-        }
-    }
-    vec![part]
 }

@@ -141,6 +141,11 @@ impl Atlas<'_> {
         }
     }
 
+    /// Whether a key of a command has no leader, so it is not known yet whether one node will lead them all.
+    pub fn lacks_leader(&self, command: &Command, args: Args<'_>, store: usize) -> bool {
+        command.spec.keys.positions(args).any(|at| self.owner(store, &args[at]).is_none())
+    }
+
     /// Whether this node has copies of all keys of a command, or leads them. Those that live by session live on by being read, where they are
     /// led.
     pub fn has_copies(&self, command: &Command, args: Args<'_>, store: usize) -> bool {
@@ -183,6 +188,7 @@ impl Atlas<'_> {
             Route::Here => Ok(Plan::Here),
             Route::Keys if spec.roams_with(args) => Err(ROAMS),
             Route::Keys => match self.owners(call.command, args, store) {
+                Owners::Several if self.lacks_leader(call.command, args, store) => Err(NOT_SERVED),
                 Owners::Several => Err(CROSS_SLOT),
                 owners => Ok(self.whole(owners)),
             },

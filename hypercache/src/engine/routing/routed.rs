@@ -31,21 +31,20 @@ use crate::engine::parked::Waiting;
 use crate::engine::routing::Outbox;
 use crate::engine::routing::Router;
 use crate::engine::routing::Visit;
+use crate::engine::routing::blocking;
+use crate::engine::routing::errand::Errand;
 use crate::engine::routing::join;
-use crate::engine::routing::outbox::Errand;
-use crate::engine::routing::outbox::PATIENCE;
 use crate::engine::routing::plan::Anchor;
-use crate::engine::routing::plan::CROSS_SLOT;
 use crate::engine::routing::plan::DOWN;
 use crate::engine::routing::plan::Join;
-use crate::engine::routing::plan::NOT_SERVED;
 use crate::engine::routing::plan::Owners;
 use crate::engine::routing::plan::Part;
 use crate::engine::routing::plan::Plan;
 use crate::engine::routing::store_wide::is_store_wide;
+use crate::engine::routing::transactions::exec;
+use crate::engine::routing::transactions::watch;
 use crate::engine::session::ReplyMode;
 use crate::engine::transaction;
-use crate::engine::transaction::Queued;
 use crate::resp::OwnedArgs;
 use crate::resp::ReplyWriter;
 use crate::telemetry::catalogue;
@@ -98,11 +97,7 @@ impl<E: Executor> Routed<E> {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         if session.transaction.is_some() && !transaction::runs_at_once(call.command) {
-            if let Err(refusal) = router.admit_queued(call, session) {
-                session.spoil_transaction();
-                return Err(refusal);
-            }
-            return self.inner.execute(call, session, reply);
+            return self.queue(router, call, session, reply);
         }
         if let Run::Session(command) = call.command.spec.run {
             return self.about_session(router, command, call, session, reply);
@@ -111,7 +106,11 @@ impl<E: Executor> Routed<E> {
             Some(outbox) => Guard::from_inner(Arc::clone(outbox.map())),
             None => router.view().map(),
         };
-        let (mut parts, join) = match router.plan(&map, call, session)? {
+        let plan = match router.plan(&map, call, session) {
+            Err(refusal) if router.expects_leader(&map, &refusal) => return Ok(router.hold(&map, session)),
+            plan => plan?,
+        };
+        let (mut parts, join) = match plan {
             Plan::Here if session.outbox.as_ref().is_some_and(|outbox| !outbox.may_overtake(call)) => {
                 return Ok(held());
             }
@@ -119,6 +118,10 @@ impl<E: Executor> Routed<E> {
                 // It has not run, because its keys are changing hands: whoever has them next answers.
                 Err(error) if error == NOT_LED && session.may_send_on(call) => {
                     (vec![Part::new(router.view().me(), Anchor::Keys)], Join::One)
+                }
+                Ok(done) if done.flow == Flow::Wait => {
+                    allow_resend(router, call, session);
+                    return Ok(done);
                 }
                 done => return done,
             },
@@ -130,7 +133,7 @@ impl<E: Executor> Routed<E> {
             return Ok(held());
         }
         if waits {
-            return wait(router, call, session, parts, join);
+            return Ok(wait(router, call, session, parts, join));
         }
         if parts.len() > 1 {
             catalogue::CLUSTER_SPLITS.of(&[]).increment(1);
@@ -154,16 +157,26 @@ impl<E: Executor> Routed<E> {
             return Ok(Execution { effects, ..Execution::default() });
         }
         errand.mark = reply.len();
-        errand.wanted = session.reply_mode == ReplyMode::On;
-        session.reply_mode = session.reply_mode.next();
-        let outbox = match session.outbox.take() {
-            Some(outbox) => outbox,
-            None => Box::new(Outbox::new(router, Guard::into_inner(map), session)),
-        };
-        let outbox = session.outbox.insert(outbox);
-        outbox.note_own(errand.parts().iter().any(|part| part.to == me && part.reply.is_none()));
-        outbox.push(errand);
-        Ok(Execution { flow: Flow::Later, ..Execution::default() })
+        Ok(forward_later(router, map, session, errand))
+    }
+
+    /// Queues a command for `EXEC`.
+    fn queue(
+        &self,
+        router: &Router,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        let map = router.view().map();
+        match router.admit_queued(&map, call, session) {
+            Ok(()) => self.inner.execute(call, session, reply),
+            Err(refusal) if router.expects_leader(&map, &refusal) => Ok(router.hold(&map, session)),
+            Err(refusal) => {
+                session.spoil_transaction();
+                Err(refusal)
+            }
+        }
     }
 
     /// Runs what is this node's part of a command; its reply, unless its keys are changing hands.
@@ -197,19 +210,19 @@ impl<E: Executor> Routed<E> {
         }
         match command {
             SessionCommand::Exec => {
-                if let Some(execution) = exec(router, call, session, false)? {
+                if let Some(execution) = exec(router, call, session, false, reply)? {
                     return Ok(execution);
                 }
                 return match self.inner.execute(call, session, reply) {
                     // Nothing of it has run, because its keys are changing hands: whoever has them next runs it.
                     Err(error) if error == NOT_LED => {
-                        exec(router, call, session, true)?.ok_or_else(|| transaction::aborted(&error))
+                        exec(router, call, session, true, reply)?.ok_or_else(|| transaction::aborted(&error))
                     }
                     done => done,
                 };
             }
             SessionCommand::Watch if session.transaction.is_none() => {
-                if let Some(execution) = watch(router, call, session)? {
+                if let Some(execution) = watch(router, call, session, reply)? {
                     return Ok(execution);
                 }
             }
@@ -249,7 +262,7 @@ impl Router {
         if !matches!(plan, Plan::Here) || !concerns_keys || self.view.may_serve_at(call.received) {
             return Ok(plan);
         }
-        if session.may_send_on(call) && self.view.held_within(PATIENCE) {
+        if session.may_send_on(call) && self.expects_lease() {
             // As if another node had been asked, which waits whether somebody may answer.
             return Ok(Plan::Ask(vec![Part::new(self.view.me(), Anchor::Keys)], Join::One));
         }
@@ -257,14 +270,13 @@ impl Router {
     }
 
     /// Whether a command may wait for `EXEC`.
-    fn admit_queued(&self, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
-        let map = self.view.map();
+    fn admit_queued(&self, map: &ClusterMap, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
         if session.redirected
-            && let Some(answered) = self.redirect(&map, call, session.store)
+            && let Some(answered) = self.redirect(map, call, session.store)
         {
             return answered;
         }
-        self.atlas(&map).check_inner(call.command, call.args)
+        self.atlas(map).check_inner(call.command, call.args)
     }
 
     /// Whether a script that runs here may call a command.
@@ -280,6 +292,7 @@ impl Router {
         match atlas.owners(call.command, call.args, store) {
             Owners::NoKeys => Ok(()),
             Owners::One(owner) if owner.is_some() && owner == atlas.me => Ok(()),
+            Owners::One(None) => Err(NOT_LED),
             Owners::One(_) | Owners::Several => Err(NOT_LOCAL),
         }
     }
@@ -296,6 +309,50 @@ fn may_wait(call: &Call<'_>, parts: &[Part]) -> bool {
         )
 }
 
+/// Adds a command to those that are forwarded at the end of the batch.
+fn forward_later(
+    router: &Arc<Router>,
+    map: Guard<Arc<ClusterMap>>,
+    session: &mut Session,
+    mut errand: Errand,
+) -> Execution {
+    errand.wanted = session.reply_mode == ReplyMode::On;
+    session.reply_mode = session.reply_mode.next();
+    let outbox = match session.outbox.take() {
+        Some(outbox) => outbox,
+        None => Box::new(Outbox::new(router, Guard::into_inner(map), session)),
+    };
+    let (outbox, me) = (session.outbox.insert(outbox), router.view().me());
+    outbox.note_own(errand.parts().iter().any(|part| part.to == me && part.reply.is_none()));
+    outbox.push(errand);
+    Execution { flow: Flow::Later, ..Execution::default() }
+}
+
+/// Lets `resend` forward the command that the session now waits for on this node.
+#[cold]
+fn allow_resend(router: &Arc<Router>, call: &Call<'_>, session: &mut Session) {
+    if session.may_send_on(call)
+        && let Some(mut waiting) = session.unpark()
+    {
+        waiting.router = Some(Arc::clone(router));
+        session.park(waiting);
+    }
+}
+
+/// Forwards a blocked command or a queued script that has not run, because this node stopped leading its keys. Returns
+/// whether the session waits again; if not, `ended` has the reply.
+pub fn resend(ended: &Waiting, session: &mut Session) -> bool {
+    let Some(router) = &ended.router else { return false };
+    let call = ended.parked.call();
+    if !ended.parked.error().is_some_and(|error| blocking::can_resend(&call, &error)) {
+        return false;
+    }
+    let mut part = Part::new(router.view().me(), Anchor::Keys);
+    part.requests.extend(blocking::with_remaining_timeout(call.command, call.args, call.received.elapsed()));
+    wait(router, &call, session, vec![part], Join::One);
+    true
+}
+
 /// Lets the client wait until others have answered.
 fn wait(
     router: &Arc<Router>,
@@ -303,119 +360,23 @@ fn wait(
     session: &mut Session,
     parts: Vec<Part>,
     join: Join,
-) -> Result<Execution, ReplyError> {
+) -> Execution {
     let outbox = Outbox::new(router, Arc::clone(&router.view().map()), session);
-    if !call.command.spec.flags.has(Flags::BLOCKING) {
-        return Ok(park(call, session, outbox, Errand::new(call, parts, join), None));
-    }
-    let node = parts.first().and_then(|part| part.to).ok_or(NOT_SERVED)?;
+    // Without a leader, the remote session moves to the one that is elected.
+    let node = parts.first().and_then(|part| part.to).or(router.view().me());
+    let Some(node) = node.filter(|_| call.command.spec.flags.has(Flags::BLOCKING)) else {
+        return park(call, session, outbox, Errand::new(call, parts, join), None);
+    };
     let outbox = outbox.with_visit(Visit::new(router, node), true).patiently();
     let unserved = match call.command.name.as_str() {
         "BLMOVE" | "BRPOPLPUSH" => Unserved::Null,
         _ => Unserved::NullArray,
     };
-    Ok(park(call, session, outbox, Errand::new(call, parts, join), Some(unserved)))
-}
-
-/// `EXEC` where another node has the keys, or will have them; none where this one runs it.
-fn exec(
-    router: &Arc<Router>,
-    call: &Call<'_>,
-    session: &mut Session,
-    is_moving: bool,
-) -> Result<Option<Execution>, ReplyError> {
-    let Some(transaction) = session.transaction.as_ref().filter(|transaction| !transaction.spoiled) else {
-        return Ok(None);
-    };
-    let map = Arc::clone(&router.view().map());
-    let atlas = router.atlas(&map);
-    let mut owners = atlas.owners_of_all(&transaction.queued, session.store);
-    if let Some(visit) = &session.visit {
-        owners = owners.and(Some(visit.node));
-    }
-    if watches_here(session) {
-        owners = owners.and(atlas.me);
-    }
-    let may_serve = router.view().may_serve_at(call.received);
-    // What it watches here another node does not know.
-    let may_wait = || router.view().held_within(PATIENCE) && !watches_here(session);
-    let placed = match owners {
-        Owners::NoKeys => return Ok(None),
-        Owners::One(Some(node)) if Some(node) == atlas.me && may_serve && !is_moving => return Ok(None),
-        Owners::One(Some(node)) if Some(node) == atlas.me && !may_serve && !may_wait() => Err(DOWN),
-        Owners::One(Some(node)) => movable(&transaction.queued).map(|()| node),
-        Owners::One(None) => Err(NOT_SERVED),
-        Owners::Several => Err(CROSS_SLOT),
-    };
-    let (queued, visit) = (session.transaction.take(), session.visit.take());
-    session.end_transaction();
-    let node = placed.map_err(|error| transaction::aborted(&error))?;
-    let queued = queued.map(|transaction| transaction.queued).unwrap_or_default();
-    let mut part = Part::new(Some(node), if visit.is_some() { Anchor::Node } else { Anchor::Keys });
-    part.requests.push(OwnedArgs::new(["MULTI"]));
-    part.requests.extend(queued.into_iter().map(|queued| queued.args));
-    part.requests.push(call.args.to_owned());
-    let outbox = Outbox::new(router, map, session).all_or_none();
-    let outbox = match visit {
-        Some(visit) => outbox.with_visit(visit, false),
-        None => outbox,
-    };
-    Ok(Some(park(call, session, outbox, Errand::new(call, vec![part], Join::One), None)))
-}
-
-/// `WATCH` where another node has the keys; none where this one watches them.
-fn watch(
-    router: &Arc<Router>,
-    call: &Call<'_>,
-    session: &mut Session,
-) -> Result<Option<Execution>, ReplyError> {
-    let map = Arc::clone(&router.view().map());
-    if session.redirected
-        && let Some(answered) = router.redirect(&map, call, session.store)
-    {
-        return answered.map(|()| None);
-    }
-    let atlas = router.atlas(&map);
-    let node = match atlas.owners(call.command, call.args, session.store) {
-        Owners::NoKeys => return Ok(None),
-        Owners::One(owner) => owner.ok_or(NOT_SERVED)?,
-        Owners::Several => return Err(CROSS_SLOT),
-    };
-    let is_here = Some(node) == atlas.me;
-    // All that is watched has to be where the transaction will run.
-    if session.visit.as_ref().is_some_and(|visit| visit.node != node) || !is_here && watches_here(session) {
-        return Err(CROSS_SLOT);
-    }
-    if is_here {
-        return Ok(None);
-    }
-    let begins = session.visit.is_none();
-    let number = session.visit.get_or_insert_with(|| Visit::new(router, node)).number;
-    let outbox = Outbox::new(router, map, session).during(number, begins);
-    let errand = Errand::new(call, vec![Part::new(Some(node), Anchor::Node)], Join::One);
-    Ok(Some(park(call, session, outbox, errand, None)))
-}
-
-fn watches_here(session: &Session) -> bool {
-    session.watched.as_ref().is_some_and(|watched| !watched.is_empty())
-}
-
-/// Whether another node may run what was queued: not where it would change the connection.
-fn movable(queued: &[Queued]) -> Result<(), ReplyError> {
-    let stays = queued.iter().find(|queued| {
-        use SessionCommand::{Echo, Ping, Unwatch};
-        matches!(queued.command.spec.run, Run::Session(command) if !matches!(command, Echo | Ping | Unwatch))
-    });
-    stays.map_or(Ok(()), |queued| {
-        let name = &queued.command.name;
-        Err(ReplyError::text(format!(
-            "{name} cannot be used in a transaction that is forwarded to another node"
-        )))
-    })
+    park(call, session, outbox, Errand::new(call, parts, join), Some(unserved))
 }
 
 /// Lets the client wait for a reply that others give; `unserved` is what it is where nothing has come.
-fn park(
+pub(super) fn park(
     call: &Call<'_>,
     session: &mut Session,
     mut outbox: Outbox,
