@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: hypercache-nodes
   replicas: 3
-  # Pods start in parallel because no node is ready until the cluster has formed.
+  # Pods start in parallel because no node is ready until the cluster has formed, or without a quorum.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app.kubernetes.io/name: hypercache }
@@ -49,7 +49,7 @@ spec:
             - { name: cluster, containerPort: 8180 }
             - { name: gossip, containerPort: 7946, protocol: UDP }
             - { name: rpc, containerPort: 7966 }
-          # While a node loads its data, it is live but not ready.
+          # A node that loads its data, or waits for a quorum or for the operator, is live but not ready.
           livenessProbe:
             httpGet: { path: /health/live, port: http }
             periodSeconds: 10

@@ -10,7 +10,8 @@ spec:
     - { name: resp, port: 8080, targetPort: resp }
     - { name: http, port: 9080, targetPort: http }
 ---
-# Gives each node a DNS name. Nodes must discover each other before they are ready.
+# Gives each node a DNS name. Nodes must discover each other before they are ready, and the operator
+# must reach them when none is.
 apiVersion: v1
 kind: Service
 metadata:
