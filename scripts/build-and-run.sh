@@ -54,16 +54,6 @@ build() {
   cargo build --release --package hypercache
 }
 
-# A data directory that was written in the other mode is loaded, but not all of its keys are served.
-warn_about_data() { # node, mode
-  local had=standalone
-  [ -f "data/$1/manifest.json" ] || return 0
-  [ ! -d "data/$1/cluster" ] || had=clustered
-  [ "$had" != "$2" ] || return 0
-  echo "warning: data/$1 was written by a $had node and is now used by a $2 one, so keys may be missing." >&2
-  echo "         To start empty: scripts/build-and-run.sh stop && scripts/clean-persistence.sh --local" >&2
-}
-
 # Starts the process of a node, unless it runs.
 launch() { # node, standalone or clustered, variables ...
   local node=$1 mode=$2 config pid
@@ -78,7 +68,6 @@ launch() { # node, standalone or clustered, variables ...
     return 0
   fi
   [ -f "$config" ] || { echo "error: $config is missing" >&2; return 1; }
-  warn_about_data "$node" "$mode"
   mkdir -p "$run_dir" logs
   echo "$mode" >"$run_dir/$node.mode"
   # The earlier location of the output.

@@ -156,9 +156,10 @@ async fn serve(config: Config, config_file: Option<std::path::PathBuf>, telemetr
             reason = node.asked_to_stop() => break reason,
         }
     };
+    let failure = node.failure();
     eprintln!("stopping: {reason}; signal again to stop immediately");
     tokio::select! {
-        () = node.stop(reason) => ExitCode::SUCCESS,
+        () = node.stop(reason) => failure.map_or(ExitCode::SUCCESS, |message| failed(&message)),
         _ = interrupt.recv() => std::process::exit(130),
         _ = terminate.recv() => std::process::exit(143),
     }

@@ -7,8 +7,10 @@ mod cluster_tests;
 mod defragmentation;
 mod descriptors;
 mod directories;
+mod error;
 mod eviction;
 mod filters;
+mod founding;
 pub mod gauges;
 mod housekeeping;
 mod listeners;
@@ -27,13 +29,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use thiserror::Error;
 use tokio::sync::mpsc;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::cluster::Cluster;
-use crate::cluster::ClusterError;
 use crate::command::table::table;
 use crate::config::Config;
 use crate::engine::Accounting;
@@ -43,7 +43,6 @@ use crate::engine::Executor;
 use crate::engine::Herald;
 use crate::engine::Observation;
 use crate::engine::Observed;
-use crate::engine::archive::RecoveryError;
 use crate::engine::client::Clients;
 use crate::engine::durability::Durability;
 use crate::engine::pause::Pause;
@@ -61,6 +60,7 @@ use crate::http::routes;
 use crate::keyspace::key::HashSeed;
 use crate::node::defragmentation::DefragmentationThread;
 pub use crate::node::directories::fall_back_to_stdout;
+pub use crate::node::error::NodeError;
 use crate::node::eviction::EvictionThread;
 use crate::node::filters::FilterThread;
 use crate::node::housekeeping::keep_house;
@@ -70,7 +70,6 @@ use crate::node::persistence::ArchiveThread;
 use crate::node::sweep::SweepThread;
 use crate::persistence::DataDir;
 use crate::persistence::Manifest;
-use crate::persistence::data_dir::DataDirError;
 use crate::script::Scripting;
 use crate::security::Authenticator;
 use crate::security::Guarded;
@@ -98,56 +97,9 @@ use crate::telemetry::events::lifecycle::NodeStopping;
 use crate::telemetry::nanoseconds;
 use crate::telemetry::operation;
 use crate::tls::Tls;
-use crate::tls::TlsError;
 
 /// How long a node that stops waits for what it runs for other nodes.
 const DESK_PATIENCE: Duration = Duration::from_secs(5);
-
-/// Why a node does not start.
-#[derive(Debug, Error)]
-pub enum NodeError {
-    /// Its data folder cannot be used.
-    #[error(transparent)]
-    DataDir(#[from] DataDirError),
-    /// An address cannot be listened on.
-    #[error("cannot listen for {protocol} on {address}: {error}; {} with {flag}", listeners::remedy(.error))]
-    Bind {
-        /// RESP, HTTP, RPC or gossip.
-        protocol: &'static str,
-        /// The address.
-        address: SocketAddr,
-        /// The flag that changes it.
-        flag: &'static str,
-        /// What the system said.
-        error: io::Error,
-    },
-    /// The Unix socket cannot be listened on.
-    #[error("cannot listen on the Unix socket {path}: {error}; choose another path with --unix-socket")]
-    UnixSocket {
-        /// Its path.
-        path: PathBuf,
-        /// The cause.
-        error: io::Error,
-    },
-    /// The file of users cannot be used.
-    #[error("{0}")]
-    Users(String),
-    /// The Lua states cannot be made.
-    #[error("cannot create the Lua interpreter: {0}")]
-    Scripts(String),
-    /// What is on disk cannot be brought back.
-    #[error(transparent)]
-    Recovery(#[from] RecoveryError),
-    /// It cannot take part in its cluster.
-    #[error(transparent)]
-    Cluster(#[from] ClusterError),
-    /// It cannot encrypt as it is to.
-    #[error(transparent)]
-    Tls(#[from] TlsError),
-    /// A thread cannot be started.
-    #[error("cannot start a thread: {0}")]
-    Thread(io::Error),
-}
 
 /// Starts telemetry for a node with this configuration: before anything else, so that everything is told.
 pub fn start_telemetry(config: &Config) -> Result<(Telemetry, TelemetryGuard), TelemetryError> {
@@ -269,6 +221,7 @@ impl Opened {
         let data_dir = directories::open_data_dir(&mut config)?;
         let directory = config.node.data_dir.clone();
         let manifest = persistence::find(&config, &directory)?;
+        founding::check_standalone(&config, manifest.as_ref())?;
         // With the same hashes as before `SCAN` goes on where it was.
         let seed = HashSeed(manifest.as_ref().map_or_else(rand::random, |manifest| manifest.hash_seed));
         let listeners::Sockets { resp, http, unix } = listeners::bind(&mut config.network)?;
@@ -322,6 +275,7 @@ impl Opened {
             replication.note_loaded();
         }
         if let Some(cluster) = &cluster {
+            founding::offer(&state, cluster);
             tokio::spawn(agreed_stores::follow(Arc::clone(&state), Arc::clone(cluster)));
             if let Some(replication) = &parts.replication {
                 tokio::spawn(replication::begin(Arc::clone(replication), Arc::clone(cluster)));
@@ -385,6 +339,11 @@ impl Node {
             // Nobody is left who could ask.
             None => std::future::pending().await,
         }
+    }
+
+    /// The error to exit with, if the node itself has asked to stop.
+    pub fn failure(&self) -> Option<String> {
+        self.cluster.as_ref()?.founder().refusal()
     }
 
     /// Stops: no new clients, those there are finish what they have begun.

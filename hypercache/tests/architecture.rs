@@ -82,7 +82,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "telemetry",
         ],
     ),
-    ("cli", &["config", "tls", "persistence", "command", "rdb", "resp", "value"]),
+    ("cli", &["config", "tls", "persistence", "cluster", "command", "rdb", "resp", "value"]),
     (
         "node",
         &[

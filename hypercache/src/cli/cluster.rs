@@ -1,5 +1,7 @@
 //! `hypercache cluster …`: asks any node of a cluster how all of it stands, and has its nodes come and go.
 
+mod force_quorum;
+
 use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -123,6 +125,9 @@ pub enum Task {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Make a stopped node the only voter, after a majority of the voters is permanently lost
+    #[command(after_help = force_quorum::HELP)]
+    ForceQuorum(force_quorum::Options),
 }
 
 /// Does it.
@@ -131,6 +136,7 @@ pub fn cluster(task: &Task) -> ExitCode {
     let drain =
         |node: &str, connection: &Connection| connection.ask("POST", &format!("{}/drain", of_node(node)));
     let answer = match task {
+        Task::ForceQuorum(options) => return force_quorum::run(options),
         Task::Leave { node, wait, connection } => drain(node, connection)
             .and_then(|answer| connection.until_moved(Some(node), *wait).map(|()| answer)),
         Task::Rebalance { wait, connection } => connection.until_moved(None, *wait).map(|()| Value::Null),

@@ -108,7 +108,9 @@ impl Agreement {
     }
 
     fn change(&mut self, change: &Change) -> Result<(), Refused> {
-        if !self.map.has_formed() && !matches!(change, Change::Form { .. } | Change::Govern { .. }) {
+        if !self.map.has_formed()
+            && !matches!(change, Change::Form { .. } | Change::Found { .. } | Change::Govern { .. })
+        {
             return Err(Refused::NotFormed);
         }
         match change {
@@ -122,6 +124,12 @@ impl Agreement {
                 }
                 self.stores = common.stores.iter().cloned().enumerate().collect();
                 self.founded_on.clone_from(common);
+            }
+            Change::Found { members, placements, common, stores, level } => {
+                let (members, placements, common) = (members.clone(), placements.clone(), common.clone());
+                self.change(&Change::Form { members, placements, common })?;
+                self.stores.extend(stores.clone());
+                self.feature_level = *level;
             }
             Change::Admit(member) => self.admit(member)?,
             Change::Stand { node, standing } => {

@@ -1,11 +1,13 @@
 //! The group of all nodes that agrees on what the cluster is (Raft, by openraft): at most five of them vote, the others follow.
 
 pub mod file;
+pub mod force;
 pub mod format;
 pub mod log;
 pub mod machine;
 pub mod network;
 pub mod silence;
+pub mod stored;
 #[cfg(test)]
 mod tests;
 
@@ -39,6 +41,8 @@ use crate::cluster::agreement::Change;
 use crate::cluster::agreement::Outcome;
 use crate::cluster::agreement::Proposal;
 use crate::cluster::agreement::Refused;
+use crate::cluster::identity::Epoch;
+use crate::cluster::identity::IdentityError;
 use crate::cluster::meta::file::LogError;
 use crate::cluster::meta::format::Message;
 use crate::cluster::meta::format::Reply;
@@ -95,6 +99,12 @@ pub enum MetaError {
     /// What was agreed on cannot be read.
     #[error(transparent)]
     State(#[from] StateError),
+    /// Its identity cannot be read.
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+    /// Its Raft files cannot be replaced.
+    #[error("cannot replace the Raft state in {0}: {1}")]
+    Replace(PathBuf, String),
     /// The library refuses.
     #[error("cannot start Raft: {0}")]
     Start(String),
@@ -140,7 +150,33 @@ pub struct Setup {
 
 struct Running {
     raft: Raft,
+    log: MetaLog,
     machine: Machine,
+    post: Post,
+}
+
+impl Running {
+    /// Publishes the metadata once it is current, and waits until Raft ends. Returns the reason if it failed.
+    async fn ended(&self) -> Option<String> {
+        if self.raft.wait_for_recovery(None).await.is_ok() {
+            self.machine.publish();
+        }
+        drop(self.raft.wait(None).metrics(|metrics| metrics.running_state.is_err(), "Raft stops").await);
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        match metrics.running_state {
+            Err(openraft::errors::Fatal::Stopped) => None,
+            Err(fatal) => Some(fatal.to_string()),
+            Ok(()) => Some("unknown".to_owned()),
+        }
+    }
+
+    /// Stops Raft and waits until it no longer writes to its files.
+    async fn close(&self) {
+        drop(self.raft.shutdown().await);
+        // After a failed write, the log writes nothing more either.
+        drop(self.log.upgrade().await);
+        self.machine.close();
+    }
 }
 
 /// The group, as one of its nodes.
@@ -202,7 +238,22 @@ impl Meta {
     /// Whether the group was formed, as far as this node knows.
     pub async fn has_formed(&self) -> bool {
         let raft = self.running.load().raft.clone();
-        raft.is_initialized().await.unwrap_or(false)
+        !self.setup.post.identity.epoch().is_first() || raft.is_initialized().await.unwrap_or(false)
+    }
+
+    /// Records that a node of this cluster is in `epoch`. If that is later, this node replaces its Raft state.
+    pub fn note_epoch(&self, epoch: Epoch) {
+        self.setup.post.note_epoch(epoch);
+    }
+
+    /// Switches the files to the format of feature level 2, which must be active.
+    ///
+    /// # Errors
+    /// They cannot be written.
+    pub async fn upgrade_files(&self) -> Result<(), String> {
+        let log = self.running.load().log.clone();
+        log.upgrade().await.map_err(|error| error.to_string())?;
+        self.setup.post.identity.upgrade()
     }
 
     /// Forms the group with these nodes, which all have promised to belong to it.
@@ -256,15 +307,16 @@ impl Meta {
 
     async fn attempt(&self, proposal: &Proposal, within: Duration) -> Option<Outcome> {
         let leader = self.view().leader?;
-        let (message, raft) = (Message::Propose(proposal.clone()), self.running.load().raft.clone());
+        let (message, running) = (Message::Propose(proposal.clone()), self.running.load_full());
+        let raft = &running.raft;
         let reply = if leader == self.me() {
-            timeout(within, decide(&raft, proposal.clone())).await.ok()?.ok()?
+            timeout(within, decide(raft, proposal.clone())).await.ok()?.ok()?
         } else {
             let waiting = raft.wait(Some(within));
             let replaced =
                 waiting.metrics(|now| now.current_leader.map(node_id) != Some(leader), "the leader changes");
             tokio::select! {
-                reply = self.setup.post.send(leader, message, within) => reply.ok()?,
+                reply = running.post.send(leader, message, within) => reply.ok()?,
                 // The network may have lost it without a word. Whoever leads next knows whether the change was made.
                 _ = replaced => return None,
             }
@@ -319,7 +371,7 @@ impl Meta {
     /// In words: it makes no sense here.
     pub async fn read(&self, body: &[u8]) -> Result<Bytes, String> {
         let running = self.running.load_full();
-        network::read(&running.raft, &self.setup.post, body, || self.transferred.store(true, Relaxed)).await
+        network::read(&running.raft, &running.post, body, || self.transferred.store(true, Relaxed)).await
     }
 
     /// After this time nobody relies any more on having been the only leader until now.
@@ -356,36 +408,38 @@ impl Meta {
         self.setup.post.identity.node()
     }
 
-    /// Tells of what is agreed on once it is known again, and begins anew where the consensus has failed.
+    /// Restarts Raft when it has failed, and with empty state when the cluster has entered a later epoch.
     async fn look_after(self: Arc<Self>) {
         loop {
             let running = self.running.load_full();
-            // Forever, or until it has ended.
-            if running.raft.wait_for_recovery(None).await.is_ok() {
-                running.machine.publish();
-            }
-            drop(
-                running.raft.wait(None).metrics(|metrics| metrics.running_state.is_err(), "Raft stops").await,
-            );
-            let metrics = running.raft.metrics().borrow_watched().clone();
-            let reason = match metrics.running_state {
-                Err(openraft::errors::Fatal::Stopped) => return,
-                Err(fatal) => fatal.to_string(),
-                Ok(()) => "unknown".to_owned(),
-            };
-            ConsensusFailed { message: &reason }.emit();
-            drop(running);
-            loop {
-                tokio::time::sleep(RESTART).await;
-                match open(&self.setup, &self.agreed).await {
-                    Ok(running) => {
-                        self.running.store(Arc::new(running));
-                        break;
-                    }
-                    Err(error) => ConsensusFailed { message: &error.to_string() }.emit(),
+            let later = tokio::select! {
+                biased;
+                failure = running.ended() => {
+                    let Some(reason) = failure else { return };
+                    ConsensusFailed { message: &reason }.emit();
+                    None
                 }
+                epoch = running.post.later_epoch() => Some(epoch),
+            };
+            match later {
+                Some(_) => running.close().await,
+                None => tokio::time::sleep(RESTART).await,
+            }
+            drop(running);
+            while let Err(error) = self.reopen(later).await {
+                ConsensusFailed { message: &error.to_string() }.emit();
+                tokio::time::sleep(RESTART).await;
             }
         }
+    }
+
+    async fn reopen(&self, later: Option<Epoch>) -> Result<(), MetaError> {
+        let Setup { disk, folder, post, .. } = &self.setup;
+        if let Some(epoch) = later {
+            stored::enter_epoch(&**disk, folder, &post.identity, epoch)?;
+        }
+        self.running.store(Arc::new(open(&self.setup, &self.agreed).await?));
+        Ok(())
     }
 }
 
@@ -418,9 +472,10 @@ async fn open(setup: &Setup, agreed: &Arc<watch::Sender<Arc<Agreement>>>) -> Res
     };
     let config = config.validate().map_err(|error| MetaError::Start(error.to_string()))?;
     let me = setup.post.identity.node().0.into();
-    let raft = Raft::new(me, Arc::new(config), setup.post.clone(), log, machine.clone()).await;
+    let post = setup.post.in_current_epoch();
+    let raft = Raft::new(me, Arc::new(config), post.clone(), log.clone(), machine.clone()).await;
     let raft = raft.map_err(|error| MetaError::Start(error.to_string()))?;
-    Ok(Running { raft, machine })
+    Ok(Running { raft, log, machine, post })
 }
 
 /// Has a change made by this node, if it leads.

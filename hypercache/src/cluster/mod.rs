@@ -7,6 +7,7 @@ pub mod agreement;
 pub mod features;
 #[cfg(test)]
 mod fixture;
+pub mod founding;
 pub mod gossip;
 pub mod host;
 pub mod identity;
@@ -17,6 +18,7 @@ pub mod network;
 pub mod news;
 pub mod peers;
 pub mod placement;
+mod responders;
 pub mod ring;
 pub mod secret;
 #[cfg(test)]
@@ -54,6 +56,7 @@ use tokio::time::Instant;
 use crate::cluster::agreement::Agreement;
 use crate::cluster::agreement::Change;
 use crate::cluster::agreement::Refused;
+use crate::cluster::founding::Founder;
 use crate::cluster::gossip::Announcement;
 use crate::cluster::gossip::Gossip;
 use crate::cluster::gossip::Sighted;
@@ -71,10 +74,13 @@ use crate::cluster::meta::ProposeError;
 use crate::cluster::meta::network::Post;
 use crate::cluster::meta::silence::Silence;
 use crate::cluster::network::Network;
+#[cfg(test)]
 use crate::cluster::peers::Answer;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
 use crate::cluster::peers::Respond;
+use crate::cluster::responders::Followed;
+use crate::cluster::responders::Reader;
 use crate::cluster::ring::Ring;
 use crate::cluster::secret::Key;
 use crate::cluster::steward::Guest;
@@ -97,6 +103,8 @@ const THREADS: usize = 2;
 const LAST_WORDS: Duration = Duration::from_millis(100);
 /// How long a node that stops waits until the others know what it has not begun.
 const FAREWELL: Duration = Duration::from_secs(1);
+/// How long the first lease waits for the feature level to rise after a restart.
+const UPGRADE_TIME: Duration = Duration::from_secs(3);
 
 /// Why a node cannot be in a cluster.
 #[derive(Debug, Error)]
@@ -161,6 +169,7 @@ pub struct Cluster {
 
 struct Shared {
     identity: Arc<Identity>,
+    founder: Arc<Founder>,
     wire: Wire,
     meta: Arc<Meta>,
     view: Arc<View>,
@@ -213,6 +222,11 @@ impl Cluster {
     /// What is agreed on, as it changes.
     pub fn agreed(&self) -> watch::Receiver<Arc<Agreement>> {
         self.shared.meta.agreed()
+    }
+
+    /// The data that this node had before it became a member.
+    pub fn founder(&self) -> &Founder {
+        &self.shared.founder
     }
 
     /// The way to other nodes.
@@ -309,6 +323,9 @@ impl Cluster {
     pub fn status(&self) -> Status {
         let (view, agreement) = (self.shared.meta.view(), Arc::clone(&self.shared.meta.agreed().borrow()));
         let fault = match () {
+            () if !agreement.map.has_formed() && self.shared.founder.has_conflict() => {
+                Some("the cluster cannot form because the nodes hold conflicting data; see the log")
+            }
             () if !agreement.map.has_formed() => Some("the cluster has not formed yet"),
             () if !self.shared.view.may_serve_at(Instant::now().into_std()) => {
                 Some("a quorum is unreachable")
@@ -410,9 +427,26 @@ impl Shared {
         self.gossip.get().map(|gossip| Arc::clone(&gossip.sighted().borrow())).unwrap_or_default()
     }
 
+    /// After a full-stop upgrade, waits until the feature level has risen, so that this node's restart is recorded by the new
+    /// rules. It does not wait long for a member that stays down, and not at all once it sees an older build.
+    async fn await_upgrade(&self) {
+        let mut agreed = self.meta.agreed();
+        drop(agreed.wait_for(|agreement| agreement.version > 0).await);
+        let until = Instant::now() + UPGRADE_TIME;
+        while Instant::now() < until {
+            let agreement = Arc::clone(&agreed.borrow());
+            let support = features::support(features::SUPPORTED, &agreement, &self.sighted());
+            if !agreement.map.has_formed() || support != features::Support::Pending {
+                return;
+            }
+            drop(tokio::time::timeout(UPGRADE_TIME / 100, agreed.changed()).await);
+        }
+    }
+
     async fn start(setup: Setup, network: Network) -> Result<Arc<Self>, ClusterError> {
         let Setup { config, common, name, endpoints, disk, folder, .. } = setup;
         let identity = Arc::new(Identity::open(Arc::clone(&disk), &folder, rand::random)?);
+        meta::stored::discard_if_incomplete(&*disk, &folder, &identity)?;
         let key = Key::new(&config.name, config.secret.as_ref());
         let speaker = Speaker {
             version: setup.version,
@@ -423,16 +457,10 @@ impl Shared {
             tls: setup.tls,
         };
         let wire = Wire::start(speaker, network.connector, network.listener);
-        let post = Post {
-            peers: Arc::new(wire.clone()),
-            identity: Arc::clone(&identity),
-            silence: Arc::new(Silence::new(Arc::clone(&identity), config.election_timeout)),
-        };
+        let silence = Silence::new(Arc::clone(&identity), config.election_timeout);
+        let post = Post::new(Arc::new(wire.clone()), Arc::clone(&identity), silence);
         let meta = Meta::start(meta::Setup { disk, folder, config: config.clone(), post }).await?;
-        let guest =
-            Guest { identity: Arc::clone(&identity), common: common.clone(), meta: Arc::clone(&meta) };
         wire.answer(Kind::Meta, Arc::new(Reader(Arc::clone(&meta))));
-        wire.answer(Kind::Join, Arc::new(guest));
         let view = Arc::<View>::default();
         view.join(identity.node());
         view.end_lease();
@@ -444,6 +472,7 @@ impl Shared {
         let lease = Holder::new(identity.node(), setup.generation, was_member, terms, peers, asked, told);
         let shared = Arc::new(Self {
             identity: Arc::clone(&identity),
+            founder: Arc::new(Founder::new(config.keep_fullest)),
             wire: wire.clone(),
             meta: Arc::clone(&meta),
             view,
@@ -453,9 +482,8 @@ impl Shared {
             lease: Arc::new(lease),
             followed: watch::Sender::new(0),
         });
-        wire.answer(Kind::Follow, Arc::new(Followed(shared.followed.subscribe())));
+        shared.serve(common.clone(), was_member);
         tokio::spawn(grantor.run());
-        tokio::spawn(Arc::clone(&shared.lease).run(shared.returned.subscribe()));
         let own = Announcement {
             id: identity.node(),
             name,
@@ -480,6 +508,26 @@ impl Shared {
         Ok(shared)
     }
 
+    /// Answers the requests that need the node's state, and starts to ask for leases.
+    fn serve(self: &Arc<Self>, common: Common, was_member: bool) {
+        let guest = Guest {
+            identity: Arc::clone(&self.identity),
+            common,
+            founder: Arc::clone(&self.founder),
+            is_ready: Arc::clone(&self.is_ready),
+            meta: Arc::clone(&self.meta),
+        };
+        self.wire.answer(Kind::Join, Arc::new(guest));
+        self.wire.answer(Kind::Follow, Arc::new(Followed(self.followed.subscribe())));
+        let shared = Arc::clone(self);
+        tokio::spawn(async move {
+            if was_member && !shared.identity.is_upgraded() {
+                shared.await_upgrade().await;
+            }
+            Arc::clone(&shared.lease).run(shared.returned.subscribe()).await;
+        });
+    }
+
     async fn meet(self: Arc<Self>, setup: gossip::Setup, own: Announcement, common: Common) {
         let expect = setup.expect;
         let gossip = match Gossip::start(setup, own).await {
@@ -490,6 +538,7 @@ impl Shared {
         let steward = Steward {
             identity: Arc::clone(&self.identity),
             common,
+            founder: Arc::clone(&self.founder),
             expect,
             wire: self.wire.clone(),
             gossip,
@@ -529,34 +578,4 @@ async fn propose(meta: &Meta, change: Change, within: Duration) -> Result<u64, P
         }
     }
     meta.propose(change, within).await
-}
-
-/// Reads letters about the consensus.
-struct Reader(Arc<Meta>);
-
-impl Respond for Reader {
-    fn respond(&self, _: NodeId, request: Request) -> Answer<String> {
-        let meta = Arc::clone(&self.0);
-        Box::pin(async move { meta.read(&request.body).await })
-    }
-}
-
-/// Answers once the node's stores are as agreed in the version that is asked for.
-struct Followed(watch::Receiver<u64>);
-
-impl Respond for Followed {
-    fn respond(&self, _: NodeId, request: Request) -> Answer<String> {
-        let mut followed = self.0.clone();
-        Box::pin(async move {
-            let version = request
-                .body
-                .first_chunk()
-                .copied()
-                .map(u64::from_le_bytes)
-                .ok_or("the request has no metadata version")?;
-            // Who has asked gives it up when its time is over.
-            let seen = followed.wait_for(|seen| *seen >= version).await;
-            seen.map(|_| Bytes::new()).map_err(|_| "the node is shutting down".to_owned())
-        })
-    }
 }

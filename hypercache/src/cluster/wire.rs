@@ -44,7 +44,7 @@ use crate::cluster::wire::conversation::Responders;
 use crate::cluster::wire::hello::HELLO_TIME;
 use crate::cluster::wire::hello::HelloError;
 use crate::cluster::wire::hello::Introduction;
-use crate::cluster::wire::hello::PROTOCOL;
+use crate::cluster::wire::hello::PROTOCOLS;
 use crate::cluster::wire::line::Line;
 use crate::cluster::wire::stream::FramedStream;
 use crate::cluster::wire::tally::Tally;
@@ -90,7 +90,8 @@ pub struct Speaker {
 impl Speaker {
     fn introduction(&self, to: Option<NodeId>, lane: Option<Lane>) -> Introduction {
         Introduction {
-            protocol: PROTOCOL,
+            protocol: *PROTOCOLS.start(),
+            protocol_max: Some(*PROTOCOLS.end()),
             version: self.version.to_owned(),
             cluster: self.cluster.clone(),
             belongs_to: self.identity.pledge().map(|pledge| pledge.cluster),

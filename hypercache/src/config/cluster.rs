@@ -45,6 +45,8 @@ pub struct Cluster {
     pub seeds: Vec<String>,
     /// How many nodes form the cluster at first; others are let in later.
     pub expect: usize,
+    /// Whether this node gives up its keys of a partition when a new cluster forms and another founder has a fuller replica.
+    pub keep_fullest: bool,
     /// Where the node stands, such as a rack or a data centre; empty: nowhere in particular.
     pub zone: String,
     /// Where RESP is served to clients that know clusters.
@@ -102,6 +104,7 @@ impl Default for Cluster {
             name: "hypercache".to_owned(),
             seeds: Vec::new(),
             expect: 3,
+            keep_fullest: false,
             zone: String::new(),
             cluster_addr: local(8180),
             gossip_addr: local(7946),
@@ -154,6 +157,7 @@ pub(super) fn resolve(cluster: &mut Cluster, said: ClusterSection, findings: &mu
     set(&mut cluster.name, said.name);
     set(&mut cluster.seeds, said.seeds.map(|Names(seeds)| seeds));
     set(&mut cluster.expect, said.expect);
+    set(&mut cluster.keep_fullest, said.keep_fullest);
     set(&mut cluster.zone, said.zone);
     set(&mut cluster.cluster_addr, said.cluster_addr);
     set(&mut cluster.gossip_addr, said.gossip_addr);

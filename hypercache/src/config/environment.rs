@@ -58,6 +58,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_CLUSTER_NAME", "cluster.name"),
     ("HYPERCACHE_CLUSTER_SEEDS", "cluster.seeds"),
     ("HYPERCACHE_CLUSTER_EXPECT", "cluster.expect"),
+    ("HYPERCACHE_CLUSTER_KEEP_FULLEST", "cluster.keep_fullest"),
     ("HYPERCACHE_CLUSTER_ZONE", "cluster.zone"),
     ("HYPERCACHE_REPLICATION_FACTOR", "cluster.replication_factor"),
     ("HYPERCACHE_CLUSTER_ADDR", "cluster.cluster_addr"),

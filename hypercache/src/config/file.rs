@@ -159,6 +159,7 @@ section! {
         name: String,
         seeds: Names,
         expect: usize,
+        keep_fullest: bool,
         zone: String,
         cluster_addr: SocketAddr,
         gossip_addr: SocketAddr,

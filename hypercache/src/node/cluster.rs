@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use crate::cluster::Cluster;
 use crate::cluster::Setup;
+use crate::cluster::identity;
 use crate::cluster::map::Endpoint;
 use crate::cluster::map::Endpoints;
 use crate::cluster::stores::Common;
@@ -22,9 +23,6 @@ use crate::server::listener;
 use crate::telemetry::Event;
 use crate::telemetry::events::lifecycle::ListenerBound;
 use crate::tls::Tls;
-
-/// Folder of the cluster's files, below the data folder.
-const FOLDER: &str = "cluster";
 
 /// Begins to take part in the cluster, if the configuration has one, and notes where the node is really reached. The other doors are bound
 /// by then.
@@ -56,7 +54,7 @@ pub fn join(config: &mut Config, data_dir: &Path, tls: &Arc<Tls>) -> Result<Opti
         endpoints,
         gossip_endpoint,
         disk: Arc::new(RealDisk),
-        folder: data_dir.join(FOLDER),
+        folder: data_dir.join(identity::DIRECTORY),
         tls: Arc::clone(tls),
     };
     let cluster = Cluster::start(setup, rpc, gossip)?;

@@ -215,8 +215,5 @@ fn a_damaged_folder_is_told_with_what_to_do() {
     command.args(["--data-dir", "data", "--cluster-enabled", "true", "--rpc-addr", "127.0.0.1:0"]);
     let output = command.args(["--gossip-addr", "127.0.0.1:0"]).output().unwrap();
     let told = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        !output.status.success() && told.contains("remove the directory that contains this file"),
-        "{told}"
-    );
+    assert!(!output.status.success() && told.contains("remove this file"), "{told}");
 }

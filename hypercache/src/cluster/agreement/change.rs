@@ -38,6 +38,19 @@ pub enum Change {
         /// What the nodes have in common.
         common: Common,
     },
+    /// As `Form`, for founders that all support feature level 2.
+    Found {
+        /// The founders.
+        members: Vec<Member>,
+        /// The replicas of each partition, by replication factor, the leader first.
+        placements: BTreeMap<u8, Vec<Vec<NodeId>>>,
+        /// The configuration that the founders share.
+        common: Common,
+        /// The stores that founders created at run time, by index.
+        stores: BTreeMap<usize, Rules>,
+        /// The feature level to start at.
+        level: Level,
+    },
     /// A node is let in, or one that is in is reached in another way than before.
     Admit(Member),
     /// A node is there again, hands over what it has, or stops doing so. That one is down only `Down` says.
@@ -151,7 +164,7 @@ pub enum Change {
 impl fmt::Display for Proposal {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match &self.change {
-            Change::Form { .. } => "form",
+            Change::Form { .. } | Change::Found { .. } => "form",
             Change::Admit(_) => "admit",
             Change::Stand { .. } => "stand",
             Change::Govern { .. } => "govern",

@@ -2,6 +2,8 @@
 //!
 //! It is a row of frames, each written and synced before the next: length (4 bytes), checksum (8, beginning with the frame's place in
 //! the file), records as JSON. So a frame that is not whole was never promised, unless one follows it.
+//!
+//! A log without a `Record::Format` has format 1. That record is appended once feature level 2 is active.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,6 +16,8 @@ use serde::Serialize;
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::cluster::identity::FORMAT;
+use crate::cluster::identity::NEWER;
 use crate::cluster::meta::format::Entry;
 use crate::cluster::meta::format::Place;
 use crate::cluster::meta::format::Vote;
@@ -22,7 +26,7 @@ use crate::persistence::disk::DiskFile;
 use crate::persistence::disk::append_all;
 use crate::persistence::manifest;
 
-const FILE: &str = "consensus.log";
+pub(super) const FILE: &str = "consensus.log";
 const HEAD_BYTES: usize = 12;
 /// Longer files are not read: entries are few and short, and those that a snapshot has are removed.
 const BYTES_MAX: u64 = 256 << 20;
@@ -38,11 +42,15 @@ pub enum Record {
     Cut(u64),
     /// All entries up to this one are in a snapshot and gone.
     Purged(Place),
+    /// The file has this format from here on.
+    Format(u32),
 }
 
 /// What the file comes to.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Kept {
+    /// The format, if the file declares one.
+    pub format: Option<u32>,
     /// The last vote.
     pub vote: Option<Vote>,
     /// The last entry that is gone because a snapshot has it.
@@ -55,6 +63,7 @@ impl Kept {
     /// Takes in a record.
     pub fn take(&mut self, record: Record) {
         match record {
+            Record::Format(format) => self.format = Some(format),
             Record::Vote(vote) => self.vote = Some(vote),
             Record::Entries(entries) => {
                 self.entries.extend(entries.into_iter().map(|entry| (entry.place.index, entry)));
@@ -77,7 +86,7 @@ impl Kept {
         let vote = self.vote.map(Record::Vote);
         let purged = self.purged.map(Record::Purged);
         let entries = Some(Record::Entries(entries)).filter(|_| !self.entries.is_empty());
-        vote.into_iter().chain(purged).chain(entries).collect()
+        self.format.map(Record::Format).into_iter().chain(vote).chain(purged).chain(entries).collect()
     }
 }
 
@@ -92,11 +101,11 @@ pub enum LogError {
         /// What the system says.
         error: io::Error,
     },
+    /// The file has a later format, or an intact record of an unknown kind.
+    #[error("{0}: {NEWER}")]
+    Newer(PathBuf),
     /// What others may rely on is not there any more.
-    #[error(
-        "{path}: corrupt at byte {offset}; remove the directory that contains this file to rejoin the \
-         cluster as a new node"
-    )]
+    #[error("{path}: corrupt at byte {offset}; remove this file to rejoin the cluster as a new node")]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -130,15 +139,7 @@ impl LogFile {
             }
             Err(error) => return Err(refused(error)),
         };
-        let mut kept = Kept::default();
-        let mut offset = 0;
-        while let Some((records, length)) = frame_at(&bytes, offset) {
-            records.into_iter().for_each(|record| kept.take(record));
-            offset += length;
-        }
-        if (offset + 1..bytes.len()).any(|later| frame_at(&bytes, later).is_some()) {
-            return Err(LogError::Damaged { path, offset: offset as u64 });
-        }
+        let (kept, offset) = parse(&bytes, &path)?;
         let file = disk.open(&path).map_err(refused)?;
         if offset < bytes.len() {
             file.truncate(offset as u64).and_then(|()| file.sync_data()).map_err(refused)?;
@@ -178,14 +179,46 @@ fn frame(offset: u64, records: &[Record]) -> io::Result<Vec<u8>> {
     Ok([&length.to_le_bytes()[..], &checksum.to_le_bytes(), &payload].concat())
 }
 
-/// The frame that begins there, with its length; none where there is none, or not a whole one.
-fn frame_at(bytes: &[u8], offset: usize) -> Option<(Vec<Record>, usize)> {
+/// Reads a directory's log without changing it. Returns none if the file is missing.
+pub(super) fn read(disk: &dyn Disk, directory: &Path) -> Result<Option<Kept>, LogError> {
+    let path = directory.join(FILE);
+    match disk.read(&path, BYTES_MAX) {
+        Ok(bytes) => Ok(Some(parse(&bytes, &path)?.0)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(LogError::Disk { path, error }),
+    }
+}
+
+/// Atomically replaces a directory's log, which must not be open.
+pub(super) fn write(disk: &dyn Disk, directory: &Path, kept: &Kept) -> io::Result<()> {
+    manifest::replace(disk, directory, FILE, &frame(0, &kept.records())?)
+}
+
+/// The contents of the intact frames, and their total length.
+fn parse(bytes: &[u8], path: &Path) -> Result<(Kept, usize), LogError> {
+    let (mut kept, mut offset) = (Kept::default(), 0);
+    while let Some(payload) = payload_at(bytes, offset) {
+        // The checksum is right, so a frame that cannot be parsed is neither torn nor corrupt.
+        let records: Vec<Record> =
+            serde_json::from_slice(payload).map_err(|_| LogError::Newer(path.to_owned()))?;
+        records.into_iter().for_each(|record| kept.take(record));
+        if kept.format.is_some_and(|format| format > FORMAT) {
+            return Err(LogError::Newer(path.to_owned()));
+        }
+        offset += HEAD_BYTES + payload.len();
+    }
+    if (offset + 1..bytes.len()).any(|later| payload_at(bytes, later).is_some()) {
+        return Err(LogError::Damaged { path: path.to_owned(), offset: offset as u64 });
+    }
+    Ok((kept, offset))
+}
+
+/// The payload of the frame at `offset`, if there is an intact one.
+fn payload_at(bytes: &[u8], offset: usize) -> Option<&[u8]> {
     let (head, rest) = bytes.get(offset..)?.split_at_checked(HEAD_BYTES)?;
     let (length, checksum) = head.split_first_chunk::<4>()?;
     let payload = rest.get(..u32::from_le_bytes(*length) as usize).filter(|payload| !payload.is_empty())?;
-    let is_whole = checksum == xxh3_64_with_seed(payload, offset as u64).to_le_bytes();
-    let records = is_whole.then(|| serde_json::from_slice(payload).ok())??;
-    Some((records, HEAD_BYTES + payload.len()))
+    (checksum == xxh3_64_with_seed(payload, offset as u64).to_le_bytes()).then_some(payload)
 }
 
 #[cfg(test)]
@@ -220,6 +253,7 @@ mod tests {
             Record::Entries(vec![entry(1, 0), entry(1, 1)]),
             Record::Entries((2..40).map(|index| entry(1, index)).collect()),
             vote(2),
+            Record::Format(FORMAT),
             Record::Cut(30),
             Record::Entries(vec![entry(2, 30)]),
             Record::Purged(entry(1, 20).place),
@@ -275,6 +309,23 @@ mod tests {
     }
 
     #[test]
+    fn a_log_of_a_newer_build_is_neither_truncated_nor_called_corrupt() {
+        for payload in [&br#"[{"Format":3}]"#[..], br#"[{"Unknown":1}]"#] {
+            let (disk, path) = (disk(), Path::new(FOLDER).join(FILE));
+            open(&disk).unwrap().0.append(&steps()).unwrap();
+            disk.edit(&path, |bytes| {
+                let checksum = xxh3_64_with_seed(payload, bytes.len() as u64);
+                bytes.extend(
+                    [&(payload.len() as u32).to_le_bytes()[..], &checksum.to_le_bytes(), payload].concat(),
+                );
+            });
+            let before = disk.read(&path, BYTES_MAX).unwrap();
+            assert!(matches!(open(&disk), Err(LogError::Newer(_))));
+            assert_eq!(disk.read(&path, BYTES_MAX).unwrap(), before);
+        }
+    }
+
+    #[test]
     fn damage_is_told_from_a_torn_end() {
         let disk = disk();
         let (mut file, mut kept) = open(&disk).unwrap();
@@ -285,7 +336,7 @@ mod tests {
         let whole = disk.read(&path, BYTES_MAX).unwrap();
         disk.edit(&path, |bytes| bytes[20] ^= 1);
         let error = open(&disk).unwrap_err().to_string();
-        assert!(error.contains("corrupt at byte 0") && error.contains("remove the directory"), "{error}");
+        assert!(error.contains("corrupt at byte 0") && error.contains("remove this file"), "{error}");
         disk.edit(&path, |bytes| *bytes = whole[..whole.len() - 1].to_vec());
         assert_eq!(open(&disk).unwrap().1.vote.unwrap().term, 1, "the last vote was not promised");
     }

@@ -15,6 +15,7 @@ use crate::cluster::agreement::Outcome;
 use crate::cluster::agreement::Proposal;
 use crate::cluster::agreement::Refused;
 use crate::cluster::identity::ClusterId;
+use crate::cluster::identity::Epoch;
 use crate::cluster::meta::EntryOf;
 use crate::cluster::meta::LogIdOf;
 use crate::cluster::meta::MembershipOf;
@@ -87,6 +88,9 @@ pub struct State {
 pub struct Letter {
     /// The cluster; a node of another one does not read it.
     pub cluster: ClusterId,
+    /// The epoch of the sender's Raft state. Only nodes in the same epoch exchange votes and entries.
+    #[serde(default, skip_serializing_if = "Epoch::is_first")]
+    pub epoch: Epoch,
     /// Whoever leads relies on it that the others help nobody else to lead for so many milliseconds after they have answered.
     #[serde(default)]
     pub silence_millis: Option<u64>,
@@ -175,6 +179,8 @@ pub enum Reply {
     Refused(Refused, u64),
     /// It does not lead; who does, if it knows.
     NotLeader(Option<u64>),
+    /// The sender's Raft state is obsolete: the cluster is in this later epoch.
+    Obsolete(Epoch),
 }
 
 impl From<&VoteOf> for Vote {

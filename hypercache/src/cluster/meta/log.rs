@@ -18,6 +18,7 @@ use tokio::sync::mpsc::error::SendError;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::sync::oneshot;
 
+use crate::cluster::identity::FORMAT;
 use crate::cluster::meta::EntryOf;
 use crate::cluster::meta::LogIdOf;
 use crate::cluster::meta::Types;
@@ -77,6 +78,16 @@ impl MetaLog {
         let (jobs, received) = unbounded_channel();
         tokio::spawn(write(disk, file, received));
         Ok(Self { kept: Arc::new(Mutex::new(kept)), jobs })
+    }
+
+    /// Declares the format of feature level 2. Every earlier write is on disk when this returns.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub async fn upgrade(&self) -> io::Result<()> {
+        let record = Record::Format(FORMAT);
+        self.kept.lock().take(record.clone());
+        self.wait_for(Work::Append(record)).await
     }
 
     fn hand_over(&self, work: Work, done: Done) {

@@ -13,11 +13,14 @@ use openraft::RaftSnapshotBuilder;
 use openraft::storage::EntryResponder;
 use openraft::storage::RaftStateMachine;
 use parking_lot::Mutex;
+use serde::Serialize;
 use thiserror::Error;
 use tokio::sync::watch;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cluster::agreement::Agreement;
+use crate::cluster::founding;
+use crate::cluster::identity;
 use crate::cluster::meta::LogIdOf;
 use crate::cluster::meta::SnapshotMetaOf;
 use crate::cluster::meta::SnapshotOf;
@@ -32,16 +35,32 @@ use crate::cluster::meta::format::place;
 use crate::persistence::disk::Disk;
 use crate::persistence::manifest;
 
-const FILE: &str = "agreement.json";
+pub(super) const FILE: &str = "agreement.json";
 /// Longer files are not read: there are few nodes and stores.
 const BYTES_MAX: u64 = 64 << 20;
 
 /// Why the file cannot be used.
 #[derive(Debug, Error)]
-#[error("{path}: {reason}; remove the directory that contains this file to rejoin the cluster as a new node")]
-pub struct StateError {
-    path: PathBuf,
-    reason: String,
+pub enum StateError {
+    /// The file has a later format.
+    #[error("{0}: {newer}", newer = identity::NEWER)]
+    Newer(PathBuf),
+    /// The file is corrupt or unreadable.
+    #[error("{path}: {reason}; remove this file to rejoin the cluster as a new node")]
+    Damaged {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong.
+        reason: String,
+    },
+}
+
+/// The contents of the file. Builds that know no `format` ignore it.
+#[derive(Serialize)]
+struct Versioned<'a> {
+    format: u32,
+    #[serde(flatten)]
+    state: &'a State,
 }
 
 /// The state that entries are applied to. Clones share it.
@@ -54,6 +73,8 @@ struct Inner {
     disk: Arc<dyn Disk>,
     folder: PathBuf,
     now: Mutex<Now>,
+    /// Whether the file may be written. Locked during each write.
+    is_open: Mutex<bool>,
     /// Who looks for changes.
     told: Arc<watch::Sender<Arc<Agreement>>>,
 }
@@ -75,9 +96,15 @@ impl Machine {
         folder: &Path,
         told: Arc<watch::Sender<Arc<Agreement>>>,
     ) -> Result<Self, StateError> {
-        let saved = load(&*disk, &folder.join(FILE))?;
+        let saved = read(&*disk, folder)?;
         let now = Now { state: saved.clone().unwrap_or_default(), saved, is_current: false };
-        Ok(Self { inner: Arc::new(Inner { disk, folder: folder.to_owned(), now: Mutex::new(now), told }) })
+        let (folder, now, is_open) = (folder.to_owned(), Mutex::new(now), Mutex::new(true));
+        Ok(Self { inner: Arc::new(Inner { disk, folder, now, is_open, told }) })
+    }
+
+    /// Waits for a running write of the file and refuses further ones.
+    pub fn close(&self) {
+        *self.inner.is_open.lock() = false;
     }
 
     /// Tells of what is agreed on, now and at each change.
@@ -95,7 +122,7 @@ impl Machine {
     fn tell(&self, now: &Now) {
         if now.is_current {
             self.inner.told.send_if_modified(|told| {
-                let is_new = told.version != now.state.agreement.version;
+                let is_new = told.version < now.state.agreement.version;
                 if is_new {
                     *told = Arc::new(now.state.agreement.clone());
                 }
@@ -108,10 +135,11 @@ impl Machine {
     async fn save(&self, state: State) -> io::Result<()> {
         let inner = Arc::clone(&self.inner);
         let saving = aside(&*self.inner.disk, move || {
-            let mut text = serde_json::to_vec(&state).map_err(io::Error::other)?;
-            let checksum = xxh3_64(&text);
-            text.extend(format!("\n{checksum:016x}\n").into_bytes());
-            manifest::replace(&*inner.disk, &inner.folder, FILE, &text)?;
+            let is_open = inner.is_open.lock();
+            if !*is_open {
+                return Err(io::Error::other("the Raft state has been replaced"));
+            }
+            write(&*inner.disk, &inner.folder, &state)?;
             inner.now.lock().saved = Some(state);
             Ok(())
         });
@@ -119,9 +147,21 @@ impl Machine {
     }
 }
 
-fn load(disk: &dyn Disk, path: &Path) -> Result<Option<State>, StateError> {
-    let damaged = |reason: String| StateError { path: path.to_owned(), reason };
-    let bytes = match disk.read(path, BYTES_MAX) {
+/// Atomically replaces a directory's snapshot.
+pub(super) fn write(disk: &dyn Disk, directory: &Path, state: &State) -> io::Result<()> {
+    let is_upgraded = state.agreement.feature_level >= founding::LEVEL;
+    let format = if is_upgraded { identity::FORMAT } else { identity::FIRST_FORMAT };
+    let mut text = serde_json::to_vec(&Versioned { format, state }).map_err(io::Error::other)?;
+    let checksum = xxh3_64(&text);
+    text.extend(format!("\n{checksum:016x}\n").into_bytes());
+    manifest::replace(disk, directory, FILE, &text)
+}
+
+/// Reads a directory's snapshot, if it has one.
+pub(super) fn read(disk: &dyn Disk, directory: &Path) -> Result<Option<State>, StateError> {
+    let path = directory.join(FILE);
+    let damaged = |reason: String| StateError::Damaged { path: path.clone(), reason };
+    let bytes = match disk.read(&path, BYTES_MAX) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(damaged(error.to_string())),
@@ -131,6 +171,9 @@ fn load(disk: &dyn Disk, path: &Path) -> Result<Option<State>, StateError> {
         text.trim_end().rsplit_once('\n').ok_or_else(|| damaged("the file is truncated".to_owned()))?;
     if u64::from_str_radix(parts.1, 16) != Ok(xxh3_64(parts.0.as_bytes())) {
         return Err(damaged("checksum mismatch".to_owned()));
+    }
+    if identity::is_newer(parts.0.as_bytes()) {
+        return Err(StateError::Newer(path.clone()));
     }
     serde_json::from_str(parts.0).map(Some).map_err(|error| damaged(error.to_string()))
 }

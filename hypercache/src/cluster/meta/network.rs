@@ -22,9 +22,11 @@ use openraft::raft::TransferLeaderRequest;
 use openraft::raft::TransferLeaderResponse;
 use openraft::raft::VoteRequest;
 use openraft::raft::VoteResponse;
+use tokio::sync::watch;
 
 use crate::cluster::NodeId;
 use crate::cluster::Peers;
+use crate::cluster::identity::Epoch;
 use crate::cluster::identity::Identity;
 use crate::cluster::meta::Raft;
 use crate::cluster::meta::SnapshotMetaOf;
@@ -46,6 +48,7 @@ use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
 
 const MAY_HAVE_HEARD: &str = "vote refused: another leader's lease may still be valid";
+const OBSOLETE: &str = "the Raft state predates a forced quorum and is being replaced";
 /// No configuration has a longer `cluster.election_timeout`.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
@@ -58,9 +61,48 @@ pub struct Post {
     pub identity: Arc<Identity>,
     /// Knows whether this node may ask for votes.
     pub silence: Arc<Silence>,
+    /// The epoch of the Raft instance that sends through this.
+    epoch: Epoch,
+    /// The latest epoch that this node has heard of.
+    latest: Arc<watch::Sender<Epoch>>,
 }
 
 impl Post {
+    /// For the node with this identity.
+    pub fn new(peers: Arc<dyn Peers>, identity: Arc<Identity>, silence: Silence) -> Self {
+        let epoch = identity.epoch();
+        Self {
+            peers,
+            identity,
+            silence: Arc::new(silence),
+            epoch,
+            latest: Arc::new(watch::Sender::new(epoch)),
+        }
+    }
+
+    /// A clone for a Raft instance that starts now. A stopped instance never sends in a later epoch.
+    pub(super) fn in_current_epoch(&self) -> Self {
+        Self { epoch: self.identity.epoch(), ..self.clone() }
+    }
+
+    /// Records that a node of this cluster is in `epoch`.
+    pub(super) fn note_epoch(&self, epoch: Epoch) {
+        self.latest.send_if_modified(|latest| {
+            let is_later = epoch.number > latest.number;
+            if is_later {
+                *latest = epoch;
+            }
+            is_later
+        });
+    }
+
+    /// Waits until a later epoch is known, and returns it.
+    pub(super) async fn later_epoch(&self) -> Epoch {
+        let mut latest = self.latest.subscribe();
+        // This holds the sender, so the channel stays open.
+        latest.wait_for(|latest| latest.number > self.epoch.number).await.map_or(self.epoch, |latest| *latest)
+    }
+
     /// Sends a letter; the answer.
     ///
     /// # Errors
@@ -72,11 +114,17 @@ impl Post {
             .pledge()
             .ok_or_else(|| refused("this node has not joined a cluster yet".to_owned()))?;
         let silence_millis = u64::try_from(self.silence.own().as_millis()).ok();
-        let letter = Letter { cluster: pledge.cluster, silence_millis, message };
+        let letter = Letter { cluster: pledge.cluster, epoch: self.epoch, silence_millis, message };
         let body = serde_json::to_vec(&letter).map_err(|error| refused(error.to_string()))?;
         let request = Request { kind: Kind::Meta, body: body.into(), deadline, trace: None };
         let answer = self.peers.call(to, request).await?;
-        serde_json::from_slice(&answer).map_err(|error| refused(error.to_string()))
+        match serde_json::from_slice(&answer).map_err(|error| refused(error.to_string()))? {
+            Reply::Obsolete(epoch) => {
+                self.note_epoch(epoch);
+                Err(refused(OBSOLETE.to_owned()))
+            }
+            reply => Ok(reply),
+        }
     }
 }
 
@@ -222,17 +270,26 @@ impl RaftNetworkV2<Types> for Correspondent {
 ///
 /// # Errors
 /// In words: it makes no sense here, or this node takes no part any more.
-pub async fn read(
-    raft: &Raft,
-    Post { identity, silence, .. }: &Post,
-    body: &[u8],
-    note_transfer: impl Fn(),
-) -> Result<Bytes, String> {
+pub async fn read(raft: &Raft, post: &Post, body: &[u8], note_transfer: impl Fn()) -> Result<Bytes, String> {
+    let Post { identity, silence, .. } = post;
+    let encode =
+        |reply: &Reply| serde_json::to_vec(reply).map(Bytes::from).map_err(|error| error.to_string());
     let letter: Letter = serde_json::from_slice(body).map_err(|error| error.to_string())?;
     match identity.pledge() {
         Some(pledge) if pledge.cluster == letter.cluster => {}
         Some(pledge) => return Err(format!("this node belongs to cluster {}", pledge.cluster)),
         None => return Err("this node has not joined a cluster yet".to_owned()),
+    }
+    post.note_epoch(letter.epoch);
+    let latest = *post.latest.borrow();
+    if letter.epoch.number < latest.number {
+        return encode(&Reply::Obsolete(latest));
+    }
+    if post.epoch.number < latest.number {
+        return Err(OBSOLETE.to_owned());
+    }
+    if letter.epoch != post.epoch {
+        return Err("force-quorum was run on two nodes; stop one and run it again on the other".to_owned());
     }
     let relied_on = letter.silence_millis.map_or(silence.own(), Duration::from_millis).min(SILENCE_MAX);
     match &letter.message {
@@ -247,8 +304,7 @@ pub async fn read(
         }
         _ => {}
     }
-    let reply = answer(raft, letter.message).await?;
-    serde_json::to_vec(&reply).map(Bytes::from).map_err(|error| error.to_string())
+    encode(&answer(raft, letter.message).await?)
 }
 
 async fn answer(raft: &Raft, message: Message) -> Result<Reply, String> {

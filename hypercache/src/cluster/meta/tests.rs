@@ -89,5 +89,23 @@ async fn what_was_agreed_on_is_told_once_it_is_current_and_survives_in_a_snapsho
     assert_eq!(open().agreement(), machine.agreement());
     disk.edit(std::path::Path::new("/data/cluster/agreement.json"), |bytes| bytes[9] ^= 1);
     let error = Machine::open(Arc::new(disk.clone()), FOLDER.as_ref(), told).err().unwrap().to_string();
-    assert!(error.contains("checksum mismatch; remove the directory"), "{error}");
+    assert!(error.contains("checksum mismatch; remove this file"), "{error}");
+}
+
+#[test]
+fn a_snapshot_without_a_format_is_read_and_a_later_format_is_refused() {
+    let disk = disk();
+    let read = |format: Option<u32>| {
+        let mut json = serde_json::to_value(State::default()).unwrap();
+        json.as_object_mut().unwrap().extend(format.map(|format| ("format".to_owned(), format.into())));
+        let text = json.to_string();
+        let text = format!("{text}\n{:016x}\n", xxhash_rust::xxh3::xxh3_64(text.as_bytes()));
+        crate::persistence::manifest::replace(&disk, FOLDER.as_ref(), machine::FILE, text.as_bytes())
+            .unwrap();
+        machine::read(&disk, FOLDER.as_ref())
+    };
+    for format in [None, Some(1), Some(2)] {
+        assert_eq!(read(format).unwrap(), Some(State::default()));
+    }
+    assert!(matches!(read(Some(3)), Err(StateError::Newer(_))));
 }

@@ -4,6 +4,7 @@
 //! what both have told. So nobody learns the key, and what was said once is of no use a second time.
 
 use std::io;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,8 +18,10 @@ use crate::cluster::peers::Lane;
 use crate::cluster::secret::Key;
 use crate::cluster::wire::stream::FramedStream;
 
-/// The version of what nodes say to each other. Only those with the same understand each other.
-pub const PROTOCOL: u32 = 4;
+/// The versions of the node protocol that this build speaks. A connection uses the highest one that both ends offer.
+///
+/// A new version is for changes to the framing. New request kinds and Raft entries need a feature level instead.
+pub const PROTOCOLS: RangeInclusive<u32> = 4..=4;
 
 /// How long all of it may take.
 pub const HELLO_TIME: Duration = Duration::from_secs(3);
@@ -34,8 +37,11 @@ const DOOR: &[u8] = b"door";
 /// Who a node is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Introduction {
-    /// See `PROTOCOL`.
+    /// The lowest protocol version offered. Builds that do not negotiate require it to equal theirs.
     pub protocol: u32,
+    /// The highest protocol version offered. Builds that do not negotiate omit it.
+    #[serde(default)]
+    pub protocol_max: Option<u32>,
     /// Version of the program, for people.
     pub version: String,
     /// Name of the cluster.
@@ -78,13 +84,30 @@ pub enum HelloError {
 }
 
 impl Introduction {
+    fn protocols(&self) -> RangeInclusive<u32> {
+        self.protocol..=self.protocol_max.unwrap_or(self.protocol)
+    }
+
+    /// The highest protocol version that both nodes offer.
+    pub fn negotiate(&self, other: &Self) -> Option<u32> {
+        let (mine, theirs) = (self.protocols(), other.protocols());
+        let highest = *mine.end().min(theirs.end());
+        (mine.contains(&highest) && theirs.contains(&highest)).then_some(highest)
+    }
+
     /// Whether this node may talk to another.
     fn meet(&self, other: &Self) -> Result<(), String> {
-        if other.protocol != PROTOCOL {
+        if self.negotiate(other).is_none() {
+            let offer = |node: &Self| match node.protocols().into_inner() {
+                (lowest, highest) if lowest == highest => format!("version {lowest}"),
+                (lowest, highest) => format!("versions {lowest} to {highest}"),
+            };
             return Err(format!(
-                "cluster protocol mismatch: the peer uses version {} and this node version {PROTOCOL} \
-                 (HyperCache {} and {})",
-                other.protocol, other.version, self.version
+                "cluster protocol mismatch: the peer uses {} and this node {} (HyperCache {} and {})",
+                offer(other),
+                offer(self),
+                other.version,
+                self.version
             ));
         }
         if other.cluster != self.cluster {
@@ -207,7 +230,8 @@ mod tests {
 
     fn introduction(node: u32) -> Introduction {
         Introduction {
-            protocol: PROTOCOL,
+            protocol: *PROTOCOLS.start(),
+            protocol_max: Some(*PROTOCOLS.end()),
             version: "1".to_owned(),
             cluster: "shop".to_owned(),
             belongs_to: None,
@@ -246,6 +270,34 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn nodes_use_the_highest_version_that_both_offer() {
+        for (one, two, expected) in [
+            ((4, Some(6)), (5, Some(9)), Some(6)),
+            ((4, Some(6)), (4, None), Some(4)),
+            ((4, Some(5)), (6, Some(7)), None),
+            ((4, Some(6)), (5, Some(3)), None),
+        ] {
+            let [one, two] = [(1, one), (2, two)].map(|(node, (protocol, protocol_max))| Introduction {
+                protocol,
+                protocol_max,
+                ..introduction(node)
+            });
+            assert_eq!([one.negotiate(&two), two.negotiate(&one)], [expected; 2]);
+            let (met, answered) = meet((one, key("s")), (two, key("s"))).await;
+            assert_eq!([met.is_ok(), answered.is_ok()], [expected.is_some(); 2]);
+        }
+    }
+
+    #[test]
+    fn a_build_that_does_not_negotiate_sees_version_4() {
+        let mut json = serde_json::to_value(introduction(1)).unwrap();
+        assert_eq!(json["protocol"], 4);
+        json.as_object_mut().unwrap().remove("protocol_max").unwrap();
+        let released: Introduction = serde_json::from_value(json).unwrap();
+        assert_eq!(introduction(2).negotiate(&released), Some(4));
+    }
+
+    #[tokio::test]
     async fn strangers_are_refused_and_both_know_why() {
         let one = || Introduction { belongs_to: Some(ClusterId(1)), ..introduction(1) };
         for (two, secret, reason) in [
@@ -255,7 +307,11 @@ mod tests {
                 "s",
                 "cluster name mismatch: the peer has \"pages\"",
             ),
-            (Introduction { protocol: 9, ..introduction(2) }, "s", "the peer uses version 9"),
+            (
+                Introduction { protocol: 9, protocol_max: None, ..introduction(2) },
+                "s",
+                "the peer uses version 9",
+            ),
             (
                 Introduction { belongs_to: Some(ClusterId(2)), ..introduction(2) },
                 "s",

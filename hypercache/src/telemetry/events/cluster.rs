@@ -30,6 +30,29 @@ events! {
         message: &'a str as "error.message",
     };
 
+    /// The founders hold different data, and choosing one of them could lose keys. Nothing was changed.
+    ERROR Node ["configuration"] ["creation" "error"] failure "cluster.data_conflict" "cannot form the cluster: the nodes hold conflicting data"
+    DataConflict<'a> {
+        /// The nodes and partitions, and what the operator can do.
+        message: &'a str as "error.message",
+    };
+
+    /// This node has keys that the running cluster does not know. It exits without changing them.
+    ERROR Node ["configuration"] ["denied"] failure "cluster.join_refused" "not joining the cluster, because this node's keys would be lost"
+    JoinRefused<'a> {
+        /// What the operator can do.
+        message: &'a str as "error.message",
+    };
+
+    /// This node's Raft state was incomplete, or older than a forced quorum. The node keeps its keys and a copy of the Raft files.
+    WARN Node ["database"] ["change"] success "cluster.raft_state_discarded" "discarded this node's Raft state"
+    RaftStateDiscarded<'a> {
+        /// The directory with the copy.
+        path: &'a str as "file.path",
+        /// The reason.
+        message: &'a str as "error.message",
+    };
+
     /// A node belongs to the cluster from now on.
     INFO Node ["configuration"] ["change"] success "cluster.node_admitted" "node joined the cluster"
     NodeAdmitted<'a> {

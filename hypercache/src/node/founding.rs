@@ -1,0 +1,152 @@
+//! Protects a node's existing keys when it changes between standalone and clustered.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::cluster::Cluster;
+use crate::cluster::ClusterError;
+use crate::cluster::founding::Contents;
+use crate::cluster::founding::Dataset;
+use crate::cluster::founding::Inventory;
+use crate::cluster::identity;
+use crate::cluster::map::PartitionId;
+use crate::cluster::stores::Rules;
+use crate::config;
+use crate::config::Config;
+use crate::engine::session::unix_millis;
+use crate::keyspace::digest;
+use crate::keyspace::entry::UnixMillis;
+use crate::keyspace::seen::Seen;
+use crate::node::NodeError;
+use crate::node::persistence;
+use crate::persistence::Manifest;
+use crate::persistence::disk::RealDisk;
+use crate::server::node_commands::NodeState;
+use crate::store::Registry;
+use crate::store::Store;
+
+/// The number of keys that are read under one hold of a shard's lock.
+const KEYS_PER_SCAN: usize = 1024;
+
+/// Refuses to load or write a cluster member's data in a standalone node. It would serve only part of the keys, and its writes
+/// would be lost when it rejoined.
+pub fn check_standalone(config: &Config, manifest: Option<&Manifest>) -> Result<(), NodeError> {
+    let data_dir = &config.node.data_dir;
+    let uses_data = !config.cluster.enabled && persistence::is_needed(config, manifest);
+    if uses_data
+        && identity::is_member(&RealDisk, &data_dir.join(identity::DIRECTORY)).map_err(ClusterError::from)?
+    {
+        return Err(NodeError::Member(data_dir.clone()));
+    }
+    Ok(())
+}
+
+/// Offers the loaded data to a cluster that may form, and stops the node if joining would discard it.
+pub fn offer(state: &NodeState, cluster: &Cluster) {
+    cluster.founder().offer(Arc::new(Stores {
+        registry: Arc::clone(&state.registry),
+        configured: state.config.stores.len(),
+        default_factor: state.config.cluster.replication_factor,
+    }));
+    let (mut has_refused, stop) = (cluster.founder().has_refused(), state.stop.clone());
+    tokio::spawn(async move {
+        has_refused.wait_for(|has_refused| *has_refused).await.ok()?;
+        // If this fails, the node is already stopping.
+        stop.send("cannot join the cluster").await.ok()
+    });
+}
+
+struct Stores {
+    registry: Arc<Registry>,
+    /// The number of stores in the configuration. They have the lowest indexes.
+    configured: usize,
+    default_factor: u8,
+}
+
+impl Stores {
+    /// A store's replication factor in the new cluster. A standalone node gives every store factor 1, so a run-time store with
+    /// that factor gets the one it would have if it were created now.
+    fn factor_of(&self, store: &Store) -> u8 {
+        if store.index() < self.configured || store.copies() > 1 {
+            store.copies()
+        } else if config::database::is_numbered(store.index(), &store.name()) {
+            self.registry.get(0).map_or(self.default_factor, Store::copies)
+        } else {
+            self.default_factor
+        }
+    }
+}
+
+impl Dataset for Stores {
+    fn has_keys(&self) -> bool {
+        let now = unix_millis();
+        self.registry.all().any(|store| {
+            let (mut found, mut next) = (false, Some(0));
+            while let Some(from) = next.filter(|_| !found) {
+                next = store.keyspace().scan(from, KEYS_PER_SCAN, |entry| found |= !entry.expired(now));
+            }
+            found
+        })
+    }
+
+    fn inventory(&self, digests_at: Option<u64>) -> Inventory {
+        let (mut stores, mut partitions) = (BTreeMap::new(), BTreeMap::<PartitionId, Contents>::new());
+        for store in self.registry.all() {
+            let (factor, keyspace) = (self.factor_of(store), store.keyspace());
+            if store.index() >= self.configured {
+                let rules =
+                    config::Store { replication_factor: factor, ..config::Store::clone(&store.rules()) };
+                stores.insert(store.index(), Rules::of(&rules));
+            }
+            for shard in 0..keyspace.shards() {
+                let number = self.registry.section(store, shard).partition.number;
+                let contents = partitions.entry(PartitionId { factor, number }).or_default();
+                match digests_at {
+                    Some(now) => add_digests(contents, store, shard, now),
+                    None => contents.keys += keyspace.lock(shard).len() as u64,
+                }
+            }
+        }
+        let partitions = partitions.into_iter().filter(|(_, contents)| contents.keys > 0).collect();
+        Inventory { stores, partitions, keep_fullest: false }
+    }
+
+    fn prepare(&self) -> Result<(), String> {
+        for store in self.registry.all() {
+            // A store restored from another cluster has that cluster's ID. In a new cluster, the ID is the index.
+            if store.number_given().is_some() {
+                store.share_as(None);
+                self.registry.recorder().map_or(Ok(()), |recorder| recorder.adopt(store, &store.rules()))?;
+            }
+            let factor = self.factor_of(store);
+            if factor != store.copies() {
+                let index = store.index().to_string();
+                let altered =
+                    self.registry.alter(index.as_bytes(), |rules| rules.replication_factor = factor);
+                altered.map_err(|refusal| format!("store {}: {refusal}", store.name()))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Adds the keys of a shard that have not expired at `now`.
+fn add_digests(contents: &mut Contents, store: &Store, shard: usize, now: UnixMillis) {
+    let keyspace = store.keyspace();
+    let mut add = |entry: Seen<'_>| {
+        if entry.expired(now) {
+            return;
+        }
+        // Loading restarts each session's TTL, so it differs between nodes.
+        let deadline = entry.deadline().filter(|_| !keyspace.by_session());
+        let mut digest = digest::of_entry(&entry, false, now);
+        digest.mix(&deadline.unwrap_or(0).to_le_bytes());
+        digest.mix(&(store.index() as u64).to_le_bytes());
+        contents.keys += 1;
+        contents.digest = contents.digest.wrapping_add(digest.short());
+    };
+    let mut next = Some(keyspace.first_position(shard));
+    while let Some(from) = next {
+        next = keyspace.lock(shard).scan(from, KEYS_PER_SCAN, &mut add);
+    }
+}
