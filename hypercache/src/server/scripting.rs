@@ -211,11 +211,14 @@ impl Dispatch {
             written: Places::new(),
             patience,
             flow: Flow::Continue,
+            has_acted: false,
+            lost_lead: false,
         };
         let outcome = self.node.scripting.run(world, command, call.args, &mut actor, reply);
-        let Actor { locks, effects, written, session, flow, .. } = actor;
+        let Actor { locks, effects, written, session, flow, lost_lead, .. } = actor;
         let mut locks = locks.expect("they come back from each command");
         let outcome = if flow == Flow::Hold { Ok(()) } else { outcome };
+        let outcome = if lost_lead { Err(error::NOT_LED) } else { outcome };
         if outcome.is_err() || flow == Flow::Hold {
             reply.truncate(mark);
         }
@@ -243,6 +246,10 @@ struct Actor<'a, 's, 'c> {
     patience: Option<Duration>,
     /// How its command goes on.
     flow: Flow,
+    /// It has called a command that is not read-only, so it cannot run a second time.
+    has_acted: bool,
+    /// It was aborted without effect, because a partition is changing its leader.
+    lost_lead: bool,
 }
 
 impl Stage for Actor<'_, '_, '_> {
@@ -267,8 +274,8 @@ impl Stage for Actor<'_, '_, '_> {
             let locks = engine.lock(places.collect(), !rules.read_only)?;
             let now = registry.epoch();
             if now == epoch {
-                self.locks = Some(locks.found_in(epoch));
-                return Ok(());
+                let locks = self.locks.insert(locks.found_in(epoch));
+                return engine.pin(locks.places(), self.session);
             }
             epoch = now;
         }
@@ -310,6 +317,15 @@ impl Host for Actor<'_, '_, '_> {
             Run::Data(_) => self.run_data(&inner, reply),
             _ => self.dispatch.answer(&inner, self.session, reply),
         });
+        if outcome.as_ref().is_err_and(|refusal| *refusal == error::NOT_LED)
+            && !self.has_acted
+            && !self.session.in_transaction
+        {
+            self.lost_lead = true;
+            running.put_off();
+            return Err(Fault::PutOff);
+        }
+        self.has_acted |= !command.spec.flags.has(Flags::READONLY);
         let reply_bytes = reply.len().saturating_sub(mark);
         self.dispatch.measure(&inner, self.session, (began, reply_bytes), &outcome);
         self.dispatch.show(&inner, store, || Origin::Script);
