@@ -58,6 +58,10 @@ impl Responders {
     pub fn respond(&self, from: NodeId, request: Request) -> Answer<String> {
         match self.0[place(request.kind)].get() {
             Some(responder) => responder.respond(from, request),
+            // Released builds retry a forwarded command only after this text.
+            None if request.kind == Kind::Forward => {
+                Box::pin(std::future::ready(Err("the node stops".to_owned())))
+            }
             None => {
                 let reason = format!("this node does not accept {} requests yet", request.kind.word());
                 Box::pin(std::future::ready(Err(reason)))

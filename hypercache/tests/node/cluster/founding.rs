@@ -105,7 +105,7 @@ fn per_node_backups_without_cluster_state_form_a_new_cluster() {
     fleet.wait_until_replicated(2);
     fleet.assert_contents(&expected);
     // The new store IDs must have been persisted.
-    (0..3).for_each(|index| fleet.kill(index));
+    fleet.kill_all();
     fleet.start(0..3);
     fleet.wait_until_replicated(2);
     fleet.assert_contents(&expected);
@@ -127,7 +127,7 @@ fn conflicting_founders_do_not_form_until_the_operator_chooses() {
         assert!(message.contains("2/15 (node-2 has 1 keys, node-3 has 2 keys)"), "{message}");
         assert!(status(node)["reason"].as_str().unwrap().contains("conflicting data"));
     }
-    (0..3).for_each(|index| fleet.kill(index));
+    fleet.kill_all();
     for (index, keys) in (1..).zip(&before) {
         assert_eq!(&contents(&fleet.start_standalone(index), &[0]), keys);
     }

@@ -97,6 +97,14 @@ impl Fleet {
         kill(self.take(index));
     }
 
+    /// Kills all nodes together, so that none of them sees the others fail.
+    pub fn kill_all(&mut self) {
+        self.running().for_each(|node| node.signal(Signal::KILL));
+        for mut node in self.nodes.iter_mut().filter_map(Option::take) {
+            node.ended();
+        }
+    }
+
     pub fn has_logged(&self, action: &str) -> bool {
         self.running().flat_map(actions).any(|logged| logged == action)
     }

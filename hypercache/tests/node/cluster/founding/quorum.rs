@@ -18,6 +18,7 @@ fn filled(size: usize, factor: usize) -> (Fleet, Contents) {
     fleet.wait_until_replicated(factor);
     fill(fleet.node(0), "key");
     let expected = contents(fleet.node(0), &[0, 5]);
+    fleet.wait_until_replicated(factor);
     (fleet, expected)
 }
 
@@ -35,7 +36,7 @@ fn wait_for_voters(fleet: &Fleet, count: usize) {
 fn one_survivor_and_two_empty_replacements_recover_every_key() {
     let (mut fleet, expected) = filled(3, 3);
     assert!(fleet.run(0, &FORCE).unwrap_err().contains("stop it first"));
-    (0..3).for_each(|index| fleet.kill(index));
+    fleet.kill_all();
     (1..3).for_each(|index| fs::remove_dir_all(fleet.data_dir(index)).unwrap());
     assert!(fleet.run(1, &FORCE).unwrap_err().contains("has no cluster metadata"));
     fleet.start(1..2);
@@ -61,7 +62,7 @@ fn one_survivor_and_two_empty_replacements_recover_every_key() {
 #[test]
 fn lost_voters_that_return_with_a_quorum_of_their_own_follow_the_survivor() {
     let (mut fleet, expected) = filled(3, 2);
-    (0..3).for_each(|index| fleet.kill(index));
+    fleet.kill_all();
     fleet.run(0, &FORCE).unwrap();
     fleet.start(0..1);
     wait_for_voters(&fleet, 1);
@@ -93,8 +94,8 @@ fn a_running_non_voter_keeps_its_partitions_and_follows_the_survivor() {
 
 #[test]
 fn a_node_that_lost_part_of_its_raft_state_rejoins_with_a_new_id() {
-    let (mut fleet, expected) = filled(3, 2);
     for (index, file) in [(1, "consensus.log"), (2, "identity.json")] {
+        let (mut fleet, expected) = filled(3, 2);
         let id = status(fleet.node(index))["id"].take();
         fleet.kill(index);
         fs::remove_file(fleet.data_dir(index).join("cluster").join(file)).unwrap();
