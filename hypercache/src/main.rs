@@ -54,11 +54,14 @@ fn main() -> ExitCode {
             cli::check_config(&file, print, |users| acl::file::load(users, false).map(drop))
         }
         Invocation::Healthcheck { url, tls, timeout } => cli::healthcheck(url.as_deref(), &tls, timeout),
-        Invocation::Import { from, flags } => {
-            transfer(&flags, |config, telemetry| transfer::import(config, telemetry, &from))
+        Invocation::Remote(task) => cli::remote(&task, transfer::replay_in_memory),
+        Invocation::Import { from, allow_partial, flags } => {
+            transfer(&flags, allow_partial, |config, telemetry| transfer::import(config, telemetry, &from))
         }
-        Invocation::Export { to, server, flags } => {
-            transfer(&flags, |config, telemetry| transfer::export(config, telemetry, &to, server))
+        Invocation::Export { to, server, allow_partial, flags } => {
+            transfer(&flags, allow_partial, |config, telemetry| {
+                transfer::export(&config, telemetry, &to, server)
+            })
         }
         Invocation::Run(flags) => match Config::load(&flags, environment::of_process()) {
             Ok(loaded) => run(loaded),
@@ -70,6 +73,7 @@ fn main() -> ExitCode {
 /// Takes data over or gives it back, and tells what came of it.
 fn transfer(
     flags: &Overrides,
+    allow_partial: bool,
     work: impl FnOnce(Config, &Telemetry) -> Result<Transfer, TransferError>,
 ) -> ExitCode {
     let mut config = match Config::load(flags, environment::of_process()) {
@@ -89,11 +93,20 @@ fn transfer(
     for reason in &done.left_out {
         eprintln!("skipped: {reason}");
     }
-    let Transfer { keys, expired, functions, commands, left_out } = done;
+    for warning in &done.warnings {
+        eprintln!("warning: {warning}");
+    }
+    let Transfer { keys, expired, functions, commands, left_out, .. } = done;
     println!(
         "{keys} keys and {functions} function libraries; replayed {commands} commands; skipped {expired} expired keys and {} other items",
         left_out.len()
     );
+    if !left_out.is_empty() && !allow_partial {
+        return failed(&format!(
+            "the result lacks {} keys; use --allow-partial to accept that",
+            left_out.len()
+        ));
+    }
     ExitCode::SUCCESS
 }
 

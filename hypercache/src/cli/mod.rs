@@ -4,8 +4,10 @@ mod check_config;
 pub mod cluster;
 mod healthcheck;
 pub mod log;
+pub mod remote;
 mod request;
 pub mod top;
+mod transfer;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -24,6 +26,7 @@ pub use check_config::check_config;
 pub use cluster::cluster;
 pub use healthcheck::healthcheck;
 pub use log::log;
+pub use remote::remote;
 pub use request::TlsFlags;
 pub use top::top;
 
@@ -36,6 +39,8 @@ pub enum Invocation {
     Import {
         /// The file or folder that has it.
         from: PathBuf,
+        /// Whether to succeed without the keys that cannot be imported.
+        allow_partial: bool,
         /// What the flags of a node say.
         flags: Overrides,
     },
@@ -45,9 +50,13 @@ pub enum Invocation {
         to: PathBuf,
         /// Which server it is for.
         server: Format,
+        /// Whether to succeed without the keys that this server cannot read.
+        allow_partial: bool,
         /// What the flags of a node say.
         flags: Overrides,
     },
+    /// Move data into or out of a running node.
+    Remote(remote::Task),
     /// Check a configuration file.
     CheckConfig {
         /// The file.
@@ -96,6 +105,7 @@ const EXAMPLES: &str = "Examples:
   hypercache healthcheck                              check that a running node is ready
   hypercache log verify --data-dir data/node-1        verify the WAL and snapshots
   hypercache cluster status                           show the status of a cluster
+  hypercache backup monday.hcb                        back up a running node or cluster
   hypercache top                                      monitor a running node in the terminal
 
 What to do next:
@@ -129,27 +139,18 @@ enum Command {
         #[arg(long)]
         print: bool,
     },
-    /// Import Redis or Valkey data into an empty data directory
-    #[command(after_help = IMPORT_EXAMPLES)]
-    Import {
-        /// An RDB file, an append-only file, or an appendonlydir directory
-        #[arg(value_name = "FILE")]
-        file: PathBuf,
-        #[command(flatten)]
-        node: NodeFlags,
-    },
-    /// Export a data directory to an RDB file for Redis or Valkey
-    #[command(after_help = EXPORT_EXAMPLES)]
-    Export {
-        /// The file to write; an existing file is overwritten
-        #[arg(value_name = "FILE")]
-        file: PathBuf,
-        /// The oldest server version that must read the file: redis-7.0, redis-7.2, redis-7.4 or valkey-9
-        #[arg(long, value_name = "NAME", default_value = "redis-7.2", value_parser = format)]
-        server: Format,
-        #[command(flatten)]
-        node: NodeFlags,
-    },
+    /// Back up a running cluster or standalone node to one archive
+    #[command(after_help = transfer::BACKUP_HELP)]
+    Backup(transfer::Backup),
+    /// Restore an archive into a running cluster or standalone node
+    #[command(after_help = transfer::RESTORE_HELP)]
+    Restore(transfer::Restore),
+    /// Import Redis or Valkey data into a running cluster or node, or into an empty data directory
+    #[command(after_help = transfer::IMPORT_HELP)]
+    Import(transfer::Import),
+    /// Export a running cluster or node, an archive or a data directory to an RDB file for Redis or Valkey
+    #[command(after_help = transfer::EXPORT_HELP)]
+    Export(transfer::Export),
     /// Check that a running node is ready; exits with 0 if it is, or prints the reason and exits with 1
     #[command(after_help = HEALTH_EXAMPLES)]
     Healthcheck {
@@ -192,21 +193,6 @@ pub fn completions(shell: Shell) {
     clap_complete::generate(shell, &mut CommandLine::command(), "hypercache", &mut std::io::stdout());
 }
 
-const IMPORT_EXAMPLES: &str = "Examples:
-  hypercache import dump.rdb --persistence aof+snapshot
-  hypercache import /var/lib/redis/appendonlydir --persistence aof_only --data-dir ./data/node-1
-
-FILE is an RDB file, an append-only file with or without an RDB preamble, or an appendonlydir
-directory. The data directory must be empty and not in use by a node. Afterwards, start a node with
-the same options. Each database keeps its number.";
-
-const EXPORT_EXAMPLES: &str = "Examples:
-  hypercache export dump.rdb
-  hypercache export dump.rdb --server redis-7.0 --data-dir ./data/node-1
-
-The data directory must not be in use. Stop the node, or restore a backup into another directory
-and export that.";
-
 const CHECK_EXAMPLES: &str = "Examples:
   hypercache check-config configs/node1-config.yaml
   hypercache check-config configs/node1-config.yaml --print
@@ -217,20 +203,6 @@ file, line, key and accepted values. Environment variables are ignored.";
 const HEALTH_EXAMPLES: &str = "Examples:
   hypercache healthcheck
   hypercache healthcheck --url http://127.0.0.1:9080/health/live --timeout 500ms";
-
-/// Servers that an export may be for, by their names.
-const FORMATS: [(&str, Format); 4] = [
-    ("redis-7.0", Format::Redis7_0),
-    ("redis-7.2", Format::Redis7_2),
-    ("redis-7.4", Format::Redis7_4),
-    ("valkey-9", Format::Valkey9),
-];
-
-fn format(text: &str) -> Result<Format, String> {
-    let found = FORMATS.iter().find(|(name, _)| *name == text);
-    let names = || FORMATS.map(|(name, _)| name).join(", ");
-    found.map(|(_, format)| *format).ok_or_else(|| format!("expected one of {}", names()))
-}
 
 fn positive_duration(text: &str) -> Result<Duration, String> {
     let HumanDuration(duration) = text.parse()?;
@@ -428,10 +400,10 @@ impl From<CommandLine> for Invocation {
     fn from(line: CommandLine) -> Self {
         match line.command {
             None => Self::Run(line.node.overrides()),
-            Some(Command::Import { file, node }) => Self::Import { from: file, flags: node.overrides() },
-            Some(Command::Export { file, server, node }) => {
-                Self::Export { to: file, server, flags: node.overrides() }
-            }
+            Some(Command::Backup(args)) => args.into(),
+            Some(Command::Restore(args)) => args.into(),
+            Some(Command::Import(args)) => args.into(),
+            Some(Command::Export(args)) => args.into(),
             Some(Command::CheckConfig { file, print }) => Self::CheckConfig { file, print },
             Some(Command::Healthcheck { url, tls, timeout }) => Self::Healthcheck { url, tls, timeout },
             Some(Command::Log(task)) => Self::Log(task),

@@ -9,10 +9,12 @@ use std::net::SocketAddr;
 use std::net::TcpStream;
 use std::net::ToSocketAddrs as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
 use clap::Args;
+use rustls::ClientConfig;
 use rustls::ClientConnection;
 use rustls::StreamOwned;
 use rustls::pki_types::ServerName;
@@ -62,6 +64,24 @@ impl Place {
             place.credentials.identity = Some((certificate.clone(), key.clone()));
         }
         Ok(place)
+    }
+
+    /// The value of the `Host` header, and the path.
+    ///
+    /// # Errors
+    /// The URL is invalid.
+    pub fn host_and_path(&self) -> Result<(&str, &str), String> {
+        Target::parse(&self.url).map(|target| (target.authority, target.path))
+    }
+
+    /// Opens a connection. For an `https://` URL, the caller performs the handshake with the returned settings.
+    ///
+    /// # Errors
+    /// The node is unreachable, or a certificate file is invalid.
+    pub fn connect(&self, timeout: Duration) -> Result<(TcpStream, Option<TlsSettings>), String> {
+        let target = Target::parse(&self.url)?;
+        let tls = tls_settings(&target, &self.credentials)?;
+        Ok((connect(&target, Instant::now() + timeout)?, tls))
     }
 
     /// A node on this machine is asked by its address, for which its certificate need not be: that it has the one which the configuration
@@ -182,14 +202,22 @@ fn channel(
     target: &Target<'_>,
     credentials: &Credentials,
 ) -> Result<Box<dyn Channel>, String> {
+    let Some((config, name)) = tls_settings(target, credentials)? else { return Ok(Box::new(socket)) };
+    let connection = ClientConnection::new(config, name).map_err(|error| error.to_string())?;
+    Ok(Box::new(StreamOwned::new(connection, socket)))
+}
+
+/// The client's configuration and the name that the server must prove.
+pub type TlsSettings = (Arc<ClientConfig>, ServerName<'static>);
+
+fn tls_settings(target: &Target<'_>, credentials: &Credentials) -> Result<Option<TlsSettings>, String> {
     if !target.is_encrypted {
-        return Ok(Box::new(socket));
+        return Ok(None);
     }
     let config = credentials.client().map_err(|error| error.to_string())?;
     let name = ServerName::try_from(target.host.to_owned());
     let name = name.map_err(|_| format!("{} is not a valid TLS server name", target.host))?;
-    let connection = ClientConnection::new(config, name).map_err(|error| error.to_string())?;
-    Ok(Box::new(StreamOwned::new(connection, socket)))
+    Ok(Some((config, name)))
 }
 
 fn connect(target: &Target<'_>, deadline: Instant) -> Result<TcpStream, String> {

@@ -48,11 +48,13 @@ pub enum Kind {
     Replicate = 16,
     /// A copy of a partition.
     Copy = 17,
+    /// A partition image or a node's limits, for a backup or a restore. Needs feature level 2.
+    Backup = 18,
 }
 
 impl Kind {
     /// Every one.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Meta,
         Self::Forward,
         Self::Publish,
@@ -61,6 +63,7 @@ impl Kind {
         Self::Follow,
         Self::Replicate,
         Self::Copy,
+        Self::Backup,
     ];
 
     /// The one of a number.
@@ -79,6 +82,7 @@ impl Kind {
             Self::Follow => "follow",
             Self::Replicate => "replicate",
             Self::Copy => "copy",
+            Self::Backup => "backup",
         }
     }
 
@@ -88,7 +92,7 @@ impl Kind {
             Self::Meta | Self::Join | Self::Lease | Self::Follow => Lane::Control,
             Self::Forward | Self::Publish => Lane::Data,
             Self::Replicate => Lane::Replication,
-            Self::Copy => Lane::Bulk,
+            Self::Copy | Self::Backup => Lane::Bulk,
         }
     }
 }

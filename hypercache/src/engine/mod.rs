@@ -3,6 +3,7 @@
 pub mod accounting;
 mod agreed_swap;
 pub mod archive;
+pub mod backup;
 pub mod caller;
 pub mod client;
 pub mod client_memory;

@@ -5,6 +5,7 @@
 
 pub mod addition;
 mod admin;
+mod backup;
 pub mod batch;
 pub mod body;
 mod browser;

@@ -1,6 +1,7 @@
 //! The description of the API for programs and people (OpenAPI 3.1).
 
 mod admin;
+mod backup;
 mod filters;
 mod lately;
 mod schemas;
@@ -106,7 +107,8 @@ fn paths() -> Value {
         },
     });
     let others = stores::paths(&string(&[])).into_iter();
-    let others = others.chain(filters::paths()).chain(admin::paths()).chain(lately::paths());
+    let others =
+        others.chain(filters::paths()).chain(admin::paths()).chain(backup::paths()).chain(lately::paths());
     for (path, operations) in others {
         paths[path] = operations;
     }

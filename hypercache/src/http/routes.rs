@@ -22,6 +22,7 @@ use tower_http::catch_panic::CatchPanicLayer;
 use crate::engine::version::VERSION;
 use crate::http::HttpState;
 use crate::http::admin;
+use crate::http::backup;
 use crate::http::batch;
 use crate::http::cluster;
 use crate::http::command;
@@ -57,7 +58,11 @@ pub fn all() -> Routes {
         ("/", &["GET"], get(index)),
         ("/api/admin/aof-rewrite", &["POST"], post(admin::rewrite)),
         ("/api/admin/backup", &["POST"], post(admin::backup)),
+        ("/api/admin/inventory", &["GET"], get(backup::inventory)),
+        ("/api/admin/partition", &["GET"], get(backup::partition)),
         ("/api/admin/persistence-stats", &["GET"], get(admin::statistics)),
+        ("/api/admin/restore", &["POST"], post(backup::prepare)),
+        ("/api/admin/restore/keys", &["POST"], post(backup::keys)),
         ("/api/admin/snapshot", &["POST"], post(admin::snapshot)),
         ("/api/cache", &["GET"], get(entry_point)),
         ("/api/cache/", &["GET"], get(entry_point)),

@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use axum::http::StatusCode;
+
 use crate::command::Command;
 use crate::command::error;
 use crate::command::table::table;
@@ -117,6 +119,54 @@ impl<'a> Runner<'a> {
             outcome = self.gather(*outbox, &mut reply).await;
         }
         // A command that fails may have changed something all the same.
+        self.commit().await?;
+        outcome?;
+        self.read(&reply)
+    }
+
+    /// Runs idempotent data commands as a pipeline and discards their replies. Fails if one of them fails.
+    pub async fn run_pipeline(&mut self, commands: &[OwnedArgs]) -> Result<(), Problem> {
+        if self.state.pause.holds(true) {
+            self.wait(true).await?;
+        }
+        let mut reply = ReplyWriter::new(Protocol::Resp3);
+        for args in commands {
+            let command = table().resolve(args.view());
+            while self.execute(command, args, &mut reply)? == Flow::Hold {
+                self.deliver_all().await?;
+                tokio::task::yield_now().await;
+            }
+            reply.truncate(0);
+        }
+        self.deliver_all().await?;
+        self.commit().await
+    }
+
+    /// Sends the commands that wait to be forwarded.
+    async fn deliver_all(&mut self) -> Result<(), Problem> {
+        let Some(outbox) = self.session.outbox.take() else { return Ok(()) };
+        let (began, mut outcome) = (Instant::now(), Ok(()));
+        for delivered in outbox.deliver().await {
+            self.session.called = true;
+            let (result, bytes) = (delivered.result(), delivered.reply.as_ref().map_or(0, Vec::len));
+            self.state.executor.completed(
+                &delivered.call(),
+                &mut self.session,
+                &result,
+                began.elapsed(),
+                bytes,
+            );
+            outcome = outcome.and(result.map(drop));
+        }
+        // `ERR` also reports a leader that did not respond, after which the pipeline can be repeated.
+        outcome.map_err(|error| match error.prefix {
+            "ERR" => Problem::new(StatusCode::SERVICE_UNAVAILABLE, "ERR", error.text),
+            _ => error.into(),
+        })
+    }
+
+    /// Waits until the writes so far are persisted and replicated.
+    async fn commit(&mut self) -> Result<(), Problem> {
         if let Some(due) = self.session.take_due() {
             let committed = self.state.durability.committed(&due).await;
             let waited = committed.map_err(|failure| Problem::not_kept(&failure))?;
@@ -124,8 +174,7 @@ impl<'a> Runner<'a> {
             self.waited.log_ns += waited.log_ns;
             self.waited.copies_ns += waited.copies_ns;
         }
-        outcome?;
-        self.read(&reply)
+        Ok(())
     }
 
     /// Waits for the reply that other nodes give to the command.

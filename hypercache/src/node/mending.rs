@@ -12,12 +12,15 @@ use serde_json::Value;
 use crate::command::table::table;
 use crate::config::Config;
 use crate::config::DataFolder;
+use crate::config::Overrides;
 use crate::config::Recovery;
+use crate::config::environment;
 use crate::engine::archive::Opening;
 use crate::engine::archive::Reason;
 use crate::engine::loading::Loading;
 use crate::engine::version::VERSION;
 use crate::keyspace::key::HashSeed;
+use crate::node::transfer::cluster_partitions;
 use crate::persistence::disk::RealDisk;
 use crate::store::Registry;
 use crate::telemetry::NodeIdentity;
@@ -56,6 +59,15 @@ impl Lines {
     }
 }
 
+/// The number of partitions with which the WAL is replayed: that of the directory's cluster, or else the configured one.
+fn partitions(folder: &Path) -> Result<usize, String> {
+    if let Some(partitions) = cluster_partitions(folder)? {
+        return Ok(partitions);
+    }
+    let loaded = Config::load(&Overrides::default(), environment::of_process());
+    loaded.map(|loaded| loaded.config.cluster.partitions).map_err(|errors| errors.to_string())
+}
+
 /// Does it; what was left out, in words. Nobody else may use the folder meanwhile. `is_damaged`: all is written anew even if all
 /// data can be made from the files that are whole.
 ///
@@ -73,7 +85,7 @@ pub fn mend(folder: &Path, is_damaged: bool) -> Result<Vec<String>, String> {
     let (telemetry, guard) =
         builder.console(Box::new(lines.clone())).build().map_err(|error| error.to_string())?;
     // The manifest has the rules of all stores that keep anything, and so they are made as it says.
-    let registry = Arc::new(Registry::new(&[], &config.cache, seed));
+    let registry = Arc::new(Registry::in_partitions(&[], &config.cache, seed, partitions(folder)?));
     let opening = Opening {
         disk: Arc::new(RealDisk),
         folder,

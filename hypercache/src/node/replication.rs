@@ -43,6 +43,7 @@ impl Membership {
             for kind in [Kind::Replicate, Kind::Copy] {
                 cluster.answer(kind, Arc::new(Arc::clone(&replication)));
             }
+            cluster.answer(Kind::Backup, crate::node::transfer::backup_responder(state, &self.view));
         }
         Ok(replication)
     }

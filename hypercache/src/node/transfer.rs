@@ -1,7 +1,12 @@
 //! Takes over the data of a Redis or a Valkey, and gives it back: without doors, on a data folder that no node uses.
 
+mod replayed;
+mod stopped;
+
+pub use replayed::replay_in_memory;
+pub(super) use stopped::cluster_partitions;
+
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io;
 use std::io::BufWriter;
 use std::path::Path;
@@ -12,6 +17,8 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 use tokio::sync::watch;
 
+use crate::cluster::View;
+use crate::cluster::peers::Respond;
 use crate::command::Context;
 use crate::command::ReplyError;
 use crate::command::context::Stamp;
@@ -20,8 +27,11 @@ use crate::command::spec::Run;
 use crate::command::table::table;
 use crate::config::Config;
 use crate::config::PersistenceMode;
+use crate::engine::archive::Opening;
 use crate::engine::archive::Reason;
 use crate::engine::archive::SnapshotError;
+use crate::engine::backup::Source;
+use crate::engine::backup::rpc::Responder;
 use crate::engine::replay;
 use crate::engine::replay::ReplayError;
 use crate::engine::session::unix_millis;
@@ -29,7 +39,9 @@ use crate::keyspace::key::HashSeed;
 use crate::node::NodeError;
 use crate::node::Parts;
 use crate::node::persistence;
+use crate::node::transfer::stopped::StoppedNode;
 use crate::persistence::DataDir;
+use crate::persistence::backup::OutputFile;
 use crate::persistence::disk::RealDisk;
 use crate::persistence::record::Circumstances;
 use crate::persistence::record::Request;
@@ -48,6 +60,7 @@ use crate::server::node_commands::NodeState;
 use crate::store::Store;
 use crate::store::lifecycle::Refusal;
 use crate::telemetry::Telemetry;
+use crate::value::limits::Limits;
 use crate::value::number;
 
 /// Why data is not taken over or given back.
@@ -59,6 +72,15 @@ pub enum TransferError {
     /// The folder has data that would be mixed with what comes.
     #[error("{0}: the data directory already contains data; choose an empty one with --data-dir")]
     Occupied(PathBuf),
+    /// The directory belongs to a cluster, which would overwrite or ignore the keys.
+    #[error(
+        "{0}: the data directory belongs to a cluster member; start the cluster and run `hypercache import FILE \
+         --url URL`. Nothing was changed"
+    )]
+    Member(PathBuf),
+    /// The cluster metadata or the function libraries cannot be read.
+    #[error("{0}")]
+    Unreadable(String),
     /// There is nothing to give back.
     #[error("{0}: the data directory contains no data")]
     Empty(PathBuf),
@@ -111,29 +133,24 @@ pub struct Transfer {
     pub commands: u64,
     /// What could not be taken along, each with the reason.
     pub left_out: Vec<String>,
+    /// Anything else that the operator should know.
+    pub warnings: Vec<String>,
 }
 
-/// A node without doors, and the lock of its data folder.
-struct Closed {
-    state: Arc<NodeState>,
-    folder: DataDir,
-    has_data: bool,
+/// Serves this node's partitions to a backup that runs through another node.
+pub(super) fn backup_responder(state: &NodeState, view: &Arc<View>) -> Arc<dyn Respond> {
+    Arc::new(Responder::new(Source {
+        registry: Arc::clone(&state.registry),
+        durability: Arc::clone(&state.durability),
+        view: Some(Arc::clone(view)),
+    }))
 }
 
-impl Closed {
-    fn open(config: Config, telemetry: &Telemetry) -> Result<Self, TransferError> {
-        let folder = DataDir::open(&config.node.data_dir).map_err(NodeError::from)?;
-        let manifest = persistence::find(&config, folder.path()).map_err(NodeError::from)?;
-        let has_data = manifest.is_some();
-        let seed = HashSeed(manifest.as_ref().map_or_else(rand::random, |manifest| manifest.hash_seed));
-        let (stop, _) = mpsc::channel(1);
-        let (_, stopping) = watch::channel(false);
-        let parts =
-            Parts::assemble(config, None, telemetry.clone(), seed, (stop, stopping), Arc::default(), None)?;
-        let state = parts.state;
-        telemetry.scope(|| persistence::recover(&state, manifest)).map_err(NodeError::from)?;
-        Ok(Self { state, folder, has_data })
-    }
+/// Builds a standalone node without listeners.
+fn assemble(config: Config, telemetry: &Telemetry, seed: HashSeed) -> Result<Arc<NodeState>, NodeError> {
+    let (stop, _) = mpsc::channel(1);
+    let (_, stopping) = watch::channel(false);
+    Ok(Parts::assemble(config, None, telemetry.clone(), seed, (stop, stopping), Arc::default(), None)?.state)
 }
 
 /// Imports an RDB file, an append-only file or an AOF directory into an empty data directory. Each database keeps its number.
@@ -142,17 +159,33 @@ impl Closed {
 /// # Errors
 /// Something cannot be taken over. The folder may have a part of it then.
 pub fn import(config: Config, telemetry: &Telemetry, from: &Path) -> Result<Transfer, TransferError> {
-    let limits = crate::value::limits::Limits::default();
-    let closed = Closed::open(config, telemetry)?;
-    let state = &closed.state;
-    if closed.has_data {
-        return Err(TransferError::Occupied(closed.folder.path().to_owned()));
+    let directory = config.node.data_dir.clone();
+    if cluster_partitions(&directory).map_err(TransferError::Unreadable)?.is_some() {
+        return Err(TransferError::Member(directory));
     }
+    let _lock = DataDir::open(&directory).map_err(NodeError::from)?;
+    if Opening::manifest(&RealDisk, &directory).map_err(NodeError::from)?.is_some() {
+        return Err(TransferError::Occupied(directory));
+    }
+    let state = assemble(config, telemetry, HashSeed(rand::random()))?;
     let first = state.registry.all().find(|store| store.persistence_mode() == PersistenceMode::Disabled);
     if let Some(store) = first {
         return Err(TransferError::NotKept(store.name()));
     }
-    let files = RedisFiles::open(&RealDisk, from, &limits)?;
+    // A misspelt name must not leave a manifest behind, which would make the next attempt fail.
+    RedisFiles::open(&RealDisk, from, &Limits::default())?;
+    telemetry.scope(|| persistence::recover(&state, None)).map_err(NodeError::from)?;
+    let transfer = load(&state, from)?;
+    if let Some(archive) = state.durability.archive() {
+        archive.take_snapshots(&archive.kept_stores(), Reason::Command)?;
+        archive.close().map_err(|reason| SnapshotError::Disk(io::Error::other(reason)))?;
+    }
+    Ok(transfer)
+}
+
+/// Loads Redis data files into a node's memory.
+fn load(state: &NodeState, from: &Path) -> Result<Transfer, TransferError> {
+    let files = RedisFiles::open(&RealDisk, from, &Limits::default())?;
     let mut import = Import {
         state,
         transfer: Transfer::default(),
@@ -170,10 +203,6 @@ pub fn import(config: Config, telemetry: &Telemetry, from: &Path) -> Result<Tran
     let mut transfer = import.transfer;
     transfer.functions = state.scripting.census().libraries as u64;
     transfer.keys = state.registry.all().map(|store| store.census().keys as u64).sum();
-    if let Some(archive) = state.durability.archive() {
-        archive.take_snapshots(&archive.kept_stores(), Reason::Command)?;
-        archive.close().map_err(|reason| SnapshotError::Disk(io::Error::other(reason)))?;
-    }
     Ok(transfer)
 }
 
@@ -198,7 +227,7 @@ impl Import<'_> {
             Record::Transaction(commands) => {
                 commands.iter().try_for_each(|command| self.run(command))?;
             }
-            Record::Torn(torn) => self.transfer.left_out.push(torn.to_string()),
+            Record::Torn(torn) => self.transfer.warnings.push(torn.to_string()),
         }
         Ok(())
     }
@@ -272,45 +301,33 @@ impl Import<'_> {
 /// # Errors
 /// The file is not whole, and not there under its name.
 pub fn export(
-    config: Config,
+    config: &Config,
     telemetry: &Telemetry,
     to: &Path,
     format: Format,
 ) -> Result<Transfer, TransferError> {
-    let closed = Closed::open(config, telemetry)?;
-    if !closed.has_data {
-        return Err(TransferError::Empty(closed.folder.path().to_owned()));
-    }
-    let told = |error: io::Error| TransferError::Target { path: to.to_owned(), error };
-    let mut unfinished = to.as_os_str().to_owned();
-    unfinished.push(".new");
-    let unfinished = PathBuf::from(unfinished);
-    let file = File::create(&unfinished).map_err(told)?;
-    let written = write(&closed.state, BufWriter::new(file), format).and_then(|(transfer, file)| {
-        let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
-        file.sync_all()?;
-        std::fs::rename(&unfinished, to)?;
-        Ok(transfer)
+    let node = StoppedNode::load(config, telemetry)?;
+    let written = OutputFile::create(to).and_then(|output| {
+        let transfer = write(&node, BufWriter::new(output.file()), format)?;
+        output.commit().map(|()| transfer)
     });
-    if written.is_err() {
-        // It may never have been there.
-        drop(std::fs::remove_file(&unfinished));
+    let mut transfer = written.map_err(|error| TransferError::Target { path: to.to_owned(), error })?;
+    if node.is_member {
+        let warning = "this is one node of a cluster, so the file has only the partitions that it holds; to export \
+                       the whole cluster, start it and use --url";
+        transfer.warnings.push(warning.to_owned());
     }
-    if let Some(archive) = closed.state.durability.archive() {
-        // All that it has is on disk already.
-        drop(archive.close());
-    }
-    written.map_err(told)
+    Ok(transfer)
 }
 
-fn write<W: io::Write>(state: &NodeState, target: W, format: Format) -> io::Result<(Transfer, W)> {
+fn write(node: &StoppedNode, target: impl io::Write, format: Format) -> io::Result<Transfer> {
     let mut file = FileWriter::new(target, format);
     let (mut transfer, now) = (Transfer::default(), unix_millis());
-    for code in state.scripting.libraries().map_err(|error| io::Error::other(error.to_string()))? {
-        file.function(&code)?;
+    for code in &node.libraries {
+        file.function(code)?;
         transfer.functions += 1;
     }
-    for store in state.registry.all() {
+    for store in node.registry.all() {
         let (keyspace, census) = (store.keyspace(), store.census());
         let number = u32::try_from(store.index()).unwrap_or(u32::MAX);
         file.database(number, census.keys as u64, census.expiring as u64)?;
@@ -338,5 +355,6 @@ fn write<W: io::Write>(state: &NodeState, target: W, format: Format) -> io::Resu
         });
         outcome?;
     }
-    Ok((transfer, file.finish()?))
+    file.finish()?;
+    Ok(transfer)
 }

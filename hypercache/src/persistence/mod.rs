@@ -1,11 +1,13 @@
 //! Bytes on disk. Knows no commands.
 
+pub mod backup;
 pub mod block;
 pub mod data_dir;
 pub mod disk;
 pub mod layout;
 pub mod log;
 pub mod manifest;
+pub mod read_only;
 pub mod record;
 pub mod redis_files;
 pub mod snapshot;

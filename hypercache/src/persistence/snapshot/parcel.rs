@@ -64,6 +64,16 @@ impl Packing {
         shard.capture_on(self.id, entries);
     }
 
+    /// As `step`. Returns whether this capture was in progress in the shard.
+    pub fn advance(&self, shard: &mut Shard, entries: usize) -> bool {
+        shard.capture_on(self.id, entries).is_some()
+    }
+
+    /// The size of the captured entries that `next` has not returned yet.
+    pub fn waiting_bytes(&self) -> u64 {
+        self.progress.waiting_bytes()
+    }
+
     /// Has a shard hand over nothing more.
     pub fn give_up(&self, shard: &mut Shard) {
         shard.end_capture(self.id);

@@ -112,6 +112,32 @@ events! {
         duration_ns: u64 as "event.duration",
     };
 
+    /// A client began to download the keys of a partition, for a backup or an export.
+    INFO Audit ["database"] ["access"] success "backup.partition_requested" "sending a partition to a backup"
+    BackupPartitionRequested<'a> {
+        /// The partition: its replication factor and its number.
+        partition: &'a str as "hypercache.cluster.partition",
+        /// The client's user.
+        user: &'a str as "user.name",
+        /// The client's address.
+        client: SocketAddr as "client.address",
+        /// The connection's id.
+        client_id: u64 as "hypercache.client.id",
+    };
+
+    /// A client began a restore or an import.
+    INFO Audit ["database"] ["change"] success "restore.started" "restore started"
+    RestoreStarted<'a> {
+        /// `replace` if all existing keys are deleted, otherwise `empty_target`.
+        mode: &'static str as "event.reason",
+        /// The client's user.
+        user: &'a str as "user.name",
+        /// The client's address.
+        client: SocketAddr as "client.address",
+        /// The connection's id.
+        client_id: u64 as "hypercache.client.id",
+    };
+
     /// What is on disk was to be copied and was not.
     WARN Audit ["database"] ["error"] failure "backup.failed" "backup failed"
     BackupFailed<'a> {

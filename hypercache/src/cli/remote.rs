@@ -1,0 +1,165 @@
+//! The commands that move data into and out of a running cluster or standalone node, over its HTTP port.
+
+mod backup;
+mod client;
+mod export;
+mod plan;
+mod restore;
+mod survey;
+
+use std::path::Path;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::cli::positive_duration;
+use crate::cli::remote::client::Client;
+use crate::cli::remote::survey::Survey;
+use crate::cli::request::TlsFlags;
+use crate::persistence::backup::ArchiveFile;
+use crate::persistence::backup::Dataset;
+use crate::persistence::backup::OutputFile;
+use crate::persistence::backup::RdbFile;
+use crate::rdb::Format;
+
+/// Replays an append-only file in memory.
+pub type Replay = fn(&Path) -> Result<Box<dyn Dataset>, String>;
+
+/// How to connect to a node.
+#[derive(Debug, Clone, Args)]
+pub struct Access {
+    /// User to authenticate as
+    #[arg(long, value_name = "NAME", default_value = "default", requires = "password_file")]
+    user: String,
+    /// File that contains the password on a single line
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    #[command(flatten)]
+    tls: TlsFlags,
+    /// Time limit for each response from the node
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = positive_duration)]
+    timeout: Duration,
+    /// How long to retry while a partition is unavailable, for example during a failover
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = positive_duration)]
+    wait: Duration,
+}
+
+/// A running node.
+#[derive(Debug, Clone, Args)]
+pub struct Node {
+    /// HTTP URL of any node. Defaults to the address in HYPERCACHE_HTTP_ADDR or in the HYPERCACHE_CONFIG
+    /// file, otherwise http://127.0.0.1:9080
+    #[arg(long, value_name = "URL")]
+    pub(super) url: Option<String>,
+    #[command(flatten)]
+    pub(super) access: Access,
+}
+
+/// How to write into a running node.
+#[derive(Debug, Clone, Copy)]
+pub struct Options {
+    /// Delete the target's keys first.
+    pub replace: bool,
+    /// Stop after the checks.
+    pub dry_run: bool,
+    /// Continue without the keys that cannot be read.
+    pub allow_partial: bool,
+}
+
+/// The data of an export.
+#[derive(Debug, Clone)]
+pub enum Origin {
+    /// A running node and its cluster.
+    Node(Node),
+    /// An archive.
+    Archive(PathBuf),
+}
+
+/// What to do.
+#[derive(Debug, Clone)]
+pub enum Task {
+    /// Write an archive.
+    Backup(PathBuf, Node),
+    /// Verify an archive.
+    Verify(PathBuf),
+    /// Restore an archive.
+    Restore(PathBuf, Node, Options),
+    /// Import a Redis data file.
+    Import(PathBuf, Node, Options),
+    /// Write an RDB file.
+    Export {
+        /// The file.
+        to: PathBuf,
+        /// The data.
+        origin: Origin,
+        /// The oldest server that must read the file.
+        format: Format,
+        /// Whether to succeed without the keys that this server cannot read.
+        allow_partial: bool,
+    },
+}
+
+/// Runs a task and prints its outcome.
+pub fn remote(task: &Task, replay: Replay) -> ExitCode {
+    match run(task, replay) {
+        Ok(summary) => {
+            println!("{summary}");
+            ExitCode::SUCCESS
+        }
+        Err(reason) => {
+            eprintln!("hypercache: {reason}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(task: &Task, replay: Replay) -> Result<String, String> {
+    match task {
+        Task::Backup(path, node) => {
+            let output = OutputFile::create(path).map_err(about(path))?;
+            let summary = backup::download(&mut Client::new(node)?, &output)?;
+            output.commit().map_err(about(path))?;
+            Ok(format!("backed up {summary} to {}", path.display()))
+        }
+        Task::Verify(path) => {
+            let survey = Survey::of(&mut ArchiveFile::open(path)?, 0)?;
+            Ok(format!("{} is intact: {}", path.display(), survey.summary()))
+        }
+        Task::Restore(path, node, options) => {
+            let (mut archive, mut client) = (ArchiveFile::open(path)?, Client::new(node)?);
+            let survey = Survey::of(&mut archive, client.inventory()?.catalog.time)?;
+            restore::restore(&mut client, &mut archive, &survey, *options)
+        }
+        Task::Import(path, node, options) => {
+            let (mut file, mut client) = (RdbFile::new(path), Client::new(node)?);
+            let now = client.inventory()?.catalog.time;
+            match Survey::of(&mut file, now) {
+                Err(_) if file.has_commands() => {
+                    let mut replayed = replay(path)?;
+                    let survey = Survey::of(&mut *replayed, now)?;
+                    restore::restore(&mut client, &mut *replayed, &survey, *options)
+                }
+                survey => restore::restore(&mut client, &mut file, &survey?, *options),
+            }
+        }
+        Task::Export { to, origin: Origin::Archive(path), format, allow_partial } => {
+            export::export(&mut ArchiveFile::open(path)?, to, *format, *allow_partial)
+        }
+        Task::Export { to, origin: Origin::Node(node), format, allow_partial } => {
+            let archive = OutputFile::create(to).map_err(about(to))?;
+            backup::download(&mut Client::new(node)?, &archive)?;
+            export::export(&mut ArchiveFile::open(archive.path())?, to, *format, *allow_partial)
+        }
+    }
+}
+
+/// Puts a file's name in front of an error.
+fn about(path: &Path) -> impl Fn(std::io::Error) -> String {
+    move |error| format!("{}: {error}", path.display())
+}
+
+fn summary(keys: u64, stores: usize, libraries: usize) -> String {
+    format!("{keys} keys in {stores} stores and {libraries} function libraries")
+}

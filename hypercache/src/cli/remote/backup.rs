@@ -1,0 +1,109 @@
+//! Downloads every partition into an archive.
+
+use std::collections::BTreeSet;
+use std::io::Read as _;
+
+use bytes::Bytes;
+
+use crate::cli::remote::about;
+use crate::cli::remote::client::Client;
+use crate::cli::remote::client::Failure;
+use crate::cli::remote::summary;
+use crate::persistence::backup::ArchiveWriter;
+use crate::persistence::backup::Catalog;
+use crate::persistence::backup::OutputFile;
+use crate::persistence::backup::frame::Decoder;
+use crate::persistence::backup::frame::FrameError;
+use crate::persistence::backup::frame::KeyBlock;
+use crate::persistence::backup::frame::Kind;
+use crate::persistence::backup::inventory::Inventory;
+
+/// How often a backup starts over because the stores have changed.
+const ATTEMPTS: usize = 5;
+
+impl From<FrameError> for Failure {
+    fn from(error: FrameError) -> Self {
+        Self::Transient(format!("the transfer was interrupted: {error}"))
+    }
+}
+
+/// Writes a complete archive and returns a summary of it.
+pub fn download(client: &mut Client, output: &OutputFile) -> Result<String, String> {
+    let mut inventory = client.inventory()?;
+    for _ in 0..ATTEMPTS {
+        let keys = download_partitions(client, &inventory, output)?;
+        // A key could have moved into a store that the catalog lacks.
+        let after = client.inventory()?;
+        let catalog = &inventory.catalog;
+        if let Some(keys) = keys.filter(|_| identities(catalog) == identities(&after.catalog)) {
+            return Ok(summary(keys, catalog.stores.len(), catalog.functions.libraries()?.len()));
+        }
+        eprintln!("retrying: a store was created, dropped or swapped during the backup");
+        inventory = after;
+    }
+    Err("stores keep being created, dropped or swapped; try again later".to_owned())
+}
+
+fn identities(catalog: &Catalog) -> Vec<(u64, usize, &str)> {
+    catalog.stores.iter().map(|store| (store.id, store.index, store.name.as_str())).collect()
+}
+
+/// Returns the number of keys, or none if some belong to a store that the catalog lacks.
+fn download_partitions(
+    client: &mut Client,
+    inventory: &Inventory,
+    output: &OutputFile,
+) -> Result<Option<u64>, String> {
+    let catalog = &inventory.catalog;
+    let mut writer = ArchiveWriter::new(output.file(), catalog).map_err(about(output.path()))?;
+    let factors = catalog.stores.iter().map(|store| Ok(store.parse()?.replication_factor));
+    let mut keys = 0;
+    for factor in factors.collect::<Result<BTreeSet<u8>, String>>()? {
+        let partitions = inventory.replicas.get(&factor).filter(|partitions| !partitions.is_empty());
+        let partitions =
+            partitions.ok_or_else(|| format!("no partitions have replication factor {factor}"))?;
+        for number in 0..partitions.len() {
+            let path = format!("/api/admin/partition?replication_factor={factor}&number={number}");
+            let start = writer.checkpoint();
+            let count = client.retry(&format!("cannot read partition {factor}/{number}"), |client| {
+                writer.rewind(start);
+                download_partition(client, &path, catalog, &mut writer)
+            })?;
+            let Some(count) = count else { return Ok(None) };
+            keys += count;
+        }
+    }
+    writer.finish().map_err(about(output.path()))?;
+    Ok(Some(keys))
+}
+
+fn download_partition(
+    client: &mut Client,
+    path: &str,
+    catalog: &Catalog,
+    writer: &mut ArchiveWriter<'_>,
+) -> Result<Option<u64>, Failure> {
+    let mut response = client.send("GET", path, Bytes::new())?;
+    let (mut decoder, mut keys) = (Decoder::default(), 0);
+    loop {
+        let payload = match decoder.read(&mut response)? {
+            (Kind::Keys, payload) => payload,
+            (Kind::End, _) => break,
+            (Kind::Catalog, _) => return Err(Failure::Permanent("unexpected catalog frame".to_owned())),
+        };
+        let block = KeyBlock::parse(payload)?;
+        if catalog.stores.iter().all(|store| store.id != block.store) {
+            return Ok(None);
+        }
+        // Decoding every value now shows that a restore can decode it too.
+        block.for_each(|_| {
+            keys += 1;
+            Ok::<_, Failure>(())
+        })?;
+        let written = writer.keys(payload);
+        written.map_err(|error| Failure::Permanent(format!("cannot write the archive: {error}")))?;
+    }
+    // The partition is complete. Reading the end of the response only keeps the connection usable.
+    drop(response.read(&mut [0]));
+    Ok(Some(keys))
+}

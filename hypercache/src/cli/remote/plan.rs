@@ -1,0 +1,186 @@
+//! Decides which store of the target receives each store of a dataset, and whether the data fits.
+
+use std::collections::BTreeMap;
+
+use crate::cli::remote::survey::Survey;
+use crate::config::Eviction;
+use crate::config::PARTITIONS_MAX;
+use crate::config::PersistenceMode;
+use crate::config::STORES_MAX;
+use crate::config::Store;
+use crate::config::database;
+use crate::config::units::Size;
+use crate::persistence::backup::StoreInfo;
+use crate::persistence::backup::inventory::Inventory;
+
+/// Where the data goes.
+#[derive(Debug, Default)]
+pub struct Plan {
+    /// The target's index for each index of the dataset.
+    pub destinations: BTreeMap<usize, usize>,
+    /// The stores to create.
+    pub new_stores: Vec<StoreInfo>,
+    /// Differences between the source and the target that the operator should know.
+    pub warnings: Vec<String>,
+    /// The target's stores after the restore, by index.
+    stores: BTreeMap<usize, Store>,
+}
+
+fn is_session_store(store: &Store) -> bool {
+    store.eviction == Eviction::Session
+}
+
+impl Plan {
+    /// Makes the plan, or explains why the target cannot take the data.
+    pub fn new(survey: &Survey, target: &Inventory) -> Result<Self, String> {
+        let mut plan = Self::default();
+        for store in &target.catalog.stores {
+            plan.stores.insert(store.index, store.parse()?);
+        }
+        let sources = &survey.contents.stores;
+        // Names first, so that a numbered database does not take the place of a named store.
+        for source in sources.iter().filter(|source| source.index != 0) {
+            if let Some((index, _)) = plan.stores.iter().find(|(_, store)| store.name == source.name) {
+                plan.destinations.insert(source.index, *index);
+            }
+        }
+        let mut displaced = Vec::new();
+        for source in sources {
+            let index = source.index;
+            if plan.destinations.contains_key(&index) {
+                continue;
+            }
+            let is_unclaimed = plan.destinations.values().all(|taken| *taken != index);
+            if index < STORES_MAX && !plan.stores.contains_key(&index) {
+                plan.create(source, index, survey, target)?;
+            } else if index < STORES_MAX && is_unclaimed && database::is_numbered(index, &source.name) {
+                plan.destinations.insert(index, index);
+            } else {
+                displaced.push(source);
+            }
+        }
+        for source in displaced {
+            // Preferably at an index that no client selects as a numbered database.
+            let mut indexes = (target.databases..STORES_MAX).chain((0..target.databases).rev());
+            let index = indexes.find(|index| !plan.stores.contains_key(index)).ok_or_else(|| {
+                format!("cannot create store {}: the limit of {STORES_MAX} stores is reached", source.name)
+            })?;
+            plan.create(source, index, survey, target)?;
+        }
+        for source in sources.iter().filter(|source| survey.usage.contains_key(&source.index)) {
+            plan.compare(source)?;
+        }
+        plan.check_memory(survey, target)?;
+        Ok(plan)
+    }
+
+    /// Plans a new store with the source's settings. What it shared with the source's default store follows the target's
+    /// default store: every setting of a numbered database, and the persistence and replication factor of a named store.
+    fn create(
+        &mut self,
+        source: &StoreInfo,
+        index: usize,
+        survey: &Survey,
+        target: &Inventory,
+    ) -> Result<(), String> {
+        let default = self.stores.get(&0).ok_or("the target has no default store")?;
+        let mut info = StoreInfo { name: source.name.clone(), ..StoreInfo::of(0, index, default) };
+        let source_default = survey.contents.stores.iter().find(|store| store.index == 0);
+        for (key, value) in &source.settings {
+            let may_follow = database::is_numbered(source.index, &source.name)
+                || ["persistence", "replication_factor"].contains(&key.as_str());
+            if !may_follow || source_default.and_then(|store| store.settings.get(key)) != Some(value) {
+                info.settings.insert(key.clone(), value.clone());
+            }
+        }
+        let mut store = info.parse()?;
+        let possible = target.replicas.range(..=store.replication_factor).next_back();
+        let factor = possible.map_or(default.replication_factor, |(factor, _)| *factor);
+        if factor != store.replication_factor {
+            let (name, wanted) = (&store.name, store.replication_factor);
+            self.warnings.push(format!("store {name} gets replication factor {factor} instead of {wanted}"));
+            store.replication_factor = factor;
+        }
+        self.new_stores.push(StoreInfo::of(0, index, &store));
+        self.stores.insert(index, store);
+        self.destinations.insert(source.index, index);
+        Ok(())
+    }
+
+    /// Compares a store that has keys with its destination.
+    fn compare(&mut self, source: &StoreInfo) -> Result<(), String> {
+        let index = self.destinations[&source.index];
+        let (name, store) = (&store_name(source), &self.stores[&index]);
+        if index != source.index {
+            self.warnings.push(format!("{name} has index {index} on the target instead of {}", source.index));
+        } else if index != 0 && store.name != source.name {
+            self.warnings.push(format!("{name} goes into the store {}, which has its index", store.name));
+        }
+        if source.settings.is_empty() {
+            return Ok(());
+        }
+        let original = source.parse()?;
+        if is_session_store(&original) != is_session_store(store) {
+            let (before, after) = (original.eviction.redis_name(), store.eviction.redis_name());
+            return Err(format!(
+                "{name} has eviction {before} in the archive but {after} on the target, which would change its \
+                 TTLs; use session eviction for both or neither"
+            ));
+        }
+        let is_persistent = |store: &Store| store.persistence.mode != PersistenceMode::Disabled;
+        if is_persistent(&original) && !is_persistent(store) {
+            self.warnings.push(format!("{name} was persistent, but has persistence disabled on the target"));
+        }
+        for ((key, before), (_, after)) in original.rules().into_iter().zip(store.rules()) {
+            if before != after && ["max_memory", "eviction", "default_ttl"].contains(&key) {
+                self.warnings.push(format!("{name} has {key} {after} on the target instead of {before}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds up what each node would hold, replicas included. The sizes are lower bounds.
+    fn check_memory(&self, survey: &Survey, target: &Inventory) -> Result<(), String> {
+        let mut totals = BTreeMap::<&str, u64>::new();
+        for (source, usage) in &survey.usage {
+            let index = self.destinations.get(source).ok_or("keys belong to an unknown store")?;
+            let store = &self.stores[index];
+            let partitions = target.replicas.get(&store.replication_factor).filter(|all| !all.is_empty());
+            let partitions = partitions.ok_or_else(|| format!("store {} has no partitions", store.name))?;
+            let sizes = if is_session_store(store) { &usage.session_bytes } else { &usage.bytes };
+            let mut shares = BTreeMap::<&str, u64>::new();
+            for (number, bytes) in sizes.iter().enumerate() {
+                for node in &partitions[number * partitions.len() / PARTITIONS_MAX] {
+                    *shares.entry(node).or_default() += bytes;
+                }
+            }
+            for (node, bytes) in shares {
+                check_limit(node, bytes, &format!("max_memory of store {}", store.name), store.max_memory)?;
+                *totals.entry(node).or_default() += bytes;
+            }
+        }
+        for (node, report) in &target.nodes {
+            let bytes = totals.get(node.as_str()).copied().unwrap_or(0);
+            check_limit(node, bytes, "cache.max_memory", report.max_memory)?;
+            check_limit(node, bytes, "node.memory_limit", report.memory_limit)?;
+        }
+        Ok(())
+    }
+}
+
+fn store_name(store: &StoreInfo) -> String {
+    if store.settings.is_empty() {
+        format!("database {}", store.index)
+    } else {
+        format!("store {}", store.name)
+    }
+}
+
+fn check_limit(node: &str, bytes: u64, setting: &str, limit: u64) -> Result<(), String> {
+    if limit == 0 || bytes <= limit {
+        return Ok(());
+    }
+    let unit = if bytes < 10 << 20 { 1 << 10 } else { 1 << 20 };
+    let (needed, limit) = (Size(bytes.next_multiple_of(unit)), Size(limit));
+    Err(format!("the data does not fit: {node} needs at least {needed}, but {setting} is {limit}"))
+}

@@ -1,0 +1,228 @@
+//! Writes a verified dataset into a running node, and checks the result.
+
+use std::collections::BTreeMap;
+use std::io::Read as _;
+use std::time::Instant;
+
+use bytes::Bytes;
+
+use crate::cli::remote::Options;
+use crate::cli::remote::client::Client;
+use crate::cli::remote::plan::Plan;
+use crate::cli::remote::summary;
+use crate::cli::remote::survey::Survey;
+use crate::cli::remote::survey::has_expired;
+use crate::persistence::backup::Dataset;
+use crate::persistence::backup::Key;
+use crate::persistence::backup::catalog::Functions;
+use crate::persistence::backup::inventory::Inventory;
+use crate::persistence::backup::inventory::Preparation;
+use crate::rdb::payload;
+use crate::resp::Protocol;
+use crate::resp::ReplyWriter;
+
+/// A batch is sent when it has this many keys or bytes.
+const BATCH_KEYS: usize = 1000;
+const BATCH_BYTES: usize = 1 << 20;
+/// How far the clocks of the target's nodes may differ without failing the final count, in milliseconds.
+const CLOCK_SKEW_MS: u64 = 2000;
+/// A key with a longer TTL is assumed to outlive the restore. This bounds the memory for tracking expiry times.
+const HORIZON_MS: u64 = 3 * 24 * 3600 * 1000;
+
+/// Checks the target, writes the data and counts the keys. Returns a summary.
+pub fn restore(
+    client: &mut Client,
+    dataset: &mut dyn Dataset,
+    survey: &Survey,
+    options: Options,
+) -> Result<String, String> {
+    let before = client.inventory()?;
+    let clock = Clock { start: before.catalog.time, began: Instant::now() };
+    let plan = check(survey, &before, options).map_err(|reason| format!("{reason}. Nothing was changed"))?;
+    for warning in survey.contents.warnings.iter().chain(&plan.warnings) {
+        eprintln!("warning: {warning}");
+    }
+    if options.dry_run {
+        return Ok(format!("would load {}", survey.summary()));
+    }
+    prepare(client, survey, &plan, &before, options)?;
+    let mut upload = Upload { client, clock, stores: BTreeMap::new(), expired: 0 };
+    let written = dataset.scan(&mut |store, key| match plan.destinations.get(&store) {
+        Some(index) => upload.add(*index, &key),
+        None => Err("the file has changed while it was read".to_owned()),
+    });
+    let keys = written.and_then(|_| upload.finish(&before)).map_err(|reason| {
+        format!("{reason}. The target has only part of the data; fix the cause and run again with --replace")
+    })?;
+    let loaded = summary(keys, plan.destinations.len(), survey.contents.libraries.len());
+    Ok(format!("loaded {loaded}; skipped {} expired keys", upload.expired))
+}
+
+fn check(survey: &Survey, target: &Inventory, options: Options) -> Result<Plan, String> {
+    let skipped = &survey.contents.skipped;
+    for reason in skipped {
+        eprintln!("skipped: {reason}");
+    }
+    if !skipped.is_empty() && !options.allow_partial {
+        return Err(format!(
+            "{} keys cannot be imported; use --allow-partial to import the rest",
+            skipped.len()
+        ));
+    }
+    let keys: u64 = target.keys.values().sum();
+    if keys > 0 && !options.replace {
+        return Err(format!("the target already has {keys} keys; use --replace to delete them"));
+    }
+    let (bytes, name) = &survey.largest;
+    if *bytes > target.max_value_bytes {
+        let limit = target.max_value_bytes;
+        return Err(format!("key \"{name}\" has {bytes} bytes, but the target accepts at most {limit}"));
+    }
+    Plan::new(survey, target)
+}
+
+fn prepare(
+    client: &mut Client,
+    survey: &Survey,
+    plan: &Plan,
+    target: &Inventory,
+    options: Options,
+) -> Result<(), String> {
+    let loaded = target.catalog.functions.libraries()?;
+    let missing: Vec<_> = survey.contents.libraries.iter().filter(|code| !loaded.contains(code)).collect();
+    let preparation = Preparation {
+        replace: options.replace,
+        stores: plan.new_stores.clone(),
+        functions: (!missing.is_empty()).then(|| Functions::of_libraries(missing)),
+    };
+    let json = serde_json::to_vec(&preparation).map_err(|error| error.to_string())?;
+    match client.send("POST", "/api/admin/restore", json.into()) {
+        Ok(_) => Ok(()),
+        Err(failure) => Err(format!("{}. No keys were written", failure.into_message())),
+    }
+}
+
+/// The target's clock, which decides whether a key has expired.
+#[derive(Clone, Copy)]
+struct Clock {
+    start: u64,
+    began: Instant,
+}
+
+impl Clock {
+    fn now(self) -> u64 {
+        self.start.saturating_add(u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX))
+    }
+}
+
+/// The progress of one store.
+struct StoreUpload {
+    /// The commands that are not sent yet.
+    batch: ReplyWriter,
+    batch_keys: usize,
+    keys: u64,
+    /// How many keys may expire in each second, by Unix time.
+    expiring: BTreeMap<u64, u64>,
+}
+
+struct Upload<'a> {
+    client: &'a mut Client,
+    clock: Clock,
+    /// By the target's index.
+    stores: BTreeMap<usize, StoreUpload>,
+    expired: u64,
+}
+
+impl Upload<'_> {
+    fn add(&mut self, index: usize, key: &Key<'_>) -> Result<(), String> {
+        let now = self.clock.now();
+        if has_expired(key, now) {
+            self.expired += 1;
+            return Ok(());
+        }
+        let store = self.stores.entry(index).or_insert_with(|| StoreUpload {
+            batch: ReplyWriter::new(Protocol::Resp2),
+            batch_keys: 0,
+            keys: 0,
+            expiring: BTreeMap::new(),
+        });
+        encode(key, &mut store.batch);
+        store.batch_keys += 1;
+        store.keys += 1;
+        // A hash disappears with its last field.
+        let deadline = key.session_ttl.map(|ttl| now.saturating_add(ttl)).or(key.deadline);
+        let earliest = deadline.into_iter().chain(key.value.earliest_part()).min();
+        if let Some(time) = earliest.filter(|time| *time < now + HORIZON_MS) {
+            *store.expiring.entry(time.max(now) / 1000).or_default() += 1;
+        }
+        if store.batch_keys >= BATCH_KEYS || store.batch.len() >= BATCH_BYTES {
+            store.send(self.client, index)?;
+        }
+        Ok(())
+    }
+
+    /// Sends the rest and checks that the target has every key. Returns their number.
+    fn finish(&mut self, before: &Inventory) -> Result<u64, String> {
+        for (index, store) in self.stores.iter_mut().filter(|(_, store)| store.batch_keys > 0) {
+            store.send(self.client, *index)?;
+        }
+        let after = self.client.inventory()?;
+        for (node, report) in &after.nodes {
+            let earlier = before.nodes.get(node).map_or(0, |report| report.evicted_keys);
+            if report.evicted_keys > earlier {
+                return Err(format!(
+                    "{node} has evicted {} keys for lack of memory",
+                    report.evicted_keys - earlier
+                ));
+            }
+        }
+        let second = (after.catalog.time + CLOCK_SKEW_MS) / 1000;
+        for (index, store) in &self.stores {
+            let expected = store.keys - store.expiring.range(..=second).map(|(_, keys)| keys).sum::<u64>();
+            let found = after.keys.get(index).copied().unwrap_or(0);
+            if found < expected {
+                return Err(format!("store {index} has {found} keys instead of {expected}"));
+            }
+            if found > store.keys {
+                let extra = found - store.keys;
+                eprintln!("warning: store {index} has {extra} additional keys, written by other clients");
+            }
+        }
+        Ok(self.stores.values().map(|store| store.keys).sum())
+    }
+}
+
+impl StoreUpload {
+    /// Sends the batch. Repeating it is harmless, because each command replaces its key.
+    fn send(&mut self, client: &mut Client, index: usize) -> Result<(), String> {
+        let (path, body) = (format!("/api/admin/restore/keys?store={index}"), Bytes::from(self.batch.take()));
+        self.batch_keys = 0;
+        client.retry(&format!("cannot write to store {index}"), |client| {
+            // The status has confirmed the batch. Reading the end of the response only keeps the connection usable.
+            drop(client.send("POST", &path, body.clone())?.read(&mut [0]));
+            Ok(())
+        })
+    }
+}
+
+/// Appends the `RESTORE` command for a key.
+fn encode(key: &Key<'_>, out: &mut ReplyWriter) {
+    let ttl = key.session_ttl.or(key.deadline).unwrap_or(0).min(i64::MAX.unsigned_abs());
+    let mut options = vec!["REPLACE".to_owned()];
+    if key.session_ttl.is_none() {
+        options.push("ABSTTL".to_owned());
+    }
+    match (key.frequency, key.idle) {
+        (Some(frequency), _) => options.extend(["FREQ".to_owned(), frequency.to_string()]),
+        (None, Some(idle)) => options.extend(["IDLETIME".to_owned(), idle.min(u32::MAX.into()).to_string()]),
+        (None, None) => {}
+    }
+    out.array(4 + options.len());
+    out.bulk("RESTORE");
+    out.bulk(key.name);
+    out.bulk(ttl.to_string());
+    out.bulk(payload::of_value(key.value));
+    for option in options {
+        out.bulk(option);
+    }
+}

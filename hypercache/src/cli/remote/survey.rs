@@ -1,0 +1,76 @@
+//! The first pass over a dataset, which verifies it and measures what it needs.
+
+use std::collections::BTreeMap;
+
+use crate::cli::remote::summary;
+use crate::config::PARTITIONS_MAX;
+use crate::persistence::backup::Contents;
+use crate::persistence::backup::Dataset;
+use crate::persistence::backup::Key;
+use crate::rdb::payload;
+
+/// The least that a key's slot in the hash table takes.
+const SLOT_BYTES: u64 = 8;
+/// Values that need less memory than this are not serialized to measure them.
+const LARGE_VALUE_BYTES: u64 = 256 << 10;
+
+/// The size of one store.
+#[derive(Debug, Clone)]
+pub struct Usage {
+    /// The number of keys.
+    pub keys: u64,
+    /// Memory by partition, with `PARTITIONS_MAX` partitions, in an ordinary store.
+    pub bytes: [u64; PARTITIONS_MAX],
+    /// The same in a session store.
+    pub session_bytes: [u64; PARTITIONS_MAX],
+}
+
+/// What a dataset holds.
+#[derive(Debug, Default)]
+pub struct Survey {
+    /// Its stores and function libraries.
+    pub contents: Contents,
+    /// The size of each store that has keys, by index.
+    pub usage: BTreeMap<usize, Usage>,
+    /// The serialized size and the name of the largest value, if it is large.
+    pub largest: (u64, String),
+}
+
+/// Whether a restore at the time `now` skips a key. A session gets its full TTL again, as after a restart.
+pub fn has_expired(key: &Key<'_>, now: u64) -> bool {
+    key.session_ttl.is_none() && key.deadline.is_some_and(|deadline| deadline <= now)
+}
+
+impl Survey {
+    /// Reads the whole dataset. Keys that have expired by `now` do not count.
+    pub fn of(dataset: &mut dyn Dataset, now: u64) -> Result<Self, String> {
+        let mut survey = Self::default();
+        survey.contents = dataset.scan(&mut |store, key| {
+            if !has_expired(&key, now) {
+                survey.add(store, &key);
+            }
+            Ok(())
+        })?;
+        Ok(survey)
+    }
+
+    fn add(&mut self, store: usize, key: &Key<'_>) {
+        let empty = || Usage { keys: 0, bytes: [0; PARTITIONS_MAX], session_bytes: [0; PARTITIONS_MAX] };
+        let usage = self.usage.entry(store).or_insert_with(empty);
+        usage.keys += 1;
+        usage.bytes[key.partition(PARTITIONS_MAX, false)] += key.bytes + SLOT_BYTES;
+        usage.session_bytes[key.partition(PARTITIONS_MAX, true)] += key.bytes + SLOT_BYTES;
+        if key.bytes >= LARGE_VALUE_BYTES {
+            let bytes = payload::of_value(key.value).len() as u64;
+            if bytes > self.largest.0 {
+                self.largest = (bytes, key.name.escape_ascii().take(100).map(char::from).collect());
+            }
+        }
+    }
+
+    /// The totals, for the operator.
+    pub fn summary(&self) -> String {
+        let keys = self.usage.values().map(|usage| usage.keys).sum();
+        summary(keys, self.contents.stores.len(), self.contents.libraries.len())
+    }
+}

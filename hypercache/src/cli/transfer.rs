@@ -1,0 +1,169 @@
+//! The arguments of `backup`, `restore`, `import` and `export`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::cli::Invocation;
+use crate::cli::NodeFlags;
+use crate::cli::remote::Access;
+use crate::cli::remote::Node;
+use crate::cli::remote::Options;
+use crate::cli::remote::Origin;
+use crate::cli::remote::Task;
+use crate::rdb::Format;
+
+pub(super) const BACKUP_HELP: &str = "Examples:
+  hypercache backup monday.hcb
+  hypercache backup monday.hcb --url https://node-2:9080 --password-file password.txt
+
+The archive has every store, key and function library of the whole cluster, including every write
+that was acknowledged before the backup began. Only one node has to be reachable. An existing file
+is replaced only when the new archive is complete.";
+
+pub(super) const RESTORE_HELP: &str = "Examples:
+  hypercache restore monday.hcb --verify-only
+  hypercache restore monday.hcb --url http://node-1:9080
+
+The target can be a standalone node or a cluster of any size. Nothing is changed unless the archive
+is intact, the target has no keys and the data fits its memory limits. If a restore is interrupted,
+run it again with --replace.";
+
+pub(super) const IMPORT_HELP: &str = "Examples:
+  hypercache import dump.rdb --url http://node-1:9080
+  hypercache import dump.rdb --persistence aof+snapshot
+  hypercache import /var/lib/redis/appendonlydir --persistence aof_only --data-dir ./data/node-1
+
+FILE is an RDB file, an append-only file with or without an RDB preamble, or an appendonlydir
+directory. Each database keeps its number.
+
+With --url, the target is a running cluster or standalone node that has no keys. Otherwise it is an
+empty data directory that is not in use; afterwards, start a node with the same options.";
+
+pub(super) const EXPORT_HELP: &str = "Examples:
+  hypercache export dump.rdb --url http://node-1:9080
+  hypercache export dump.rdb --archive monday.hcb
+  hypercache export dump.rdb --server redis-7.0 --data-dir ./data/node-1
+
+With --url, the file has the keys of the whole cluster. Without --url or --archive, it has the keys
+in the data directory of one stopped node.";
+
+/// The servers that an export can be written for.
+const FORMATS: [(&str, Format); 4] = [
+    ("redis-7.0", Format::Redis7_0),
+    ("redis-7.2", Format::Redis7_2),
+    ("redis-7.4", Format::Redis7_4),
+    ("valkey-9", Format::Valkey9),
+];
+
+fn format(text: &str) -> Result<Format, String> {
+    let found = FORMATS.iter().find(|(name, _)| *name == text);
+    let names = || FORMATS.map(|(name, _)| name).join(", ");
+    found.map(|(_, format)| *format).ok_or_else(|| format!("expected one of {}", names()))
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Backup {
+    /// The archive to write
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    #[command(flatten)]
+    node: Node,
+}
+
+impl From<Backup> for Invocation {
+    fn from(Backup { file, node }: Backup) -> Self {
+        Self::Remote(Task::Backup(file, node))
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Restore {
+    /// An archive written by `hypercache backup`
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// Delete all keys of the target first, and replace function libraries of the same name
+    #[arg(long)]
+    replace: bool,
+    /// Check the archive and the target, but change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Check only the archive, without connecting to a node
+    #[arg(long, conflicts_with_all = ["replace", "dry_run", "url"])]
+    verify_only: bool,
+    #[command(flatten)]
+    node: Node,
+}
+
+impl From<Restore> for Invocation {
+    fn from(Restore { file, replace, dry_run, verify_only, node }: Restore) -> Self {
+        let options = Options { replace, dry_run, allow_partial: false };
+        Self::Remote(if verify_only { Task::Verify(file) } else { Task::Restore(file, node, options) })
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Import {
+    /// An RDB file, an append-only file, or an appendonlydir directory
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// Import into a running cluster or node, through the node at this HTTP URL
+    #[arg(long, value_name = "URL", conflicts_with = "NodeFlags")]
+    url: Option<String>,
+    /// With --url: delete all keys of the target first, and replace function libraries of the same name
+    #[arg(long, requires = "url", conflicts_with = "NodeFlags")]
+    replace: bool,
+    /// With --url: check the file and the target, but change nothing
+    #[arg(long, requires = "url", conflicts_with = "NodeFlags")]
+    dry_run: bool,
+    /// Succeed even if some keys, such as module values, cannot be imported
+    #[arg(long)]
+    allow_partial: bool,
+    #[command(flatten)]
+    access: Access,
+    #[command(flatten)]
+    node: NodeFlags,
+}
+
+impl From<Import> for Invocation {
+    fn from(Import { file, url, replace, dry_run, allow_partial, access, node }: Import) -> Self {
+        if url.is_none() {
+            return Self::Import { from: file, allow_partial, flags: node.overrides() };
+        }
+        Self::Remote(Task::Import(file, Node { url, access }, Options { replace, dry_run, allow_partial }))
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Export {
+    /// The file to write; an existing file is overwritten
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// The oldest server version that must read the file: redis-7.0, redis-7.2, redis-7.4 or valkey-9
+    #[arg(long, value_name = "NAME", default_value = "redis-7.2", value_parser = format)]
+    server: Format,
+    /// Export a running cluster or node, through the node at this HTTP URL
+    #[arg(long, value_name = "URL", conflicts_with_all = ["NodeFlags", "archive"])]
+    url: Option<String>,
+    /// Export this archive of `hypercache backup`
+    #[arg(long, value_name = "FILE", conflicts_with = "NodeFlags")]
+    archive: Option<PathBuf>,
+    /// Succeed even if some keys, such as Bloom filters, cannot be exported
+    #[arg(long)]
+    allow_partial: bool,
+    #[command(flatten)]
+    access: Access,
+    #[command(flatten)]
+    node: NodeFlags,
+}
+
+impl From<Export> for Invocation {
+    fn from(Export { file, server, url, archive, allow_partial, access, node }: Export) -> Self {
+        let origin = match archive {
+            Some(archive) => Origin::Archive(archive),
+            None if url.is_some() => Origin::Node(Node { url, access }),
+            None => return Self::Export { to: file, server, allow_partial, flags: node.overrides() },
+        };
+        Self::Remote(Task::Export { to: file, origin, format: server, allow_partial })
+    }
+}

@@ -1,0 +1,139 @@
+//! The routes that `hypercache backup` and `hypercache restore` use. They cover the whole cluster.
+
+mod inventory;
+mod restore;
+
+pub use inventory::inventory;
+pub use restore::keys;
+pub use restore::prepare;
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::HeaderMap;
+use axum::http::StatusCode;
+use axum::http::header;
+use axum::response::IntoResponse as _;
+use axum::response::Response;
+use bytes::Bytes;
+use futures_util::StreamExt as _;
+use futures_util::stream;
+use serde::Deserialize;
+
+use crate::cluster::features::Support;
+use crate::cluster::map::PartitionId;
+use crate::engine::backup::ImageError;
+use crate::engine::backup::Pages;
+use crate::engine::backup::Source;
+use crate::engine::backup::rpc;
+use crate::engine::loading::LOADING;
+use crate::http::HttpState;
+use crate::http::place;
+use crate::http::place::AskedQuery;
+use crate::http::place::Place;
+use crate::http::problem::Problem;
+use crate::http::run::Caller;
+use crate::store::streams::Partition;
+use crate::telemetry::Event;
+use crate::telemetry::events::persistence::BackupFailed;
+use crate::telemetry::events::persistence::BackupPartitionRequested;
+use crate::telemetry::events::security::CommandDenied;
+
+/// Names a partition.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PartitionQuery {
+    replication_factor: u8,
+    number: u16,
+}
+
+/// Streams a point-in-time image of a partition. If the capture fails later, the response ends without its end frame.
+pub async fn partition(
+    place: Place,
+    asked: AskedQuery<PartitionQuery>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    admit(&place, &headers, "backup")?;
+    let PartitionQuery { replication_factor: factor, number } = place::query(asked)?;
+    let (id, caller) = (PartitionId { factor, number }, place.caller().clone());
+    let mut pages = open(&place.state, id)?;
+    let first = next_page(&mut pages, &caller).await.map_err(|error| match error {
+        ImageError::Busy => Problem::new(StatusCode::CONFLICT, "RUNNING", error.to_string()),
+        ImageError::Failed(reason) => unavailable(reason),
+    })?;
+    let (user, client, client_id) = (user_name(&caller), caller.address, caller.client_id);
+    BackupPartitionRequested { partition: &id.to_string(), user, client, client_id }.emit();
+    let rest = stream::unfold((pages, caller), |(mut pages, caller)| async move {
+        let page = next_page(&mut pages, &caller).await;
+        (!page.as_ref().is_ok_and(Bytes::is_empty)).then_some((page, (pages, caller)))
+    });
+    let body = Body::from_stream(stream::iter([Ok(first)]).chain(rest));
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response())
+}
+
+fn open(state: &HttpState, id: PartitionId) -> Result<Pages, Problem> {
+    let partition = Partition { factor: id.factor, number: id.number };
+    let unknown = || Problem::new(StatusCode::NOT_FOUND, "NO_SUCH_PARTITION", format!("no partition {id}"));
+    let Some(cluster) = &state.cluster else {
+        return ((id.factor, id.number) == (1, 0))
+            .then(|| source(state).capture(partition))
+            .ok_or_else(unknown);
+    };
+    match cluster.view().map().get(id).ok_or_else(unknown)?.leader {
+        None => Err(unavailable("the partition has no leader")),
+        Some(leader) if leader == cluster.me() => Ok(source(state).capture(partition)),
+        Some(leader) => Ok(rpc::fetch(cluster.peers(), leader, partition)),
+    }
+}
+
+async fn next_page(pages: &mut Pages, caller: &Caller) -> Result<Bytes, ImageError> {
+    let page = pages.recv().await;
+    let page = page.unwrap_or_else(|| Err(ImageError::Failed("the capture has ended early".to_owned())));
+    if let Err(ImageError::Failed(message)) = &page {
+        let (user, client, client_id) = (user_name(caller), caller.address, caller.client_id);
+        BackupFailed { message, user, client, client_id }.emit();
+    }
+    page
+}
+
+fn source(state: &HttpState) -> Source {
+    Source {
+        registry: Arc::clone(&state.registry),
+        durability: Arc::clone(&state.durability),
+        view: state.cluster.as_ref().map(|cluster| Arc::clone(cluster.view())),
+    }
+}
+
+/// Admits only unrestricted users, because these routes read or replace every key of every store.
+fn admit(place: &Place, headers: &HeaderMap, operation: &'static str) -> Result<(), Problem> {
+    place::refuse_pages(headers)?;
+    let caller = place.caller();
+    if !caller.user.as_ref().is_some_and(|user| user.is_unrestricted()) {
+        let (user, client, client_id) = (user_name(caller), caller.address, caller.client_id);
+        CommandDenied { client, client_id, user, command: operation, reason: "command", scene: "toplevel" }
+            .emit();
+        let detail = "backup, restore, import and export need a user without restrictions (+@all ~* &*)";
+        return Err(Problem::new(StatusCode::FORBIDDEN, "NOPERM", detail));
+    }
+    if place.state.durability.loading.is_active() {
+        return Err(LOADING.into());
+    }
+    match place.state.cluster.as_ref().map(|cluster| cluster.support(rpc::FEATURE_LEVEL)) {
+        None | Some(Support::Active) => Ok(()),
+        Some(Support::Pending) => {
+            Err(unavailable("the cluster is forming, or a node has been down since before the upgrade"))
+        }
+        Some(Support::Outdated(node)) => {
+            let detail = format!("this is available once every node is upgraded, and {node} is not");
+            Err(Problem::new(StatusCode::CONFLICT, "NOT_UPGRADED", detail))
+        }
+    }
+}
+
+fn user_name(caller: &Caller) -> &str {
+    caller.user.as_ref().map_or("", |user| user.name())
+}
+
+fn unavailable(detail: impl Into<String>) -> Problem {
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE", detail)
+}

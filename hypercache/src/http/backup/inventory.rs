@@ -1,0 +1,94 @@
+//! Describes the stores, partitions and memory limits of the whole cluster.
+
+use std::collections::BTreeMap;
+
+use axum::Json;
+use axum::http::HeaderMap;
+
+use crate::cluster::Cluster;
+use crate::engine::backup::rpc;
+use crate::engine::session::unix_millis;
+use crate::engine::version::VERSION;
+use crate::http::backup::admit;
+use crate::http::backup::restore::BODY_BYTES_MAX;
+use crate::http::backup::source;
+use crate::http::backup::unavailable;
+use crate::http::place;
+use crate::http::place::AskedQuery;
+use crate::http::place::NoQuery;
+use crate::http::place::Place;
+use crate::http::problem::Problem;
+use crate::persistence::backup::Catalog;
+use crate::persistence::backup::StoreInfo;
+use crate::persistence::backup::catalog::Functions;
+use crate::persistence::backup::inventory::Inventory;
+use crate::resp::frame::Frame;
+
+/// The share of a request that is reserved for the commands before its largest one.
+const RESERVED_BYTES: usize = 4 << 20;
+/// The largest request that a node forwards to another.
+const FORWARDED_BYTES_MAX: usize = 512 << 20;
+
+/// Returns the inventory. Fails while a partition has no leader.
+pub async fn inventory(
+    place: Place,
+    asked: AskedQuery<NoQuery>,
+    headers: HeaderMap,
+) -> Result<Json<Inventory>, Problem> {
+    admit(&place, &headers, "backup")?;
+    let NoQuery {} = place::query(asked)?;
+    let state = &place.state;
+    let (mut stores, mut keys) = (Vec::new(), BTreeMap::new());
+    for index in state.registry.indexes() {
+        let Some(store) = state.registry.get(index) else { continue };
+        let mut info = StoreInfo::of(store.shared_as(), index, &store.rules());
+        if state.cluster.is_none() {
+            // The data directory may come from a cluster.
+            info.settings.insert("replication_factor".to_owned(), "1".to_owned());
+        }
+        let counted = place.runner(store).run(["DBSIZE"]).await.map_err(|problem| match problem.code {
+            "CLUSTERDOWN" => {
+                unavailable(format!("a partition of store {} has no leader: {}", info.name, problem.detail))
+            }
+            _ => problem,
+        });
+        let Frame::Integer(count) = counted? else { return Err(unavailable("cannot count the keys")) };
+        keys.insert(index, count.unsigned_abs());
+        stores.push(info);
+    }
+    let dumped = place.runner(place.store(None)?).run(["FUNCTION", "DUMP"]).await?;
+    let Frame::Bulk(payload) = dumped else { return Err(unavailable("cannot dump the function libraries")) };
+    let functions = Functions::of_payload(&payload);
+    let mut inventory = Inventory {
+        catalog: Catalog { time: unix_millis(), version: VERSION.to_owned(), stores, functions },
+        keys,
+        replicas: BTreeMap::from([(1, vec![vec![state.node.clone()]])]),
+        nodes: BTreeMap::from([(state.node.clone(), source(state).report())]),
+        databases: state.registry.database_count(),
+        max_value_bytes: (BODY_BYTES_MAX - RESERVED_BYTES) as u64,
+    };
+    if let Some(cluster) = &state.cluster {
+        let forwarded = state.settings.request_limits(true).bulk_bytes;
+        inventory.max_value_bytes = forwarded.min(FORWARDED_BYTES_MAX - RESERVED_BYTES) as u64;
+        add_cluster(&mut inventory, cluster).await?;
+    }
+    Ok(Json(inventory))
+}
+
+async fn add_cluster(inventory: &mut Inventory, cluster: &Cluster) -> Result<(), Problem> {
+    let map = std::sync::Arc::clone(&cluster.view().map());
+    inventory.replicas.clear();
+    for (id, partition) in map.partitions() {
+        let members = partition.replicas.iter().filter_map(|node| map.members.get(node));
+        let names = members.map(|member| member.name.clone()).collect();
+        inventory.replicas.entry(id.factor).or_default().push(names);
+    }
+    for member in map.members.values() {
+        if member.id != cluster.me() && map.is_there(member.id) {
+            let report = rpc::report(&*cluster.peers(), member.id).await;
+            let report = report.map_err(|error| unavailable(format!("{}: {error}", member.name)))?;
+            inventory.nodes.insert(member.name.clone(), report);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,200 @@
+//! Receives a restore. Everything is done with ordinary commands, so it is routed, persisted and replicated as usual.
+
+use axum::body::Body;
+use axum::http::HeaderMap;
+use axum::http::StatusCode;
+
+use crate::config;
+use crate::config::Eviction;
+use crate::config::PersistenceMode;
+use crate::config::STORES_MAX;
+use crate::config::Word as _;
+use crate::config::units::HumanDuration;
+use crate::http::backup::admit;
+use crate::http::backup::user_name;
+use crate::http::body;
+use crate::http::place;
+use crate::http::place::AskedQuery;
+use crate::http::place::NoQuery;
+use crate::http::place::Place;
+use crate::http::place::StoreQuery;
+use crate::http::problem::Problem;
+use crate::persistence::backup::inventory::Preparation;
+use crate::resp::OwnedArgs;
+use crate::resp::frame::Frame;
+use crate::resp::frame::FrameLimits;
+use crate::resp::frame::decode;
+use crate::telemetry::Event;
+use crate::telemetry::events::persistence::RestoreStarted;
+
+/// The largest body. `network.http_max_body` does not apply, because one value can be larger than that.
+pub(super) const BODY_BYTES_MAX: usize = 1 << 30;
+
+/// The option of `STORE CREATE` and `STORE ALTER` for each setting except the persistence and the replication factor.
+const OPTIONS: [(&str, &str); 6] = [
+    ("max_memory", "MAXMEMORY"),
+    ("eviction", "EVICTION"),
+    ("default_ttl", "TTL"),
+    ("cuckoo_filter", "FILTER"),
+    ("miss_history", "HISTORY"),
+    ("key_journal", "JOURNAL"),
+];
+
+/// Creates stores, loads function libraries and, last, deletes the keys that are to be replaced. If a step before that
+/// fails, the new stores are dropped again.
+pub async fn prepare(
+    place: Place,
+    asked: AskedQuery<NoQuery>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<StatusCode, Problem> {
+    admit(&place, &headers, "restore")?;
+    let NoQuery {} = place::query(asked)?;
+    let preparation: Preparation = body::declared_json(&headers, body, BODY_BYTES_MAX).await?;
+    let caller = place.caller();
+    let (user, client, client_id) = (user_name(caller), caller.address, caller.client_id);
+    let mode = if preparation.replace { "replace" } else { "empty_target" };
+    RestoreStarted { mode, user, client, client_id }.emit();
+    let mut created = Created::default();
+    let mut result = set_up(&place, &preparation, &mut created).await;
+    if result.is_err() {
+        created.placeholders.append(&mut created.stores);
+    }
+    for name in &created.placeholders {
+        result = result.and(run(&place, ["STORE", "DROP", name]).await.map(drop));
+    }
+    result?;
+    if preparation.replace {
+        run(&place, ["FLUSHALL"]).await?;
+    }
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// The names of the stores that a request has created.
+#[derive(Default)]
+struct Created {
+    stores: Vec<String>,
+    /// `STORE CREATE` takes the lowest free index, so these fill the gaps below a store's index for a moment.
+    placeholders: Vec<String>,
+}
+
+async fn set_up(place: &Place, preparation: &Preparation, created: &mut Created) -> Result<(), Problem> {
+    let mut stores: Vec<_> = preparation.stores.iter().collect();
+    stores.sort_by_key(|store| store.index);
+    for store in stores {
+        let settings = store.parse().map_err(Problem::bad_request)?;
+        create(place, store.index, &settings, created).await.map_err(|problem| Problem {
+            detail: format!("cannot create store {}: {}", store.name, problem.detail),
+            ..problem
+        })?;
+    }
+    if let Some(functions) = &preparation.functions {
+        let payload = functions.payload().map_err(Problem::bad_request)?;
+        let policy = if preparation.replace { "REPLACE" } else { "APPEND" };
+        let restored = run(place, [&b"FUNCTION"[..], b"RESTORE", &payload, policy.as_bytes()]).await;
+        restored.map_err(|problem| Problem {
+            detail: format!("cannot load the function libraries: {}", problem.detail),
+            ..problem
+        })?;
+    }
+    Ok(())
+}
+
+async fn create(
+    place: &Place,
+    index: usize,
+    store: &config::Store,
+    created: &mut Created,
+) -> Result<(), Problem> {
+    let registry = &place.state.registry;
+    let taken = || Problem::new(StatusCode::CONFLICT, "INDEX_TAKEN", format!("index {index} is not free"));
+    if index >= STORES_MAX || registry.get(index).is_some() {
+        return Err(taken());
+    }
+    let default = place.store(None)?.rules();
+    let fixed = |store: &config::Store| (store.eviction == Eviction::Session, store.replication_factor);
+    let number = index.to_string();
+    if config::database::is_numbered(index, &store.name)
+        && registry.unused_database(number.as_bytes()).is_some()
+        && fixed(store) == fixed(&default)
+    {
+        run(place, ["SELECT", &number]).await?;
+        let current = place.store(Some(&number))?.rules();
+        created.stores.push(current.name.clone());
+        if current.rules() != store.rules() {
+            run(place, store_command("ALTER", &current.name, store)).await?;
+        }
+        return Ok(());
+    }
+    let gaps: Vec<usize> = (0..index).filter(|below| registry.get(*below).is_none()).collect();
+    for gap in gaps {
+        let name = format!("restore-placeholder-{gap}");
+        run(place, ["STORE", "CREATE", &name, "PERSISTENCE", "disabled"]).await?;
+        created.placeholders.push(name);
+    }
+    let mut command = store_command("CREATE", &store.name, store);
+    command.extend(["REPLICAS".to_owned(), store.replication_factor.to_string()]);
+    let reply = run(place, command).await?;
+    created.stores.push(store.name.clone());
+    if matches!(reply, Frame::Integer(actual) if usize::try_from(actual) == Ok(index)) {
+        Ok(())
+    } else {
+        Err(taken())
+    }
+}
+
+fn store_command(subcommand: &str, name: &str, store: &config::Store) -> Vec<String> {
+    let mut command = ["STORE", subcommand, name].map(str::to_owned).to_vec();
+    let mut add = |option: &str, value: String| command.extend([option.to_owned(), value]);
+    for (key, value) in store.rules() {
+        if let Some((_, option)) = OPTIONS.iter().find(|(known, _)| *known == key) {
+            add(option, value);
+        }
+    }
+    let persistence = &store.persistence;
+    add("PERSISTENCE", persistence.mode.word().to_owned());
+    if persistence.mode != PersistenceMode::Disabled {
+        add("FSYNC", persistence.fsync.word().to_owned());
+        add("FSYNCINTERVAL", HumanDuration(persistence.fsync_interval).to_string());
+        add("BATCHSIZE", persistence.batch_size.to_string());
+        add("SNAPSHOTINTERVAL", HumanDuration(persistence.snapshot_interval).to_string());
+        add("COMPRESSION", persistence.compression.word().to_owned());
+    }
+    command
+}
+
+async fn run<B: AsRef<[u8]>>(place: &Place, command: impl IntoIterator<Item = B>) -> Result<Frame, Problem> {
+    place.runner(place.store(None)?).run(command).await
+}
+
+/// Runs a pipeline of `RESTORE` commands, encoded as in RESP. Succeeds only if all were acknowledged.
+pub async fn keys(
+    place: Place,
+    asked: AskedQuery<StoreQuery>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<StatusCode, Problem> {
+    admit(&place, &headers, "restore")?;
+    let store = place.store(place::query(asked)?.store.as_deref())?;
+    let commands = parse(&body::read(body, BODY_BYTES_MAX).await?);
+    let commands =
+        commands.ok_or_else(|| Problem::bad_request("the body must be RESTORE commands in RESP"))?;
+    place.runner(store).run_pipeline(&commands).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+fn parse(mut body: &[u8]) -> Option<Vec<OwnedArgs>> {
+    let limits = FrameLimits { bulk_bytes: BODY_BYTES_MAX, ..FrameLimits::default() };
+    let mut commands = Vec::new();
+    while !body.is_empty() {
+        let (Frame::Array(parts), length) = decode(body, &limits).ok()?? else { return None };
+        body = &body[length..];
+        let bulk = |part: Frame| if let Frame::Bulk(bytes) = part { Some(bytes) } else { None };
+        let parts: Vec<_> = parts.into_iter().map(bulk).collect::<Option<_>>()?;
+        if !parts.first()?.eq_ignore_ascii_case(b"RESTORE") {
+            return None;
+        }
+        commands.push(OwnedArgs::new(parts));
+    }
+    Some(commands)
+}

@@ -1,0 +1,64 @@
+//! Replays an append-only file in memory, so that its result can be sent to a cluster key by key. The commands themselves
+//! could not be sent, because their keys may belong to different nodes.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::config::Config;
+use crate::config::database;
+use crate::engine::session::unix_millis;
+use crate::keyspace::key::HashSeed;
+use crate::node::start_telemetry;
+use crate::node::transfer::Transfer;
+use crate::node::transfer::assemble;
+use crate::node::transfer::load;
+use crate::persistence::backup::Contents;
+use crate::persistence::backup::Dataset;
+use crate::persistence::backup::Key;
+use crate::persistence::backup::StoreInfo;
+use crate::persistence::backup::Visit;
+use crate::server::node_commands::NodeState;
+use crate::telemetry::TelemetryGuard;
+
+struct Replayed {
+    state: Arc<NodeState>,
+    transfer: Transfer,
+    _telemetry: TelemetryGuard,
+}
+
+/// Loads Redis data files into a temporary node that has no listeners and no data directory.
+///
+/// # Errors
+/// A file is unreadable, or a command cannot be replayed.
+pub fn replay_in_memory(from: &Path) -> Result<Box<dyn Dataset>, String> {
+    let mut config = Config::default();
+    (config.telemetry.log.stdout, config.telemetry.log.files) = (false, false);
+    let (telemetry, guard) = start_telemetry(&config).map_err(|error| error.to_string())?;
+    let state = assemble(config, &telemetry, HashSeed(rand::random())).map_err(|error| error.to_string())?;
+    let transfer = load(&state, from).map_err(|error| error.to_string())?;
+    Ok(Box::new(Replayed { state, transfer, _telemetry: guard }))
+}
+
+impl Dataset for Replayed {
+    fn scan(&mut self, visit: Visit<'_>) -> Result<Contents, String> {
+        let (now, mut stores) = (unix_millis(), Vec::new());
+        for store in self.state.registry.all().filter(|store| store.census().keys > 0) {
+            let number = database::number_in(&store.name()).unwrap_or(store.index());
+            stores.push(StoreInfo::of_database(number));
+            let mut result = Ok(());
+            store.keyspace().scan(0, usize::MAX, |seen| {
+                if result.is_ok() {
+                    result = visit(number, Key::of(&seen, now));
+                }
+            });
+            result?;
+        }
+        stores.sort_by_key(|store| store.index);
+        Ok(Contents {
+            stores,
+            libraries: self.state.scripting.libraries().map_err(|error| error.to_string())?,
+            skipped: self.transfer.left_out.clone(),
+            warnings: self.transfer.warnings.clone(),
+        })
+    }
+}

@@ -1,0 +1,96 @@
+//! Reads the data directory of a stopped node, which may be a cluster member, without changing it.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use crate::cluster::agreement::Change;
+use crate::cluster::meta::file::LogFile;
+use crate::cluster::meta::format::Says;
+use crate::cluster::meta::machine::Machine;
+use crate::config::Config;
+use crate::engine::archive::Opening;
+use crate::engine::loading::Loading;
+use crate::keyspace::key::HashSeed;
+use crate::node::NodeError;
+use crate::node::transfer::TransferError;
+use crate::persistence::DataDir;
+use crate::persistence::backup::catalog::Functions;
+use crate::persistence::read_only::ReadOnlyDisk;
+use crate::store::Registry;
+use crate::telemetry::Telemetry;
+
+/// The number of partitions of the cluster to which a data directory belongs; none if it has no cluster metadata.
+///
+/// A member's WAL can flush single partitions, so it can be replayed only with this number.
+///
+/// # Errors
+/// The cluster metadata is unreadable.
+pub fn cluster_partitions(data_dir: &Path) -> Result<Option<usize>, String> {
+    let directory = data_dir.join("cluster");
+    let machine =
+        Machine::open(Arc::new(ReadOnlyDisk), &directory, Arc::new(watch::channel(Arc::default()).0));
+    let agreement = machine.map_err(|error| error.to_string())?.agreement();
+    if let Some(partitions) = agreement.map.placements.values().next() {
+        return Ok(Some(partitions.len()));
+    }
+    if !directory.join("consensus.log").exists() {
+        return Ok(None);
+    }
+    let (_, log) = LogFile::open(Arc::new(ReadOnlyDisk), &directory).map_err(|error| error.to_string())?;
+    Ok(log.entries.values().find_map(|entry| match &entry.says {
+        Says::Change(proposal) => match &proposal.change {
+            Change::Form { common, .. } => Some(common.partitions),
+            _ => None,
+        },
+        _ => None,
+    }))
+}
+
+/// The persisted data of a node.
+pub struct StoppedNode {
+    /// Its persistent stores, with the replicas that it holds.
+    pub registry: Arc<Registry>,
+    /// The source code of each function library.
+    pub libraries: Vec<Vec<u8>>,
+    /// Whether it is a cluster member.
+    pub is_member: bool,
+}
+
+impl StoppedNode {
+    /// Loads `node.data_dir`. The stores come from its manifest, not from the configuration.
+    pub fn load(config: &Config, telemetry: &Telemetry) -> Result<Self, TransferError> {
+        let folder = &config.node.data_dir;
+        let empty = || TransferError::Empty(folder.clone());
+        if !folder.exists() {
+            return Err(empty());
+        }
+        let _lock = DataDir::open(folder).map_err(NodeError::from)?;
+        let manifest =
+            Opening::manifest(&ReadOnlyDisk, folder).map_err(NodeError::from)?.ok_or_else(empty)?;
+        let partitions = cluster_partitions(folder).map_err(TransferError::Unreadable)?;
+        let seed = HashSeed(manifest.hash_seed);
+        let count = partitions.unwrap_or(config.cluster.partitions);
+        let registry = Arc::new(Registry::in_partitions(&[], &config.cache, seed, count));
+        let opening = Opening {
+            disk: Arc::new(ReadOnlyDisk),
+            folder,
+            registry: &registry,
+            settings: &config.persistence,
+            loading: &Loading::default(),
+            telemetry,
+        };
+        let archive = telemetry.scope(|| opening.open(Some(manifest))).map_err(NodeError::from)?;
+        let functions = archive.functions();
+        // It has nothing to write.
+        drop(archive.close());
+        let libraries = match functions.map_err(|error| TransferError::Unreadable(error.to_string()))? {
+            Some(payload) => {
+                Functions::of_payload(&payload).libraries().map_err(TransferError::Unreadable)?
+            }
+            None => Vec::new(),
+        };
+        Ok(Self { registry, libraries, is_member: partitions.is_some() })
+    }
+}

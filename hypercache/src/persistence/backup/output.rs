@@ -1,0 +1,60 @@
+//! A file that gets its final name only when it is complete.
+
+use std::fs;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+use std::path::PathBuf;
+
+/// A temporary file next to its destination. It is deleted if it is dropped before `commit`.
+#[derive(Debug)]
+pub struct OutputFile {
+    file: File,
+    temporary: PathBuf,
+    destination: PathBuf,
+}
+
+impl OutputFile {
+    /// Creates the temporary file, which only its owner can read.
+    ///
+    /// # Errors
+    /// The destination exists and is not a regular file, or its directory is not writable.
+    pub fn create(destination: &Path) -> io::Result<Self> {
+        if fs::metadata(destination).is_ok_and(|found| !found.is_file()) {
+            return Err(io::Error::other("not a regular file"));
+        }
+        let destination = fs::canonicalize(destination).or_else(|_| std::path::absolute(destination))?;
+        let mut temporary = destination.clone().into_os_string();
+        temporary.push(format!(".{:08x}.partial", rand::random::<u32>()));
+        let file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
+        Ok(Self { file, temporary: temporary.into(), destination })
+    }
+
+    /// The file to write to.
+    pub fn file(&self) -> &File {
+        &self.file
+    }
+
+    /// The temporary path.
+    pub fn path(&self) -> &Path {
+        &self.temporary
+    }
+
+    /// Syncs the file and renames it, replacing any file at the destination.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn commit(self) -> io::Result<()> {
+        self.file.sync_all()?;
+        fs::rename(&self.temporary, &self.destination)?;
+        self.destination.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+    }
+}
+
+impl Drop for OutputFile {
+    fn drop(&mut self) {
+        // After `commit` the name no longer exists.
+        drop(fs::remove_file(&self.temporary));
+    }
+}

@@ -1,0 +1,194 @@
+//! Backups under load and during failures, and restores that must be refused.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use rustix::process::Signal;
+
+use super::*;
+use crate::client::text;
+
+/// Pairs of counters, each in one partition.
+const PAIRS: usize = 32;
+
+/// Writes about `count` kilobytes that do not compress well.
+fn fill_bulk(node: &TestNode, count: usize) {
+    let value = |number: usize| {
+        let word = |at: usize| xxhash_rust::xxh3::xxh3_64(&(number * 64 + at).to_le_bytes());
+        (0..64).map(|at| format!("{:016x}", word(at))).collect::<String>()
+    };
+    let lines: Vec<String> =
+        (0..count).map(|number| format!("SET bulk:{number} {}", value(number))).collect();
+    data::run(&mut node.client(), &lines);
+}
+
+fn files(directory: &Path) -> Vec<String> {
+    let name = |entry: std::io::Result<std::fs::DirEntry>| entry.unwrap().file_name().into_string().unwrap();
+    std::fs::read_dir(directory).unwrap().map(name).collect()
+}
+
+#[test]
+fn a_backup_under_write_load_survives_a_leader_crash() {
+    let (work, mut source) = (folder(), Cluster::start("disabled"));
+    data::fill_common(&mut source.nodes[0].client(), 1, 7);
+    let expected = image(&mut source.nodes[0].client(), &[1]);
+    fill_bulk(&source.nodes[0], 1000);
+    source.wait_until_in_sync();
+    let (is_over, rounds) = (AtomicBool::new(false), AtomicU64::new(0));
+    let (entry, address) = (url(&source.nodes[0]), source.nodes[0].resp);
+    let acknowledged = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+            while !is_over.load(Relaxed) && std::time::Instant::now() < deadline {
+                let (mut client, round) = (crate::client::Client::connect(address), rounds.load(Relaxed) + 1);
+                let is_acknowledged = (0..PAIRS).all(|pair| {
+                    let line = format!("MSET {{{pair}}}:a {round} {{{pair}}}:b {round}");
+                    client.try_send(&crate::client::wire(&line.split(' ').collect::<Vec<_>>()))
+                        && client.try_reply().is_some_and(|reply| text(&reply) == "OK")
+                });
+                rounds.fetch_add(is_acknowledged.into(), Relaxed);
+            }
+        });
+        let acknowledged =
+            wait_for("writes are acknowledged", || Some(rounds.load(Relaxed)).filter(|n| *n > 2));
+        let backup = scope.spawn(|| hypercache(work.path(), &format!("backup live.hcb {entry}")));
+        // The first partitions have arrived, and the rest are still to come.
+        while !backup.is_finished() {
+            let size = |name: &String| std::fs::metadata(work.path().join(name)).map_or(0, |file| file.len());
+            if files(work.path()).iter().any(|name| size(name) > 100_000) {
+                break;
+            }
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        }
+        source.nodes[1].signal(Signal::KILL);
+        let (success, output) = backup.join().unwrap();
+        is_over.store(true, Relaxed);
+        assert!(success, "{output}");
+        println!("{output}");
+        acknowledged
+    });
+    source.nodes[1].ended();
+    let target = TestNode::start();
+    succeeds(work.path(), &format!("restore live.hcb {}", url(&target)));
+    assert_same(&image(&mut target.client(), &[1]), &expected);
+    let mut client = target.client();
+    assert_eq!(client.text("DBSIZE"), (1000 + 2 * PAIRS).to_string());
+    for pair in 0..PAIRS {
+        let [a, b] = ["a", "b"].map(|half| client.text(&format!("GET {{{pair}}}:{half}")));
+        assert_eq!(a, b, "pair {pair} is not from one point in time");
+        assert!(a.parse::<u64>().unwrap() >= acknowledged, "pair {pair} lacks an acknowledged write");
+    }
+}
+
+#[test]
+fn a_partition_without_a_leader_fails_the_backup_and_keeps_the_previous_archive() {
+    let work = folder();
+    let mut nodes = start_cluster(&Plan::new(3), &[folder(), folder(), folder()], "cluster: {partitions: 4}");
+    // Each partition needs several pages.
+    fill_bulk(&nodes[0], 6000);
+    let backup = format!("backup all.hcb --wait 1s {}", url(&nodes[0]));
+    assert!(succeeds(work.path(), &backup).contains("6000 keys"));
+    let previous = std::fs::read(work.path().join("all.hcb")).unwrap();
+    nodes[2].signal(Signal::KILL);
+    nodes[2].ended();
+    fails(work.path(), &backup, "has no leader");
+    assert_eq!(files(work.path()), ["all.hcb"]);
+    assert!(std::fs::read(work.path().join("all.hcb")).unwrap() == previous);
+}
+
+#[test]
+fn a_restore_that_cannot_work_changes_nothing() {
+    let (work, source) = (folder(), TestNode::start());
+    let place = work.path();
+    data::fill(&mut source.client());
+    fill_bulk(&source, 3000);
+    succeeds(place, &format!("backup good.hcb {}", url(&source)));
+    succeeds(place, "restore good.hcb --verify-only");
+    let good = std::fs::read(place.join("good.hcb")).unwrap();
+    let mut flipped = good.clone();
+    flipped[good.len() - 100] ^= 1;
+    std::fs::write(place.join("flipped.hcb"), flipped).unwrap();
+    std::fs::write(place.join("cut.hcb"), &good[..good.len() - 17]).unwrap();
+    for (configuration, archive, reason) in [
+        ("{}", "flipped.hcb", "corrupt"),
+        ("{}", "cut.hcb", "truncated"),
+        ("cache: {max_memory: 2MB}", "good.hcb", "cache.max_memory is 2MB"),
+        ("stores: [{name: default, max_memory: 2MB, eviction: lru}]", "good.hcb", "of store default is 2MB"),
+        ("stores: [{name: default}, {name: sessions}]", "good.hcb", "session eviction"),
+    ] {
+        let target = TestNode::configured(configuration);
+        let mut client = target.client();
+        assert_eq!(client.text("SET precious 1"), "OK");
+        fails(place, &format!("restore {archive} --replace {}", url(&target)), reason);
+        assert_eq!(
+            (client.text("DBSIZE"), client.text("GET precious")),
+            ("1".into(), "1".into()),
+            "{reason}"
+        );
+        assert!(!client.text("STORE LIST").contains("pages"), "{reason}");
+    }
+
+    // The node itself refuses these, and drops the stores that it has already created.
+    let target = TestNode::configured("persistence: {enabled: false}");
+    let mut client = target.client();
+    data::pipeline(&mut client, &[vec!["FUNCTION", "LOAD", &data::LIBRARY.replace("42", "7")]]);
+    fails(place, &format!("restore good.hcb {}", url(&target)), "already exists");
+    data::run(&mut source.client(), &["STORE ALTER 9 PERSISTENCE aof_only"]);
+    succeeds(place, &format!("backup good.hcb {}", url(&source)));
+    assert_eq!(client.text("SET precious 1"), "OK");
+    fails(place, &format!("restore good.hcb --replace {}", url(&target)), "cannot create store db9");
+    assert_eq!((client.text("GET precious"), client.text("FCALL answer 0")), ("1".into(), "7".into()));
+    let stores = client.text("STORE LIST");
+    assert!(["pages", "db1", "db9", "placeholder"].iter().all(|name| !stores.contains(name)), "{stores}");
+}
+
+#[test]
+fn evicted_or_refused_keys_fail_a_restore() {
+    let (work, source) = (folder(), TestNode::start());
+    let lines: Vec<String> = (0..3000).map(|number| format!("SET key:{number} 1")).collect();
+    data::run(&mut source.client(), &lines);
+    succeeds(work.path(), &format!("backup all.hcb {}", url(&source)));
+    // The estimate leaves out the empty slots of the hash tables, so a limit just above it passes the check.
+    let tiny = TestNode::configured("stores: [{name: default, max_memory: 64KB}]");
+    let (_, output) = hypercache(work.path(), &format!("restore all.hcb {}", url(&tiny)));
+    let estimate = output.split("at least ").nth(1).and_then(|rest| rest.split(',').next()).expect(&output);
+    for (policy, reason) in [("lru", "has evicted"), ("none", "HTTP 507")] {
+        let stores = format!("stores: [{{name: default, max_memory: {estimate}, eviction: {policy}}}]");
+        fails(work.path(), &format!("restore all.hcb {}", url(&TestNode::configured(&stores))), reason);
+    }
+}
+
+#[test]
+fn only_an_unrestricted_user_can_back_up_and_restore_also_over_tls() {
+    let work = folder();
+    let place = work.path();
+    let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    std::fs::write(place.join("cert.pem"), identity.cert.pem()).unwrap();
+    std::fs::write(place.join("key.pem"), identity.signing_key.serialize_pem()).unwrap();
+    std::fs::write(place.join("password"), "secret\n").unwrap();
+    let node = TestNode::start_in(&work, |command| {
+        command.args([
+            "--requirepass-file",
+            "password",
+            "--tls-cert-file",
+            "cert.pem",
+            "--tls-key-file",
+            "key.pem",
+        ]);
+    });
+    data::run(&mut node.client(), &["AUTH secret", "SET a 1", "ACL SETUSER app on >secret +@all ~app:*"]);
+    let https = format!("all.hcb --url https://{}", node.http);
+    fails(place, &format!("backup {https} --password-file password"), "TLS");
+    fails(place, &format!("backup {https} --cacert cert.pem"), "authentication failed");
+    let admin = format!("{https} --cacert cert.pem --password-file password");
+    fails(place, &format!("backup {admin} --user app"), "without restrictions");
+    assert!(succeeds(place, &format!("backup {admin}")).contains("1 keys"));
+    succeeds(place, &format!("restore {admin} --replace"));
+    for (method, path) in
+        [("GET", "partition?replication_factor=1&number=0"), ("POST", "restore"), ("POST", "restore/keys")]
+    {
+        let response = node.curl(&format!("/api/admin/{path}"), &["-X", method, "-u", "app:secret"]);
+        assert!(response.contains("NOPERM"), "{path}: {response}");
+    }
+}
