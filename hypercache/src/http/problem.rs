@@ -11,6 +11,7 @@ use crate::command::ReplyError;
 use crate::command::error;
 use crate::engine::durability::Uncertain;
 use crate::engine::loading::LOADING;
+use crate::engine::routing::LOST;
 
 /// Errors that say no more than `ERR` and mean that things are not as the request would have them.
 const CONFLICTS: [ReplyError; 4] =
@@ -116,6 +117,7 @@ impl From<ReplyError> for Problem {
             "OOM" => StatusCode::INSUFFICIENT_STORAGE,
             "NOAUTH" | "WRONGPASS" => StatusCode::UNAUTHORIZED,
             "NOPERM" => StatusCode::FORBIDDEN,
+            "ERR" if error == LOST => StatusCode::SERVICE_UNAVAILABLE,
             "ERR" => StatusCode::BAD_REQUEST,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
