@@ -9,6 +9,7 @@ mod model;
 mod placing;
 #[cfg(test)]
 mod properties;
+pub mod shared;
 
 pub use change::Change;
 pub use change::Outcome;
@@ -54,6 +55,9 @@ pub struct Agreement {
     /// The features that every member supports.
     #[serde(default)]
     pub feature_level: Level,
+    /// ACL users and function libraries.
+    #[serde(default)]
+    pub shared: shared::Shared,
     /// The term of who grants leases.
     pub term: u64,
     /// For each partition the version of the map with which it has changed last, or one of its replicas was started anew.
@@ -181,6 +185,9 @@ impl Agreement {
                 store.rules.extend(rules.clone());
             }
             Change::DropStore { name } => self.drop_store(name)?,
+            Change::EditShared { kind, revision, step } => {
+                self.shared.apply((*kind, *revision), step, &self.map)?
+            }
         }
         Ok(())
     }

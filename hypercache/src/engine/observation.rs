@@ -19,8 +19,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use crate::command::spec::Flags;
+use crate::command::spec::Keys;
 use crate::engine::Call;
 use crate::engine::Session;
+use crate::telemetry::Event;
+use crate::telemetry::events::security::KeysFlushed;
 
 /// All of it, of one node.
 #[derive(Debug)]
@@ -126,5 +129,20 @@ impl Observation {
         if self.log.wants(call.args.extent(), measured) {
             self.log.note(call, session, measured);
         }
+        // A command that failed has no reply yet.
+        if call.command.spec.keys == Keys::None && measured.reply_bytes > 0 {
+            audit_flush(call, session);
+        }
+    }
+}
+
+/// Writes the audit line of `FLUSHALL` and `FLUSHDB`.
+#[inline(never)]
+fn audit_flush(call: &Call<'_>, session: &Session) {
+    let command = call.command.name.as_str();
+    if matches!(command, "FLUSHALL" | "FLUSHDB") {
+        let (user, client) = (session.user_name().unwrap_or_default(), session.client.address);
+        let database = (command == "FLUSHDB").then(|| session.store.to_string());
+        KeysFlushed { command, database: database.as_deref(), user, client }.emit();
     }
 }

@@ -9,6 +9,7 @@ use axum::http::header;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 
+use crate::command::ReplyError;
 use crate::engine::client::Client;
 use crate::engine::identity::Identity;
 use crate::http::HttpState;
@@ -18,6 +19,7 @@ use crate::http::trace::Peer;
 use crate::security::acl::log::Scene;
 use crate::security::authenticator::Refusal;
 use crate::security::authenticator::TOKEN_BYTES_MIN;
+use crate::security::catch_up::NOT_CAUGHT_UP;
 use crate::telemetry::Event;
 use crate::telemetry::events::connection::ConnectionRefused;
 use crate::telemetry::events::security::AuthenticationFailed;
@@ -26,10 +28,31 @@ use crate::telemetry::events::security::AuthenticationSucceeded;
 /// Paths that answer anybody: whoever checks whether the node lives has no password, and the page itself asks for one.
 const OPEN_PATHS: [&str; 4] = ["/", "/health", "/health/live", "/health/ready"];
 
+/// Paths that a cluster node answers before it has caught up, so that an outage can be diagnosed.
+const DIAGNOSTIC_PATHS: [&str; 4] = ["/api/cluster", "/api/openapi.json", "/metrics", "/stats"];
+
+/// Prefixes of the paths that cover all stores and cannot be limited to some.
+const ALL_STORES_PATHS: [&str; 3] = ["/api/admin/", "/api/events", "/metrics"];
+
+const NEEDS_ALL_STORES: ReplyError =
+    ReplyError::new("NOPERM", "No permissions to access database: this route covers all stores");
+
 /// What a client of another machine is told while anybody could do anything.
 const PROTECTED_MODE: &str = "this node is in protected mode: it has no password, so it accepts only loopback \
     clients. Set a password (security.requirepass_file, HYPERCACHE_REQUIREPASS_FILE). On a trusted network you can \
     instead disable protected mode (security.protected_mode, or CONFIG SET protected-mode no from the node's host)";
+
+fn is_open(path: &str) -> bool {
+    OPEN_PATHS.contains(&path) || path.starts_with(console::FOLDER)
+}
+
+/// Gives a starting cluster node a moment to learn the cluster's users.
+pub async fn wait_for_users(path: &str, state: &HttpState) {
+    let catch_up = state.authenticator.catch_up();
+    if !catch_up.is_done() && !is_open(path) {
+        catch_up.wait_for_users(DIAGNOSTIC_PATHS.contains(&path)).await;
+    }
+}
 
 /// The user that the headers prove, where one is needed. Paths that are open do not look at what is claimed.
 pub fn check(
@@ -38,10 +61,28 @@ pub fn check(
     peer: &Peer,
     state: &HttpState,
 ) -> Result<Option<Arc<Identity>>, Problem> {
-    let authenticator = &state.authenticator;
-    if OPEN_PATHS.contains(&path) || path.starts_with(console::FOLDER) {
+    let (authenticator, catch_up) = (&state.authenticator, state.authenticator.catch_up());
+    if is_open(path) {
         return Ok(authenticator.anonymous());
     }
+    if !catch_up.is_done() && catch_up.users.borrow().is_behind && !DIAGNOSTIC_PATHS.contains(&path) {
+        return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, NOT_CAUGHT_UP.prefix, NOT_CAUGHT_UP.text));
+    }
+    let user = authenticate(headers, peer, state)?;
+    if ALL_STORES_PATHS.iter().any(|prefix| path.starts_with(prefix))
+        && !authenticator.may_see_all(user.as_ref())
+    {
+        return Err(NEEDS_ALL_STORES.into());
+    }
+    Ok(user)
+}
+
+fn authenticate(
+    headers: &HeaderMap,
+    peer: &Peer,
+    state: &HttpState,
+) -> Result<Option<Arc<Identity>>, Problem> {
+    let authenticator = &state.authenticator;
     if authenticator.turns_away(peer.client.ip()) {
         if !peer.known.swap(true, Relaxed) {
             let limit = state.settings.max_connections();

@@ -52,7 +52,7 @@ pub async fn node(place: Place) -> Result<Json<Value>, Problem> {
             "process": pressure(state),
         },
         "cache": effectiveness(totals.hits(), totals.misses_by_reason()),
-        "stores": by_store(state, &totals),
+        "stores": by_store(&place, &totals),
     })))
 }
 
@@ -94,17 +94,19 @@ pub async fn cache(place: Place) -> Result<Json<Value>, Problem> {
     let totals = state.telemetry.meters().totals();
     Ok(Json(json!({
         "total": effectiveness(totals.hits(), totals.misses_by_reason()),
-        "stores": by_store(state, &totals),
+        "stores": by_store(&place, &totals),
     })))
 }
 
-/// The stores one by one, in the order of their indexes.
-pub fn stores(state: &HttpState) -> Value {
-    by_store(state, &state.telemetry.meters().totals())
+/// The stores that the caller may see, in the order of their indexes.
+pub fn stores(place: &Place) -> Value {
+    by_store(place, &place.state.telemetry.meters().totals())
 }
 
-fn by_store(state: &HttpState, totals: &Totals) -> Value {
-    state.registry.all().map(|store| one(state, store, totals)).collect()
+fn by_store(place: &Place, totals: &Totals) -> Value {
+    let (state, user) = (&place.state, place.caller().user.as_ref());
+    let visible = state.registry.all().filter(|store| state.authenticator.may_see(user, store));
+    visible.map(|store| one(state, store, totals)).collect()
 }
 
 /// One store.

@@ -29,7 +29,7 @@ const BODY_BYTES_MAX: usize = 16 * 1024;
 /// The stores.
 pub async fn list(place: Place) -> Result<Json<Value>, Problem> {
     place.permit("STORE LIST")?;
-    Ok(Json(json!({ "stores": stats::stores(&place.state) })))
+    Ok(Json(json!({ "stores": stats::stores(&place) })))
 }
 
 /// One store.

@@ -69,6 +69,7 @@ pub async fn observe(State(state): State<Arc<HttpState>>, mut request: Request, 
     observed.describe(method.as_str(), &route, client);
     let path = request.uri().path().to_owned();
     let request_bytes = Arc::<AtomicU64>::default();
+    credentials::wait_for_users(&path, &state).await;
     let checked = browser::check(request.headers(), &path, client, &state.authenticator)
         .and_then(|()| credentials::check(request.headers(), &path, &peer, &state));
     let mut response = match checked.and_then(|user| body::as_it_is(request.headers()).map(|()| user)) {

@@ -9,6 +9,7 @@ use crate::cluster::Cluster;
 use crate::cluster::agreement::Agreement;
 use crate::cluster::stores::Rules;
 use crate::config;
+use crate::node::membership::shared_state;
 use crate::server::node_commands::NodeState;
 use crate::server::node_commands::store::here;
 use crate::store::Store;
@@ -31,9 +32,9 @@ pub async fn follow(state: Arc<NodeState>, cluster: Arc<Cluster>) {
     loop {
         let agreement = Arc::clone(&agreed.borrow_and_update());
         if agreement.map.has_formed() {
-            let (state, wanted, previous) = (Arc::clone(&state), Arc::clone(&agreement), applied.take());
+            let (node, wanted, previous) = (Arc::clone(&state), Arc::clone(&agreement), applied.take());
             let followed = tokio::task::spawn_blocking(move || {
-                state.telemetry.scope(|| apply(&state, &wanted, previous.as_deref()))
+                node.telemetry.scope(|| apply(&node, &wanted, previous.as_deref()))
             });
             // The panic hook has logged a panic; the change is retried like any other failure.
             let followed = followed.await.unwrap_or_else(|_| Err((String::new(), "a panic".to_owned())));
@@ -46,6 +47,7 @@ pub async fn follow(state: Arc<NodeState>, cluster: Arc<Cluster>) {
                 continue;
             }
             logged.clear();
+            shared_state::applied(&state, &agreement).await;
             cluster.note_followed(agreement.version);
             applied = Some(agreement);
         }

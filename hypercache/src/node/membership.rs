@@ -1,5 +1,7 @@
 //! What makes a node one of a cluster.
 
+pub mod shared_state;
+
 use std::sync::Arc;
 
 use tokio::net::TcpListener;
@@ -10,14 +12,12 @@ use crate::cluster::View;
 use crate::cluster::peers::Kind;
 use crate::engine::Executor;
 use crate::engine::Observed;
-use crate::engine::identity::Identity;
-use crate::engine::identity::Standing;
 use crate::engine::routing::Desk;
 use crate::engine::routing::Router;
 use crate::engine::routing::desk::Holding;
-use crate::engine::routing::desk::Identify;
 use crate::engine::routing::desk::Means;
-use crate::security::Authenticator;
+use crate::security::forwarded;
+use crate::security::forwarded::Forwarded;
 use crate::server::Dispatch;
 use crate::server::node_commands::NodeState;
 use crate::store::Registry;
@@ -43,11 +43,15 @@ impl Membership {
     }
 }
 
-/// Answers other nodes, where there are any.
-pub fn desk(state: &NodeState, dispatch: &Dispatch) -> std::io::Result<Option<Arc<Desk>>> {
+/// Answers other nodes, where there are any, and starts to follow the cluster's users and libraries.
+pub fn desk(state: &Arc<NodeState>, dispatch: &Dispatch) -> std::io::Result<Option<Arc<Desk>>> {
     let Some(router) = &state.router else { return Ok(None) };
-    let observed =
-        Observed::new(Holding(dispatch.clone()), state.telemetry.clone(), Arc::clone(&state.observation));
+    if let Some(cluster) = &state.cluster {
+        shared_state::start(state, cluster);
+    }
+    let authenticator = Arc::clone(&state.authenticator);
+    let checked = Forwarded::new(Holding(dispatch.clone()), Arc::clone(&authenticator));
+    let observed = Observed::new(checked, state.telemetry.clone(), Arc::clone(&state.observation));
     let means = Means {
         executor: Arc::new(observed) as Arc<dyn Executor>,
         broker: Arc::clone(&state.broker),
@@ -55,7 +59,7 @@ pub fn desk(state: &NodeState, dispatch: &Dispatch) -> std::io::Result<Option<Ar
         pause: Arc::clone(&state.pause),
         settings: Arc::clone(&state.settings),
         telemetry: state.telemetry.clone(),
-        identify: identify(Arc::clone(&state.authenticator)),
+        identify: Box::new(move |name, unrestricted| forwarded::identify(&authenticator, name, unrestricted)),
     };
     let desk = Desk::start(Arc::clone(router), means, state.config.network.io_threads)?;
     for kind in [Kind::Forward, Kind::Publish] {
@@ -64,21 +68,4 @@ pub fn desk(state: &NodeState, dispatch: &Dispatch) -> std::io::Result<Option<Ar
         }
     }
     Ok(Some(desk))
-}
-
-/// The same user as where the client has connected. What a command names was checked there; what a script calls is checked here, by the
-/// rules that the user has here.
-fn identify(authenticator: Arc<Authenticator>) -> Identify {
-    Box::new(move |name, unrestricted| {
-        if name.is_empty() {
-            return None;
-        }
-        let known = authenticator.users().find(name.as_bytes()).map(|user| Arc::clone(&user.identity));
-        if let Some(known) = known.filter(|known| !unrestricted || known.is_unrestricted()) {
-            return Some(known);
-        }
-        let identity = Identity::new(name);
-        identity.set_standing(if unrestricted { Standing::Unrestricted } else { Standing::Limited });
-        Some(Arc::new(identity))
-    })
 }

@@ -1,9 +1,11 @@
 //! The commands about scripts and functions, one at a time.
 
 mod calls;
+mod shared;
 
 pub use calls::LONG;
 pub use calls::Rules;
+pub use shared::Sources;
 
 use std::sync::Arc;
 use std::sync::OnceLock;
@@ -244,10 +246,7 @@ impl Scripting {
                 self.change_functions(world, |functions| functions.delete(&args[2]))?;
             }
             ScriptCommand::FunctionFlush => {
-                if args.len() > 3 {
-                    return Err(ReplyError::misused_subcommand(args));
-                }
-                flush_mode(args, "FUNCTION FLUSH only supports SYNC|ASYNC option")?;
+                check_function_flush(args)?;
                 self.change_functions(world, Functions::flush)?;
             }
             _ => self.change_functions(world, |functions| restore(functions, args))?,
@@ -410,6 +409,13 @@ impl Scripting {
         self.sizes.script_state_bytes.store(scripts.used_bytes(), Relaxed);
         self.sizes.function_state_bytes.store(functions.used_bytes(), Relaxed);
     }
+}
+
+fn check_function_flush(args: Args<'_>) -> Outcome {
+    if args.len() > 3 {
+        return Err(ReplyError::misused_subcommand(args));
+    }
+    flush_mode(args, "FUNCTION FLUSH only supports SYNC|ASYNC option")
 }
 
 fn flush_mode(args: Args<'_>, refusal: &'static str) -> Outcome {

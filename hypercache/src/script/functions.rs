@@ -83,6 +83,9 @@ struct State {
 /// What the library that is being loaded has registered; none where none is.
 type Loading = Arc<Mutex<Option<BTreeMap<String, Registered>>>>;
 
+/// The reply to `FUNCTION DELETE` of an unknown library.
+pub const NO_LIBRARY: ReplyError = ReplyError::err("Library not found");
+
 const BAD_NAME: ReplyError = ReplyError::err(
     "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long",
 );
@@ -180,7 +183,7 @@ impl Functions {
     /// Deletes a library.
     pub fn delete(&mut self, name: &[u8]) -> Result<(), ReplyError> {
         let found = std::str::from_utf8(name).ok().and_then(|name| self.libraries.remove(name));
-        let library = found.ok_or(ReplyError::err("Library not found"))?;
+        let library = found.ok_or(NO_LIBRARY)?;
         self.state.forget(library.functions.values());
         Ok(())
     }

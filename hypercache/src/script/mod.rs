@@ -33,6 +33,7 @@ pub use commands::Census;
 pub use commands::LONG;
 pub use commands::Rules;
 pub use commands::Scripting;
+pub use commands::Sources;
 pub use commands::Stage;
 pub use commands::World;
 pub use fault::Fault;

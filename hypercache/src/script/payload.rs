@@ -8,11 +8,18 @@ use crate::rdb::crc64::crc64;
 const LIBRARY: u8 = 245;
 /// The mark that Redis had for it before 7.0 was out.
 const LIBRARY_BEFORE_RELEASE: u8 = 246;
+/// The mark before a compressed string.
+const COMPRESSED: u8 = 0xc3;
 /// The version that is written: Redis 7.2's.
 const VERSION: u16 = 11;
 /// Version and checksum, in bytes.
 const FOOTER: usize = 10;
 
+/// The most bytes that the compressed libraries of one payload may expand to.
+const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
+
+const TOO_LARGE: ReplyError =
+    ReplyError::err("the compressed libraries in the payload expand to more than 64 MiB");
 const WRONG: ReplyError = ReplyError::err("DUMP payload version or checksum are wrong");
 
 /// Writes the sources of libraries.
@@ -38,7 +45,7 @@ pub fn read(payload: &[u8]) -> Result<Vec<Vec<u8>>, ReplyError> {
     if version > VERSION || checksum != crc64(0, &payload[..body + 2]) {
         return Err(WRONG);
     }
-    let mut sources = Vec::new();
+    let (mut sources, mut room) = (Vec::new(), DECOMPRESSED_BYTES_MAX);
     while let Some((mark, after)) = rest.split_first() {
         match *mark {
             LIBRARY => {}
@@ -47,6 +54,7 @@ pub fn read(payload: &[u8]) -> Result<Vec<Vec<u8>>, ReplyError> {
             }
             _ => return Err(ReplyError::err("given type is not a function")),
         }
+        room = room.checked_sub(decompressed_length(after).unwrap_or(0)).ok_or(TOO_LARGE)?;
         let (source, after) = read_string(after).ok_or(ReplyError::err("Failed loading library code"))?;
         sources.push(source);
         rest = after;
@@ -71,9 +79,14 @@ fn write_length(length: usize, payload: &mut Vec<u8>) {
     }
 }
 
+/// The length that a string claims to expand to; none if it is not compressed.
+fn decompressed_length(bytes: &[u8]) -> Option<usize> {
+    let (_, rest) = read_length(bytes.strip_prefix(&[COMPRESSED])?)?;
+    read_length(rest).map(|(length, _)| length)
+}
+
 /// A string and what follows it: as it is, or compressed.
 fn read_string(bytes: &[u8]) -> Option<(Vec<u8>, &[u8])> {
-    const COMPRESSED: u8 = 0xc3;
     if bytes.first() == Some(&COMPRESSED) {
         let (packed, rest) = read_length(&bytes[1..])?;
         let (length, rest) = read_length(rest)?;
@@ -156,6 +169,10 @@ mod tests {
             (b"\x00\x01a", "given type is not a function"),
             (b"\xf5\x05a", "Failed loading library code"),
             (b"\xf5\x81\xff\xff\xff\xff\xff\xff\xff\xffa", "Failed loading library code"),
+            (
+                b"\xf5\xc3\x02\x80\x04\x00\x00\x01\x00a",
+                "the compressed libraries in the payload expand to more than 64 MiB",
+            ),
             (b"\xf5\xc3\x03\x7f\x20\x00\x00", "Failed loading library code"),
         ] {
             let mut payload = body.to_vec();

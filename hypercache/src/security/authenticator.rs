@@ -7,6 +7,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
+use arc_swap::ArcSwap;
+
 use crate::command::Command;
 use crate::command::ReplyError;
 use crate::command::error;
@@ -20,6 +22,7 @@ use crate::resp::Args;
 use crate::security::acl::Account;
 use crate::security::acl::Denial;
 use crate::security::acl::Scope;
+use crate::security::acl::Selector;
 use crate::security::acl::User;
 use crate::security::acl::Users;
 use crate::security::acl::access;
@@ -27,8 +30,11 @@ use crate::security::acl::file;
 use crate::security::acl::log::AclLog;
 use crate::security::acl::log::Reason;
 use crate::security::acl::log::Scene;
+use crate::security::acl::users::Everyone;
 use crate::security::attempts::Attempts;
+use crate::security::catch_up::CatchUp;
 use crate::store::Registry;
+use crate::store::Store;
 use crate::telemetry::Event;
 use crate::telemetry::events::security::CommandDenied;
 
@@ -50,6 +56,9 @@ pub struct Authenticator {
     file: Option<PathBuf>,
     /// The default user where a file of users does not name it.
     default: Account,
+    /// The users as the configuration and the ACL file had them when that was last read or written.
+    configured: ArcSwap<Everyone>,
+    catch_up: CatchUp,
     describe: Describe,
     /// Whether clients of other machines are turned away while no password is set.
     protected: AtomicBool,
@@ -166,6 +175,11 @@ impl Denied {
     }
 }
 
+/// The rule that `requirepass` applies after `resetpass`.
+pub fn password_rule(password: &[u8]) -> Vec<u8> {
+    if password.is_empty() { b"nopass".to_vec() } else { [b">", password].concat() }
+}
+
 impl Default for Authenticator {
     fn default() -> Self {
         Self::new(None)
@@ -180,8 +194,11 @@ impl Authenticator {
             let rule = [b">", password.as_bytes()].concat();
             default.apply(&rule, false).expect("any password can be set");
         }
+        let users = Users::new(default.clone());
         Self {
-            users: Users::new(default.clone()),
+            configured: ArcSwap::new(users.everyone()),
+            catch_up: CatchUp::default(),
+            users,
             log: AclLog::default(),
             file: None,
             default,
@@ -243,9 +260,51 @@ impl Authenticator {
     /// Loads all users anew from the file; who is gone by that, or what is wrong with the file. Without a file nothing
     /// happens.
     pub fn load(&self) -> Result<Vec<Arc<User>>, String> {
-        let Some(path) = &self.file else { return Ok(Vec::new()) };
-        let accounts = file::load(path, self.users.all_channels())?;
-        Ok(self.users.replace(accounts, Some(self.default.clone())))
+        if self.file.is_none() {
+            return Ok(Vec::new());
+        }
+        let gone = self.users.replace(self.read_file(self.users.all_channels())?, None);
+        self.configured.store(self.users.everyone());
+        Ok(gone)
+    }
+
+    /// Reads the users of the ACL file. The default user comes from the configuration unless the file has it.
+    pub fn read_file(&self, all_channels: bool) -> Result<Vec<(String, Account)>, String> {
+        let loaded = self.file.as_ref().map(|path| file::load(path, all_channels));
+        let mut accounts = loaded.transpose()?.unwrap_or_default();
+        if !accounts.iter().any(|(name, _)| name == DEFAULT_USER) {
+            accounts.push((DEFAULT_USER.to_owned(), self.default.clone()));
+        }
+        Ok(accounts)
+    }
+
+    /// Writes all users to the ACL file, if there is one.
+    pub fn save(&self) -> std::io::Result<()> {
+        let (Some(path), everyone) = (&self.file, self.users.everyone()) else { return Ok(()) };
+        file::save(path, &everyone)?;
+        self.configured.store(everyone);
+        Ok(())
+    }
+
+    /// The users as the configuration and the ACL file define them.
+    pub fn configured(&self) -> Arc<Everyone> {
+        self.configured.load_full()
+    }
+
+    /// How far a cluster node has caught up with the cluster's users.
+    #[inline(always)]
+    pub fn catch_up(&self) -> &CatchUp {
+        &self.catch_up
+    }
+
+    /// Whether a user may see the keys and figures of a store.
+    pub fn may_see(&self, user: Option<&Arc<Identity>>, store: &Store) -> bool {
+        self.users.of(user).account.selectors().iter().any(|selector| selector.allows_store(store))
+    }
+
+    /// Whether a user may see the keys and figures of every store.
+    pub fn may_see_all(&self, user: Option<&Arc<Identity>>) -> bool {
+        self.users.of(user).account.selectors().iter().any(Selector::allows_all_stores)
     }
 
     /// How many wrong passwords may come from an address.
@@ -286,9 +345,7 @@ impl Authenticator {
 
     /// Changes the default user's password; an empty one removes it.
     pub fn set_password(&self, password: &str) {
-        let rule = [b">", password.as_bytes()].concat();
-        let rules: [&[u8]; 2] = [b"resetpass", if password.is_empty() { b"nopass" } else { &rule }];
-        drop(self.users.change(DEFAULT_USER, &rules));
+        drop(self.users.change(DEFAULT_USER, &[b"resetpass", &password_rule(password.as_bytes())]));
     }
 
     /// Checks a password that comes `from` an address, for the default user where `user` is none.
@@ -350,6 +407,10 @@ impl Authenticator {
         session: &Session,
         scene: Scene,
     ) -> Result<(), (Denied, Arc<str>)> {
+        // A script that outlives its user must not continue with the default user's permissions.
+        if let Some(deleted) = session.user.as_ref().filter(|user| scene == Scene::Lua && user.is_gone()) {
+            return Err((Denied::Rules(Denial::Command), Arc::clone(deleted.name())));
+        }
         let user = self.users.of(session.user.as_ref());
         let name = user.identity.name();
         let lower = command.lower_name();

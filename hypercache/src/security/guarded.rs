@@ -8,6 +8,7 @@ use crate::command::spec::Flags;
 use crate::engine::Call;
 use crate::engine::Execution;
 use crate::engine::Executor;
+use crate::engine::Flow;
 use crate::engine::Session;
 use crate::engine::gate;
 use crate::resp::ReplyWriter;
@@ -35,6 +36,12 @@ impl<E: Executor> Executor for Guarded<E> {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
+        let catch_up = self.authenticator.catch_up();
+        if !catch_up.is_done()
+            && !catch_up.admit(call, session).inspect_err(|_| session.spoil_transaction())?
+        {
+            return Ok(Execution { flow: Flow::Hold, ..Execution::default() });
+        }
         let checked = self.check(call, session);
         if checked.is_err() {
             session.spoil_transaction();

@@ -3,6 +3,8 @@
 pub mod acl;
 pub mod attempts;
 pub mod authenticator;
+pub mod catch_up;
+pub mod forwarded;
 pub mod guarded;
 
 pub use authenticator::Authenticator;

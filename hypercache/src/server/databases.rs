@@ -1,4 +1,5 @@
-//! The executor that creates a numbered database before the first command that names it.
+//! The executor for commands that may need the Raft group before they are routed. It creates a numbered database before
+//! the first command that names it, and passes changes to users and libraries to `shared_state`.
 
 pub mod creation;
 
@@ -23,6 +24,7 @@ use crate::server::databases::creation::Creations;
 use crate::server::databases::creation::Requester;
 use crate::server::node_commands::NodeState;
 use crate::server::node_commands::store;
+use crate::server::shared_state;
 use crate::store::Selected;
 
 /// Creates the databases that a command names, then passes the command to `inner`.
@@ -52,6 +54,11 @@ impl<E: Executor> Executor for Databases<E> {
             if let Some(flow) = self.prepare(call, session, reply)? {
                 return Ok(Execution { flow, ..Execution::default() });
             }
+        }
+        if matches!(call.command.spec.run, Run::Script(_) | Run::Node(_))
+            && let Some(flow) = self.edit_shared_state(call, session, reply)?
+        {
+            return Ok(Execution { flow, ..Execution::default() });
         }
         self.inner.execute(call, session, reply)
     }
@@ -113,12 +120,36 @@ impl<E> Databases<E> {
         if session.outbox.is_some() {
             return Ok(Some(Flow::Hold));
         }
+        self.note_executed(call, session);
+        store::clustered::swap((left.index(), right.index()), call, session, cluster, reply).map(Some)
+    }
+
+    /// Runs a command that changes the cluster's users or libraries. Returns none for any other, and in a transaction.
+    #[inline(never)]
+    fn edit_shared_state(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Option<Flow>, ReplyError> {
+        if session.transaction.is_some() || !shared_state::is_edit(call, &self.node) {
+            return Ok(None);
+        }
+        if session.outbox.is_some() {
+            return Ok(Some(Flow::Hold));
+        }
+        self.note_executed(call, session);
+        shared_state::run_in_background(call, session, &self.node, reply).map(Some)
+    }
+
+    /// Does the bookkeeping of `Dispatch` for a command that does not reach it.
+    fn note_executed(&self, call: &Call<'_>, session: &mut Session) {
         session.client.note_command(call.command.id);
         session.called = true;
-        if node.observation.monitors.any() {
-            node.observation.monitors.show(call.command, call.args, session.store, session.origin());
+        let monitors = &self.node.observation.monitors;
+        if monitors.any() {
+            monitors.show(call.command, call.args, session.store, session.origin());
         }
-        store::clustered::swap((left.index(), right.index()), call, session, cluster, reply).map(Some)
     }
 }
 

@@ -19,6 +19,7 @@ mod round;
 pub mod scripting;
 pub mod seating;
 pub mod session_commands;
+pub mod shared_state;
 pub mod tracking_commands;
 pub mod transaction_commands;
 mod transport;

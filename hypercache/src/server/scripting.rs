@@ -48,6 +48,7 @@ use crate::security::acl::log::Scene;
 use crate::server::Dispatch;
 use crate::server::databases::creation;
 use crate::server::databases::creation::Requester;
+use crate::server::shared_state;
 
 pub use crate::script::STACK_BYTES;
 
@@ -193,6 +194,9 @@ impl Dispatch {
         locks: Locks<'a>,
         reply: &mut ReplyWriter,
     ) -> (Locks<'a>, Result<Execution, ReplyError>) {
+        if command.changes_libraries() && shared_state::cluster_of(&self.node).is_some() {
+            return (locks, Err(shared_state::NOT_LOCAL));
+        }
         let selected = session.selected();
         let monitors = &self.node.observation.monitors;
         if monitors.any() {

@@ -141,3 +141,60 @@ fn http_knows_the_same_users() {
     assert!(status("/api/cache/a", "eve:wrong").contains("401"));
     assert!(status("/api/cache/b", "default:any").contains("404"));
 }
+
+#[test]
+fn a_user_limited_to_a_store_sees_nothing_of_the_others() {
+    let node = TestNode::start();
+    let (mut admin, mut tenant) = (node.client(), node.client());
+    for line in ["STORE CREATE own", "STORE CREATE foreign", "SELECT foreign", "SET key value"] {
+        assert!(!admin.text(line).starts_with("ERR"), "{line}");
+    }
+    assert_eq!(admin.text("ACL SETUSER tenant on >secret +@all ~* &* db=own"), "OK");
+    assert_eq!((tenant.text("AUTH tenant secret"), tenant.text("SELECT own")), ("OK".into(), "OK".into()));
+    for line in ["MRC foreign", "HOTKEYS TOP STORE foreign", "HOTKEYS GET", "SLOWLOG GET", "MONITOR"] {
+        assert!(tenant.text(line).starts_with("NOPERM"), "{line}");
+    }
+    assert!(!tenant.text("MRC own").starts_with("NOPERM"));
+    for (line, foreign) in [
+        ("STORE LIST", "foreign"),
+        ("INFO stores", "foreign"),
+        ("INFO keyspace", "db2"),
+        ("MEMORY STATS", "db.2"),
+    ] {
+        assert!(admin.text(line).contains(foreign) && !tenant.text(line).contains(foreign), "{line}");
+    }
+    let get = |path| node.curl(path, &["-u", "tenant:secret"]);
+    for path in ["/api/stores", "/api/cache/stats", "/stats"] {
+        assert!(get(path).contains("\"own\"") && !get(path).contains("\"foreign\""), "{path}");
+    }
+    for path in [
+        "/api/stores/foreign",
+        "/api/stores/foreign/mrc",
+        "/api/stores/foreign/keys",
+        "/api/filter/foreign",
+        "/api/hotkeys?store=foreign",
+        "/api/why/key?store=foreign",
+        "/api/slowlog",
+        "/api/events",
+        "/api/admin/persistence-stats",
+        "/metrics",
+    ] {
+        assert!(get(path).contains("No permissions to access database"), "{path}");
+    }
+}
+
+#[test]
+fn a_flush_is_audited_wherever_it_runs() {
+    let node = TestNode::start();
+    let mut client = node.client();
+    for line in ["FLUSHALL NEVER", "FLUSHALL", "MULTI", "FLUSHDB", "EXEC"] {
+        client.run(line);
+    }
+    client.command(&["EVAL", "return redis.call('FLUSHALL')", "0"]);
+    let commands = wait_for("the audit lines are written", || {
+        let flushes = node.lines("audit").into_iter().filter(|line| line["event.action"] == "keys-flushed");
+        let commands: Vec<_> = flushes.map(|mut line| line["db.operation.name"].take()).collect();
+        (commands.len() >= 3).then_some(commands)
+    });
+    assert_eq!(commands, ["FLUSHALL", "FLUSHDB", "FLUSHALL"]);
+}

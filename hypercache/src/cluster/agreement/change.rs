@@ -9,6 +9,7 @@ use serde::Serialize;
 use thiserror::Error;
 
 use crate::cluster::NodeId;
+use crate::cluster::agreement::shared;
 use crate::cluster::features::Level;
 use crate::cluster::map::Member;
 use crate::cluster::map::PartitionId;
@@ -139,6 +140,15 @@ pub enum Change {
         /// Its name.
         name: String,
     },
+    /// Edits the ACL users or the function libraries. Needs `features::SHARED_STATE`.
+    EditShared {
+        /// Which of the two.
+        kind: shared::Kind,
+        /// The revision that the edit was computed from; refused if there is a later one.
+        revision: u64,
+        /// The edit, or a part of it.
+        step: shared::Step,
+    },
     /// Every member supports the features of this level.
     RaiseFeatureLevel {
         /// The level.
@@ -178,6 +188,7 @@ impl fmt::Display for Proposal {
             Change::MakeStore(_) => "make store",
             Change::AlterStore { .. } => "alter store",
             Change::DropStore { .. } => "drop store",
+            Change::EditShared { .. } => "edit shared state",
             Change::RaiseFeatureLevel { .. } => "raise feature level",
             Change::CreateDatabase { .. } => "create database",
             Change::SwapDatabases { .. } => "swap databases",
@@ -244,6 +255,12 @@ pub enum Refused {
     /// There are as many stores as there may be.
     #[error("the cluster has reached its limit of {STORES_MAX} stores")]
     StoresFull,
+    /// The ACL users or the function libraries would be too large.
+    #[error("the change exceeds the cluster's size limit of {mebibytes} MiB")]
+    TooLarge {
+        /// The limit.
+        mebibytes: usize,
+    },
     /// The default store is always there.
     #[error("the default store cannot be dropped")]
     DefaultStore,

@@ -169,6 +169,20 @@ impl RaftLogReader<Types> for MetaLog {
         entries.into_iter().map(|entry| entry.entry().map_err(io::Error::other)).collect()
     }
 
+    /// Bounds the size of an append, which has to be answered within one heartbeat.
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<EntryOf>, io::Error> {
+        const BATCH_BYTES: usize = 64 << 10;
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        for (_, entry) in self.kept.lock().entries.range(start..end) {
+            bytes += serde_json::to_vec(entry).map_err(io::Error::other)?.len();
+            if bytes > BATCH_BYTES && !entries.is_empty() {
+                break;
+            }
+            entries.push(entry.clone());
+        }
+        entries.into_iter().map(|entry| entry.entry().map_err(io::Error::other)).collect()
+    }
+
     async fn read_vote(&mut self) -> Result<Option<VoteOf>, io::Error> {
         Ok(self.kept.lock().vote.map(VoteOf::from))
     }

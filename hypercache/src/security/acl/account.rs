@@ -155,6 +155,36 @@ impl Account {
         text
     }
 
+    /// Its rules as the cluster metadata has them: one per line, with passwords as hashes. Unlike `text`, this is unambiguous
+    /// when a pattern contains a parenthesis.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut rules: Vec<Vec<u8>> = self.flags().into_iter().map(Vec::from).collect();
+        rules.extend(self.hashes().map(|hash| format!("#{hash}").into_bytes()));
+        for (index, selector) in self.selectors.iter().enumerate() {
+            if index == 0 {
+                rules.extend(selector.rules());
+            } else {
+                rules.push([&b"("[..], &selector.rules().join(&b' '), b")"].concat());
+            }
+        }
+        rules.join(&b'\n')
+    }
+
+    /// The inverse of `encode`.
+    pub fn decode(encoded: &[u8]) -> Result<Self, RuleError> {
+        let mut account = Self::new(false);
+        for rule in encoded.split(|byte| *byte == b'\n') {
+            account.apply(rule, false).map_err(|fault| RuleError::Rule(rule.to_vec(), fault))?;
+        }
+        Ok(account)
+    }
+
+    /// Whether every client that could log in as `other` can log in as this user.
+    pub fn admits_clients_of(&self, other: &Self) -> bool {
+        let has_passwords = !other.no_password && other.passwords.iter().all(|hash| self.has(hash));
+        self.enabled && (self.no_password || has_passwords)
+    }
+
     /// Applies rules one after the other. After an error the account is of no use.
     pub fn apply_all(&mut self, rules: &[&[u8]], all_channels: bool) -> Result<(), RuleError> {
         for rule in merge_selectors(rules)? {

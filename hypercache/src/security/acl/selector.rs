@@ -8,6 +8,7 @@ use crate::security::acl::Fault;
 use crate::security::acl::absent;
 use crate::security::acl::categories;
 use crate::security::acl::stores::Stores;
+use crate::store::Store;
 
 /// Keys that may be used.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,6 +90,24 @@ impl Selector {
     /// Whether it allows everything.
     pub fn is_unrestricted(&self) -> bool {
         self.all_commands && self.all_keys && self.all_channels && self.stores.is_all()
+    }
+
+    /// Whether it allows a store.
+    pub fn allows_store(&self, store: &Store) -> bool {
+        self.stores.is_all() || self.stores.allows(store)
+    }
+
+    /// Whether it allows every store, including future ones.
+    pub fn allows_all_stores(&self) -> bool {
+        self.stores.is_all()
+    }
+
+    /// The rules that recreate it.
+    pub(super) fn rules(&self) -> Vec<Vec<u8>> {
+        // `%R~* %W~*` reads as `~*`, after which no other pattern would be accepted.
+        let exact =
+            |rule: &[u8]| if rule == b"~*" && !self.all_keys { b"%RW~*".to_vec() } else { rule.to_vec() };
+        self.text().split(|byte| *byte == b' ').map(exact).collect()
     }
 
     /// Applies one rule.

@@ -65,7 +65,7 @@ impl Stores {
         }
     }
 
-    fn allows(&self, store: &Store) -> bool {
+    pub(super) fn allows(&self, store: &Store) -> bool {
         let name = store.name();
         self.named.iter().any(|known| **known == name || known.parse() == Ok(store.index()))
     }
@@ -96,7 +96,17 @@ impl Stores {
         match command.name.as_str() {
             "SELECT" | "SWAPDB" => return store_arguments(command, args).try_for_each(named),
             "STORE|ALTER" | "STORE|CREATE" | "STORE|DROP" | "STORE|INFO" => return named(2),
-            "FLUSHALL" => return Err(None),
+            "MRC" if args.len() > 1 => return named(1),
+            "HOTKEYS|TOP" => {
+                let is_store = |at: &usize| args[at - 1].eq_ignore_ascii_case(b"STORE");
+                let mut stores = (3..args.len()).step_by(2).filter(is_store).peekable();
+                if stores.peek().is_some() {
+                    return stores.try_for_each(named);
+                }
+            }
+            // These change every store, or show keys of every store.
+            "FLUSHALL" | "MONITOR" | "SLOWLOG|GET" | "COMMANDLOG|GET" | "HOTKEYS|GET" | "DEBUG|RELOAD"
+            | "DEBUG|LOADAOF" => return Err(None),
             "MOVE" | "COPY" => store_arguments(command, args).try_for_each(named)?,
             _ => {}
         }
@@ -167,6 +177,19 @@ mod tests {
             ("pages", 1, "COPY a b", Ok(())),
             ("pages", 1, "SWAPDB 1 0", Err(Some(2))),
             ("pages", 1, "STORE DROP other", Err(Some(2))),
+            ("pages", 1, "MRC", Ok(())),
+            ("pages", 0, "MRC", Err(None)),
+            ("pages", 0, "MRC pages", Ok(())),
+            ("pages", 1, "MRC other", Err(Some(1))),
+            ("pages", 0, "HOTKEYS TOP", Err(None)),
+            ("pages", 0, "HOTKEYS TOP BY size STORE pages", Ok(())),
+            ("pages", 1, "HOTKEYS TOP STORE pages store 2", Err(Some(5))),
+            ("pages", 1, "HOTKEYS GET", Err(None)),
+            ("pages", 1, "SLOWLOG GET", Err(None)),
+            ("pages", 1, "COMMANDLOG GET 1 slow", Err(None)),
+            ("pages", 1, "MONITOR", Err(None)),
+            ("pages", 1, "DEBUG RELOAD", Err(None)),
+            ("pages", 1, "DEBUG LOADAOF", Err(None)),
             ("pages,new", 1, "STORE CREATE new", Ok(())),
         ] {
             assert_eq!(verdict(rule, selected, line), wanted, "{rule} in {selected}: {line}");

@@ -1,6 +1,7 @@
 //! Who there is.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -41,6 +42,16 @@ pub struct Changed {
     pub before: Option<Arc<User>>,
     /// As it is.
     pub after: Arc<User>,
+}
+
+/// New rules for a user, who need not exist yet.
+pub struct Update {
+    /// The user's name.
+    pub name: String,
+    /// The rules.
+    pub account: Account,
+    /// Whether the user's sessions must authenticate again.
+    pub logs_out: bool,
 }
 
 impl Users {
@@ -129,6 +140,25 @@ impl Users {
         everyone.insert(Arc::clone(after.identity.name()), Arc::clone(&after));
         self.show(everyone, &[Arc::clone(&after)]);
         Ok(Changed { before, after })
+    }
+
+    /// Deletes the users in `remove`, which must not have the default user, and applies `updates`, in one step.
+    pub fn update(&self, updates: Vec<Update>, remove: &BTreeSet<Arc<str>>) -> Vec<Changed> {
+        let _changing = self.changing.lock();
+        let mut everyone = Everyone::clone(&self.everyone.load());
+        let mut gone: Vec<Arc<User>> = remove.iter().filter_map(|name| everyone.remove(name)).collect();
+        let mut changes = Vec::new();
+        for Update { name, account, logs_out } in updates {
+            let mut before = everyone.get(name.as_str()).cloned();
+            gone.extend(before.take_if(|_| logs_out));
+            let identity = before.as_ref().map(|user| Arc::clone(&user.identity));
+            let after = Self::user(identity.unwrap_or_else(|| Arc::new(Identity::new(&name))), account);
+            everyone.insert(Arc::clone(after.identity.name()), Arc::clone(&after));
+            changes.push(Changed { before, after });
+        }
+        gone.iter().for_each(|user| user.identity.set_standing(Standing::Gone));
+        self.show(everyone, &changes.iter().map(|changed| Arc::clone(&changed.after)).collect::<Vec<_>>());
+        changes
     }
 
     /// Deletes a user; whether there was one. The default user stays.

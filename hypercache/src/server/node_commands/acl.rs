@@ -1,7 +1,7 @@
 //! `ACL`: users and what they may do.
 
 mod reports;
-mod revoked;
+pub mod revoked;
 
 use std::sync::Arc;
 
@@ -25,6 +25,7 @@ use crate::security::acl::selector::has_blanks;
 use crate::security::authenticator::DEFAULT_USER;
 use crate::server::node_commands::NodeState;
 use crate::server::node_commands::help;
+use crate::server::shared_state::Editor;
 use crate::telemetry::Event;
 use crate::telemetry::events::security::UserChanged;
 use crate::telemetry::events::security::UserDeleted;
@@ -62,7 +63,10 @@ pub fn run(
         AclCommand::List => list(node, reply),
         AclCommand::Load => return load(session, node, reply),
         AclCommand::Log => reports::log(args, session, node, reply)?,
-        AclCommand::Save => save(session, node, reply)?,
+        AclCommand::Save => {
+            write_file(&Editor::of(session), node)?;
+            reply.ok();
+        }
         AclCommand::SetUser => return set_user(args, session, node, reply),
         AclCommand::Users => users(node, reply),
         AclCommand::WhoAmI => who_am_i(session, reply),
@@ -111,6 +115,23 @@ fn list(node: &NodeState, reply: &mut ReplyWriter) {
     everyone.iter().for_each(|(name, user)| reply.bulk(file::line(name, &user.account)));
 }
 
+/// Checks the name in `ACL SETUSER`.
+pub fn user_name(name: &[u8]) -> Result<&str, ReplyError> {
+    if has_blanks(name) {
+        return Err(ReplyError::err("Usernames can't contain spaces or null characters"));
+    }
+    std::str::from_utf8(name).map_err(|_| ReplyError::err("Usernames can't contain bytes that are not UTF-8"))
+}
+
+/// Checks the names in `ACL DELUSER`.
+pub fn deletable(args: Args<'_>) -> Result<Args<'_>, ReplyError> {
+    let names = args.from(2);
+    if names.iter().any(|name| name == DEFAULT_USER.as_bytes()) {
+        return Err(ReplyError::err("The 'default' user cannot be removed"));
+    }
+    Ok(names)
+}
+
 /// `ACL SETUSER`: all rules or none.
 fn set_user(
     args: Args<'_>,
@@ -118,11 +139,7 @@ fn set_user(
     node: &NodeState,
     reply: &mut ReplyWriter,
 ) -> Result<Flow, ReplyError> {
-    if has_blanks(&args[2]) {
-        return Err(ReplyError::err("Usernames can't contain spaces or null characters"));
-    }
-    let name = std::str::from_utf8(&args[2])
-        .map_err(|_| ReplyError::err("Usernames can't contain bytes that are not UTF-8"))?;
+    let name = user_name(&args[2])?;
     let rules: Vec<&[u8]> = args.from(3).iter().collect();
     let changed = node.authenticator.users().change(name, &rules);
     let changed = changed.map_err(|error: RuleError| ReplyError::text(error.text()))?;
@@ -166,10 +183,7 @@ fn delete_users(
     node: &NodeState,
     reply: &mut ReplyWriter,
 ) -> Result<Flow, ReplyError> {
-    let names = args.from(2);
-    if names.iter().any(|name| name == DEFAULT_USER.as_bytes()) {
-        return Err(ReplyError::err("The 'default' user cannot be removed"));
-    }
+    let names = deletable(args)?;
     let mut deleted: Vec<Arc<str>> = Vec::new();
     for name in names.iter() {
         if node.authenticator.users().delete(name) {
@@ -243,14 +257,8 @@ fn dry_run(
 
 /// `ACL LOAD`: all users of the file or none. Everybody who is not the default user has to come in anew, as in Redis.
 fn load(session: &Session, node: &NodeState, reply: &mut ReplyWriter) -> Result<Flow, ReplyError> {
-    if node.authenticator.file().is_none() {
-        return Err(NO_FILE);
-    }
+    let gone = with_file(&Editor::of(session), node, || node.authenticator.load())?;
     let (user, client) = (session.user_name().unwrap_or(DEFAULT_USER), session.client.address);
-    let gone = node.authenticator.load().map_err(|message| {
-        UsersFileFailed { message: &message, user, client }.emit();
-        ReplyError::text(message)
-    })?;
     UsersLoaded { count: node.authenticator.users().everyone().len(), user, client }.emit();
     let names: Vec<Arc<str>> = gone.iter().map(|user| Arc::clone(user.identity.name())).collect();
     let flow = disconnect(&names, session, node);
@@ -258,17 +266,27 @@ fn load(session: &Session, node: &NodeState, reply: &mut ReplyWriter) -> Result<
     Ok(flow)
 }
 
-/// `ACL SAVE`.
-fn save(session: &Session, node: &NodeState, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+/// Calls `read` if there is an ACL file, and logs its failure.
+pub fn with_file<T>(
+    editor: &Editor,
+    node: &NodeState,
+    read: impl FnOnce() -> Result<T, String>,
+) -> Result<T, ReplyError> {
+    node.authenticator.file().ok_or(NO_FILE)?;
+    read().map_err(|message| {
+        UsersFileFailed { message: &message, user: &editor.user, client: editor.address }.emit();
+        ReplyError::text(message)
+    })
+}
+
+/// Writes the ACL file for `ACL SAVE`.
+pub fn write_file(editor: &Editor, node: &NodeState) -> Result<(), ReplyError> {
     let path = node.authenticator.file().ok_or(NO_FILE)?;
-    file::save(path, &node.authenticator.users().everyone()).map_err(|error| {
+    node.authenticator.save().map_err(|error| {
         let message = format!("{}: {error}", path.display());
-        let (user, client) = (session.user_name().unwrap_or(DEFAULT_USER), session.client.address);
-        UsersFileFailed { message: &message, user, client }.emit();
+        UsersFileFailed { message: &message, user: &editor.user, client: editor.address }.emit();
         NOT_SAVED
-    })?;
-    reply.ok();
-    Ok(())
+    })
 }
 
 #[cfg(test)]

@@ -10,13 +10,16 @@ pub(super) mod values;
 
 use crate::command::ReplyError;
 use crate::command::error;
-use crate::engine::Session;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
+use crate::security::authenticator::DEFAULT_USER;
+use crate::security::authenticator::password_rule;
 use crate::server::certificates;
 use crate::server::node_commands::NodeState;
 use crate::server::node_commands::help;
 use crate::server::node_commands::statistics::Counts;
+use crate::server::shared_state;
+use crate::server::shared_state::Editor;
 use crate::telemetry::Event;
 use crate::telemetry::events::config::ConfigChangeRefused;
 use crate::telemetry::events::config::ConfigChanged;
@@ -33,6 +36,9 @@ use values::Kept;
 
 /// Prefix of the views of our own configuration, as the node started with it.
 const OWN_PREFIX: &str = "hypercache.";
+
+/// The one parameter that a cluster shares.
+const PASSWORD: &str = "requirepass";
 
 const NO_FILE: ReplyError = ReplyError::err("The server is running without a config file");
 const NO_REWRITE: ReplyError = ReplyError::err(
@@ -200,20 +206,40 @@ impl Refused {
     }
 }
 
+/// The password that a `CONFIG SET` sets, if any.
+pub fn password(args: Args<'_>) -> Option<&[u8]> {
+    let name = (2..args.len()).step_by(2).find(|at| args[*at].eq_ignore_ascii_case(PASSWORD.as_bytes()))?;
+    args.get(name + 1)
+}
+
+/// In a cluster, commits the password instead of setting it on this node.
+fn share_password(changes: &mut [Change<'_>], args: Args<'_>, node: &NodeState) -> Result<(), Refused> {
+    let Some(password) = password(args).filter(|_| shared_state::cluster_of(node).is_some()) else {
+        return Ok(());
+    };
+    shared_state::users::set(node, DEFAULT_USER, &[b"resetpass", &password_rule(password)]).map_err(
+        |reply| Refused { parameter: Some(PASSWORD.to_owned()), reason: reply.text.to_string(), reply },
+    )?;
+    for change in changes.iter_mut().filter(|change| change.known.name() == PASSWORD) {
+        change.step = Step::Apply(Box::new(|| ()));
+    }
+    Ok(())
+}
+
 /// `CONFIG SET`: all of the changes or none.
 pub fn set(
     args: Args<'_>,
-    session: &Session,
+    editor: &Editor,
     node: &NodeState,
     reply: &mut ReplyWriter,
 ) -> Result<(), ReplyError> {
     if !args.len().is_multiple_of(2) {
         return Err(error::SYNTAX);
     }
-    let user = session.user_name().unwrap_or_default();
-    let client = session.client.address;
-    let prepared = prepare(args.from(2), node).and_then(|changes| {
+    let (user, client) = (editor.user.as_str(), editor.address);
+    let prepared = prepare(args.from(2), node).and_then(|mut changes| {
         let encryption = encrypt(&changes, node)?;
+        share_password(&mut changes, args, node)?;
         Ok((keep(changes, node)?, encryption))
     });
     let (changes, encryption) = prepared.map_err(|refused| {

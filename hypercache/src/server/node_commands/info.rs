@@ -10,6 +10,7 @@ pub use numbers::Memory;
 use std::cell::LazyCell;
 use std::fmt::Write;
 
+use crate::engine::Session;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::server::node_commands::NodeState;
@@ -63,6 +64,8 @@ type Lazy<'a, T> = LazyCell<T, Box<dyn FnOnce() -> T + 'a>>;
 /// What the sections tell of, read once, so that they agree with one another.
 struct Facts<'a> {
     node: &'a NodeState,
+    /// The client that asks.
+    session: &'a Session,
     /// Whether it is told by the cluster port.
     in_cluster: bool,
     counts: Lazy<'a, Counts>,
@@ -99,7 +102,7 @@ const SECTIONS: [Section; 14] = [
 
 /// `INFO`: the sections that are named, in any case and order; the default ones where none is. Unknown names are none.
 /// Clients that know clusters find one at the cluster port; for all others a node is as good as a single one.
-pub fn info(args: Args<'_>, in_cluster: bool, node: &NodeState, reply: &mut ReplyWriter) {
+pub fn info(args: Args<'_>, session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
     let named = args.from(1);
     let asked = |name: &str| named.iter().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
     let all = asked("all") || asked("everything");
@@ -109,7 +112,8 @@ pub fn info(args: Args<'_>, in_cluster: bool, node: &NodeState, reply: &mut Repl
         let counts = Counts::read(&node.telemetry, &node.clients, &node.registry);
         node.statistics.counts(if by_command { counts.with_commands(&node.telemetry) } else { counts })
     };
-    let facts = Facts { node, in_cluster, counts: LazyCell::new(Box::new(counts)) };
+    let facts =
+        Facts { node, session, in_cluster: session.redirected, counts: LazyCell::new(Box::new(counts)) };
     let mut page = Page { text: String::with_capacity(PAGE_BYTES) };
     for section in &SECTIONS {
         if all || (default && section.default) || asked(section.title) {

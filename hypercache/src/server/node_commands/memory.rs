@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use crate::allocator;
 use crate::command::ReplyError;
+use crate::engine::Session;
 use crate::resp::ReplyWriter;
 use crate::server::node_commands::NodeState;
 use crate::server::node_commands::info::Memory;
@@ -18,14 +19,15 @@ const MUCH_BYTES: u64 = 10 << 20;
 const CLIENT_BYTES: u64 = 200 << 10;
 
 /// `MEMORY STATS`: Redis's names; what there is not is left out or 0.
-pub fn stats(node: &NodeState, reply: &mut ReplyWriter) {
+pub fn stats(session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
     let memory = Memory::read();
     let used = memory.used();
     let peak = node.statistics.memory_peak(used);
     let dataset = node.registry.used_bytes().min(used);
     let clients = node.clients.pool().held_bytes() as u64;
-    let stores: Vec<_> = node.registry.all().filter(|store| store.census().keys > 0).collect();
-    let keys: usize = stores.iter().map(|store| store.census().keys).sum();
+    let mut stores = node.visible_stores(session);
+    stores.retain(|store| store.census().keys > 0);
+    let keys: usize = node.registry.all().map(|store| store.census().keys).sum();
     let scripts = node.scripting.census();
     let backlog = node.durability.replication().map_or(0, |replication| replication.entries().1);
     let percent = |part: u64, whole: u64| if whole == 0 { 0.0 } else { 100.0 * part as f64 / whole as f64 };

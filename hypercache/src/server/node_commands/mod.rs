@@ -61,7 +61,10 @@ use crate::security::Authenticator;
 use crate::server::node_commands::statistics::Counts;
 use crate::server::pubsub;
 use crate::server::seating::Seating;
+use crate::server::shared_state;
+use crate::server::shared_state::Editor;
 use crate::store::Registry;
+use crate::store::Store;
 use crate::store::prediction;
 use crate::store::traffic;
 use crate::telemetry::Telemetry;
@@ -176,6 +179,11 @@ impl NodeState {
         self.scripting.keep_functions_by(Box::new(keep)).map_err(|error| told(error.to_string()))
     }
 
+    /// The stores whose keys and figures the user of a session may see.
+    pub fn visible_stores(&self, session: &Session) -> Vec<&Store> {
+        self.registry.all().filter(|store| self.authenticator.may_see(session.user.as_ref(), store)).collect()
+    }
+
     /// How many clients wait for keys or replicas.
     pub fn blocked_clients(&self) -> usize {
         let waits = |client: &Arc<Client>| client.parked().is_some_and(|parked| parked.waits_for_replicas());
@@ -199,6 +207,7 @@ pub fn run(
 ) -> Result<Execution, ReplyError> {
     let (args, mut flow) = (call.args, Flow::Continue);
     match command {
+        _ if shared_state::is_edit(call, node) => flow = shared_state::run(call, session, node, reply)?,
         NodeCommand::Acl(command) => flow = acl::run(command, args, session, node, reply)?,
         NodeCommand::ClientKill => flow = client::kill(args, session, node, reply)?,
         NodeCommand::ClientList => client::list(args, node, reply)?,
@@ -221,7 +230,7 @@ pub fn run(
         NodeCommand::ConfigHelp => config::help(reply),
         NodeCommand::ConfigResetStat => config::reset_stat(node, reply),
         NodeCommand::ConfigRewrite => config::rewrite(node)?,
-        NodeCommand::ConfigSet => config::set(args, session, node, reply)?,
+        NodeCommand::ConfigSet => config::set(args, &Editor::of(session), node, reply)?,
         NodeCommand::DebugError => debug::error(args, reply),
         NodeCommand::DebugLoadAof => debug::load_aof(node, reply)?,
         NodeCommand::DebugLog => debug::log(args, reply),
@@ -232,7 +241,7 @@ pub fn run(
         NodeCommand::DebugSleep => debug::sleep(args, reply)?,
         NodeCommand::Help(container) => help::write(container, reply),
         NodeCommand::HotKeys(command) => hot_keys::run(command, args, node, reply)?,
-        NodeCommand::Info => info::info(args, session.redirected, node, reply),
+        NodeCommand::Info => info::info(args, session, node, reply),
         NodeCommand::LatencyDoctor => latency::doctor(node, reply),
         NodeCommand::LatencyGraph => latency::graph(args, node, reply)?,
         NodeCommand::LatencyHistogram => latency::histogram(args, node, reply),
@@ -243,7 +252,7 @@ pub fn run(
         NodeCommand::MemoryDoctor => memory::doctor(node, reply),
         NodeCommand::MemoryMallocStats => memory::malloc_stats(reply),
         NodeCommand::MemoryPurge => memory::purge(reply)?,
-        NodeCommand::MemoryStats => memory::stats(node, reply),
+        NodeCommand::MemoryStats => memory::stats(session, node, reply),
         NodeCommand::Module(command) => modules::run(command, reply)?,
         NodeCommand::Persistence(command) => flow = persistence::run(command, call, session, node, reply)?,
         NodeCommand::Publish => pubsub::publish(Topic::Channel, args, session, &node.broker, reply),

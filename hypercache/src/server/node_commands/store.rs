@@ -63,7 +63,7 @@ pub fn run(
     }
     match command {
         StoreCommand::Help => help::write("STORE", reply),
-        StoreCommand::List => list(node, reply),
+        StoreCommand::List => list(session, node, reply),
         StoreCommand::Info => {
             let store = node.registry.find(&args[2]).ok_or(error::UNKNOWN_STORE)?;
             describe(store, &node.telemetry.meters().totals(), reply);
@@ -269,8 +269,8 @@ fn rule(option: &[u8], value: &str) -> Option<Result<StoreChange, String>> {
     Some(StoreChange::from_word(key, &lower()))
 }
 
-fn list(node: &NodeState, reply: &mut ReplyWriter) {
-    let stores: Vec<&Store> = node.registry.all().collect();
+fn list(session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
+    let stores = node.visible_stores(session);
     let totals = node.telemetry.meters().totals();
     reply.array(stores.len());
     stores.into_iter().for_each(|store| describe(store, &totals, reply));

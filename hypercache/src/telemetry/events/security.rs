@@ -53,6 +53,19 @@ events! {
         scene: &'static str as "hypercache.acl.context",
     };
 
+    /// A client ran FLUSHALL or FLUSHDB. In a cluster, the client's node and every leader log it.
+    INFO Audit ["database"] ["deletion"] success "keys.flushed" "all keys deleted"
+    KeysFlushed<'a> {
+        /// FLUSHALL or FLUSHDB.
+        command: &'a str as "db.operation.name",
+        /// The store's index, for FLUSHDB.
+        database: Option<&'a str> as "hypercache.store",
+        /// By whom.
+        user: &'a str as "user.name",
+        /// From where.
+        client: SocketAddr as "client.address",
+    };
+
     /// A user was made or changed.
     INFO Audit ["iam"] ["change"] success "user.changed" "user created or changed"
     UserChanged<'a> {
@@ -86,6 +99,29 @@ events! {
         user: &'a str as "user.name",
         /// From where.
         client: SocketAddr as "client.address",
+    };
+
+    /// A cluster node's configuration or ACL file defines a user that the cluster has with other rules, or has deleted.
+    WARN Node ["iam"] ["info"] failure "user.not_adopted" "ignored this node's definition of a user; the cluster's applies"
+    UserNotAdopted<'a> {
+        /// Which user.
+        target: &'a str as "user.target.name",
+    };
+
+    /// A node brought a function library that conflicts with the cluster's, was deleted there, or exceeds the size limit.
+    WARN Node ["database"] ["info"] failure "library.not_adopted" "set aside this node's version of a function library"
+    LibraryNotAdopted<'a> {
+        /// Which library.
+        library: &'a str as "hypercache.script.name",
+        /// The file with all libraries that the node had, as a payload for FUNCTION RESTORE.
+        path: &'a str as "file.path",
+    };
+
+    /// A node cannot apply the cluster's users or function libraries, or add its own to them.
+    ERROR Node ["configuration"] ["error"] failure "metadata.not_applied" "failed to synchronize users or function libraries with the cluster"
+    SharedStateFailed<'a> {
+        /// What went wrong.
+        message: &'a str as "error.message",
     };
 
     /// The file of users could not be read or written; the users are as before.

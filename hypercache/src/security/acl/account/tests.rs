@@ -69,3 +69,16 @@ fn errors_are_those_of_redis_and_show_no_password() {
         assert_eq!(account(rules).unwrap_err(), wanted, "{rules:?}");
     }
 }
+
+#[test]
+fn an_encoded_account_decodes_to_the_same_rules() {
+    for rules in [
+        &[][..],
+        &["on", ">secret", "~*", "&*", "+@all", "-flushall", "db=0,pages"],
+        &["nopass", "%R~*", "%W~*", "~a", "~", "+select|0", "resetdbs"],
+        &["(~a) &b) +get)", "(allchannels %R~(x +@read)"],
+    ] {
+        let account = account(rules).unwrap();
+        assert_eq!(Account::decode(&account.encode()), Ok(account), "{rules:?}");
+    }
+}

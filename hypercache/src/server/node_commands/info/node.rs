@@ -117,7 +117,7 @@ pub fn cluster(facts: &Facts<'_>, page: &mut Page) {
 
 /// `# Keyspace`: stores by index, those without keys left out.
 pub fn keyspace(facts: &Facts<'_>, page: &mut Page) {
-    for store in facts.node.registry.all() {
+    for store in facts.node.visible_stores(facts.session) {
         let census = facts.node.registry.own_census(store);
         if census.keys > 0 {
             let value =
@@ -129,7 +129,7 @@ pub fn keyspace(facts: &Facts<'_>, page: &mut Page) {
 
 /// `# Stores`
 pub fn stores(facts: &Facts<'_>, page: &mut Page) {
-    for store in facts.node.registry.all() {
+    for store in facts.node.visible_stores(facts.session) {
         page.line(&format!("store{}", store.index()), described(store));
         if let Some(filter) = store.keyspace().filter_standing() {
             page.line(&format!("filter{}", store.index()), described_filter(&filter));

@@ -1,0 +1,73 @@
+//! Bytes in the cluster metadata that the state machine does not interpret.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use serde::Deserialize;
+use serde::Deserializer;
+use serde::Serialize;
+use serde::Serializer;
+use serde::de::Error;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// A user's rules or a library's source. Clones share the bytes.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Definition(Arc<[u8]>);
+
+/// The JSON form: plain text where escaping at most doubles it.
+#[derive(Serialize, Deserialize)]
+enum Encoded<'a> {
+    Text(Cow<'a, str>),
+    Base64(String),
+}
+
+impl Definition {
+    /// A hash by which a change is detected.
+    pub fn digest(&self) -> u64 {
+        xxh3_64(&self.0)
+    }
+}
+
+impl From<&[u8]> for Definition {
+    fn from(bytes: &[u8]) -> Self {
+        Self(bytes.into())
+    }
+}
+
+impl Deref for Definition {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+/// Shows only the length, because rules contain password hashes.
+impl fmt::Debug for Definition {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "({} bytes)", self.0.len())
+    }
+}
+
+impl Serialize for Definition {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let is_plain = |text: &&str| text.bytes().all(|byte| byte >= b' ' || b"\t\n\r".contains(&byte));
+        match std::str::from_utf8(&self.0).ok().filter(is_plain) {
+            Some(text) => Encoded::Text(text.into()).serialize(serializer),
+            None => Encoded::Base64(BASE64_STANDARD.encode(&self.0)).serialize(serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Definition {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(match Encoded::deserialize(deserializer)? {
+            Encoded::Text(text) => text.as_bytes().into(),
+            Encoded::Base64(text) => Self(BASE64_STANDARD.decode(text).map_err(D::Error::custom)?.into()),
+        })
+    }
+}

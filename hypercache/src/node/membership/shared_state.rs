@@ -1,0 +1,221 @@
+//! Keeps a node's users and function libraries as the cluster metadata has them.
+
+mod libraries;
+mod users;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use crate::cluster::Cluster;
+use crate::cluster::agreement::Agreement;
+use crate::cluster::agreement::Change;
+use crate::cluster::agreement::Refused;
+use crate::cluster::agreement::shared::Kind;
+use crate::cluster::agreement::shared::Table;
+use crate::cluster::features;
+use crate::cluster::meta::ProposeError;
+use crate::persistence::disk::RealDisk;
+use crate::persistence::manifest;
+use crate::server::node_commands::NodeState;
+use crate::server::shared_state::PROPOSAL_TIMEOUT;
+use crate::server::shared_state::adoption::Adoption;
+use crate::server::shared_state::progress;
+use crate::telemetry::Event;
+use crate::telemetry::events::security::SharedStateFailed;
+
+/// The time between two attempts at a step that failed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between two checks whether the feature level has been raised.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The directory of the Raft files, which also has what is only valid together with them.
+const DIRECTORY: &str = "cluster";
+
+/// What differs between users and libraries. The methods may block.
+trait Replica: Send + Sync + 'static {
+    /// The table that it follows.
+    const KIND: Kind;
+    /// Uses the node's own definitions, because the cluster has a node of an older build.
+    fn stay_local(&self, _: &NodeState) {}
+    /// What the node adds to the table at its start, or when the upgrade completes.
+    fn adopt(&self, state: &NodeState, table: &Table) -> Result<Adoption, String>;
+    /// Called once the adoption is committed, with the names that were not adopted.
+    fn adopted(&self, state: &NodeState, ignored: &[String]) -> Result<(), String>;
+    /// Makes the node match `table`.
+    fn apply(&self, state: &NodeState, table: &Table, previous: Option<&Table>) -> Result<(), String>;
+    /// Writes what was applied to the data directory.
+    fn persist(&self, state: &NodeState, table: &Table) -> Result<(), String>;
+}
+
+/// Holds requests until the node has caught up, and follows the metadata from then on.
+pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
+    let users = users::Users::open(state);
+    let (state, cluster) = (Arc::clone(state), Arc::clone(cluster));
+    tokio::spawn(async move {
+        catch_up(&cluster).await;
+        tokio::spawn(Follower::new(&state, &cluster, users).run());
+        // The view has a map only after the node has loaded its data, and with that its libraries.
+        cluster.view().newer_than(0).await;
+        Follower::new(&state, &cluster, libraries::Libraries).run().await;
+    });
+}
+
+/// Waits until the node has applied the users and libraries of `agreement`, but not for long.
+pub async fn applied(state: &NodeState, agreement: &Agreement) {
+    for kind in [Kind::Users, Kind::Libraries] {
+        let (mut progress, wanted) =
+            (progress(state, kind).subscribe(), agreement.shared.table(kind).revision);
+        drop(tokio::time::timeout(PROPOSAL_TIMEOUT, progress.wait_for(|now| now.revision >= wanted)).await);
+    }
+}
+
+/// Waits until the local metadata has everything that was committed before this call.
+async fn catch_up(cluster: &Cluster) {
+    let mut agreed = cluster.agreed();
+    drop(agreed.wait_for(|agreement| agreement.map.has_formed()).await);
+    // A read barrier: every build understands this entry, and it changes nothing.
+    let version = loop {
+        match cluster.decide(Change::Govern { term: 0 }, PROPOSAL_TIMEOUT).await {
+            Ok(version) => break version,
+            // A refusal returns only after this node has applied the entry.
+            Err(ProposeError::Refused(_)) => break 0,
+            Err(ProposeError::NoLeader) => {}
+        }
+    };
+    drop(agreed.wait_for(|agreement| agreement.version >= version).await);
+    let deadline = Instant::now() + PROPOSAL_TIMEOUT;
+    while is_about_to_share(cluster) && Instant::now() < deadline {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Whether all members support shared state, but the Raft leader has yet to raise the feature level.
+fn is_about_to_share(cluster: &Cluster) -> bool {
+    let status = cluster.status();
+    let supports =
+        |id| status.sighted.get(id).is_some_and(|node| node.feature_level >= features::SHARED_STATE);
+    !is_shared(&status.agreement) && status.agreement.map.members.keys().all(supports)
+}
+
+fn is_shared(agreement: &Agreement) -> bool {
+    agreement.feature_level >= features::SHARED_STATE
+}
+
+struct Follower<R> {
+    state: Arc<NodeState>,
+    cluster: Arc<Cluster>,
+    replica: Arc<R>,
+    /// The last failure that was logged.
+    logged: String,
+}
+
+impl<R: Replica> Follower<R> {
+    fn new(state: &Arc<NodeState>, cluster: &Arc<Cluster>, replica: R) -> Self {
+        let (state, cluster) = (Arc::clone(state), Arc::clone(cluster));
+        Self { state, cluster, replica: Arc::new(replica), logged: String::new() }
+    }
+
+    async fn run(mut self) {
+        let (state, mut agreed) = (Arc::clone(&self.state), self.cluster.agreed());
+        let (catch_up, progress) = (state.authenticator.catch_up(), progress(&state, R::KIND));
+        if !is_shared(&agreed.borrow()) {
+            self.replica.stay_local(&state);
+            catch_up.end(progress);
+            if agreed.wait_for(|agreement| is_shared(agreement)).await.is_err() {
+                return;
+            }
+        }
+        while let Err(message) = self.adopt().await {
+            self.failed(message, self.table().revision).await;
+        }
+        let mut previous: Option<Arc<Table>> = None;
+        loop {
+            let table = self.table();
+            let (wanted, before, revision) = (Arc::clone(&table), previous.clone(), table.revision);
+            let applied =
+                self.blocking(move |replica, state| replica.apply(state, &wanted, before.as_deref()));
+            if let Err(message) = applied.await {
+                self.failed(message, revision).await;
+                continue;
+            }
+            previous = Some(Arc::clone(&table));
+            let persisted = self.blocking(move |replica, state| replica.persist(state, &table)).await;
+            progress.send_modify(|progress| (progress.is_shared, progress.revision) = (true, revision));
+            catch_up.end(progress);
+            if let Err(message) = persisted {
+                self.failed(message, revision).await;
+                continue;
+            }
+            self.logged.clear();
+            if agreed
+                .wait_for(|agreement| agreement.shared.table(R::KIND).revision != revision)
+                .await
+                .is_err()
+            {
+                return;
+            }
+        }
+    }
+
+    /// Commits what this node adds to the table.
+    async fn adopt(&self) -> Result<(), String> {
+        'attempt: loop {
+            let table = self.table();
+            let current = Arc::clone(&table);
+            let Adoption { edit, ignored } =
+                self.blocking(move |replica, state| replica.adopt(state, &current)).await?;
+            let is_recorded =
+                edit.source.as_ref().is_none_or(|(node, own)| table.sources.get(node) == Some(own));
+            if !(is_recorded && edit.put.is_empty() && edit.remove.is_empty()) {
+                let changes = edit.into_changes(R::KIND, &table, rand::random());
+                for change in changes.map_err(|refused| refused.to_string())? {
+                    match self.cluster.settle(change, PROPOSAL_TIMEOUT).await {
+                        Ok(_) => {}
+                        Err(ProposeError::Refused(Refused::Superseded) | ProposeError::NoLeader) => {
+                            continue 'attempt;
+                        }
+                        Err(error) => return Err(error.to_string()),
+                    }
+                }
+            }
+            return self.blocking(move |replica, state| replica.adopted(state, &ignored)).await;
+        }
+    }
+
+    fn table(&self) -> Arc<Table> {
+        Arc::clone(self.cluster.agreed().borrow().shared.table(R::KIND))
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&R, &NodeState) -> Result<T, String> + Send + 'static,
+    ) -> Result<T, String> {
+        let (replica, state) = (Arc::clone(&self.replica), Arc::clone(&self.state));
+        let done = tokio::task::spawn_blocking(move || state.telemetry.scope(|| work(&replica, &state)));
+        // The panic hook has logged a panic; the step is retried like any other failure.
+        done.await.unwrap_or_else(|error| Err(error.to_string()))
+    }
+
+    /// Logs a failure once, lets those go on that wait for `revision`, and pauses.
+    async fn failed(&mut self, message: String, revision: u64) {
+        if self.logged != message {
+            let subject = if R::KIND == Kind::Users { "users" } else { "function libraries" };
+            SharedStateFailed { message: &format!("{subject}: {message}") }.emit();
+            self.logged = message;
+        }
+        progress(&self.state, R::KIND).send_modify(|progress| progress.revision = revision);
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+fn directory(state: &NodeState) -> PathBuf {
+    state.config.node.data_dir.join(DIRECTORY)
+}
+
+/// Replaces a file next to the Raft files atomically.
+fn write(state: &NodeState, name: &str, bytes: &[u8]) -> Result<(), String> {
+    let directory = directory(state);
+    manifest::replace(&RealDisk, &directory, name, bytes)
+        .map_err(|error| format!("{}: {error}", directory.join(name).display()))
+}

@@ -1,0 +1,96 @@
+//! Checks commands that other nodes forward against the rules that their user has on this node.
+//!
+//! The client's node has checked them too, but it cannot see what a script calls, and its users may be out of date.
+
+use std::sync::Arc;
+
+use crate::command::ReplyError;
+use crate::command::spec::Run;
+use crate::engine::Call;
+use crate::engine::Execution;
+use crate::engine::Executor;
+use crate::engine::Flow;
+use crate::engine::Session;
+use crate::engine::identity::Identity;
+use crate::engine::identity::Standing;
+use crate::resp::ReplyWriter;
+use crate::security::Authenticator;
+use crate::security::acl::log::Scene;
+use crate::telemetry::Event;
+use crate::telemetry::events::security::CommandDenied;
+
+/// The identity of a remote session. `unrestricted` is what the client's node says about the user.
+pub fn identify(authenticator: &Authenticator, name: &str, unrestricted: bool) -> Option<Arc<Identity>> {
+    if name.is_empty() {
+        return None;
+    }
+    let known = authenticator.users().find(name.as_bytes()).map(|user| Arc::clone(&user.identity));
+    Some(match known {
+        Some(known) if unrestricted || !known.is_unrestricted() => known,
+        // The user has limits that this node does not know.
+        Some(_) => Arc::new(Identity::new(name)),
+        None => {
+            let unknown = Identity::new(name);
+            unknown.set_standing(Standing::Gone);
+            Arc::new(unknown)
+        }
+    })
+}
+
+/// Checks forwarded commands before they reach `inner`.
+pub struct Forwarded<E> {
+    inner: E,
+    authenticator: Arc<Authenticator>,
+}
+
+impl<E> Forwarded<E> {
+    /// Guards `inner`.
+    pub fn new(inner: E, authenticator: Arc<Authenticator>) -> Self {
+        Self { inner, authenticator }
+    }
+
+    #[cold]
+    fn check(&self, call: &Call<'_>, session: &mut Session) -> Result<(), ReplyError> {
+        if let Some(identity) = session.user.clone() {
+            let here = self.authenticator.users().find(identity.name().as_bytes());
+            let Some(here) = here else { return Err(refuse(call, session, "does not exist")) };
+            let is_script = matches!(call.command.spec.run, Run::Script(command) if command.is_call());
+            if identity.is_gone() {
+                // The session began before this node had caught up.
+                session.set_user(Some(Arc::clone(&here.identity)));
+            } else if is_script && here.identity.is_unrestricted() && !identity.is_unrestricted() {
+                return Err(refuse(call, session, "has different rules"));
+            }
+        }
+        let scene = if session.transaction.is_some() { Scene::Multi } else { Scene::TopLevel };
+        let checked = self.authenticator.check(call, session, scene);
+        checked.map_err(|(denied, user)| denied.reply(&user, call.command))
+    }
+}
+
+fn refuse(call: &Call<'_>, session: &Session, problem: &str) -> ReplyError {
+    let (user, client) = (session.user_name().unwrap_or_default(), &session.client);
+    let (command, scene) = (&call.command.name, Scene::TopLevel.word());
+    CommandDenied { client: client.address, client_id: client.id, user, command, reason: "command", scene }
+        .emit();
+    let text = format!("User {user} {problem} on the node that this command was forwarded to");
+    ReplyError { prefix: "NOPERM", text: text.into() }
+}
+
+impl<E: Executor> Executor for Forwarded<E> {
+    fn execute(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        if !self.authenticator.catch_up().is_done_for(call.command) {
+            // The client's node sends the command again.
+            return Ok(Execution { flow: Flow::Hold, ..Execution::default() });
+        }
+        if !session.user.as_ref().is_some_and(|user| user.is_unrestricted()) {
+            self.check(call, session).inspect_err(|_| session.spoil_transaction())?;
+        }
+        self.inner.execute(call, session, reply)
+    }
+}

@@ -1,0 +1,192 @@
+//! Turns `ACL` commands into edits of the cluster's users, and that table into this node's users.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::cluster::agreement::shared::Definition;
+use crate::cluster::agreement::shared::Definitions;
+use crate::cluster::agreement::shared::Digests;
+use crate::cluster::agreement::shared::Edit;
+use crate::cluster::agreement::shared::Kind;
+use crate::cluster::agreement::shared::Table;
+use crate::command::ReplyError;
+use crate::command::spec::AclCommand;
+use crate::engine::client::Client;
+use crate::engine::client::Cut;
+use crate::resp::Args;
+use crate::resp::ReplyWriter;
+use crate::security::acl::Account;
+use crate::security::acl::users::Everyone;
+use crate::security::acl::users::Update;
+use crate::security::authenticator::DEFAULT_USER;
+use crate::server::node_commands::NodeState;
+use crate::server::node_commands::acl;
+use crate::server::node_commands::acl::revoked;
+use crate::server::shared_state::Editor;
+use crate::server::shared_state::adoption::digests;
+use crate::server::shared_state::commit;
+use crate::telemetry::Event;
+use crate::telemetry::events::security::SharedStateFailed;
+use crate::telemetry::events::security::UserChanged;
+use crate::telemetry::events::security::UserDeleted;
+use crate::telemetry::events::security::UsersLoaded;
+
+/// The definitions of users. A default user that is as on a node without configuration has none.
+fn definitions<'a>(accounts: impl Iterator<Item = (&'a str, &'a Account)>) -> Definitions {
+    let built_in = Account::unrestricted().encode();
+    let encoded = accounts.map(|(name, account)| (name, account.encode()));
+    let defined = encoded.filter(|(name, rules)| *name != DEFAULT_USER || *rules != built_in);
+    defined.map(|(name, rules)| (name.to_owned(), rules.as_slice().into())).collect()
+}
+
+/// The definitions of a node's users.
+pub fn definitions_of(everyone: &Everyone) -> Definitions {
+    definitions(everyone.iter().map(|(name, user)| (&**name, &user.account)))
+}
+
+/// `ACL SETUSER`, `DELUSER`, `LOAD` or `SAVE`.
+pub(super) fn edit(
+    command: AclCommand,
+    args: Args<'_>,
+    editor: &Editor,
+    node: &NodeState,
+    reply: &mut ReplyWriter,
+) -> Result<(), ReplyError> {
+    let (user, client) = (editor.user.as_str(), editor.address);
+    match command {
+        AclCommand::SetUser => {
+            let target = acl::user_name(&args[2])?;
+            let created = set(node, target, &args.from(3).iter().collect::<Vec<_>>())?;
+            UserChanged { target, created, user, client }.emit();
+        }
+        AclCommand::DelUser => {
+            let deleted = delete(node, acl::deletable(args)?)?;
+            deleted.iter().for_each(|target| UserDeleted { target, user, client }.emit());
+            reply.count(deleted.len());
+            return Ok(());
+        }
+        AclCommand::Load => UsersLoaded { count: load(node, editor)?, user, client }.emit(),
+        _ => save(node, editor)?,
+    }
+    reply.ok();
+    Ok(())
+}
+
+/// Applies rules to a user. Returns whether that created it.
+pub fn set(node: &NodeState, name: &str, rules: &[&[u8]]) -> Result<bool, ReplyError> {
+    let all_channels = node.authenticator.users().all_channels();
+    commit(node, Kind::Users, |table| {
+        let before = match table.get(name) {
+            Some(definition) => Some(decode(name, definition)),
+            None => (name == DEFAULT_USER).then(Account::unrestricted),
+        };
+        let created = before.is_none();
+        let mut account = before.unwrap_or_else(|| Account::new(all_channels));
+        account.apply_all(rules, all_channels).map_err(|error| ReplyError::text(error.text()))?;
+        let put = [(name.to_owned(), account.encode().as_slice().into())].into();
+        Ok((Edit { put, ..Edit::default() }, created))
+    })
+}
+
+fn delete(node: &NodeState, names: Args<'_>) -> Result<BTreeSet<String>, ReplyError> {
+    commit(node, Kind::Users, |table| {
+        let names = names.iter().filter_map(|name| std::str::from_utf8(name).ok());
+        let remove: BTreeSet<String> =
+            names.filter(|name| table.get(name).is_some()).map(str::to_owned).collect();
+        Ok((Edit { remove: remove.clone(), ..Edit::default() }, remove))
+    })
+}
+
+/// Replaces all users by those of this node's file. Returns their number.
+fn load(node: &NodeState, editor: &Editor) -> Result<usize, ReplyError> {
+    let put = read_file(node, editor, node.authenticator.users().all_channels())?;
+    let source = Some(source(node, editor)?);
+    commit(node, Kind::Users, |table| {
+        let remove = table.entries.keys().cloned().collect();
+        Ok((Edit { remove, put: put.clone(), source: source.clone() }, ()))
+    })?;
+    Ok(put.len() + usize::from(!put.contains_key(DEFAULT_USER)))
+}
+
+/// Writes this node's file and records its content, so that the next start does not take it for an operator's change.
+fn save(node: &NodeState, editor: &Editor) -> Result<(), ReplyError> {
+    // Without a quorum the content could not be recorded, so the file must stay as it is.
+    if node.authenticator.file().is_some() {
+        commit(node, Kind::Users, |_| Ok((Edit::default(), ())))?;
+    }
+    acl::write_file(editor, node)?;
+    let source = Some(source(node, editor)?);
+    commit(node, Kind::Users, |_| Ok((Edit { source: source.clone(), ..Edit::default() }, ())))
+}
+
+/// What this node would find in its configuration and ACL file if it restarted now.
+fn source(node: &NodeState, editor: &Editor) -> Result<(String, Digests), ReplyError> {
+    Ok((node.config.node.id.clone(), digests(&read_file(node, editor, false)?)))
+}
+
+fn read_file(node: &NodeState, editor: &Editor, all_channels: bool) -> Result<Definitions, ReplyError> {
+    let accounts = acl::with_file(editor, node, || node.authenticator.read_file(all_channels))?;
+    Ok(definitions(accounts.iter().map(|(name, account)| (name.as_str(), account))))
+}
+
+/// Rules that this build cannot parse give a disabled user without permissions.
+fn decode(name: &str, definition: &Definition) -> Account {
+    Account::decode(definition).unwrap_or_else(|error| {
+        SharedStateFailed { message: &format!("user {name} is disabled on this node: {}", error.text()) }
+            .emit();
+        Account::new(false)
+    })
+}
+
+/// Makes this node's users match `wanted`, and treats their connections as the same change on a standalone node does.
+/// `recreated` says whether a user was deleted since this node last saw it.
+pub fn apply(node: &NodeState, wanted: &Definitions, recreated: impl Fn(&str) -> bool) {
+    let (users, catch_up) = (node.authenticator.users(), node.authenticator.catch_up());
+    let (present, is_provisional) = (users.everyone(), catch_up.users.borrow().is_behind);
+    let mut wanted = wanted.clone();
+    wanted
+        .entry(DEFAULT_USER.to_owned())
+        .or_insert_with(|| Account::unrestricted().encode().as_slice().into());
+    let mut gone: BTreeSet<Arc<str>> =
+        present.keys().filter(|name| !wanted.contains_key(&***name)).cloned().collect();
+    let mut updates = Vec::new();
+    for (name, definition) in &wanted {
+        let before = present.get(name.as_str()).map(|user| &user.account);
+        let is_recreated = name != DEFAULT_USER && recreated(name);
+        if is_recreated {
+            gone.insert(name.as_str().into());
+        } else if before.is_some_and(|before| before.encode() == **definition) {
+            continue;
+        }
+        let account = decode(name, definition);
+        // A login from before the node had caught up counts only if it would succeed now.
+        let logs_out = is_provisional && before.is_some_and(|before| !account.admits_clients_of(before));
+        updates.push(Update { name: name.clone(), account, logs_out: is_recreated || logs_out });
+    }
+    let changes = users.update(updates, &gone);
+    let mut closing: Vec<Arc<Client>> = Vec::new();
+    if !gone.is_empty() {
+        let is_gone = |client: &Arc<Client>| client.user().is_some_and(|user| gone.contains(&user));
+        closing.extend(node.clients.all().into_iter().filter(is_gone));
+    }
+    for changed in changes {
+        let (Some(before), after) = (changed.before, changed.after) else { continue };
+        revoked::end_waiting(&after, &node.clients, &node.registry);
+        closing.extend(revoked::subscribers(
+            after.identity.name(),
+            &before.account,
+            &after.account,
+            &node.broker,
+        ));
+    }
+    closing.sort_by_key(|client| client.id);
+    closing.dedup_by_key(|client| client.id);
+    for client in closing.iter().filter(|client| !catch_up.editors.lock().remove(&client.id)) {
+        client.cut(Cut::Killed);
+    }
+}
+
+/// The definitions in a table.
+pub fn definitions_in(table: &Table) -> Definitions {
+    table.entries.iter().map(|(name, entry)| (name.clone(), entry.definition.clone())).collect()
+}
