@@ -74,6 +74,8 @@ pub struct CatchUp {
     is_behind: AtomicBool,
     /// The end of the wait after the start, and whether the node has had the cluster's users before.
     start: OnceLock<(Instant, bool)>,
+    /// Whether the node knows that the cluster has formed, and so may have other passwords than its configuration.
+    cluster_exists: AtomicBool,
     /// The state of the users.
     pub users: watch::Sender<Progress>,
     /// The state of the libraries.
@@ -92,6 +94,11 @@ impl CatchUp {
             progress.send_modify(|progress| progress.is_behind = true);
         }
         self.is_behind.store(true, Release);
+    }
+
+    /// Stops accepting logins by the node's own configuration.
+    pub fn note_cluster_exists(&self) {
+        self.cluster_exists.store(true, Release);
     }
 
     /// Lets the requests through that wait for `progress`, which is `users` or `libraries`.
@@ -140,8 +147,9 @@ impl CatchUp {
             _ => false,
         };
         let is_listed = |listed: &&str| *listed == name || name.split('|').next() == Some(*listed);
-        // A node that has never had the cluster's users can only go by its configuration.
-        let is_allowed = if logs_in { !has_had_users } else { DIAGNOSTICS.iter().any(is_listed) };
+        // A node that waits for a cluster to form can only go by its configuration.
+        let is_first = !has_had_users && !self.cluster_exists.load(Acquire);
+        let is_allowed = if logs_in { is_first } else { DIAGNOSTICS.iter().any(is_listed) };
         if is_allowed && (Instant::now() >= grace || !logs_in && !has_had_users) {
             return Ok(true);
         }

@@ -94,3 +94,44 @@ impl<E: Executor> Executor for Forwarded<E> {
         self.inner.execute(call, session, reply)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+    use std::time::Instant;
+
+    use super::*;
+    use crate::command::table::table;
+    use crate::engine::client::Client;
+    use crate::engine::session::Door;
+    use crate::resp::OwnedArgs;
+
+    #[test]
+    fn a_user_that_differs_between_nodes_gets_the_stricter_rules() {
+        let authenticator = Arc::new(Authenticator::default());
+        authenticator.users().change("app", &[b"on", b"+@all", b"~app:*"]).unwrap();
+        authenticator.users().change("admin", &[b"on", b"+@all", b"~*", b"&*"]).unwrap();
+        let (forwarded, here) =
+            (Forwarded::new((), Arc::clone(&authenticator)), SocketAddr::from(([127, 0, 0, 1], 1)));
+        for (user, unrestricted, line, refusal) in [
+            ("app", false, "GET app:1", None),
+            ("app", true, "GET other", Some("No permissions to access a key")),
+            ("admin", true, "EVAL x 0", None),
+            ("admin", false, "GET other", None),
+            ("admin", false, "EVAL x 0", Some("has different rules")),
+            ("stranger", true, "GET other", Some("does not exist")),
+            ("stranger", false, "FCALL f 0", Some("does not exist")),
+        ] {
+            let identity = identify(&authenticator, user, unrestricted);
+            let mut session = Session::new(Arc::new(Client::new(1, here, here)), Door::Resp, identity, 1);
+            let args = OwnedArgs::new(line.split(' '));
+            let command = table().resolve(args.view());
+            let call = Call { command, args: args.view(), received: Instant::now(), position: 0 };
+            match (forwarded.check(&call, &mut session), refusal) {
+                (Ok(()), None) => {}
+                (Err(error), Some(refusal)) if error.text.contains(refusal) => {}
+                (found, _) => panic!("{user} {line}: {found:?}"),
+            }
+        }
+    }
+}

@@ -27,7 +27,7 @@ use crate::telemetry::events::security::SharedStateFailed;
 
 /// The time between two attempts at a step that failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// The time between two checks whether the feature level has been raised.
+/// The time between two checks of the cluster's status at the start.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The directory of the Raft files, which also has what is only valid together with them.
 const DIRECTORY: &str = "cluster";
@@ -53,6 +53,10 @@ pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
     let users = users::Users::open(state);
     let (state, cluster) = (Arc::clone(state), Arc::clone(cluster));
     tokio::spawn(async move {
+        while !has_found_cluster(&cluster) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        state.authenticator.catch_up().note_cluster_exists();
         catch_up(&cluster).await;
         tokio::spawn(Follower::new(&state, &cluster, users).run());
         // The view has a map only after the node has loaded its data, and with that its libraries.
@@ -68,6 +72,11 @@ pub async fn applied(state: &NodeState, agreement: &Agreement) {
             (progress(state, kind).subscribe(), agreement.shared.table(kind).revision);
         drop(tokio::time::timeout(PROPOSAL_TIMEOUT, progress.wait_for(|now| now.revision >= wanted)).await);
     }
+}
+
+fn has_found_cluster(cluster: &Cluster) -> bool {
+    let status = cluster.status();
+    status.agreement.map.has_formed() || status.sighted.values().any(|node| node.has_formed)
 }
 
 /// Waits until the local metadata has everything that was committed before this call.

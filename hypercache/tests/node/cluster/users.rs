@@ -307,6 +307,9 @@ fn configured_users_are_adopted_and_only_their_changes_apply_later() {
     assert_eq!(admin.text("CONFIG SET requirepass forgotten"), "OK");
     nodes.restart(2);
     nodes.start(3);
+    wait_for("the node has joined", || {
+        nodes.node(3).curl("/health/ready", &[]).contains("\"ok\"").then_some(())
+    });
     for index in [2, 3, 0] {
         nodes.assert_refused(index, "old one");
         nodes.assert_refused(index, "configured");
