@@ -2,13 +2,16 @@
 # Backs up running nodes into one verified archive, which restore-persistence.sh restores.
 #
 # An archive of one node has that node's files at its top level. An archive of several has them in data/<node>/, like one made by
-# `tar -czf backup.tar.gz data/`.
+# `tar -czf backup.tar.gz data/`. The files serve a restore into stopped nodes. Beside them is the archive of `hypercache backup`, which
+# serves a restore into any running cluster.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 # shellcheck source=scripts/data-archive.sh
 . "$root/scripts/data-archive.sh"
 # shellcheck source=scripts/require-docker.sh
 . "$root/scripts/require-docker.sh"
+# shellcheck source=scripts/cluster-archive.sh
+. "$root/scripts/cluster-archive.sh"
 
 usage() {
   cat <<'HELP'
@@ -18,21 +21,25 @@ Usage: backup-persistence.sh [--output FILE] [--url URL] [--data-dir DIR] [--use
 Backs up the running nodes and prints the name of the archive. It finds the nodes of
 docker-compose.yml, or else those on localhost ports 9080 to 9082. The nodes keep serving.
 
-  --output FILE         archive name, ending in .tar.zst or .tar.gz (default:
-                        hypercache-<time>.tar.zst, or .tar.gz if zstd is not installed)
-  --url URL             back up only the node at this HTTP address
+  --output FILE         archive name, ending in .hcb, .tar.zst or .tar.gz (default:
+                        hypercache-<time>.tar.zst, .tar.gz if zstd is not installed, or .hcb if
+                        persistence is disabled)
+  --url URL             use only the node at this HTTP address
   --data-dir DIR        that node's data directory as seen from here, if it is in a container
                         (--url then defaults to http://127.0.0.1:9080)
   --user NAME           user to authenticate as (default: default)
   --password-file FILE  file containing the password
 
-The archive contains every write to a persistent store that was acknowledged before the backup
-started. Stores with persistence disabled cannot be backed up. If one holds keys, the script fails;
-with --output or --url it prints a warning and backs up the other stores.
+A .hcb archive is made by `hypercache backup`. It has every store of the whole cluster, with every
+write that was acknowledged before the backup started, and is restored into running nodes.
 
-Run it on the nodes' machine, with read and write access to their data directories. It looks for the
-hypercache binary in $BINARY, PATH and target/. An existing archive is replaced only after the new
-one has been verified.
+A tar archive has that archive and also the data files of each node, so it can be restored into
+stopped nodes too. For this the script needs read and write access to the nodes' data directories.
+If `hypercache backup` cannot be used (an older node, or a user with restrictions), the tar archive
+has only the files, and the script fails if a store without persistence has keys.
+
+The script looks for the hypercache binary in $BINARY, PATH and target/. An existing archive is
+replaced only after the new one has been verified.
 HELP
 }
 
@@ -55,8 +62,8 @@ while [ $# -gt 0 ]; do
   esac
 done
 case $output in
-  '' | *.tar.zst | *.tar.gz) ;;
-  *) echo "backup-persistence.sh: --output must end in .tar.zst or .tar.gz" >&2; exit 2 ;;
+  '' | *.hcb | *.tar.zst | *.tar.gz) ;;
+  *) echo "backup-persistence.sh: --output must end in .hcb, .tar.zst or .tar.gz" >&2; exit 2 ;;
 esac
 require curl tar sha256sum
 # The archive is as confidential as the data.
@@ -64,9 +71,9 @@ umask 077
 
 # Per node: HTTP address, compose service (Docker only), the copy that the node made, and its name in the archive.
 urls=() services=() copies=() names=()
+# Per node: its stores that have keys but no persistence, and its cluster's ID or else its own address.
+memory_only=() groups=()
 stage='' partial='' hypercache=hypercache
-
-compose() { (cd "$root" && docker compose "$@"); }
 
 # Runs a command where a node's files are.
 on_node() { # index, command ...
@@ -109,32 +116,18 @@ require_ok() { # method, URL
 }
 member() { sed -n "s/.*\"$1\":\"\([^\"\\\\]*\)\".*/\1/p" <<<"$body"; }
 
-find_nodes() {
-  local service port
-  mapfile -t services < <(cd "$root" && running_docker_nodes)
-  for service in "${services[@]}"; do
-    urls+=("http://$(compose port "$service" 9080)")
-  done
-  [ ${#services[@]} -eq 0 ] || return 0
-  for port in 9080 9081 9082; do
-    if (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null; then urls+=("http://127.0.0.1:$port"); fi
-  done
-  [ ${#urls[@]} -gt 0 ] || fail "no node is running in Docker or on localhost ports 9080 to 9082; use --url for another address"
-}
-
-# Whether the node is clustered. Unless --url chose one node, its cluster must be healthy and entirely among the nodes found.
+# Whether the node is clustered. For the files of a whole cluster, it must be healthy and entirely among the nodes found.
 clustered=()
 check_clusters() {
   local index ids=() sizes=() found
   for index in "${!urls[@]}"; do
     # A user who may run SAVE but not INFO can still back up one node.
     if [ -n "$url" ]; then request GET "$url/api/cluster"; else require_ok GET "${urls[index]}/api/cluster"; fi
+    groups[index]=${urls[index]}
     [[ $body == *'"enabled":true'* ]] || continue
-    clustered[index]=true
-    if [ -n "$url" ]; then
-      echo "warning: $url is one node of a cluster, and the archive contains only its share of the keys" >&2
-      return 0
-    fi
+    clustered[index]=true groups[index]=$(member cluster)
+    # `hypercache backup` needs only a leader for each partition.
+    if [ -n "$url" ] || [[ $output == *.hcb ]]; then continue; fi
     [ "$(member state)" = ok ] || fail "the cluster is not healthy (see hypercache cluster status); no backup was made"
     ids[index]=$(member cluster) sizes[index]=$(grep -o '"standing":' <<<"$body" | wc -l)
   done
@@ -145,7 +138,8 @@ check_clusters() {
   done
 }
 
-check_memory_only_stores() { # URL
+# Prints the stores that have keys but no persistence, for a node too old to list them itself.
+find_memory_only_stores() { # URL
   local store stores keys
   request GET "$1/api/admin/persistence-stats"
   [ "$status" = 200 ] || { echo "warning: cannot check $1 for stores with persistence disabled (HTTP $status)" >&2; return 0; }
@@ -153,24 +147,28 @@ check_memory_only_stores() { # URL
   require_ok GET "$1/metrics"
   for store in $stores; do
     keys=$(awk -v store="store=\"$store\"" '/^hypercache_store_keys\{/ && /kind="all"/ && index($0, store) { print $NF }' <<<"$body")
-    [ "${keys:-0}" != 0 ] || continue
-    [ -n "$output$url" ] ||
-      fail "store $store on $1 has persistence disabled and holds $keys keys; enable persistence, or use --output to back up the other stores"
-    echo "warning: store $store on $1 has persistence disabled; its $keys keys are not in the backup" >&2
+    [ "${keys:-0}" = 0 ] || echo "$store"
   done
 }
 
 # Has a node make a copy of its data, and adds the cluster metadata to it.
 copy_node() { # index
   local name copy
-  require_ok POST "${urls[$1]}/api/admin/backup"
+  request POST "${urls[$1]}/api/admin/backup"
+  [ "$(member code)" != NOTHING_KEPT ] || fail "${urls[$1]} has persistence disabled, so it has no files; use an --output that ends in .hcb"
+  [ "$status" = 200 ] || fail "${urls[$1]}/api/admin/backup returned HTTP $status: $body"
   name=$(member name) copy=$(member folder)
   [[ $name =~ ^[0-9TZ]+-[0-9a-f]+$ ]] || fail "unexpected response from ${urls[$1]}: $body"
   [ -z "$data_dir" ] || copy=$data_dir/backups/$name
   if [ "${copy##*/}" != "$name" ] || ! on_node "$1" test -d "$copy"; then
-    fail "cannot access $copy; use --data-dir to give the node's data directory as seen from here"
+    fail "cannot access $copy; use --data-dir to give the node's data directory as seen from here, or an --output that ends in .hcb"
   fi
   copies[$1]=$copy names[$1]=$(basename "${copy%/backups/*}") started=${name%%-*}
+  if [[ $body == *'"omitted_stores":'* ]]; then
+    memory_only[$1]=$(sed 's/.*"omitted_stores":\[\([^]]*\)\].*/\1/; s/"//g; s/,/\n/g' <<<"$body")
+  else
+    memory_only[$1]=$(find_memory_only_stores "${urls[$1]}")
+  fi
   [ -n "${clustered[$1]:-}" ] || return 0
   # The Raft log before its snapshot: a snapshot may be ahead of the log, but not behind its start.
   # shellcheck disable=SC2016 # the inner shell expands it
@@ -212,15 +210,49 @@ stage_node() { # index
   else
     ln -s "$(realpath "${copies[$1]}")" "$directory"
   fi
+  add_cluster_archive "$1" "$directory"
+  [ -z "${memory_only[$1]}" ] || echo "${memory_only[$1]}" >"$directory/$MEMORY_ONLY"
   write_checksums "$directory"
 }
 
-if [ -n "$url" ]; then urls=("$url"); else find_nodes; fi
+# Runs `hypercache backup` once for each cluster and each standalone node.
+declare -A archived
+add_cluster_archive() { # index, directory
+  local group=group:${groups[$1]}
+  [ -z "${archived[$group]:-}" ] || return 0
+  request GET "${urls[$1]}/api/admin/inventory"
+  # 403: a user with restrictions. 404 and 409: an older node.
+  if [[ $status != 40[349] ]]; then
+    download_archive "$1" "$2/$CLUSTER_ARCHIVE" || fail "hypercache backup failed; no backup was made"
+    archived[$group]=true
+    return 0
+  fi
+  [ -z "${memory_only[$1]}" ] ||
+    fail "store ${memory_only[$1]//$'\n'/, } on ${urls[$1]} has keys but no persistence, and hypercache backup cannot be used (HTTP $status); enable persistence, upgrade the node or use an unrestricted user"
+  echo "warning: hypercache backup cannot be used on ${urls[$1]} (HTTP $status), so the archive has only the data files" >&2
+  [ -z "$url" ] || [ -z "${clustered[$1]:-}" ] ||
+    echo "warning: $url is one node of a cluster; back up the other nodes too" >&2
+}
+
+is_one_group() { [ "$(printf '%s\n' "${groups[@]}" | sort -u | wc -l)" -eq 1 ]; }
+
+if [ -n "$url" ]; then urls=("$url"); else find_nodes ''; fi
 source=docker
 [ ${#services[@]} -gt 0 ] || source=local hypercache=$(find_hypercache "$root")
+if [ -z "$output" ]; then
+  request GET "${urls[0]}/api/admin/persistence-stats"
+  [[ $body != *'"kept":false'* ]] || output=hypercache-$(date -u +%Y%m%dT%H%M%SZ).hcb
+fi
 check_clusters
+if [[ $output == *.hcb ]]; then
+  is_one_group || fail "the running nodes are not one cluster; back up each with --url"
+  partial=$output.partial
+  download_archive 0 "$partial" || fail "hypercache backup failed; no backup was made"
+  mv -f -- "$partial" "$output"
+  echo "$output"
+  exit 0
+fi
 copy_nodes
-for one in "${urls[@]}"; do check_memory_only_stores "$one"; done
 
 if [ -z "$output" ]; then
   output=hypercache-$started.tar.gz

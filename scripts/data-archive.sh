@@ -7,6 +7,12 @@ CHECKSUMS=checksums.sha256
 # Only in archives of several nodes, beside data/<node>/: whether the nodes ran in Docker, and their names.
 # shellcheck disable=SC2034
 CONTENTS=backup.info
+# Beside a node's files: the archive that `hypercache backup` made of the node or its whole cluster.
+# shellcheck disable=SC2034
+CLUSTER_ARCHIVE=backup.hcb
+# Beside a node's files: the names of the stores that had keys but no persistence, so that only that archive has them.
+# shellcheck disable=SC2034
+MEMORY_ONLY=memory-only.txt
 
 fail() {
   echo "error: $*" >&2
@@ -36,7 +42,7 @@ find_hypercache() {
 # The files of the data folder that is the present one, in order.
 list_files() {
   local part parts=()
-  for part in manifest.json manifest.copy.json snapshots log functions cluster; do
+  for part in manifest.json manifest.copy.json snapshots log functions cluster "$CLUSTER_ARCHIVE" "$MEMORY_ONLY"; do
     [ ! -e "$part" ] || parts+=("$part")
   done
   find "${parts[@]}" -type f | LC_ALL=C sort
@@ -59,7 +65,12 @@ tar_of() { # directory
 
 # Whether a path may be in an archive.
 is_data() {
-  [[ $1 =~ ^(checksums\.sha256|functions|cluster/(identity\.json|agreement\.json|consensus\.log)|manifest(\.copy)?\.json|snapshots/[0-9a-f-]+\.hcs|log/[0-9a-f]{16}/[0-9]{20}\.hcl)$ ]]
+  [[ $1 =~ ^(checksums\.sha256|backup\.hcb|memory-only\.txt|functions|cluster/(identity\.json|agreement\.json|consensus\.log)|manifest(\.copy)?\.json|snapshots/[0-9a-f-]+\.hcs|log/[0-9a-f]{16}/[0-9]{20}\.hcl)$ ]]
+}
+
+# Whether a file is an archive of `hypercache backup`.
+is_cluster_archive() {
+  [ "$(head -c 5 -- "$1" | tr -d '\0')" = HCBAK ]
 }
 
 # Compresses as the name says.

@@ -195,10 +195,31 @@ class Backups(Checkout):
     def test_keys_without_persistence_are_not_left_out_silently(self):
         self.sh("./scripts/build-and-run.sh run node-1")
         redis(8080, "STORE CREATE scratch PERSISTENCE disabled")
-        self.sh("./scripts/backup-persistence.sh")
-        redis(8080, "SELECT scratch", "SET a 1")
-        self.fails("./scripts/backup-persistence.sh", "store scratch")
-        self.assertIn("store scratch", self.sh("./scripts/backup-persistence.sh --output rest.tar.gz 2>&1"))
+        redis(8080, "SELECT scratch", "SET a 1", "ACL SETUSER saver on >secret +save")
+        self.sh("./scripts/backup-persistence.sh --output all.tar.gz; echo secret >password")
+        self.fails("./scripts/backup-persistence.sh --output x.tar.gz --url http://127.0.0.1:9080 "
+                   "--user saver --password-file password", "store scratch")
+        self.assertEqual(list(self.root.glob("x.tar.gz*")), [])
+        self.sh("./scripts/build-and-run.sh stop")
+        self.fails("./scripts/restore-persistence.sh all.tar.gz", "store scratch")
+        self.sh("./scripts/restore-persistence.sh all.tar.gz --persistent-only; ./scripts/build-and-run.sh run node-1")
+        self.sh("./scripts/restore-persistence.sh all.tar.gz --running")
+        self.assertEqual(redis(8080, "SELECT scratch", "GET a"), ["OK", "1"])
+
+    def test_a_backup_restores_into_running_nodes_of_another_shape(self):
+        self.start_cluster()
+        self.fill(8081, "old")
+        self.sh("./scripts/backup-persistence.sh --output all.hcb; ./scripts/backup-persistence.sh --output all.tar.gz")
+        self.fill(8081, "new")
+        self.fails("./scripts/restore-persistence.sh all.hcb", "already has")
+        self.fails("./scripts/restore-persistence.sh all.hcb --data-dir one", "running nodes")
+        self.sh("./scripts/restore-persistence.sh all.hcb --force")
+        self.assert_keys(8082, "old")
+        self.sh("./scripts/build-and-run.sh stop; rm -r data; ./scripts/build-and-run.sh run node-1")
+        self.sh("./scripts/restore-persistence.sh all.tar.gz --url http://127.0.0.1:9080")
+        self.assert_keys(8080, "old")
+        self.sh("./scripts/build-and-run.sh run node-2")
+        self.fails("./scripts/backup-persistence.sh --output two.hcb", "not one cluster")
 
 
 class LocalNodes(Checkout):

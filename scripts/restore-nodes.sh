@@ -3,7 +3,7 @@
 #
 # The archive is split into one single-node archive per node. Each goes through restore-persistence.sh --data-dir twice: all of them as a
 # dry run first, so that a corrupt or running node stops the restore before any node has changed.
-# shellcheck disable=SC2154 # restore-persistence.sh sets root, archive, data_dir, place, force and dry_run
+# shellcheck disable=SC2154 # restore-persistence.sh sets root, archive, data_dir, place, force, persistent_only and dry_run
 
 # shellcheck source=scripts/require-docker.sh
 . "$root/scripts/require-docker.sh"
@@ -68,6 +68,9 @@ split_off() { # node
     rm -f -- "$directory/$CHECKSUMS"
     write_checksums "$directory"
   fi
+  # Only a restore into running nodes needs this.
+  rm -f -- "$directory/$CLUSTER_ARCHIVE"
+  sed -i "/  $CLUSTER_ARCHIVE\$/d" "$directory/$CHECKSUMS"
   archive_names "$directory" | tar_of "$directory" | gzip --fast >"$work/$1.tar.gz"
   rm -rf -- "$directory"
 }
@@ -90,7 +93,7 @@ require_stopped_containers() {
   local node
   require_docker
   [ -z "$(cd "$root" && running_docker_nodes)" ] ||
-    fail "nodes are running in Docker; stop them first: docker compose stop node-1 node-2 node-3"
+    fail "nodes are running in Docker; use --running, or stop them first: docker compose stop node-1 node-2 node-3"
   for node in "${nodes[@]}"; do
     [[ $node == node-[123] ]] || fail "docker-compose.yml has no service named $node; use --local or --data-dir"
   done
@@ -113,6 +116,7 @@ restore_nodes() {
     [ -n "$place" ] || place=$(contents source)
   fi
   if $force; then options=(--force); fi
+  if $persistent_only; then options+=(--persistent-only); fi
   if [ "$place" = docker ]; then require_stopped_containers; else place=local; fi
 
   for node in "${nodes[@]}"; do

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Brings a backup of backup-persistence.sh back into the data folder of a node that is stopped.
+# Restores an archive of backup-persistence.sh into running nodes, or into the data directories of stopped ones.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 # shellcheck source=scripts/data-archive.sh
@@ -7,25 +7,42 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
 usage() {
   cat <<'HELP'
-Usage: restore-persistence.sh FILE [--local|--docker|--data-dir DIR] [--force] [--dry-run] [--help]
+Usage: restore-persistence.sh FILE [--running|--url URL] [--user NAME] [--password-file FILE]
+                              [--local|--docker|--data-dir DIR] [--persistent-only] [--force]
+                              [--dry-run] [--help]
 
-Restores an archive made by backup-persistence.sh, or by `tar -czf FILE data/` while the nodes were
-stopped. The nodes must be stopped. The whole archive is verified before anything is changed.
+Restores an archive made by backup-persistence.sh or `hypercache backup`, or by `tar -czf FILE data/`
+while the nodes were stopped. The whole archive is verified before anything is changed.
 
-  --local          restore into data/<node> (default, unless the backup was taken from Docker)
-  --docker         restore into the nodes' Docker volumes
-  --data-dir DIR   restore a single node into DIR, which is created if necessary
-  --force          delete the existing data. Without it, the existing data is moved to
-                   replaced-<time> in each data directory, and --data-dir refuses to replace data
-  --dry-run        verify the archive and list what would be replaced
+Into running nodes, with `hypercache restore`. The cluster can have any size, and must have no keys.
 
-Run it as the user that runs the nodes, because that user will own the files. If a restore is
-interrupted, run it again before starting any node. It unpacks into TMPDIR, and looks for the
+  --running             use the nodes of docker-compose.yml, or else those on localhost ports 9080
+                        to 9082 (implied for a .hcb archive)
+  --url URL             use the node at this HTTP address
+  --user NAME           user to authenticate as (default: default)
+  --password-file FILE  file containing the password
+
+Into stopped nodes, from the data files in a tar archive:
+
+  --local               restore into data/<node> (default, unless the backup was taken from Docker)
+  --docker              restore into the nodes' Docker volumes
+  --data-dir DIR        restore a single node into DIR, which is created if necessary
+  --persistent-only     go ahead even though the files lack the keys of stores without persistence
+
+Both:
+
+  --force               delete the existing data. Without it, running nodes and --data-dir refuse to
+                        replace data, and otherwise it is moved to replaced-<time> in each directory
+  --dry-run             verify the archive and list what would be replaced
+
+For stopped nodes, run it as the user that runs the nodes, because that user will own the files, and
+run it again before starting any node if it is interrupted. It unpacks into TMPDIR, and looks for the
 hypercache binary in $BINARY, PATH and target/.
 HELP
 }
 
 archive='' data_dir='' place='' force=false keep=false dry_run=false
+running=false url='' user=default password_file='' persistent_only=false
 while [ $# -gt 0 ]; do
   case $1 in
     --help | -h) usage; exit 0 ;;
@@ -34,9 +51,16 @@ while [ $# -gt 0 ]; do
     # Used by restore-nodes.sh.
     --keep-replaced) force=true keep=true ;;
     --dry-run) dry_run=true ;;
-    --data-dir)
-      [ $# -ge 2 ] || { echo "restore-persistence.sh: --data-dir requires a value (see --help)" >&2; exit 2; }
-      data_dir=$2
+    --running) running=true ;;
+    --persistent-only) persistent_only=true ;;
+    --data-dir | --url | --user | --password-file)
+      [ $# -ge 2 ] || { echo "restore-persistence.sh: $1 requires a value (see --help)" >&2; exit 2; }
+      case $1 in
+        --data-dir) data_dir=$2 ;;
+        --url) url=${2%/} running=true ;;
+        --user) user=$2 ;;
+        --password-file) password_file=$2 ;;
+      esac
       shift
       ;;
     -*) echo "restore-persistence.sh: unknown argument $1 (see --help)" >&2; exit 2 ;;
@@ -52,6 +76,12 @@ if [ -z "$archive" ] || { [ -n "$data_dir" ] && [ -n "$place" ]; }; then
   exit 2
 fi
 [ -f "$archive" ] || fail "$archive: no such file"
+if $running || is_cluster_archive "$archive"; then
+  # shellcheck source=scripts/restore-running.sh
+  . "$root/scripts/restore-running.sh"
+  restore_running
+  exit 0
+fi
 require tar sha256sum
 # The rest of this file restores one node from an archive of one node. Everything else is reduced to that.
 first=$(unpack "$archive" 2>/dev/null | tar --list --file=- 2>/dev/null | head -n 1) || true
@@ -99,7 +129,7 @@ fi
 if ! $dry_run || [ -e "$data_dir/node.lock" ]; then
   # The lock is the one that a node takes.
   exec 9>>"$data_dir/node.lock"
-  flock --nonblock 9 || fail "a running node is using $data_dir; stop it first"
+  flock --nonblock 9 || fail "a running node is using $data_dir; stop it first, or use --running"
 fi
 $dry_run || undo
 has_data=false
@@ -135,14 +165,19 @@ rm -- "$new/archive.tar"
 ) || fail "$archive is corrupt or incomplete; nothing was changed"
 rm -- "$new/data/$CHECKSUMS"
 "$hypercache" log verify --data-dir "$new/data" >&2 || fail "the data in $archive is corrupt; nothing was changed"
+if [ -f "$new/data/$MEMORY_ONLY" ] && ! $persistent_only; then
+  fail "the data files lack the keys of store $(paste -sd ' ' "$new/data/$MEMORY_ONLY"), which has no persistence. Start the nodes and use --running or --url to restore everything, or use --persistent-only; nothing was changed"
+fi
 # The cluster metadata records which node holds which keys, so it must match the data.
 if [ -d "$new/data/cluster" ]; then
   data+=(cluster)
   [ -n "${RESTORE_ALL_NODES:-}" ] ||
     echo "note: this is one node of a cluster. Restore every node from the same backup run before starting any." >&2
 elif [ -d "$data_dir/cluster" ]; then
-  echo "warning: $data_dir belongs to a cluster, but the archive has no cluster metadata." >&2
-  echo "         Start the node standalone to read the restored keys; in the cluster, a full sync may replace them." >&2
+  # With the old metadata, a full sync could replace the restored keys.
+  $force || fail "$data_dir belongs to a cluster, but the archive has no cluster metadata; use --force to replace it"
+  data+=(cluster) has_data=true
+  echo "note: the archive has no cluster metadata, so this node leaves its cluster. Restore every node to form a new one." >&2
 fi
 if $dry_run; then
   for part in "${data[@]}"; do

@@ -208,5 +208,11 @@ succeeds "restore" scripts/restore-persistence.sh "$SMOKE_FOLDER/backup.tar.gz"
 await_nodes
 for node in node-1 node-2 node-3; do succeeds "$node serves all restored keys" has_all_keys "$node"; done
 
+step "backup and restore of the running cluster"
+succeeds "backup" scripts/backup-persistence.sh --output "$SMOKE_FOLDER/backup.hcb"
+each_key node-1 'DEL smoke:backup:&' >/dev/null
+succeeds "restore" scripts/restore-persistence.sh "$SMOKE_FOLDER/backup.hcb" --force
+succeeds "the cluster serves all restored keys" has_all_keys node-2
+
 printf '\nsmoke: %s passed, %s failed\n' "$passed" "$failed"
 [ "$failed" -eq 0 ]

@@ -25,6 +25,7 @@ use crate::http::place::NoQuery;
 use crate::http::place::Place;
 use crate::http::place::StoreQuery;
 use crate::http::problem::Problem;
+use crate::store::Store;
 use crate::telemetry::Event;
 use crate::telemetry::events::persistence::BackupFailed;
 use crate::telemetry::events::persistence::BackupMade;
@@ -87,7 +88,16 @@ pub async fn backup(
     let folder = folder.to_string_lossy();
     let duration_ns = nanoseconds(began.elapsed());
     BackupMade { folder: &folder, record, bytes, user, client, client_id, duration_ns }.emit();
-    Ok(Json(json!({ "name": name, "folder": folder, "record": record, "files": files, "bytes": bytes })))
+    let is_omitted = |store: &&Store| store.kept_as() == 0 && store.census().keys > 0;
+    let omitted: Vec<String> = place.state.registry.all().filter(is_omitted).map(Store::name).collect();
+    Ok(Json(json!({
+        "name": name,
+        "folder": folder,
+        "record": record,
+        "files": files,
+        "bytes": bytes,
+        "omitted_stores": omitted,
+    })))
 }
 
 /// How what is on disk stands.

@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 use tokio::sync::watch;
 
 use crate::cluster::View;
+use crate::cluster::identity;
 use crate::cluster::peers::Respond;
 use crate::command::Context;
 use crate::command::ReplyError;
@@ -160,7 +161,8 @@ fn assemble(config: Config, telemetry: &Telemetry, seed: HashSeed) -> Result<Arc
 /// Something cannot be taken over. The folder may have a part of it then.
 pub fn import(config: Config, telemetry: &Telemetry, from: &Path) -> Result<Transfer, TransferError> {
     let directory = config.node.data_dir.clone();
-    if cluster_partitions(&directory).map_err(TransferError::Unreadable)?.is_some() {
+    let is_member = identity::is_member(&RealDisk, &directory.join(identity::DIRECTORY));
+    if is_member.map_err(|error| TransferError::Unreadable(error.to_string()))? {
         return Err(TransferError::Member(directory));
     }
     let _lock = DataDir::open(&directory).map_err(NodeError::from)?;

@@ -74,6 +74,7 @@ pub fn schemas() -> Value {
                 "record": { "type": "integer", "description": "The last WAL record in the backup" },
                 "files": count,
                 "bytes": count,
+                "omitted_stores": { "type": "array", "items": text, "description": "Stores that have keys but no persistence" },
             }),
         ),
         "PersistenceStatistics": statistics(),

@@ -3,12 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use tokio::sync::watch;
-
-use crate::cluster::agreement::Change;
-use crate::cluster::meta::file::LogFile;
-use crate::cluster::meta::format::Says;
-use crate::cluster::meta::machine::Machine;
+use crate::cluster::identity;
+use crate::cluster::meta::stored;
 use crate::config::Config;
 use crate::engine::archive::Opening;
 use crate::engine::loading::Loading;
@@ -28,24 +24,9 @@ use crate::telemetry::Telemetry;
 /// # Errors
 /// The cluster metadata is unreadable.
 pub fn cluster_partitions(data_dir: &Path) -> Result<Option<usize>, String> {
-    let directory = data_dir.join("cluster");
-    let machine =
-        Machine::open(Arc::new(ReadOnlyDisk), &directory, Arc::new(watch::channel(Arc::default()).0));
-    let agreement = machine.map_err(|error| error.to_string())?.agreement();
-    if let Some(partitions) = agreement.map.placements.values().next() {
-        return Ok(Some(partitions.len()));
-    }
-    if !directory.join("consensus.log").exists() {
-        return Ok(None);
-    }
-    let (_, log) = LogFile::open(Arc::new(ReadOnlyDisk), &directory).map_err(|error| error.to_string())?;
-    Ok(log.entries.values().find_map(|entry| match &entry.says {
-        Says::Change(proposal) => match &proposal.change {
-            Change::Form { common, .. } => Some(common.partitions),
-            _ => None,
-        },
-        _ => None,
-    }))
+    let agreement = stored::agreement(&ReadOnlyDisk, &data_dir.join(identity::DIRECTORY));
+    let agreement = agreement.map_err(|error| error.to_string())?;
+    Ok(agreement.and_then(|agreement| agreement.map.placements.values().next().map(Vec::len)))
 }
 
 /// The persisted data of a node.

@@ -155,7 +155,8 @@ fn evicted_or_refused_keys_fail_a_restore() {
     let estimate = output.split("at least ").nth(1).and_then(|rest| rest.split(',').next()).expect(&output);
     for (policy, reason) in [("lru", "has evicted"), ("none", "HTTP 507")] {
         let stores = format!("stores: [{{name: default, max_memory: {estimate}, eviction: {policy}}}]");
-        fails(work.path(), &format!("restore all.hcb {}", url(&TestNode::configured(&stores))), reason);
+        let target = TestNode::configured(&stores);
+        fails(work.path(), &format!("restore all.hcb {}", url(&target)), reason);
     }
 }
 
