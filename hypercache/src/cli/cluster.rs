@@ -1,6 +1,7 @@
 //! `hypercache cluster …`: asks any node of a cluster how all of it stands, and has its nodes come and go.
 
 mod force_quorum;
+mod recover;
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -114,6 +115,9 @@ pub enum Task {
         #[command(flatten)]
         connection: Connection,
     },
+    /// List unavailable partitions, or let them go on with the data that is left
+    #[command(after_help = recover::HELP)]
+    Recover(recover::Recover),
     /// Remove a node that is down from the cluster
     Remove {
         /// Node name
@@ -140,6 +144,7 @@ pub fn cluster(task: &Task) -> ExitCode {
         Task::Leave { node, wait, connection } => drain(node, connection)
             .and_then(|answer| connection.until_moved(Some(node), *wait).map(|()| answer)),
         Task::Rebalance { wait, connection } => connection.until_moved(None, *wait).map(|()| Value::Null),
+        Task::Recover(recover) => return recover.run(),
         Task::Status { connection, .. } => connection.ask("GET", PATH),
         Task::Drain { node, connection } => drain(node, connection),
         Task::Join { node, connection } => connection.ask("POST", &format!("{}/join", of_node(node))),
@@ -281,6 +286,7 @@ fn table(answer: &Value) -> String {
     for row in std::iter::once(&heads).chain(&nodes) {
         line(row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  ")).collect());
     }
+    recover::unavailable(answer).into_iter().for_each(line);
     page
 }
 

@@ -2,6 +2,7 @@
 
 pub mod change;
 mod databases;
+mod failover;
 mod leading;
 mod members;
 #[cfg(test)]
@@ -10,11 +11,15 @@ mod placing;
 #[cfg(test)]
 mod properties;
 pub mod shared;
+#[cfg(test)]
+mod restarts;
 
 pub use change::Change;
 pub use change::Outcome;
 pub use change::Proposal;
 pub use change::Refused;
+#[cfg(test)]
+pub use failover::USES_OLD_RULES;
 
 use std::collections::BTreeMap;
 use std::collections::VecDeque;
@@ -158,8 +163,10 @@ impl Agreement {
             }
             Change::Returned { node, kept } => {
                 self.member(*node)?.standing = Standing::Up;
-                self.each_partition(|partition, is_there| partition.take_back(*node, *kept, is_there));
+                self.restart(*node, *kept);
             }
+            Change::Report { node, reports } => self.report(*node, reports)?,
+            Change::AcceptLoss { partitions } => self.accept_loss(partitions)?,
             Change::Remove { node, force } => self.remove(*node, *force)?,
             Change::Lay { factor, replicas } => self.lay(*factor, replicas)?,
             Change::Place { partition, generation, replicas } => {
@@ -204,6 +211,9 @@ impl Agreement {
     }
 
     fn settle(&mut self) {
+        if self.recovers_from_reports() {
+            return self.fail_over(|_, _| {});
+        }
         self.each_partition(|partition, is_there| partition.settle(is_there));
     }
 

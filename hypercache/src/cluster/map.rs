@@ -12,6 +12,7 @@ use std::fmt::Display;
 use serde::Deserialize;
 use serde::Serialize;
 
+use crate::cluster::recovery::Recovery;
 use crate::keyspace::slot::SLOTS;
 
 /// The number of a node. It draws one by chance when its data folder is new, and a node that has lost its folder is another one:
@@ -101,10 +102,20 @@ pub struct Partition {
     pub leader: Option<NodeId>,
     /// All who are to have its data, the preferred leader first. A leader that is none of them any more is to hand over.
     pub replicas: Vec<NodeId>,
-    /// Those who have every write that was acknowledged, the leader among them, in the order of `replicas`.
+    /// The nodes that have acknowledged every write, including the leader, in the order of `replicas`. See `is_current`.
     pub in_sync: Vec<NodeId>,
     /// Goes up each time that somebody begins or ceases to lead; 0: it has not begun.
     pub generation: u32,
+    /// What is known about replicas that have restarted.
+    #[serde(default, skip_serializing_if = "Recovery::is_empty")]
+    pub recovery: Recovery,
+}
+
+impl Partition {
+    /// Whether a node is in sync and has not restarted since, so that it still has every acknowledged write.
+    pub fn is_current(&self, node: NodeId) -> bool {
+        self.in_sync.contains(&node) && !self.recovery.restarted.contains(&node)
+    }
 }
 
 /// Which partition.
@@ -114,6 +125,13 @@ pub struct PartitionId {
     pub factor: u8,
     /// Its place among the partitions of that factor.
     pub number: u16,
+}
+
+impl PartitionId {
+    /// Whether an in-sync set of this size is too small to acknowledge writes.
+    pub fn is_short(self, in_sync: usize) -> bool {
+        self.factor > 2 && 2 * in_sync <= usize::from(self.factor)
+    }
 }
 
 /// As people read it: the factor, then the number.
@@ -182,13 +200,13 @@ impl ClusterMap {
 
     /// Partitions of which a node has the only copy that has everything.
     pub fn only_at(&self, node: NodeId) -> usize {
-        self.placements.values().flatten().filter(|partition| partition.in_sync == [node]).count()
+        self.placements.values().flatten().filter(|partition| partition.candidates() == [node].into()).count()
     }
 
     /// Replicas that do not have all data of their partition, or are down.
     pub fn missing_replicas(&self) -> usize {
         let misses = |partition: &Partition| {
-            let has_all = |node: &&NodeId| partition.in_sync.contains(node) && self.is_there(**node);
+            let has_all = |node: &&NodeId| partition.is_current(**node) && self.is_there(**node);
             partition.replicas.len() - partition.replicas.iter().filter(has_all).count()
         };
         self.placements.values().flatten().map(misses).sum()

@@ -19,6 +19,7 @@ pub mod news;
 pub mod peers;
 pub mod placement;
 mod responders;
+pub mod recovery;
 pub mod ring;
 pub mod secret;
 #[cfg(test)]

@@ -86,7 +86,7 @@ fn step(
     }
     // There is one more than there are to be: one goes without which all that stay have everything, or that has not everything itself.
     let others_have_all =
-        |leaving: &NodeId| replicas.iter().all(|node| node == leaving || in_sync.contains(node));
+        |leaving: &NodeId| replicas.iter().all(|node| node == leaving || partition.is_current(*node));
     let may_go =
         |node: &&NodeId| !target.contains(node) && (!in_sync.contains(node) || others_have_all(node));
     let leaves = replicas.iter().find(may_go)?;
@@ -130,7 +130,8 @@ mod tests {
                 let map = self.agreement.map.clone();
                 let mut is_quiet = true;
                 for (id, partition) in map.partitions() {
-                    let Partition { leader: Some(leader), replicas, in_sync, generation } = partition else {
+                    let Partition { leader: Some(leader), replicas, in_sync, generation, .. } = partition
+                    else {
                         continue;
                     };
                     let there = replicas.iter().filter(|node| map.is_there(**node) || *node == leader);

@@ -2,6 +2,7 @@
 //! leads to the same failures. All between the nodes is real but for the sockets: frames, greetings, gossip, consensus, leases.
 
 mod chance;
+mod disks;
 mod ledger;
 mod links;
 mod node;
@@ -20,8 +21,11 @@ use rand::RngExt;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
+use rand::seq::SliceRandom;
 use turmoil::Sim;
 
+use crate::cluster::agreement::USES_OLD_RULES;
+use crate::cluster::simulation::disks::Damage;
 use crate::cluster::simulation::ledger::Ledger;
 use crate::cluster::simulation::node::Flaw;
 use crate::cluster::simulation::node::Place;
@@ -109,7 +113,8 @@ impl Tormentor<'_> {
         let nodes = *[3, 3, 4, 5].choose(&mut chance).expect("there are several");
         let latency = Duration::from_millis(chance.random_range(1..20));
         let founders = if nodes > 3 && chance.random_bool(0.5) { nodes - 1 } else { nodes };
-        let plan = Plan { nodes, founders, latency, factors: &[1, 2, 3], partitions: 8, is_busy: true, flaw };
+        let factors: &[u8] = if founders == 5 { &[1, 2, 3, 5] } else { &[1, 2, 3] };
+        let plan = Plan { nodes, founders, latency, factors, partitions: 8, is_busy: true, flaw };
         Self::of(plan, seed, chance)
     }
 
@@ -137,7 +142,6 @@ impl Tormentor<'_> {
             disk: Default::default(),
             clock: NOON,
             election_timeout: TIMEOUTS[1],
-            kept: true,
             flaw,
             is_to_stop: Arc::default(),
             is_well: Arc::default(),
@@ -191,7 +195,9 @@ impl Tormentor<'_> {
         if place.flaw == Some(Flaw::Forgets) {
             place.disk.edit(Path::new("/cluster/consensus.log"), Vec::clear);
         }
-        place.kept = tear == Tear::Nothing || self.chance.random_bool(0.5);
+        let damage = [None, None, Some(Damage::Stale(self.chance.random_range(1..20))), Some(Damage::Wiped)];
+        let damage = damage.choose(&mut self.chance).copied().flatten().filter(|_| tear != Tear::Nothing);
+        self.ledger.lock().disks.stop(node, damage);
         let jump = if self.chance.random_bool(0.3) { self.chance.random_range(-JUMP..JUMP) } else { 1000 };
         place.clock = place.clock.saturating_add_signed(jump);
         if self.chance.random_bool(0.2) {
@@ -255,9 +261,14 @@ impl Tormentor<'_> {
             self.sim.repair(me.clone(), other.clone());
             self.sim.set_link_latency(me.clone(), other.clone(), Duration::from_millis(2));
         }
-        for node in 1..=nodes {
+        let mut order: Vec<usize> = (1..=nodes).collect();
+        order.shuffle(&mut self.chance);
+        for node in order {
             if !self.sim.is_host_running(name(node)) {
                 self.sim.bounce(name(node));
+                // So that after a power cut the nodes start in any order, some of them long after the others.
+                let delay = Duration::from_millis(self.chance.random_range(0..50_u64).pow(2));
+                self.run(delay, |_| false);
             }
         }
         // Often before all is well.
@@ -268,6 +279,7 @@ impl Tormentor<'_> {
 
 /// Torments a cluster by a seed; how much there was to look at.
 fn simulate(seed: u64, flaw: Option<Flaw>) -> String {
+    USES_OLD_RULES.set(flaw == Some(Flaw::OldRecovery));
     let mut cluster = Tormentor::new(seed, flaw);
     let has_formed = cluster.run(RECOVERY, Tormentor::is_well);
     assert!(has_formed, "it does not form\n{}", cluster.ledger.lock().story());
@@ -362,8 +374,12 @@ fn the_same_seed_leads_to_the_same() {
 
 #[test]
 fn what_nodes_do_wrong_is_found() {
-    for (flaw, found) in Flaw::ALL.into_iter().zip(["answer for", "was done 2 times", "has another version"])
-    {
+    for (flaw, found) in Flaw::ALL.into_iter().zip([
+        "answer for",
+        "was done 2 times",
+        "has another version",
+        "lacks acknowledged writes",
+    ]) {
         let told = (1..10).find_map(|seed| run_alone(seed, Some(flaw)).err());
         let told = told.unwrap_or_else(|| panic!("{flaw:?} is not found"));
         assert!(told.contains(found), "{flaw:?}: {told}");

@@ -2,6 +2,7 @@
 
 mod backup;
 mod places;
+pub mod positions;
 mod recovery;
 mod settings;
 mod snapshots;
@@ -28,12 +29,15 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 
 use crate::config;
+use crate::engine::archive::positions::Mark;
+use crate::engine::archive::positions::Positions;
 use crate::engine::archive::snapshots::Snapshots;
 use crate::keyspace::entry::UnixMillis;
 use crate::persistence::Log;
 use crate::persistence::Manifest;
 use crate::persistence::disk::Disk;
 use crate::persistence::layout::log_folder;
+use crate::persistence::layout::set_aside_folder;
 use crate::persistence::layout::snapshot_folder;
 use crate::persistence::log::Handling;
 use crate::persistence::manifest;
@@ -45,6 +49,7 @@ use crate::store::Store;
 use crate::store::recorder::Promise;
 use crate::store::recorder::Recorder;
 use crate::store::recorder::Sequence;
+use crate::store::streams::Partition;
 use crate::telemetry::Telemetry;
 use crate::telemetry::operation;
 
@@ -71,6 +76,8 @@ pub struct Archive {
     snapshots: Snapshots,
     /// How far the copies are that were loaded.
     places: Vec<Place>,
+    /// The replication positions; none on a standalone node.
+    positions: Option<Arc<Positions>>,
 }
 
 impl fmt::Debug for Archive {
@@ -134,7 +141,27 @@ impl Archive {
     /// The log cannot be written.
     pub fn close(&self) -> Result<(), String> {
         self.snapshots.cancel();
+        self.checkpoint(&[]);
         self.log.shutdown().map_err(|failure| failure.to_string())
+    }
+
+    /// Keeps the present data in a directory of its own, as hard links. Returns that directory.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn set_aside(&self) -> Result<PathBuf, SnapshotError> {
+        let (Backup { name, folder, .. }, parent) = (self.back_up()?, set_aside_folder(&self.folder));
+        self.disk.create_dir(&parent)?;
+        self.disk.rename(&folder, &parent.join(&name))?;
+        self.disk.sync_dir(&parent)?;
+        Ok(parent.join(name))
+    }
+
+    /// On a cluster node, appends all replication positions to the WAL; see `Positions::checkpoint`.
+    fn checkpoint(&self, snapshotted: &[(Partition, Mark)]) {
+        if let Some(positions) = &self.positions {
+            positions.checkpoint(&self.registry, self, snapshotted);
+        }
     }
 
     /// Changes the manifest, on disk before this returns. What cannot be written is as it was.

@@ -95,7 +95,8 @@ impl Durability {
     pub fn open(&self, opening: Opening<'_>, manifest: Option<Manifest>) -> Result<(), RecoveryError> {
         let _turn = self.opening.lock();
         if self.archive().is_none() {
-            let archive = opening.open(manifest)?;
+            let positions = self.replication().map(|replication| Arc::clone(replication.positions()));
+            let archive = opening.open_with(manifest, positions)?;
             self.set_log(Arc::clone(archive.log()));
             self.archive.get_or_init(|| archive);
         }

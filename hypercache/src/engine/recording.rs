@@ -72,7 +72,12 @@ impl Engine {
         if let Some(shard) = locks.only_shard_of(store) {
             let Section { partition, shard } = self.registry.section(store, shard);
             if streams.has_replicas(partition) {
-                locks.unkept.pass_on(streams, (partition, &[shard]), told(with, args));
+                locks.unkept.pass_on(
+                    streams,
+                    (partition, &[shard]),
+                    store.promise().is_none(),
+                    told(with, args),
+                );
             }
             return;
         }
@@ -89,7 +94,12 @@ impl Engine {
         if keys.iter().all(|(section, _)| section.partition == first.partition) {
             if streams.has_replicas(first.partition) {
                 let shards: SmallVec<[u32; 4]> = keys.iter().map(|(section, _)| section.shard).collect();
-                locks.unkept.pass_on(streams, (first.partition, &shards), told(with, args));
+                locks.unkept.pass_on(
+                    streams,
+                    (first.partition, &shards),
+                    store.promise().is_none(),
+                    told(with, args),
+                );
             }
             return;
         }
@@ -98,7 +108,12 @@ impl Engine {
             if streams.has_replicas(partition)
                 && let Some(request) = locks.remake(&self.registry, store.index(), key)
             {
-                locks.unkept.pass_on(streams, (partition, &[shard]), told(with, request.view()));
+                locks.unkept.pass_on(
+                    streams,
+                    (partition, &[shard]),
+                    store.promise().is_none(),
+                    told(with, request.view()),
+                );
             }
         }
     }
@@ -117,7 +132,7 @@ impl Engine {
         let partition = self.registry.section(store, number.saturating_mul(per_partition)).partition;
         if streams.has_replicas(partition) {
             let shards: Vec<u32> = (0..u32::try_from(per_partition).unwrap_or(u32::MAX)).collect();
-            locks.unkept.pass_on(streams, (partition, &shards), told(with, args));
+            locks.unkept.pass_on(streams, (partition, &shards), store.promise().is_none(), told(with, args));
         }
     }
 }

@@ -10,6 +10,7 @@ use crate::command::context::Stamp;
 use crate::command::spec::Run;
 use crate::command::table::table;
 use crate::engine::Reach;
+use crate::persistence::position::Notes;
 use crate::persistence::record::Malformed;
 use crate::persistence::record::Request;
 use crate::persistence::record::Requests;
@@ -75,11 +76,11 @@ impl<'a> Replay<'a> {
         Self { registry, destinations, requests: Requests::default(), reply }
     }
 
-    /// What a record changes. One that cannot be done again changes several.
-    pub fn scope(&mut self, sequence: Sequence, record: &[u8]) -> Scope {
+    /// What a record changes. One that cannot be done again changes several. Its replication positions go to `notes`.
+    pub fn scope(&mut self, sequence: Sequence, record: &[u8], notes: &mut Notes) -> Scope {
         let (registry, destinations) = (self.registry, self.destinations);
         let mut scope = Scope::Nothing;
-        let read = self.requests.read(record, |request| {
+        let widen = |request: Request<'_>| {
             let destination = destinations.get(&request.circumstances.store);
             let Some(destination) = destination.filter(|there| there.covered < sequence) else { return };
             let command = table().resolve(request.args);
@@ -92,7 +93,8 @@ impl<'a> Replay<'a> {
                 let shard = Scope::Shard(place.store, place.shard);
                 scope = if scope == Scope::Nothing || scope == shard { shard } else { Scope::Several };
             }
-        });
+        };
+        let read = self.requests.read_with_notes(record, widen, |note| notes.read(note));
         if read.is_err() { Scope::Several } else { scope }
     }
 

@@ -4,6 +4,7 @@ use axum::Json;
 use serde_json::Value;
 use serde_json::json;
 
+use crate::cluster::NodeId;
 use crate::cluster::Status;
 use crate::cluster::map::Endpoints;
 use crate::cluster::map::Partition;
@@ -59,6 +60,7 @@ fn described(node: &str, status: &Status) -> Value {
         "state": state_word(status),
         "reason": status.fault,
         "term": status.view.term,
+        "feature_level": status.agreement.feature_level,
         "map_version": map.version,
         "misplaced": placement::misplaced(map),
         "nodes": nodes,
@@ -74,14 +76,18 @@ fn partitions(status: &Status) -> Value {
     let of_factor = |(factor, partitions): (&u8, &Vec<Partition>)| {
         let slots = usize::from(SLOTS) / partitions.len().max(1);
         let described = partitions.iter().enumerate().map(|(index, partition)| {
+            // While there is a leader, it is about to drop the nodes that are down or have restarted.
+            let is_in_sync = |node: &NodeId| partition.leader.is_none() || partition.is_current(*node) && map.is_there(*node);
             json!({
+                "name": format!("{factor}/{index}"),
                 "replication_factor": factor,
                 "first_slot": index * slots,
                 "last_slot": (index + 1) * slots - 1,
                 "leader": partition.leader.and_then(name),
                 "replicas": partition.replicas.iter().copied().filter_map(name).collect::<Value>(),
-                "in_sync": partition.in_sync.iter().copied().filter_map(name).collect::<Value>(),
+                "in_sync": partition.in_sync.iter().copied().filter(is_in_sync).filter_map(name).collect::<Value>(),
                 "generation": partition.generation,
+                "unavailable": partition.unavailable_because(map),
             })
         });
         described.collect::<Vec<Value>>()

@@ -32,6 +32,7 @@ pub mod openapi;
 pub mod page;
 pub mod place;
 pub mod problem;
+mod recover;
 pub mod routes;
 pub mod run;
 pub mod sets;

@@ -91,6 +91,7 @@ fn paths() -> Value {
         },
         "/api/cluster/nodes/{node}/drain": { "post": member("Drain a node: move its partitions to other nodes so that it can be stopped", &[]) },
         "/api/cluster/nodes/{node}/join": { "post": member("Return a draining or drained node to service", &[]) },
+        "/api/cluster/recover": { "post": recover() },
         "/api/openapi.json": { "get": simple("Get this OpenAPI document") },
         "/console/{file}": { "get": console_file() },
         "/health": { "get": health("Get the node's health and the reasons for it") },
@@ -125,6 +126,22 @@ fn member(summary: &str, more: &[Value]) -> Value {
             "200": json_content("The change is committed"),
             "403": problem("The user lacks permission for SHUTDOWN, or the request came from a web page"),
             "404": problem("The node does not exist"),
+            "409": problem("The change was rejected; `detail` has the reason"),
+            "503": problem("The cluster has no quorum"),
+        },
+    })
+}
+
+fn recover() -> Value {
+    json!({
+        "summary": "Let unavailable partitions go on with the best data that is left",
+        "parameters": [
+            parameter("accept_data_loss", "query", true, "boolean", "Confirms that acknowledged writes may be lost"),
+            parameter("partitions", "query", false, "string", "Partitions such as 2/5, separated by commas; default: all that are unavailable"),
+        ],
+        "responses": {
+            "200": json_content("The partitions for which the loss was accepted"),
+            "403": problem("The user lacks permission for SHUTDOWN, or the request came from a web page"),
             "409": problem("The change was rejected; `detail` has the reason"),
             "503": problem("The cluster has no quorum"),
         },

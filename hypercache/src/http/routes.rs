@@ -41,6 +41,7 @@ use crate::http::metrics;
 use crate::http::mrc;
 use crate::http::openapi;
 use crate::http::problem::Problem;
+use crate::http::recover;
 use crate::http::sets;
 use crate::http::slow_log;
 use crate::http::stats;
@@ -78,6 +79,7 @@ pub fn all() -> Routes {
         ("/api/cluster/nodes/{node}", &["DELETE"], delete(members::remove)),
         ("/api/cluster/nodes/{node}/drain", &["POST"], post(members::drain)),
         ("/api/cluster/nodes/{node}/join", &["POST"], post(members::join)),
+        ("/api/cluster/recover", &["POST"], post(recover::post)),
         ("/api/command", &["POST"], post(command::run)),
         ("/api/events", &["GET"], get(events::recent)),
         ("/api/hotkeys", &["GET"], get(hot_keys::get)),

@@ -128,8 +128,8 @@ fn end(state: &NodeState, archive: &Archive, places: Vec<Place>) {
         }
     }
     // The log tells of what it cannot write.
-    if archive.close().is_ok() && !places.is_empty() {
-        // Without it others send their copies whole.
+    if archive.close().is_ok() {
+        // Without it the next start treats this stop as a crash.
         drop(archive.keep_places(places));
     }
 }

@@ -9,8 +9,11 @@ use std::time::Instant;
 
 use crate::cluster::Cluster;
 use crate::cluster::agreement::Change;
+use crate::cluster::features;
 use crate::cluster::meta::ProposeError;
 use crate::cluster::peers::Kind;
+use crate::cluster::stores::Rules;
+use crate::config::PersistenceMode;
 use crate::engine::replication::Means;
 use crate::engine::replication::Replication;
 use crate::engine::replication::keeping::Council;
@@ -70,5 +73,17 @@ impl Council for Group {
                 Err(_) => Decided::Unknown,
             }
         })
+    }
+
+    fn recovers_from_reports(&self) -> bool {
+        self.0.agreed().borrow().feature_level >= features::RECOVERY
+    }
+
+    fn persistence(&self, factor: u8) -> Vec<bool> {
+        let agreement = Arc::clone(&self.0.agreed().borrow());
+        let is_persistent = |rules: &Rules| {
+            !rules.store().is_ok_and(|store| store.persistence.mode == PersistenceMode::Disabled)
+        };
+        agreement.stores.values().filter(|rules| rules.copies() == factor).map(is_persistent).collect()
     }
 }

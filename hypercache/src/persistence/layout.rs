@@ -22,3 +22,8 @@ pub fn functions_file(folder: &Path) -> PathBuf {
 pub fn backup_folder(folder: &Path) -> PathBuf {
     folder.join("backups")
 }
+
+/// The directory of data that a cluster node kept before a leader with less data replaced it. Each subdirectory is a data directory.
+pub fn set_aside_folder(folder: &Path) -> PathBuf {
+    folder.join("set-aside")
+}

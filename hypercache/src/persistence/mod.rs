@@ -8,6 +8,7 @@ pub mod layout;
 pub mod log;
 pub mod manifest;
 pub mod read_only;
+pub mod position;
 pub mod record;
 pub mod redis_files;
 pub mod snapshot;

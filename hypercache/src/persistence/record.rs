@@ -3,7 +3,10 @@
 //!
 //! Layout of a request, numbers in as few bytes as they need (`value::varint`): store, flags, time in milliseconds since the
 //! Unix epoch, seed (8 bytes, little-endian) and default time to live in milliseconds where the flags say so, number of arguments, and
-//! for each its length and its bytes.
+//! for each its length and its bytes. The upper four bits of the flags hold the format version minus 1.
+//!
+//! A record can also hold notes, which are not commands. A note is laid out as a request for store 0, which no WAL uses, with one argument
+//! that starts with the byte `NOTE`. A build that does not know notes skips them like the requests of a dropped store.
 
 use thiserror::Error;
 
@@ -15,6 +18,14 @@ use crate::value::varint;
 const SEEDED: u8 = 1;
 /// Its store gave keys a time to live where it named none.
 const TIMED: u8 = 2;
+
+/// The format version that this build writes, and the highest that it reads.
+pub const VERSION: u8 = 1;
+/// The position of the version in the flags.
+const VERSION_SHIFT: u32 = 4;
+
+/// The first byte of a note. No command name starts with it.
+const NOTE: u8 = 0xf5;
 
 /// Arguments that a request may have: as many as the protocol lets through.
 const ARGUMENTS_MAX: u64 = 1 << 20;
@@ -41,12 +52,20 @@ pub struct Request<'a> {
     pub args: Args<'a>,
 }
 
-/// A record whose bytes are no requests.
+/// Why a record cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("malformed command at byte {at} of the record")]
-pub struct Malformed {
-    /// Where in the record that was found out.
-    pub at: usize,
+pub enum Malformed {
+    /// The bytes are not requests.
+    #[error("malformed command at byte {at} of the record")]
+    Bytes {
+        /// The offset in the record.
+        at: usize,
+    },
+    /// A newer build wrote it.
+    #[error(
+        "the record has format version {0}, but this build reads only version {VERSION}; start the newer build that wrote it"
+    )]
+    Version(u8),
 }
 
 /// Adds a request to a record.
@@ -75,15 +94,25 @@ pub fn push<'a>(
     }
 }
 
+/// Adds a note of less than 127 bytes to a record. `now` matters only if the note comes first.
+pub fn push_note(record: &mut Vec<u8>, now: u64, note: &[u8]) {
+    record.extend_from_slice(&[0, 0]);
+    varint::push(record, now as usize);
+    record.extend_from_slice(&[1, note.len() as u8 + 1, NOTE]);
+    record.extend_from_slice(note);
+}
+
 /// When the first request of a record was made, in milliseconds since the Unix epoch; none where that cannot be read.
 pub fn time(record: &[u8]) -> Option<u64> {
-    Requests::default().next(record, 0).ok().map(|(circumstances, _)| circumstances.now)
+    parse(record, 0, &mut Vec::new()).ok().map(|(circumstances, _)| circumstances.now)
 }
 
 /// Reads the requests of records, one after the other.
 #[derive(Debug, Default)]
 pub struct Requests {
     spans: Vec<Span>,
+    /// Scratch space for the requests that are checked in advance.
+    checked: Vec<Span>,
 }
 
 impl Requests {
@@ -92,56 +121,76 @@ impl Requests {
     /// # Errors
     /// The record is no such thing; then nothing was handed over.
     pub fn read(&mut self, record: &[u8], mut take: impl FnMut(Request<'_>)) -> Result<(), Malformed> {
+        self.read_with_notes(record, &mut take, |_| {})
+    }
+
+    /// As `read`, and passes each note to `note`.
+    ///
+    /// # Errors
+    /// As `read`.
+    pub fn read_with_notes(
+        &mut self,
+        record: &[u8],
+        mut take: impl FnMut(Request<'_>),
+        mut note: impl FnMut(&[u8]),
+    ) -> Result<(), Malformed> {
         // Most records have one request, which is read once.
-        let (mut circumstances, mut next) = self.next(record, 0)?;
+        let (mut circumstances, mut next) = parse(record, 0, &mut self.spans)?;
         let (mut at, mut check) = (0, next);
         while check < record.len() {
-            check = Self::default().next(record, check)?.1;
+            check = parse(record, check, &mut self.checked)?.1;
         }
         loop {
-            take(Request { circumstances, args: Args::new(&record[at..next], &self.spans) });
+            let args = Args::new(&record[at..next], &self.spans);
+            match &args[0] {
+                [NOTE, content @ ..] if circumstances.store == 0 => note(content),
+                _ => take(Request { circumstances, args }),
+            }
             if next == record.len() {
                 return Ok(());
             }
             at = next;
-            (circumstances, next) = self.next(record, at)?;
+            (circumstances, next) = parse(record, at, &mut self.spans)?;
         }
     }
+}
 
-    /// Reads the request that begins at a place: where its arguments lie, counted from there, is in `spans` then. Where the
-    /// next one begins.
-    fn next(&mut self, record: &[u8], begin: usize) -> Result<(Circumstances, usize), Malformed> {
-        let mut cursor = Cursor { record, at: begin };
-        let store = cursor.number()?;
-        let flags = cursor.take(1)?[0];
-        if flags & !(SEEDED | TIMED) != 0 {
-            return Err(Malformed { at: cursor.at });
-        }
-        let now = cursor.number()?;
-        let seed = if flags & SEEDED == 0 {
-            0
-        } else {
-            let bytes = cursor.take(8)?;
-            bytes.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
-        };
-        let default_ttl = if flags & TIMED == 0 { 0 } else { cursor.number()? };
-        let count = cursor.number()?;
-        if count == 0 || count > ARGUMENTS_MAX {
-            return Err(Malformed { at: cursor.at });
-        }
-        self.spans.clear();
-        for _ in 0..count {
-            let length = cursor.number()?;
-            let length = usize::try_from(length).map_err(|_| Malformed { at: cursor.at })?;
-            let start = cursor.at - begin;
-            cursor.take(length)?;
-            if cursor.at - begin > u32::MAX as usize {
-                return Err(Malformed { at: cursor.at });
-            }
-            self.spans.push(Span::new(start, length));
-        }
-        Ok((Circumstances { store, now, seed, default_ttl }, cursor.at))
+/// Reads the request that begins at a place: where its arguments lie, counted from there, is in `spans` then. Where the
+/// next one begins.
+fn parse(record: &[u8], begin: usize, spans: &mut Vec<Span>) -> Result<(Circumstances, usize), Malformed> {
+    let mut cursor = Cursor { record, at: begin };
+    let store = cursor.number()?;
+    let flags = cursor.take(1)?[0];
+    if flags >> VERSION_SHIFT >= VERSION {
+        return Err(Malformed::Version((flags >> VERSION_SHIFT) + 1));
     }
+    if flags & !(SEEDED | TIMED) != 0 {
+        return Err(Malformed::Bytes { at: cursor.at });
+    }
+    let now = cursor.number()?;
+    let seed = if flags & SEEDED == 0 {
+        0
+    } else {
+        let bytes = cursor.take(8)?;
+        bytes.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
+    };
+    let default_ttl = if flags & TIMED == 0 { 0 } else { cursor.number()? };
+    let count = cursor.number()?;
+    if count == 0 || count > ARGUMENTS_MAX {
+        return Err(Malformed::Bytes { at: cursor.at });
+    }
+    spans.clear();
+    for _ in 0..count {
+        let length = cursor.number()?;
+        let length = usize::try_from(length).map_err(|_| Malformed::Bytes { at: cursor.at })?;
+        let start = cursor.at - begin;
+        cursor.take(length)?;
+        if cursor.at - begin > u32::MAX as usize {
+            return Err(Malformed::Bytes { at: cursor.at });
+        }
+        spans.push(Span::new(start, length));
+    }
+    Ok((Circumstances { store, now, seed, default_ttl }, cursor.at))
 }
 
 struct Cursor<'a> {
@@ -151,8 +200,8 @@ struct Cursor<'a> {
 
 impl<'a> Cursor<'a> {
     fn take(&mut self, count: usize) -> Result<&'a [u8], Malformed> {
-        let end = self.at.checked_add(count).ok_or(Malformed { at: self.at })?;
-        let taken = self.record.get(self.at..end).ok_or(Malformed { at: self.at })?;
+        let end = self.at.checked_add(count).ok_or(Malformed::Bytes { at: self.at })?;
+        let taken = self.record.get(self.at..end).ok_or(Malformed::Bytes { at: self.at })?;
         self.at = end;
         Ok(taken)
     }
@@ -166,7 +215,7 @@ impl<'a> Cursor<'a> {
                 return Ok(number);
             }
         }
-        Err(Malformed { at: self.at })
+        Err(Malformed::Bytes { at: self.at })
     }
 }
 
@@ -200,6 +249,24 @@ mod tests {
         ((number.clone(), any::<u64>(), number.clone(), number), args).prop_map(
             |((store, now, seed, default_ttl), args)| (Circumstances { store, now, seed, default_ttl }, args),
         )
+    }
+
+    #[test]
+    fn notes_are_kept_apart_from_requests() {
+        let request = (Circumstances { store: 0, now: 5, ..Circumstances::default() }, vec![b"DEL".to_vec()]);
+        let mut record = encode(std::slice::from_ref(&request));
+        push_note(&mut record, 0, b"position");
+        let mut notes = Vec::new();
+        Requests::default().read_with_notes(&record, |_| {}, |note| notes.push(note.to_vec())).unwrap();
+        assert_eq!(notes, [b"position"]);
+        assert_eq!((decode(&record), time(&record)), (Ok(vec![request]), Some(5)));
+    }
+
+    #[test]
+    fn a_later_version_is_not_taken_for_corruption() {
+        let mut record = encode(&[(Circumstances::default(), vec![b"DEL".to_vec()])]);
+        record[1] |= 1 << VERSION_SHIFT;
+        assert_eq!(decode(&record), Err(Malformed::Version(2)));
     }
 
     proptest! {

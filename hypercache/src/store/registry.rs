@@ -135,8 +135,9 @@ impl Registry {
 
     /// Has kept that a key has left a shard, which is locked, beside commands, where its deadline alone does not tell it; see `Recorder`.
     pub fn keep_departure(&self, (store, shard): (&Store, usize), key: &[u8], now: UnixMillis) {
-        self.pass_on_departure(store, shard, key, now);
-        if store.promise().is_some()
+        if let Some(streams) = self.passes_on(store, shard) {
+            streams.commit_departure(self.section(store, shard), store, key, now);
+        } else if store.promise().is_some()
             && let Some(recorder) = self.recorder()
         {
             recorder.keep_departure(store, key, now);

@@ -5,10 +5,15 @@
 
 use std::fmt::Debug;
 
+use smallvec::SmallVec;
+
 use crate::keyspace::Census;
 use crate::keyspace::entry::UnixMillis;
 use crate::store::Registry;
 use crate::store::Store;
+use crate::store::recorder::Promise;
+use crate::store::recorder::Recorder;
+use crate::store::recorder::Sequence;
 
 /// A part of the keys that has one leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -39,6 +44,40 @@ pub struct Awaited {
     pub index: u64,
 }
 
+/// The changes that one command or transaction made to one partition.
+#[derive(Debug)]
+pub struct Entry {
+    /// The partition.
+    pub partition: Partition,
+    /// The requests that repeat the changes (`persistence::record`), with cluster-wide store numbers.
+    pub record: Vec<u8>,
+    /// The changed shards of the partition.
+    pub shards: SmallVec<[u32; 4]>,
+    /// Whether a changed store has no WAL.
+    pub is_unlogged: bool,
+}
+
+/// A record that is about to be appended to the WAL.
+#[derive(Debug)]
+pub struct WalRecord<'a> {
+    /// The WAL.
+    pub recorder: &'a dyn Recorder,
+    /// The requests.
+    pub record: &'a mut Vec<u8>,
+    /// The index of the store whose policy applies.
+    pub store: usize,
+    /// That policy.
+    pub promise: Promise,
+}
+
+impl WalRecord<'_> {
+    /// Appends it.
+    #[inline]
+    pub fn append(self) -> Sequence {
+        self.recorder.keep(self.record, self.store, self.promise)
+    }
+}
+
 /// Passes changes on to the nodes that have copies.
 pub trait Streams: Debug + Send + Sync {
     /// Whether this node runs commands on a partition. It does not begin or cease to while a shard of it is locked by who has been
@@ -55,12 +94,12 @@ pub trait Streams: Debug + Send + Sync {
     /// Whether too few nodes have all of a partition for it to be changed.
     fn is_short(&self, partition: Partition) -> bool;
 
-    /// Takes in what was done to these shards, which are locked and all of one partition, as requests that do the same again
-    /// (`persistence::record`), their stores told by index. The order of records is the order of changes.
-    fn pass_on(&self, partition: Partition, record: &[u8], shards: &[u32]);
+    /// Adds entries to their partitions' streams, and appends the WAL record of the same changes with the positions that
+    /// the entries got. The changed shards are locked.
+    fn commit(&self, entries: &mut [Entry], wal: Option<WalRecord<'_>>) -> Option<Sequence>;
 
-    /// As `pass_on`, for a key that has left a store beside commands.
-    fn pass_on_departure(&self, at: Section, store: &Store, key: &[u8], now: UnixMillis);
+    /// As `commit`, for a key that has expired or was evicted.
+    fn commit_departure(&self, at: Section, store: &Store, key: &[u8], now: UnixMillis);
 
     /// What a reply waits for that tells of a shard as it is now; none: others have all of it.
     fn unconfirmed(&self, at: Section) -> Option<Awaited>;
@@ -126,7 +165,7 @@ impl Registry {
     /// Tells other nodes that a key has left a shard, which is locked, because its time was over: they do not look at the clock.
     pub fn pass_on_departure(&self, store: &Store, shard: usize, key: &[u8], now: UnixMillis) {
         if let Some(streams) = self.passes_on(store, shard) {
-            streams.pass_on_departure(self.section(store, shard), store, key, now);
+            streams.commit_departure(self.section(store, shard), store, key, now);
         }
     }
 }

@@ -150,6 +150,12 @@ catalogue! {
     CounterDef REPLICATION_COMPARED ["result"] Facade "hypercache_replication_compared_keys_total";
     "Replica keys checked against the leader; result is same, or different, which triggers a full sync."
 
+    CounterDef CLUSTER_RECOVERIES ["outcome"] Facade "hypercache_cluster_partition_recoveries_total";
+    "Partitions that this node took over after all in-sync replicas had restarted; outcome is complete or rewound, or unsynced, restored, volatile or accepted if writes may be lost."
+
+    CounterDef REPLICATION_SET_ASIDE [] Facade "hypercache_replication_set_aside_total";
+    "Replicas whose data was set aside because they may have writes that their leader lacks."
+
     GaugeDef REPLICATION_LAG_ENTRIES ["peer"] Facade "hypercache_replication_lag_entries";
     "Replication entries that a peer has not yet acknowledged, summed over the partitions this node leads."
 

@@ -14,6 +14,7 @@ use crate::cluster::features::Level;
 use crate::cluster::map::Member;
 use crate::cluster::map::PartitionId;
 use crate::cluster::map::Standing;
+use crate::cluster::recovery::Report;
 use crate::cluster::stores::Common;
 use crate::cluster::stores::Rules;
 use crate::config::STORES_MAX;
@@ -78,8 +79,20 @@ pub enum Change {
     Returned {
         /// The node.
         node: NodeId,
-        /// Whether it has all that it had confirmed, from its disk.
+        /// Whether all its stores have a WAL. Ignored from `features::RECOVERY` on.
         kept: bool,
+    },
+    /// A node reports what it holds of partitions that have no leader. Needs `features::RECOVERY`.
+    Report {
+        /// The node.
+        node: NodeId,
+        /// Each partition with its generation.
+        reports: Vec<(PartitionId, u32, Report)>,
+    },
+    /// Partitions that have no leader go on with the best data that is left. Needs `features::RECOVERY`.
+    AcceptLoss {
+        /// Each partition with its generation.
+        partitions: Vec<(PartitionId, u32)>,
     },
     /// A node that is not needed any more leaves the cluster.
     Remove {
@@ -180,6 +193,8 @@ impl fmt::Display for Proposal {
             Change::Govern { .. } => "govern",
             Change::Down { .. } => "down",
             Change::Returned { .. } => "returned",
+            Change::Report { .. } => "report",
+            Change::AcceptLoss { .. } => "accept loss",
             Change::Remove { .. } => "remove",
             Change::Lay { .. } => "lay",
             Change::Place { .. } => "place",

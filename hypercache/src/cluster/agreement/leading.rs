@@ -2,6 +2,9 @@
 //!
 //! A write is acknowledged once all in `in_sync` have it. So each of them has everything that was acknowledged, and may lead; nobody else
 //! may. Whoever is left out cannot lead until the leader takes it in again.
+//!
+//! `settle`, `take_back` and `replace` apply only below `features::RECOVERY`, where `failover` replaces them. They can lose data after a
+//! crash of all nodes, but must not change: older builds apply the same Raft entries.
 
 use crate::cluster::NodeId;
 use crate::cluster::map::Partition;
@@ -12,17 +15,20 @@ impl Partition {
         let leader = replicas.iter().copied().find(|node| is_there(*node));
         // The others may have keys from earlier, so the leader looks after them first.
         let in_sync = leader.or_else(|| replicas.first().copied()).into_iter().collect();
-        Self { leader, replicas, in_sync, generation: 1 }
+        Self { leader, replicas, in_sync, generation: 1, ..Self::default() }
     }
 
     /// Lets a node lead from now on, or nobody.
     pub(super) fn appoint(&mut self, leader: Option<NodeId>) {
         self.leader = leader;
         self.generation += 1;
+        self.recovery.reports.clear();
+        self.recovery.accepts_loss &= leader.is_none();
         if leader.is_some_and(|leader| self.replicas.contains(&leader)) {
             // Whoever had to hand over has done so.
-            let Self { in_sync, replicas, .. } = self;
+            let Self { in_sync, replicas, recovery, .. } = self;
             in_sync.retain(|node| replicas.contains(node));
+            recovery.restarted.retain(|node| in_sync.contains(node));
         }
     }
 
@@ -95,7 +101,7 @@ mod tests {
 
     fn led(leader: Option<u32>, in_sync: &[u32]) -> Partition {
         let (leader, in_sync) = (leader.map(NodeId), nodes(in_sync));
-        Partition { leader, in_sync, replicas: nodes(&[1, 2, 3]), generation: 5 }
+        Partition { leader, in_sync, replicas: nodes(&[1, 2, 3]), generation: 5, ..Partition::default() }
     }
 
     #[test]

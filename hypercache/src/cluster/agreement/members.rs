@@ -25,15 +25,31 @@ impl Agreement {
         members.insert(member.id, Member { standing, ..member.clone() });
         if let Some((gone, _)) = gone {
             members.remove(&gone);
-            self.each_partition(|partition, _| partition.replace(gone, member.id));
+            if self.recovers_from_reports() {
+                self.fail_over(|_, partition| partition.substitute(gone, member.id));
+            } else {
+                self.each_partition(|partition, _| partition.replace(gone, member.id));
+            }
         }
         Ok(())
+    }
+
+    /// Notes that the process of a node has restarted.
+    pub(super) fn restart(&mut self, node: NodeId, kept: bool) {
+        if self.recovers_from_reports() {
+            self.fail_over(|_, partition| partition.note_restart(node));
+        } else {
+            self.each_partition(|partition, is_there| partition.take_back(node, kept, is_there));
+        }
     }
 
     /// Lets a node go that answers for nothing. By force also one that has the last copy of something: then another replica answers with
     /// what it has, or a node that has nothing.
     pub(super) fn remove(&mut self, node: NodeId, force: bool) -> Result<(), Refused> {
         self.member(node)?;
+        if self.recovers_from_reports() {
+            return self.remove_member(node, force);
+        }
         let is_there = self.map.is_there(node);
         let is_last = |partition: &Partition| partition.in_sync == [node];
         let leads = |partition: &Partition| partition.leader == Some(node);

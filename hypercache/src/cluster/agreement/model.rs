@@ -1,6 +1,8 @@
 //! One partition with its nodes as a small model, in which everything happens in every order: nodes that crash with their data or without, that
 //! lose their leases, that hear of the map late, and requests that are decided late. What is agreed on follows from the real rules.
 //!
+//! It runs below `features::RECOVERY`, where a restart ends a node's place in the in-sync set; `restarts` covers the rules above.
+//!
 //! A breadth-first search of our own: it needs no more than these lines, and the real `Agreement` is a part of each state.
 
 use std::collections::HashSet;

@@ -41,12 +41,14 @@ impl Agreement {
     ) -> Result<(), Refused> {
         self.check_replicas(replicas)?;
         let partition = self.partition(id, generation)?;
-        if !partition.in_sync.iter().any(|node| replicas.contains(node)) {
+        if !partition.in_sync.iter().any(|node| replicas.contains(node) && partition.is_current(*node)) {
             return Err(Refused::NotInSync(replicas[0], id));
         }
         let leader = partition.leader;
         partition.in_sync.retain(|node| replicas.contains(node) || leader == Some(*node));
         partition.replicas = replicas.to_vec();
+        partition.recovery.restarted.retain(|node| replicas.contains(node));
+        partition.recovery.eligible.retain(|node| replicas.contains(node));
         partition.order();
         Ok(())
     }
@@ -61,6 +63,7 @@ impl Agreement {
         let touched = self.touched.get(&id.factor).and_then(|all| all.get(usize::from(id.number)));
         let has_changed = touched.is_some_and(|touched| *touched > seen);
         let gone = in_sync.iter().find(|node| !self.map.is_there(**node)).copied();
+        let keeps_eligible = self.recovers_from_reports() && id.is_short(in_sync.len());
         let partition = self.partition(id, generation)?;
         let Some(leader) = partition.leader.filter(|_| !has_changed) else {
             return Err(Refused::Changed(id));
@@ -72,6 +75,11 @@ impl Agreement {
         if let Some(gone) = gone {
             return Err(Refused::NotThere(gone));
         }
+        // The leader acknowledges nothing with so few in sync, so the nodes that leave miss no write.
+        let left =
+            partition.candidates().into_iter().filter(|node| keeps_eligible && !in_sync.contains(node));
+        partition.recovery.eligible = left.collect();
+        partition.recovery.restarted.clear();
         partition.in_sync = in_sync.to_vec();
         partition.order();
         Ok(())
@@ -80,7 +88,7 @@ impl Agreement {
     pub(super) fn hand_over(&mut self, id: PartitionId, generation: u32, to: NodeId) -> Result<(), Refused> {
         let is_there = self.map.is_there(to);
         let partition = self.partition(id, generation)?;
-        if !partition.in_sync.contains(&to) {
+        if !partition.is_current(to) {
             return Err(Refused::NotInSync(to, id));
         }
         if !is_there {

@@ -1,4 +1,4 @@
-//! Whatever is asked for in whatever order: what was acknowledged is on each node that may lead.
+//! Whatever is asked for in whatever order: what was acknowledged is on each node that may lead. Both sets of rules are checked.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -6,8 +6,13 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
+use crate::cluster::features;
 use crate::cluster::fixture::member;
 use crate::cluster::map::PartitionId;
+use crate::cluster::recovery::Integrity;
+use crate::cluster::recovery::Outcome;
+use crate::cluster::recovery::Rank;
+use crate::cluster::recovery::Report;
 use crate::config;
 
 const NODES: u32 = 4;
@@ -21,20 +26,23 @@ struct World {
     copies: u8,
     has: BTreeMap<(PartitionId, NodeId), Writes>,
     acknowledged: BTreeMap<PartitionId, Writes>,
+    /// Replicas that were emptied, and have not been synced since.
+    wiped: BTreeSet<(PartitionId, NodeId)>,
     /// What leaders have asked for, and is yet to be decided.
     asked: Vec<(PartitionId, u32, Change)>,
     count: u32,
 }
 
 impl World {
-    fn new(copies: u8) -> Self {
+    fn new(copies: u8, feature_level: features::Level) -> Self {
         let replicas = |first: usize| {
             (0..usize::from(copies)).map(|at| NodeId((first + at) as u32 % NODES + 1)).collect()
         };
         let mut rules = config::Store::named("default".to_owned());
         rules.replication_factor = copies;
         let mut world = Self {
-            agreement: Agreement::default(),
+            agreement: Agreement { feature_level, ..Agreement::default() },
+            wiped: BTreeSet::new(),
             copies,
             has: BTreeMap::new(),
             acknowledged: BTreeMap::new(),
@@ -71,7 +79,8 @@ impl World {
     fn write(&mut self) {
         for id in self.ids() {
             let partition = self.partition(id);
-            let Some(leader) = partition.leader else { continue };
+            let is_short = self.agreement.recovers_from_reports() && id.is_short(partition.in_sync.len());
+            let Some(leader) = partition.leader.filter(|_| !is_short) else { continue };
             let asked = self
                 .asked
                 .iter()
@@ -109,6 +118,7 @@ impl World {
         for (at, node) in partition.replicas.iter().enumerate().filter(|(_, node)| **node != leader) {
             if chosen >> at & 1 == 1 && self.agreement.map.is_there(*node) {
                 *self.of(id, *node) = all.clone();
+                self.wiped.remove(&(id, *node));
                 in_sync.push(*node);
             }
         }
@@ -127,11 +137,43 @@ impl World {
         for id in self.ids() {
             self.of(id, gone).clear();
             self.of(id, by).clear();
+            self.wiped.insert((id, by));
+        }
+        if self.agreement.recovers_from_reports() {
+            // Only an election that admits a loss may go on without the data.
+            return;
         }
         for id in had_last {
             let leader = self.partition(id).leader;
             let left = leader.map(|leader| self.of(id, leader).clone()).unwrap_or_default();
             self.acknowledged.insert(id, left);
+        }
+    }
+
+    /// Reports what a node has of a partition.
+    fn report(&mut self, id: PartitionId, node: NodeId) {
+        let writes = self.of(id, node).clone();
+        let rank = Rank {
+            generation: 1,
+            index: writes.intersection(self.acknowledged.entry(id).or_default()).count() as u64,
+        };
+        let integrity =
+            if self.wiped.contains(&(id, node)) { Integrity::Missing } else { Integrity::Complete };
+        let report = Report { rank, integrity, keys: writes.len() as u64, ..Report::default() };
+        self.apply(Change::Report { node, reports: vec![(id, self.partition(id).generation, report)] });
+    }
+
+    /// After an election that admits a loss, the leader's data is all there is, and other replicas are set aside.
+    fn note_losses(&mut self, before: &BTreeMap<PartitionId, u32>) {
+        for id in self.ids() {
+            let Partition { leader, recovery, .. } = self.partition(id);
+            let is_new = recovery.elections.last().filter(|election| election.generation > before[&id]);
+            let (Some(leader), Some(election)) = (leader, is_new) else { continue };
+            self.wiped.remove(&(id, leader));
+            if election.outcome == Outcome::Accepted {
+                let left = self.of(id, leader).clone();
+                self.acknowledged.entry(id).or_default().retain(|write| left.contains(write));
+            }
         }
     }
 
@@ -156,7 +198,14 @@ impl World {
                 let (.., change) = self.asked.remove(usize::from(number) % self.asked.len());
                 self.apply(change);
             }
-            9 => {
+            16..=19 if self.agreement.recovers_from_reports() => {
+                let reporting = members.iter().filter(|other| what > 16 || **other == node);
+                reporting.for_each(|node| self.report(id, *node));
+            }
+            20 if self.agreement.recovers_from_reports() => {
+                self.apply(Change::AcceptLoss { partitions: vec![(id, generation)] });
+            }
+            9 if partition.leader.is_some() => {
                 // The leader answers nobody while this is asked for.
                 let to = partition.in_sync[usize::from(number) % partition.in_sync.len()];
                 self.apply(Change::HandOver { partition: id, generation, to });
@@ -184,14 +233,18 @@ impl World {
     fn check(&self, before: &BTreeMap<PartitionId, u32>) -> Result<(), TestCaseError> {
         for (id, partition) in self.agreement.map.partitions() {
             let Partition { leader, in_sync, generation, .. } = partition;
-            prop_assert!(!in_sync.is_empty());
+            prop_assert!(
+                !in_sync.is_empty()
+                    || partition.recovery.accepts_loss
+                    || !partition.recovery.eligible.is_empty()
+            );
             prop_assert!(before[&id] <= *generation);
             if let Some(leader) = leader {
-                prop_assert!(in_sync.contains(leader) && self.agreement.map.is_there(*leader));
+                prop_assert!(partition.is_current(*leader) && self.agreement.map.is_there(*leader));
             }
             let nothing = Writes::new();
             let acknowledged = self.acknowledged.get(&id).unwrap_or(&nothing);
-            for node in in_sync {
+            for node in in_sync.iter().filter(|node| partition.is_current(**node)) {
                 let has = self.has.get(&(id, *node)).unwrap_or(&nothing);
                 prop_assert!(has.is_superset(acknowledged), "{id} at {node}: {has:?} of {acknowledged:?}");
             }
@@ -201,18 +254,20 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2000))]
+    #![proptest_config(ProptestConfig::with_cases(3000))]
 
     #[test]
     fn who_may_lead_has_what_was_acknowledged(
         copies in 1..4_u8,
-        steps in prop::collection::vec((0..16_u8, any::<u8>(), any::<u8>()), 1..60),
+        level in features::DATABASES..=features::RECOVERY,
+        steps in prop::collection::vec((0..23_u8, any::<u8>(), any::<u8>()), 1..60),
     ) {
-        let mut world = World::new(copies);
+        let mut world = World::new(copies, level);
         for step in steps {
             let before = world.agreement.map.partitions().map(|(id, partition)| (id, partition.generation));
             let before = before.collect();
             world.step(step);
+            world.note_losses(&before);
             world.check(&before)?;
         }
     }

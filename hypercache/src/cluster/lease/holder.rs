@@ -17,6 +17,7 @@ use crate::cluster::View;
 use crate::cluster::agreement::Agreement;
 use crate::cluster::agreement::Change;
 use crate::cluster::agreement::Refused;
+use crate::cluster::features;
 use crate::cluster::lease::Ask;
 use crate::cluster::lease::Grant;
 use crate::cluster::lease::Terms;
@@ -31,6 +32,8 @@ use crate::telemetry::events::cluster::DataLost;
 
 /// How long one attempt to tell the cluster of this process may take.
 const RETURN_TIME: Duration = Duration::from_secs(5);
+/// How long a restarted node waits for a cluster that has a Raft leader to reach `features::RECOVERY`.
+const UPGRADE_TIME: Duration = Duration::from_millis(1500);
 /// Nanoseconds until who was refused asks again.
 const REFUSED: u64 = 50_000_000;
 /// Time between two looks whether there is another leader to ask.
@@ -108,6 +111,7 @@ impl Holder {
 
     /// Lets the cluster know that this process has none of what the one before it had promised, and waits for the map that follows.
     async fn come_back(&self, kept: bool) {
+        self.await_recovery_level().await;
         let version = loop {
             let change = Change::Returned { node: self.me, kept };
             match self.meta.propose(change, RETURN_TIME).await {
@@ -121,10 +125,21 @@ impl Holder {
         let Ok(agreement) = agreed.wait_for(|agreement| agreement.version >= version).await else { return };
         let leads = |partition: &&Partition| partition.leader == Some(self.me);
         let partitions = agreement.map.placements.values().flatten().filter(leads).count();
-        if !kept && partitions > 0 {
+        if !kept && partitions > 0 && agreement.feature_level < features::RECOVERY {
             let name = agreement.map.members.get(&self.me).map_or("", |member| member.name.as_str());
             DataLost { node: name, partitions }.emit();
         }
+    }
+
+    /// After an upgrade with a full stop, gives the cluster time to switch to the recovery rules that cannot lose data.
+    async fn await_recovery_level(&self) {
+        let mut agreed = self.meta.agreed();
+        let has_level = |agreement: &Arc<Agreement>| agreement.feature_level >= features::RECOVERY;
+        while !has_level(&agreed.borrow()) && self.meta.view().leader.is_none() {
+            tokio::time::sleep(LOOK).await;
+        }
+        // It times out while an older build is a member.
+        drop(timeout(UPGRADE_TIME, agreed.wait_for(has_level)).await);
     }
 
     async fn renew(self: Arc<Self>, leader: NodeId) {

@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::cluster::ClusterMap;
+use crate::cluster::NodeId;
 use crate::cluster::agreement::Agreement;
 use crate::cluster::map::PartitionId;
 use crate::cluster::peers::CallError;
+use crate::cluster::simulation::disks::Disks;
 use crate::cluster::stores::Rules;
 
 /// Events that are told when a promise was broken.
@@ -35,6 +37,7 @@ pub(super) struct Ledger {
     /// For each partition who has last answered for it, when, and by which version of the map.
     answers: BTreeMap<PartitionId, (usize, Duration, u64)>,
     events: Vec<String>,
+    pub(super) disks: Disks,
     /// Nobody changes anything any more without need, and all are to become well.
     pub(super) is_calm: bool,
     /// Nodes are to tell how they stand.
@@ -62,9 +65,10 @@ impl Ledger {
     pub(super) fn counts(&self) -> String {
         let with = |judged: fn(&Errand) -> bool| self.errands.iter().filter(|errand| judged(errand)).count();
         format!(
-            "{} changes, {} stores, {} times another leader; {} requests, of them {} answered and {} lost",
+            "{} changes, {} stores, {} writes, {} times another leader; {} requests, of them {} answered and {} lost",
             self.versions.len(),
             self.made.len(),
+            self.disks.writes,
             self.successions,
             self.errands.len(),
             with(|errand| errand.outcome == Some(Ok(()))),
@@ -145,6 +149,16 @@ impl Ledger {
                     self.history(partition)
                 ));
             }
+        }
+    }
+
+    /// A leader has every acknowledged write that any disk has.
+    pub(super) fn check_data(&mut self, leader: NodeId, partition: PartitionId) {
+        if self.disks.lacks_writes(partition, leader) {
+            self.broke(format!(
+                "{leader:?} leads {partition} and lacks acknowledged writes\n{}",
+                self.history(partition)
+            ));
         }
     }
 

@@ -1,5 +1,6 @@
 //! A node of the simulation: what stands between nodes is real, and a little of what uses it takes the place of clients and data.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use super::traffic::Traffic;
 use crate::cluster::map::Partition;
 use crate::cluster::map::PartitionId;
 use crate::cluster::map::Standing;
+use crate::cluster::recovery::Verdict;
 use crate::cluster::stores::Rules;
 use crate::cluster::*;
 use crate::config;
@@ -38,10 +40,13 @@ pub(super) enum Flaw {
     DoesTwice,
     /// They lose what they had on disk of the consensus.
     Forgets,
+    /// They recover as the release without reports does.
+    OldRecovery,
 }
 
 impl Flaw {
-    pub(super) const ALL: [Self; 3] = [Self::AnswersForever, Self::DoesTwice, Self::Forgets];
+    pub(super) const ALL: [Self; 4] =
+        [Self::AnswersForever, Self::DoesTwice, Self::Forgets, Self::OldRecovery];
 }
 
 /// What a node finds when it starts, and what it is to do.
@@ -63,8 +68,6 @@ pub(super) struct Place {
     pub(super) is_busy: bool,
     /// What its configuration has for `cluster.election_timeout`.
     pub(super) election_timeout: Duration,
-    /// Whether its data is all there.
-    pub(super) kept: bool,
     /// What it does wrong.
     pub(super) flaw: Option<Flaw>,
     /// It is to end in order.
@@ -128,7 +131,7 @@ impl Place {
         let shared = Shared::start(self.setup(), links::network(&self.traffic).await?).await?;
         let times = if self.flaw == Some(Flaw::DoesTwice) { 2 } else { 1 };
         shared.wire.answer(Kind::Forward, Arc::new(Doer { ledger: Arc::clone(&self.ledger), times }));
-        shared.ready(self.kept);
+        shared.ready(true);
         let node = Arc::new(Node { place: self, shared, handing_over: Mutex::default() });
         if node.place.is_busy {
             tokio::spawn(Arc::clone(&node).ask_others());
@@ -136,6 +139,7 @@ impl Place {
             tokio::spawn(Arc::clone(&node).change_standings());
         }
         tokio::spawn(Arc::clone(&node).look_after_partitions());
+        tokio::spawn(Arc::clone(&node).report());
         let mut version = 0;
         while !node.place.is_to_stop.load(Relaxed) {
             node.note(&mut version);
@@ -198,6 +202,9 @@ impl Node {
         self.shared.followed.send_replace(agreement.version);
         for partition in self.led() {
             ledger.answers(self.place.number, partition, now(), self.shared.view.map().version);
+            if self.place.flaw != Some(Flaw::AnswersForever) {
+                ledger.check_data(self.shared.identity.node(), partition);
+            }
         }
         let is_whole = agreement.map.has_formed()
             && agreement.map.unserved() == 0
@@ -272,33 +279,70 @@ impl Node {
         }
     }
 
+    /// Reports this node's replicas of partitions without a leader, and accepts a loss as an operator would: only when all
+    /// nodes are up.
+    async fn report(self: Arc<Self>) {
+        let me = self.shared.identity.node();
+        self.shared.view.newer_than(0).await;
+        self.place.ledger.lock().disks.start(self.place.number, me);
+        loop {
+            let map = Arc::clone(&self.shared.view.map());
+            let (mut reports, mut lost) = (Vec::new(), Vec::new());
+            for (id, partition) in map.partitions() {
+                let disks = &mut self.place.ledger.lock().disks;
+                if partition.leader.is_some() {
+                    if partition.is_current(me) {
+                        disks.confirm(id, me);
+                    }
+                } else if !partition.recovery.reports.contains_key(&me) {
+                    reports.push((id, partition.generation, disks.report(id, me)));
+                } else if partition.verdict(&map) == Verdict::Lost && map.down().is_empty() {
+                    lost.push((id, partition.generation));
+                }
+            }
+            let report = (!reports.is_empty()).then_some(Change::Report { node: me, reports });
+            let change = report.or((!lost.is_empty()).then_some(Change::AcceptLoss { partitions: lost }));
+            if let Some(change) = change.filter(|_| self.place.flaw != Some(Flaw::OldRecovery)) {
+                drop(propose(&self.shared.meta, change, WITHIN).await);
+            }
+            sleep(Duration::from_millis(rand::random_range(20..100))).await;
+        }
+    }
+
     /// Does for partitions what a leader does, as if replicas needed no time to catch up.
     async fn look_after_partitions(self: Arc<Self>) {
         let me = self.shared.identity.node();
+        // Each partition as it was when a change of its in-sync set was proposed, and the nodes in that proposal.
+        let mut proposed = BTreeMap::<PartitionId, (Partition, BTreeSet<NodeId>)>::new();
         loop {
             sleep(Duration::from_millis(rand::random_range(50..200))).await;
             for id in self.led() {
                 let map = Arc::clone(&self.shared.view.map());
-                let Some(Partition { leader: Some(leader), replicas, in_sync, generation }) = map.get(id)
-                else {
-                    continue;
-                };
-                if *leader != me {
-                    continue;
+                let Some(partition) = map.get(id).filter(|_| self.led().contains(&id)) else { continue };
+                let pending = proposed.entry(id).or_default();
+                if pending.0 != *partition {
+                    *pending = (partition.clone(), BTreeSet::new());
                 }
-                let there = |nodes: &[NodeId]| -> Vec<NodeId> {
-                    nodes.iter().copied().filter(|node| map.is_there(*node)).collect()
-                };
-                let mut caught_up = there(replicas);
-                if caught_up.iter().any(|node| !in_sync.contains(node)) {
-                    if !caught_up.contains(&me) {
-                        caught_up.push(me);
+                let mut caught_up = vec![me];
+                {
+                    let disks = &mut self.place.ledger.lock().disks;
+                    let others =
+                        partition.replicas.iter().filter(|node| **node != me && map.is_there(**node));
+                    caught_up.extend(others.filter(|node| disks.sync(id, me, **node)));
+                    pending.1.extend(partition.in_sync.iter().chain(&caught_up));
+                    if !id.is_short(partition.in_sync.len()) {
+                        disks.write(id, me, &pending.1);
                     }
-                    let (generation, seen) = (*generation, map.version);
-                    let change = Change::InSync { partition: id, generation, in_sync: caught_up, seen };
+                }
+                let generation = partition.generation;
+                if caught_up.len() != partition.in_sync.len()
+                    || !caught_up.iter().all(|node| partition.is_current(*node))
+                {
+                    let change =
+                        Change::InSync { partition: id, generation, in_sync: caught_up, seen: map.version };
                     drop(propose(&self.shared.meta, change, WITHIN).await);
-                } else if let Some(to) = there(in_sync).first().filter(|first| **first != me) {
-                    self.hand_over(id, *generation, *to).await;
+                } else if let Some(to) = partition.in_sync.first().filter(|first| **first != me) {
+                    self.hand_over(id, generation, *to).await;
                 }
             }
         }

@@ -7,8 +7,10 @@ use smallvec::SmallVec;
 use crate::store::recorder::Promise;
 use crate::store::recorder::Recorder;
 use crate::store::recorder::Sequence;
+use crate::store::streams::Entry;
 use crate::store::streams::Partition;
 use crate::store::streams::Streams;
+use crate::store::streams::WalRecord;
 
 /// Memory that a thread keeps between two records.
 const SPARE_BYTES_MAX: usize = 64 * 1024;
@@ -32,15 +34,8 @@ struct Work<'a> {
     store: usize,
     promise: Option<Promise>,
     /// What other nodes are to be told.
-    passing: SmallVec<[Passing; 1]>,
+    passing: SmallVec<[Entry; 1]>,
     streams: Option<&'a dyn Streams>,
-}
-
-/// What was done to one partition.
-struct Passing {
-    partition: Partition,
-    record: Vec<u8>,
-    shards: SmallVec<[u32; 4]>,
 }
 
 impl<'a> Unkept<'a> {
@@ -66,16 +61,18 @@ impl<'a> Unkept<'a> {
         &mut self,
         streams: &'a dyn Streams,
         (partition, shards): (Partition, &[u32]),
+        is_unlogged: bool,
         write: impl FnOnce(&mut Vec<u8>),
     ) {
         let work = self.0.get_or_insert_default();
         work.streams = Some(streams);
         let known = work.passing.iter().position(|passing| passing.partition == partition);
         let at = known.unwrap_or_else(|| {
-            work.passing.push(Passing { partition, record: Vec::new(), shards: SmallVec::new() });
+            work.passing.push(Entry { partition, record: Vec::new(), shards: SmallVec::new(), is_unlogged });
             work.passing.len() - 1
         });
         let passing = &mut work.passing[at];
+        passing.is_unlogged |= is_unlogged;
         write(&mut passing.record);
         passing.shards.extend(
             shards
@@ -84,6 +81,12 @@ impl<'a> Unkept<'a> {
                 .filter(|shard| !passing.shards.contains(shard))
                 .collect::<SmallVec<[u32; 4]>>(),
         );
+    }
+
+    /// Lets `write` add to the WAL record, if there is one. Returns whether there is.
+    pub fn extend_record(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> bool {
+        let work = self.0.as_mut().filter(|work| work.recorder.is_some());
+        work.map(|work| write(&mut work.record)).is_some()
     }
 
     /// Whether there is nothing to be handed over.
@@ -101,13 +104,14 @@ impl<'a> Unkept<'a> {
 
 impl Work<'_> {
     fn hand_over(mut self) -> Option<(Sequence, Promise)> {
-        if let Some(streams) = self.streams {
-            for Passing { partition, record, shards } in self.passing {
-                streams.pass_on(partition, &record, &shards);
-            }
-        }
-        let (recorder, promise) = (self.recorder?, self.promise?);
-        let sequence = recorder.keep(&self.record, self.store, promise);
+        let (record, store) = (&mut self.record, self.store);
+        let wal = self.recorder.zip(self.promise);
+        let wal = wal.map(|(recorder, promise)| WalRecord { recorder, record, store, promise });
+        let sequence = match self.streams {
+            Some(streams) => streams.commit(&mut self.passing, wal),
+            None => wal.map(WalRecord::append),
+        };
+        let (sequence, promise) = (sequence?, self.promise?);
         self.record.clear();
         if self.record.capacity() <= SPARE_BYTES_MAX {
             SPARE.set(self.record);

@@ -3,6 +3,7 @@
 
 mod again;
 mod changes;
+pub(super) mod integrity;
 mod stores;
 
 use std::io;
@@ -26,6 +27,9 @@ use crate::engine::archive::Reason;
 use crate::engine::archive::SnapshotError;
 use crate::engine::archive::log_folder;
 use crate::engine::archive::places;
+use crate::engine::archive::places::Run;
+use crate::engine::archive::positions::Positions;
+use crate::engine::archive::recovery::integrity::Evidence;
 use crate::engine::archive::rules_of;
 use crate::engine::archive::snapshot_folder;
 use crate::engine::archive::snapshots::Snapshots;
@@ -42,6 +46,7 @@ use crate::persistence::log::read::Damage;
 use crate::persistence::log::segment;
 use crate::persistence::manifest::Kept;
 use crate::persistence::manifest::ManifestError;
+use crate::persistence::position::Notes;
 use crate::persistence::snapshot;
 use crate::persistence::snapshot::Progress;
 use crate::persistence::snapshot::Snapshot;
@@ -135,7 +140,10 @@ pub struct Opening<'a> {
 struct Found {
     records: u64,
     damages: u64,
+    /// Corrupt snapshots that an older snapshot and the WAL made up for.
+    harmless: u64,
     cut_bytes: u64,
+    notes: Notes,
 }
 
 impl Opening<'_> {
@@ -153,13 +161,29 @@ impl Opening<'_> {
     /// # Errors
     /// There is data that cannot be brought back. Nothing on disk was changed then, unless the disk refused at the very end.
     pub fn open(self, manifest: Option<Manifest>) -> Result<Arc<Archive>, RecoveryError> {
+        self.open_with(manifest, None)
+    }
+
+    /// As `open`. A cluster node passes its `positions`, which are loaded from the WAL and written to it.
+    ///
+    /// # Errors
+    /// As `open`.
+    pub fn open_with(
+        self,
+        manifest: Option<Manifest>,
+        positions: Option<Arc<Positions>>,
+    ) -> Result<Arc<Archive>, RecoveryError> {
         let running = operation::RECOVERY_RUN.start();
-        let opened = self.recover(manifest);
+        let opened = self.recover(manifest, positions);
         running.finish(&opened, |_| "recovery_failed");
         opened
     }
 
-    fn recover(&self, manifest: Option<Manifest>) -> Result<Arc<Archive>, RecoveryError> {
+    fn recover(
+        &self,
+        manifest: Option<Manifest>,
+        positions: Option<Arc<Positions>>,
+    ) -> Result<Arc<Archive>, RecoveryError> {
         let began = Instant::now();
         let is_new = manifest.is_none();
         let mut manifest =
@@ -188,29 +212,49 @@ impl Opening<'_> {
         // At every start, so that a node without anything to load tells that, too.
         let keys = self.registry.all().map(|store| store.census().keys as u64);
         let keys = if is_new { 0 } else { keys.sum() };
-        let Found { records, damages, cut_bytes } = found;
+        let Found { records, damages, harmless, cut_bytes, notes } = found;
         let duration_ns = nanoseconds(began.elapsed());
         RecoveryFinished { keys, records, damages, cut_bytes, duration_ns }.emit();
         let begins_anew = self.settings.recover_to.is_some();
-        if begins_anew {
-            manifest.log_id = rand::random();
-        }
-        let places = places::take(&*self.disk, self.folder, manifest.log_id, next - 1);
-        let mut places =
-            places.map_err(|error| RecoveryError::Disk { path: self.folder.to_owned(), error })?;
         let is_whole = |kept: &Kept| {
             kept.logged_since.is_none()
                 || destinations.get(&kept.number).is_some_and(|store| store.covered != Sequence::MAX)
         };
-        if found.damages > 0 || !manifest.stores.iter().all(is_whole) {
-            // Not all is there that the copies had.
-            places.clear();
+        let evidence = Evidence {
+            is_new,
+            is_damaged: damages > harmless || !manifest.stores.iter().all(is_whole),
+            is_torn: cut_bytes > 0,
+            is_rewound: begins_anew,
+            last: next - 1,
+            notes,
+            previous: places::read(&*self.disk, self.folder, manifest.log_id, next - 1),
+            present: Run::present(self.folder, manifest.log_id),
+        };
+        let places = self.load_positions(evidence, positions.as_deref())?;
+        if begins_anew {
+            manifest.log_id = rand::random();
         }
-        let archive = self.begin(manifest, next, found.damages > 0 || begins_anew, places)?;
+        let archive = self.begin(manifest, next, damages > 0 || begins_anew, (places, positions))?;
         if begins_anew {
             self.remove_log(&folder)?;
         }
         Ok(archive)
+    }
+
+    /// Gives a cluster node its positions. Returns those that a clean stop saved, if the data still matches them.
+    fn load_positions(
+        &self,
+        evidence: Evidence,
+        positions: Option<&Positions>,
+    ) -> Result<Vec<Place>, RecoveryError> {
+        match positions {
+            // A node that enables persistence while it runs keeps the positions that it has.
+            Some(positions) if positions.end_loading() => evidence.load_into(positions, self.registry),
+            Some(_) => {}
+            None => places::remove(&*self.disk, self.folder)
+                .map_err(|error| RecoveryError::Disk { path: self.folder.to_owned(), error })?,
+        }
+        Ok(if evidence.is_damaged || evidence.is_rewound { Vec::new() } else { evidence.previous.places })
     }
 
     /// Loads the best snapshot of each store. Where the log goes on for each.
@@ -256,16 +300,19 @@ impl Opening<'_> {
             return Err(RecoveryError::TooEarly { store: kept.name.clone(), moment });
         }
         let mut damaged = None;
-        for base in &bases {
-            let Some(file) = base.snapshot else { return Ok(base.covered) };
-            match self.load_file(&file.file, store, false) {
-                Ok(_) => return Ok(base.covered),
-                Err(error @ snapshot::read::ReadError::Damaged { .. }) => {
+        for (skipped, base) in (0..).zip(&bases) {
+            let loaded = base.snapshot.map(|file| (file, self.load_file(&file.file, store, false)));
+            let Some((file, Err(error))) = loaded else {
+                found.harmless += base.covered.map_or(0, |_| skipped);
+                return Ok(base.covered);
+            };
+            match error {
+                snapshot::read::ReadError::Damaged { .. } => {
                     self.tell_damage(&error, found);
                     self.empty(store);
                     damaged.get_or_insert((error, base.covered, file));
                 }
-                Err(error) => return Err(self.unreadable(error)),
+                error => return Err(self.unreadable(error)),
             }
         }
         let Some((error, covered, file)) = damaged else { return Ok(None) };
@@ -326,7 +373,7 @@ impl Opening<'_> {
         mut manifest: Manifest,
         next: Sequence,
         anew: bool,
-        places: Vec<Place>,
+        (places, positions): (Vec<Place>, Option<Arc<Positions>>),
     ) -> Result<Arc<Archive>, RecoveryError> {
         let told = |error| RecoveryError::Disk { path: self.folder.to_owned(), error };
         let folder = log_folder(self.folder, manifest.log_id);
@@ -373,6 +420,7 @@ impl Opening<'_> {
             manifest: parking_lot::Mutex::new(manifest),
             snapshots: Snapshots::default(),
             places,
+            positions,
         };
         let archive = Arc::new(archive);
         if anew {
@@ -382,6 +430,7 @@ impl Opening<'_> {
         } else if *archive.manifest.lock() != before || !self.has_manifest() {
             archive.write_manifest().map_err(told)?;
         }
+        archive.note_running().map_err(told)?;
         archive.clean().map_err(told)?;
         self.registry.record_by(Arc::clone(&archive) as Arc<dyn Recorder>);
         Ok(archive)

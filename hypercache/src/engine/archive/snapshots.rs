@@ -16,6 +16,7 @@ use thiserror::Error;
 use crate::command::ReplyError;
 use crate::command::context::Locks;
 use crate::engine::archive::Archive;
+use crate::engine::archive::positions::Mark;
 use crate::engine::archive::snapshot_folder;
 use crate::engine::session::unix_millis;
 use crate::keyspace::Keyspace;
@@ -32,6 +33,7 @@ use crate::persistence::snapshot::take::TakeError;
 use crate::store::Store;
 use crate::store::recorder::Sequence;
 use crate::store::slices::Slices;
+use crate::store::streams::Partition;
 use crate::telemetry::Event;
 use crate::telemetry::events::persistence::SnapshotFailed;
 use crate::telemetry::events::persistence::SnapshotWritten;
@@ -169,6 +171,8 @@ impl Snapshots {
     }
 }
 
+type Marks = Vec<(Partition, Mark)>;
+
 /// A snapshot that has begun.
 struct Begun {
     index: usize,
@@ -226,7 +230,7 @@ impl Archive {
             drop(self.log.rotate());
         }
         self.disk.create_dir(&snapshot_folder(&self.folder))?;
-        let begun = self.begin_snapshots(stores)?;
+        let (begun, marks) = self.begin_snapshots(stores)?;
         let progress = begun.iter().map(|one| (one.index, one.taking.progress())).collect();
         *self.snapshots.running.lock() = Some(Running { reason, since: Instant::now(), stores: progress });
         if self.snapshots.cancelled.load(Relaxed) {
@@ -249,7 +253,8 @@ impl Archive {
                 Err(error) => outcome = Err(error),
             }
         }
-        if !self.logged_stores().is_empty() {
+        self.checkpoint(if outcome.is_ok() { &marks } else { &[] });
+        if !self.logged_stores().is_empty() || self.positions.is_some() && self.log.check().is_ok() {
             // A snapshot must not know of records that the log may lose: their numbers would be given again.
             self.log.sync().map_err(SnapshotError::Log)?;
         }
@@ -275,10 +280,15 @@ impl Archive {
         outcome
     }
 
-    /// Begins to capture all these stores at one moment.
-    fn begin_snapshots(&self, stores: &[usize]) -> Result<Vec<Begun>, SnapshotError> {
+    /// Begins to capture all these stores at one moment. Also returns the marks that their partitions have at that moment.
+    fn begin_snapshots(&self, stores: &[usize]) -> Result<(Vec<Begun>, Marks), SnapshotError> {
         let mut locks = Locks::of_stores(&self.registry, stores).map_err(SnapshotError::Busy)?;
         let (covered, taken_at) = (self.log.appended(), unix_millis());
+        self.checkpoint(&[]);
+        let mut marks = self.positions.as_ref().map(|positions| positions.marks()).unwrap_or_default();
+        let factors: Vec<u8> =
+            stores.iter().filter_map(|index| self.registry.get(*index)).map(Store::copies).collect();
+        marks.retain(|(partition, _)| factors.contains(&partition.factor));
         let meters = self.telemetry.meters();
         let mut begun = Vec::new();
         for store in stores.iter().filter_map(|index| self.registry.get(*index)) {
@@ -316,7 +326,7 @@ impl Archive {
                 taking,
             });
         }
-        Ok(begun)
+        Ok((begun, marks))
     }
 
     fn write_snapshot(

@@ -12,10 +12,21 @@ impl Archive {
     /// Notes a store that is being made, or whose rules change, before these hold.
     pub(super) fn adopt_store(&self, store: &Store, rules: &config::Store) -> io::Result<()> {
         let mode = rules.persistence.mode;
+        if let Some(positions) =
+            self.positions.as_ref().filter(|_| store.is_live() && !mode.logs() && store.census().keys > 0)
+        {
+            positions.note_unlogged(store.copies());
+            self.checkpoint(&[]);
+        }
         if mode == PersistenceMode::Disabled {
             return self.forget_store(store);
         }
         let (number, since) = (store.kept_as(), self.log.appended());
+        if self.positions.is_some() {
+            // Recovery may read the WAL only from here on. A WAL that fails reports that itself.
+            self.checkpoint(&[]);
+            drop(self.log.sync());
+        }
         let is_empty = !store.is_live() || store.census().keys == 0;
         let number = self.change_manifest(|manifest| {
             let number = if manifest.kept(number).is_some() {

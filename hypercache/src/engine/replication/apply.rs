@@ -15,11 +15,15 @@ use crate::command::spec::Run;
 use crate::command::table::Recent;
 use crate::engine::Disposal;
 use crate::engine::Reach;
+use crate::engine::archive::positions::Mark;
+use crate::engine::archive::positions::Positions;
 use crate::engine::due::Due;
 use crate::engine::replay::ReplayError;
 use crate::engine::replication::Means;
 use crate::engine::replication::Replication;
+use crate::engine::replication::backlog::Position;
 use crate::engine::replication::compare;
+use crate::engine::session::unix_millis;
 use crate::keyspace::capture::Captured;
 use crate::keyspace::entry::Entry;
 use crate::persistence::record;
@@ -106,6 +110,7 @@ impl<'e, E: Iterator<Item = &'e [u8]>> Upcoming<E> {
 /// For one thread.
 pub struct Apply<'a> {
     registry: &'a Registry,
+    positions: &'a Positions,
     /// Replies of the leader wait for this thread, which so frees nothing large itself.
     disposal: &'a Disposal,
     requests: Requests,
@@ -122,6 +127,7 @@ impl<'a> Apply<'a> {
         let reply = ReplyWriter::new(Protocol::Resp3);
         Self {
             registry,
+            positions: replication.positions(),
             disposal,
             requests: Requests::default(),
             recent: Recent::default(),
@@ -130,11 +136,11 @@ impl<'a> Apply<'a> {
         }
     }
 
-    /// Makes the changes of an entry: all at the same moment, as its leader did.
+    /// Makes the changes of an entry: all at the same moment, as its leader did. The entry is `at` this position of a partition.
     ///
     /// # Errors
     /// One of them cannot be made.
-    pub fn entry(&mut self, entry: &[u8]) -> Result<(), ApplyError> {
+    pub fn entry(&mut self, entry: &[u8], at: (Partition, Position)) -> Result<(), ApplyError> {
         let (mut steps, mut missing): (SmallVec<[Step; 1]>, _) = (SmallVec::new(), None);
         let read =
             self.requests.read(entry, |request| match locate(self.registry, request.circumstances.store) {
@@ -161,19 +167,7 @@ impl<'a> Apply<'a> {
             }
         }
         if places.is_empty() {
-            // Of what names no keys only this is passed on: that stores were emptied as far as they belong to a partition, and what they
-            // come to.
-            for step in &steps {
-                let store = step.with.store;
-                if compare::is_comparison(step.args.view()) {
-                    self.compare(store, step.args.view(), step.with.now)?;
-                    continue;
-                }
-                let number = step.args.view().get(2).and_then(number::decimal);
-                let number = number.and_then(|number| u16::try_from(number).ok());
-                self.empty_store(store, number.ok_or_else(|| unknown(step.args.view()))?);
-            }
-            return Ok(());
+            return self.entry_without_keys(&steps, at, entry.len());
         }
         let mut locks = self.lock(&places);
         let is_swapped = |step: &Step| {
@@ -181,15 +175,67 @@ impl<'a> Apply<'a> {
         };
         if steps.iter().any(is_swapped) {
             drop(locks);
-            return self.entry(entry);
+            return self.entry(entry, at);
         }
         for step in &steps {
             locks = self.step(step, locks)?;
+        }
+        let mut slot = self.positions.lock(at.0);
+        if let Some(slot) = &mut slot {
+            self.advance(&mut slot.mark, at.1, &steps);
+            if !locks.unkept.extend_record(|record| slot.add_to(record)) {
+                slot.skip(self.registry, entry.len());
+            }
         }
         if let Some((sequence, promise)) = locks.unkept.keep() {
             self.due.add_logged(sequence, promise.fsync);
         }
         Ok(())
+    }
+
+    /// Applies an entry that names no keys: it compares stores with the leader's, or empties their part of a partition.
+    fn entry_without_keys(
+        &mut self,
+        steps: &[Step],
+        at: (Partition, Position),
+        bytes: usize,
+    ) -> Result<(), ApplyError> {
+        let mut has_emptied = false;
+        for step in steps {
+            let (args, with) = (step.args.view(), step.with);
+            if compare::is_comparison(args) {
+                self.compare(with.store, args, with.now)?;
+                continue;
+            }
+            let number = args.get(2).and_then(number::decimal).and_then(|number| u16::try_from(number).ok());
+            self.empty_store(with.store, number.ok_or_else(|| unknown(args))?, with.now);
+            has_emptied = true;
+        }
+        let Some(mut slot) = self.positions.lock(at.0) else { return Ok(()) };
+        self.advance(&mut slot.mark, at.1, if has_emptied { steps } else { &[] });
+        if !has_emptied {
+            slot.skip(self.registry, bytes);
+        } else if let Some((sequence, fsync)) = slot.save(self.registry) {
+            self.due.add_logged(sequence, fsync);
+        }
+        Ok(())
+    }
+
+    /// Moves a mark to the position of an entry that made these changes.
+    fn advance(&self, mark: &mut Mark, position: Position, steps: &[Step]) {
+        let is_unlogged =
+            |step: &Step| self.registry.get(step.store).is_some_and(|store| store.promise().is_none());
+        (mark.position, mark.resumable) = (position, true);
+        mark.unlogged |= steps.iter().any(is_unlogged);
+    }
+
+    /// Replaces the mark of a partition. The answer to the leader waits for its WAL record.
+    pub fn set_mark(&mut self, partition: Partition, mark: Mark) {
+        let Some(mut slot) = self.positions.lock(partition) else { return };
+        slot.mark = mark;
+        if let Some((sequence, fsync)) = slot.save(self.registry) {
+            self.due.add_logged(sequence, fsync);
+        }
     }
 
     /// The stores of this node.
@@ -262,17 +308,24 @@ impl<'a> Apply<'a> {
 
     /// Takes all keys of a partition away.
     pub fn empty(&mut self, partition: Partition) {
+        self.set_mark(partition, Mark::default());
         for store in self.registry.shared_numbers(partition.factor) {
-            self.empty_store(store, partition.number);
+            self.empty_store(store, partition.number, unix_millis());
         }
     }
 
-    fn empty_store(&mut self, store: u64, number: u16) {
+    fn empty_store(&mut self, store: u64, number: u16, now: u64) {
         let Some((store, mut locks)) = self.lock_partition(store, number.into()) else { return };
         let shards = locks.shards_of(store.index());
         let taken: Vec<_> = shards.map(|shard| shard.take(store.keyspace().empty_shard())).collect();
         let args = OwnedArgs::new(["FLUSHDB", "PARTITION", &number.to_string()]);
-        keep(self.registry, store, Circumstances::default(), args.view(), &mut locks);
+        keep(
+            self.registry,
+            store,
+            Circumstances { now, ..Circumstances::default() },
+            args.view(),
+            &mut locks,
+        );
         if let Some((sequence, promise)) = locks.unkept.keep() {
             self.due.add_logged(sequence, promise.fsync);
         }

@@ -1,16 +1,31 @@
 //! The latest that has happened to a partition, for whoever has missed some of it.
 //!
 //! Entries have numbers that go on from leader to leader. Two leaders may give the same number to different entries, of which one was
-//! never acknowledged: so a place in the sequence is told with the era it belongs to, which each leader draws by chance when it begins.
+//! never acknowledged: so a place in the sequence is told with the era it belongs to, which each leader creates when it begins.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use crate::cluster::recovery::Rank;
+
 /// Eras that are remembered.
 const ERAS_MAX: usize = 64;
 /// Bytes that an entry takes beside its own.
 const ENTRY_BYTES: usize = size_of::<Bytes>() + 32;
+
+/// An era is 12 bits of `TAG`, 28 bits of its leader's generation and 24 random bits. Builds without positions in the WAL
+/// choose all bits at random.
+const TAG: u64 = 0xe4a;
+const TAG_SHIFT: u32 = 52;
+const GENERATION_SHIFT: u32 = 24;
+const GENERATION_MAX: u32 = (1 << (TAG_SHIFT - GENERATION_SHIFT)) - 1;
+
+/// A new era for the leader of a generation. Generation 0 gives one that no other node has.
+pub fn new_era(generation: u32) -> u64 {
+    let random = rand::random::<u64>() >> (u64::BITS - GENERATION_SHIFT);
+    TAG << TAG_SHIFT | u64::from(generation.min(GENERATION_MAX)) << GENERATION_SHIFT | random
+}
 
 /// A place in what has happened to a partition: that of an entry. The default: nothing has happened yet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -19,6 +34,14 @@ pub struct Position {
     pub era: u64,
     /// Its number, from 1.
     pub index: u64,
+}
+
+impl Position {
+    /// How it compares with the positions of other replicas.
+    pub fn rank(self) -> Rank {
+        let generation = (self.era >> GENERATION_SHIFT) as u32 & GENERATION_MAX;
+        Rank { generation: if self.era >> TAG_SHIFT == TAG { generation } else { 0 }, index: self.index }
+    }
 }
 
 /// Entries of one era that follow each other.

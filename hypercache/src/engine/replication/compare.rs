@@ -5,8 +5,11 @@
 
 use std::time::Duration;
 
+use smallvec::SmallVec;
+
 use crate::command::context::Place;
 use crate::command::context::Places;
+use crate::engine::replication::Replication;
 use crate::engine::replication::apply::Apply;
 use crate::engine::replication::apply::ApplyError;
 use crate::engine::replication::stream::Stream;
@@ -20,8 +23,9 @@ use crate::persistence::record;
 use crate::persistence::record::Circumstances;
 use crate::resp::Args;
 use crate::resp::OwnedArgs;
-use crate::store::Registry;
 use crate::store::Store;
+use crate::store::streams::Entry;
+use crate::store::streams::Partition;
 use crate::telemetry::catalogue;
 use crate::value::number;
 
@@ -36,6 +40,9 @@ const ENTRY_BYTES_MAX: usize = 64 << 10;
 const KEY_DIGESTS: &[u8] = b"COMPARE-KEYS";
 const KEY_COUNT: &[u8] = b"COMPARE-COUNT";
 
+/// The partition whose stream takes the comparisons.
+type Target<'a> = (&'a Replication, Partition);
+
 /// How far a leader has come with a partition.
 #[derive(Debug, Default)]
 pub struct Comparison {
@@ -48,7 +55,8 @@ pub struct Comparison {
 impl Comparison {
     /// Passes on what the next keys of a partition come to. A shard that is in use is tried again with the next step. Whether all stores have
     /// had their turn.
-    pub fn step(&mut self, registry: &Registry, stream: &Stream) -> bool {
+    pub fn step(&mut self, replication: &Replication, stream: &Stream) -> bool {
+        let (registry, to) = (replication.registry(), (replication, stream.partition));
         let (partition, per_partition) = (stream.partition, registry.shards_of_partition());
         let mut stores = registry.all().filter(|store| store.copies() == partition.factor);
         let Some(store) = stores.find(|store| store.index() >= self.store) else {
@@ -60,14 +68,14 @@ impl Comparison {
         }
         let first = usize::from(partition.number) * per_partition;
         if self.shard < per_partition {
-            self.tell_keys(store, first, stream);
-        } else if tell_count(store, first..first + per_partition, stream) {
+            self.tell_keys(store, first, to);
+        } else if tell_count(store, first..first + per_partition, to) {
             *self = Self { store: store.index() + 1, ..Self::default() };
         }
         false
     }
 
-    fn tell_keys(&mut self, store: &Store, first: usize, stream: &Stream) {
+    fn tell_keys(&mut self, store: &Store, first: usize, to: Target<'_>) {
         let (keyspace, at) = (store.keyspace(), first + self.shard);
         let Some(shard) = keyspace.try_lock_for(at, Duration::ZERO) else { return };
         let (now, mut told) = (shard.time(unix_millis()), OwnedArgs::new([KEY_DIGESTS]));
@@ -78,35 +86,31 @@ impl Comparison {
             }
         });
         if told.view().len() > 1 {
-            pass_on(store, now, &told, stream);
+            pass_on(store, now, &told, to);
         }
         (self.shard, self.from) = next.map_or((self.shard + 1, 0), |next| (self.shard, next));
     }
 }
 
 /// Passes on how many keys a store has in a partition; whether it could.
-fn tell_count(store: &Store, mut shards: std::ops::Range<usize>, stream: &Stream) -> bool {
+fn tell_count(store: &Store, mut shards: std::ops::Range<usize>, to: Target<'_>) -> bool {
     let held: Option<Vec<_>> = shards.try_fold(Vec::new(), |mut held, shard| {
         held.push(store.keyspace().try_lock_for(shard, Duration::ZERO)?);
         Some(held)
     });
     let Some(held) = held else { return false };
     let keys: usize = held.iter().map(|shard| shard.len()).sum();
-    let told = OwnedArgs::new([
-        KEY_COUNT,
-        stream.partition.number.to_string().as_bytes(),
-        keys.to_string().as_bytes(),
-    ]);
-    pass_on(store, unix_millis(), &told, stream);
+    let told = OwnedArgs::new([KEY_COUNT, to.1.number.to_string().as_bytes(), keys.to_string().as_bytes()]);
+    pass_on(store, unix_millis(), &told, to);
     true
 }
 
 /// While the shards are locked that it tells of. No reply waits for it.
-fn pass_on(store: &Store, now: UnixMillis, told: &OwnedArgs, stream: &Stream) {
+fn pass_on(store: &Store, now: UnixMillis, told: &OwnedArgs, (replication, partition): Target<'_>) {
     let with = Circumstances { store: store.shared_as(), now, ..Circumstances::default() };
-    let mut entry = Vec::new();
-    record::push(&mut entry, with, told.view().iter());
-    stream.push(&entry, []);
+    let mut record = Vec::new();
+    record::push(&mut record, with, told.view().iter());
+    replication.submit(&mut [Entry { partition, record, shards: SmallVec::new(), is_unlogged: false }], None);
 }
 
 /// Of all that copies have in common. Where keys live by session they live on by being read, which only their leader sees.

@@ -254,6 +254,7 @@ impl Courier {
                 Some(Standing::IsAt(place)) => {
                     let goes_on = stream.state().backlog.leads_on_from(place);
                     if goes_on {
+                        stream.rewind(self.to, term, place.index);
                         stream.confirm(self.to, term, place.index, seen);
                         cursor.turn(Stage::Sent(place.index));
                     } else {
@@ -272,8 +273,16 @@ impl Courier {
         if !self.copies.is_empty() {
             return;
         }
-        let Some((partition, cursor)) =
-            self.cursors.iter_mut().find(|(_, cursor)| cursor.stage == Stage::Lost)
+        // A full sync empties the replica, so the cluster must no longer count on it.
+        let is_left_out = |partition: Partition| {
+            let state = replication.stream(partition).map(Stream::state);
+            state
+                .is_some_and(|state| state.followers.get(&self.to).is_some_and(|follower| !follower.required))
+        };
+        let Some((partition, cursor)) = self
+            .cursors
+            .iter_mut()
+            .find(|(partition, cursor)| cursor.stage == Stage::Lost && is_left_out(**partition))
         else {
             return;
         };

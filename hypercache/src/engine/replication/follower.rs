@@ -9,11 +9,14 @@ use std::panic::catch_unwind;
 use bytes::Bytes;
 
 use crate::cluster::NodeId;
+use crate::cluster::recovery::Integrity;
+use crate::engine::archive::positions;
 use crate::engine::due::Due;
 use crate::engine::replication::Replication;
 use crate::engine::replication::apply::Apply;
 use crate::engine::replication::apply::ApplyError;
 use crate::engine::replication::apply::Upcoming;
+use crate::engine::replication::backlog;
 use crate::engine::replication::backlog::Position;
 use crate::engine::replication::message;
 use crate::engine::replication::message::Mark;
@@ -115,7 +118,8 @@ impl Follower<'_> {
         let mut done = 0;
         for entry in &run.entries {
             upcoming.step(self.apply.registry());
-            let applied = catch_unwind(AssertUnwindSafe(|| self.apply.entry(entry)));
+            let position = Position { era: run.era, index: run.after.index + done as u64 + 1 };
+            let applied = catch_unwind(AssertUnwindSafe(|| self.apply.entry(entry, (partition, position))));
             match applied.unwrap_or(Err(ApplyError::Panicked)) {
                 Ok(()) => done += 1,
                 // The store is yet to come, and with it this entry again.
@@ -143,8 +147,11 @@ impl Follower<'_> {
             ApplyError::Differs(_) => CopyDiffers { partition: &name, node: &node, message: &message }.emit(),
             _ => EntryRefused { partition: &name, node: &node, message: &message }.emit(),
         }
-        stream.forget(rand::random());
+        stream.forget(backlog::new_era(0));
         stream.state().copy = Some(NO_COPY);
+        self.replication.update_mark(stream, |mark| {
+            (mark.integrity, mark.resumable) = (mark.integrity.min(Integrity::Damaged), false);
+        });
     }
 
     /// Tells a new leader what it lacks. From here on nothing is taken from older ones.
@@ -175,8 +182,14 @@ impl Follower<'_> {
         if !self.admits(stream, generation) {
             return Standing::Waits;
         }
+        // The map of the leader's generation says whether an election has passed this replica over.
+        let map = self.replication.view().map().clone();
+        let wanted = map.get(id(partition)).filter(|wanted| wanted.generation >= generation);
+        if !wanted.is_some_and(|wanted| self.replication.protect(stream, wanted)) {
+            return Standing::Waits;
+        }
         // Until it is whole this is no copy of anything, whatever happens.
-        stream.forget(rand::random());
+        stream.forget(backlog::new_era(0));
         stream.state().copy = Some(copy);
         self.apply.empty(partition);
         Standing::Has(last)
@@ -209,6 +222,15 @@ impl Follower<'_> {
         state.copy = None;
         state.backlog.begin_at(last);
         drop(state);
+        let unlogged = self.replication.has_unlogged_data(partition);
+        let mark = positions::Mark {
+            position: last,
+            integrity: Integrity::Complete,
+            resumable: true,
+            unlogged,
+            rewound: false,
+        };
+        self.apply.set_mark(partition, mark);
         CopyTaken { partition: &stream.name(), node: &self.from.to_string() }.emit();
         Standing::Has(last)
     }

@@ -27,6 +27,8 @@ use crate::telemetry::nanoseconds;
 
 /// A follower that does not get on for so long is left out: replies wait for it meanwhile.
 const PATIENCE: Duration = Duration::from_millis(800);
+/// How long a replica that has restarted may take to say how far it is before it is left out.
+const RESTART_PATIENCE: Duration = Duration::from_millis(300);
 /// With no more entries missing a follower has caught up.
 const NEAR: u64 = 1024;
 /// How long a node leads before it hands over to the one that is preferred.
@@ -51,6 +53,13 @@ pub enum Decided {
 pub trait Council: Send + Sync {
     /// See `Decided`.
     fn decide(&self, change: Change) -> Pin<Box<dyn Future<Output = Decided> + Send>>;
+
+    /// Whether the cluster has reached `features::RECOVERY`.
+    fn recovers_from_reports(&self) -> bool;
+
+    /// For each of the cluster's stores with this replication factor, whether it is persistent. This node may not have
+    /// created them all yet.
+    fn persistence(&self, factor: u8) -> Vec<bool>;
 }
 
 impl Office {
@@ -89,27 +98,44 @@ impl Office {
         me: NodeId,
     ) -> Option<(Vec<NodeId>, u64)> {
         let (mut state, now) = (stream.state(), Instant::now());
-        let (last, confirmed) = (state.backlog.last().index, stream.confirmed());
+        let (last, confirmed, inherited) = (state.backlog.last().index, stream.confirmed(), state.inherited);
         let (mut in_sync, mut seen) = (vec![me], map.version);
+        let restarted = &wanted.recovery.restarted;
+        self.restarts.retain(|node, _| restarted.contains(node));
+        for node in restarted.iter().filter(|node| map.is_there(**node)) {
+            let (version, since) = *self.restarts.entry(*node).or_insert((map.version, now));
+            let is_unheard = state
+                .followers
+                .get(node)
+                .is_some_and(|follower| follower.seen < version && !follower.is_lost);
+            if is_unheard && now.duration_since(since) < RESTART_PATIENCE {
+                return None;
+            }
+        }
         for (node, follower) in &mut state.followers {
-            let is_in_sync = wanted.in_sync.contains(node);
             if follower.has >= last && !follower.is_lost {
                 follower.since = now;
             }
             let keeps_up = !follower.is_lost && now.duration_since(follower.since) < PATIENCE;
-            let has_caught_up = follower.has >= confirmed && follower.has + NEAR >= last && follower.seen > 0;
-            if keeps_up && (is_in_sync || has_caught_up && map.is_there(*node)) {
+            // What a replica confirmed before its restart proves nothing.
+            let asked_since = self.restarts.get(node).map_or(1, |(version, _)| *version);
+            let has_caught_up =
+                follower.has >= confirmed && follower.has + NEAR >= last && follower.seen >= asked_since;
+            if !keeps_up || !map.is_there(*node) {
+                continue;
+            }
+            if wanted.is_current(*node) {
+                in_sync.push(*node);
+            } else if has_caught_up && follower.has >= inherited {
                 in_sync.push(*node);
                 seen = seen.min(follower.seen);
-                if !is_in_sync {
-                    // From here on nothing is confirmed that it does not have.
-                    follower.required = true;
-                    self.pending.insert(*node);
-                }
+                // From here on nothing is confirmed that it does not have.
+                follower.required = true;
+                self.pending.insert(*node);
             }
         }
         let is_as_it_should =
-            in_sync.len() == wanted.in_sync.len() && in_sync.iter().all(|node| wanted.in_sync.contains(node));
+            in_sync.len() == wanted.in_sync.len() && in_sync.iter().all(|node| wanted.is_current(*node));
         // Nobody waits any longer for one that was lost while it was proposed.
         let is_settled = self.pending.iter().all(|node| in_sync.contains(node));
         (!is_as_it_should || !is_settled).then_some((in_sync, seen))
@@ -167,7 +193,7 @@ fn heir(
     }
     let state = stream.state();
     let is_ready = |node: &NodeId| {
-        wanted.in_sync.contains(node)
+        wanted.is_current(*node)
             && state.followers.get(node).is_some_and(|follower| follower.has + NEAR >= stream.last())
     };
     if is_ready(&first) {

@@ -3,10 +3,12 @@
 //! The map of the cluster says for each partition who leads it, who else is to have its keys, and who of them has everything that was
 //! acknowledged (`cluster::agreement`). The leader runs commands and passes on what they have changed (`stream`, `courier`); the others do the
 //! same again in the same order (`follower`, `apply`); replies wait until all in sync have it. `office` follows the map, `keeping` asks
-//! for changes of it, `copy` brings nodes up to date that have missed too much.
+//! for changes of it, `copy` brings nodes up to date that have missed too much. `commit` ties entries to WAL records, and
+//! `recovery` reports this node's positions when a partition has no leader.
 
 pub mod apply;
 pub mod backlog;
+mod commit;
 pub mod compare;
 mod copy;
 mod courier;
@@ -14,6 +16,7 @@ mod follower;
 pub mod keeping;
 pub mod message;
 mod office;
+mod recovery;
 pub mod standing;
 pub mod stream;
 
@@ -25,6 +28,8 @@ use std::io;
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::AcqRel;
 use std::sync::atomic::Ordering::Acquire;
 use std::sync::atomic::Ordering::Release;
 use std::time::Duration;
@@ -47,9 +52,12 @@ use crate::cluster::peers::Answer;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
 use crate::cluster::peers::Respond;
+use crate::config::Fsync;
 use crate::engine::Disposal;
 use crate::engine::Durability;
 use crate::engine::archive::Place;
+use crate::engine::archive::positions::Positions;
+use crate::engine::due::Due;
 use crate::engine::replication::backlog::Position;
 use crate::engine::replication::keeping::Council;
 use crate::engine::replication::message::Message;
@@ -61,10 +69,13 @@ use crate::persistence::record;
 use crate::persistence::record::Circumstances;
 use crate::store::Registry;
 use crate::store::Store;
+use crate::store::recorder::Sequence;
+use crate::store::streams;
 use crate::store::streams::Awaited;
 use crate::store::streams::Partition;
 use crate::store::streams::Section;
 use crate::store::streams::Streams;
+use crate::store::streams::WalRecord;
 use crate::telemetry::catalogue;
 
 /// Replication factors that there may be, and one more.
@@ -113,6 +124,10 @@ pub struct Replication {
     council: OnceLock<Arc<dyn Council>>,
     /// By replication factor and number; those of a factor are made when the map first has them.
     streams: [OnceLock<Box<[Stream]>>; FACTORS],
+    positions: Arc<Positions>,
+    /// The last WAL record that an answer to a leader had to have on disk.
+    awaited_sync: AtomicU64,
+    set_aside: Mutex<Option<recovery::SetAside>>,
     /// The node's data is loaded: until then all of it is its own.
     has_loaded: AtomicBool,
     has_begun: AtomicBool,
@@ -151,6 +166,12 @@ impl Replication {
         Ok(Arc::new(Self {
             sent: flow("sent", "sent"),
             received: flow("applied", "received"),
+            positions: Arc::new(Positions::new(
+                means.view.me().map_or(0, |me| me.0),
+                means.registry.partitions(),
+            )),
+            awaited_sync: AtomicU64::new(0),
+            set_aside: Mutex::default(),
             means,
             council: OnceLock::new(),
             streams: Default::default(),
@@ -166,6 +187,7 @@ impl Replication {
 
     /// Notes that the node's data is loaded. From here on it leads what has copies only where the map says so.
     pub fn note_loaded(&self) {
+        self.positions.end_loading();
         self.has_loaded.store(true, Release);
     }
 
@@ -175,6 +197,8 @@ impl Replication {
         self.note_loaded();
         if !self.has_begun.swap(true, Release) {
             let (view, replication) = (Arc::clone(&self.means.view), Arc::downgrade(self));
+            self.make_streams(&view.map().clone());
+            self.handle.spawn(recovery::run(Arc::downgrade(self)));
             self.handle.spawn(async move {
                 let mut version = 0;
                 loop {
@@ -223,11 +247,17 @@ impl Replication {
             let stream = |number| {
                 let partition = Partition { factor: *factor, number };
                 let stream = Stream::new(partition, shards, *factor == 1);
-                if let Some(place) = self.place_on_disk(partition) {
-                    stream.state().backlog.begin_at(place);
-                } else if self.has_data(partition) {
-                    // Nobody knows how far it is.
-                    stream.forget(rand::random());
+                let mark = self.positions.mark(partition);
+                if mark.resumable && !self.has_unlogged_data(partition) {
+                    stream.state().backlog.begin_at(mark.position);
+                } else {
+                    if let Some(mut slot) = self.positions.lock(partition) {
+                        slot.mark.resumable = false;
+                    }
+                    if self.has_data(partition) {
+                        // No position describes this data.
+                        stream.forget(backlog::new_era(0));
+                    }
                 }
                 stream
             };
@@ -240,14 +270,6 @@ impl Replication {
         }
     }
 
-    /// How far a copy was that is on this node's disk, if it was noted there.
-    fn place_on_disk(&self, partition: Partition) -> Option<Position> {
-        let places = self.means.durability.archive()?.places().iter();
-        let mut places =
-            places.filter(|place| (place.factor, place.partition) == (partition.factor, partition.number));
-        places.next().map(|place| Position { era: place.era, index: place.entry })
-    }
-
     /// Changes nothing more for others. How far the copies are of which the log has everything.
     pub fn seal(&self) -> Vec<Place> {
         let is_logged = |factor| {
@@ -256,6 +278,9 @@ impl Replication {
         };
         let place = |stream: &Stream| {
             let Position { era, index: entry } = stream.seal()?;
+            if let Some(mut slot) = self.positions.lock(stream.partition).filter(|slot| slot.mark.resumable) {
+                slot.mark.unlogged = self.has_unlogged_data(stream.partition);
+            }
             let Partition { factor, number: partition } = stream.partition;
             is_logged(factor).then_some(Place { factor, partition, era, entry })
         };
@@ -280,6 +305,24 @@ impl Replication {
     /// The stores.
     pub fn registry(&self) -> &Registry {
         &self.means.registry
+    }
+
+    /// The position of each partition on this node.
+    pub fn positions(&self) -> &Arc<Positions> {
+        &self.positions
+    }
+
+    /// Adds what earlier answers to leaders still wait for, because a position covers all entries before it.
+    fn with_earlier_records(&self, mut due: Due) -> Due {
+        let Some(log) = self.means.durability.log().filter(|log| log.check().is_ok()) else { return due };
+        let own = due.logged.filter(|(_, fsync)| *fsync == Fsync::Always).map_or(0, |(sequence, _)| sequence);
+        let awaited = self.awaited_sync.fetch_max(own, AcqRel);
+        if awaited > log.synced() {
+            due.add_logged(awaited, Fsync::Always);
+        } else if due.logged.is_none() && log.written() < log.appended() {
+            due.add_logged(log.appended(), Fsync::Never);
+        }
+        due
     }
 
     fn view(&self) -> &Arc<View> {
@@ -322,8 +365,7 @@ impl Replication {
         let followers: Vec<_> =
             others.into_iter().map(|node| (node, required(&node), self.courier(node))).collect();
         // While a partition moves it has one replica more than it needs.
-        let factor = usize::from(stream.partition.factor);
-        let is_short = factor > 2 && 2 * wanted.in_sync.len() <= factor;
+        let is_short = office::id(stream.partition).is_short(wanted.in_sync.len());
         stream.set_followers(&followers, is_short);
     }
 
@@ -382,6 +424,7 @@ impl Respond for Arc<Replication> {
         let working = following.host.runtime().spawn(async move {
             let (answer, due) = follower::work(&replication, from, &message, request.trace);
             drop((place, message));
+            let due = replication.with_earlier_records(due);
             replication.means.durability.committed(&due).await.map_err(|uncertain| uncertain.to_string())?;
             Ok(Bytes::from(answer))
         });
@@ -410,7 +453,7 @@ impl Streams for Replication {
             && view
                 .map()
                 .get(office::id(partition))
-                .is_some_and(|known| me.is_some_and(|me| known.in_sync.contains(&me)))
+                .is_some_and(|known| me.is_some_and(|me| known.is_current(me)))
             && self.stream(partition).is_some_and(|stream| stream.state().copy.is_none())
     }
 
@@ -422,17 +465,33 @@ impl Streams for Replication {
         self.stream(partition).is_some_and(|stream| stream.is_open() && stream.is_short())
     }
 
-    fn pass_on(&self, partition: Partition, record: &[u8], shards: &[u32]) {
-        if let Some(stream) = self.stream(partition) {
-            stream.push(record, shards.iter().copied());
-        }
+    fn commit(&self, entries: &mut [streams::Entry], wal: Option<WalRecord<'_>>) -> Option<Sequence> {
+        self.submit(entries, wal)
     }
 
-    fn pass_on_departure(&self, at: Section, store: &Store, key: &[u8], now: UnixMillis) {
-        let mut record = Vec::with_capacity(key.len() + 24);
-        let with = Circumstances { store: store.shared_as(), now, ..Circumstances::default() };
-        record::push(&mut record, with, [b"DEL", key].into_iter());
-        self.pass_on(at.partition, &record, &[at.shard]);
+    fn commit_departure(&self, at: Section, store: &Store, key: &[u8], now: UnixMillis) {
+        let delete_in = |store: u64| {
+            let mut record = Vec::with_capacity(key.len() + 48);
+            let with = Circumstances { store, now, ..Circumstances::default() };
+            record::push(&mut record, with, [b"DEL", key].into_iter());
+            record
+        };
+        let entry = streams::Entry {
+            partition: at.partition,
+            record: delete_in(store.shared_as()),
+            shards: [at.shard].into_iter().collect(),
+            is_unlogged: store.promise().is_none(),
+        };
+        // With a position after it, an expiry needs a record too: the key must be gone wherever that position is.
+        let logged = self.registry().recorder().zip(store.promise());
+        let mut record = logged.map(|_| delete_in(store.kept_as())).unwrap_or_default();
+        let wal = logged.map(|(recorder, promise)| WalRecord {
+            recorder,
+            record: &mut record,
+            store: store.index(),
+            promise,
+        });
+        self.submit(&mut [entry], wal);
     }
 
     fn unconfirmed(&self, at: Section) -> Option<Awaited> {

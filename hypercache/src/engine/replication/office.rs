@@ -3,6 +3,7 @@
 //! A node that is to lead first asks the others in sync for what it lacks: an entry that not all of them have was not acknowledged, but who
 //! has it would need a copy. A node that leads no more lets the commands that are under way end before anybody else takes over.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::Weak;
@@ -46,10 +47,8 @@ pub enum Duty {
     Alone(u32),
     /// It leads, and passes on what changes.
     Leads(u32),
-    /// It has a copy, or is to have one.
+    /// It does not lead.
     Follows,
-    /// None.
-    Nothing,
 }
 
 /// Looks after one partition.
@@ -60,6 +59,10 @@ pub struct Office {
     pub(super) pending: BTreeSet<NodeId>,
     /// The partition as it was when they were. Once it has changed the proposal has been accepted, or comes too late.
     pub(super) proposed_to: Option<map::Partition>,
+    /// For each replica that has restarted, the map version and the time at which the leader learned of it.
+    pub(super) restarts: BTreeMap<NodeId, (u64, Instant)>,
+    /// The partition's generation when this process first saw it.
+    first_generation: Option<u32>,
     /// When the node may hand the partition over.
     pub(super) may_hand_over: Instant,
     comparison: Comparison,
@@ -73,6 +76,8 @@ pub async fn run(replication: Weak<Replication>, partition: Partition) {
         duty: Duty::Unknown,
         pending: BTreeSet::new(),
         proposed_to: None,
+        restarts: BTreeMap::new(),
+        first_generation: None,
         may_hand_over: Instant::now() + keeping::SETTLED,
         comparison: Comparison::default(),
         compares_at: Instant::now() + compare::PAUSE,
@@ -107,53 +112,77 @@ impl Office {
             // Who is in sync by now is required for that.
             (self.proposed_to, self.pending) = (None, BTreeSet::new());
         }
+        self.first_generation.get_or_insert(wanted.generation);
+        if wanted.leader == Some(me) {
+            self.lead(replication, (stream, wanted), map).await;
+        } else {
+            self.stand_by(replication, wanted, me).await;
+        }
+        if wanted.leader.is_some() && wanted.is_current(me) {
+            replication.confirm_mark(stream);
+        }
+    }
+
+    /// Starts or goes on leading.
+    async fn lead(
+        &mut self,
+        replication: &Arc<Replication>,
+        (stream, wanted): (&Stream, &map::Partition),
+        map: &ClusterMap,
+    ) {
+        let (Some(me), generation) = (wanted.leader, wanted.generation) else { return };
         let is_alone = wanted.replicas.iter().all(|replica| *replica == me);
-        match (wanted.leader == Some(me), self.duty) {
-            (true, Duty::Alone(_) | Duty::Unknown) if is_alone && self.partition.factor == 1 => {
-                stream.set_leads(true);
-                self.duty = Duty::Alone(wanted.generation);
-            }
-            (true, Duty::Alone(generation)) if is_alone && generation == wanted.generation => {}
-            (true, Duty::Leads(generation)) if generation == wanted.generation => {
+        match self.duty {
+            Duty::Alone(known) if known == generation && is_alone => return,
+            Duty::Leads(known) if known == generation => {
                 replication.set_followers(stream, wanted, &self.pending);
                 if is_alone {
                     // All that waited for others does so no more.
-                    stream.close();
+                    replication.lead_alone(stream, generation);
                     self.duty = Duty::Alone(generation);
                 }
+                return;
             }
-            (true, duty) => {
-                if let Duty::Alone(generation) = duty
-                    && generation == wanted.generation
-                {
-                    // Nobody has noted what has happened so far.
-                    stream.forget(rand::random());
-                } else {
-                    self.cease(replication).await;
-                    self.prepare(replication, wanted, me).await;
-                }
-                self.pending.clear();
-                if !is_alone {
-                    stream.open(wanted.generation, rand::random());
-                    replication.set_followers(stream, wanted, &self.pending);
-                }
-                stream.set_leads(true);
-                self.may_hand_over = Instant::now() + keeping::SETTLED;
-                self.duty =
-                    if is_alone { Duty::Alone(wanted.generation) } else { Duty::Leads(wanted.generation) };
+            Duty::Alone(known) if known == generation => {}
+            Duty::Alone(_) | Duty::Unknown if is_alone && self.partition.factor == 1 => {
+                replication.log_election(stream, wanted, me);
             }
-            (false, duty) => {
-                if duty == Duty::Unknown && self.partition.factor == 1 && !wanted.replicas.contains(&me) {
-                    // As it was without copies: nobody asks this node for its keys.
-                    return;
-                }
+            _ => {
                 self.cease(replication).await;
-                if wanted.replicas.contains(&me) || wanted.in_sync.contains(&me) {
-                    self.duty = Duty::Follows;
-                } else if matches!(duty, Duty::Follows | Duty::Alone(_) | Duty::Leads(_)) {
-                    self.drop_data(replication).await;
-                }
+                self.prepare(replication, (wanted, map), me).await;
+                replication.log_election(stream, wanted, me);
             }
+        }
+        self.pending.clear();
+        self.restarts.clear();
+        if is_alone {
+            replication.lead_alone(stream, generation);
+        } else {
+            replication.open_stream(stream, generation);
+            replication.set_followers(stream, wanted, &self.pending);
+        }
+        replication.confirm_mark(stream);
+        stream.set_leads(true);
+        self.may_hand_over = Instant::now() + keeping::SETTLED;
+        self.duty = if is_alone { Duty::Alone(generation) } else { Duty::Leads(generation) };
+    }
+
+    /// Follows the leader, or drops data that this node no longer needs.
+    async fn stand_by(&mut self, replication: &Arc<Replication>, wanted: &map::Partition, me: NodeId) {
+        let (partition, is_replica) = (self.partition, holds(wanted, me));
+        let mark = replication.positions().mark(partition);
+        let has_anything = replication.has_data(partition) || mark.position != Position::default();
+        if self.duty == Duty::Unknown && partition.factor == 1 && !is_replica && !has_anything {
+            // As it was without copies: nobody asks this node for its keys.
+            return;
+        }
+        self.cease(replication).await;
+        // After `--recover-to` this node may have the best data, and the leader in the map may not have restarted yet.
+        let last_election = wanted.recovery.elections.last().map(|election| election.generation);
+        let awaits_election =
+            wanted.leader.is_none() || mark.rewound && last_election <= self.first_generation;
+        if !is_replica && has_anything && !awaits_election {
+            self.drop_data(replication, me).await;
         }
     }
 
@@ -163,7 +192,7 @@ impl Office {
             && let Some(stream) = replication.stream(self.partition)
         {
             self.compares_at = Instant::now() + compare::PAUSE;
-            self.comparison.step(replication.registry(), stream);
+            self.comparison.step(replication, stream);
         }
     }
 
@@ -178,7 +207,12 @@ impl Office {
     }
 
     /// Has what the others in sync have before this node leads.
-    async fn prepare(&self, replication: &Arc<Replication>, wanted: &map::Partition, me: NodeId) {
+    async fn prepare(
+        &self,
+        replication: &Arc<Replication>,
+        (wanted, map): (&map::Partition, &ClusterMap),
+        me: NodeId,
+    ) {
         let Some(stream) = replication.stream(self.partition) else { return };
         let began = Instant::now();
         let last = {
@@ -189,7 +223,11 @@ impl Office {
             state.backlog.last()
         };
         let question = Question { partition: self.partition, generation: wanted.generation, last };
-        let others = wanted.in_sync.iter().copied().filter(|node| *node != me);
+        let others = wanted
+            .in_sync
+            .iter()
+            .copied()
+            .filter(|node| *node != me && map.is_there(*node) && wanted.is_current(*node));
         let asked = others.map(|node| {
             let body = Message::Question(question).write().into();
             replication
@@ -211,21 +249,31 @@ impl Office {
     }
 
     /// Takes away what this node is not to have any more.
-    async fn drop_data(&mut self, replication: &Arc<Replication>) {
+    async fn drop_data(&self, replication: &Arc<Replication>, me: NodeId) {
         let (replication, partition) = (Arc::clone(replication), self.partition);
         let emptied = tokio::task::spawn_blocking(move || {
-            if let Some(stream) = replication.stream(partition) {
-                let _turn = stream.turn.lock();
-                if !stream.is_sealed() {
-                    Apply::new(&replication).empty(partition);
-                    stream.state().backlog.begin_at(Position::default());
-                }
+            let Some(stream) = replication.stream(partition) else { return };
+            let _turn = stream.turn.lock();
+            let map = replication.view().map().clone();
+            let wanted =
+                map.get(id(partition)).filter(|wanted| wanted.leader.is_some() && !holds(wanted, me));
+            if !stream.is_sealed() && wanted.is_some_and(|wanted| replication.protect(stream, wanted)) {
+                Apply::new(&replication).empty(partition);
+                let mut state = stream.state();
+                state.backlog.begin_at(Position::default());
+                state.copy = None;
             }
         });
         // A panic has been told by the hook.
         drop(emptied.await);
-        self.duty = Duty::Nothing;
     }
+}
+
+/// Whether a node is to keep a replica of a partition.
+fn holds(partition: &map::Partition, node: NodeId) -> bool {
+    partition.replicas.contains(&node)
+        || partition.in_sync.contains(&node)
+        || partition.recovery.eligible.contains(&node)
 }
 
 /// Does what the last leader has done and this node has not.
@@ -237,7 +285,13 @@ fn catch_up(replication: &Replication, partition: Partition, runs: Vec<Run>) {
         if stream.state().backlog.last() != run.after || stream.is_sealed() {
             return;
         }
-        let done = run.entries.iter().take_while(|entry| apply.entry(entry).is_ok()).count();
+        let positions = (run.after.index + 1..).map(|index| (partition, Position { era: run.era, index }));
+        let done = run
+            .entries
+            .iter()
+            .zip(positions)
+            .take_while(|(entry, at)| apply.entry(entry, *at).is_ok())
+            .count();
         let is_whole = done == run.entries.len();
         stream.follow(run.era, &run.entries[..done]);
         if !is_whole {
@@ -291,13 +345,25 @@ impl Replication {
         }
     }
 
-    /// Whether there are any keys of a partition.
-    pub(super) fn has_data(&self, partition: Partition) -> bool {
+    /// The stores that have keys in a partition.
+    pub(super) fn stores_of(&self, partition: Partition) -> impl Iterator<Item = &Store> {
+        self.registry().all().filter(move |store| store.copies() == partition.factor)
+    }
+
+    /// The number of keys that a store has in a partition.
+    pub(super) fn keys_of(&self, store: &Store, partition: Partition) -> u64 {
         let per_partition = self.registry().shards_of_partition();
         let first = usize::from(partition.number) * per_partition;
-        let stores = self.registry().all().filter(|store| store.copies() == partition.factor);
-        let mut shards =
-            stores.flat_map(|store| (first..first + per_partition).map(move |shard| (store, shard)));
-        shards.any(|(store, shard)| store.keyspace().census_of(shard).keys > 0)
+        (first..first + per_partition).map(|shard| store.keyspace().census_of(shard).keys as u64).sum()
+    }
+
+    /// Whether there are any keys of a partition.
+    pub(super) fn has_data(&self, partition: Partition) -> bool {
+        self.stores_of(partition).any(|store| self.keys_of(store, partition) > 0)
+    }
+
+    /// Whether a store without a WAL has keys in a partition.
+    pub(super) fn has_unlogged_data(&self, partition: Partition) -> bool {
+        self.stores_of(partition).any(|store| store.promise().is_none() && self.keys_of(store, partition) > 0)
     }
 }

@@ -80,7 +80,7 @@ pub struct State {
     pub copies: BTreeMap<NodeId, u64>,
     /// The last entry when this node began to lead: what came before may be told however few have it, since it was acknowledged, or was
     /// not and is confirmed by those in sync.
-    inherited: u64,
+    pub inherited: u64,
     terms: VecDeque<(u64, u64)>,
 }
 
@@ -224,12 +224,12 @@ impl Stream {
         chunk.split().freeze()
     }
 
-    /// Takes in what was done to these shards, which are locked.
-    pub fn push(&self, record: &[u8], shards: impl IntoIterator<Item = u32>) {
+    /// Takes in what was done to these shards, which are locked. Returns the entry's position, unless the stream is closed.
+    pub fn push(&self, record: &[u8], shards: impl IntoIterator<Item = u32>) -> Option<Position> {
         let entry = self.copy_of(record);
         let mut state = self.state.lock();
         if !self.is_open() {
-            return;
+            return None;
         }
         let index = state.backlog.push(entry);
         if let Some(trace) = TraceContext::current() {
@@ -242,6 +242,7 @@ impl Stream {
         }
         self.advance(&mut state);
         state.followers.values().for_each(|follower| follower.bell.notify_one());
+        Some(state.backlog.last())
     }
 
     /// Says who follows: each node with whether replies wait for it and what wakes who sends to it.
@@ -285,6 +286,16 @@ impl Stream {
         }
         self.note_seen(&state);
         self.advance(&mut state);
+    }
+
+    /// Notes that a node has no more than this entry. After a restart it may have less than it had confirmed.
+    pub fn rewind(&self, node: NodeId, term: u64, index: u64) {
+        let mut state = self.state.lock();
+        if self.term() == term
+            && let Some(follower) = state.followers.get_mut(&node)
+        {
+            follower.has = follower.has.min(index);
+        }
     }
 
     /// Notes that a node has something else than was sent in this term.

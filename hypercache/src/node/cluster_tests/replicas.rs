@@ -57,6 +57,14 @@ impl Council for Seat {
         let decided = if self.0.apply(change).is_ok() { Decided::Made } else { Decided::Refused };
         Box::pin(std::future::ready(decided))
     }
+
+    fn recovers_from_reports(&self) -> bool {
+        self.0.agreement.lock().feature_level >= crate::cluster::features::RECOVERY
+    }
+
+    fn persistence(&self, _: u8) -> Vec<bool> {
+        Vec::new()
+    }
 }
 
 /// A cluster whose stores have copies.
@@ -94,6 +102,7 @@ impl Group {
             common: Common { partitions: PARTITIONS, stores },
         };
         table.agreement.lock().map.version = 1;
+        table.agreement.lock().feature_level = crate::cluster::features::SUPPORTED;
         for (node, replication) in &*cluster.wires.replications.lock() {
             replication.begin(Arc::new(Seat(Arc::clone(&table), *node)));
         }

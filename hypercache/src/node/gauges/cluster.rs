@@ -2,6 +2,7 @@
 
 use crate::cluster::map::Standing;
 use crate::cluster::peers::Kind;
+use crate::cluster::recovery::Outcome;
 use crate::cluster::wire::tally::OUTCOMES;
 use crate::server::node_commands::NodeState;
 use crate::telemetry::catalogue;
@@ -55,7 +56,15 @@ pub fn set(state: &NodeState) {
     for (result, count) in ["sent", "received", "dropped"].into_iter().zip(cluster.datagrams()) {
         catalogue::GOSSIP_DATAGRAMS.of(&[result]).absolute(count);
     }
-    // Series that are there at 0 make the first of each visible as an increase.
+    start_counters();
+}
+
+/// Creates counters at 0, so that the first event of each kind is visible as an increase.
+fn start_counters() {
+    for outcome in Outcome::ALL {
+        catalogue::CLUSTER_RECOVERIES.of(&[outcome.word()]).increment(0);
+    }
+    catalogue::REPLICATION_SET_ASIDE.of(&[]).increment(0);
     catalogue::CLUSTER_REDIRECTIONS.of(&["MOVED"]).increment(0);
     catalogue::CLUSTER_COPY_READS.of(&[]).increment(0);
     catalogue::CLUSTER_MESSAGES_DROPPED.of(&[]).increment(0);

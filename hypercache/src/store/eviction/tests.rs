@@ -21,6 +21,7 @@ use crate::store::events::Selection;
 use crate::store::eviction::Evictor;
 use crate::store::pressure::Level;
 use crate::store::pressure::Reading;
+use crate::store::streams;
 use crate::store::streams::Awaited;
 use crate::store::streams::Partition;
 use crate::store::streams::Section;
@@ -57,9 +58,11 @@ impl Streams for Leader {
         false
     }
 
-    fn pass_on(&self, _: Partition, _: &[u8], _: &[u32]) {}
+    fn commit(&self, _: &mut [streams::Entry], _: Option<streams::WalRecord<'_>>) -> Option<u64> {
+        None
+    }
 
-    fn pass_on_departure(&self, _: Section, _: &Store, _: &[u8], _: u64) {}
+    fn commit_departure(&self, _: Section, _: &Store, _: &[u8], _: u64) {}
 
     fn unconfirmed(&self, _: Section) -> Option<Awaited> {
         None

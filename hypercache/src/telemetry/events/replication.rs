@@ -1,5 +1,7 @@
 //! Copies of keys on other nodes of the cluster.
 
+use std::net::SocketAddr;
+
 use crate::telemetry::catalogue;
 use crate::telemetry::event::events;
 
@@ -77,6 +79,70 @@ events! {
         partition: &'a str as "hypercache.cluster.partition",
         /// The number of the node that leads it.
         node: &'a str as "hypercache.cluster.node",
+        /// Why.
+        message: &'a str as "error.message",
+    };
+
+    /// A partition has no leader, and cannot get one until a node returns or the operator accepts the loss.
+    ERROR Node ["database"] ["error"] failure "replication.partition_unavailable" "partition unavailable to avoid data loss; start the missing node, or run `hypercache cluster recover`"
+    PartitionUnavailable<'a> {
+        /// The partition: its replication factor and its number.
+        partition: &'a str as "hypercache.cluster.partition",
+        /// Which nodes are missing, and what the others hold.
+        message: &'a str as "error.message",
+    };
+
+    /// This node leads a partition whose in-sync replicas had all restarted.
+    INFO Node ["database"] ["change"] success "replication.partition_recovered" "partition recovered from the replica with the highest position"
+    PartitionRecovered<'a> {
+        /// The partition: its replication factor and its number.
+        partition: &'a str as "hypercache.cluster.partition",
+        /// `complete`, or `rewound` after `--recover-to`.
+        reason: &'static str as "event.reason",
+        /// The keys that it has.
+        keys: u64 as "hypercache.keys",
+    } => |event| catalogue::CLUSTER_RECOVERIES.of(&[event.reason]).increment(1);
+
+    /// This node leads a partition for which no replica could prove that it has every acknowledged write.
+    ERROR Node ["database"] ["change" "error"] failure "replication.possible_data_loss" "partition recovered, but acknowledged writes may be lost"
+    PossibleDataLoss<'a> {
+        /// The partition: its replication factor and its number.
+        partition: &'a str as "hypercache.cluster.partition",
+        /// `unsynced`, `restored`, `volatile` or `accepted`.
+        reason: &'static str as "event.reason",
+        /// The keys that it has.
+        keys: u64 as "hypercache.keys",
+    } => |event| catalogue::CLUSTER_RECOVERIES.of(&[event.reason]).increment(1);
+
+    /// An operator has let unavailable partitions go on with the data that is left.
+    WARN Audit ["database"] ["admin" "change"] success "replication.data_loss_accepted" "data loss accepted for unavailable partitions"
+    DataLossAccepted<'a> {
+        /// The number of partitions.
+        partitions: usize as "hypercache.cluster.partitions",
+        /// As whom.
+        user: &'a str as "user.name",
+        /// From where.
+        client: SocketAddr as "client.address",
+        /// The connection's number.
+        client_id: u64 as "hypercache.client.id",
+    };
+
+    /// This node's replica may have writes that the leader lacks, so its files were kept before it was emptied.
+    ERROR Node ["database"] ["creation" "error"] success "replication.replica_set_aside" "replica may have writes that its leader lacks; its data was set aside"
+    ReplicaSetAside<'a> {
+        /// The partition: its replication factor and its number.
+        partition: &'a str as "hypercache.cluster.partition",
+        /// The keys that the replica had.
+        keys: u64 as "hypercache.keys",
+        /// The copy of the data directory.
+        directory: &'a str as "file.path",
+    } => |_event| catalogue::REPLICATION_SET_ASIDE.of(&[]).increment(1);
+
+    /// A replica's files could not be kept, so the replica is not emptied.
+    ERROR Node ["database"] ["error"] failure "replication.set_aside_failed" "cannot set a replica's data aside; the replica stays out of sync"
+    SetAsideFailed<'a> {
+        /// The partition: its replication factor and its number.
+        partition: &'a str as "hypercache.cluster.partition",
         /// Why.
         message: &'a str as "error.message",
     };

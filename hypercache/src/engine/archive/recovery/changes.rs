@@ -18,6 +18,7 @@ use crate::engine::archive::recovery::Opening;
 use crate::engine::archive::recovery::RecoveryError;
 use crate::engine::replay::Destination;
 use crate::engine::replay::Replay;
+use crate::engine::replay::ReplayError;
 use crate::engine::replay::Scope;
 use crate::persistence::Manifest;
 use crate::persistence::log::read;
@@ -28,7 +29,9 @@ use crate::persistence::log::read::Item;
 use crate::persistence::log::read::Reader;
 use crate::persistence::log::segment;
 use crate::persistence::log::segment::Segment;
+use crate::persistence::position::Notes;
 use crate::persistence::record;
+use crate::persistence::record::Malformed;
 use crate::store::recorder::Sequence;
 use crate::telemetry::Event;
 use crate::telemetry::events::persistence::DamageFound;
@@ -176,7 +179,7 @@ impl Opening<'_> {
                     self.tell_damage_of_log(damage)?;
                 }
                 Item::Block(block) => {
-                    unwanted = self.add(block, &mut portion, &mut replay, threads.len());
+                    unwanted = self.add(block, &mut portion, (&mut replay, &mut found.notes), threads.len());
                     if portion.is_full() {
                         hand_out(&mut portion);
                     }
@@ -195,7 +198,7 @@ impl Opening<'_> {
         &self,
         block: Block,
         portion: &mut Portion,
-        replay: &mut Replay<'_>,
+        (replay, notes): (&mut Replay<'_>, &mut Notes),
         threads: usize,
     ) -> Option<Sequence> {
         let mut unwanted = None;
@@ -204,7 +207,7 @@ impl Opening<'_> {
                 unwanted = Some(sequence);
                 break;
             }
-            let scope = replay.scope(sequence, record);
+            let scope = replay.scope(sequence, record, notes);
             portion.together |= scope == Scope::Several;
             portion.threads.push(match scope {
                 Scope::Nothing => None,
@@ -257,6 +260,13 @@ impl Opening<'_> {
                 made.records += 1;
                 continue;
             };
+            if let ReplayError::Malformed(newer @ Malformed::Version(_)) = error {
+                // A repair would discard the record.
+                return Err(RecoveryError::Disk {
+                    path: block.path.clone(),
+                    error: std::io::Error::other(newer),
+                });
+            }
             // Its bytes are whole, and yet it cannot be done again: what follows may rely on it.
             made.refused += 1;
             self.tell_damage_of_log(Damage {

@@ -57,7 +57,7 @@ impl Group {
             let replication = self.replication(partition.leader.unwrap());
             let stream = replication.stream(of(id)).unwrap();
             let mut comparison = Comparison::default();
-            while !comparison.step(replication.registry(), stream) {}
+            while !comparison.step(&replication, stream) {}
             until_confirmed(stream).await;
         }
     }
