@@ -10,9 +10,9 @@ mod model;
 mod placing;
 #[cfg(test)]
 mod properties;
-pub mod shared;
 #[cfg(test)]
 mod restarts;
+pub mod shared;
 
 pub use change::Change;
 pub use change::Outcome;

@@ -18,8 +18,8 @@ pub mod network;
 pub mod news;
 pub mod peers;
 pub mod placement;
-mod responders;
 pub mod recovery;
+mod responders;
 pub mod ring;
 pub mod secret;
 #[cfg(test)]

@@ -194,6 +194,12 @@ impl Tormentor<'_> {
         place.disk = place.disk.crash(tear);
         if place.flaw == Some(Flaw::Forgets) {
             place.disk.edit(Path::new("/cluster/consensus.log"), Vec::clear);
+            // With format 1 the node does not notice, and keeps its identity.
+            place.disk.edit(Path::new("/cluster/identity.json"), |bytes| {
+                let mut identity: serde_json::Value = serde_json::from_slice(bytes).expect("it is JSON");
+                identity["format"] = 1.into();
+                *bytes = identity.to_string().into_bytes();
+            });
         }
         let damage = [None, None, Some(Damage::Stale(self.chance.random_range(1..20))), Some(Damage::Wiped)];
         let damage = damage.choose(&mut self.chance).copied().flatten().filter(|_| tear != Tear::Nothing);

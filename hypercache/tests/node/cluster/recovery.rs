@@ -231,7 +231,7 @@ fn a_crashed_replica_resumes_without_a_full_sync() {
     let mut client = cluster.nodes[2].as_ref().unwrap().client();
     client.text("BGREWRITEAOF");
     wait_for("the WAL is rewritten", || {
-        client.text("INFO persistence").contains("aof_rewrites:1").then_some(())
+        (!client.text("INFO persistence").contains("aof_last_rewrite_time_sec:-1")).then_some(())
     });
     // A leader can be ahead of its replicas, and would then need a full sync.
     let drained = cluster.any().curl("/api/cluster/nodes/node-3/drain", &["-X", "POST"]);

@@ -75,7 +75,10 @@ impl Evidence {
         // Positions from under another identity may belong to another cluster's history.
         let is_own = self.notes.node == Some(positions.node());
         for factor in FACTORS {
-            let limit = self.limit(factor, Persistence::of(registry, factor));
+            let mut limit = self.limit(factor, Persistence::of(registry, factor));
+            if self.notes.node.is_some() && !is_own {
+                limit = limit.min(Integrity::Restored);
+            }
             // Without the file, a build that writes no positions may have appended to the WAL.
             let is_exact = self.previous.run.is_some() && !self.is_damaged && !self.is_rewound;
             let limited = |mark: Mark| Mark {
