@@ -137,7 +137,12 @@ fn restarted(mut agreement: Agreement) -> Result<Agreement, Refused> {
     // The lost members can never announce a higher level, and recovery needs it.
     let raise = Change::RaiseFeatureLevel { level: features::SUPPORTED, members: members().collect() };
     let down = Change::Down { nodes: members().collect(), term: agreement.term };
-    for change in [raise, down] {
+    // A member that is still running may have fallen out of sync since, so it counts as restarted too.
+    let restart = |node| {
+        [Change::Returned { node, kept: false }, Change::Down { nodes: vec![node], term: agreement.term }]
+    };
+    let changes: Vec<Change> = [raise, down].into_iter().chain(members().flat_map(restart)).collect();
+    for change in changes {
         agreement.apply(&Proposal { token: rand::random(), change })?;
     }
     Ok(agreement)

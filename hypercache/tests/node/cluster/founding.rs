@@ -84,6 +84,22 @@ fn imported_keys_spread_to_all_nodes_with_factor_1() {
 }
 
 #[test]
+fn founders_with_the_same_keys_serve_each_key_once() {
+    let mut fleet = Fleet::new(2, 1);
+    let [expected, same] = [0, 1].map(|index| {
+        let alone = fleet.start_standalone(index);
+        assert_eq!(alone.client().text("MSET a 1 b 2 c 3 d 4 e 5 f 6"), "OK");
+        contents(&alone, &[0])
+    });
+    assert_eq!(expected, same);
+    fleet.start(0..2);
+    fleet.wait_until_served();
+    assert_eq!(status(fleet.node(0))["feature_level"], 2);
+    wait_for("the duplicates are dropped", || (fleet.node(0).client().text("DBSIZE") == "6").then_some(()));
+    fleet.assert_contents(&expected);
+}
+
+#[test]
 fn per_node_backups_without_cluster_state_form_a_new_cluster() {
     let mut old = Fleet::new(3, 2);
     old.start(0..3);

@@ -107,3 +107,35 @@ fn a_node_that_lost_part_of_its_raft_state_rejoins_with_a_new_id() {
         fleet.assert_contents(&expected);
     }
 }
+
+#[test]
+fn partitions_without_a_surviving_replica_wait_until_the_loss_is_accepted() {
+    let (mut fleet, mut expected) = filled(3, 2);
+    wait_for("no partition is moving", || (status(fleet.node(0))["misplaced"] == 0).then_some(()));
+    let mut client = fleet.node(0).client();
+    let partitions = status(fleet.node(0))["partitions"].take();
+    let mut survives = |key: &String| {
+        let slot: usize = client.text(&format!("CLUSTER KEYSLOT {key}")).parse().unwrap();
+        partitions[slot / 1024]["in_sync"].as_array().unwrap().iter().any(|node| node == "node-1")
+    };
+    expected.values_mut().for_each(|keys| keys.retain(|key, _| survives(key)));
+    fleet.kill_all();
+    (1..3).for_each(|index| fs::remove_dir_all(fleet.data_dir(index)).unwrap());
+    fleet.run(0, &FORCE).unwrap();
+    fleet.start(0..3);
+    wait_for_voters(&fleet, 3);
+
+    wait_for("only the lost partitions are unavailable", || {
+        let status = status(fleet.node(0));
+        let is_settled = |partition: &serde_json::Value| {
+            let reason = partition["unavailable"].as_str();
+            !partition["leader"].is_null() || reason.is_some_and(|reason| reason.contains("can prove"))
+        };
+        status["partitions"].as_array()?.iter().all(is_settled).then_some(())
+    });
+    assert_eq!(status(fleet.node(0))["state"], "fail");
+    let url = format!("http://{}", fleet.node(0).http);
+    fleet.run(0, &["cluster", "recover", "--accept-data-loss", "--url", &url]).unwrap();
+    fleet.wait_until_replicated(2);
+    fleet.assert_contents(&expected);
+}
