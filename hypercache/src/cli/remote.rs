@@ -124,21 +124,21 @@ fn run(task: &Task, replay: Replay) -> Result<String, String> {
             Ok(format!("backed up {summary} to {}", path.display()))
         }
         Task::Verify(path) => {
-            let survey = Survey::of(&mut ArchiveFile::open(path)?, 0)?;
+            let survey = Survey::of(&mut ArchiveFile::open(path)?, None)?;
             Ok(format!("{} is intact: {}", path.display(), survey.summary()))
         }
         Task::Restore(path, node, options) => {
             let (mut archive, mut client) = (ArchiveFile::open(path)?, Client::new(node)?);
-            let survey = Survey::of(&mut archive, client.inventory()?.catalog.time)?;
+            let survey = Survey::of(&mut archive, Some(&client.inventory()?))?;
             restore::restore(&mut client, &mut archive, &survey, *options)
         }
         Task::Import(path, node, options) => {
             let (mut file, mut client) = (RdbFile::new(path), Client::new(node)?);
-            let now = client.inventory()?.catalog.time;
-            match Survey::of(&mut file, now) {
+            let target = client.inventory()?;
+            match Survey::of(&mut file, Some(&target)) {
                 Err(_) if file.has_commands() => {
                     let mut replayed = replay(path)?;
-                    let survey = Survey::of(&mut *replayed, now)?;
+                    let survey = Survey::of(&mut *replayed, Some(&target))?;
                     restore::restore(&mut client, &mut *replayed, &survey, *options)
                 }
                 survey => restore::restore(&mut client, &mut file, &survey?, *options),

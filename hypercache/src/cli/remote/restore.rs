@@ -73,10 +73,8 @@ fn check(survey: &Survey, target: &Inventory, options: Options) -> Result<Plan, 
     if keys > 0 && !options.replace {
         return Err(format!("the target already has {keys} keys; use --replace to delete them"));
     }
-    let (bytes, name) = &survey.largest;
-    if *bytes > target.max_value_bytes {
-        let limit = target.max_value_bytes;
-        return Err(format!("key \"{name}\" has {bytes} bytes, but the target accepts at most {limit}"));
+    if let Some(reason) = &survey.oversized {
+        return Err(reason.clone());
     }
     Plan::new(survey, target)
 }

@@ -7,12 +7,13 @@ use crate::config::PARTITIONS_MAX;
 use crate::persistence::backup::Contents;
 use crate::persistence::backup::Dataset;
 use crate::persistence::backup::Key;
+use crate::persistence::backup::inventory::Inventory;
 use crate::rdb::payload;
 
 /// The least that a key's slot in the hash table takes.
 const SLOT_BYTES: u64 = 8;
-/// Values that need less memory than this are not serialized to measure them.
-const LARGE_VALUE_BYTES: u64 = 256 << 10;
+/// A value is serialized to measure it only if this multiple of its memory exceeds the target's limit.
+const SERIALIZED_RATIO_MAX: u64 = 8;
 
 /// The size of one store.
 #[derive(Debug, Clone)]
@@ -32,8 +33,8 @@ pub struct Survey {
     pub contents: Contents,
     /// The size of each store that has keys, by index.
     pub usage: BTreeMap<usize, Usage>,
-    /// The serialized size and the name of the largest value, if it is large.
-    pub largest: (u64, String),
+    /// Describes a value that is too large for the target, if there is one.
+    pub oversized: Option<String>,
 }
 
 /// Whether a restore at the time `now` skips a key. A session gets its full TTL again, as after a restart.
@@ -42,28 +43,32 @@ pub fn has_expired(key: &Key<'_>, now: u64) -> bool {
 }
 
 impl Survey {
-    /// Reads the whole dataset. Keys that have expired by `now` do not count.
-    pub fn of(dataset: &mut dyn Dataset, now: u64) -> Result<Self, String> {
+    /// Reads the whole dataset. With a target, keys that have expired by its clock do not count.
+    pub fn of(dataset: &mut dyn Dataset, target: Option<&Inventory>) -> Result<Self, String> {
+        let (now, limit) =
+            target.map_or((0, u64::MAX), |target| (target.catalog.time, target.max_value_bytes));
         let mut survey = Self::default();
         survey.contents = dataset.scan(&mut |store, key| {
             if !has_expired(&key, now) {
-                survey.add(store, &key);
+                survey.add(store, &key, limit);
             }
             Ok(())
         })?;
         Ok(survey)
     }
 
-    fn add(&mut self, store: usize, key: &Key<'_>) {
+    fn add(&mut self, store: usize, key: &Key<'_>, limit: u64) {
         let empty = || Usage { keys: 0, bytes: [0; PARTITIONS_MAX], session_bytes: [0; PARTITIONS_MAX] };
         let usage = self.usage.entry(store).or_insert_with(empty);
         usage.keys += 1;
         usage.bytes[key.partition(PARTITIONS_MAX, false)] += key.bytes + SLOT_BYTES;
         usage.session_bytes[key.partition(PARTITIONS_MAX, true)] += key.bytes + SLOT_BYTES;
-        if key.bytes >= LARGE_VALUE_BYTES {
+        if key.bytes > limit / SERIALIZED_RATIO_MAX {
             let bytes = payload::of_value(key.value).len() as u64;
-            if bytes > self.largest.0 {
-                self.largest = (bytes, key.name.escape_ascii().take(100).map(char::from).collect());
+            if bytes > limit {
+                let name: String = key.name.escape_ascii().take(100).map(char::from).collect();
+                self.oversized =
+                    Some(format!("key \"{name}\" has {bytes} bytes, but the target accepts at most {limit}"));
             }
         }
     }

@@ -144,6 +144,52 @@ fn a_restore_that_cannot_work_changes_nothing() {
 }
 
 #[test]
+fn an_image_keeps_its_moment_while_the_reader_waits() {
+    use std::io::Read as _;
+    use std::io::Write as _;
+
+    use hypercache::persistence::backup::frame::Decoder;
+    use hypercache::persistence::backup::frame::FrameError;
+    use hypercache::persistence::backup::frame::KeyBlock;
+    use hypercache::persistence::backup::frame::Kind;
+
+    // More than the pages and the socket buffers hold.
+    const KEYS: usize = 24_000;
+    let node = TestNode::start();
+    let mut client = node.client();
+    data::run(&mut client, &["SELECT 1", "SET other 1", "SELECT 0"]);
+    fill_bulk(&node, KEYS);
+    // With HTTP/1.0 the body is not chunked.
+    let mut socket = std::net::TcpStream::connect(node.http).unwrap();
+    socket.write_all(b"GET /api/admin/partition?replication_factor=1&number=0 HTTP/1.0\r\n\r\n").unwrap();
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        let mut byte = [0];
+        socket.read_exact(&mut byte).unwrap();
+        head.extend(byte);
+    }
+    let second = node.curl(
+        "/api/admin/partition?replication_factor=1&number=0",
+        &["-o", "/dev/null", "-w", "%{http_code}"],
+    );
+    assert_eq!(second, "409", "the first capture must still be in progress");
+    let deletions: Vec<String> = (0..KEYS).step_by(10).map(|number| format!("DEL bulk:{number}")).collect();
+    data::run(&mut client, &deletions);
+    data::run(&mut client, &["SET late 1", "SWAPDB 0 1", "FLUSHDB"]);
+    let (mut decoder, mut counts) = (Decoder::default(), [0, 0]);
+    while let (Kind::Keys, payload) = decoder.read(&mut socket).unwrap() {
+        let block = KeyBlock::parse(payload).unwrap();
+        let count = |key: hypercache::persistence::backup::Key<'_>| {
+            assert_eq!(key.name.starts_with(b"bulk:"), block.store == 0);
+            counts[block.store as usize] += 1;
+            Ok::<_, FrameError>(())
+        };
+        block.for_each(count).unwrap();
+    }
+    assert_eq!(counts, [KEYS, 1]);
+}
+
+#[test]
 fn evicted_or_refused_keys_fail_a_restore() {
     let (work, source) = (folder(), TestNode::start());
     let lines: Vec<String> = (0..3000).map(|number| format!("SET key:{number} 1")).collect();
