@@ -5,6 +5,7 @@ mod shared;
 
 pub use calls::LONG;
 pub use calls::Rules;
+pub use shared::Preview;
 pub use shared::Sources;
 
 use std::sync::Arc;

@@ -31,6 +31,7 @@ use hypercache_lua as _;
 pub use api::Host;
 pub use commands::Census;
 pub use commands::LONG;
+pub use commands::Preview;
 pub use commands::Rules;
 pub use commands::Scripting;
 pub use commands::Sources;

@@ -38,6 +38,8 @@ use crate::engine::parked::Parked;
 use crate::engine::parked::Waiting;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
+use crate::script::Preview;
+use crate::script::Sources;
 use crate::security::authenticator::DEFAULT_USER;
 use crate::security::catch_up::Progress;
 use crate::server::node_commands::NodeState;
@@ -70,13 +72,20 @@ pub struct Editor {
     /// Its address.
     pub address: SocketAddr,
     id: u64,
+    /// Whether it uses the cluster port.
+    is_cluster_client: bool,
 }
 
 impl Editor {
     /// The client of a session.
     pub fn of(session: &Session) -> Self {
         let user = session.user_name().unwrap_or(DEFAULT_USER).to_owned();
-        Self { user, address: session.client.address, id: session.client.id }
+        Self {
+            user,
+            address: session.client.address,
+            id: session.client.id,
+            is_cluster_client: session.redirected,
+        }
     }
 }
 
@@ -166,7 +175,7 @@ fn execute(
     let editors = &node.authenticator.catch_up().editors;
     editors.lock().insert(editor.id);
     let result = match call.command.spec.run {
-        Run::Script(command) => edit_libraries(command, call.args, node, reply),
+        Run::Script(command) => edit_libraries(command, call.args, editor, node, reply),
         Run::Node(NodeCommand::Acl(command)) => users::edit(command, call.args, editor, node, reply),
         _ => config::set(call.args, editor, node, reply),
     };
@@ -178,6 +187,7 @@ fn execute(
 fn edit_libraries(
     command: ScriptCommand,
     args: Args<'_>,
+    editor: &Editor,
     node: &NodeState,
     reply: &mut ReplyWriter,
 ) -> Result<(), ReplyError> {
@@ -186,7 +196,10 @@ fn edit_libraries(
     }
     let loaded = commit(node, Kind::Libraries, |table| {
         let current = table.entries.iter().map(|(name, entry)| (name.as_str(), &*entry.definition)).collect();
-        let preview = node.scripting.preview(&current, command, args)?;
+        let preview = node.scripting.preview(&current, command, args).or_else(|error| {
+            let repeated = editor.is_cluster_client.then(|| as_repetition(command, args, table, node));
+            repeated.flatten().ok_or(error)
+        })?;
         let put = preview.put.iter().map(|(name, source)| (name.clone(), source.as_slice().into())).collect();
         Ok((Edit { remove: preview.remove, put, source: None }, preview.loaded))
     })?;
@@ -195,6 +208,18 @@ fn edit_libraries(
         None => reply.ok(),
     }
     Ok(())
+}
+
+/// The result of a command whose change the table already has. Redis Cluster clients send these commands to every node, and
+/// expect each one to succeed.
+fn as_repetition(command: ScriptCommand, args: Args<'_>, table: &Table, node: &NodeState) -> Option<Preview> {
+    if command == ScriptCommand::FunctionDelete {
+        return table.was_deleted(std::str::from_utf8(&args[2]).ok()?).then(Preview::default);
+    }
+    let preview = node.scripting.preview(&Sources::new(), command, args).ok()?;
+    let has_all =
+        preview.put.iter().all(|(name, source)| table.get(name).is_some_and(|known| **known == **source));
+    has_all.then(|| Preview { loaded: preview.loaded, ..Preview::default() })
 }
 
 /// Commits the edit that `compute` derives from a table, and waits until all reachable nodes have applied it. `compute` runs

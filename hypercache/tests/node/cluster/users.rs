@@ -260,6 +260,25 @@ fn libraries_hold_on_nodes_that_were_down_or_join_and_after_a_full_restart() {
 }
 
 #[test]
+fn a_cluster_client_may_send_a_library_change_to_every_node() {
+    let nodes = Nodes::new("disabled").formed("any");
+    let listed = nodes.node(0).client().text("CLUSTER NODES");
+    let ports = listed.lines().map(|line| line.split([' ', '@']).nth(1).unwrap().parse().unwrap());
+    let mut clients: Vec<Client> = ports.map(Client::connect).collect();
+    let mut on_all = |command: &[&[u8]], expected: &str| {
+        let replies: Vec<String> = clients.iter_mut().map(|client| text(&client.command(command))).collect();
+        assert_eq!(replies, [expected; 3]);
+    };
+    on_all(&[b"FUNCTION", b"LOAD", library("greet", "one").as_bytes()], "greet");
+    on_all(&[b"FUNCTION", b"LOAD", library("greet", "two").as_bytes()], "ERR Library 'greet' already exists");
+    let Frame::Bulk(dump) = nodes.node(0).client().run("FUNCTION DUMP") else { panic!("no dump") };
+    on_all(&[b"FUNCTION", b"DELETE", b"greet"], "OK");
+    on_all(&[b"FUNCTION", b"DELETE", b"unknown"], "ERR Library not found");
+    on_all(&[b"FUNCTION", b"RESTORE", &dump], "OK");
+    nodes.assert_calls(1, "greet", "one");
+}
+
+#[test]
 fn libraries_on_disk_are_adopted_once() {
     let mut nodes = Nodes::new("aof+snapshot");
     for (index, result) in [(0, "founder"), (3, "latecomer")] {
