@@ -151,7 +151,14 @@ fn a_user_limited_to_a_store_sees_nothing_of_the_others() {
     }
     assert_eq!(admin.text("ACL SETUSER tenant on >secret +@all ~* &* db=own"), "OK");
     assert_eq!((tenant.text("AUTH tenant secret"), tenant.text("SELECT own")), ("OK".into(), "OK".into()));
-    for line in ["MRC foreign", "HOTKEYS TOP STORE foreign", "HOTKEYS GET", "SLOWLOG GET", "MONITOR"] {
+    for line in [
+        "MRC foreign",
+        "HOTKEYS TOP STORE foreign",
+        "HOTKEYS GET",
+        "SLOWLOG GET",
+        "CLIENT TRACKING ON BCAST",
+        "MONITOR",
+    ] {
         assert!(tenant.text(line).starts_with("NOPERM"), "{line}");
     }
     assert!(!tenant.text("MRC own").starts_with("NOPERM"));

@@ -104,6 +104,9 @@ impl Stores {
                     return stores.try_for_each(named);
                 }
             }
+            "CLIENT|TRACKING" if args.iter().any(|word| word.eq_ignore_ascii_case(b"BCAST")) => {
+                return Err(None);
+            }
             // These change every store, or show keys of every store.
             "FLUSHALL" | "MONITOR" | "SLOWLOG|GET" | "COMMANDLOG|GET" | "HOTKEYS|GET" | "DEBUG|RELOAD"
             | "DEBUG|LOADAOF" => return Err(None),
@@ -187,6 +190,8 @@ mod tests {
             ("pages", 1, "HOTKEYS GET", Err(None)),
             ("pages", 1, "SLOWLOG GET", Err(None)),
             ("pages", 1, "COMMANDLOG GET 1 slow", Err(None)),
+            ("pages", 1, "CLIENT TRACKING ON", Ok(())),
+            ("pages", 1, "CLIENT TRACKING ON BCAST", Err(None)),
             ("pages", 1, "MONITOR", Err(None)),
             ("pages", 1, "DEBUG RELOAD", Err(None)),
             ("pages", 1, "DEBUG LOADAOF", Err(None)),
