@@ -83,7 +83,7 @@ fn obstacle(state: &HttpState) -> Option<&'static str> {
     match () {
         () if *state.stopping.borrow() => Some("stopping"),
         () if state.durability.loading.progress().is_some() => Some("loading"),
-        () if joins(state) => Some("joining the cluster"),
+        () if joins(state) || !state.authenticator.catch_up().is_done() => Some("joining the cluster"),
         () if !has_quorum(state) => Some("no quorum"),
         () if has_no_leader(state) => Some("no partition has a leader"),
         () => None,
