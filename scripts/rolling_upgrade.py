@@ -81,6 +81,8 @@ def check(cluster: Cluster, node: Node, load: WriteLoad, step: str) -> None:
     for member in cluster.nodes:
         check_users_and_functions(member)
     print(f"ok  {step}: {load.acknowledged} acknowledged writes, none lost", flush=True)
+    for error, count in load.take_errors().most_common():
+        print(f"    {count} writes were not acknowledged: {error}", flush=True)
 
 
 def restart(cluster: Cluster, node: Node, binary: str, load: WriteLoad) -> None:
@@ -115,8 +117,6 @@ def upgrade(cluster: Cluster, old: str, new: str) -> None:
         node.start()
     cluster.wait_until_whole(TIMEOUT_SECONDS)
     check(cluster, last, load, "all nodes killed and restarted")
-    for error, count in load.errors.most_common():
-        print(f"    {count} writes were not acknowledged: {error}")
 
 
 def main() -> int:

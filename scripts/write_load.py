@@ -57,6 +57,12 @@ class WriteLoad:
                 raise TimeoutError(f"fewer than {writes} writes were acknowledged in {limit} s: {dict(self.errors)}")
             time.sleep(0.01)
 
+    def take_errors(self) -> collections.Counter[str]:
+        """The error replies since the last call, each with its count."""
+        with self._lock:
+            errors, self.errors = self.errors, collections.Counter()
+        return errors
+
     def _write(self, writer: int) -> None:
         # A key is overwritten only after an acknowledged write: one with an unknown outcome could be applied later.
         reusable: collections.deque[str] = collections.deque()
