@@ -168,6 +168,17 @@ BOARD = board(
             empty="No replicas",
             links=[LOG_OF_NODE],
         ),
+        graph(
+            "Partition recoveries",
+            "Partitions recovered since each node started, by outcome, and replicas whose data was set aside. "
+            "Any outcome but complete or rewound may have lost writes.",
+            {
+                "{{outcome}}": gauge("hypercache_cluster_partition_recoveries_total", "outcome"),
+                "set aside": gauge("hypercache_replication_set_aside_total"),
+            },
+            empty="Not clustered",
+            links=[LOG_OF_NODE],
+        ),
     ],
     "Traffic between nodes",
     [

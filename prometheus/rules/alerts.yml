@@ -20,7 +20,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} partitions in {{ $labels.cluster }} have no leader"
-          description: "Commands for their keys fail with CLUSTERDOWN because no in-sync replica is available. Run hypercache cluster status and restart the nodes that are down with their existing data directories. Read the runbook before replacing a node: starting one with an empty data directory now can erase data."
+          description: "Commands for their keys fail with CLUSTERDOWN because no running node can prove that it has every acknowledged write. Run hypercache cluster status for the reason, and start the nodes that are down with their existing data directories. If their data is gone, follow the runbook."
           runbook: docs/runbooks.md#noleader
           dashboard: "http://localhost:3000/d/hc-cluster"
 
@@ -51,6 +51,33 @@ groups:
           summary: "A replica on {{ $labels.node }} diverged from its leader"
           description: "A consistency check found keys that differ. The replica is marked out of sync and repaired by a full sync. The log names the partition (event.action:replication-differs). If this recurs, test the memory of both machines and report a bug."
           runbook: docs/runbooks.md#replicadiffers
+          dashboard: "http://localhost:3000/d/hc-cluster?var-node={{ $labels.node }}"
+
+      - alert: PossibleDataLoss
+        # Recovery usually ends before the first scrape, so a node's first hour counts as an increase from 0.
+        expr: |
+          sum by (cluster, outcome) (
+            hypercache_cluster_partition_recoveries_total{outcome!~"complete|rewound"} > 0
+            and on (cluster, node) time() - process_start_time_seconds{job="hypercache"} < 3600
+            or round(increase(hypercache_cluster_partition_recoveries_total{outcome!~"complete|rewound"}[1h])) > 0
+          )
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} partitions in {{ $labels.cluster }} may have lost writes ({{ $labels.outcome }})"
+          description: "No replica could prove that it has every acknowledged write, so the one with the most data became the leader. The log names the partitions (event.action:replication-possible-data-loss)."
+          runbook: docs/runbooks.md#possibledataloss
+          dashboard: "http://localhost:3000/d/hc-cluster"
+
+      - alert: DataSetAside
+        expr: |
+          hypercache_replication_set_aside_total > 0
+          and on (cluster, node) time() - process_start_time_seconds{job="hypercache"} < 3600
+          or round(increase(hypercache_replication_set_aside_total[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} set aside its data of {{ $value }} partitions"
+          description: "These replicas may have acknowledged writes that their leaders lack. The node kept a copy of its files before the full sync; the log names the directory (event.action:replication-replica-set-aside)."
+          runbook: docs/runbooks.md#datasetaside
           dashboard: "http://localhost:3000/d/hc-cluster?var-node={{ $labels.node }}"
 
       - alert: HighErrorRatio

@@ -43,7 +43,7 @@ tests:
           - exp_labels: { severity: page, cluster: c }
             exp_annotations:
               summary: "5 partitions in c have no leader"
-              description: "Commands for their keys fail with CLUSTERDOWN because no in-sync replica is available. Run hypercache cluster status and restart the nodes that are down with their existing data directories. Read the runbook before replacing a node: starting one with an empty data directory now can erase data."
+              description: "Commands for their keys fail with CLUSTERDOWN because no running node can prove that it has every acknowledged write. Run hypercache cluster status for the reason, and start the nodes that are down with their existing data directories. If their data is gone, follow the runbook."
               runbook: docs/runbooks.md#noleader
               dashboard: "http://localhost:3000/d/hc-cluster"
       - eval_time: 4m
@@ -496,6 +496,36 @@ tests:
               runbook: docs/runbooks.md#replicadiffers
               dashboard: "http://localhost:3000/d/hc-cluster?var-node=node-1"
       - { eval_time: 20m, alertname: ReplicaDiffers, exp_alerts: [] }
+
+  - name: a loss alerts for an hour, also if it happened before the first scrape
+    interval: 1m
+    input_series:
+      - { series: 'process_start_time_seconds{job="hypercache",cluster="c",node="node-1"}', values: "0x200" }
+      - { series: 'hypercache_cluster_partition_recoveries_total{cluster="c",node="node-1",outcome="complete"}', values: "9x200" }
+      - { series: 'hypercache_cluster_partition_recoveries_total{cluster="c",node="node-1",outcome="unsynced"}', values: "5x200" }
+      - { series: 'hypercache_replication_set_aside_total{cluster="c",node="node-1"}', values: "0x99 2x100" }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: PossibleDataLoss
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: c, outcome: unsynced }
+            exp_annotations:
+              summary: "5 partitions in c may have lost writes (unsynced)"
+              description: "No replica could prove that it has every acknowledged write, so the one with the most data became the leader. The log names the partitions (event.action:replication-possible-data-loss)."
+              runbook: docs/runbooks.md#possibledataloss
+              dashboard: "http://localhost:3000/d/hc-cluster"
+      - { eval_time: 70m, alertname: PossibleDataLoss, exp_alerts: [] }
+      - { eval_time: 90m, alertname: DataSetAside, exp_alerts: [] }
+      - eval_time: 110m
+        alertname: DataSetAside
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: c, node: node-1 }
+            exp_annotations:
+              summary: "node-1 set aside its data of 2 partitions"
+              description: "These replicas may have acknowledged writes that their leaders lack. The node kept a copy of its files before the full sync; the log names the directory (event.action:replication-replica-set-aside)."
+              runbook: docs/runbooks.md#datasetaside
+              dashboard: "http://localhost:3000/d/hc-cluster?var-node=node-1"
+      - { eval_time: 170m, alertname: DataSetAside, exp_alerts: [] }
 
   - name: a panic alerts, and the alert resolves later
     interval: 1m

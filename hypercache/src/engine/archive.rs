@@ -150,9 +150,14 @@ impl Archive {
     /// # Errors
     /// The disk refuses.
     pub fn set_aside(&self) -> Result<PathBuf, SnapshotError> {
-        let (Backup { name, folder, .. }, parent) = (self.back_up()?, set_aside_folder(&self.folder));
+        let parent = set_aside_folder(&self.folder);
         self.disk.create_dir(&parent)?;
-        self.disk.rename(&folder, &parent.join(&name))?;
+        let Backup { name, folder, .. } = self.back_up()?;
+        if let Err(error) = self.disk.rename(&folder, &parent.join(&name)) {
+            // The next attempt makes another copy.
+            drop(self.disk.remove_folder(&folder));
+            return Err(error.into());
+        }
         self.disk.sync_dir(&parent)?;
         Ok(parent.join(name))
     }

@@ -100,6 +100,11 @@ pub enum RecoveryError {
         /// The moment that was asked for.
         moment: RecoverTo,
     },
+    /// The recovery target means something else on each replica.
+    #[error(
+        "record numbers differ between the nodes of a cluster; give --recover-to the same time on every node. No files were changed"
+    )]
+    RecordInCluster,
     /// A store that was on disk cannot be made.
     #[error("store {store}: {reason}")]
     Store {
@@ -197,6 +202,10 @@ impl Opening<'_> {
             RecoveryStarted { bytes }.emit();
         }
         self.make_stores(&manifest)?;
+        let is_replicated = positions.is_some() && self.registry.all().any(|store| store.copies() > 1);
+        if is_replicated && matches!(self.settings.recover_to, Some(RecoverTo::Record(_))) {
+            return Err(RecoveryError::RecordInCluster);
+        }
         let mut found = Found::default();
         if !is_new && segments.is_empty() {
             // Each start leaves a segment at least.

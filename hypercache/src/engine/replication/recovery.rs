@@ -27,6 +27,7 @@ use crate::telemetry::events::replication::PartitionRecovered;
 use crate::telemetry::events::replication::PartitionUnavailable;
 use crate::telemetry::events::replication::PossibleDataLoss;
 use crate::telemetry::events::replication::ReplicaSetAside;
+use crate::telemetry::events::replication::RewindIgnored;
 use crate::telemetry::events::replication::SetAsideFailed;
 
 /// The time between two checks while a partition has no leader.
@@ -155,7 +156,10 @@ impl Replication {
     /// Keeps the files of a replica that is about to be emptied, if it may have writes that the leader lacks. Returns
     /// whether it can be emptied now. The caller holds the stream's turn.
     pub(super) fn protect(&self, stream: &Stream, wanted: &map::Partition) -> bool {
-        let report = self.report(stream);
+        let (report, elections) = (self.report(stream), &wanted.recovery.elections);
+        if report.rewound && elections.last().is_none_or(|election| election.outcome != Outcome::Rewound) {
+            RewindIgnored { partition: &stream.name() }.emit();
+        }
         // Keys that a release left behind on a node which no longer had their partition exist nowhere else.
         let is_orphan = stream.partition.factor == 1 && report.is_unranked();
         let is_ahead = wanted.recovery.has_passed_over(&report) || report.rank.generation > wanted.generation;

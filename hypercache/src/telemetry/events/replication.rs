@@ -138,6 +138,13 @@ events! {
         directory: &'a str as "file.path",
     } => |_event| catalogue::REPLICATION_SET_ASIDE.of(&[]).increment(1);
 
+    /// This node was started with `--recover-to`, but another replica of the partition was not.
+    ERROR Node ["database"] ["error"] failure "replication.rewind_ignored" "point-in-time recovery had no effect on this partition; stop all nodes and start each with --recover-to"
+    RewindIgnored<'a> {
+        /// The partition: its replication factor and its number.
+        partition: &'a str as "hypercache.cluster.partition",
+    };
+
     /// A replica's files could not be kept, so the replica is not emptied.
     ERROR Node ["database"] ["error"] failure "replication.set_aside_failed" "cannot set a replica's data aside; the replica stays out of sync"
     SetAsideFailed<'a> {

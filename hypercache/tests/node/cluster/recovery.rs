@@ -297,7 +297,12 @@ fn the_operator_accepts_a_loss_and_data_that_returns_later_is_set_aside() {
     assert_eq!(cluster.recoveries("accepted"), blocked as f64);
     cluster.await_event("cluster-data-lost");
 
+    // A replica that cannot be set aside is not emptied.
+    let obstacle = cluster.data(1).join("set-aside");
+    std::fs::write(&obstacle, "").unwrap();
     cluster.start(&[1]);
+    cluster.await_event("replication-set-aside-failed");
+    std::fs::remove_file(obstacle).unwrap();
     cluster.await_in_sync();
     assert_eq!(cluster.metric("hypercache_replication_set_aside_total"), blocked as f64);
     let copies: Vec<_> = std::fs::read_dir(cluster.data(1).join("set-aside"))
@@ -381,5 +386,63 @@ fn a_cluster_recovers_to_a_point_in_time() {
     cluster.flags.truncate(2);
     cluster.stop(ALL, Signal::KILL);
     cluster.start(ALL);
+    assert_eq!(cluster.count("first"), KEYS);
+}
+
+#[test]
+fn recovering_one_node_to_a_point_in_time_loses_nothing() {
+    let mut cluster = Cluster::filled(3, PERIODIC);
+    let before = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis();
+    cluster.write("second");
+    cluster.stop(&[2], Signal::KILL);
+    let mut refused = crate::process::command(cluster.directories[2].path());
+    refused.args([
+        "--data-dir",
+        "data",
+        "--node-id",
+        "node-3",
+        "--cluster-enabled",
+        "true",
+        "--cluster-expect",
+        "3",
+    ]);
+    refused.args([
+        "--cluster-addr",
+        "127.0.0.1:0",
+        "--rpc-addr",
+        "127.0.0.1:0",
+        "--gossip-addr",
+        "127.0.0.1:0",
+    ]);
+    refused.args(["--cluster-seeds", &cluster.plan.gossip[2], "--replication-factor", "3"]);
+    let refused = refused.args(&cluster.flags).args(["--recover-to", "record:5"]).output().unwrap();
+    let message = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && message.contains("record numbers differ"), "{message}");
+
+    cluster.flags.extend(["--recover-to".to_owned(), format!("{before}ms")]);
+    cluster.start(&[2]);
+    cluster.await_event("replication-rewind-ignored");
+    cluster.await_in_sync();
+    assert_eq!(cluster.count("second"), KEYS);
+}
+
+/// The runbooks for `DataDamaged` and `ReplicaMissing`.
+#[test]
+fn a_repaired_replica_never_wins_over_an_intact_one() {
+    let mut cluster = Cluster::filled(3, "--persistence aof_only --fsync always --recovery repair");
+    cluster.stop(ALL, Signal::KILL);
+    let directory = std::fs::read_dir(cluster.data(0).join("log")).unwrap().next().unwrap().unwrap().path();
+    let segment = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).min().unwrap();
+    let mut bytes = std::fs::read(&segment).unwrap();
+    let value = bytes.windows(8).position(|window| window == b"first-20").unwrap();
+    bytes[value] ^= 1;
+    std::fs::write(segment, bytes).unwrap();
+    cluster.start(&[0, 1]);
+    assert_eq!(cluster.count("first"), KEYS);
+
+    let removed = cluster.any().curl("/api/cluster/nodes/node-3", &["-X", "DELETE"]);
+    assert!(removed.contains("removed"), "{removed}");
+    cluster.factor = 2;
+    cluster.await_in_sync();
     assert_eq!(cluster.count("first"), KEYS);
 }
