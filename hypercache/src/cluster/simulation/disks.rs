@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 
 use crate::cluster::NodeId;
 use crate::cluster::map::PartitionId;
+use crate::cluster::recovery::Election;
 use crate::cluster::recovery::Integrity;
+use crate::cluster::recovery::Outcome;
 use crate::cluster::recovery::Rank;
 use crate::cluster::recovery::Report;
 
@@ -24,6 +26,8 @@ pub(super) struct Disks {
     replicas: BTreeMap<(PartitionId, NodeId), Report>,
     /// The number of the last acknowledged write that some disk still has.
     acknowledged: BTreeMap<PartitionId, u64>,
+    /// The generation of the last election in which the operator accepted a loss.
+    accepted: BTreeMap<PartitionId, u32>,
     /// The id of each node whose process takes part in replication, by its number.
     running: BTreeMap<usize, NodeId>,
     pub(super) writes: u64,
@@ -88,6 +92,15 @@ impl Disks {
         }
         self.acknowledged.insert(partition, index + 1);
         self.writes += 1;
+    }
+
+    /// Gives up the writes whose loss the operator accepted. A node that was down at the time may still have some.
+    pub(super) fn note_election(&mut self, partition: PartitionId, election: &Election) {
+        let last = self.accepted.entry(partition).or_default();
+        if election.outcome == Outcome::Accepted && *last < election.generation {
+            *last = election.generation;
+            self.acknowledged.entry(partition).and_modify(|index| *index = election.rank.index.min(*index));
+        }
     }
 
     /// Whether a node lacks an acknowledged write that another disk has.

@@ -88,6 +88,9 @@ impl Ledger {
             let reason = format!("node {node} has another version {} than others", agreement.version);
             return self.broke(reason);
         }
+        for (id, partition) in agreement.map.partitions() {
+            partition.recovery.elections.iter().for_each(|election| self.disks.note_election(id, election));
+        }
         let has = |name: &String| now.1.values().any(|store| store.name == *name);
         let expected = self.made.iter().filter(|(_, since)| **since <= agreement.version);
         let lost = expected.map(|(name, _)| name).find(|name| !has(name) && !self.dropped.contains(*name));
