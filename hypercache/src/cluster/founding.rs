@@ -6,6 +6,7 @@
 pub mod plan;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::OnceLock;
 
@@ -20,6 +21,7 @@ use crate::cluster::stores::Rules;
 use crate::telemetry::Event;
 use crate::telemetry::events::cluster::DataConflict;
 use crate::telemetry::events::cluster::JoinRefused;
+use crate::telemetry::events::replication::ReplicaSetAside;
 
 /// The feature level that adds inventories, `Change::Found` and format 2 of the Raft files.
 pub const LEVEL: Level = 2;
@@ -63,6 +65,12 @@ pub trait Dataset: Send + Sync {
     /// # Errors
     /// The change cannot be persisted.
     fn prepare(&self) -> Result<(), String>;
+
+    /// Keeps a copy of the data files, and returns its directory.
+    ///
+    /// # Errors
+    /// The copy cannot be made.
+    fn set_aside(&self) -> Result<PathBuf, String>;
 }
 
 /// This node as a possible founder. Without a dataset it counts as empty.
@@ -72,6 +80,8 @@ pub struct Founder {
     /// The last inventory with digests, and the time that it was requested for.
     digested: Arc<Mutex<Option<(u64, Inventory)>>>,
     conflict: Mutex<Option<String>>,
+    /// The copy of the data files, once there is one.
+    set_aside: OnceLock<PathBuf>,
     has_refused: watch::Sender<bool>,
 }
 
@@ -82,6 +92,7 @@ impl Founder {
             dataset: OnceLock::new(),
             digested: Arc::default(),
             conflict: Mutex::default(),
+            set_aside: OnceLock::new(),
             has_refused: watch::Sender::new(false),
         }
     }
@@ -136,6 +147,22 @@ impl Founder {
 
     pub(super) async fn prepare(&self) -> Result<(), String> {
         self.with_dataset(|dataset| dataset.prepare().err()).await?.map_or(Ok(()), Err)
+    }
+
+    /// Keeps a copy of the data before the new cluster overwrites these replicas. Repeated attempts to form share one copy.
+    pub(super) async fn set_aside(&self, replicas: &[(PartitionId, u64)]) -> Result<(), String> {
+        if replicas.is_empty() || self.set_aside.get().is_some() {
+            return Ok(());
+        }
+        let Some(copied) = self.with_dataset(|dataset| Some(dataset.set_aside())).await? else {
+            return Ok(());
+        };
+        let directory = copied.map_err(|reason| format!("cannot set its data aside: {reason}"))?;
+        let directory = self.set_aside.get_or_init(|| directory).to_string_lossy();
+        for (partition, keys) in replicas {
+            ReplicaSetAside { partition: &partition.to_string(), keys: *keys, directory: &directory }.emit();
+        }
+        Ok(())
     }
 
     async fn with_dataset<T: Default + Send + 'static>(

@@ -49,7 +49,7 @@ const LOOK: Duration = Duration::from_millis(200);
 const AGAIN: Duration = Duration::from_secs(2);
 /// How long another node may take to promise something.
 const PROMISE_TIME: Duration = Duration::from_secs(5);
-/// How long another node may take to compute digests of all its keys.
+/// How long another node may take to compute digests of all its keys, or to set them aside.
 const SURVEY_TIME: Duration = Duration::from_secs(600);
 /// How long a change may take.
 const CHANGE_TIME: Duration = Duration::from_secs(5);
@@ -149,7 +149,8 @@ impl Steward {
 
     async fn ask(&self, node: NodeId, invitation: &Invitation) -> Result<Bytes, String> {
         let body = serde_json::to_vec(invitation).map_err(|error| error.to_string())?;
-        let is_slow = matches!(invitation, Invitation::Survey { digests_at: Some(_), .. });
+        let is_slow =
+            matches!(invitation, Invitation::Survey { digests_at: Some(_), .. } | Invitation::SetAside(_));
         let deadline = if is_slow { SURVEY_TIME } else { PROMISE_TIME };
         let request = Request { kind: Kind::Join, body: body.into(), deadline, trace: None };
         self.wire.call(node, request).await.map_err(|error| error.to_string())
@@ -233,6 +234,8 @@ impl Steward {
         }
         let gone =
             agreement.map.members.values().find(|known| known.name == node.name && known.id != node.id);
+        // From this level on, the partitions wait for the operator instead of restarting empty.
+        let gone = gone.filter(|_| agreement.feature_level < features::RECOVERY);
         let lost = gone.map_or(0, |gone| agreement.map.only_at(gone.id));
         match self.meta.propose(Change::Admit(member), CHANGE_TIME).await {
             Ok(_) if is_new => {

@@ -1,6 +1,7 @@
 //! Protects a node's existing keys when it changes between standalone and clustered.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::cluster::Cluster;
@@ -13,6 +14,7 @@ use crate::cluster::map::PartitionId;
 use crate::cluster::stores::Rules;
 use crate::config;
 use crate::config::Config;
+use crate::engine::Durability;
 use crate::engine::session::unix_millis;
 use crate::keyspace::digest;
 use crate::keyspace::entry::UnixMillis;
@@ -45,6 +47,7 @@ pub fn check_standalone(config: &Config, manifest: Option<&Manifest>) -> Result<
 pub fn offer(state: &NodeState, cluster: &Cluster) {
     cluster.founder().offer(Arc::new(Stores {
         registry: Arc::clone(&state.registry),
+        durability: Arc::clone(&state.durability),
         configured: state.config.stores.len(),
         default_factor: state.config.cluster.replication_factor,
     }));
@@ -58,6 +61,7 @@ pub fn offer(state: &NodeState, cluster: &Cluster) {
 
 struct Stores {
     registry: Arc<Registry>,
+    durability: Arc<Durability>,
     /// The number of stores in the configuration. They have the lowest indexes.
     configured: usize,
     default_factor: u8,
@@ -109,6 +113,11 @@ impl Dataset for Stores {
         }
         let partitions = partitions.into_iter().filter(|(_, contents)| contents.keys > 0).collect();
         Inventory { stores, partitions, keep_fullest: false }
+    }
+
+    fn set_aside(&self) -> Result<PathBuf, String> {
+        let archive = self.durability.archive().ok_or("persistence is disabled")?;
+        archive.set_aside().map_err(|error| error.to_string())
     }
 
     fn prepare(&self) -> Result<(), String> {

@@ -29,8 +29,8 @@ pub struct Plan {
     pub placements: BTreeMap<u8, Vec<Vec<NodeId>>>,
     /// The stores that founders created at run time, by index.
     pub stores: BTreeMap<usize, Rules>,
-    /// By node name, the number of partitions whose keys `cluster.keep_fullest` discards.
-    pub discarded: BTreeMap<String, usize>,
+    /// The replicas that each node gives up because of `cluster.keep_fullest`, with their key counts.
+    pub discarded: BTreeMap<NodeId, Vec<(PartitionId, u64)>>,
 }
 
 /// Plans a cluster in which each partition's leader has its keys. If several founders have keys, their inventories must have
@@ -60,8 +60,8 @@ pub fn plan(common: &Common, offers: &[Offer]) -> Result<Plan, String> {
             if others.iter().any(|((_, inventory), _)| !inventory.keep_fullest) {
                 conflicts.push(describe(id, holders));
             }
-            for ((member, _), _) in others {
-                *plan.discarded.entry(member.name.clone()).or_default() += 1;
+            for ((member, _), contents) in others {
+                plan.discarded.entry(member.id).or_default().push((id, contents.keys));
             }
             put_first(replicas, kept.iter().map(|((member, _), _)| member.id).collect());
         }
@@ -198,7 +198,8 @@ mod tests {
         let plan = plan(&Common { partitions: 2, stores: vec![store("default", 2)] }, &offers).unwrap();
         assert!(!plan.placements[&2][0].contains(&NodeId(1)));
         assert_eq!(plan.placements[&2][1][0], NodeId(2));
-        assert_eq!(plan.discarded, BTreeMap::from([("node-1".to_owned(), 2)]));
+        let id = |number| PartitionId { factor: 2, number };
+        assert_eq!(plan.discarded, BTreeMap::from([(NodeId(1), vec![(id(0), 9), (id(1), 5)])]));
     }
 
     #[test]

@@ -29,7 +29,6 @@ use crate::telemetry::Event;
 use crate::telemetry::events::cluster::ClusterFormed;
 use crate::telemetry::events::cluster::ClusterNotFormed;
 use crate::telemetry::events::cluster::ClusterWaiting;
-use crate::telemetry::events::cluster::DataLost;
 use crate::telemetry::operation;
 
 /// Why an attempt to form the cluster failed.
@@ -184,10 +183,16 @@ impl Steward {
         Ok(offers)
     }
 
-    /// Plans the first map, or has every founder log the conflict.
+    /// Plans the first map, and has the replicas that it discards set aside. If there is a conflict, every founder logs it.
     async fn plan(&self, offers: &[Offer]) -> Result<Plan, Failure> {
         let conflict = match plan::plan(&self.common, offers) {
-            Ok(plan) => return Ok(plan),
+            Ok(plan) => {
+                for (node, replicas) in &plan.discarded {
+                    let asked = self.ask(*node, &Invitation::SetAside(replicas.clone())).await;
+                    asked.map_err(|reason| format!("node {node} did not join: {reason}"))?;
+                }
+                return Ok(plan);
+            }
             Err(conflict) => Invitation::Conflict(conflict),
         };
         for (member, _) in offers {
@@ -211,7 +216,7 @@ impl Steward {
             Ok(offers) => self.plan(&offers).await,
             Err(reason) => Err(reason.into()),
         };
-        let Plan { placements, stores, discarded } = match planned {
+        let Plan { placements, stores, .. } = match planned {
             Ok(plan) => plan,
             Err(failure) => return self.pause(&failure),
         };
@@ -224,9 +229,6 @@ impl Steward {
         };
         if self.meta.propose(change, CHANGE_TIME).await.is_ok() {
             ClusterFormed { nodes: nodes.len(), partitions: self.common.partitions }.emit();
-            for (node, partitions) in discarded {
-                DataLost { node: &node, partitions }.emit();
-            }
         }
     }
 }

@@ -13,6 +13,7 @@ use crate::cluster::founding::Founder;
 use crate::cluster::identity::Epoch;
 use crate::cluster::identity::Identity;
 use crate::cluster::identity::Pledge;
+use crate::cluster::map::PartitionId;
 use crate::cluster::meta::Meta;
 use crate::cluster::peers::Answer;
 use crate::cluster::peers::Request;
@@ -49,6 +50,8 @@ pub(super) enum Invitation {
     },
     /// To log why the cluster cannot form. The node must support `founding::LEVEL`.
     Conflict(String),
+    /// To keep a copy of these replicas, which the first map discards. The node must support `founding::LEVEL`.
+    SetAside(Vec<(PartitionId, u64)>),
 }
 
 /// Answers invitations.
@@ -93,6 +96,7 @@ impl Guest {
                 let inventory = self.founder.inventory(digests_at).await?;
                 return serde_json::to_vec(&inventory).map(Bytes::from).map_err(|error| error.to_string());
             }
+            Invitation::SetAside(replicas) => self.founder.set_aside(&replicas).await?,
             Invitation::Conflict(message) => self.founder.note_conflict(&message),
         }
         Ok(Bytes::new())

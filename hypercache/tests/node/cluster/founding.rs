@@ -152,7 +152,11 @@ fn conflicting_founders_do_not_form_until_the_operator_chooses() {
     fleet.start(0..3);
     fleet.wait_until_replicated(2);
     fleet.assert_contents(&before[1]);
-    wait_for("the loss is logged", || fleet.has_logged("cluster-data-lost").then_some(()));
+    wait_for_event(fleet.node(1), "replication-replica-set-aside");
+    let copy = fs::read_dir(fleet.data_dir(1).join("set-aside")).unwrap().next().unwrap().unwrap();
+    let other = Fleet::new(1, 1);
+    fs::rename(copy.path(), other.data_dir(0)).unwrap();
+    assert_eq!(contents(&other.start_standalone(0), &[0]), before[0]);
 }
 
 #[test]
@@ -174,9 +178,17 @@ fn keys_are_not_lost_by_joining_a_running_cluster_or_by_leaving_one() {
     assert_eq!(status(fleet.node(0))["nodes"].as_array().unwrap().len(), 3);
     assert_eq!(contents(&fleet.start_standalone(3), &[0, 5]), expected);
 
-    fleet.kill(0);
-    let error = fleet
-        .run(0, &["--resp-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0", "--data-dir", "data"])
-        .unwrap_err();
+    let url = format!("http://{}", fleet.node(0).http);
+    fleet.run(3, &["export", "keys.rdb", "--data-dir", "data"]).unwrap();
+    fleet.run(3, &["import", "keys.rdb", "--url", &url]).unwrap();
+    fleet.assert_contents(&expected);
+
+    assert_eq!(fleet.node(0).client().text("FLUSHALL"), "OK");
+    fleet.kill_all();
+    let standalone = ["--resp-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0", "--data-dir", "data"];
+    let error = fleet.run(0, &standalone).unwrap_err();
     assert!(error.contains("belongs to a cluster member"), "{error}");
+    fs::remove_dir_all(fleet.data_dir(0).join("cluster")).unwrap();
+    let error = fleet.run(0, &standalone).unwrap_err();
+    assert!(error.contains("this WAL is from a cluster member"), "{error}");
 }

@@ -14,7 +14,6 @@ use tempfile::TempDir;
 use crate::client::text;
 use crate::client::wire;
 use crate::cluster::Plan;
-use crate::cluster::actions;
 use crate::cluster::folder;
 use crate::cluster::is_well;
 use crate::process::TestNode;
@@ -105,10 +104,6 @@ impl Fleet {
         }
     }
 
-    pub fn has_logged(&self, action: &str) -> bool {
-        self.running().flat_map(actions).any(|logged| logged == action)
-    }
-
     /// Waits until every partition has a leader, and exactly the running nodes are up.
     pub fn wait_until_served(&self) {
         self.wait_until("every partition has a leader", |_| true);
@@ -136,7 +131,11 @@ impl Fleet {
     pub fn assert_contents(&self, expected: &Contents) {
         let databases: Vec<usize> = expected.keys().copied().collect();
         for node in self.running() {
-            assert_eq!(&contents(node, &databases), expected);
+            for (database, found) in contents(node, &databases) {
+                for key in found.keys().chain(expected[&database].keys()) {
+                    assert_eq!(found.get(key), expected[&database].get(key), "{key} in database {database}");
+                }
+            }
         }
     }
 }
