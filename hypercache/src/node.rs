@@ -411,6 +411,8 @@ impl Parts {
     ) -> Result<Self, NodeError> {
         let partitions = membership.map_or(1, |membership| membership.partitions);
         let registry = Registry::in_partitions(&config.stores, &config.cache, seed, partitions);
+        let registry =
+            registry.with_wal_partitions(membership.map_or(config.cluster.partitions, |_| partitions));
         let registry = Arc::new(registry.under(config.node.memory_limit.resolve()));
         let broker = Arc::<Broker>::default();
         let scripting = Scripting::new(Arc::clone(&registry), 0)

@@ -27,7 +27,6 @@ const OPTIONAL: &[(&str, &[&str])] = &[
     (
         "a network fault or a race between nodes",
         &[
-            "event cluster-data-lost",
             "event cluster-node-not-admitted",
             "event cluster-not-formed",
             "event peer-answers",
@@ -42,6 +41,7 @@ const OPTIONAL: &[(&str, &[&str])] = &[
         &[
             "event consensus-failed",
             "event gossip-failed",
+            "event metadata-not-applied",
             "event replication-differs",
             "event replication-entry-refused",
             "event request-failed",

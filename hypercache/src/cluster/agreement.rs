@@ -123,20 +123,9 @@ impl Agreement {
             return Err(Refused::NotFormed);
         }
         match change {
-            Change::Form { members, placements, common } => {
-                if self.map.has_formed() {
-                    return Err(Refused::Formed);
-                }
-                self.map.members = members.iter().map(|member| (member.id, member.clone())).collect();
-                for (factor, replicas) in placements {
-                    self.lay(*factor, replicas)?;
-                }
-                self.stores = common.stores.iter().cloned().enumerate().collect();
-                self.founded_on.clone_from(common);
-            }
+            Change::Form { members, placements, common } => self.form(members, placements, common)?,
             Change::Found { members, placements, common, stores, level } => {
-                let (members, placements, common) = (members.clone(), placements.clone(), common.clone());
-                self.change(&Change::Form { members, placements, common })?;
+                self.form(members, placements, common)?;
                 self.stores.extend(stores.clone());
                 self.feature_level = *level;
             }
@@ -170,14 +159,12 @@ impl Agreement {
             Change::Remove { node, force } => self.remove(*node, *force)?,
             Change::Lay { factor, replicas } => self.lay(*factor, replicas)?,
             Change::Place { partition, generation, replicas } => {
-                self.place(*partition, *generation, replicas)?;
+                self.place(*partition, *generation, replicas)?
             }
             Change::InSync { partition, generation, in_sync, seen } => {
                 self.keep_in_sync(*partition, *generation, in_sync, *seen)?;
             }
-            Change::HandOver { partition: id, generation, to } => {
-                self.hand_over(*id, *generation, *to)?;
-            }
+            Change::HandOver { partition: id, generation, to } => self.hand_over(*id, *generation, *to)?,
             Change::RaiseFeatureLevel { level, members } => {
                 if !self.map.members.keys().eq(members) {
                     return Err(Refused::Superseded);
@@ -196,6 +183,24 @@ impl Agreement {
                 self.shared.apply((*kind, *revision), step, &self.map)?
             }
         }
+        Ok(())
+    }
+
+    fn form(
+        &mut self,
+        members: &[Member],
+        placements: &BTreeMap<u8, Vec<Vec<NodeId>>>,
+        common: &Common,
+    ) -> Result<(), Refused> {
+        if self.map.has_formed() {
+            return Err(Refused::Formed);
+        }
+        self.map.members = members.iter().map(|member| (member.id, member.clone())).collect();
+        for (factor, replicas) in placements {
+            self.lay(*factor, replicas)?;
+        }
+        self.stores = common.stores.iter().cloned().enumerate().collect();
+        self.founded_on.clone_from(common);
         Ok(())
     }
 

@@ -272,8 +272,7 @@ impl Dispatch {
             return Ok(Execution::default());
         }
         reply.array(transaction.queued.len());
-        let mut effects = Effects { lock_wait_ns, ..made_room };
-        let mut flow = Flow::Continue;
+        let (mut effects, mut flow) = (Effects { lock_wait_ns, ..made_room }, Flow::Continue);
         session.in_transaction = true;
         for queued in &transaction.queued {
             let inner = Call { command: queued.command, args: queued.args.view(), ..*call };

@@ -53,6 +53,8 @@ pub struct Registry {
     seed: HashSeed,
     /// Leading bits of a hash that tell the key's partition; 0: this is no cluster.
     partition_bits: u32,
+    /// The same for the cluster node that may have written the WAL.
+    wal_partition_bits: u32,
     /// Bytes all stores together may hold; 0: no limit. Behind `CONFIG SET maxmemory`.
     limit_bytes: AtomicU64,
     /// What they hold, which every write compares with that.
@@ -99,6 +101,7 @@ impl Registry {
             sampled: cache.miss_ratio_curves,
             seed,
             partition_bits: partitions.trailing_zeros(),
+            wal_partition_bits: partitions.trailing_zeros(),
             limit_bytes: cache.max_memory.into(),
             held: Arc::default(),
             limits: ArcSwap::default(),
@@ -126,6 +129,16 @@ impl Registry {
     /// With this limit of the process, which its pressure is told by.
     pub fn under(self, limit: config::ProcessLimit) -> Self {
         Self { pressure: Pressure::new(limit), ..self }
+    }
+
+    /// For a node whose WAL may come from a cluster with this many partitions, a power of two.
+    pub fn with_wal_partitions(self, partitions: usize) -> Self {
+        Self { wal_partition_bits: partitions.trailing_zeros(), ..self }
+    }
+
+    /// How many leading bits of a slot are the partition number in a WAL record.
+    pub fn wal_partition_bits(&self) -> u32 {
+        self.wal_partition_bits
     }
 
     /// Who keeps changes on disk; none: nobody does, or not yet.

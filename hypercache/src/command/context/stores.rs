@@ -3,7 +3,9 @@
 use crate::command::Context;
 use crate::command::ReplyError;
 use crate::command::error;
+use crate::keyspace::departure::Departure;
 use crate::keyspace::shard::Shard;
+use crate::keyspace::slot;
 
 const BY_SESSION: ReplyError =
     ReplyError::err("a store with session eviction can be swapped only with another such store");
@@ -27,6 +29,10 @@ enum Swap {
     Agreed,
 }
 
+const MORE_PARTITIONS: ReplyError = ReplyError::err(
+    "the WAL comes from a cluster with more partitions; set cluster.partitions to that cluster's value",
+);
+
 impl Context<'_> {
     /// Empties these stores, all at the same moment: their shards are locked until the command ends. Counts each key as
     /// a change and hands the shards over, for `discard` or to be dropped at once. In a cluster that is about the partitions that the
@@ -38,6 +44,14 @@ impl Context<'_> {
     ) -> Result<Vec<Shard>, ReplyError> {
         self.lock_stores(stores.clone())?;
         self.check_selected()?;
+        let bits = self.registry.wal_partition_bits();
+        if partition.is_some_and(|number| u32::from(number) >> bits != 0) {
+            return Err(MORE_PARTITIONS);
+        }
+        if let Some(number) = partition.filter(|_| 1 << bits != self.registry.partitions()) {
+            self.remove_partition(&stores, number.into(), bits);
+            return Ok(Vec::new());
+        }
         let mut taken = Vec::with_capacity(self.locks.held.len());
         for lock in self.locks.held.iter_mut().filter(|lock| stores.contains(&lock.store())) {
             let store = self.registry.get(lock.store()).expect("a locked store exists");
@@ -55,6 +69,22 @@ impl Context<'_> {
         self.changed(taken.iter().map(Shard::len).sum());
         self.note_emptied();
         Ok(taken)
+    }
+
+    /// Replays a cluster node's flush of one partition on a standalone node, where its keys are spread over all shards.
+    fn remove_partition(&mut self, stores: &std::ops::Range<usize>, partition: usize, bits: u32) {
+        for lock in self.locks.held.iter_mut().filter(|lock| stores.contains(&lock.store())) {
+            let keyspace = self.registry.get(lock.store()).expect("a locked store exists").keyspace();
+            let mut keys: Vec<Box<[u8]>> = Vec::new();
+            lock.data.scan(0, usize::MAX, |entry| {
+                if slot::partition_of(keyspace.slot_of(entry.key()), bits) == partition {
+                    keys.push(entry.key().into());
+                }
+            });
+            for key in keys {
+                drop(lock.data.remove(keyspace.hashed(&key), Departure::Deleted));
+            }
+        }
     }
 
     /// Exchanges the content of two stores, all at the same moment: their shards are locked until the command ends. Each

@@ -193,7 +193,10 @@ impl Positions {
     /// Locks the slot of a partition.
     pub fn lock(&self, Partition { factor, number }: Partition) -> Option<MutexGuard<'_, Slot>> {
         let at = FACTORS.iter().position(|known| *known == factor)?;
-        let slots = self.slots[at].get().map_or_else(|| self.allocate(at), |slots| slots);
+        let slots = match self.slots[at].get() {
+            Some(slots) => slots,
+            None => self.allocate(at),
+        };
         slots.get(usize::from(number)).map(Mutex::lock)
     }
 

@@ -259,3 +259,27 @@ proptest! {
         check(Eviction::Session, stream, snapshot_at)?;
     }
 }
+
+#[test]
+fn a_standalone_node_replays_the_partition_flushes_of_a_cluster_node() {
+    let config = Config::default();
+    let registry = Registry::new(&config.stores, &config.cache, HashSeed(1)).with_wal_partitions(16);
+    let replay = |args: &[&str]| {
+        let args = OwnedArgs::new(args);
+        let request = Request { circumstances: Default::default(), args: args.view() };
+        run(&registry, 0, &request, &mut ReplyWriter::new(Protocol::Resp3))
+    };
+    let keys: Vec<String> = (0..500).map(|number| format!("key:{number}")).collect();
+    keys.iter().for_each(|key| replay(&["SET", key, "1"]).unwrap());
+    replay(&["FLUSHDB", "PARTITION", "0"]).unwrap();
+    replay(&["FLUSHDB", "PARTITION", "5"]).unwrap();
+    assert!(replay(&["FLUSHDB", "PARTITION", "16"]).unwrap_err().to_string().contains("cluster.partitions"));
+
+    let mut left = std::collections::BTreeSet::new();
+    registry.get(0).unwrap().keyspace().scan(0, usize::MAX, |entry| {
+        left.insert(String::from_utf8(entry.key().to_vec()).unwrap());
+    });
+    let is_kept = |key: &String| ![0, 5].contains(&(crate::keyspace::slot::slot_of(key.as_bytes()) / 1024));
+    assert_eq!(left, keys.into_iter().filter(is_kept).collect());
+    assert!((400..500).contains(&left.len()));
+}

@@ -32,6 +32,9 @@ pub struct Preview {
     pub loaded: Option<String>,
 }
 
+/// The source code of each library by its name.
+type OwnedSources = BTreeMap<String, Vec<u8>>;
+
 impl Scripting {
     /// Tries a command that `changes_libraries` on `current`, in a Lua state of its own.
     ///
@@ -114,7 +117,7 @@ impl Scripting {
     ///
     /// # Errors
     /// A script runs for too long.
-    pub fn sources_and_dump(&self) -> Result<(BTreeMap<String, Vec<u8>>, Vec<u8>), ReplyError> {
+    pub fn sources_and_dump(&self) -> Result<(OwnedSources, Vec<u8>), ReplyError> {
         let world = self.enter()?;
         let named = world.functions.libraries().map(|library| (library.name.clone(), library.source.clone()));
         Ok((named.collect(), world.functions.dump()))
