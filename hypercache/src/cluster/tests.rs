@@ -5,6 +5,8 @@ use std::path::Path;
 use super::*;
 use crate::cluster::agreement::Refused;
 use crate::cluster::map::Standing;
+use crate::cluster::recovery::Integrity;
+use crate::cluster::recovery::Report;
 use crate::cluster::stores::Rules;
 use crate::config::Secret;
 use crate::persistence::disk::faulty::FaultyDisk;
@@ -94,6 +96,17 @@ fn make_store(name: &str) -> Change {
     Change::MakeStore(Rules::of(&config::Store::named(name.to_owned())))
 }
 
+/// Reports for a restarted node that it has all its data, as replication does in a real node.
+fn report_complete(node: &Cluster) {
+    wait_for("it has a lease", || node.view().may_serve_at(std::time::Instant::now()).then_some(()));
+    let (map, report) =
+        (Arc::clone(&node.view().map()), Report { integrity: Integrity::Complete, ..Report::default() });
+    let leaderless = map.partitions().filter(|(_, partition)| partition.leader.is_none());
+    let reports = leaderless.map(|(id, partition)| (id, partition.generation, report)).collect();
+    node.note_followed(u64::MAX);
+    node.change(Change::Report { node: node.me(), reports }, Duration::from_secs(20)).unwrap();
+}
+
 const SECRET: &str = "a secret of tests";
 
 #[test]
@@ -143,6 +156,7 @@ fn nodes_form_a_cluster_lose_one_and_get_it_back() {
     });
     nodes.push(plan.start("node-3", Sockets::at(ports[2]), &disk));
     assert_eq!(nodes[2].me(), lost_id);
+    report_complete(&nodes[2]);
     wait_for("all are well again", || nodes.iter().all(|node| node.status().fault.is_none()).then_some(()));
     wait_for("it knows what was agreed on meanwhile", || {
         let agreement = Arc::clone(&nodes[2].agreed().borrow());
