@@ -52,4 +52,5 @@ else
 fi
 
 skip "miss-ratio curves on public traces" "downloads 80 MB and is slow in a debug build (scripts/public-traces.sh)"
+skip "restart model for factor 5 with lagging replicas" "needs minutes (cargo test --lib factor_5_and_lagging -- --ignored)"
 skip "model check with two failures" "needs minutes and several GB (cargo test --lib nor_does_any_with_two_failures -- --ignored)"

@@ -80,11 +80,6 @@ const SAME_OBJECT: ReplyError = ReplyError::err("source and destination objects 
 
 /// What follows the name of `FLUSHDB` where one partition is meant.
 const PARTITION: &str = "PARTITION";
-/// With another partition count, such a record would flush the wrong keys.
-const OTHER_PARTITIONS: ReplyError = ReplyError::err(
-    "this WAL is from a cluster member with more partitions; load it in a cluster with the same cluster.partitions, \
-     or convert it with hypercache export",
-);
 
 /// The index of the store that `argument` tells by index or by name; `unreadable` where it can be neither.
 fn store_index(argument: &[u8], registry: &Registry, unreadable: ReplyError) -> Result<usize, ReplyError> {
@@ -257,9 +252,6 @@ fn flush(
     // Clients cannot say this; it is how a node tells what it has done.
     let is_part = cx.replays() && cursor.word(PARTITION);
     let partition = if is_part { u16::try_from(cursor.integer()?).ok() } else { None };
-    if partition.is_some_and(|number| usize::from(number) >= cx.registry().partitions()) {
-        return Err(OTHER_PARTITIONS);
-    }
     let here = cursor.word("SYNC");
     if !here {
         cursor.word("ASYNC");

@@ -189,6 +189,6 @@ fn keys_are_not_lost_by_joining_a_running_cluster_or_by_leaving_one() {
     let error = fleet.run(0, &standalone).unwrap_err();
     assert!(error.contains("belongs to a cluster member"), "{error}");
     fs::remove_dir_all(fleet.data_dir(0).join("cluster")).unwrap();
-    let error = fleet.run(0, &standalone).unwrap_err();
-    assert!(error.contains("this WAL is from a cluster member"), "{error}");
+    // The WAL has a flush for each partition that the node held.
+    assert!(contents(&fleet.start_standalone(0), &[0, 5]).values().all(|keys| keys.is_empty()));
 }
