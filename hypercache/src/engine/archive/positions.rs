@@ -16,6 +16,7 @@ use parking_lot::MutexGuard;
 use crate::cluster::recovery::Integrity;
 use crate::config::Compression;
 use crate::config::Fsync;
+use crate::engine::replication::backlog::Backlog;
 use crate::engine::replication::backlog::Position;
 use crate::engine::session::unix_millis;
 use crate::persistence::position;
@@ -28,9 +29,9 @@ use crate::store::streams::Partition;
 
 /// The replication factors that a store can have.
 pub const FACTORS: [u8; 4] = [1, 2, 3, 5];
-/// After this many bytes of entries without a WAL record, the position is written by itself. It must not fall out of the
-/// leader's backlog.
-const UNLOGGED_BYTES_MAX: usize = 256 << 10;
+/// An entry that changes nothing moves the mark only if its number is a multiple of this, or it starts an era. Replicas with
+/// the same data then have the same position, and it does not fall out of the leader's backlog.
+pub const MARK_INTERVAL: u64 = 256;
 
 const INTEGRITY: u8 = 0b111;
 const RESUMABLE: u8 = 1 << 3;
@@ -40,7 +41,7 @@ const REWOUND: u8 = 1 << 5;
 /// The state of this node's replica of one partition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Mark {
-    /// The last entry that it has applied.
+    /// The last entry that it has applied, apart from later ones that changed nothing.
     pub position: Position,
     /// What it can prove.
     pub integrity: Integrity,
@@ -83,14 +84,16 @@ pub struct Slot {
     pub mark: Mark,
     /// The state on disk. It lags for stores that have only snapshots.
     saved: Mark,
-    /// Bytes of entries since the mark was last written.
-    unlogged_bytes: usize,
+    /// The latest entries in the WAL, until the partition's stream takes them.
+    pub backlog: Option<Backlog>,
 }
 
 impl Slot {
-    /// Adds the mark to a record that is appended before the slot is unlocked.
-    pub fn add_to(&mut self, record: &mut Vec<u8>) {
-        (self.saved, self.unlogged_bytes) = (self.mark, 0);
+    /// Notes an entry, and adds the mark to its WAL record, which must be appended before the slot is unlocked.
+    pub fn add_to(&mut self, record: &mut Vec<u8>, position: Position, is_unlogged: bool) {
+        self.mark.position = position;
+        self.mark.unlogged |= is_unlogged;
+        self.saved = self.mark;
         self.add_saved_to(record, 0);
     }
 
@@ -98,12 +101,16 @@ impl Slot {
         position::push(record, now, (self.partition.factor, self.partition.number), self.saved.into());
     }
 
-    /// Notes an entry of this size that has no WAL record.
-    pub fn skip(&mut self, registry: &Registry, bytes: usize) {
-        self.unlogged_bytes += bytes + size_of::<Mark>();
-        let (mark, saved) = (&self.mark, &self.saved);
-        let has_news = mark.position.era != saved.position.era || mark.unlogged != saved.unlogged;
-        if registry.recorder().is_some() && (has_news || self.unlogged_bytes > UNLOGGED_BYTES_MAX) {
+    /// Notes an entry that has no WAL record. `is_unlogged`: it changed a store without a WAL.
+    pub fn skip(&mut self, registry: &Registry, position: Position, is_unlogged: bool) {
+        let is_milestone =
+            position.era != self.mark.position.era || position.index.is_multiple_of(MARK_INTERVAL);
+        let is_first_unlogged = is_unlogged && !self.mark.unlogged;
+        if is_milestone || is_unlogged {
+            self.mark.position = position;
+            self.mark.unlogged |= is_unlogged;
+        }
+        if is_milestone || is_first_unlogged {
             self.save(registry);
         }
     }
@@ -111,7 +118,7 @@ impl Slot {
     /// Appends the mark to the WAL, if the partition has a store that uses it. Returns the record and its fsync policy.
     pub fn save(&mut self, registry: &Registry) -> Option<(Sequence, Fsync)> {
         let handling = strongest_promise(registry, self.partition.factor)?;
-        (self.saved, self.unlogged_bytes) = (self.mark, 0);
+        self.saved = self.mark;
         Some((self.append(registry.recorder()?, handling), handling.1.fsync))
     }
 
@@ -206,7 +213,7 @@ impl Positions {
         let initial = self.initial.lock();
         let (factor, mark) = (FACTORS[at], initial[at]);
         let slot =
-            |number| Slot { partition: Partition { factor, number }, mark, saved: mark, unlogged_bytes: 0 };
+            |number| Slot { partition: Partition { factor, number }, mark, saved: mark, backlog: None };
         self.slots[at].get_or_init(|| (0..self.partitions).map(slot).map(Mutex::new).collect())
     }
 

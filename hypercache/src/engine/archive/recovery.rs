@@ -2,6 +2,7 @@
 //! log has after it.
 
 mod again;
+mod backlogs;
 mod changes;
 pub(super) mod integrity;
 mod stores;
@@ -239,7 +240,7 @@ impl Opening<'_> {
             previous: places::read(&*self.disk, self.folder, manifest.log_id, next - 1),
             present: Run::present(self.folder, manifest.log_id),
         };
-        let places = self.load_positions(evidence, positions.as_deref())?;
+        let places = self.load_positions(evidence, positions.as_deref(), manifest.log_id)?;
         if begins_anew {
             manifest.log_id = rand::random();
         }
@@ -255,10 +256,22 @@ impl Opening<'_> {
         &self,
         evidence: Evidence,
         positions: Option<&Positions>,
+        log_id: u64,
     ) -> Result<Vec<Place>, RecoveryError> {
         match positions {
             // A node that enables persistence while it runs keeps the positions that it has.
-            Some(positions) if positions.end_loading() => evidence.load_into(positions, self.registry),
+            Some(positions) if positions.end_loading() => {
+                evidence.load_into(positions, self.registry);
+                let directory = log_folder(self.folder, log_id);
+                let resumes = positions.marks().iter().any(|(_, mark)| mark.resumable);
+                let read =
+                    || backlogs::read((&self.disk, &directory), (log_id, evidence.last + 1), self.registry);
+                for (partition, backlog) in resumes.then(read).flatten().unwrap_or_default() {
+                    if let Some(mut slot) = positions.lock(partition) {
+                        slot.backlog = Some(backlog);
+                    }
+                }
+            }
             Some(_) => {}
             None => places::remove(&*self.disk, self.folder)
                 .map_err(|error| RecoveryError::Disk { path: self.folder.to_owned(), error })?,

@@ -167,7 +167,7 @@ impl<'a> Apply<'a> {
             }
         }
         if places.is_empty() {
-            return self.entry_without_keys(&steps, at, entry.len());
+            return self.entry_without_keys(&steps, at);
         }
         let mut locks = self.lock(&places);
         let is_swapped = |step: &Step| {
@@ -182,9 +182,10 @@ impl<'a> Apply<'a> {
         }
         let mut slot = self.positions.lock(at.0);
         if let Some(slot) = &mut slot {
-            self.advance(&mut slot.mark, at.1, &steps);
-            if !locks.unkept.extend_record(|record| slot.add_to(record)) {
-                slot.skip(self.registry, entry.len());
+            let is_unlogged = self.is_unlogged(&steps);
+            slot.mark.resumable = true;
+            if !locks.unkept.extend_record(|record| slot.add_to(record, at.1, is_unlogged)) {
+                slot.skip(self.registry, at.1, is_unlogged);
             }
         }
         if let Some((sequence, promise)) = locks.unkept.keep() {
@@ -194,12 +195,7 @@ impl<'a> Apply<'a> {
     }
 
     /// Applies an entry that names no keys: it compares stores with the leader's, or empties their part of a partition.
-    fn entry_without_keys(
-        &mut self,
-        steps: &[Step],
-        at: (Partition, Position),
-        bytes: usize,
-    ) -> Result<(), ApplyError> {
+    fn entry_without_keys(&mut self, steps: &[Step], at: (Partition, Position)) -> Result<(), ApplyError> {
         let mut has_emptied = false;
         for step in steps {
             let (args, with) = (step.args.view(), step.with);
@@ -212,21 +208,21 @@ impl<'a> Apply<'a> {
             has_emptied = true;
         }
         let Some(mut slot) = self.positions.lock(at.0) else { return Ok(()) };
-        self.advance(&mut slot.mark, at.1, if has_emptied { steps } else { &[] });
-        if !has_emptied {
-            slot.skip(self.registry, bytes);
-        } else if let Some((sequence, fsync)) = slot.save(self.registry) {
+        if !has_emptied && slot.mark.resumable {
+            slot.skip(self.registry, at.1, false);
+            return Ok(());
+        }
+        (slot.mark.position, slot.mark.resumable) = (at.1, true);
+        slot.mark.unlogged |= has_emptied && self.is_unlogged(steps);
+        if let Some((sequence, fsync)) = slot.save(self.registry) {
             self.due.add_logged(sequence, fsync);
         }
         Ok(())
     }
 
-    /// Moves a mark to the position of an entry that made these changes.
-    fn advance(&self, mark: &mut Mark, position: Position, steps: &[Step]) {
-        let is_unlogged =
-            |step: &Step| self.registry.get(step.store).is_some_and(|store| store.promise().is_none());
-        (mark.position, mark.resumable) = (position, true);
-        mark.unlogged |= steps.iter().any(is_unlogged);
+    /// Whether one of these requests is for a store without a WAL.
+    fn is_unlogged(&self, steps: &[Step]) -> bool {
+        steps.iter().any(|step| self.registry.get(step.store).is_some_and(|store| store.promise().is_none()))
     }
 
     /// Replaces the mark of a partition. The answer to the leader waits for its WAL record.

@@ -21,15 +21,29 @@ impl Replication {
             let Some(stream) = self.stream(entry.partition) else { continue };
             let Some(mut slot) = self.positions.lock(entry.partition) else { continue };
             let Some(position) = stream.push(&entry.record, entry.shards.iter().copied()) else { continue };
-            slot.mark.position = position;
-            slot.mark.unlogged |= entry.is_unlogged;
             match &mut wal {
-                Some(wal) => slot.add_to(wal.record),
-                None => slot.skip(self.registry(), entry.record.len()),
+                Some(wal) => slot.add_to(wal.record, position, entry.is_unlogged),
+                None => slot.skip(self.registry(), position, entry.is_unlogged),
             }
             slots.push(slot);
         }
         wal.map(WalRecord::append)
+    }
+
+    /// Lets a new stream continue from the data that the node has loaded.
+    pub(super) fn resume(&self, stream: &Stream) {
+        let partition = stream.partition;
+        let Some(mut slot) = self.positions.lock(partition) else { return };
+        slot.mark.resumable &= !self.has_unlogged_data(partition);
+        match slot.backlog.take() {
+            Some(backlog) if slot.mark.resumable && backlog.last() == slot.mark.position => {
+                stream.state().backlog = backlog
+            }
+            _ if slot.mark.resumable => stream.state().backlog.begin_at(slot.mark.position),
+            // No position describes this data.
+            _ if self.has_data(partition) => stream.forget(backlog::new_era(0)),
+            _ => {}
+        }
     }
 
     /// Changes the mark of a partition and appends it to the WAL.
@@ -47,6 +61,9 @@ impl Replication {
             && stream.state().copy.is_none()
         {
             slot.confirm(self.registry());
+            drop(slot);
+            // Otherwise a crash before the next write would look like a lost disk. A WAL that fails reports that itself.
+            drop(self.means.durability.log().map(|log| log.write(log.appended())));
         }
     }
 

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::command::context::Place;
@@ -111,6 +112,13 @@ fn pass_on(store: &Store, now: UnixMillis, told: &OwnedArgs, (replication, parti
     let mut record = Vec::new();
     record::push(&mut record, with, told.view().iter());
     replication.submit(&mut [Entry { partition, record, shards: SmallVec::new(), is_unlogged: false }], None);
+}
+
+/// An entry that does nothing: a comparison of no keys.
+pub fn no_op() -> Bytes {
+    let mut entry = Vec::new();
+    record::push(&mut entry, Circumstances::default(), [KEY_DIGESTS].into_iter());
+    entry.into()
 }
 
 /// Of all that copies have in common. Where keys live by session they live on by being read, which only their leader sees.

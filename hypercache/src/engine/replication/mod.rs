@@ -247,18 +247,7 @@ impl Replication {
             let stream = |number| {
                 let partition = Partition { factor: *factor, number };
                 let stream = Stream::new(partition, shards, *factor == 1);
-                let mark = self.positions.mark(partition);
-                if mark.resumable && !self.has_unlogged_data(partition) {
-                    stream.state().backlog.begin_at(mark.position);
-                } else {
-                    if let Some(mut slot) = self.positions.lock(partition) {
-                        slot.mark.resumable = false;
-                    }
-                    if self.has_data(partition) {
-                        // No position describes this data.
-                        stream.forget(backlog::new_era(0));
-                    }
-                }
+                self.resume(&stream);
                 stream
             };
             let count = u16::try_from(partitions.len()).unwrap_or(u16::MAX);

@@ -28,7 +28,7 @@ use crate::store::streams::Partition;
 use crate::telemetry::TraceContext;
 
 /// Bytes of entries that are kept for who was away for a moment.
-const BACKLOG_BYTES: usize = 4 << 20;
+pub const BACKLOG_BYTES: usize = 4 << 20;
 /// Bytes of entries that are kept for who needs them. Who is further behind gets a copy, and replies do not wait for it for long.
 const BACKLOG_BYTES_MAX: usize = 256 << 20;
 /// Terms of which it is remembered how they ended, for replies that have not noticed yet.

@@ -32,12 +32,17 @@ struct Cluster {
 impl Cluster {
     /// Starts a cluster and writes the value `first` to each key.
     fn filled(factor: usize, flags: &str) -> Self {
+        let cluster = Self::empty(factor, flags);
+        cluster.write("first");
+        cluster
+    }
+
+    fn empty(factor: usize, flags: &str) -> Self {
         let flags = flags.split(' ').map(str::to_owned).collect();
         let directories = [folder(), folder(), folder()];
         let mut cluster = Self { plan: Plan::new(3), directories, factor, flags, nodes: [None, None, None] };
         cluster.start(&[0, 1, 2]);
         cluster.await_in_sync();
-        cluster.write("first");
         cluster
     }
 
@@ -233,23 +238,24 @@ fn a_crashed_replica_resumes_without_a_full_sync() {
     wait_for("the WAL is rewritten", || {
         (!client.text("INFO persistence").contains("aof_last_rewrite_time_sec:-1")).then_some(())
     });
-    // A leader can be ahead of its replicas, and would then need a full sync.
-    let drained = cluster.any().curl("/api/cluster/nodes/node-3/drain", &["-X", "POST"]);
-    assert!(drained.contains("draining"), "{drained}");
-    cluster.await_status("node-3 leads nothing", |partition| partition["leader"] != "node-3");
-    cluster.stop(&[2], Signal::KILL);
-    cluster
-        .await_status("node-3 is left out", |partition| partition["in_sync"].as_array().unwrap().len() == 2);
-    let mut client = cluster.any().client();
-    for _ in 0..3 {
-        (0..KEYS).for_each(|key| drop(client.text(&format!("INCR count:{key}"))));
+    let mut increments = 0;
+    // The second time the leaders have crashed too, and send what their WAL has.
+    for others in [&[][..], &[0, 1]] {
+        cluster.stop(&[2], Signal::KILL);
+        cluster.await_status("node-3 is left out", |partition| {
+            partition["in_sync"].as_array().unwrap().len() == 2
+        });
+        let mut client = cluster.any().client();
+        increments += 2;
+        (0..2 * KEYS).for_each(|key| drop(client.text(&format!("INCR count:{}", key % KEYS))));
+        cluster.stop(others, Signal::KILL);
+        cluster.start(&[others, &[2]].concat());
+        cluster.await_in_sync();
+        assert_eq!(cluster.metric(FULL_SYNCS), 0.0);
+        assert_eq!(cluster.count("first"), KEYS);
+        let mut client = cluster.any().client();
+        assert!((0..KEYS).all(|key| client.text(&format!("GET count:{key}")) == increments.to_string()));
     }
-    cluster.start(&[2]);
-    cluster.await_in_sync();
-    assert_eq!(cluster.metric(FULL_SYNCS), 0.0);
-    assert_eq!(cluster.count("first"), KEYS);
-    let mut client = cluster.any().client();
-    assert!((0..KEYS).all(|key| client.text(&format!("GET count:{key}")) == "3"));
 }
 
 #[test]
@@ -335,6 +341,15 @@ fn a_lost_disk_without_replicas_needs_the_operator() {
     cluster.stop(ALL, Signal::KILL);
     cluster.start(ALL);
     assert_eq!(cluster.count("second"), KEYS);
+}
+
+#[test]
+fn a_crash_before_the_first_write_needs_no_operator() {
+    let mut cluster = Cluster::empty(1, PERIODIC);
+    assert_eq!(cluster.any().client().text("DBSIZE"), "0");
+    cluster.stop(ALL, Signal::KILL);
+    cluster.start(ALL);
+    assert_eq!((cluster.count("first"), cluster.recoveries("complete")), (0, 16.0));
 }
 
 #[test]
