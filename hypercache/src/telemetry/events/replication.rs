@@ -115,7 +115,7 @@ events! {
     } => |event| catalogue::CLUSTER_RECOVERIES.of(&[event.reason]).increment(1);
 
     /// An operator has let unavailable partitions go on with the data that is left.
-    WARN Audit ["database"] ["admin" "change"] success "replication.data_loss_accepted" "data loss accepted for unavailable partitions"
+    WARN Audit ["database"] ["change"] success "replication.data_loss_accepted" "data loss accepted for unavailable partitions"
     DataLossAccepted<'a> {
         /// The number of partitions.
         partitions: usize as "hypercache.cluster.partitions",
