@@ -211,6 +211,11 @@ for node in node-1 node-2 node-3; do succeeds "$node serves all restored keys" h
 step "backup and restore of the running cluster"
 succeeds "backup" scripts/backup-persistence.sh --output "$SMOKE_FOLDER/backup.hcb"
 each_key node-1 'DEL smoke:backup:&' >/dev/null
+# The tour leaves these stores at their limits, and a restore refuses data that may not fit.
+address=$(host_port node-1 8080)
+for store in tour-pages tour-full; do
+  redis-cli -h "${address%:*}" -p "${address##*:}" STORE ALTER "$store" MAXMEMORY 32mb >/dev/null
+done
 succeeds "restore" scripts/restore-persistence.sh "$SMOKE_FOLDER/backup.hcb" --force
 succeeds "the cluster serves all restored keys" has_all_keys node-2
 
