@@ -8,4 +8,4 @@ folder=$(mktemp -d "${TMPDIR:-/tmp}/hypercache-command-costs.XXXXXX")
 container=$(docker create hypercache:local)
 trap 'docker rm "$container" >/dev/null; rm -rf "$folder"' EXIT
 docker cp --quiet "$container:/usr/local/bin/hypercache" "$folder/hypercache"
-python3 scripts/instruction_counts.py --node "$folder/hypercache" --keys 20000 --requests 20000 --check
+python3 scripts/bench/instruction_counts.py --node "$folder/hypercache" --keys 20000 --requests 20000 --check

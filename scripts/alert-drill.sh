@@ -29,6 +29,6 @@ done
 for tool in prometheus python3; do
   command -v "$tool" >/dev/null 2>&1 || { echo "error: $tool is not installed" >&2; exit 1; }
 done
-# shellcheck source=scripts/debug-build.sh
-. scripts/debug-build.sh
-exec python3 scripts/alert_drill.py --node "$node" --loadgen "$loadgen"
+# shellcheck source=scripts/lib/debug-build.sh
+. scripts/lib/debug-build.sh
+exec python3 scripts/ci/alert_drill.py --node "$node" --loadgen "$loadgen"

@@ -6,12 +6,12 @@
 # serves a restore into any running cluster.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-# shellcheck source=scripts/data-archive.sh
-. "$root/scripts/data-archive.sh"
-# shellcheck source=scripts/require-docker.sh
-. "$root/scripts/require-docker.sh"
-# shellcheck source=scripts/cluster-archive.sh
-. "$root/scripts/cluster-archive.sh"
+# shellcheck source=scripts/lib/data-archive.sh
+. "$root/scripts/lib/data-archive.sh"
+# shellcheck source=scripts/lib/require-docker.sh
+. "$root/scripts/lib/require-docker.sh"
+# shellcheck source=scripts/lib/cluster-archive.sh
+. "$root/scripts/lib/cluster-archive.sh"
 
 usage() {
   cat <<'HELP'

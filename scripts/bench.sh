@@ -135,4 +135,4 @@ if [ "$what" != instructions ]; then
   read -r OTEL_EXPORTER_OTLP_ENDPOINT <&"${sink[0]}"
   export OTEL_EXPORTER_OTLP_ENDPOINT
 fi
-python3 "scripts/$program" --node "$target/release/hypercache" ${options[@]+"${options[@]}"}
+python3 "scripts/bench/$program" --node "$target/release/hypercache" ${options[@]+"${options[@]}"}

@@ -88,14 +88,14 @@ for argument in "$@"; do
 done
 $faults || $restarts || { echo "chaos.sh: --faults cannot be combined with --restarts or --sequence" >&2; exit 2; }
 command -v python3 >/dev/null 2>&1 || { echo "error: python3 is not installed" >&2; exit 1; }
-# shellcheck source=scripts/debug-build.sh
-. scripts/debug-build.sh
+# shellcheck source=scripts/lib/debug-build.sh
+. scripts/lib/debug-build.sh
 status=0
 if $faults; then
-  python3 scripts/chaos.py --node "$node" --loadgen "$loadgen" ${options[@]+"${options[@]}"} || status=$?
+  python3 scripts/chaos/chaos.py --node "$node" --loadgen "$loadgen" ${options[@]+"${options[@]}"} || status=$?
 fi
 # Status 1 is a failed check. Any other means wrong options or an interrupt.
 if $restarts && [ "$status" -le 1 ]; then
-  python3 scripts/chaos_restarts.py --node "$node" ${options[@]+"${options[@]}"} || status=$?
+  python3 scripts/chaos/chaos_restarts.py --node "$node" ${options[@]+"${options[@]}"} || status=$?
 fi
 exit "$status"

@@ -7,6 +7,8 @@ import runpy
 import sys
 import unittest
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "ci"))
+
 import check_dashboards
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent

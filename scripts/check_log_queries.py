@@ -11,6 +11,8 @@ import re
 import subprocess
 import sys
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "ci"))
+
 import check_log_fields
 from search_node import SearchNode
 

@@ -2,8 +2,8 @@
 # Deletes what the nodes have stored: the data folders below ./data and the data volumes of the compose project.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-# shellcheck source=scripts/require-docker.sh
-. "$root/scripts/require-docker.sh"
+# shellcheck source=scripts/lib/require-docker.sh
+. "$root/scripts/lib/require-docker.sh"
 
 usage() {
   cat <<'HELP'

@@ -43,7 +43,7 @@ for argument in "$@"; do
 done
 [ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java applications django cli cluster console migration)
 
-source scripts/client-libraries.sh
+source scripts/ci/client-libraries.sh
 clients=$root/hypercache/tests/clients
 own_folder compat
 

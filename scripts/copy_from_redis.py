@@ -16,6 +16,8 @@ import sys
 import threading
 import time
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "lib"))
+
 from resp_client import Connection, Refused
 
 BATCH = 200

@@ -35,7 +35,7 @@ if [ -z "$binary" ]; then
   binary=${CARGO_TARGET_DIR:-target}/release/hypercache
 fi
 
-source scripts/own-processes.sh
+source scripts/lib/own-processes.sh
 own_folder package
 root=$folder/root
 install -D -m 0755 "$binary" "$root/usr/bin/hypercache"

@@ -23,7 +23,7 @@ for argument in "$@"; do
 done
 [ "$(id -u)" = 0 ] || { echo "error: this script must run as root" >&2; exit 1; }
 
-source scripts/client-libraries.sh
+source scripts/ci/client-libraries.sh
 own_folder deploy
 
 install_python deploy/kubernetes/requirements.txt "$home/kubernetes"

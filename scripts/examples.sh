@@ -30,7 +30,7 @@ done
 [ ${#wanted[@]} -gt 0 ] || wanted=(python node rust go java shell)
 topics=(sessions page_cache rate_limiter lock pubsub membership)
 
-source scripts/client-libraries.sh
+source scripts/ci/client-libraries.sh
 own_folder examples
 examples=$root/examples
 

@@ -36,7 +36,7 @@ done
 
 keys=${KEYS:-1000000} rate=${RATE:-5000} window=${WINDOW:-2} lead=${LEAD:-40} rounds=${ROUNDS:-3}
 profile=${PROFILE:-release}
-source scripts/await-node.sh
+source scripts/lib/await-node.sh
 cargo build --quiet --profile "$profile" -p hypercache -p loadgen
 [ "$profile" = dev ] && built=debug || built=$profile
 binaries=$PWD/${CARGO_TARGET_DIR:-target}/$built

@@ -2,8 +2,8 @@
 # Sends traffic to the nodes, so that every panel of the dashboards moves.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-# shellcheck source=scripts/require-docker.sh
-. "$root/scripts/require-docker.sh"
+# shellcheck source=scripts/lib/require-docker.sh
+. "$root/scripts/lib/require-docker.sh"
 
 usage() {
   cat <<'HELP'

@@ -32,7 +32,7 @@ for argument in "$@"; do
   esac
 done
 root=$PWD
-source "$root/scripts/await-node.sh"
+source "$root/scripts/lib/await-node.sh"
 binary=${BINARY:-}
 if [ -z "$binary" ]; then
   cargo build --release --quiet -p hypercache
@@ -40,14 +40,14 @@ if [ -z "$binary" ]; then
   [[ $target == /* ]] || target=$root/$target
   binary=$target/release/hypercache
 fi
-source "$root/scripts/own-processes.sh"
+source "$root/scripts/lib/own-processes.sh"
 own_folder hit-ratio
 
 "$binary" --resp-addr 127.0.0.1:0 --http-addr 127.0.0.1:0 --data-dir "$folder/data" >"$folder/out" 2>"$folder/err" &
 processes+=($!)
 await_node "$binary" $! "$folder/err" "the node"
 
-free_port() { PYTHONPATH=$root/scripts python3 -c 'from local_server import free_port; print(free_port())'; }
+free_port() { PYTHONPATH=$root/scripts/lib python3 -c 'from local_server import free_port; print(free_port())'; }
 peers=()
 start_peer() { # option, name, program
   local port
@@ -66,4 +66,4 @@ start_peer() { # option, name, program
 }
 start_peer --peer Redis "${REDIS_SERVER:-redis-server}"
 start_peer --shown Valkey "${VALKEY_SERVER:-valkey-server}"
-python3 scripts/hit_ratio.py --ours "$resp" ${peers[@]+"${peers[@]}"} ${options[@]+"${options[@]}"}
+python3 scripts/bench/hit_ratio.py --ours "$resp" ${peers[@]+"${peers[@]}"} ${options[@]+"${options[@]}"}

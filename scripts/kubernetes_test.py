@@ -16,6 +16,9 @@ import urllib.error
 import urllib.request
 
 import yaml
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "lib"))
+
 from cluster_state import Door, wait_until_whole
 from local_cluster import APART, Routed, run
 from resp_client import Connection

@@ -19,8 +19,8 @@ case ${1:-} in
   --help | -h) usage; exit 0 ;;
   *) echo "lint.sh: unknown argument $1 (see --help)" >&2; exit 2 ;;
 esac
-source scripts/checks.sh
-source scripts/install-libraries.sh
+source scripts/ci/checks.sh
+source scripts/ci/install-libraries.sh
 tools=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}/lint")
 
 python=() javascript=() failed=()

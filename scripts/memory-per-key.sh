@@ -49,8 +49,8 @@ done
 root=$PWD
 target=${CARGO_TARGET_DIR:-$root/target}
 [[ $target == /* ]] || target=$root/$target
-# shellcheck source=scripts/await-node.sh
-source "$root/scripts/await-node.sh"
+# shellcheck source=scripts/lib/await-node.sh
+source "$root/scripts/lib/await-node.sh"
 for variable in $(compgen -e | grep -E '^(HYPERCACHE|OTEL)_' || true); do
   unset "$variable"
 done

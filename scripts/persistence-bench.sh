@@ -47,6 +47,6 @@ done
 cargo build --quiet --locked --release -p hypercache -p loadgen --bin hypercache --bin loadgen --example log_append
 target=${CARGO_TARGET_DIR:-$PWD/target}
 [[ $target == /* ]] || target=$PWD/$target
-exec python3 scripts/persistence_bench.py --node "$target/release/hypercache" --loadgen "$target/release/loadgen" \
+exec python3 scripts/bench/persistence_bench.py --node "$target/release/hypercache" --loadgen "$target/release/loadgen" \
   --log-append "$target/release/examples/log_append" --redis "${REDIS_SERVER:-redis-server}" \
   --valkey "${VALKEY_SERVER:-valkey-server}" ${options[@]+"${options[@]}"}

@@ -40,4 +40,4 @@ target=${CARGO_TARGET_DIR:-$PWD/target}
 [[ $target == /* ]] || target=$PWD/$target
 cargo build --quiet --locked --release -p hypercache -p loadgen --bins
 binary=${BINARY:-$target/release/hypercache}
-exec python3 scripts/persistence_faults.py --node "$binary" --loadgen "$target/release/loadgen" ${options[@]+"${options[@]}"}
+exec python3 scripts/chaos/persistence_faults.py --node "$binary" --loadgen "$target/release/loadgen" ${options[@]+"${options[@]}"}

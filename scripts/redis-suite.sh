@@ -48,11 +48,11 @@ done
 
 root=$PWD
 version=${REDIS_VERSION:-7.2.6} seed=$((${TEST_SEED:-1}))
-source "$root/scripts/debug-build.sh"
-source "$root/scripts/await-node.sh"
+source "$root/scripts/lib/debug-build.sh"
+source "$root/scripts/lib/await-node.sh"
 home=$target/redis-suite
 logs=$home/logs
-report=$root/scripts/redis_suite_report.py
+report=$root/scripts/ci/redis_suite_report.py
 page=$root/docs/compatibility.md
 folder=$(mktemp -d "${TMPDIR:-/tmp}/hypercache-redis-suite.XXXXXX")
 process='' suite=''

@@ -2,8 +2,8 @@
 # Restores an archive of backup-persistence.sh into running nodes, or into the data directories of stopped ones.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-# shellcheck source=scripts/data-archive.sh
-. "$root/scripts/data-archive.sh"
+# shellcheck source=scripts/lib/data-archive.sh
+. "$root/scripts/lib/data-archive.sh"
 
 usage() {
   cat <<'HELP'
@@ -77,8 +77,8 @@ if [ -z "$archive" ] || { [ -n "$data_dir" ] && [ -n "$place" ]; }; then
 fi
 [ -f "$archive" ] || fail "$archive: no such file"
 if $running || is_cluster_archive "$archive"; then
-  # shellcheck source=scripts/restore-running.sh
-  . "$root/scripts/restore-running.sh"
+  # shellcheck source=scripts/lib/restore-running.sh
+  . "$root/scripts/lib/restore-running.sh"
   restore_running
   exit 0
 fi
@@ -86,8 +86,8 @@ require tar sha256sum
 # The rest of this file restores one node from an archive of one node. Everything else is reduced to that.
 first=$(unpack "$archive" 2>/dev/null | tar --list --file=- 2>/dev/null | head -n 1) || true
 if [ -z "$data_dir" ] || [[ ${first#./} == data/* || $first == "$CONTENTS" ]]; then
-  # shellcheck source=scripts/restore-nodes.sh
-  . "$root/scripts/restore-nodes.sh"
+  # shellcheck source=scripts/lib/restore-nodes.sh
+  . "$root/scripts/lib/restore-nodes.sh"
   restore_nodes
   exit 0
 fi

@@ -40,8 +40,8 @@ while [ $# -gt 0 ]; do
 done
 command -v python3 >/dev/null 2>&1 || { echo "error: python3 is not installed" >&2; exit 1; }
 if [ ${#nodes[@]} -eq 0 ]; then
-  # shellcheck source=scripts/require-docker.sh
-  . "$scripts/require-docker.sh"
+  # shellcheck source=scripts/lib/require-docker.sh
+  . "$scripts/lib/require-docker.sh"
   require_docker
   cd "$scripts/.."
   for service in node-1 node-2 node-3; do
@@ -49,4 +49,4 @@ if [ ${#nodes[@]} -eq 0 ]; then
     nodes+=("http://$address=docker compose restart $service")
   done
 fi
-exec python3 "$scripts/rolling_restart.py" ${options[@]+"${options[@]}"} "${nodes[@]}"
+exec python3 "$scripts/lib/rolling_restart.py" ${options[@]+"${options[@]}"} "${nodes[@]}"

@@ -41,7 +41,7 @@ done
 [ -z "${BINARY:-}" ] || BINARY=$(realpath --canonicalize-existing "$BINARY")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 command -v python3 >/dev/null 2>&1 || { echo "error: python3 is not installed" >&2; exit 1; }
-source scripts/checks.sh
+source scripts/ci/checks.sh
 
 # Builds the release in the usual target directory, with the usual arguments, so that it shares the compiled dependencies.
 build_release() { # target directory, cache directory
@@ -71,6 +71,6 @@ if [ -z "$old" ]; then
 fi
 # The load generator is not needed, so BINARY alone avoids a build.
 LOADGEN=unused
-# shellcheck source=scripts/debug-build.sh
-. scripts/debug-build.sh
-exec python3 scripts/rolling_upgrade.py --old "$old" --new "$node"
+# shellcheck source=scripts/lib/debug-build.sh
+. scripts/lib/debug-build.sh
+exec python3 scripts/chaos/rolling_upgrade.py --old "$old" --new "$node"

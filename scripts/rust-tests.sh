@@ -26,7 +26,7 @@ case ${1:-} in
   --help | -h) usage; exit 0 ;;
   *) echo "rust-tests.sh: unknown argument $1 (see --help)" >&2; exit 2 ;;
 esac
-source scripts/checks.sh
+source scripts/ci/checks.sh
 
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1} FUZZ_SEED=${FUZZ_SEED:-0} TEST_SEED=${TEST_SEED:-1}
 export SIMULATION_SEEDS=${SIMULATION_SEEDS:-1-4}

@@ -3,8 +3,8 @@
 # on them, and checks that every dashboard panel and rule has data. Removes everything afterwards.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-# shellcheck source=scripts/require-docker.sh
-. "$root/scripts/require-docker.sh"
+# shellcheck source=scripts/lib/require-docker.sh
+. "$root/scripts/lib/require-docker.sh"
 
 usage() {
   cat <<'HELP'
@@ -40,9 +40,9 @@ done
 
 cd "$root"
 project=hypercache-smoke-$$
-compose=(docker compose --project-name "$project" --file docker-compose.yml --file scripts/smoke-compose.yml --profile load)
+compose=(docker compose --project-name "$project" --file docker-compose.yml --file scripts/ci/smoke-compose.yml --profile load)
 # The backup, restore and clean scripts act on the same project.
-export COMPOSE_PROJECT_NAME=$project COMPOSE_FILE=docker-compose.yml:scripts/smoke-compose.yml
+export COMPOSE_PROJECT_NAME=$project COMPOSE_FILE=docker-compose.yml:scripts/ci/smoke-compose.yml
 passed=0 failed=0
 SMOKE_FOLDER=$(mktemp -d "${TMPDIR:-/tmp}/hypercache-smoke.XXXXXX")
 export SMOKE_FOLDER
@@ -179,7 +179,7 @@ step "load: the tour scenario"
 succeeds "tour" load --scenario tour --rate 2000 --duration 30s --connections 12
 
 step "dashboards and rules against Prometheus"
-succeeds "every panel has data" scripts/check_dashboards.py --wait 30 "http://$(host_port prometheus 9090)"
+succeeds "every panel has data" scripts/ci/check_dashboards.py --wait 30 "http://$(host_port prometheus 9090)"
 
 step "log lines"
 lines=$("${compose[@]}" exec -T node-1 head -n 200 /var/log/hypercache/node-1/node.ndjson)

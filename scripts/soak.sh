@@ -41,6 +41,6 @@ for argument in "$@"; do
   esac
 done
 command -v python3 >/dev/null 2>&1 || { echo "error: python3 is not installed" >&2; exit 1; }
-# shellcheck source=scripts/debug-build.sh
-. scripts/debug-build.sh
-exec python3 scripts/soak.py --node "$node" --loadgen "$loadgen" ${options[@]+"${options[@]}"}
+# shellcheck source=scripts/lib/debug-build.sh
+. scripts/lib/debug-build.sh
+exec python3 scripts/chaos/soak.py --node "$node" --loadgen "$loadgen" ${options[@]+"${options[@]}"}

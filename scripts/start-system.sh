@@ -2,8 +2,8 @@
 # Starts the system, or a part of it, with Docker Compose, and waits until every part is healthy.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-# shellcheck source=scripts/require-docker.sh
-. "$root/scripts/require-docker.sh"
+# shellcheck source=scripts/lib/require-docker.sh
+. "$root/scripts/lib/require-docker.sh"
 
 usage() {
   cat <<'HELP'

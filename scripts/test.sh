@@ -35,8 +35,13 @@ if command -v rustup >/dev/null 2>&1 && [ -z "${RUSTUP_TOOLCHAIN:-}" ]; then
   [ -z "$toolchain" ] || export RUSTUP_TOOLCHAIN=$toolchain
 fi
 
-source scripts/checks.sh
+source scripts/ci/checks.sh
 list_skips_at_exit
+
+if ! $quick && have python3 "paths of the scripts"; then
+  step "paths of the scripts"
+  python3 scripts/ci/layout_test.py
+fi
 
 step "formatting ($(rustc --version))"
 cargo fmt --all --check
@@ -68,7 +73,7 @@ if have shellcheck "shell lints"; then
 fi
 scripts/lint.sh
 if have python3 "tests of the linters" && have npm "tests of the linters"; then
-  scripts/checks-test.sh
+  scripts/ci/checks-test.sh
 fi
 
 step "dashboards, alert rules and component configuration"
@@ -92,7 +97,7 @@ if docker compose version >/dev/null 2>&1; then
   docker compose config --quiet
   docker compose --file docker-compose.logging.yml config --quiet
   docker compose --profile load config --quiet
-  python3 scripts/compose_test.py
+  python3 scripts/ci/compose_test.py
 else
   skip "compose files" "docker compose is not installed"
 fi
@@ -104,13 +109,13 @@ within 20m scripts/examples.sh
 
 step "commands in the documentation"
 if have python3 "documented commands" && have redis-cli "documented commands" && have redis-server "documented commands"; then
-  within 20m python3 scripts/documents_test.py
+  within 20m python3 scripts/ci/documents_test.py
 fi
 
 step "operations scripts"
 if unshare --net true 2>/dev/null || unshare --net --map-root-user true 2>/dev/null || [ "${CI:-}" = true ]; then
   if have python3 "operations scripts" && have redis-cli "operations scripts" && have ip "operations scripts"; then
-    within 15m python3 scripts/operations_test.py
+    within 15m python3 scripts/ci/operations_test.py
   fi
 else
   skip "operations scripts" "this user cannot create a network namespace"
@@ -131,7 +136,7 @@ fi
 step "hit ratios"
 if have python3 "hit ratios" && have redis-server "hit ratios"; then
   (
-    . scripts/debug-build.sh
+    . scripts/lib/debug-build.sh
     BINARY=$node within 20m scripts/hit-ratio.sh --smoke
   )
 fi

@@ -14,7 +14,7 @@ import tempfile
 import time
 
 SCRIPTS = pathlib.Path(__file__).resolve().parents[3] / "scripts"
-sys.path.insert(0, str(SCRIPTS))
+sys.path.insert(0, str(SCRIPTS / "lib"))
 
 from local_server import free_port  # noqa: E402
 from resp_client import Connection  # noqa: E402

@@ -1,0 +1,138 @@
+#!/usr/bin/env python3
+"""Counts instructions, allocations and system calls per command with Valgrind's callgrind. The counts do not depend on machine load.
+
+Only the I/O thread is counted, between two points at which no request is pending. The node runs
+about 50 times slower than usual. Requires valgrind and redis-benchmark.
+"""
+
+import collections
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+
+import race
+from local_server import Server
+
+QUIET = {"log": {"stdout": False, "files": False, "command_log": "off"}, "tracing": {"mode": "off"}}
+# What is switched off, and what it is compared with.
+VARIANTS = {
+    "no miss-ratio curves": {"cache": {"miss_ratio_curves": False}},
+    "no log lines and spans": {"telemetry": QUIET},
+}
+FIELDS = [word for number in range(10) for word in (f"field:{number}", "value")]
+# What is there before; collections have ten items.
+FILL = [
+    ("SET", "key:__rand_int__", race.VALUE),
+    ("HSET", "hash:__rand_int__", *FIELDS),
+    ("RPUSH", "list:__rand_int__", *FIELDS[::2]),
+    ("SADD", "set:__rand_int__", *FIELDS[::2]),
+    ("ZADD", "zset:__rand_int__", *(word for number in range(10) for word in (str(number), f"member:{number}"))),
+]
+COMMANDS = {
+    "GET": ("GET", "key:__rand_int__"),
+    "SET": FILL[0],
+    "INCR": ("INCR", "counter:__rand_int__"),
+    "SADD": ("SADD", "set:__rand_int__", "field:3"),
+    "HGET": ("HGET", "hash:__rand_int__", "field:3"),
+    "LPUSH": ("LPUSH", "list:__rand_int__", "value"),
+    "ZADD": ("ZADD", "zset:__rand_int__", "5", "member:3"),
+    "EVAL": ("EVAL", "return redis.call('GET', KEYS[1])", "1", "key:__rand_int__"),
+}
+# The instructions that each may take with 16 requests at once: a tenth more than in December 2026.
+MOST = {"GET": 3200, "SET": 4200, "INCR": 4200, "SADD": 5350, "HGET": 3600, "LPUSH": 6000, "ZADD": 7550, "EVAL": 19_000}
+# What is called for them, by the names of functions.
+ALLOCATION = re.compile(r"_rjem_(m|c|re|r)alloc(x?)")
+SYSTEM_CALL = re.compile(r"(__)?(libc_)?(recv|send|read|write|writev|recvmsg|sendmsg|epoll_wait|syscall)(@@.*)?")
+CALLED = re.compile(r"^cfn=\((\d+)\)(?: (.*))?\ncalls=(\d+)|^fn=\((\d+)\)(?: (.*))?", re.MULTILINE)
+
+
+class Counted:
+    """A node under callgrind, with one thread for connections."""
+
+    def __init__(self, node, folder, sections):
+        command = [
+            "valgrind", "--tool=callgrind", "--separate-threads=yes", f"--callgrind-out-file={folder}/counts",
+            "--main-stacksize=33554432", "--quiet", node, "--io-threads=1",
+        ]
+        self.folder, self.server = folder, Server("hypercache", command, folder / "node", sections=sections)
+
+    def __enter__(self):
+        self.server.wait_until_ready()
+        return self
+
+    def __exit__(self, *_):
+        self.server.kill()
+
+    def load(self, chosen, command, requests):
+        options = ["-p", self.server.port, "-n", requests, "-P", chosen.pipeline, "-c", 10, "-r", chosen.keys]
+        race.benchmark(*options, *command)
+
+    def count(self, chosen, command):
+        """Instructions, allocations and system calls for each request."""
+        self.load(chosen, command, chosen.requests // 10)
+        self.control("--zero")
+        self.load(chosen, command, chosen.requests)
+        self.control("--dump")
+        totals = max(self.totals(path) for path in self.folder.glob("counts*-*"))
+        for path in self.folder.glob("counts*"):
+            path.unlink()
+        return [total / chosen.requests for total in totals]
+
+    def control(self, order):
+        subprocess.run(["callgrind_control", order, str(self.server.pid)], stdout=subprocess.DEVNULL, check=True)
+
+    @staticmethod
+    def totals(path):
+        text = path.read_text(errors="replace")
+        found = re.search(r"^(?:totals|summary): (\d+)", text, re.MULTILINE)
+        # A name stands where a function is first told of, and its number from then on.
+        names, calls = {}, collections.Counter()
+        for callee, name, count, caller, own in CALLED.findall(text):
+            number = callee or caller
+            names.setdefault(number, name or own)
+            calls[number] += int(count or 0)
+        called = [sum(count for number, count in calls.items() if kind.fullmatch(names[number])) for kind in (ALLOCATION, SYSTEM_CALL)]
+        return [int(found[1]) if found else 0, *called]
+
+
+def count(chosen, sections, commands):
+    """By command; the node has keys of all types, in each variant the same."""
+    with tempfile.TemporaryDirectory(prefix="hypercache-counts.") as folder, Counted(chosen.node, pathlib.Path(folder), sections) as node:
+        for fill in FILL:
+            node.load(chosen, fill, chosen.keys)
+        counts = {}
+        for command in commands:
+            counts[command] = node.count(chosen, COMMANDS[command])
+            print(f"{command} {sections or ''}: {counts[command][0]:.0f}", file=sys.stderr, flush=True)
+        return counts
+
+
+def main():
+    options = race.options(__doc__)
+    options.add_argument("--keys", type=int, default=100_000)
+    options.add_argument("--requests", type=int, default=100_000)
+    options.add_argument("--pipeline", type=int, default=16)
+    options.add_argument("--check", action="store_true", help="fail if a command exceeds its instruction budget; omit the cost breakdown")
+    chosen = options.parse_args()
+    counts = count(chosen, {}, MOST)
+    race.write(chosen, {command: dict(zip(("instructions", "allocations", "system calls"), found)) for command, found in counts.items()})
+    print(f"Per request, with {chosen.keys} keys at pipeline depth {chosen.pipeline}:\n")
+    print("| | instructions | allocations | system calls |\n| --- | --- | --- | --- |")
+    for command, (instructions, allocations, calls) in counts.items():
+        print(f"| {command} | {instructions:,.0f} | {allocations:.2f} | {calls:.2f} |")
+    if chosen.check:
+        over = [command for command, most in MOST.items() if counts[command][0] > most]
+        return f"instruction budget exceeded: {', '.join(over)}" if over else None
+    print("\n| instructions | GET | SET |\n| --- | --- | --- |")
+    for name, sections in VARIANTS.items():
+        less = count(chosen, sections, ("GET", "SET"))
+        print(f"| {name} | {' | '.join(f'{found[0]:,.0f} ({found[0] / counts[command][0]:.3f})' for command, found in less.items())} |")
+    return None
+
+
+if __name__ == "__main__":
+    sys.exit(main())

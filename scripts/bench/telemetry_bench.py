@@ -1,0 +1,45 @@
+#!/usr/bin/env python3
+"""Measures telemetry overhead: the same binary with telemetry off, with its defaults, and with every command logged.
+
+Spans go to OTEL_EXPORTER_OTLP_ENDPOINT. Values are medians over the rounds. Requires redis-benchmark.
+"""
+
+import pathlib
+import sys
+import tempfile
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+
+import race
+from local_server import Server
+
+# Metrics are always there: what can be switched off are spans and lines.
+OFF = {"log": {"stdout": False, "files": False, "command_log": "off"}, "tracing": {"mode": "off"}}
+SETTINGS = {
+    "telemetry off": OFF,
+    "defaults": {"log": {"stdout": False}},
+    "every command logged": {"log": {"stdout": False, "command_log": "all"}},
+}
+
+
+def main():
+    options = race.options(__doc__)
+    options.add_argument("--rounds", type=int, default=7)
+    options.add_argument("--requests", type=int, default=1_000_000, help="requests per run; one eighth of this without pipelining")
+    options.add_argument("--pipelines", type=int, nargs="+", default=[1, 16])
+    chosen = options.parse_args()
+    commands = {"SET": ("SET", "key:__rand_int__", race.VALUE), "GET": ("GET", "key:__rand_int__")}
+    loads = [race.Load(name, command, pipeline) for pipeline in chosen.pipelines for name, command in commands.items()]
+    with tempfile.TemporaryDirectory(prefix="hypercache-telemetry-bench.") as folder:
+        servers = {
+            name: Server("hypercache", [chosen.node], pathlib.Path(folder) / name.replace(" ", "-"), sections={"telemetry": telemetry})
+            for name, telemetry in SETTINGS.items()
+        }
+        with race.ready(servers):
+            bench = race.Race(servers, "telemetry off", chosen.requests)
+            bench.run(loads, chosen.rounds)
+    bench.report(loads, chosen)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,146 @@
+#!/usr/bin/env python3
+"""Upgrades a cluster node by node under write load. See rolling-upgrade.sh --help."""
+
+import argparse
+import json
+import pathlib
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+
+from local_cluster import Cluster, Loopback, Node
+from resp_client import Connection, Refused
+from write_load import WriteLoad, read_versions
+
+USERS = "user app on >app-secret ~app:* +@all\n"
+LIBRARY = "#!lua name=upgrade\nredis.register_function('echo_key', function(keys) return keys[1] end)"
+# The number of writes that must be acknowledged in each mix of versions.
+WRITES_PER_STEP = 500
+# Enough keys for every node to lead some.
+PROBE_KEYS = [f"app:{number}" for number in range(24)]
+TIMEOUT_SECONDS = 120
+
+
+class CheckFailed(RuntimeError):
+    """The cluster has broken a guarantee."""
+
+
+def add_users_file(node: Node) -> None:
+    users, file = node.folder / "users.acl", node.folder / "node.yaml"
+    users.write_text(USERS)
+    config = json.loads(file.read_text())
+    config["security"]["users_file"] = str(users)
+    file.write_text(json.dumps(config))
+
+
+def feature_level(node: Node) -> int:
+    """The released build does not report a level, and has level 0."""
+    return (node.door.ask("/api/cluster", timeout=10) or {}).get("feature_level", 0)
+
+
+def wait_for_feature_level(cluster: Cluster) -> int:
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while (level := min(map(feature_level, cluster.nodes))) == 0:
+        if time.monotonic() > deadline:
+            raise CheckFailed("the feature level did not rise after the last node was upgraded")
+        time.sleep(0.05)
+    return level
+
+
+def check_keys(node: Node, load: WriteLoad) -> None:
+    """Checks that no key is older than its last acknowledged write. The load may still be running."""
+    acknowledged = {key: versions.acknowledged for key, versions in load.keys.copy().items()}
+    wrong = [
+        f"{key} is {found!r}, but version {acknowledged[key]} was acknowledged"
+        for key, found in read_versions(node.resp, acknowledged).items()
+        if isinstance(found, str) or not acknowledged[key] <= found <= load.keys[key].sent
+    ]
+    if wrong:
+        raise CheckFailed(f"{len(wrong)} of {len(acknowledged)} keys are wrong through {node.name}: {wrong[0]}")
+
+
+def check_users_and_functions(node: Node) -> None:
+    with Connection(node.resp) as connection:
+        connection.ask("AUTH", "app", "app-secret")
+        for key in PROBE_KEYS:
+            if connection.ask("FCALL", "echo_key", "1", key) != key.encode():
+                raise CheckFailed(f"FCALL returned a wrong result for {key} through {node.name}")
+        try:
+            connection.ask("GET", "key:0:0")
+        except Refused as error:
+            if str(error).startswith("-NOPERM"):
+                return
+            raise
+    raise CheckFailed(f"{node.name} lets the user app read a key outside its pattern")
+
+
+def check(cluster: Cluster, node: Node, load: WriteLoad, step: str) -> None:
+    check_keys(node, load)
+    for member in cluster.nodes:
+        check_users_and_functions(member)
+    print(f"ok  {step}: {load.acknowledged} acknowledged writes, none lost", flush=True)
+    for error, count in load.take_errors().most_common():
+        print(f"    {count} writes were not acknowledged: {error}", flush=True)
+
+
+def restart(cluster: Cluster, node: Node, binary: str, load: WriteLoad) -> None:
+    if (status := node.stop(TIMEOUT_SECONDS)) != 0:
+        raise CheckFailed(f"{node.name} stopped with status {status}")
+    load.wait_for(WRITES_PER_STEP // 5)
+    node.binary = binary
+    node.start()
+    cluster.wait_until_whole(TIMEOUT_SECONDS)
+    load.wait_for(WRITES_PER_STEP)
+
+
+def upgrade(cluster: Cluster, old: str, new: str) -> None:
+    first, second, last = cluster.nodes
+    cluster.wait_until_whole(TIMEOUT_SECONDS)
+    with Connection(first.resp) as connection:
+        connection.ask("FUNCTION", "LOAD", LIBRARY)
+    with WriteLoad([node.resp for node in cluster.nodes]) as load:
+        load.wait_for(WRITES_PER_STEP)
+        for node, binary in [(first, new), (second, new), (second, old), (second, new), (last, new)]:
+            if any(map(feature_level, cluster.nodes)):
+                raise CheckFailed("the feature level rose before the last node was upgraded")
+            restart(cluster, node, binary, load)
+            check(cluster, node, load, f"{node.name} {'upgraded' if binary == new else 'rolled back'}")
+        level = wait_for_feature_level(cluster)
+        load.wait_for(WRITES_PER_STEP)
+        check(cluster, first, load, f"feature level {level}")
+        for node in cluster.nodes:
+            node.process.kill()
+    for node in cluster.nodes:
+        node.process.wait()
+        node.start()
+    cluster.wait_until_whole(TIMEOUT_SECONDS)
+    check(cluster, last, load, "all nodes killed and restarted")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--old", required=True, metavar="PROGRAM")
+    parser.add_argument("--new", required=True, metavar="PROGRAM")
+    chosen = parser.parse_args()
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="hypercache-upgrade."))
+    cluster = Cluster(chosen.old, directory, Loopback(3), {"mode": "aof+snapshot"}, {"replication_factor": 2})
+    for node in cluster.nodes:
+        add_users_file(node)
+    try:
+        with cluster:
+            upgrade(cluster, chosen.old, chosen.new)
+        if mismatches := cluster.wrong_copies():
+            raise CheckFailed(f"a replica differed from its leader: {mismatches[0]}")
+    except (RuntimeError, OSError, subprocess.TimeoutExpired) as error:
+        print(f"FAILED: {error}\nThe nodes' files and logs are in {directory}", file=sys.stderr)
+        return 1
+    shutil.rmtree(directory)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,59 @@
+#!/usr/bin/env bash
+# Tests lint.sh and checks.sh in a scratch repository: each linter can fail, nothing is retried, and skipped checks are listed.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+
+case ${1:-} in
+  "") ;;
+  --help | -h) echo "Usage: checks-test.sh    Tests lint.sh and checks.sh. Requires python3 and npm."; exit 0 ;;
+  *) echo "checks-test.sh: unknown argument $1 (see --help)" >&2; exit 2 ;;
+esac
+
+# The scratch repository reuses the installed linters.
+CARGO_TARGET_DIR=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
+export CARGO_TARGET_DIR
+unset CHECKS_LOG CI
+source scripts/lib/own-processes.sh
+own_folder checks-test
+cp --parents --recursive ruff.toml mypy.ini scripts/{lint,lint.sh,ci/checks.sh,ci/install-libraries.sh} "$folder"
+cd "$folder"
+git init --quiet
+
+expect() { # what, exit status, pattern of the output, command ...
+  local what=$1 status=$2 pattern=$3 output code=0
+  shift 3
+  output=$("$@" 2>&1) || code=$?
+  # shellcheck disable=SC2053 # it is a pattern
+  if [ "$code" != "$status" ] || [[ $output != $pattern ]]; then
+    printf 'FAIL  %s: exit status %s, output:\n%s\n' "$what" "$code" "$output"
+    exit 1
+  fi
+  echo "ok    $what"
+}
+# shellcheck disable=SC2317 # expect calls it
+lint_with() { # file, content
+  local code=0
+  mkdir -p "$(dirname "$1")"
+  printf '%b\n' "$2" >"$1"
+  scripts/lint.sh || code=$?
+  rm "$1"
+  return "$code"
+}
+# shellcheck disable=SC2317 # expect calls it
+checks() { bash -euc "source scripts/ci/checks.sh; list_skips_at_exit; $1"; }
+
+untyped='def double(number):\n    return 2 * number'
+expect "clean Python passes" 0 '*1 Python*' lint_with new.py 'def double(number: int) -> int:\n    return 2 * number'
+expect "ruff rejects an unused import" 1 '*F401*failed: ruff' lint_with new_test.py 'import os'
+expect "mypy rejects a wrong type" 1 '*assignment*failed: mypy*' lint_with new.py 'number: int = "one"'
+expect "mypy rejects missing annotations" 1 '*no-untyped-def*failed: mypy*' lint_with new.py "$untyped"
+expect "tests need no annotations" 0 '*1 Python*' lint_with new_test.py "$untyped"
+expect "an exempt file is not checked" 0 '*0 Python*' lint_with scripts/chaos/chaos.py 'import os'
+expect "eslint rejects an undefined name" 1 '*no-undef*failed: eslint' lint_with new.js 'missing();'
+expect "eslint rejects Node.js names in the console" 1 "*'process' is not defined*" \
+  lint_with hypercache/src/http/console/new.js 'document.title = process.title;'
+
+expect "a nested skip is listed once" 0 $'*== skipped checks\n- a: b\n\nPASSED*' checks 'bash -c "echo skipped: a: b"; skip a b'
+expect "a failed check runs once" 3 $'ran\n\n== skipped checks\nnone\n\nFAILED*' checks 'within 1m sh -c "echo ran; exit 3"'
+expect "a check that hangs fails" 124 '*did not finish*FAILED*' checks 'within 0.1s sleep 60'
+expect "a missing program fails CI" 1 '*is not installed*FAILED*' checks 'CI=true; have no-such-program a || true'

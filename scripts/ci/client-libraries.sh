@@ -1,0 +1,113 @@
+# shellcheck shell=bash
+# To be sourced, in the root of the repository: builds the node, starts some that client libraries talk to, and installs the libraries. Whoever sources it
+# calls own_folder, and puts the nodes' configuration there: node.yaml.
+
+root=$PWD
+source "$root/scripts/lib/debug-build.sh"
+source "$root/scripts/lib/await-node.sh"
+source "$root/scripts/lib/own-processes.sh"
+source "$root/scripts/ci/install-libraries.sh"
+home=$target/compat
+
+missing() { # command ...: the first that is not there
+  local tool
+  for tool in "$@"; do
+    command -v "$tool" >/dev/null 2>&1 || { echo "$tool is not installed"; return; }
+  done
+}
+
+lack_of() { # runtime: what keeps it from being used here
+  local lack=''
+  case $1 in
+    python)
+      lack=$(missing python3)
+      [ -n "$lack" ] || python3 -c 'import ensurepip, venv' 2>/dev/null || lack='python3 has no venv module'
+      ;;
+    node)
+      lack=$(missing node npm)
+      if [ -z "$lack" ] && [ "$(node -p 'process.versions.node.split(".")[0]')" -lt 20 ]; then
+        lack="node is $(node --version), but the libraries need 20 or later"
+      fi
+      ;;
+    go) lack=$(missing go) ;;
+    java) lack=$(missing javac java mvn) ;;
+  esac
+  echo "$lack"
+}
+
+# Starts a node; where it listens is in `resp` and `http` then.
+start_node() { # name, variables ...
+  local name=$1 told=$folder/$1.stderr pid
+  shift
+  env "$@" "$node" --config "$folder/node.yaml" --node-id "$name" \
+    --resp-addr 127.0.0.1:0 --http-addr 127.0.0.1:0 \
+    --data-dir "$folder/$name/data" --log-dir "$folder/$name/logs" >"$folder/$name.stdout" 2>"$told" &
+  pid=$!
+  processes+=("$pid")
+  await_node "$node" "$pid" "$told" "$name"
+}
+
+go_here() { GOPATH=$home/gopath GOCACHE=$home/gocache GOFLAGS='-modcacherw -buildvcs=false' GOWORK=off go "$@"; }
+
+install_java() { # folder with pom.xml and src, folder: it is built there
+  local known=()
+  if installed "$1/pom.xml" "$2"; then
+    known=(--offline)
+  else
+    rm -rf "$2"
+  fi
+  rm -rf "$2/src"
+  mkdir -p "$2"
+  cp -r "$1/pom.xml" "$1/src" "$2"
+  (cd "$2" && mvn --quiet --batch-mode "-Dmaven.repo.local=$home/maven" ${known[@]+"${known[@]}"} compile)
+  note_installed "$1/pom.xml" "$2"
+}
+java_here() { # folder that was built, class and its arguments
+  java -cp "$1/target/classes:$1/target/libraries/*" "${@:2}"
+}
+
+# Runs suites: for each there are `prepare_…` and `run_…`, and `absent` tells what it lacks. Each suite runs once.
+# The script fails if any suite fails.
+title='' closing=() failed=0
+suite() { # name
+  local name=$1 lack code log=$folder/$1.log began=$SECONDS
+  lack=$(absent "$name")
+  if [ -n "$lack" ]; then
+    if [ "${CI:-}" = true ]; then
+      closing+=("$title: $name: failed: $lack, and CI requires it")
+      failed=$((failed + 1))
+    else
+      closing+=("skipped: $title: $name: $lack")
+    fi
+    return
+  fi
+  # In a shell of its own, so that the first command that fails ends it although its outcome is looked at.
+  set +e
+  (set -e; "prepare_${name//-/_}"; "run_${name//-/_}") >"$log" 2>&1
+  code=$?
+  set -e
+  if [ "$code" -eq 0 ]; then
+    closing+=("$title: $name: passed in $((SECONDS - began)) s")
+    return
+  fi
+  cat "$log"
+  closing+=("$title: $name: failed")
+  failed=$((failed + 1))
+}
+run_suites() { # title, suites ...
+  local name pid
+  title=$1
+  shift
+  for name in "$@"; do
+    suite "$name"
+  done
+  for pid in "${processes[@]}"; do
+    if ! kill -0 "$pid" 2>/dev/null; then
+      closing+=("$title: a node exited unexpectedly")
+      tail -n 20 "$folder"/*.stderr
+      failed=$((failed + 1))
+    fi
+  done
+  printf '%s\n' "${closing[@]}"
+  [ "$failed" -eq 0 ] || exit 1
+}

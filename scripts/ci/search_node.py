@@ -1,0 +1,197 @@
+"""Runs a search node that stores log lines as Elasticsearch does: OpenSearch, which is made of the same parts and comes as a package.
+
+Needs Maven and a Java runtime of version 11 or later.
+"""
+
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.error
+import urllib.request
+import zipfile
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+
+from local_server import free_port
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+TEMPLATES = ROOT / "elasticsearch"
+VERSION = "2.19.6"
+# The smallest distribution that there is, and what it lacks for our pipeline: its modules, the first of which the second needs.
+DISTRIBUTION = ("org.opensearch.distribution.integ-test-zip", "opensearch", "zip")
+MODULES = {
+    "lang-painless": ("org.opensearch.painless.PainlessPlugin", ("lang-painless", "opensearch-scripting-painless-spi", "asm", "antlr4")),
+    "ingest-common": ("org.opensearch.ingest.common.IngestCommonPlugin", ("ingest-common", "opensearch-grok", "opensearch-dissect", "joni", "jcodings")),
+}
+# A module's own description, which its package does not have.
+DESCRIPTOR = """description={name}
+name={name}
+version={version}
+opensearch.version={version}
+java.version=11
+classname={main}
+extended.plugins={extends}
+custom.foldername=
+has.native.controller=false
+"""
+PERMISSIONS = 'grant { permission java.lang.RuntimePermission "createClassLoader"; permission java.lang.RuntimePermission "getClassLoader"; };'
+# Settings that only Elasticsearch has.
+ONLY_ELASTICSEARCH = ("index.mode", "index.lifecycle.name")
+
+
+class SearchNode:
+    """A node that is there as long as the `with` block, with our index templates installed."""
+
+    def __init__(self):
+        self.port, self.process = free_port(), None
+        self.url = f"http://127.0.0.1:{self.port}"
+        self.place = tempfile.TemporaryDirectory(prefix="search-node.")
+        self.folder = pathlib.Path(self.place.name)
+        self.output = self.folder / "output"
+
+    def __enter__(self):
+        home = install(self.folder)
+        settings = {
+            "discovery.type": "single-node", "http.port": self.port, "transport.port": free_port(), "network.host": "127.0.0.1",
+            "path.data": str(self.folder / "data"), "path.logs": str(self.folder / "logs"),
+            # The disk is that of who tests.
+            "cluster.routing.allocation.disk.threshold_enabled": False,
+        }
+        (home / "config/opensearch.yml").write_text(json.dumps(settings))
+        environment = {**os.environ, "OPENSEARCH_JAVA_OPTS": "-Xms512m -Xmx512m", "OPENSEARCH_JAVA_HOME": java_home()}
+        rights = {}
+        if os.geteuid() == 0:
+            # It refuses to run as root.
+            subprocess.run(["chown", "-R", "nobody", self.folder], check=True)
+            rights = {"user": "nobody", "group": "nogroup", "extra_groups": []}
+        with open(self.output, "ab") as output:
+            self.process = subprocess.Popen(
+                [home / "bin/opensearch"], env=environment, stdout=output, stderr=output, stdin=subprocess.DEVNULL, cwd=home, **rights
+            )
+        try:
+            self.wait_until_ready()
+            self.install_templates()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
+        self.place.cleanup()
+
+    def wait_until_ready(self, limit=180):
+        deadline = time.monotonic() + limit
+        while time.monotonic() < deadline and self.process.poll() is None:
+            try:
+                return self.ask("GET", "_cluster/health?wait_for_status=yellow")
+            except OSError:
+                time.sleep(0.25)
+        told = self.output.read_text(errors="replace")[-2000:]
+        raise RuntimeError(f"OpenSearch did not start (status {self.process.poll()}):\n{told}")
+
+    def install_templates(self):
+        """All that `elasticsearch/apply.sh` installs, as far as it is not Elasticsearch's alone. Fields without a type are refused."""
+        for path in (TEMPLATES / "ingest").glob("*.json"):
+            self.ask("PUT", f"_ingest/pipeline/{path.stem}", {key: value for key, value in read(path).items() if key != "_meta"})
+        ours = []
+        for path in (TEMPLATES / "component-templates").glob("*.json"):
+            component = read(path)
+            template = component["template"]
+            template.pop("data_stream_options", None)
+            for name in ONLY_ELASTICSEARCH:
+                template.get("settings", {}).pop(name, None)
+            if "mappings" in template:
+                template["mappings"]["dynamic"] = "strict"
+            self.ask("PUT", f"_component_template/{path.stem}", component)
+            ours.append(path.stem)
+        for path in (TEMPLATES / "index-templates").glob("*.json"):
+            index = read(path)
+            index["composed_of"] = [name for name in index["composed_of"] if name in ours]
+            self.ask("PUT", f"_index_template/{path.stem}", index)
+
+    def store(self, lines, batch=2000):
+        """Stores lines where Filebeat would; returns why some were refused, each reason once."""
+        faults = set()
+        for start in range(0, len(lines), batch):
+            body = []
+            for line in lines[start : start + batch]:
+                body += [{"create": {"_index": f"logs-{line['event.dataset']}-default"}}, line]
+            for item in self.ask("POST", "_bulk", body)["items"]:
+                if error := item["create"].get("error"):
+                    faults.add(f"{error['type']}: {error['reason'].split('in document')[0]}")
+        self.ask("POST", "logs-*/_refresh")
+        return sorted(faults)
+
+    def ask(self, method, path, body=None):
+        """The answer in JSON. A list is sent as lines of JSON."""
+        text = "".join(json.dumps(one) + "\n" for one in body) if isinstance(body, list) else json.dumps(body)
+        data = None if body is None else text.encode()
+        request = urllib.request.Request(f"{self.url}/{path}", data, {"Content-Type": "application/json"}, method=method)
+        try:
+            with urllib.request.urlopen(request, timeout=60) as answer:
+                return json.load(answer)
+        except urllib.error.HTTPError as error:
+            raise RuntimeError(f"{method} {path}: {error.read().decode()[:1000]}") from error
+
+
+def read(path):
+    return json.loads(path.read_text(encoding="utf-8"))
+
+
+def java_home():
+    return str(pathlib.Path(shutil.which("java")).resolve().parent.parent)
+
+
+def install(folder):
+    """Lays the distribution with its modules into `folder`; returns where it is."""
+    group, name, kind = DISTRIBUTION
+    wanted = [(group, name, kind), *(("org.opensearch.plugin", module, "jar") for module in MODULES)]
+    packages = folder / "packages"
+    packages.mkdir()
+    (packages / "pom.xml").write_text(project(wanted))
+    fetch = ["mvn", "--batch-mode", "--quiet", "--file", packages / "pom.xml", "dependency:copy-dependencies", f"-DoutputDirectory={packages}"]
+    fetched = subprocess.run(fetch, capture_output=True, text=True, check=False)
+    if fetched.returncode:
+        raise RuntimeError(f"cannot download OpenSearch: {fetched.stdout[-2000:]}")
+    with zipfile.ZipFile(packages / f"{name}-{VERSION}.zip") as archive:
+        archive.extractall(folder)
+    home = folder / f"{name}-{VERSION}"
+    for program in (home / "bin").iterdir():
+        program.chmod(0o755)
+    before = ""
+    for module, (main, parts) in MODULES.items():
+        place = home / "modules" / module
+        place.mkdir()
+        for jar in packages.glob("*.jar"):
+            if jar.name.startswith(parts):
+                shutil.copy(jar, place)
+        (place / "plugin-descriptor.properties").write_text(DESCRIPTOR.format(name=module, version=VERSION, main=main, extends=before))
+        (place / "plugin-security.policy").write_text(PERMISSIONS)
+        before = module
+    return home
+
+
+def project(packages):
+    """A Maven project that depends on these packages."""
+    parts = ("groupId", "artifactId", "type")
+    dependencies = "".join(
+        "<dependency>" + "".join(f"<{part}>{value}</{part}>" for part, value in zip(parts, package)) + f"<version>{VERSION}</version></dependency>"
+        for package in packages
+    )
+    return (
+        '<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>'
+        f"<groupId>local</groupId><artifactId>search-node</artifactId><version>1</version><dependencies>{dependencies}</dependencies></project>"
+    )
+
+
+if __name__ == "__main__":
+    with SearchNode() as node:
+        print(node.url, flush=True)
+        sys.stdin.read()
