@@ -1,29 +1,33 @@
 # Builds an image with the server and the load generator.
 #   docker build -t hypercache:local .
+#   docker build --build-arg PROFILE=dist -t hypercache:dist .
 #   docker run --rm -p 127.0.0.1:8080:8080 -p 127.0.0.1:9080:9080 hypercache:local
+
+# The workspace with empty sources. It changes only when a manifest or the Lua build does.
+FROM rust:1.95-bookworm AS skeleton
+WORKDIR /skeleton
+COPY . .
+RUN find hypercache/src hypercache/examples hypercache/crates/*/src loadgen/src -mindepth 1 -delete \
+ && for source in hypercache/src hypercache/crates/*/src; do touch "$source/lib.rs"; done \
+ && echo 'fn main() {}' | tee hypercache/src/main.rs > loadgen/src/main.rs
 
 FROM rust:1.95-bookworm AS build
 WORKDIR /build
+# The Cargo profile: `release` builds faster, and `dist` adds fat LTO for images that you publish.
+ARG PROFILE=release
 # Keeps symbol names for backtraces and drops line tables, which are most of the size.
-ENV CARGO_PROFILE_RELEASE_STRIP=debuginfo
+ENV CARGO_PROFILE_DIST_STRIP=debuginfo
 
-# Builds the dependencies from the manifests and empty sources, so that this layer stays cached
-# until the manifests change.
-COPY Cargo.toml Cargo.lock ./
-COPY hypercache/Cargo.toml hypercache/
-COPY hypercache/lua hypercache/lua
-COPY loadgen/Cargo.toml loadgen/
-RUN mkdir hypercache/src loadgen/src \
- && touch hypercache/src/lib.rs \
- && echo 'fn main() {}' | tee hypercache/src/main.rs > loadgen/src/main.rs \
- && cargo build --release --locked --package hypercache --package loadgen
+# Builds the dependencies in a layer of their own, which stays cached when the sources change.
+COPY --from=skeleton /skeleton .
+RUN cargo build --profile "$PROFILE" --locked --package hypercache --package loadgen
 
 COPY hypercache hypercache
 COPY loadgen loadgen
 # Cargo compares modification times, and the checkout may be older than the layer above.
-RUN find hypercache/src loadgen/src -name '*.rs' -exec touch {} + \
- && cargo build --release --locked --package hypercache --package loadgen \
- && install -D --target-directory=/out target/release/hypercache target/release/loadgen
+RUN find hypercache/src hypercache/crates loadgen/src -name '*.rs' -exec touch {} + \
+ && cargo build --profile "$PROFILE" --locked --package hypercache --package loadgen \
+ && install -D --target-directory=/out "target/$PROFILE/hypercache" "target/$PROFILE/loadgen"
 
 FROM debian:bookworm-slim AS runtime
 LABEL org.opencontainers.image.title="HyperCache" \

@@ -1,24 +1,24 @@
 //! HyperCache: a Redis-compatible cache that explains itself.
 
-pub mod allocator;
-mod background;
 pub mod cli;
 pub mod cluster;
 pub mod command;
-pub mod config;
 pub mod engine;
 pub mod http;
-pub mod keyspace;
 pub mod node;
-mod page_cache;
-pub mod persistence;
-mod prefetch;
-pub mod rdb;
-pub mod resp;
 pub mod script;
 pub mod security;
 pub mod server;
-pub mod store;
-pub mod telemetry;
-pub mod tls;
-pub mod value;
+
+pub use hypercache_config as config;
+pub use hypercache_data::keyspace;
+use hypercache_data::prefetch;
+pub use hypercache_data::rdb;
+pub use hypercache_data::value;
+pub use hypercache_persistence as persistence;
+pub use hypercache_protocol::resp;
+pub use hypercache_store as store;
+pub use hypercache_system::allocator;
+use hypercache_system::background;
+pub use hypercache_telemetry as telemetry;
+pub use hypercache_tls as tls;

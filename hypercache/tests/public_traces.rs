@@ -8,7 +8,7 @@ use hypercache::keyspace::miss_ratio::Sampler;
 use hypercache::keyspace::miss_ratio::Touches;
 use traces::Reference;
 
-#[path = "../src/keyspace/miss_ratio/tests/simulation.rs"]
+#[path = "../crates/data/src/keyspace/miss_ratio/tests/simulation.rs"]
 mod simulation;
 
 mod traces {

@@ -1,7 +1,5 @@
 //! Telemetry from the outside: what a collector, a log file, a console and a scrape get to see.
 
-#[path = "../src/tls/fixture.rs"]
-mod certificates;
 mod telemetry_support;
 
 use hypercache::config::CommandLog;
@@ -24,6 +22,7 @@ use hypercache::telemetry::events::connection::ConnectionRefused;
 use hypercache::telemetry::events::lifecycle::NodeReady;
 use hypercache::telemetry::events::security::AuthenticationFailed;
 use hypercache::telemetry::operation;
+use hypercache::tls::fixture as certificates;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use std::collections::HashSet;

@@ -6,12 +6,12 @@ use std::time::Instant;
 
 use bytes::Buf;
 use bytes::BytesMut;
-use hypercache::resp::frame::Frame;
-use hypercache::resp::frame::FrameError;
-use hypercache::resp::frame::FrameLimits;
-use hypercache::resp::frame::Kind;
-use hypercache::resp::frame::decode;
-use hypercache::resp::frame::skip;
+use hypercache_protocol::resp::frame::Frame;
+use hypercache_protocol::resp::frame::FrameError;
+use hypercache_protocol::resp::frame::FrameLimits;
+use hypercache_protocol::resp::frame::Kind;
+use hypercache_protocol::resp::frame::decode;
+use hypercache_protocol::resp::frame::skip;
 use tokio::io::AsyncReadExt;
 use tokio::io::AsyncWriteExt;
 use tokio::io::Interest;

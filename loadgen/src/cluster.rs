@@ -6,8 +6,8 @@ use std::time::Duration;
 use std::time::Instant;
 
 use futures_util::future::join_all;
-use hypercache::resp::frame::Frame;
-use hypercache::resp::frame::Kind;
+use hypercache_protocol::resp::frame::Frame;
+use hypercache_protocol::resp::frame::Kind;
 use parking_lot::Mutex;
 
 use crate::answer::Answer;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 /// Upper bounds of the metric's buckets, in seconds: the server's, so that both sides can be laid over each other.
-pub use hypercache::telemetry::buckets::LATENCY_SECONDS as BUCKETS;
+pub use hypercache_protocol::latency::LATENCY_SECONDS as BUCKETS;
 
-use hypercache::telemetry::buckets::LATENCY_NS as BUCKET_NANOS;
+use hypercache_protocol::latency::LATENCY_NS as BUCKET_NANOS;
 
 /// Latencies to three digits, from 100 nanoseconds to an hour; longer ones count as an hour.
 #[derive(Debug, Clone)]

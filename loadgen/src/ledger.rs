@@ -9,10 +9,10 @@ use std::time::Duration;
 use std::time::Instant;
 
 use bytes::Bytes;
-use hypercache::resp::frame::Frame;
-use hypercache::resp::frame::FrameLimits;
-use hypercache::resp::frame::Kind;
-use hypercache::resp::frame::decode;
+use hypercache_protocol::resp::frame::Frame;
+use hypercache_protocol::resp::frame::FrameLimits;
+use hypercache_protocol::resp::frame::Kind;
+use hypercache_protocol::resp::frame::decode;
 
 use crate::request::Workload;
 

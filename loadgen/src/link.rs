@@ -2,10 +2,10 @@
 
 use std::time::Instant;
 
-use hypercache::resp::frame::Frame;
-use hypercache::resp::frame::FrameLimits;
-use hypercache::resp::frame::Kind;
-use hypercache::resp::frame::decode;
+use hypercache_protocol::resp::frame::Frame;
+use hypercache_protocol::resp::frame::FrameLimits;
+use hypercache_protocol::resp::frame::Kind;
+use hypercache_protocol::resp::frame::decode;
 
 use crate::answer::Answer;
 use crate::answer::Verdict;

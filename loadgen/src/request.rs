@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use hypercache::resp::frame::Kind;
-use hypercache::resp::reply::write_header;
+use hypercache_protocol::resp::frame::Kind;
+use hypercache_protocol::resp::reply::write_header;
 use rand::RngExt;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -443,9 +443,9 @@ fn whole_seconds(ttl: Duration) -> u64 {
 #[cfg(test)]
 pub mod tests {
     use hyper::Method;
-    use hypercache::resp::frame::Frame;
-    use hypercache::resp::frame::FrameLimits;
-    use hypercache::resp::frame::decode;
+    use hypercache_protocol::resp::frame::Frame;
+    use hypercache_protocol::resp::frame::FrameLimits;
+    use hypercache_protocol::resp::frame::decode;
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hypercache::resp::frame::Frame;
+use hypercache_protocol::resp::frame::Frame;
 
 /// How many slots there are.
 const SLOTS: u16 = 16_384;
@@ -87,8 +87,8 @@ pub fn address(host: &str, port: &str, asked: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use hypercache::resp::frame::FrameLimits;
-    use hypercache::resp::frame::decode;
+    use hypercache_protocol::resp::frame::FrameLimits;
+    use hypercache_protocol::resp::frame::decode;
 
     use super::*;
 

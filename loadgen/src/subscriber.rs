@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use hypercache::resp::frame::Frame;
+use hypercache_protocol::resp::frame::Frame;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 

@@ -119,7 +119,7 @@ fn standard_variables(page: &mut String) {
          `OTEL_EXPORTER_OTLP_HEADERS`, `OTEL_EXPORTER_OTLP_COMPRESSION` (`gzip` or `none`) and their\n\
          `OTEL_EXPORTER_OTLP_TRACES_*` forms are supported but have no key.\n\n| Variable | Key |\n| --- | --- |\n",
     );
-    let source = include_str!("../../src/config/environment.rs");
+    let source = include_str!("../../crates/config/src/environment.rs");
     let rows =
         source.lines().filter_map(|line| line.strip_prefix("//! ")).filter(|row| row.starts_with("| `OTEL_"));
     let before = page.len();

@@ -10,8 +10,6 @@ mod acl;
 mod against_redis;
 mod backup;
 mod blocking;
-#[path = "../../src/tls/fixture.rs"]
-mod certificates;
 mod client;
 mod clock;
 mod cluster;
@@ -44,3 +42,5 @@ mod told;
 mod tracking;
 mod transactions;
 mod why;
+
+use hypercache::tls::fixture as certificates;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use hypercache::resp::frame::Frame;
-use hypercache::resp::frame::FrameLimits;
-use hypercache::resp::frame::decode;
+use hypercache_protocol::resp::frame::Frame;
+use hypercache_protocol::resp::frame::FrameLimits;
+use hypercache_protocol::resp::frame::decode;
 
 use crate::client::RespConnection;
 use crate::history::operation::Outcome;

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicI64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use hypercache::resp::frame::Frame;
+use hypercache_protocol::resp::frame::Frame;
 use rand::RngExt;
 use rand::rngs::SmallRng;
 use tokio::sync::watch;

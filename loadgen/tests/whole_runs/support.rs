@@ -16,10 +16,10 @@ use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hypercache::resp::Protocol;
-use hypercache::resp::frame::Frame;
-use hypercache::resp::frame::FrameLimits;
-use hypercache::resp::frame::decode;
+use hypercache_protocol::resp::Protocol;
+use hypercache_protocol::resp::frame::Frame;
+use hypercache_protocol::resp::frame::FrameLimits;
+use hypercache_protocol::resp::frame::decode;
 use parking_lot::Mutex;
 
 /// How the server misbehaves.

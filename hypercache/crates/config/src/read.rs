@@ -1,0 +1,321 @@
+//! From the tree of a document to typed settings; every fault is gathered, none ends the reading.
+
+use std::path::PathBuf;
+
+use super::AuthClients;
+use super::CommandLog;
+use super::Compression;
+use super::DebugCommand;
+use super::Eviction;
+use super::Fsync;
+use super::KeyRedaction;
+use super::MemoryLimit;
+use super::PersistenceMode;
+use super::RecoverTo;
+use super::Recovery;
+use super::RequireTls;
+use super::Secret;
+use super::TracingMode;
+use super::notice::Notice;
+use super::notice::Place;
+use super::notice::Places;
+use super::notice::hint;
+use super::units::DURATION_EXPECTED;
+use super::units::HumanDuration;
+use super::units::SIZE_EXPECTED;
+use super::units::Size;
+use super::units::SizeOrShare;
+use super::words::Word;
+use super::yaml::Entry;
+use super::yaml::Node;
+use super::yaml::Value;
+
+/// What reading has found so far.
+#[derive(Debug, Default)]
+pub struct Reader {
+    /// What was wrong.
+    pub faults: Vec<Notice>,
+    /// Where each key was given.
+    pub places: Places,
+}
+
+impl Reader {
+    /// The entries of a section; an empty one may be written as nothing at all.
+    pub fn entries<'n>(&mut self, node: &'n Node, path: &str) -> Option<&'n [Entry]> {
+        match &node.value {
+            Value::Section(entries) => Some(entries),
+            Value::Nothing => Some(&[]),
+            other => {
+                self.refuse(node, path, format!("expected a section of keys, found {}", other.kind()));
+                None
+            }
+        }
+    }
+
+    /// Refuses a key that the section at `path` does not know.
+    pub fn unknown(&mut self, entry: &Entry, path: &str, known: &[&'static str]) {
+        let message = format!("unknown key; {}", hint(&entry.key, known.iter().copied()));
+        self.faults.push(Notice::new(Some(entry.place.clone()), join(path, &entry.key), message));
+    }
+
+    /// Refuses the value of `node`.
+    pub fn refuse(&mut self, node: &Node, path: &str, message: impl Into<String>) {
+        self.faults.push(Notice::new(Some(node.place.clone()), path, message));
+    }
+
+    /// Refuses the value of `node`, naming what was expected instead.
+    pub fn expected<T>(&mut self, node: &Node, path: &str, expected: &str) -> Option<T> {
+        let message = match &node.value {
+            Value::Nothing => format!("has no value: {expected}, or remove the key"),
+            Value::Text(text) | Value::Untyped(text) => format!("{text:?} is not valid: {expected}"),
+            other => format!("{expected}, found {}", other.kind()),
+        };
+        self.refuse(node, path, message);
+        None
+    }
+}
+
+/// The path of `key` in the section at `path`.
+pub fn join(path: &str, key: &str) -> String {
+    if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") }
+}
+
+/// What can be read from a node.
+pub trait Read: Sized {
+    /// Reads it; a fault is left with the reader.
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self>;
+
+    /// Puts what was said in a higher layer over what was said in a lower one.
+    #[must_use]
+    fn over(self, _lower: Self) -> Self {
+        self
+    }
+}
+
+/// Declares a section: a struct whose every key may be left out, that refuses any other key.
+macro_rules! section {
+    ($(#[$doc:meta])* $name:ident { $($(#[$key_doc:meta])* $key:ident: $kind:ty,)* }) => {
+        $(#[$doc])*
+        #[derive(Debug, Default)]
+        pub struct $name {
+            $($(#[$key_doc])* pub $key: Option<$kind>,)*
+        }
+
+        impl $crate::read::Read for $name {
+            fn read(
+                node: &$crate::yaml::Node,
+                path: &str,
+                reader: &mut $crate::read::Reader,
+            ) -> Option<Self> {
+                let mut section = Self::default();
+                for entry in reader.entries(node, path)? {
+                    let path_of_key = $crate::read::join(path, &entry.key);
+                    match entry.key.as_str() {
+                        $(stringify!($key) => {
+                            reader.places.insert(path_of_key.clone(), entry.place.clone());
+                            section.$key = $crate::read::Read::read(&entry.node, &path_of_key, reader);
+                        })*
+                        _ => reader.unknown(entry, path, &[$(stringify!($key)),*]),
+                    }
+                }
+                Some(section)
+            }
+
+            fn over(self, lower: Self) -> Self {
+                Self {
+                    $($key: match (self.$key, lower.$key) {
+                        (Some(higher), Some(lower)) => Some($crate::read::Read::over(higher, lower)),
+                        (higher, lower) => higher.or(lower),
+                    },)*
+                }
+            }
+        }
+    };
+}
+pub(super) use section;
+
+/// What a value means as a boolean, in the words of YAML, Redis or a shell, in any letter case.
+pub fn boolean(value: &Value) -> Option<bool> {
+    match value {
+        Value::Bool(value) => Some(*value),
+        Value::Integer(number @ (0 | 1)) => Some(*number == 1),
+        Value::Text(text) | Value::Untyped(text) => match text.trim().to_ascii_lowercase().as_str() {
+            "true" | "yes" | "on" | "1" => Some(true),
+            "false" | "no" | "off" | "0" => Some(false),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+impl Read for bool {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        let expected = "expected true or false (also yes or no, on or off, 1 or 0)";
+        boolean(&node.value).or_else(|| reader.expected(node, path, expected))
+    }
+}
+
+macro_rules! read_whole_number {
+    ($($number:ty),*) => {$(
+        impl Read for $number {
+            fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+                let expected = format!("expected a whole number from 0 up, of at most {} bits", Self::BITS);
+                let number = match &node.value {
+                    Value::Integer(number) => Self::try_from(*number).ok(),
+                    Value::Text(text) | Value::Untyped(text) => text.trim().replace('_', "").parse().ok(),
+                    _ => None,
+                };
+                number.or_else(|| reader.expected(node, path, &expected))
+            }
+        }
+    )*};
+}
+read_whole_number!(u16, u32, usize);
+
+impl Read for f64 {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        let number = match &node.value {
+            Value::Float(number) => Some(*number),
+            Value::Integer(number) => Some(*number as Self),
+            Value::Text(text) | Value::Untyped(text) => text.trim().parse().ok(),
+            _ => None,
+        };
+        number.or_else(|| reader.expected(node, path, "expected a number, such as 0.5"))
+    }
+}
+
+impl Read for String {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        match &node.value {
+            Value::Text(text) | Value::Untyped(text) => Some(text.clone()),
+            Value::Bool(_) | Value::Integer(_) | Value::Float(_) => {
+                reader.expected(node, path, "expected text (write it in quotes)")
+            }
+            _ => reader.expected(node, path, "expected text"),
+        }
+    }
+}
+
+impl Read for PathBuf {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        String::read(node, path, reader).map(Self::from)
+    }
+}
+
+impl Read for Secret {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        String::read(node, path, reader).map(Self)
+    }
+}
+
+impl Read for Size {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        match &node.value {
+            Value::Integer(number) if u64::try_from(*number).is_ok() => u64::try_from(*number).ok().map(Self),
+            // Kubernetes allows `129e6`, which YAML reads as a float.
+            Value::Float(number) => {
+                number.to_string().parse().map_err(|message: String| reader.refuse(node, path, message)).ok()
+            }
+            Value::Text(text) | Value::Untyped(text) => {
+                text.parse().map_err(|message: String| reader.refuse(node, path, message)).ok()
+            }
+            _ => reader.expected(node, path, SIZE_EXPECTED),
+        }
+    }
+}
+
+impl Read for SizeOrShare {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        match &node.value {
+            Value::Text(text) | Value::Untyped(text) => {
+                text.parse().map_err(|message: String| reader.refuse(node, path, message)).ok()
+            }
+            _ => Size::read(node, path, reader).map(|Size(bytes)| Self::Size(bytes)),
+        }
+    }
+}
+
+impl Read for MemoryLimit {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        match &node.value {
+            Value::Text(text) | Value::Untyped(text) => {
+                text.parse().map_err(|message: String| reader.refuse(node, path, message)).ok()
+            }
+            _ => Size::read(node, path, reader).map(|Size(bytes)| Self::Bytes(bytes)),
+        }
+    }
+}
+
+impl Read for HumanDuration {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        match &node.value {
+            Value::Integer(0) => Some(Self(std::time::Duration::ZERO)),
+            Value::Text(text) | Value::Untyped(text) => {
+                text.parse().map_err(|message: String| reader.refuse(node, path, message)).ok()
+            }
+            _ => reader.expected(node, path, DURATION_EXPECTED),
+        }
+    }
+}
+
+impl Read for RecoverTo {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        // A file is there at each start, and each would take back what was written since.
+        if matches!(node.place, Place::Line { .. }) {
+            reader.refuse(node, path, "applies to one start only: use --recover-to or HYPERCACHE_RECOVER_TO");
+            return None;
+        }
+        let text = String::read(node, path, reader)?;
+        text.parse().map_err(|message: String| reader.refuse(node, path, message)).ok()
+    }
+}
+
+/// Reads a setting that is one word of a few.
+pub fn read_word<W: Word>(node: &Node, path: &str, reader: &mut Reader) -> Option<W> {
+    let words: Vec<&str> = W::WORDS.iter().map(|(word, _)| *word).collect();
+    let named = match &node.value {
+        Value::Text(text) | Value::Untyped(text) => W::from_word(text.trim()),
+        _ => None,
+    };
+    named
+        .or_else(|| boolean(&node.value).and_then(|on| W::from_word(if on { "true" } else { "false" })))
+        .or_else(|| reader.expected(node, path, &format!("expected one of {}", words.join(", "))))
+}
+
+macro_rules! read_as_word {
+    ($($word:ty),*) => {$(
+        impl Read for $word {
+            fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+                read_word(node, path, reader)
+            }
+        }
+    )*};
+}
+read_as_word!(
+    AuthClients,
+    CommandLog,
+    Compression,
+    DebugCommand,
+    Eviction,
+    Fsync,
+    KeyRedaction,
+    PersistenceMode,
+    Recovery,
+    RequireTls,
+    TracingMode
+);
+
+impl<T: Read> Read for Vec<T> {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        let Value::List(items) = &node.value else {
+            return reader.expected(node, path, "expected a list (items that start with a dash)");
+        };
+        let mut list = Self::with_capacity(items.len());
+        for (index, item) in items.iter().enumerate() {
+            let path_of_item = format!("{path}[{index}]");
+            reader.places.insert(path_of_item.clone(), item.place.clone());
+            list.extend(T::read(item, &path_of_item, reader));
+        }
+        Some(list)
+    }
+}

@@ -1,0 +1,115 @@
+//! The stores and function libraries of a backup.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use hypercache_config as config;
+use hypercache_config::StoreChange;
+use hypercache_data::rdb;
+use hypercache_data::rdb::payload;
+use serde::Deserialize;
+use serde::Serialize;
+
+/// Precedes each library in the payload of `FUNCTION DUMP`.
+const LIBRARY_MARK: u8 = 245;
+
+/// Everything in a backup except the keys.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Catalog {
+    /// The node's clock when it made the catalog, in Unix milliseconds.
+    pub time: u64,
+    /// The node's version.
+    pub version: String,
+    /// The stores, in index order.
+    pub stores: Vec<StoreInfo>,
+    /// The function libraries.
+    pub functions: Functions,
+}
+
+/// A store and its settings.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoreInfo {
+    /// The number by which key frames refer to it. In a cluster, the id follows the keys through `SWAPDB`.
+    pub id: u64,
+    /// Its index, which is also its database number.
+    pub index: usize,
+    /// Its name.
+    pub name: String,
+    /// Its settings, in the form of the configuration file. Empty for a database of Redis.
+    pub settings: BTreeMap<String, String>,
+}
+
+impl StoreInfo {
+    /// Describes a store.
+    pub fn of(id: u64, index: usize, store: &config::Store) -> Self {
+        let settings = store.rules().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
+        Self { id, index, name: store.name.clone(), settings }
+    }
+
+    /// Describes a database of Redis, which has no settings.
+    pub fn of_database(number: usize) -> Self {
+        Self { id: number as u64, index: number, name: format!("db{number}"), settings: BTreeMap::new() }
+    }
+
+    /// Parses and validates the settings.
+    ///
+    /// # Errors
+    /// A setting is unknown or invalid.
+    pub fn parse(&self) -> Result<config::Store, String> {
+        let failed = |reason: String| format!("store {}: {reason}", self.name);
+        let mut store = config::Store::named(self.name.clone());
+        for (key, value) in &self.settings {
+            StoreChange::from_rule(key, value).map_err(failed)?.apply(&mut store);
+        }
+        config::check_store(&store).map_err(failed)?;
+        Ok(store)
+    }
+}
+
+/// The payload of `FUNCTION DUMP`, in Base64.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Functions(String);
+
+impl Functions {
+    /// Wraps a payload.
+    pub fn of_payload(payload: &[u8]) -> Self {
+        Self(BASE64_STANDARD.encode(payload))
+    }
+
+    /// Builds the payload for libraries with this source code.
+    pub fn of_libraries<'a>(libraries: impl IntoIterator<Item = &'a Vec<u8>>) -> Self {
+        let mut writer = rdb::Writer::exact(Vec::new());
+        for source in libraries {
+            writer.byte(LIBRARY_MARK);
+            writer.string(source);
+        }
+        Self::of_payload(&payload::sealed(writer.into_bytes(), payload::VERSION))
+    }
+
+    /// The argument for `FUNCTION RESTORE`.
+    ///
+    /// # Errors
+    /// The text is not Base64.
+    pub fn payload(&self) -> Result<Vec<u8>, String> {
+        BASE64_STANDARD.decode(&self.0).map_err(|error| format!("function libraries: {error}"))
+    }
+
+    /// The source code of each library.
+    ///
+    /// # Errors
+    /// The payload is corrupt.
+    pub fn libraries(&self) -> Result<Vec<Vec<u8>>, String> {
+        let corrupt = || "the function libraries are corrupt".to_owned();
+        let payload = self.payload()?;
+        let mut reader = rdb::Reader::new(payload::opened(&payload).ok_or_else(corrupt)?);
+        let mut libraries = Vec::new();
+        while reader.remaining() > 0 {
+            if reader.byte() != Ok(LIBRARY_MARK) {
+                return Err(corrupt());
+            }
+            libraries.push(reader.string().map_err(|_| corrupt())?.into_owned());
+        }
+        Ok(libraries)
+    }
+}

@@ -1,0 +1,51 @@
+//! The JSON documents that `hypercache backup` and `hypercache restore` exchange with a node.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde::Serialize;
+
+use crate::backup::Catalog;
+use crate::backup::StoreInfo;
+use crate::backup::catalog::Functions;
+
+/// What a cluster or a standalone node holds, and how much more it can hold.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Inventory {
+    /// The stores and function libraries.
+    pub catalog: Catalog,
+    /// The number of keys on all nodes, by store index.
+    pub keys: BTreeMap<usize, u64>,
+    /// For each replication factor and partition, the names of the nodes with a replica. A standalone node has one
+    /// partition with factor 1.
+    pub replicas: BTreeMap<u8, Vec<Vec<String>>>,
+    /// The nodes that are up, by name.
+    pub nodes: BTreeMap<String, NodeReport>,
+    /// `cache.databases`.
+    pub databases: usize,
+    /// The largest serialized value that a restore can write, in bytes.
+    pub max_value_bytes: u64,
+}
+
+/// The memory limits of one node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeReport {
+    /// `cache.max_memory`; 0 means no limit.
+    pub max_memory: u64,
+    /// `node.memory_limit`; 0 means no limit.
+    pub memory_limit: u64,
+    /// Keys evicted since the node started.
+    pub evicted_keys: u64,
+}
+
+/// What a node does before it receives the keys of a restore.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Preparation {
+    /// Whether to delete all keys, and to replace function libraries of the same name.
+    pub replace: bool,
+    /// The stores to create, each at its index.
+    pub stores: Vec<StoreInfo>,
+    /// The function libraries to load.
+    pub functions: Option<Functions>,
+}

@@ -1,0 +1,111 @@
+//! Reads and verifies an archive.
+
+use std::fs::File;
+use std::io::BufReader;
+use std::io::Read;
+use std::io::Seek as _;
+use std::path::Path;
+use std::path::PathBuf;
+
+use hypercache_data::rdb;
+
+use crate::backup::Catalog;
+use crate::backup::Contents;
+use crate::backup::Dataset;
+use crate::backup::Visit;
+use crate::backup::frame;
+use crate::backup::frame::Decoder;
+use crate::backup::frame::FrameError;
+use crate::backup::frame::KeyBlock;
+use crate::backup::frame::Kind;
+
+const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
+const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
+
+/// An open archive.
+#[derive(Debug)]
+pub struct ArchiveFile {
+    path: PathBuf,
+    file: File,
+}
+
+enum ScanError {
+    /// A problem with the file, which is reported with the file's name.
+    File(String),
+    Visitor(String),
+}
+
+impl From<FrameError> for ScanError {
+    fn from(error: FrameError) -> Self {
+        Self::File(error.to_string())
+    }
+}
+
+fn corrupt(reason: impl ToString) -> ScanError {
+    FrameError::Corrupt(reason.to_string()).into()
+}
+
+impl ArchiveFile {
+    /// Opens a file. `scan` verifies it.
+    ///
+    /// # Errors
+    /// The file cannot be opened.
+    pub fn open(path: &Path) -> Result<Self, String> {
+        let file = File::open(path).map_err(|error| format!("{}: {error}", path.display()))?;
+        Ok(Self { path: path.to_owned(), file })
+    }
+
+    fn read(&mut self, visit: Visit<'_>) -> Result<Contents, ScanError> {
+        self.file.rewind().map_err(FrameError::Io)?;
+        let (mut source, mut decoder) = (BufReader::new(&self.file), Decoder::default());
+        check_header(&mut source)?;
+        let catalog: Catalog = match decoder.read(&mut source)? {
+            (Kind::Catalog, json) => serde_json::from_slice(json).map_err(corrupt)?,
+            _ => return Err(corrupt("the catalog is missing")),
+        };
+        loop {
+            let block = match decoder.read(&mut source)? {
+                (Kind::Keys, payload) => KeyBlock::parse(payload)?,
+                (Kind::End, _) => break,
+                (Kind::Catalog, _) => return Err(corrupt("there is a second catalog")),
+            };
+            let store = catalog.stores.iter().find(|store| store.id == block.store);
+            let index = store.ok_or_else(|| corrupt("keys belong to an unknown store"))?.index;
+            block.for_each(|key| visit(index, key).map_err(ScanError::Visitor))?;
+        }
+        if source.read(&mut [0]).map_err(FrameError::Io)? != 0 {
+            return Err(corrupt("bytes follow the end of the archive"));
+        }
+        let libraries = catalog.functions.libraries().map_err(ScanError::File)?;
+        Ok(Contents { stores: catalog.stores, libraries, ..Contents::default() })
+    }
+}
+
+impl Dataset for ArchiveFile {
+    fn scan(&mut self, visit: Visit<'_>) -> Result<Contents, String> {
+        self.read(visit).map_err(|error| match error {
+            ScanError::File(reason) => format!("{}: {reason}", self.path.display()),
+            ScanError::Visitor(reason) => reason,
+        })
+    }
+}
+
+fn check_header(source: &mut impl Read) -> Result<(), ScanError> {
+    let mut header = Vec::new();
+    source.take(frame::MAGIC.len() as u64 + 2).read_to_end(&mut header).map_err(FrameError::Io)?;
+    let problem = match header.strip_prefix(&frame::MAGIC).and_then(|rest| rest.first_chunk()) {
+        Some(version) if u16::from_le_bytes(*version) == frame::VERSION => return Ok(()),
+        Some(version) => format!(
+            "the archive has format version {}, but this build reads only version {}",
+            u16::from_le_bytes(*version),
+            frame::VERSION
+        ),
+        None if rdb::file::is_rdb(&header) => "this is an RDB file; use hypercache import".to_owned(),
+        None if header.starts_with(GZIP_MAGIC) || header.starts_with(ZSTD_MAGIC) => {
+            "the file is compressed; decompress it, or use restore-persistence.sh if it is a tar archive"
+                .to_owned()
+        }
+        None => "not an archive of hypercache backup".to_owned(),
+    };
+    Err(ScanError::File(problem))
+}

@@ -1,0 +1,70 @@
+//! Streams the keys of a Redis data file, without holding them in memory.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::path::PathBuf;
+
+use hypercache_data::keyspace::entry::Access;
+use hypercache_data::keyspace::entry::Entry;
+use hypercache_data::rdb::file;
+use hypercache_data::rdb::file::Item;
+use hypercache_data::value::limits::Limits;
+
+use crate::backup::Contents;
+use crate::backup::Dataset;
+use crate::backup::Key;
+use crate::backup::StoreInfo;
+use crate::backup::Visit;
+use crate::disk::RealDisk;
+use crate::redis_files::Record;
+use crate::redis_files::RedisFiles;
+
+/// An RDB file, or an append-only file that consists of its RDB preamble.
+#[derive(Debug)]
+pub struct RdbFile {
+    path: PathBuf,
+    has_commands: bool,
+}
+
+impl RdbFile {
+    /// The file or `appendonlydir` at this path.
+    pub fn new(path: &Path) -> Self {
+        Self { path: path.to_owned(), has_commands: false }
+    }
+
+    /// Whether a scan failed because the file has commands, which must be replayed instead.
+    pub fn has_commands(&self) -> bool {
+        self.has_commands
+    }
+}
+
+impl Dataset for RdbFile {
+    fn scan(&mut self, visit: Visit<'_>) -> Result<Contents, String> {
+        let files = RedisFiles::open(&RealDisk, &self.path, &Limits::default());
+        let (mut contents, mut databases, mut is_empty) = (Contents::default(), BTreeSet::new(), true);
+        for record in files.map_err(|error| error.to_string())? {
+            is_empty = false;
+            match record.map_err(|error| error.to_string())? {
+                Record::Rdb(Item::Entry(file::Entry { database, key, value, deadline, idle, frequency })) => {
+                    databases.insert(database as usize);
+                    let access = Access { touched: 0, written: 0, hits: 0 };
+                    let entry = Entry::again(&key, value.into(), deadline, access);
+                    visit(database as usize, Key { deadline, idle, frequency, ..Key::of(&entry, 0) })?;
+                }
+                Record::Rdb(Item::Function(source)) => contents.libraries.push(source),
+                Record::Rdb(Item::Foreign(foreign)) => contents.skipped.push(foreign.to_string()),
+                Record::Rdb(Item::Aux { .. } | Item::Sizes { .. }) => {}
+                Record::Torn(torn) => contents.warnings.push(torn.to_string()),
+                Record::Command(_) | Record::Transaction(_) => {
+                    self.has_commands = true;
+                    return Err(format!("{}: the file contains commands", self.path.display()));
+                }
+            }
+        }
+        if is_empty {
+            return Err(format!("{}: no data to import", self.path.display()));
+        }
+        contents.stores = databases.into_iter().map(StoreInfo::of_database).collect();
+        Ok(contents)
+    }
+}

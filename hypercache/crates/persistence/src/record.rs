@@ -1,0 +1,291 @@
+//! What a record of the log holds: requests as they ran, in order, each with its stamp. All of a record is recovered, or
+//! nothing.
+//!
+//! Layout of a request, numbers in as few bytes as they need (`value::varint`): store, flags, time in milliseconds since the
+//! Unix epoch, seed (8 bytes, little-endian) and default time to live in milliseconds where the flags say so, number of arguments, and
+//! for each its length and its bytes. The upper four bits of the flags hold the format version minus 1.
+//!
+//! A record can also hold notes, which are not commands. A note is laid out as a request for store 0, which no WAL uses, with one argument
+//! that starts with the byte `NOTE`. A build that does not know notes skips them like the requests of a dropped store.
+
+use hypercache_data::value::varint;
+use hypercache_protocol::resp::Args;
+use hypercache_protocol::resp::args::Span;
+use thiserror::Error;
+
+/// The request has used its seed.
+const SEEDED: u8 = 1;
+/// Its store gave keys a time to live where it named none.
+const TIMED: u8 = 2;
+
+/// The format version that this build writes, and the highest that it reads.
+pub const VERSION: u8 = 1;
+/// The position of the version in the flags.
+const VERSION_SHIFT: u32 = 4;
+
+/// The first byte of a note. No command name starts with it.
+const NOTE: u8 = 0xf5;
+
+/// Arguments that a request may have: as many as the protocol lets through.
+const ARGUMENTS_MAX: u64 = 1 << 20;
+
+/// What a request ran with.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Circumstances {
+    /// The store, by the number that it keeps for life.
+    pub store: u64,
+    /// Milliseconds since the Unix epoch.
+    pub now: u64,
+    /// Where its chance began; 0: it left nothing to chance.
+    pub seed: u64,
+    /// Milliseconds that keys live in this store which are written without a time; 0: for ever.
+    pub default_ttl: u64,
+}
+
+/// A request that was read back.
+#[derive(Debug, Clone, Copy)]
+pub struct Request<'a> {
+    /// What it ran with.
+    pub circumstances: Circumstances,
+    /// What it asked for, the command's name first.
+    pub args: Args<'a>,
+}
+
+/// Why a record cannot be read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub enum Malformed {
+    /// The bytes are not requests.
+    #[error("malformed command at byte {at} of the record")]
+    Bytes {
+        /// The offset in the record.
+        at: usize,
+    },
+    /// A newer build wrote it.
+    #[error(
+        "the record has format version {0}, but this build reads only version {VERSION}; start the newer build that wrote it"
+    )]
+    Version(u8),
+}
+
+/// Adds a request to a record.
+pub fn push<'a>(
+    record: &mut Vec<u8>,
+    with: Circumstances,
+    args: impl ExactSizeIterator<Item = &'a [u8]> + Clone,
+) {
+    let bytes: usize = args.clone().map(<[u8]>::len).sum();
+    record.reserve(bytes + 5 * args.len() + 32);
+    let number = |record: &mut Vec<u8>, number: u64| varint::push(record, number as usize);
+    number(record, with.store);
+    let flag = |number: u64, flag: u8| if number == 0 { 0 } else { flag };
+    record.push(flag(with.seed, SEEDED) | flag(with.default_ttl, TIMED));
+    number(record, with.now);
+    if with.seed != 0 {
+        record.extend_from_slice(&with.seed.to_le_bytes());
+    }
+    if with.default_ttl != 0 {
+        number(record, with.default_ttl);
+    }
+    varint::push(record, args.len());
+    for arg in args {
+        varint::push(record, arg.len());
+        record.extend_from_slice(arg);
+    }
+}
+
+/// Adds a note of less than 127 bytes to a record. `now` matters only if the note comes first.
+pub fn push_note(record: &mut Vec<u8>, now: u64, note: &[u8]) {
+    record.extend_from_slice(&[0, 0]);
+    varint::push(record, now as usize);
+    record.extend_from_slice(&[1, note.len() as u8 + 1, NOTE]);
+    record.extend_from_slice(note);
+}
+
+/// When the first request of a record was made, in milliseconds since the Unix epoch; none where that cannot be read.
+pub fn time(record: &[u8]) -> Option<u64> {
+    parse(record, 0, &mut Vec::new()).ok().map(|(circumstances, _)| circumstances.now)
+}
+
+/// Reads the requests of records, one after the other.
+#[derive(Debug, Default)]
+pub struct Requests {
+    spans: Vec<Span>,
+    /// Scratch space for the requests that are checked in advance.
+    checked: Vec<Span>,
+}
+
+impl Requests {
+    /// Hands each request of a record to `take`, in order, after all of them were found to be whole.
+    ///
+    /// # Errors
+    /// The record is no such thing; then nothing was handed over.
+    pub fn read(&mut self, record: &[u8], mut take: impl FnMut(Request<'_>)) -> Result<(), Malformed> {
+        self.read_with_notes(record, &mut take, |_| {})
+    }
+
+    /// As `read`, and passes each note to `note`.
+    ///
+    /// # Errors
+    /// As `read`.
+    pub fn read_with_notes(
+        &mut self,
+        record: &[u8],
+        mut take: impl FnMut(Request<'_>),
+        mut note: impl FnMut(&[u8]),
+    ) -> Result<(), Malformed> {
+        // Most records have one request, which is read once.
+        let (mut circumstances, mut next) = parse(record, 0, &mut self.spans)?;
+        let (mut at, mut check) = (0, next);
+        while check < record.len() {
+            check = parse(record, check, &mut self.checked)?.1;
+        }
+        loop {
+            let args = Args::new(&record[at..next], &self.spans);
+            match &args[0] {
+                [NOTE, content @ ..] if circumstances.store == 0 => note(content),
+                _ => take(Request { circumstances, args }),
+            }
+            if next == record.len() {
+                return Ok(());
+            }
+            at = next;
+            (circumstances, next) = parse(record, at, &mut self.spans)?;
+        }
+    }
+}
+
+/// Reads the request that begins at a place: where its arguments lie, counted from there, is in `spans` then. Where the
+/// next one begins.
+fn parse(record: &[u8], begin: usize, spans: &mut Vec<Span>) -> Result<(Circumstances, usize), Malformed> {
+    let mut cursor = Cursor { record, at: begin };
+    let store = cursor.number()?;
+    let flags = cursor.take(1)?[0];
+    if flags >> VERSION_SHIFT >= VERSION {
+        return Err(Malformed::Version((flags >> VERSION_SHIFT) + 1));
+    }
+    if flags & !(SEEDED | TIMED) != 0 {
+        return Err(Malformed::Bytes { at: cursor.at });
+    }
+    let now = cursor.number()?;
+    let seed = if flags & SEEDED == 0 {
+        0
+    } else {
+        let bytes = cursor.take(8)?;
+        bytes.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
+    };
+    let default_ttl = if flags & TIMED == 0 { 0 } else { cursor.number()? };
+    let count = cursor.number()?;
+    if count == 0 || count > ARGUMENTS_MAX {
+        return Err(Malformed::Bytes { at: cursor.at });
+    }
+    spans.clear();
+    for _ in 0..count {
+        let length = cursor.number()?;
+        let length = usize::try_from(length).map_err(|_| Malformed::Bytes { at: cursor.at })?;
+        let start = cursor.at - begin;
+        cursor.take(length)?;
+        if cursor.at - begin > u32::MAX as usize {
+            return Err(Malformed::Bytes { at: cursor.at });
+        }
+        spans.push(Span::new(start, length));
+    }
+    Ok((Circumstances { store, now, seed, default_ttl }, cursor.at))
+}
+
+struct Cursor<'a> {
+    record: &'a [u8],
+    at: usize,
+}
+
+impl<'a> Cursor<'a> {
+    fn take(&mut self, count: usize) -> Result<&'a [u8], Malformed> {
+        let end = self.at.checked_add(count).ok_or(Malformed::Bytes { at: self.at })?;
+        let taken = self.record.get(self.at..end).ok_or(Malformed::Bytes { at: self.at })?;
+        self.at = end;
+        Ok(taken)
+    }
+
+    fn number(&mut self) -> Result<u64, Malformed> {
+        let mut number = 0;
+        for shift in (0..64).step_by(7) {
+            let byte = self.take(1)?[0];
+            number |= u64::from(byte & 0x7f) << shift;
+            if byte & 0x80 == 0 {
+                return Ok(number);
+            }
+        }
+        Err(Malformed::Bytes { at: self.at })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    type Owned = (Circumstances, Vec<Vec<u8>>);
+
+    fn encode(requests: &[Owned]) -> Vec<u8> {
+        let mut record = Vec::new();
+        for (circumstances, args) in requests {
+            push(&mut record, *circumstances, args.iter().map(Vec::as_slice));
+        }
+        record
+    }
+
+    fn decode(record: &[u8]) -> Result<Vec<Owned>, Malformed> {
+        let mut found = Vec::new();
+        Requests::default().read(record, |request| {
+            found.push((request.circumstances, request.args.iter().map(<[u8]>::to_vec).collect()));
+        })?;
+        Ok(found)
+    }
+
+    fn request() -> impl Strategy<Value = Owned> {
+        let number = prop_oneof![Just(0), any::<u64>(), 0..300_u64];
+        let args = prop::collection::vec(prop::collection::vec(any::<u8>(), 0..200), 1..5);
+        ((number.clone(), any::<u64>(), number.clone(), number), args).prop_map(
+            |((store, now, seed, default_ttl), args)| (Circumstances { store, now, seed, default_ttl }, args),
+        )
+    }
+
+    #[test]
+    fn notes_are_kept_apart_from_requests() {
+        let request = (Circumstances { store: 0, now: 5, ..Circumstances::default() }, vec![b"DEL".to_vec()]);
+        let mut record = encode(std::slice::from_ref(&request));
+        push_note(&mut record, 0, b"position");
+        let mut notes = Vec::new();
+        Requests::default().read_with_notes(&record, |_| {}, |note| notes.push(note.to_vec())).unwrap();
+        assert_eq!(notes, [b"position"]);
+        assert_eq!((decode(&record), time(&record)), (Ok(vec![request]), Some(5)));
+    }
+
+    #[test]
+    fn a_later_version_is_not_taken_for_corruption() {
+        let mut record = encode(&[(Circumstances::default(), vec![b"DEL".to_vec()])]);
+        record[1] |= 1 << VERSION_SHIFT;
+        assert_eq!(decode(&record), Err(Malformed::Version(2)));
+    }
+
+    proptest! {
+        #[test]
+        fn requests_come_back_in_order(requests in prop::collection::vec(request(), 1..4)) {
+            prop_assert_eq!(decode(&encode(&requests)), Ok(requests));
+        }
+
+        #[test]
+        fn what_is_cut_off_is_not_half_read(requests in prop::collection::vec(request(), 1..4), cut in any::<prop::sample::Index>()) {
+            let whole = encode(&requests);
+            let cut = cut.index(whole.len());
+            if let Ok(found) = decode(&whole[..cut]) {
+                prop_assert!(found.len() < requests.len() && found[..] == requests[..found.len()]);
+            }
+        }
+
+        #[test]
+        fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+            drop(decode(&bytes));
+        }
+    }
+}

@@ -1,0 +1,255 @@
+//! Reads what Redis and Valkey leave on disk, to take it over: an RDB file, an append-only file, with or without an RDB file
+//! at its beginning, or the folder in which they keep one in parts since Redis 7.0.
+
+pub mod commands;
+mod manifest;
+
+use std::collections::VecDeque;
+use std::io;
+use std::io::Read;
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::disk::Disk;
+use crate::disk::DiskFile;
+pub use crate::redis_files::commands::Command;
+use hypercache_data::rdb::file;
+use hypercache_data::rdb::file::FileReader;
+use hypercache_data::rdb::file::Item;
+use hypercache_data::rdb::file::window::Window;
+use hypercache_data::value::limits::Limits;
+
+use crate::redis_files::commands::Commands;
+use crate::redis_files::commands::Fault;
+use crate::redis_files::commands::Step;
+use crate::redis_files::manifest::Manifest;
+
+/// What is found, in the order in which it has to be taken over.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Record {
+    /// A part of an RDB file.
+    Rdb(Item),
+    /// A command that changed something.
+    Command(Command),
+    /// Commands that were run as one, without their `MULTI` and `EXEC`.
+    Transaction(Vec<Command>),
+    /// The end is missing, as a crash leaves it. Redis goes on without it where `aof-load-truncated` is set, which is its
+    /// default.
+    Torn(Torn),
+}
+
+/// An append-only file that ends in the middle of a command or of a transaction.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{path}: the last command or transaction is truncated ({bytes} bytes starting at byte {offset})")]
+pub struct Torn {
+    /// The file.
+    pub path: PathBuf,
+    /// Up to where it is whole.
+    pub offset: u64,
+    /// Bytes behind that.
+    pub bytes: u64,
+}
+
+/// Why files cannot be read, or not read on.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    /// The system refuses.
+    #[error("{path}: {error}")]
+    Disk {
+        /// The file or folder.
+        path: PathBuf,
+        /// What it says.
+        error: io::Error,
+    },
+    /// A folder has no manifest, or several.
+    #[error("{path}: the directory contains {found} manifests; specify the file to import")]
+    Folder {
+        /// The folder.
+        path: PathBuf,
+        /// How many there are.
+        found: usize,
+    },
+    /// A manifest does not tell which files there are.
+    #[error("{path}: line {line}: {reason}")]
+    Manifest {
+        /// The manifest.
+        path: PathBuf,
+        /// The line, from 1 on.
+        line: usize,
+        /// What is wrong.
+        reason: &'static str,
+    },
+    /// An RDB file cannot be read.
+    #[error("{path}: byte {offset}: {error}")]
+    Rdb {
+        /// The file.
+        path: PathBuf,
+        /// Up to where it was read.
+        offset: u64,
+        /// What is wrong.
+        error: file::ReadError,
+    },
+    /// An append-only file has what is no command.
+    #[error("{path}: byte {offset}: {reason}")]
+    Commands {
+        /// The file.
+        path: PathBuf,
+        /// Up to where it is whole.
+        offset: u64,
+        /// What is wrong.
+        reason: &'static str,
+    },
+    /// A file that others follow has lost its end.
+    #[error("{0}, and it is not the last file")]
+    TornBetween(Torn),
+}
+
+/// The records of all files. After an error there are no more.
+#[derive(Debug)]
+pub struct RedisFiles {
+    /// The files that are still to be read.
+    files: VecDeque<(PathBuf, Arc<dyn DiskFile>)>,
+    path: PathBuf,
+    stage: Stage,
+    limits: Limits,
+}
+
+/// What is read of the present file.
+#[derive(Debug)]
+enum Stage {
+    Between,
+    Rdb(Box<FileReader<Source>>),
+    Commands(Commands<Source>),
+}
+
+impl RedisFiles {
+    /// Opens a file, or all files of a manifest or of a folder that has one, so that none is missing later.
+    ///
+    /// # Errors
+    /// Something is not there, or the manifest is wrong.
+    pub fn open(disk: &dyn Disk, path: &Path, limits: &Limits) -> Result<Self, ReadError> {
+        let fail = |path: &Path, error| ReadError::Disk { path: path.to_owned(), error };
+        let is_manifest = |path: &Path| path.extension().is_some_and(|extension| extension == "manifest");
+        let path = match disk.list(path) {
+            Ok(mut found) => {
+                found.retain(|path| is_manifest(path));
+                match <[PathBuf; 1]>::try_from(found) {
+                    Ok([manifest]) => manifest,
+                    Err(found) => {
+                        return Err(ReadError::Folder { path: path.to_owned(), found: found.len() });
+                    }
+                }
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotADirectory => path.to_owned(),
+            Err(error) => return Err(fail(path, error)),
+        };
+        let paths = if is_manifest(&path) {
+            let text = disk.read(&path, manifest::BYTES_MAX).map_err(|error| fail(&path, error))?;
+            let manifest = Manifest::read(&text).map_err(|(line, reason)| ReadError::Manifest {
+                path: path.clone(),
+                line,
+                reason,
+            })?;
+            manifest.files().map(|name| path.with_file_name(name)).collect()
+        } else {
+            vec![path]
+        };
+        let open = |path: PathBuf| match disk.open_to_read(&path) {
+            Ok(file) => Ok((path, file)),
+            Err(error) => Err(fail(&path, error)),
+        };
+        let files = paths.into_iter().map(open).collect::<Result<_, _>>()?;
+        Ok(Self { files, path: PathBuf::new(), stage: Stage::Between, limits: *limits })
+    }
+
+    /// The next record; none at the end.
+    fn record(&mut self) -> Result<Option<Record>, ReadError> {
+        loop {
+            self.stage = match std::mem::replace(&mut self.stage, Stage::Between) {
+                Stage::Between => {
+                    let Some((path, file)) = self.files.pop_front() else { return Ok(None) };
+                    self.path = path;
+                    self.begin(Window::new(Source { file, offset: 0 }))?
+                }
+                Stage::Rdb(mut reader) => match reader.next() {
+                    Some(Ok(item)) => {
+                        self.stage = Stage::Rdb(reader);
+                        return Ok(Some(Record::Rdb(item)));
+                    }
+                    Some(Err(error)) => {
+                        let (path, offset) = (self.path.clone(), reader.offset());
+                        return Err(ReadError::Rdb { path, offset, error });
+                    }
+                    None => Stage::Commands(Commands::new(reader.into_window())),
+                },
+                Stage::Commands(mut commands) => match commands.next_step() {
+                    Ok(Some(step)) => {
+                        self.stage = Stage::Commands(commands);
+                        return Ok(Some(match step {
+                            Step::Command(command) => Record::Command(command),
+                            Step::Transaction(commands) => Record::Transaction(commands),
+                        }));
+                    }
+                    Ok(None) => Stage::Between,
+                    Err(fault) => return self.ended_by(fault, &commands).map(Some),
+                },
+            }
+        }
+    }
+
+    fn begin(&self, mut window: Window<Source>) -> Result<Stage, ReadError> {
+        let ahead = window
+            .ahead(file::HEADER_BYTES)
+            .map_err(|error| ReadError::Disk { path: self.path.clone(), error })?;
+        if !file::is_rdb(ahead) {
+            return Ok(Stage::Commands(Commands::new(window)));
+        }
+        match FileReader::open(window, &self.limits) {
+            Ok(reader) => Ok(Stage::Rdb(Box::new(reader))),
+            Err(error) => Err(ReadError::Rdb { path: self.path.clone(), offset: 0, error }),
+        }
+    }
+
+    fn ended_by(&self, fault: Fault, commands: &Commands<Source>) -> Result<Record, ReadError> {
+        let (path, offset) = (self.path.clone(), commands.whole());
+        match fault {
+            Fault::CutOff { end } => {
+                let torn = Torn { path, offset, bytes: end - offset };
+                if self.files.is_empty() { Ok(Record::Torn(torn)) } else { Err(ReadError::TornBetween(torn)) }
+            }
+            Fault::Damaged(reason) => Err(ReadError::Commands { path, offset, reason }),
+            Fault::Source(error) => Err(ReadError::Disk { path, error }),
+        }
+    }
+}
+
+impl Iterator for RedisFiles {
+    type Item = Result<Record, ReadError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let record = self.record().transpose();
+        if matches!(record, Some(Err(_))) {
+            self.files.clear();
+        }
+        record
+    }
+}
+
+/// A file from a place on.
+#[derive(Debug)]
+struct Source {
+    file: Arc<dyn DiskFile>,
+    offset: u64,
+}
+
+impl Read for Source {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        let read = self.file.read_at(self.offset, bytes)?;
+        self.offset += read as u64;
+        Ok(read)
+    }
+}
+
+#[cfg(test)]
+mod tests;

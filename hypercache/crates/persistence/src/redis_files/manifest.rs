@@ -1,0 +1,120 @@
+//! The manifest of an append-only file in parts: on each line what a file is, as pairs of a name and a value.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+
+use hypercache_data::value::number::decimal;
+use hypercache_protocol::resp::request;
+use hypercache_protocol::resp::request::Parser;
+
+/// Longest manifest that is read, in bytes.
+pub const BYTES_MAX: u64 = 1 << 20;
+
+const LINE: request::Limits = request::Limits {
+    bulk_bytes: BYTES_MAX as usize,
+    arguments: 64,
+    inline_bytes: BYTES_MAX as usize,
+    authenticated: true,
+};
+
+/// Which files there are.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Manifest {
+    /// What all else is based on.
+    base: Option<Vec<u8>>,
+    /// What came later, each with its number, in this order.
+    later: Vec<(i64, Vec<u8>)>,
+}
+
+impl Manifest {
+    /// Reads a manifest; an error with the line, from 1 on.
+    pub fn read(text: &[u8]) -> Result<Self, (usize, &'static str)> {
+        let mut manifest = Self::default();
+        for (number, line) in (1..).zip(text.split_inclusive(|byte| *byte == b'\n')) {
+            if line[0] != b'#' {
+                manifest.add(line).map_err(|reason| (number, reason))?;
+            }
+        }
+        if manifest.files().next().is_none() {
+            return Err((1, "the manifest lists no files"));
+        }
+        Ok(manifest)
+    }
+
+    fn add(&mut self, line: &[u8]) -> Result<(), &'static str> {
+        let mut parser = Parser::default();
+        // Words are quoted as in an inline command, which begins with a letter.
+        let whole = line[0].is_ascii_lowercase() && matches!(parser.advance(line, &LINE), Ok(true));
+        if !whole {
+            return Err("malformed manifest line");
+        }
+        let words = parser.args(line);
+        let of = |name: &[u8]| (0..words.len()).step_by(2).find(|at| words[*at] == *name);
+        let value = |name| of(name).and_then(|at| words.get(at + 1));
+        let name = value(b"file").ok_or("the file name is missing")?;
+        let number = value(b"seq").and_then(decimal).ok_or("the sequence number is missing")?;
+        if name.is_empty() || name.contains(&b'/') || name == b".." || name == b"." {
+            return Err("the file is outside the manifest's directory");
+        }
+        match value(b"type") {
+            Some(b"b") if self.base.is_some() => return Err("more than one base file"),
+            Some(b"b") => self.base = Some(name.to_vec()),
+            Some(b"i") if self.later.last().is_some_and(|(last, _)| *last >= number) => {
+                return Err("the files are out of order");
+            }
+            Some(b"i") => self.later.push((number, name.to_vec())),
+            // What was there before the base file, and is not removed yet.
+            Some(b"h") => {}
+            _ => return Err("unknown file type"),
+        }
+        Ok(())
+    }
+
+    /// The names of the files to be read, in order.
+    pub fn files(&self) -> impl Iterator<Item = &OsStr> {
+        let later = self.later.iter().map(|(_, name)| name);
+        self.base.iter().chain(later).map(|name| OsStr::from_bytes(name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_files_are_told_in_order() {
+        // As Redis 8.0 has it, with a name that needs quotes.
+        let text = b"file \"my file.aof.2.base.rdb\" seq 2 type b\n\
+            file a.aof.1.incr.aof seq 1 type h\n\
+            # a comment\n\
+            file a.aof.2.incr.aof seq 2 type i startoffset 10 endoffset 12\n\
+            file a.aof.3.incr.aof seq 3 type i\n";
+        let manifest = Manifest::read(text).unwrap();
+        let names = ["my file.aof.2.base.rdb", "a.aof.2.incr.aof", "a.aof.3.incr.aof"];
+        assert!(manifest.files().eq(names), "{manifest:?}");
+    }
+
+    #[test]
+    fn what_is_no_manifest_is_refused() {
+        for (text, line) in [
+            ("", 1),
+            ("# nothing\n", 1),
+            ("file a seq 1 type h\n", 1),
+            ("file a seq 1 type b\nfile b seq 2 type b\n", 2),
+            ("file a seq 2 type i\nfile b seq 2 type i\n", 2),
+            ("file a seq 1 type b", 1),
+            ("file ../a seq 1 type b\n", 1),
+            ("file .. seq 1 type b\n", 1),
+            ("file \"\" seq 1 type b\n", 1),
+            ("file a seq x type b\n", 1),
+            ("file a type b\n", 1),
+            ("file a seq 1 type x\n", 1),
+            ("file a seq 1 type\n", 1),
+            ("file \"a seq 1 type b\n", 1),
+            ("\n", 1),
+            ("*1\r\n$4\r\nfile\r\n", 1),
+        ] {
+            assert_eq!(Manifest::read(text.as_bytes()).map_err(|(line, _)| line), Err(line), "{text:?}");
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! An entry as a snapshot's file has it.
+//!
+//! A byte of flags that tell which of the optional parts are there; when it was written (4 bytes, as `Access` has it); when it
+//! was touched, unless then (4); hits (2); how often its key was asked for (1); its deadline (8), or its session's times:
+//! touched, time to live, deadline (24); the length of its key and the key; its value as `rdb::write_value` writes it.
+
+use hypercache_data::keyspace::capture::Captured;
+use hypercache_data::keyspace::entry::Access;
+use hypercache_data::keyspace::entry::Entry;
+use hypercache_data::keyspace::entry::Given;
+use hypercache_data::keyspace::sessions::Lifetime;
+use hypercache_data::rdb::Exact;
+use hypercache_data::rdb::Malformed;
+use hypercache_data::rdb::Reader;
+use hypercache_data::rdb::Writer;
+use hypercache_data::rdb::read_exact;
+use hypercache_data::rdb::write_value;
+use hypercache_data::value::limits::Limits;
+use hypercache_data::value::string::BYTES_MAX;
+use hypercache_data::value::string::StrRef;
+
+const TOUCHED: u8 = 1;
+const HITS: u8 = 2;
+const FREQUENCY: u8 = 4;
+const DEADLINE: u8 = 8;
+const SESSION: u8 = 16;
+
+/// Bytes that an entry takes at the least: flags, a time, the lengths of an empty key and of an empty string, a type.
+pub(super) const BYTES_MIN: usize = 8;
+
+const UNKNOWN: Malformed = Malformed("an entry has unknown flags");
+const LONG_KEY: Malformed = Malformed("a key exceeds the maximum length");
+
+/// Appends an entry.
+pub(super) fn write(captured: Captured<&Entry>, bytes: Vec<u8>) -> Vec<u8> {
+    let Captured { entry, lifetime, frequency } = captured;
+    let Access { touched, written, hits } = entry.access();
+    let deadline = if lifetime.is_none() { entry.deadline() } else { None };
+    let mut flags = 0;
+    for (flag, is_there) in [
+        (TOUCHED, touched != written),
+        (HITS, hits != 0),
+        (FREQUENCY, frequency.is_some()),
+        (DEADLINE, deadline.is_some()),
+        (SESSION, lifetime.is_some()),
+    ] {
+        flags |= if is_there { flag } else { 0 };
+    }
+    let mut writer = Writer::exact(bytes);
+    writer.byte(flags);
+    writer.bytes(&written.to_le_bytes());
+    if flags & TOUCHED != 0 {
+        writer.bytes(&touched.to_le_bytes());
+    }
+    if flags & HITS != 0 {
+        writer.bytes(&hits.to_le_bytes());
+    }
+    frequency.into_iter().for_each(|frequency| writer.byte(frequency));
+    deadline.into_iter().for_each(|deadline| writer.number(deadline));
+    if let Some(Lifetime { touched, ttl, deadline }) = lifetime {
+        [touched, ttl, deadline].into_iter().for_each(|time| writer.number(time));
+    }
+    writer.count(entry.key().len());
+    writer.bytes(entry.key());
+    write_value(entry.value(), &mut writer);
+    writer.into_bytes()
+}
+
+/// Reads an entry.
+pub(super) fn read(reader: &mut Reader<'_>, limits: &Limits) -> Result<Captured<Entry>, Malformed> {
+    let flags = reader.byte()?;
+    if flags >= 2 * SESSION {
+        return Err(UNKNOWN);
+    }
+    let there = |flag: u8| flags & flag != 0;
+    let written = u32::from_le_bytes(reader.array()?);
+    let touched = if there(TOUCHED) { u32::from_le_bytes(reader.array()?) } else { written };
+    let hits = if there(HITS) { u16::from_le_bytes(reader.array()?) } else { 0 };
+    let frequency = there(FREQUENCY).then(|| reader.byte()).transpose()?;
+    let deadline = there(DEADLINE).then(|| reader.number()).transpose()?;
+    let lifetime = if there(SESSION) {
+        Some(Lifetime { touched: reader.number()?, ttl: reader.number()?, deadline: reader.number()? })
+    } else {
+        None
+    };
+    let length = usize::try_from(reader.length()?).ok().filter(|length| *length <= BYTES_MAX);
+    let key = reader.bytes(length.ok_or(LONG_KEY)?)?;
+    let access = Access { touched, written, hits };
+    let entry = match read_exact(reader, limits)? {
+        Exact::Str(string) => Entry::again(key, StrRef::new(&string).into(), deadline, access),
+        Exact::Value(value) => Entry::again(key, Given::Value(value), deadline, access),
+    };
+    Ok(Captured { entry, lifetime, frequency })
+}

@@ -1,0 +1,307 @@
+//! What a snapshot's file consists of: a head, blocks of entries, an end.
+//!
+//! Numbers are little-endian, zeros fill what is left of a word, and checksums are XXH3-64. Those of blocks and of the end
+//! begin with the file's id as seed: bytes that a client has chosen cannot pass for a block.
+//!
+//! Head (64 bytes): magic (6), version (2), id of the file (8), of the store (8), number of the last record of the log that
+//! is in it (8), time in milliseconds (8), seed of the node's hashes (8), number of shards (4), whether keys lived by session
+//! (1), zeros (3), checksum (8).
+//!
+//! Block (56 bytes and the entries): magic (4), compression (1), zeros (3), number of entries (4), shard of the first (4),
+//! number of the block from 0 on (8), length of the entries (8), length as stored (8), checksum of what is stored (8), of the
+//! block's header so far (8).
+//!
+//! End (112 bytes): magic (4), zeros (4), number of blocks (8), of entries (8), length of all entries (8), checksum of the
+//! file so far without a seed (8), the head once more (64), checksum of the end so far (8).
+
+use std::borrow::Cow;
+
+use hypercache_config::Compression;
+use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::block;
+use crate::log::Sequence;
+
+/// The version of the format that is written. Those before it can be read too.
+pub const VERSION: u16 = 1;
+
+/// Bytes of the head.
+pub(super) const HEAD: usize = 64;
+
+/// Bytes of a block before its entries.
+pub(super) const BLOCK: usize = 56;
+
+/// Bytes of the end.
+pub(super) const END: usize = 112;
+
+/// What a block begins with.
+pub(super) const BLOCK_MAGIC: [u8; 4] = *b"\xf5HCB";
+
+/// Entries of more bytes than this together are stored as they are, so that nobody sets aside more memory than this because
+/// a block says so.
+pub(super) const COMPRESSED_MAX: usize = 256 << 20;
+
+const MAGIC: [u8; 6] = *b"HCSNP\n";
+const END_MAGIC: [u8; 4] = *b"\xf5HCE";
+
+/// Where the end has the head once more.
+const HEAD_AGAIN: usize = 40;
+
+/// Whose keys a snapshot has, and as of when.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Head {
+    /// Drawn by chance for each file. It also tells the captures of this snapshot from others.
+    pub id: u64,
+    /// The store.
+    pub store: u64,
+    /// The last record of the log whose effects are in it.
+    pub sequence: Sequence,
+    /// When it was taken, in milliseconds since the Unix epoch.
+    pub time: u64,
+    /// The secret start of the node's hashes.
+    pub seed: u64,
+    /// How many shards the store had.
+    pub shards: u32,
+    /// Whether keys lived and went by session.
+    pub by_session: bool,
+}
+
+/// Why there is no head where one should be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum HeadFault {
+    /// It is of a version that this program does not know.
+    Version(u16),
+    /// It is something else.
+    Damaged,
+}
+
+fn put(bytes: &mut [u8], at: usize, part: &[u8]) {
+    bytes[at..at + part.len()].copy_from_slice(part);
+}
+
+/// The number at a place that is known to be within the bytes.
+fn number(bytes: &[u8], at: usize) -> u64 {
+    u64::from_le_bytes(*bytes[at..].first_chunk().expect("the caller has so many bytes"))
+}
+
+fn short(bytes: &[u8], at: usize) -> u32 {
+    u32::from_le_bytes(*bytes[at..].first_chunk().expect("the caller has so many bytes"))
+}
+
+impl Head {
+    pub(super) fn encode(&self) -> [u8; HEAD] {
+        let mut bytes = [0; HEAD];
+        put(&mut bytes, 0, &MAGIC);
+        put(&mut bytes, 6, &VERSION.to_le_bytes());
+        for (at, number) in (8..).step_by(8).zip([self.id, self.store, self.sequence, self.time, self.seed]) {
+            put(&mut bytes, at, &number.to_le_bytes());
+        }
+        put(&mut bytes, 48, &self.shards.to_le_bytes());
+        put(&mut bytes, 52, &[u8::from(self.by_session)]);
+        let checksum = xxh3_64(&bytes[..56]);
+        put(&mut bytes, 56, &checksum.to_le_bytes());
+        bytes
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, HeadFault> {
+        let bytes: &[u8; HEAD] = bytes.first_chunk().ok_or(HeadFault::Damaged)?;
+        if bytes[..6] != MAGIC {
+            return Err(HeadFault::Damaged);
+        }
+        let version = u16::from_le_bytes([bytes[6], bytes[7]]);
+        if version != VERSION {
+            return Err(HeadFault::Version(version));
+        }
+        if number(bytes, 56) != xxh3_64(&bytes[..56]) {
+            return Err(HeadFault::Damaged);
+        }
+        Ok(Self {
+            id: number(bytes, 8),
+            store: number(bytes, 16),
+            sequence: number(bytes, 24),
+            time: number(bytes, 32),
+            seed: number(bytes, 40),
+            shards: short(bytes, 48),
+            by_session: bytes[52] != 0,
+        })
+    }
+}
+
+/// What a block says of itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Block {
+    pub(super) compression: Compression,
+    pub(super) entries: u32,
+    /// The shard that the first entry was in: a hint for whoever shares the work.
+    pub(super) shard: u32,
+    /// Blocks before it.
+    pub(super) number: u64,
+    /// Length of the entries.
+    pub(super) raw: u64,
+    /// Length of the entries as they are stored.
+    pub(super) stored: u64,
+    checksum: u64,
+}
+
+impl Block {
+    /// The header of a block of these entries, and the entries as they are to be stored.
+    pub(super) fn pack(
+        raw: &[u8],
+        (entries, shard, number): (u32, u32, u64),
+        compression: Compression,
+        id: u64,
+    ) -> ([u8; BLOCK], Cow<'_, [u8]>) {
+        let mut stored = (Compression::None, Cow::Borrowed(raw));
+        if compression != Compression::None && raw.len() <= COMPRESSED_MAX {
+            let packed = block::compress(compression, raw);
+            if packed.len() < raw.len() {
+                stored = (compression, Cow::Owned(packed));
+            }
+        }
+        let (compression, stored) = stored;
+        let mut bytes = [0; BLOCK];
+        put(&mut bytes, 0, &BLOCK_MAGIC);
+        put(&mut bytes, 4, &[block::code(compression)]);
+        put(&mut bytes, 8, &entries.to_le_bytes());
+        put(&mut bytes, 12, &shard.to_le_bytes());
+        let checksum = xxh3_64_with_seed(&stored, id);
+        let numbers = [number, raw.len() as u64, stored.len() as u64, checksum];
+        for (at, number) in (16..).step_by(8).zip(numbers) {
+            put(&mut bytes, at, &number.to_le_bytes());
+        }
+        let checksum = xxh3_64_with_seed(&bytes[..48], id);
+        put(&mut bytes, 48, &checksum.to_le_bytes());
+        (bytes, stored)
+    }
+
+    /// Reads the header of a block; none where there is no whole one.
+    pub(super) fn decode(bytes: &[u8], id: u64) -> Option<Self> {
+        let bytes: &[u8; BLOCK] = bytes.first_chunk()?;
+        if bytes[..4] != BLOCK_MAGIC || number(bytes, 48) != xxh3_64_with_seed(&bytes[..48], id) {
+            return None;
+        }
+        Some(Self {
+            compression: block::from_code(bytes[4])?,
+            entries: short(bytes, 8),
+            shard: short(bytes, 12),
+            number: number(bytes, 16),
+            raw: number(bytes, 24),
+            stored: number(bytes, 32),
+            checksum: number(bytes, 40),
+        })
+    }
+
+    /// Whether these are the bytes that were stored.
+    pub(super) fn is_of(&self, stored: &[u8], id: u64) -> bool {
+        self.stored == stored.len() as u64 && self.checksum == xxh3_64_with_seed(stored, id)
+    }
+
+    /// The entries.
+    ///
+    /// # Errors
+    /// What is wrong with them.
+    pub(super) fn unpack(&self, stored: Vec<u8>) -> Result<Vec<u8>, String> {
+        let raw = if self.compression == Compression::None {
+            stored
+        } else {
+            let limit = usize::try_from(self.raw).map_or(COMPRESSED_MAX, |raw| raw.min(COMPRESSED_MAX));
+            block::decompress(self.compression, &stored, limit).map_err(|error| error.to_string())?
+        };
+        if raw.len() as u64 == self.raw {
+            Ok(raw)
+        } else {
+            Err("a block's length does not match its header".to_owned())
+        }
+    }
+}
+
+/// What a file ends with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct End {
+    pub(super) head: Head,
+    pub(super) sums: Sums,
+}
+
+/// What a snapshot has in all.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Sums {
+    /// Blocks of entries.
+    pub blocks: u64,
+    /// Entries.
+    pub keys: u64,
+    /// Bytes of the entries before they were compressed.
+    pub raw_bytes: u64,
+    /// XXH3-64 of the file without its last 112 bytes.
+    pub checksum: u64,
+}
+
+impl End {
+    pub(super) fn encode(&self) -> [u8; END] {
+        let mut bytes = [0; END];
+        put(&mut bytes, 0, &END_MAGIC);
+        let Sums { blocks, keys, raw_bytes, checksum } = self.sums;
+        for (at, number) in (8..).step_by(8).zip([blocks, keys, raw_bytes, checksum]) {
+            put(&mut bytes, at, &number.to_le_bytes());
+        }
+        put(&mut bytes, HEAD_AGAIN, &self.head.encode());
+        let checksum = xxh3_64_with_seed(&bytes[..104], self.head.id);
+        put(&mut bytes, 104, &checksum.to_le_bytes());
+        bytes
+    }
+
+    /// Reads the end; none where it is not whole.
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        let bytes: &[u8; END] = bytes.first_chunk()?;
+        let head = Head::decode(&bytes[HEAD_AGAIN..]).ok()?;
+        if bytes[..4] != END_MAGIC || number(bytes, 104) != xxh3_64_with_seed(&bytes[..104], head.id) {
+            return None;
+        }
+        let sums = Sums {
+            blocks: number(bytes, 8),
+            keys: number(bytes, 16),
+            raw_bytes: number(bytes, 24),
+            checksum: number(bytes, 32),
+        };
+        Some(Self { head, sums })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HEADER: Head = Head { id: 3, store: 4, sequence: 5, time: 6, seed: 7, shards: 8, by_session: true };
+
+    #[test]
+    fn what_is_written_is_read_back_and_nothing_else() {
+        let sums = Sums { blocks: 1, keys: 2, raw_bytes: 3, checksum: 4 };
+        let end = End { head: HEADER, sums };
+        let (block, _) = Block::pack(b"entries", (1, 2, 3), Compression::None, HEADER.id);
+        assert_eq!(Head::decode(&HEADER.encode()), Ok(HEADER));
+        assert_eq!(End::decode(&end.encode()), Some(end));
+        assert!(Block::decode(&block, HEADER.id).is_some_and(|block| block.is_of(b"entries", HEADER.id)));
+        assert_eq!(Block::decode(&block, HEADER.id + 1), None, "a block of another file");
+        let flipped = |bytes: &[u8], at: usize| {
+            let mut bytes = bytes.to_vec();
+            bytes[at] ^= 1;
+            bytes
+        };
+        assert!((0..HEAD).all(|at| Head::decode(&flipped(&HEADER.encode(), at)).is_err()));
+        assert!((0..END).all(|at| End::decode(&flipped(&end.encode(), at)).is_none()));
+        assert!((0..BLOCK).all(|at| Block::decode(&flipped(&block, at), HEADER.id).is_none()));
+        assert_eq!(Head::decode(&flipped(&HEADER.encode(), 6)), Err(HeadFault::Version(0)));
+    }
+
+    #[test]
+    fn entries_are_unpacked_to_the_length_that_was_told() {
+        let raw = [b'a'; 1000];
+        for compression in [Compression::None, Compression::Lz4, Compression::Zstd] {
+            let (header, stored) = Block::pack(&raw, (1, 0, 0), compression, 9);
+            let block = Block::decode(&header, 9).unwrap();
+            assert_eq!(block.unpack(stored.to_vec()).unwrap(), raw);
+            assert!(Block { raw: 999, ..block }.unpack(stored.to_vec()).is_err());
+            assert!(Block { raw: 1001, ..block }.unpack(stored.to_vec()).is_err());
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! Loads a snapshot into a keyspace, on several threads.
+
+use std::panic;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread;
+use std::time::Duration;
+use std::time::Instant;
+
+use crossbeam_channel::Receiver;
+use crossbeam_channel::Sender;
+use hypercache_data::keyspace::Keyspace;
+use hypercache_data::keyspace::capture::Captured;
+use hypercache_data::keyspace::entry::Entry;
+use hypercache_data::value::limits::Limits;
+
+use crate::snapshot::format::Block;
+use crate::snapshot::progress::Progress;
+use crate::snapshot::read::Damage;
+use crate::snapshot::read::ReadError;
+use crate::snapshot::read::Snapshot;
+use crate::snapshot::read::blocks::Piece;
+use crate::snapshot::read::unpack;
+
+/// Blocks that wait for each thread.
+const WAITING: usize = 8;
+/// A file of fewer bytes is done with before threads have started.
+const ALONE_BYTES_MAX: u64 = 64 << 10;
+
+/// A snapshot that was loaded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Loaded {
+    /// Keys that were put in.
+    pub keys: u64,
+    /// What was wrong with the file, in its order: the keys there are missing. Nothing unless it was opened for repair.
+    pub damage: Vec<Damage>,
+    /// How long it took.
+    pub took: Duration,
+}
+
+/// A block on its way to a thread.
+struct Work {
+    block: Block,
+    offset: u64,
+    stored: Vec<u8>,
+}
+
+struct Loader<'a> {
+    snapshot: &'a Snapshot,
+    keyspace: &'a Keyspace,
+    limits: Limits,
+    progress: &'a Progress,
+    /// Nothing more is to be done: there is an error, or it was cancelled.
+    is_over: AtomicBool,
+}
+
+/// Puts all keys of a snapshot into a keyspace that is empty, with as many threads as are asked for and one that reads. Keys
+/// whose time is over are put in like others.
+///
+/// # Errors
+/// It cannot be read, was cancelled, or is damaged and was not opened for repair. Some of the keys may then be there.
+pub fn load(
+    snapshot: &Snapshot,
+    keyspace: &Keyspace,
+    threads: usize,
+    limits: Limits,
+    progress: &Progress,
+) -> Result<Loaded, ReadError> {
+    let began = Instant::now();
+    let loader = Loader { snapshot, keyspace, limits, progress, is_over: AtomicBool::new(false) };
+    let (read, keys, mut damage) =
+        if snapshot.bytes() < ALONE_BYTES_MAX { loader.load_alone() } else { loader.load_on(threads.max(1)) };
+    read?;
+    damage.sort_by_key(|damage| damage.offset);
+    match damage.first() {
+        Some(first) if !snapshot.repairs() => Err(snapshot.damaged(first.clone())),
+        _ => Ok(Loaded { keys, damage, took: began.elapsed() }),
+    }
+}
+
+/// How reading ended, how many keys were put in, and what was wrong.
+type Outcome = (Result<(), ReadError>, u64, Vec<Damage>);
+
+impl Loader<'_> {
+    /// Reads the file, and then puts its keys in.
+    fn load_alone(&self) -> Outcome {
+        let (sender, work) = crossbeam_channel::unbounded();
+        let mut damage = Vec::new();
+        let read = self.read(&[sender], &mut damage);
+        let (keys, found) = self.work(work);
+        damage.extend(found);
+        (read, keys, damage)
+    }
+
+    /// Puts keys in with so many threads while it reads.
+    fn load_on(&self, threads: usize) -> Outcome {
+        thread::scope(|scope| {
+            let work = |_| {
+                let (sender, work) = crossbeam_channel::bounded(WAITING);
+                (sender, scope.spawn(|| self.work(work)))
+            };
+            let (senders, threads): (Vec<_>, Vec<_>) = (0..threads).map(work).unzip();
+            let mut damage = Vec::new();
+            let read = self.read(&senders, &mut damage);
+            drop(senders);
+            let mut keys = 0;
+            for thread in threads {
+                let (put, found) = thread.join().unwrap_or_else(|cause| panic::resume_unwind(cause));
+                keys += put;
+                damage.extend(found);
+            }
+            (read, keys, damage)
+        })
+    }
+
+    /// Reads the file and gives each block to the thread that has its shard, so that they seldom want the same lock.
+    fn read(&self, threads: &[Sender<Work>], damage: &mut Vec<Damage>) -> Result<(), ReadError> {
+        let mut blocks = self.snapshot.blocks();
+        while !self.is_over.load(Relaxed) {
+            if self.progress.is_cancelled() {
+                self.is_over.store(true, Relaxed);
+                return Err(ReadError::Cancelled);
+            }
+            match blocks.next_piece().map_err(|error| self.snapshot.refused(error))? {
+                Some(Piece::Block { block, offset, stored }) => {
+                    self.progress.set_bytes(offset + block.stored);
+                    let thread = &threads[block.shard as usize % threads.len()];
+                    if thread.send(Work { block, offset, stored }).is_err() {
+                        // It has panicked, which is told when it is joined.
+                        return Ok(());
+                    }
+                }
+                Some(Piece::Damage(found)) => self.note(damage, found),
+                None => return Ok(()),
+            }
+        }
+        Ok(())
+    }
+
+    fn note(&self, damage: &mut Vec<Damage>, found: Damage) {
+        damage.push(found);
+        if !self.snapshot.repairs() {
+            self.is_over.store(true, Relaxed);
+        }
+    }
+
+    /// Puts the entries of blocks in. How many, and what was wrong.
+    fn work(&self, work: Receiver<Work>) -> (u64, Vec<Damage>) {
+        let (mut keys, mut damage) = (0, Vec::new());
+        for Work { block, offset, stored } in work {
+            if self.is_over.load(Relaxed) {
+                continue;
+            }
+            match unpack(&block, stored, &self.limits) {
+                Ok(entries) => {
+                    let (all, put) = (entries.len(), self.put(entries));
+                    keys += put as u64;
+                    self.progress.add_keys(put as u64);
+                    if put < all {
+                        let reason = format!("{} duplicate keys", all - put);
+                        self.note(&mut damage, Damage { offset, reason });
+                    }
+                }
+                Err(reason) => self.note(&mut damage, Damage { offset, reason }),
+            }
+        }
+        (keys, damage)
+    }
+
+    /// Puts entries in, those of one shard together; how many were not there.
+    fn put(&self, entries: Vec<Captured<Entry>>) -> usize {
+        let (hasher, time) = (self.keyspace.hasher(), self.snapshot.head().time);
+        let hashed = entries.into_iter().map(|captured| (hasher.hash(captured.entry.key()), captured));
+        let mut hashed: Vec<_> = hashed.collect();
+        let shard = |(hash, _): &(u64, Captured<Entry>)| self.keyspace.shard_of(*hash);
+        if !hashed.is_sorted_by_key(shard) {
+            hashed.sort_by_key(shard);
+        }
+        let mut put = 0;
+        let mut rest = hashed.into_iter().peekable();
+        while let Some(number) = rest.peek().map(shard) {
+            let mut locked = self.keyspace.lock(number);
+            while let Some((hash, captured)) = rest.next_if(|next| shard(next) == number) {
+                put += usize::from(locked.put_back(hash, captured, time));
+            }
+        }
+        put
+    }
+}

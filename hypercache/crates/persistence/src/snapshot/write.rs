@@ -1,0 +1,202 @@
+//! Writes the file of a snapshot.
+
+use std::io;
+use std::mem;
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use hypercache_config::Compression;
+use xxhash_rust::xxh3::Xxh3;
+
+use crate::disk::Disk;
+use crate::disk::DiskFile;
+use crate::disk::append_all;
+use crate::snapshot::format::Block;
+use crate::snapshot::format::End;
+use crate::snapshot::format::Head;
+use crate::snapshot::format::Sums;
+
+/// How the names of snapshots end.
+pub const EXTENSION: &str = "hcs";
+
+/// What follows the name of a snapshot until it is whole.
+const UNFINISHED: &str = "unfinished";
+
+/// Bytes from which on entries make a block.
+pub(super) const BLOCK_BYTES: usize = 64 << 10;
+
+/// Bytes after which the file is synced while it is written: the log shares the disk, and its syncs would wait for all that
+/// has gathered.
+const SYNC_BYTES: u64 = 32 << 20;
+
+/// The same while others are at work: more at once keeps processors and the disk from them for milliseconds.
+const SYNC_BYTES_BESIDE_OTHERS: u64 = 256 << 10;
+
+/// Entries one after the other.
+#[derive(Debug, Default)]
+pub(super) struct Chunk {
+    /// The shard of the first.
+    pub(super) shard: u32,
+    pub(super) entries: u32,
+    pub(super) bytes: Vec<u8>,
+}
+
+/// A file that is being written. It is removed when this is dropped before `finish` has given it its name.
+pub(super) struct Writer {
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
+    unfinished: PathBuf,
+    file: Arc<dyn DiskFile>,
+    head: Head,
+    compression: Compression,
+    /// Entries that are too few for a block.
+    rest: Chunk,
+    sums: Sums,
+    checksum: Xxh3,
+    bytes: u64,
+    synced: u64,
+    /// Bytes after which the next sync is due.
+    sync_bytes: u64,
+    /// What syncs have taken since somebody asked.
+    sync_time: Duration,
+    is_named: bool,
+}
+
+impl Writer {
+    pub(super) fn create(
+        disk: Arc<dyn Disk>,
+        path: PathBuf,
+        head: Head,
+        compression: Compression,
+    ) -> io::Result<Self> {
+        let mut unfinished = path.clone().into_os_string();
+        unfinished.push(".");
+        unfinished.push(UNFINISHED);
+        let unfinished = PathBuf::from(unfinished);
+        let file = match disk.create(&unfinished) {
+            // Left by a crash.
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                disk.remove(&unfinished)?;
+                disk.create(&unfinished)?
+            }
+            made => made?,
+        };
+        let mut writer = Self {
+            disk,
+            path,
+            unfinished,
+            file,
+            head,
+            compression,
+            rest: Chunk::default(),
+            sums: Sums::default(),
+            checksum: Xxh3::new(),
+            bytes: 0,
+            synced: 0,
+            sync_bytes: SYNC_BYTES,
+            sync_time: Duration::ZERO,
+            is_named: false,
+        };
+        writer.put(&head.encode())?;
+        Ok(writer)
+    }
+
+    /// Whether others are at work, to whom a large sync would do harm.
+    pub(super) fn give_way(&mut self, others_work: bool) {
+        self.sync_bytes = if others_work { SYNC_BYTES_BESIDE_OTHERS } else { SYNC_BYTES };
+    }
+
+    /// What syncs have taken since this was last called.
+    pub(super) fn take_sync_time(&mut self) -> Duration {
+        mem::take(&mut self.sync_time)
+    }
+
+    /// Bytes that are written.
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Adds entries; few of them wait for others.
+    pub(super) fn add(&mut self, chunk: Chunk) -> io::Result<()> {
+        if chunk.bytes.len() >= BLOCK_BYTES {
+            return self.write(&chunk);
+        }
+        if self.rest.entries == 0 {
+            self.rest = chunk;
+        } else {
+            self.rest.entries += chunk.entries;
+            self.rest.bytes.extend_from_slice(&chunk.bytes);
+        }
+        if self.rest.bytes.len() >= BLOCK_BYTES { self.write_rest() } else { Ok(()) }
+    }
+
+    fn write_rest(&mut self) -> io::Result<()> {
+        let chunk = mem::take(&mut self.rest);
+        if chunk.entries == 0 { Ok(()) } else { self.write(&chunk) }
+    }
+
+    fn write(&mut self, chunk: &Chunk) -> io::Result<()> {
+        let numbers = (chunk.entries, chunk.shard, self.sums.blocks);
+        let (header, stored) = Block::pack(&chunk.bytes, numbers, self.compression, self.head.id);
+        self.put(&header)?;
+        self.put(&stored)?;
+        self.sums.blocks += 1;
+        self.sums.keys += u64::from(chunk.entries);
+        self.sums.raw_bytes += chunk.bytes.len() as u64;
+        if self.bytes - self.synced >= self.sync_bytes {
+            let began = Instant::now();
+            self.file.sync_data()?;
+            self.sync_time += began.elapsed();
+            self.synced = self.bytes;
+        }
+        Ok(())
+    }
+
+    fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
+        append_all(&*self.file, bytes)?;
+        self.checksum.update(bytes);
+        self.bytes += bytes.len() as u64;
+        Ok(())
+    }
+
+    /// Writes the end, puts the file on disk, and gives it its name in place of any other file's.
+    pub(super) fn finish(mut self) -> io::Result<(Sums, u64)> {
+        self.write_rest()?;
+        self.sums.checksum = self.checksum.digest();
+        let end = End { head: self.head, sums: self.sums };
+        self.put(&end.encode())?;
+        self.file.sync_data()?;
+        self.disk.rename(&self.unfinished, &self.path)?;
+        self.is_named = true;
+        self.disk.sync_dir(self.path.parent().unwrap_or(Path::new(".")))?;
+        Ok((self.sums, self.bytes))
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        if !self.is_named {
+            // `remove_unfinished` will do what cannot be done now.
+            drop(self.disk.remove(&self.unfinished));
+        }
+    }
+}
+
+/// Removes from a folder what snapshots have left that a crash has ended.
+///
+/// # Errors
+/// What the system says.
+pub fn remove_unfinished(disk: &dyn Disk, folder: &Path) -> io::Result<()> {
+    for path in disk.list(folder)? {
+        let is_snapshot = |path: &Path| path.extension().is_some_and(|extension| extension == EXTENSION);
+        if path.extension().is_some_and(|extension| extension == UNFINISHED)
+            && path.file_stem().is_some_and(|stem| is_snapshot(Path::new(stem)))
+        {
+            disk.remove(&path)?;
+        }
+    }
+    Ok(())
+}

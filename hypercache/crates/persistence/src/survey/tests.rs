@@ -1,0 +1,136 @@
+use std::collections::BTreeMap;
+
+use hypercache_config::Compression;
+use hypercache_config::Fsync;
+
+use super::*;
+use crate::Log;
+use crate::disk::faulty::FaultyDisk;
+use crate::log::Handling;
+use crate::log::LogOptions;
+use crate::log::frame;
+use crate::record::Circumstances;
+
+const FOLDER: &str = "/data";
+const LOG: u64 = 7;
+const SNAPSHOT: &str = "1-0-0.hcs";
+
+/// A store with one snapshot of the golden keys, and 20 changes behind it in two segments.
+fn folder() -> FaultyDisk {
+    let disk = FaultyDisk::default();
+    let folder = Path::new(FOLDER);
+    let snapshot = include_bytes!("../../../../tests/golden/snapshot-1-lz4.hcs");
+    disk.put(&snapshot_folder(folder).join(SNAPSHOT), snapshot);
+    let open = Snapshot::open(&disk, &snapshot_folder(folder).join(SNAPSHOT), false).unwrap();
+    let mut manifest = Manifest::new(LOG, 1);
+    let number = manifest.add("default", BTreeMap::new());
+    let kept = manifest.kept_mut(number).unwrap();
+    kept.logged_since = Some(0);
+    let (keys, bytes) = (open.sums().unwrap().keys, open.bytes());
+    kept.snapshots = vec![SnapshotFile { file: SNAPSHOT.to_owned(), covered: 0, taken_at: 5, keys, bytes }];
+    manifest.write(&disk, folder).unwrap();
+    let log = log_folder(folder, LOG);
+    let log = Log::open(Arc::new(disk.clone()), &log, LOG, LogOptions::default(), 1, b"", None).unwrap();
+    for count in 1..=20 {
+        let mut change = Vec::new();
+        let with = Circumstances { store: number, now: 1000 + count, ..Circumstances::default() };
+        record::push(&mut change, with, [b"INCR", &b"counter"[..]].into_iter());
+        log.append(&change, Handling { store: 0, fsync: Fsync::Never, compression: Compression::None });
+        log.sync().unwrap();
+        if count == 10 {
+            log.rotate().unwrap();
+        }
+    }
+    log.shutdown().unwrap();
+    disk
+}
+
+fn survey(disk: &FaultyDisk) -> Survey {
+    let disk: Arc<dyn Disk> = Arc::new(disk.clone());
+    Survey::of(&disk, Path::new(FOLDER)).unwrap()
+}
+
+fn segments(disk: &FaultyDisk) -> Vec<PathBuf> {
+    disk.list(&log_folder(Path::new(FOLDER), LOG)).unwrap()
+}
+
+#[test]
+fn what_is_whole_is_told_and_nothing_is_changed() {
+    let disk = folder();
+    let calls = disk.calls();
+    let found = survey(&disk);
+    assert_eq!((found.damages.as_slice(), found.losses()), (&[][..], Vec::new()));
+    let log = &found.log;
+    assert_eq!((log.segments, log.records, log.first, log.last), (2, 20, Some((1, 1001)), Some((20, 1020))));
+    let snapshot = &found.stores[0].snapshots[0];
+    assert!(snapshot.is_whole && snapshot.keys == snapshot.file.keys && snapshot.keys > 0, "{snapshot:?}");
+    assert_eq!(disk.calls(), calls);
+}
+
+#[test]
+fn a_write_that_was_interrupted_is_no_damage() {
+    let disk = folder();
+    disk.edit(&segments(&disk)[1], |bytes| bytes.extend_from_slice(b"\xf5HCF and no more"));
+    let found = survey(&disk);
+    assert_eq!((found.damages.len(), found.losses().len()), (0, 0));
+    assert_eq!(found.log.tail.unwrap().bytes, 16);
+}
+
+#[test]
+fn damage_is_told_with_what_it_costs() {
+    for (what, damages, losses) in [
+        ("a changed record", 1, vec!["the writes in record 3"]),
+        ("a lost segment", 1, vec!["the writes in records 1 to 10"]),
+        ("a lost log", 1, vec!["all writes from record 1 onward"]),
+        ("a lost end", 1, vec!["all writes from record 20 onward"]),
+        ("a changed manifest", 1, vec![]),
+    ] {
+        let disk = folder();
+        let segments = segments(&disk);
+        match what {
+            "a changed record" => {
+                let begin = disk.read(&segments[0], u64::MAX).unwrap();
+                let third =
+                    begin.windows(4).enumerate().filter(|(_, part)| *part == b"INCR").nth(2).unwrap().0;
+                disk.edit(&segments[0], |bytes| bytes[third] ^= 1);
+            }
+            "a lost segment" => disk.remove(&segments[0]).unwrap(),
+            "a lost log" => segments.iter().for_each(|path| disk.remove(path).unwrap()),
+            "a lost end" => {
+                let whole = disk.read(&segments[1], u64::MAX).unwrap();
+                let last = whole.windows(4).rposition(|part| part == b"INCR").unwrap();
+                disk.edit(&segments[1], |bytes| {
+                    bytes[last] ^= 1;
+                    // Without the mark behind it nothing says how much there was.
+                    bytes.truncate(whole.len() - frame::HEADER);
+                });
+            }
+            _ => disk.edit(&Path::new(FOLDER).join("manifest.json"), |bytes| bytes[30] ^= 1),
+        }
+        let found = survey(&disk);
+        assert_eq!(found.damages.len(), damages, "{what}: {found:?}");
+        assert_eq!(found.losses(), losses, "{what}");
+    }
+}
+
+#[test]
+fn a_damaged_snapshot_costs_the_keys_that_cannot_be_read() {
+    let disk = folder();
+    let path = snapshot_folder(Path::new(FOLDER)).join(SNAPSHOT);
+    disk.edit(&path, |bytes| bytes[150] ^= 1);
+    let found = survey(&disk);
+    let all = found.stores[0].snapshots[0].file.keys;
+    assert!(!found.damages.is_empty());
+    assert_eq!(found.losses(), [format!("{all} of {all} keys in store default")]);
+    disk.remove(&path).unwrap();
+    let found = survey(&disk);
+    assert_eq!(found.damages[0].reason, "the file is listed in the manifest but missing");
+    assert_eq!(found.losses(), [format!("{all} of {all} keys in store default")]);
+}
+
+#[test]
+fn a_folder_without_data_is_told() {
+    let disk: Arc<dyn Disk> = Arc::new(FaultyDisk::default());
+    let refused = Survey::of(&disk, Path::new(FOLDER)).unwrap_err().to_string();
+    assert_eq!(refused, "/data: no manifest found; no node has persisted data in this directory");
+}

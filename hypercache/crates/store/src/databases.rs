@@ -1,0 +1,72 @@
+//! Numbered databases: stores that are created on first use, with the default store's settings.
+
+use std::time::Duration;
+
+use hypercache_config as config;
+use hypercache_data::value::number;
+
+use crate::Registry;
+use crate::Store;
+use crate::lifecycle::Refusal;
+
+/// How long creating a database waits for another change to the stores. A script that creates one holds shard locks
+/// which that change may be waiting for, so the wait must end.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Store {
+    /// Whether this is a numbered database and not a named store.
+    pub fn is_database(&self) -> bool {
+        config::database::is_numbered(self.index(), &self.rules.load().name)
+    }
+}
+
+impl Registry {
+    /// The numbered databases that are in use, the default store first.
+    pub fn databases(&self) -> impl Iterator<Item = &Store> {
+        self.all().filter(|store| store.is_database())
+    }
+
+    /// One more than the highest index that `SELECT` accepts.
+    pub fn database_count(&self) -> usize {
+        self.all().last().map_or(1, |last| last.index() + 1).max(self.databases)
+    }
+
+    /// The index that `argument` gives, if it is a valid database number and no store has that index yet.
+    pub fn unused_database(&self, argument: &[u8]) -> Option<usize> {
+        let index = usize::try_from(number::decimal(argument)?).ok()?;
+        (index < self.databases && self.get(index).is_none()).then_some(index)
+    }
+
+    /// The highest index without a store: the last one that a client would select as a database.
+    pub fn highest_vacancy(&self) -> Option<usize> {
+        self.indexes().rev().find(|index| self.get(*index).is_none())
+    }
+
+    /// Creates database `number` at `index`. Returns false if that index already has a store. `named` is called before
+    /// the store becomes visible.
+    pub fn create_database(
+        &self,
+        (number, index): (usize, usize),
+        named: impl FnOnce(usize, &str),
+    ) -> Result<bool, Refusal> {
+        let _changing = self.changing.try_lock_for(CHANGE_TIMEOUT).ok_or(Refusal::Contended)?;
+        let Some(slot) = self.vacancy_at(index) else { return Ok(false) };
+        let default = self.get(0).ok_or(Refusal::Unknown)?.rules();
+        let name = config::database::free_name(number, |name| self.find_by_name(name).is_some());
+        self.occupy(slot, None, config::Store { name, ..config::Store::clone(&default) }, named)?;
+        Ok(true)
+    }
+
+    /// Applies a change to the settings of every numbered database. One that is created meanwhile gets it too: it either
+    /// copies the default store's new settings, or exists by the time that the others are listed.
+    pub fn alter_databases(&self, change: impl Fn(&mut config::Store)) -> Result<(), Refusal> {
+        self.alter(b"0", &change)?;
+        for store in self.databases().skip(1) {
+            match self.alter(store.name().as_bytes(), &change) {
+                Ok(_) | Err(Refusal::Unknown) => {}
+                Err(refusal) => return Err(refusal),
+            }
+        }
+        Ok(())
+    }
+}

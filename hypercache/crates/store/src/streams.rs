@@ -1,0 +1,171 @@
+//! Keys of which other nodes have copies, as stores see it: what changes them is passed on.
+//!
+//! In a cluster the keys of all stores with the same number of copies are cut into partitions (`keyspace::partitions`). Each has one
+//! node that leads it, which alone runs commands on its keys, and others that do after it what it has done.
+
+use std::fmt::Debug;
+
+use hypercache_data::keyspace::Census;
+use hypercache_data::keyspace::entry::UnixMillis;
+use smallvec::SmallVec;
+
+use crate::Registry;
+use crate::Store;
+use crate::recorder::Promise;
+use crate::recorder::Recorder;
+use crate::recorder::Sequence;
+
+/// A part of the keys that has one leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Partition {
+    /// How many nodes are to have its keys.
+    pub factor: u8,
+    /// Which of the partitions with this factor, from 0.
+    pub number: u16,
+}
+
+/// A shard of a partition: stores with the same factor share the numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Section {
+    /// The partition.
+    pub partition: Partition,
+    /// Which of its shards, from 0.
+    pub shard: u32,
+}
+
+/// What a reply waits for: others have the entries of a partition up to this one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Awaited {
+    /// The partition.
+    pub partition: Partition,
+    /// Which time that this node leads it. Once that is over nobody can tell what became of the entry.
+    pub term: u64,
+    /// The entry.
+    pub index: u64,
+}
+
+/// The changes that one command or transaction made to one partition.
+#[derive(Debug)]
+pub struct Entry {
+    /// The partition.
+    pub partition: Partition,
+    /// The requests that repeat the changes (`persistence::record`), with cluster-wide store numbers.
+    pub record: Vec<u8>,
+    /// The changed shards of the partition.
+    pub shards: SmallVec<[u32; 4]>,
+    /// Whether a changed store has no WAL.
+    pub is_unlogged: bool,
+}
+
+/// A record that is about to be appended to the WAL.
+#[derive(Debug)]
+pub struct WalRecord<'a> {
+    /// The WAL.
+    pub recorder: &'a dyn Recorder,
+    /// The requests.
+    pub record: &'a mut Vec<u8>,
+    /// The index of the store whose policy applies.
+    pub store: usize,
+    /// That policy.
+    pub promise: Promise,
+}
+
+impl WalRecord<'_> {
+    /// Appends it.
+    #[inline]
+    pub fn append(self) -> Sequence {
+        self.recorder.keep(self.record, self.store, self.promise)
+    }
+}
+
+/// Passes changes on to the nodes that have copies.
+pub trait Streams: Debug + Send + Sync {
+    /// Whether this node runs commands on a partition. It does not begin or cease to while a shard of it is locked by who has been
+    /// told so.
+    fn leads(&self, partition: Partition) -> bool;
+
+    /// Whether this node has a copy of a partition that another one leads, with everything that was acknowledged up to a moment ago: no
+    /// longer than a lease lasts (`cluster::lease`). Asked while a shard of it is locked, it holds until that lock is given back.
+    fn has_copy(&self, partition: Partition) -> bool;
+
+    /// Whether other nodes have copies of a partition that this one leads.
+    fn has_replicas(&self, partition: Partition) -> bool;
+
+    /// Whether too few nodes have all of a partition for it to be changed.
+    fn is_short(&self, partition: Partition) -> bool;
+
+    /// Adds entries to their partitions' streams, and appends the WAL record of the same changes with the positions that
+    /// the entries got. The changed shards are locked.
+    fn commit(&self, entries: &mut [Entry], wal: Option<WalRecord<'_>>) -> Option<Sequence>;
+
+    /// As `commit`, for a key that has expired or was evicted.
+    fn commit_departure(&self, at: Section, store: &Store, key: &[u8], now: UnixMillis);
+
+    /// What a reply waits for that tells of a shard as it is now; none: others have all of it.
+    fn unconfirmed(&self, at: Section) -> Option<Awaited>;
+
+    /// The same for all that this node leads.
+    fn all_unconfirmed(&self) -> Vec<Awaited>;
+}
+
+impl Registry {
+    /// Which partition a shard of a store belongs to.
+    pub fn section(&self, store: &Store, shard: usize) -> Section {
+        let bits = self.shards_of_partition().trailing_zeros();
+        let number = u16::try_from(shard >> bits).unwrap_or(u16::MAX);
+        let shard = u32::try_from(shard & (self.shards_of_partition() - 1)).unwrap_or(u32::MAX);
+        Section { partition: Partition { factor: store.copies(), number }, shard }
+    }
+
+    /// Whether this node runs commands on a shard of a store. It does alone, and in a cluster unless the shard's keys are here as a
+    /// copy.
+    #[inline]
+    pub fn leads(&self, store: &Store, shard: usize) -> bool {
+        self.streams().is_none_or(|streams| streams.leads(self.section(store, shard).partition))
+    }
+
+    /// Sizes of what this node leads of a store; takes no lock.
+    pub fn own_census(&self, store: &Store) -> Census {
+        match self.streams() {
+            None => store.census(),
+            Some(_) => store.keyspace().census_where(|shard| self.leads(store, shard)),
+        }
+    }
+
+    /// Bytes by which copies of what others lead pass their share of a limit that these stores have together, which is that of their
+    /// partitions. They do not count: else what others write would push out all that this node leads, and then have its writes refused.
+    pub fn copies_beyond_share<'a>(&self, stores: impl Iterator<Item = &'a Store>, limit: u64) -> u64 {
+        let Some(streams) = self.streams() else { return 0 };
+        let (mut led, mut copied, mut bytes) = (0, 0, 0);
+        for store in stores {
+            let keyspace = store.keyspace();
+            for first in (0..keyspace.shards()).step_by(self.shards_of_partition()) {
+                if streams.leads(self.section(store, first).partition) {
+                    led += 1;
+                    continue;
+                }
+                let shards = first..first + self.shards_of_partition();
+                let held = shards.map(|shard| keyspace.census_of(shard)).filter(|census| census.keys > 0);
+                let held = held.map(|census| census.total_bytes() as u64).sum::<u64>();
+                bytes += held;
+                copied += u64::from(held > 0);
+            }
+        }
+        let share = u128::from(limit) * u128::from(copied) / u128::from((led + copied).max(1));
+        bytes.saturating_sub(u64::try_from(share).unwrap_or(limit))
+    }
+
+    /// Who passes a store's changes on, where a shard of it has copies elsewhere.
+    #[inline]
+    pub fn passes_on(&self, store: &Store, shard: usize) -> Option<&dyn Streams> {
+        let streams = self.streams()?;
+        streams.has_replicas(self.section(store, shard).partition).then_some(streams)
+    }
+
+    /// Tells other nodes that a key has left a shard, which is locked, because its time was over: they do not look at the clock.
+    pub fn pass_on_departure(&self, store: &Store, shard: usize, key: &[u8], now: UnixMillis) {
+        if let Some(streams) = self.passes_on(store, shard) {
+            streams.commit_departure(self.section(store, shard), store, key, now);
+        }
+    }
+}

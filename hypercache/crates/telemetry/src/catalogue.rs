@@ -1,0 +1,550 @@
+//! Every metric of the program: the only file with metric names.
+//!
+//! The list drives the descriptions and buckets of the exporter, the rendering of the hot meters, the table in
+//! `docs/telemetry.md` and the tests that hold dashboards and alert rules to it.
+
+use crate::buckets::COUNTS;
+use crate::buckets::LAG_SECONDS;
+use crate::buckets::LATENCY_SECONDS;
+use crate::buckets::POWERS;
+use crate::definition::CounterDef;
+use crate::definition::GaugeDef;
+use crate::definition::HistogramDef;
+use crate::definition::Kind;
+use crate::definition::MetricInfo;
+use crate::definition::Source;
+use crate::definition::catalogue;
+use std::fmt::Write;
+
+catalogue! {
+    HistogramDef COMMAND_DURATION ["command", "store", "outcome"] Meters
+    "hypercache_command_duration_seconds" buckets &LATENCY_SECONDS;
+    "Server-side command latency: from the start of the command's batch until its reply is in the output buffer, including queueing."
+
+    HistogramDef COMMAND_EXECUTION ["command", "store", "outcome"] Meters
+    "hypercache_command_execution_seconds" buckets &LATENCY_SECONDS;
+    "Command execution time, excluding queueing behind earlier commands."
+
+    CounterDef COMMAND_ERRORS ["command", "error_type"] Meters "hypercache_command_errors_total";
+    "Commands that returned an error, by error code."
+
+    CounterDef SLOW_COMMANDS ["command"] Meters "hypercache_slow_commands_total";
+    "Commands that took longer than the telemetry.slow_command threshold."
+
+    CounterDef STORE_LOOKUPS ["store", "result"] Meters "hypercache_store_lookups_total";
+    "Key lookups by read commands; result is hit or miss."
+
+    CounterDef STORE_MISSES ["store", "reason"] Meters "hypercache_store_misses_total";
+    "Cache misses by reason: deleted, expired, evicted, or never_seen when the store has no record of the key."
+
+    GaugeDef STORE_KEYS ["store", "kind"] Facade "hypercache_store_keys";
+    "Keys in a store, excluding replicas; kind is all, or expiring for keys with a TTL."
+
+    GaugeDef STORE_MEMORY ["store"] Facade "hypercache_store_memory_bytes";
+    "Memory used by a store's keys and values, including replicas."
+
+    GaugeDef STORE_LIMIT ["store"] Facade "hypercache_store_limit_bytes";
+    "Memory limit of a store; 0 means that only the node's limit applies."
+
+    GaugeDef STORE_PREDICTED_HITS ["store", "size"] Facade "hypercache_store_predicted_hit_ratio";
+    "Hit ratio predicted by the store's miss-ratio curve; size is a multiple of the store's current size."
+
+    GaugeDef STORE_SAMPLING ["store"] Facade "hypercache_store_sampling_ratio";
+    "Fraction of a store's keys sampled for its miss-ratio curve."
+
+    GaugeDef STORE_HOT_KEYS ["store", "keys"] Facade "hypercache_store_hot_keys_ratio";
+    "Fraction of a store's accesses that go to its hottest keys; keys is how many (1 or 10)."
+
+    CounterDef FILTER_LOOKUPS ["store", "result"] Facade "hypercache_filter_lookups_total";
+    "Cuckoo filter lookups; result is negative (hash table lookup skipped), true_positive or false_positive."
+
+    GaugeDef FILTER_FALSE_POSITIVES ["store", "kind"] Facade "hypercache_filter_false_positive_ratio";
+    "False positive rate of a store's cuckoo filter; kind is wanted (configured), expected (from the load factor) or measured."
+
+    GaugeDef FILTER_ITEMS ["store"] Facade "hypercache_filter_keys";
+    "Keys in a store's cuckoo filter."
+
+    GaugeDef FILTER_CAPACITY ["store"] Facade "hypercache_filter_slots";
+    "Capacity of a store's cuckoo filter, in keys."
+
+    GaugeDef FILTER_MEMORY ["store"] Facade "hypercache_filter_memory_bytes";
+    "Memory used by a store's cuckoo filter."
+
+    GaugeDef FILTER_BUILT ["store"] Facade "hypercache_filter_built_ratio";
+    "Fraction of a store's keys covered by its cuckoo filter; below 1 while the filter is being built."
+
+    CounterDef FILTER_CHANGES ["store", "kind"] Facade "hypercache_filter_changes_total";
+    "Cuckoo filter maintenance; kind is moved (fingerprints relocated), or split, joined or built (segments)."
+
+    CounterDef EXPIRED_KEYS ["store", "mode"] Meters "hypercache_expired_keys_total";
+    "Expired keys removed; mode is lazy (on access) or active (by the expiry cycle)."
+
+    CounterDef EXPIRED_FIELDS ["store", "mode"] Meters "hypercache_expired_fields_total";
+    "Expired hash fields removed; mode is lazy (on access) or active (by the expiry cycle)."
+
+    HistogramDef EXPIRY_LAG ["store"] Meters "hypercache_expiry_lag_seconds" buckets &LAG_SECONDS;
+    "Delay between a key's expiry time and its removal."
+
+    CounterDef EXPIRED_SESSIONS ["store", "mode"] Meters "hypercache_expired_sessions_total";
+    "Expired sessions removed; mode is lazy (on access) or active (by the expiry cycle)."
+
+    GaugeDef STORE_SESSIONS ["store"] Facade "hypercache_store_sessions";
+    "Sessions in a session store; absent for other stores."
+
+    HistogramDef EXPIRY_CYCLE_DURATION [] Facade "hypercache_expiry_cycle_duration_seconds" buckets &LATENCY_SECONDS;
+    "Duration of one active expiry cycle."
+
+    CounterDef EVICTED_KEYS ["store", "policy"] Facade "hypercache_evicted_keys_total";
+    "Keys evicted to stay within a memory limit."
+
+    CounterDef EVICTED_BYTES ["store", "policy"] Facade "hypercache_evicted_bytes_total";
+    "Bytes freed by eviction."
+
+    HistogramDef EVICTED_AGE ["store"] Facade "hypercache_evicted_age_seconds" buckets &POWERS;
+    "Age of evicted keys since they were created or last overwritten; sampled at high eviction rates."
+
+    HistogramDef EVICTED_IDLE ["store"] Facade "hypercache_evicted_idle_seconds" buckets &POWERS;
+    "Idle time of evicted keys since their last access; sampled at high eviction rates."
+
+    HistogramDef EVICTED_HITS ["store"] Facade "hypercache_evicted_hits" buckets &POWERS;
+    "Reads of each evicted key since it was created or last overwritten; sampled at high eviction rates."
+
+    HistogramDef EVICTION_DURATION [] Facade "hypercache_eviction_duration_seconds" buckets &LATENCY_SECONDS;
+    "Duration of one eviction pass, before a write or in the background; sampled at high eviction rates."
+
+    CounterDef WRITES_REFUSED ["store", "reason"] Facade "hypercache_writes_refused_total";
+    "Writes rejected with OOM; reason is store_limit, node_limit or memory_pressure."
+
+    CounterDef CLUSTER_LETTERS ["peer", "outcome"] Facade
+    "hypercache_cluster_forwarded_batches_total" was "hypercache_cluster_letters_total";
+    "Batches of client commands forwarded to other nodes; outcome is answered, refused, unreachable (not sent) or lost (no response)."
+
+    HistogramDef CLUSTER_LETTER_DURATION ["peer"] Facade
+    "hypercache_cluster_forward_duration_seconds" was "hypercache_cluster_letter_duration_seconds" buckets &LATENCY_SECONDS;
+    "Round-trip time of a batch of commands forwarded to another node."
+
+    CounterDef CLUSTER_SPLITS [] Facade "hypercache_cluster_split_commands_total";
+    "Commands that were split across several nodes."
+
+    CounterDef CLUSTER_REDIRECTIONS ["reason"] Facade "hypercache_cluster_redirections_total";
+    "Commands redirected or rejected on the cluster client port; reason is the error code, such as MOVED, CROSSSLOT or CLUSTERDOWN."
+
+    CounterDef CLUSTER_COPY_READS [] Facade
+    "hypercache_cluster_replica_reads_total" was "hypercache_cluster_copy_reads_total";
+    "Reads served from a local replica to clients that sent READONLY."
+
+    CounterDef CLUSTER_MESSAGES_DROPPED [] Facade
+    "hypercache_cluster_pubsub_dropped_messages_total" was "hypercache_cluster_messages_dropped_total";
+    "Pub/Sub messages not relayed to other nodes because the relay queue was full."
+
+    CounterDef REPLICATION_ENTRIES ["direction"] Facade "hypercache_replication_entries_total";
+    "Replication entries sent to replicas (sent) or applied from leaders (applied)."
+
+    CounterDef REPLICATION_BYTES ["direction"] Facade "hypercache_replication_bytes_total";
+    "Replication traffic sent to replicas (sent) or received from leaders (received)."
+
+    CounterDef REPLICATION_COPIES ["outcome"] Facade
+    "hypercache_replication_full_syncs_total" was "hypercache_replication_copies_total";
+    "Full syncs of a partition; outcome is sent, failed (will be retried) or taken (received by this node)."
+
+    CounterDef REPLICATION_COMPARED ["result"] Facade "hypercache_replication_compared_keys_total";
+    "Replica keys checked against the leader; result is same, or different, which triggers a full sync."
+
+    CounterDef CLUSTER_RECOVERIES ["outcome"] Facade "hypercache_cluster_partition_recoveries_total";
+    "Partitions that this node took over after all in-sync replicas had restarted; outcome is complete or rewound, or unsynced, restored, volatile or accepted if writes may be lost."
+
+    CounterDef REPLICATION_SET_ASIDE [] Facade "hypercache_replication_set_aside_total";
+    "Replicas whose data was set aside because they may have writes that their leader lacks."
+
+    GaugeDef REPLICATION_LAG_ENTRIES ["peer"] Facade "hypercache_replication_lag_entries";
+    "Replication entries that a peer has not yet acknowledged, summed over the partitions this node leads."
+
+    GaugeDef REPLICATION_LAG ["peer"] Facade "hypercache_replication_lag_seconds";
+    "Replication lag of a peer: the maximum over the partitions this node leads."
+
+    GaugeDef LOG_STATE ["state"] Facade
+    "hypercache_wal_state" was "hypercache_log_state";
+    "WAL status, 1 for the current state: whole (healthy), failing (writes fail), broken (unsynced data may be lost) or mending (recovering)."
+
+    CounterDef LOG_RECORDS [] Facade
+    "hypercache_wal_records_total" was "hypercache_log_records_total";
+    "Records appended to the WAL."
+
+    CounterDef LOG_RECORD_BYTES [] Facade
+    "hypercache_wal_record_bytes_total" was "hypercache_log_record_bytes_total";
+    "Bytes of records appended to the WAL, before compression."
+
+    CounterDef LOG_WRITTEN [] Facade
+    "hypercache_wal_written_bytes_total" was "hypercache_log_written_bytes_total";
+    "Bytes written to WAL files, after compression and including headers."
+
+    CounterDef LOG_FRAMES [] Facade
+    "hypercache_wal_frames_total" was "hypercache_log_frames_total";
+    "Frames written to the WAL; a frame is a group of records compressed together under one header."
+
+    CounterDef LOG_WRITES [] Facade
+    "hypercache_wal_writes_total" was "hypercache_log_writes_total";
+    "Writes to WAL files; each write carries all pending records."
+
+    HistogramDef LOG_SYNC_DURATION [] Facade
+    "hypercache_wal_fsync_duration_seconds" was "hypercache_log_sync_duration_seconds" buckets &LATENCY_SECONDS;
+    "WAL fsync latency."
+
+    HistogramDef LOG_SYNC_RECORDS [] Facade
+    "hypercache_wal_fsync_records" was "hypercache_log_sync_records" buckets &COUNTS;
+    "Records made durable by one WAL fsync (group commit size)."
+
+    CounterDef LOG_SYNCS_DELAYED [] Facade
+    "hypercache_wal_fsyncs_delayed_total" was "hypercache_log_syncs_delayed_total";
+    "WAL fsyncs that started after a record had waited twice its store's fsync interval."
+
+    GaugeDef LOG_SYNC_INTERVAL [] Facade
+    "hypercache_wal_fsync_interval_seconds" was "hypercache_log_sync_interval_seconds";
+    "Longest fsync interval among the stores that use the WAL; absent if one of them never calls fsync."
+
+    CounterDef TLS_HANDSHAKES ["protocol", "result"] Facade "hypercache_tls_handshakes_total";
+    "Client TLS handshakes; result is ok or the reason for the failure."
+
+    GaugeDef TLS_CERTIFICATE_EXPIRY [] Facade "hypercache_tls_certificate_expiry_timestamp_seconds";
+    "Earliest expiry in the node's certificate chain, in Unix time; absent without a certificate."
+
+    GaugeDef LOG_UNSYNCED [] Facade
+    "hypercache_wal_unsynced_timestamp_seconds" was "hypercache_log_unsynced_timestamp_seconds";
+    "Unix time of the oldest WAL record not yet synced to disk; absent if all are synced or a store never calls fsync."
+
+    GaugeDef LOG_PENDING [] Facade
+    "hypercache_wal_pending_bytes" was "hypercache_log_pending_bytes";
+    "Bytes of WAL records not yet on disk."
+
+    CounterDef LOG_ROTATIONS [] Facade
+    "hypercache_wal_rotations_total" was "hypercache_log_rotations_total";
+    "WAL segments created since the node started."
+
+    CounterDef LOG_SEGMENTS_REMOVED [] Facade
+    "hypercache_wal_segments_removed_total" was "hypercache_log_segments_removed_total";
+    "WAL segments deleted because snapshots cover their records."
+
+    GaugeDef LOG_SEGMENTS [] Facade
+    "hypercache_wal_segments" was "hypercache_log_segments";
+    "WAL segments on disk."
+
+    GaugeDef LOG_SIZE [] Facade
+    "hypercache_wal_size_bytes" was "hypercache_log_size_bytes";
+    "Size of the WAL on disk."
+
+    CounterDef LOG_FAILURES ["operation"] Facade
+    "hypercache_wal_failures_total" was "hypercache_log_failures_total";
+    "WAL I/O errors; operation is write, sync, rotate or remove."
+
+    GaugeDef LOG_CONSECUTIVE_FAILURES [] Facade
+    "hypercache_wal_consecutive_failures" was "hypercache_log_consecutive_failures";
+    "WAL operations that have failed since the last successful one."
+
+    GaugeDef LOG_LAST_SUCCESS [] Facade
+    "hypercache_wal_last_success_timestamp_seconds" was "hypercache_log_last_success_timestamp_seconds";
+    "Unix time of the last successful WAL fsync, or the last write if fsync is off; absent before the first."
+
+    HistogramDef SNAPSHOT_DURATION ["store", "outcome"] Facade "hypercache_snapshot_duration_seconds" buckets &LAG_SECONDS;
+    "Time taken to write a snapshot of a store."
+
+    CounterDef SNAPSHOT_FAILURES ["store"] Facade "hypercache_snapshot_failures_total";
+    "Failed snapshots of a store."
+
+    GaugeDef SNAPSHOT_RUNNING ["store"] Facade "hypercache_snapshot_running";
+    "1 while a snapshot of the store is in progress, otherwise 0."
+
+    GaugeDef SNAPSHOT_INTERVAL ["store"] Facade "hypercache_snapshot_interval_seconds";
+    "Configured snapshot interval of a store; absent without periodic snapshots."
+
+    GaugeDef SNAPSHOT_LAST_SUCCESS ["store"] Facade "hypercache_snapshot_last_success_timestamp_seconds";
+    "Unix time of a store's last successful snapshot, or of the node's start if it has none."
+
+    GaugeDef SNAPSHOT_CHANGES ["store"] Facade "hypercache_snapshot_changes";
+    "Changes to a store since its last snapshot."
+
+    GaugeDef SNAPSHOT_KEYS ["store"] Facade "hypercache_snapshot_keys";
+    "Keys in a store's last snapshot."
+
+    GaugeDef SNAPSHOT_SIZE ["store"] Facade "hypercache_snapshot_size_bytes";
+    "Size of a store's last snapshot on disk."
+
+    GaugeDef LOADED [] Facade "hypercache_loaded_ratio";
+    "Progress of loading persisted data at startup; 1 when loading is complete."
+
+    GaugeDef RECOVERY_DURATION [] Facade "hypercache_recovery_duration_seconds";
+    "Time taken to load persisted data at startup."
+
+    GaugeDef RECOVERY_KEYS [] Facade "hypercache_recovery_keys";
+    "Keys recovered at startup."
+
+    GaugeDef RECOVERY_RECORDS [] Facade "hypercache_recovery_records";
+    "WAL records replayed at startup."
+
+    GaugeDef RECOVERY_DAMAGES [] Facade
+    "hypercache_recovery_corrupt_regions" was "hypercache_recovery_damages";
+    "Corrupt regions of WAL or snapshot files that were skipped at startup."
+
+    GaugeDef RECOVERY_CUT [] Facade
+    "hypercache_recovery_truncated_bytes" was "hypercache_recovery_cut_bytes";
+    "Bytes truncated from the end of the WAL at startup because a crash interrupted a write."
+
+    GaugeDef DISK_FREE [] Facade "hypercache_disk_free_bytes";
+    "Disk space available to the node on the file system of the data directory."
+
+    GaugeDef DISK_SIZE [] Facade "hypercache_disk_size_bytes";
+    "Total size of the file system of the data directory."
+
+    HistogramDef PIPELINE_COMMANDS [] Meters "hypercache_pipeline_commands" buckets &COUNTS;
+    "Pipeline depth: commands from one connection processed in one batch."
+
+    HistogramDef LOCK_WAIT [] Meters "hypercache_lock_wait_seconds" buckets &LATENCY_SECONDS;
+    "Time commands waited for a contended data lock."
+
+    HistogramDef LOG_WAIT [] Meters
+    "hypercache_wal_wait_seconds" was "hypercache_log_wait_seconds" buckets &LATENCY_SECONDS;
+    "Time a batch's replies waited for the WAL; batches that did not wait are not counted."
+
+    HistogramDef COPIES_WAIT [] Meters
+    "hypercache_replication_wait_seconds" was "hypercache_copies_wait_seconds" buckets &LATENCY_SECONDS;
+    "Time a batch's replies waited for replica acknowledgements, after any WAL wait; batches that did not wait are not counted."
+
+    HistogramDef REPLY_FLUSH ["proto"] Meters "hypercache_reply_flush_seconds" buckets &LATENCY_SECONDS;
+    "Time taken to write a batch's replies to the socket once they were ready."
+
+    CounterDef NETWORK_RECEIVE ["proto"] Meters "hypercache_network_receive_bytes_total";
+    "Bytes received from clients."
+
+    CounterDef NETWORK_TRANSMIT ["proto"] Meters "hypercache_network_transmit_bytes_total";
+    "Bytes sent to clients."
+
+    GaugeDef CONNECTIONS ["proto"] Facade "hypercache_connections";
+    "Open client connections."
+
+    GaugeDef CONNECTIONS_LIMIT [] Facade "hypercache_connections_limit";
+    "Maximum number of concurrent RESP connections (maxclients)."
+
+    GaugeDef IO_THREADS_ACTIVE [] Facade "hypercache_io_threads_active";
+    "I/O threads serving RESP connections; below the configured number while other processes compete for the CPUs."
+
+    CounterDef CONNECTIONS_MOVED [] Facade "hypercache_connections_moved_total";
+    "Migrations of a RESP connection to another I/O thread."
+
+    GaugeDef CLIENTS_BLOCKED [] Facade "hypercache_blocked_clients";
+    "Clients waiting in a blocking command such as BLPOP."
+
+    GaugeDef PUBSUB_CHANNELS ["kind"] Facade "hypercache_pubsub_channels";
+    "Pub/Sub channels, patterns and shard channels with at least one subscriber."
+
+    CounterDef PUBSUB_MESSAGES ["direction"] Facade "hypercache_pubsub_messages_total";
+    "Pub/Sub messages published, and messages delivered to subscribers."
+
+    CounterDef CONNECTIONS_OPENED ["proto"] Facade "hypercache_connections_opened_total";
+    "Client connections accepted."
+
+    CounterDef CONNECTIONS_CLOSED ["proto", "reason"] Facade "hypercache_connections_closed_total";
+    "Client connections closed, by reason."
+
+    CounterDef CONNECTIONS_REJECTED ["reason"] Facade "hypercache_connections_rejected_total";
+    "Client connections rejected, by reason."
+
+    CounterDef AUTHENTICATIONS ["result"] Facade "hypercache_authentications_total";
+    "Authentication attempts; result is success, failure, or throttled after too many failures from one address."
+
+    CounterDef LIMIT_REFUSALS ["limit"] Facade "hypercache_limit_refusals_total";
+    "Commands rejected by a limit: queue_delay (overload), subscriptions or transaction."
+
+    CounterDef PANICS [] Facade "hypercache_panics_total";
+    "Panics caught; each fails the affected connection or task, and the node keeps running."
+
+    CounterDef STORE_CHANGES ["change"] Facade "hypercache_store_changes_total";
+    "Runtime changes to stores; change is created, altered, dropped or refused."
+
+    CounterDef CONFIG_CHANGES [] Facade "hypercache_config_changes_total";
+    "Configuration changes made at runtime."
+
+    HistogramDef HTTP_REQUEST_DURATION ["http_request_method", "http_route", "http_response_status_code"] Facade
+    "http_server_request_duration_seconds" buckets &LATENCY_SECONDS;
+    "HTTP request latency; status 499 means that the client disconnected first."
+
+    GaugeDef MEMORY_USED [] Facade "hypercache_memory_used_bytes";
+    "Memory used by the keys and values of all stores."
+
+    GaugeDef MEMORY_LIMIT [] Facade "hypercache_memory_limit_bytes";
+    "Memory limit for all stores together (maxmemory); 0 means no limit."
+
+    GaugeDef MEMORY_AREA ["area"] Facade "hypercache_memory_area_bytes";
+    "Memory used by each subsystem; unexplained is allocated memory not attributed to any of them."
+
+    GaugeDef PROCESS_LIMIT ["source"] Facade "hypercache_process_memory_limit_bytes";
+    "Memory limit of the process; source is configured, cgroup_v2, cgroup_v1, machine or none, and 0 means no limit."
+
+    GaugeDef MEMORY_PRESSURE [] Facade "hypercache_memory_pressure_level";
+    "Memory pressure level of the process: 0 normal, 1 elevated, 2 high, 3 critical."
+
+    CounterDef MEMORY_PRESSURE_TIME ["level"] Facade "hypercache_memory_pressure_seconds_total";
+    "Time spent at each memory pressure level, in whole seconds."
+
+    CounterDef MEMORY_PRESSURE_CHANGES ["level"] Facade "hypercache_memory_pressure_changes_total";
+    "Memory pressure level transitions, by the new level."
+
+    CounterDef MEMORY_PURGED [] Facade "hypercache_memory_purged_bytes_total";
+    "Resident memory returned to the operating system under memory pressure."
+
+    CounterDef MEMORY_DEFRAGMENTED [] Facade "hypercache_memory_defragmented_bytes_total";
+    "Bytes relocated by active defragmentation."
+
+    GaugeDef CLUSTER_OK [] Facade "hypercache_cluster_ok";
+    "1 if this node sees the cluster serving all keys, otherwise 0; absent on a standalone node."
+
+    GaugeDef CLUSTER_NODES ["standing"] Facade "hypercache_cluster_nodes";
+    "Cluster members by state; standing is up, draining or down."
+
+    GaugeDef CLUSTER_SIGHTED [] Facade
+    "hypercache_gossip_live_nodes" was "hypercache_cluster_sighted_nodes";
+    "Nodes that the gossip failure detector considers alive, including this one."
+
+    GaugeDef CLUSTER_PARTITIONS ["holder"] Facade "hypercache_cluster_partitions";
+    "Partitions by leader; holder is this_node, another, or nobody for partitions with no leader."
+
+    GaugeDef CLUSTER_REPLICAS ["state"] Facade "hypercache_cluster_replicas";
+    "Partition replicas across the cluster, leaders included; state is in_sync, or missing (out of sync or on a node that is down)."
+
+    GaugeDef CLUSTER_MAP_VERSION [] Facade "hypercache_cluster_map_version";
+    "Version of the cluster map on this node; it differs between nodes only while a change propagates."
+
+    GaugeDef CLUSTER_LEADS [] Facade
+    "hypercache_cluster_is_raft_leader" was "hypercache_cluster_leads";
+    "1 if this node is the Raft leader, otherwise 0."
+
+    GaugeDef CLUSTER_TERM [] Facade "hypercache_cluster_term";
+    "Current Raft term; it increases with each election."
+
+    CounterDef CLUSTER_LEADER_CHANGES [] Facade "hypercache_cluster_leader_changes_total";
+    "Raft leader changes seen by this node, including loss of the leader."
+
+    CounterDef RPC_REQUESTS ["lane", "kind", "outcome"] Facade "hypercache_rpc_requests_total";
+    "Completed RPCs to other nodes; outcome is ok, refused, lost (result unknown) or unreachable (not sent)."
+
+    HistogramDef RPC_DURATION ["lane", "kind", "outcome"] Facade
+    "hypercache_rpc_duration_seconds" buckets &LATENCY_SECONDS;
+    "Latency of RPCs to other nodes; high-volume lanes record 1 request in 16, so the count is not a request count."
+
+    GaugeDef GOSSIP_PHI ["peer"] Facade "hypercache_gossip_phi";
+    "Failure-detector phi: time since a peer's last heartbeat divided by its mean heartbeat interval; above 8, gossip marks the peer dead."
+
+    CounterDef GOSSIP_DATAGRAMS ["result"] Facade "hypercache_gossip_datagrams_total";
+    "Gossip datagrams sent, received, or dropped because the sender is not part of this cluster."
+
+    GaugeDef ALLOCATOR_BYTES ["state"] Process "hypercache_allocator_bytes";
+    "Memory allocator statistics, by state."
+
+    CounterDef PROCESS_CPU [] Process "process_cpu_seconds_total";
+    "Total user and system CPU time."
+
+    GaugeDef PROCESS_RESIDENT [] Process "process_resident_memory_bytes";
+    "Resident memory size (RSS)."
+
+    GaugeDef PROCESS_VIRTUAL [] Process "process_virtual_memory_bytes";
+    "Virtual memory size."
+
+    GaugeDef PROCESS_OPEN_FDS [] Process "process_open_fds";
+    "Open file descriptors."
+
+    GaugeDef PROCESS_MAX_FDS [] Process "process_max_fds";
+    "Maximum number of open file descriptors."
+
+    GaugeDef PROCESS_THREADS [] Process "process_threads";
+    "Operating system threads in the process."
+
+    GaugeDef PROCESS_START_TIME [] Process "process_start_time_seconds";
+    "Start time of the process, in Unix time."
+
+    GaugeDef BUILD_INFO ["version"] Facade "hypercache_build_info";
+    "HyperCache version, in the version label; the value is always 1."
+
+    HistogramDef OPERATION_DURATION ["operation", "outcome"] Facade
+    "hypercache_operation_duration_seconds" buckets &LATENCY_SECONDS;
+    "Duration of background and administrative operations."
+
+    CounterDef SPANS ["reason", "result"] Facade "hypercache_telemetry_spans_total";
+    "Spans created, by sampling reason; result is exported or dropped."
+
+    CounterDef SPANS_DROPPED ["stage"] Facade "hypercache_telemetry_spans_dropped_total";
+    "Spans dropped; stage is queue_full, export_failed or shutdown."
+
+    GaugeDef SAMPLING_RATIO [] Facade "hypercache_telemetry_sampling_ratio";
+    "Current trace sampling ratio for commands that are not slow, failed or traced by the client."
+
+    GaugeDef QUEUE_LENGTH ["signal"] Facade "hypercache_telemetry_queue_length";
+    "Length of the telemetry queues: records for command and span, bytes for log."
+
+    GaugeDef QUEUE_CAPACITY ["signal"] Facade "hypercache_telemetry_queue_capacity";
+    "Capacity of the telemetry queues: records for command and span, bytes for log."
+
+    CounterDef RECORDS_DROPPED ["reason"] Facade "hypercache_telemetry_records_dropped_total";
+    "Sampled command records dropped because the queue was full; each loses its log line and span."
+
+    HistogramDef EXPORT_DURATION ["outcome"] Facade
+    "hypercache_telemetry_export_duration_seconds" buckets &LATENCY_SECONDS;
+    "Duration of one OTLP span export."
+
+    CounterDef LOG_LINES ["stream", "level"] Facade "hypercache_telemetry_log_lines_total";
+    "Log lines produced, including any dropped later."
+
+    CounterDef LOG_LINES_DROPPED ["stream", "sink", "reason"] Facade "hypercache_telemetry_log_lines_dropped_total";
+    "Log lines dropped, by destination and reason."
+
+    CounterDef LOG_LINES_SUPPRESSED ["stream"] Facade "hypercache_telemetry_log_lines_suppressed_total";
+    "Repeated log lines suppressed by rate limiting and replaced by a summary line."
+
+    CounterDef LOG_BYTES ["stream"] Facade "hypercache_telemetry_log_bytes_total";
+    "Bytes of log lines produced."
+
+    HistogramDef RENDER_DURATION [] Facade
+    "hypercache_telemetry_render_duration_seconds" buckets &LATENCY_SECONDS;
+    "Time taken to render the /metrics response."
+
+    GaugeDef SERIES [] Facade "hypercache_telemetry_series";
+    "Time series in the previous /metrics response."
+}
+
+/// Describes the facade's metrics to a recorder.
+pub(super) fn describe(recorder: &dyn metrics::Recorder) {
+    for metric in CATALOGUE.iter().filter(|metric| metric.source == Source::Facade) {
+        let (name, help) = (metrics::KeyName::from(metric.name), metrics::SharedString::from(metric.help));
+        match metric.kind {
+            Kind::Counter => recorder.describe_counter(name, None, help),
+            Kind::Gauge => recorder.describe_gauge(name, None, help),
+            Kind::Histogram => recorder.describe_histogram(name, None, help),
+        }
+    }
+}
+
+/// The table of metrics for `docs/telemetry.md`, as Markdown. Deprecated names are in `deprecated_markdown`.
+pub fn markdown() -> String {
+    let mut text = String::from("| Metric | Type | Labels | Description |\n| --- | --- | --- | --- |\n");
+    let current = CATALOGUE.iter().filter(|metric| metric.replacement().is_none());
+    for MetricInfo { name, help, labels, kind, .. } in current {
+        let labels = labels.iter().map(|label| format!("`{label}`")).collect::<Vec<_>>().join(", ");
+        writeln!(text, "| `{name}` | {} | {labels} | {help} |", kind.as_str())
+            .expect("a String takes all writes");
+    }
+    text
+}
+
+/// Each deprecated alias, with the name that replaces it.
+pub fn aliases() -> impl Iterator<Item = (&'static MetricInfo, &'static str)> {
+    CATALOGUE.iter().filter_map(|metric| Some((metric, metric.replacement()?)))
+}
+
+/// The table of deprecated metric names for `docs/telemetry.md`, as Markdown.
+pub(super) fn deprecated_markdown() -> String {
+    let mut text = String::from("| Deprecated name | Replacement |\n| --- | --- |\n");
+    for (alias, replacement) in aliases() {
+        writeln!(text, "| `{}` | `{replacement}` |", alias.name).expect("writing to a String cannot fail");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,125 @@
+//! An `ExportTraceServiceRequest` of spans that are encoded already (opentelemetry-proto, `trace_service.proto` and `trace.proto`).
+//!
+//! To convert and encode a whole batch keeps a processor for milliseconds, and a client whose thread wants the same one waits as long. On the wire
+//! a message within another is the same as its bytes: so each span is encoded when it is made, and a batch is only copied.
+
+use std::sync::Arc;
+
+use bytes::Buf;
+use bytes::BufMut;
+use hypercache_system::background::Courtesy;
+use opentelemetry_proto::tonic::common::v1::InstrumentationScope;
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use opentelemetry_proto::tonic::trace::v1::Span;
+use opentelemetry_proto::transform::common::tonic::ResourceAttributesWithSchema;
+use opentelemetry_sdk::trace::SpanData;
+use prost::DecodeError;
+use prost::Message;
+use prost::encoding;
+use prost::encoding::DecodeContext;
+use prost::encoding::WireType;
+use tonic::codec::BufferSettings;
+use tonic::codec::Codec;
+use tonic_prost::ProstDecoder;
+use tonic_prost::ProstEncoder;
+
+/// Spans of one resource and one scope.
+#[derive(Clone, Message)]
+pub(super) struct Request {
+    #[prost(message, required, tag = "1")]
+    resource_spans: ResourceSpans,
+}
+
+#[derive(Clone, Message)]
+struct ResourceSpans {
+    #[prost(message, required, tag = "1")]
+    resource: Resource,
+    #[prost(message, required, tag = "2")]
+    scope_spans: ScopeSpans,
+}
+
+/// Is only ever written, and offers the processor to others meanwhile.
+#[derive(Debug, Clone, Default)]
+struct ScopeSpans {
+    scope: InstrumentationScope,
+    spans: Arc<Vec<Vec<u8>>>,
+}
+
+impl ScopeSpans {
+    const SCOPE_TAG: u32 = 1;
+    const SPANS_TAG: u32 = 2;
+}
+
+impl Message for ScopeSpans {
+    fn encode_raw(&self, written: &mut impl BufMut) {
+        encoding::message::encode(Self::SCOPE_TAG, &self.scope, written);
+        let mut courtesy = Courtesy::begin();
+        for span in self.spans.iter() {
+            encoding::bytes::encode(Self::SPANS_TAG, span, written);
+            courtesy.step();
+        }
+    }
+
+    fn encoded_len(&self) -> usize {
+        encoding::message::encoded_len(Self::SCOPE_TAG, &self.scope)
+            + encoding::bytes::encoded_len_repeated(Self::SPANS_TAG, &self.spans)
+    }
+
+    fn merge_field(
+        &mut self,
+        tag: u32,
+        kind: WireType,
+        read: &mut impl Buf,
+        context: DecodeContext,
+    ) -> Result<(), DecodeError> {
+        encoding::skip_field(kind, tag, read, context)
+    }
+
+    fn clear(&mut self) {
+        *self = Self::default();
+    }
+}
+
+/// Writes a request of so many bytes, with room for all from the start: a buffer that grows is copied in one step.
+pub(super) struct SizedCodec(pub(super) usize);
+
+impl Codec for SizedCodec {
+    type Encode = Request;
+    type Decode = ();
+    type Encoder = ProstEncoder<Request>;
+    type Decoder = ProstDecoder<()>;
+
+    fn encoder(&mut self) -> Self::Encoder {
+        let bytes = self.0 + tonic::codec::HEADER_SIZE;
+        ProstEncoder::new(BufferSettings::new(bytes, bytes))
+    }
+
+    fn decoder(&mut self) -> Self::Decoder {
+        ProstDecoder::new(BufferSettings::default())
+    }
+}
+
+impl Request {
+    /// One without spans.
+    pub(super) fn new(
+        resource: &opentelemetry_sdk::Resource,
+        scope: &opentelemetry::InstrumentationScope,
+    ) -> Self {
+        let attributes = ResourceAttributesWithSchema::from(resource).attributes.0;
+        let scope_spans = ScopeSpans { scope: (scope, None).into(), spans: Arc::default() };
+        let resource = Resource { attributes, ..Resource::default() };
+        Self { resource_spans: ResourceSpans { resource, scope_spans } }
+    }
+
+    /// The same with these spans, each from [`encode`].
+    pub(super) fn with(&self, spans: &Arc<Vec<Vec<u8>>>) -> Self {
+        let mut request = self.clone();
+        request.resource_spans.scope_spans.spans = Arc::clone(spans);
+        request
+    }
+}
+
+/// A span as it stands in a request.
+pub(super) fn encode(span: SpanData) -> Vec<u8> {
+    Span::from(span).encode_to_vec()
+}

@@ -1,0 +1,284 @@
+//! Telemetry: the only part of the program that logs, counts or opens spans.
+//!
+//! There are three shapes. An *event* is a fact, told by a struct of `events` and its `emit`. An *operation* has a
+//! duration and an outcome. The *meters* are for what happens with each command: plain sums per thread. Commands and
+//! HTTP requests are sampled when they are over; `commands` and `http` say how. Nothing here ever blocks the caller,
+//! and whatever is lost on its way out is counted.
+
+pub mod buckets;
+mod build;
+pub mod catalogue;
+pub mod commands;
+pub mod context;
+pub mod definition;
+mod duration;
+pub mod error;
+pub mod event;
+pub mod events;
+mod exemplars;
+mod export;
+mod files;
+mod held;
+pub mod http;
+mod limiter;
+pub mod line;
+mod line_buffers;
+mod lines;
+mod logging;
+pub mod meters;
+pub mod operation;
+mod own;
+mod page;
+pub mod process;
+mod processor;
+mod recent;
+mod redaction;
+pub mod reference;
+mod sampler;
+mod slow_traces;
+mod spans;
+mod voice;
+mod worker;
+mod writer;
+
+pub use build::Builder;
+pub use commands::CommandError;
+pub use commands::CommandRecord;
+pub use commands::CommandTelemetry;
+pub use commands::Keep;
+pub use commands::MadeRoom;
+pub use commands::Peer;
+pub use commands::Sent;
+pub use commands::Waited;
+pub use context::TraceContext;
+pub use duration::nanoseconds;
+pub use error::TelemetryError;
+pub use event::Event;
+pub use http::HttpOutcome;
+pub use http::HttpRequest;
+pub use http::HttpTelemetry;
+pub use meters::BatchSample;
+pub use meters::CommandSample;
+pub use meters::ExpiryMode;
+pub use meters::Meters;
+pub use meters::Proto;
+pub use operation::Operation;
+pub use own::Reason;
+pub use page::Format;
+pub use recent::RecentLines;
+pub use redaction::ShownKey;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use std::time::Instant;
+
+use crossbeam_channel::Receiver;
+use hypercache_config as config;
+use hypercache_system::background::Courtesy;
+use metrics_exporter_prometheus::PrometheusHandle;
+use parking_lot::Mutex;
+use tracing::Dispatch;
+
+use crate::commands::Inbox;
+use crate::events::telemetry::LogLevelChanged;
+use crate::exemplars::Exemplars;
+use crate::export::SpanQueue;
+use crate::own::OwnMeters;
+use crate::page::Page;
+use crate::process::ProcessStats;
+use crate::recent::Recent;
+use crate::slow_traces::SlowTraces;
+use crate::spans::SpanBuilder;
+use crate::voice::Voice;
+use crate::writer::LogWriter;
+
+/// Who tells.
+#[derive(Debug, Clone)]
+pub struct NodeIdentity {
+    /// The node's name.
+    pub id: String,
+    /// The program's version.
+    pub version: &'static str,
+}
+
+/// The handle to telemetry; cheap to clone.
+#[derive(Clone)]
+pub struct Telemetry {
+    inner: Arc<Inner>,
+}
+
+/// Sets gauges from state before a page is rendered.
+type ScrapeSource = Box<dyn Fn() + Send + Sync>;
+
+struct Inner {
+    meters: Arc<Meters>,
+    commands: Arc<CommandTelemetry>,
+    http: HttpTelemetry,
+    voice: Arc<Voice>,
+    own: Arc<OwnMeters>,
+    writer: Arc<LogWriter>,
+    recent: Arc<Recent>,
+    slow_traces: Arc<SlowTraces>,
+    spans: Option<Arc<SpanQueue>>,
+    builder: SpanBuilder,
+    exemplars: Arc<Exemplars>,
+    inbox: Arc<Inbox>,
+    exporter: PrometheusHandle,
+    dispatch: Dispatch,
+    set_filter: build::SetFilter,
+    level: Mutex<String>,
+    sources: Mutex<Vec<ScrapeSource>>,
+}
+
+impl Telemetry {
+    /// Starts telemetry for the process: global recorder and subscriber, threads, panic hook. The index into the names is what samples and records carry.
+    ///
+    /// # Errors
+    /// If it was started before, if a setting cannot be used, or if a thread cannot be started.
+    pub fn start(
+        config: &config::Telemetry,
+        node: &NodeIdentity,
+        command_names: Vec<String>,
+        store_names: Vec<String>,
+    ) -> Result<(Self, TelemetryGuard), TelemetryError> {
+        Self::builder(config, node, command_names, store_names).install()
+    }
+
+    /// Begins to put telemetry together piece by piece.
+    pub fn builder<'a>(
+        config: &'a config::Telemetry,
+        node: &'a NodeIdentity,
+        command_names: Vec<String>,
+        store_names: Vec<String>,
+    ) -> Builder<'a> {
+        Builder::new(config, node, command_names, store_names)
+    }
+
+    /// A key as lines and spans may show it: the field's name and its value; none: not at all.
+    pub fn shown_key(&self, key: &[u8]) -> Option<(&'static str, String)> {
+        let shown = self.inner.commands.shown_key(Some(key));
+        shown.field().map(|(field, text)| (field, text.into_owned()))
+    }
+
+    /// The counters of the hot path.
+    pub fn meters(&self) -> &Arc<Meters> {
+        &self.inner.meters
+    }
+
+    /// Lines and spans of commands.
+    pub fn commands(&self) -> &Arc<CommandTelemetry> {
+        &self.inner.commands
+    }
+
+    /// Telemetry of the HTTP door.
+    pub fn http(&self) -> &HttpTelemetry {
+        &self.inner.http
+    }
+
+    /// Adds a function that sets gauges from state; it is called before each page.
+    pub fn on_scrape(&self, source: Box<dyn Fn() + Send + Sync>) {
+        self.inner.sources.lock().push(source);
+    }
+
+    /// The latest lines of the log about the node, and with `audit` about who did what: those after the one of this number.
+    pub fn recent_lines(&self, after: u64, audit: bool) -> RecentLines {
+        self.inner.recent.after(after, audit)
+    }
+
+    /// The trace that the span of a slow command is in, where it has one and is not long ago. The command is known by the number of its
+    /// connection and the nanoseconds of its execution.
+    pub fn slow_trace(&self, client_id: u64, execution_ns: u64) -> Option<u128> {
+        self.inner.slow_traces.of(client_id, execution_ns)
+    }
+
+    /// Runs `work` such that its events, operations and metrics belong to this telemetry; only needed for one that
+    /// was built and not installed.
+    pub fn scope<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.inner.voice.scope(work)
+    }
+
+    /// The page for Prometheus, text format 0.0.4.
+    pub fn render(&self) -> String {
+        self.render_as(Format::Text)
+    }
+
+    /// The page for Prometheus.
+    pub fn render_as(&self, format: Format) -> String {
+        let began = Instant::now();
+        let (inner, mut courtesy) = (&self.inner, Courtesy::begin());
+        inner.voice.measure(|| inner.sources.lock().iter().for_each(|source| source()));
+        inner.own.command_queue.set(inner.inbox.waiting() as f64);
+        inner.own.span_queue.set(inner.spans.as_ref().map_or(0, |spans| spans.waiting()) as f64);
+        inner.own.log_queue.set(inner.writer.waiting() as f64);
+        let stores = inner.meters.store_names();
+        inner.exemplars.keep_stores(&stores);
+        courtesy.step();
+        let exported = inner.exporter.render();
+        courtesy.step();
+        let mut page = Page::after(&exported, &stores, format);
+        page.meters(&inner.meters, &inner.exemplars);
+        page.process(&ProcessStats::read());
+        let (text, series) = page.finish();
+        inner.own.series.set(series as f64);
+        inner.own.render.record(began.elapsed().as_secs_f64());
+        text
+    }
+
+    /// Sets the log filter, in `tracing`'s syntax: a level, or `target=level` terms.
+    ///
+    /// # Errors
+    /// If the filter cannot be parsed; the one in force stays.
+    pub fn set_log_level(&self, filter: &str) -> Result<(), TelemetryError> {
+        (self.inner.set_filter)(filter)?;
+        filter.clone_into(&mut self.inner.level.lock());
+        self.inner.voice.tell(&LogLevelChanged { filter });
+        Ok(())
+    }
+
+    /// The log filter in force.
+    pub fn log_level(&self) -> String {
+        self.inner.level.lock().clone()
+    }
+}
+
+/// Ends telemetry in order. Dropped, it gives the queues one second.
+pub struct TelemetryGuard {
+    telemetry: Telemetry,
+    stop: Arc<AtomicBool>,
+    worker_done: Receiver<()>,
+    spans_done: Option<Receiver<()>>,
+    finished: bool,
+}
+
+impl TelemetryGuard {
+    /// Writes and exports what waits; never takes longer than `within`. What is left then is counted as lost.
+    pub fn shutdown(mut self, within: Duration) {
+        self.end(within);
+    }
+
+    fn end(&mut self, within: Duration) {
+        if std::mem::replace(&mut self.finished, true) {
+            return;
+        }
+        let until = Instant::now() + within;
+        // A receiver that does not answer must not take the log's time.
+        let spans_until = Instant::now() + within / 2;
+        self.stop.store(true, Relaxed);
+        self.telemetry.inner.inbox.wake();
+        // Nothing is left to do with one that does not end in time.
+        self.worker_done.recv_deadline(until).ok();
+        if let (Some(spans), Some(done)) = (&self.telemetry.inner.spans, &self.spans_done) {
+            spans.stop(spans_until);
+            done.recv_deadline(until).ok();
+        }
+        self.telemetry.inner.writer.flush(until);
+    }
+}
+
+impl Drop for TelemetryGuard {
+    fn drop(&mut self) {
+        self.end(Duration::from_secs(1));
+    }
+}

@@ -1,0 +1,287 @@
+//! The cells of one thread.
+
+use crate::buckets::COUNT_BUCKETS;
+use crate::buckets::LAG_BUCKETS;
+use crate::buckets::LATENCY_BUCKETS;
+use crate::buckets::count_bucket;
+use crate::buckets::latency_bucket;
+use crate::meters::BatchSample;
+use crate::meters::CommandSample;
+use crate::meters::ERROR_TYPES;
+use crate::meters::ExpiryMode;
+use crate::meters::MISS_REASONS;
+use std::sync::OnceLock;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// How a client speaks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Proto {
+    /// RESP version 2.
+    Resp2,
+    /// RESP version 3.
+    Resp3,
+    /// HTTP/1.1.
+    Http,
+}
+
+impl Proto {
+    /// The value of the `proto` label and of `network.protocol`.
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Resp2 | Self::Resp3 => "resp",
+            Self::Http => "http",
+        }
+    }
+
+    /// The version of the protocol.
+    pub const fn version(self) -> &'static str {
+        match self {
+            Self::Resp2 => "2",
+            Self::Resp3 => "3",
+            Self::Http => "1.1",
+        }
+    }
+}
+
+/// Adds to a cell that only this thread writes.
+#[inline]
+fn add(cell: &AtomicU64, amount: u64) {
+    cell.store(cell.load(Relaxed).wrapping_add(amount), Relaxed);
+}
+
+/// Adds the bytes of cells that have just been made to `made`.
+fn weighed<T: ?Sized>(made: &AtomicU64, cells: Box<T>) -> Box<T> {
+    add(made, size_of_val(&*cells) as u64);
+    cells
+}
+
+/// A histogram of durations.
+#[derive(Debug, Default)]
+pub(super) struct Latencies {
+    pub(super) buckets: [AtomicU64; LATENCY_BUCKETS],
+    pub(super) sum_ns: AtomicU64,
+}
+
+impl Latencies {
+    #[inline]
+    pub(super) fn record(&self, ns: u64) {
+        add(&self.buckets[latency_bucket(ns)], 1);
+        add(&self.sum_ns, ns);
+    }
+}
+
+/// The two durations of one command in one store with one outcome.
+#[derive(Debug, Default)]
+pub(super) struct Durations {
+    pub(super) service: Latencies,
+    pub(super) execution: Latencies,
+}
+
+/// One command in one store.
+#[derive(Debug, Default)]
+pub(super) struct CommandCells {
+    pub(super) ok: Durations,
+    pub(super) failed: OnceLock<Box<Durations>>,
+}
+
+/// One store.
+#[derive(Debug)]
+pub(super) struct StoreCells {
+    /// As many as the histograms of all `commands` have counted.
+    pub(super) calls: AtomicU64,
+    pub(super) hits: AtomicU64,
+    /// By reason, in the order of `MISS_REASONS`.
+    pub(super) misses: [AtomicU64; MISS_REASONS.len()],
+    pub(super) changes: AtomicU64,
+    pub(super) expired_lazy: AtomicU64,
+    pub(super) expired_active: AtomicU64,
+    pub(super) expired_fields_lazy: AtomicU64,
+    pub(super) expired_fields_active: AtomicU64,
+    pub(super) expired_sessions_lazy: AtomicU64,
+    pub(super) expired_sessions_active: AtomicU64,
+    pub(super) expiry_lags: [AtomicU64; LAG_BUCKETS],
+    pub(super) expiry_lag_ms: AtomicU64,
+    pub(super) commands: OnceLock<Box<[OnceLock<Box<CommandCells>>]>>,
+    command_count: usize,
+    /// Bytes of `commands`, as far as they have been made.
+    made_bytes: AtomicU64,
+}
+
+impl StoreCells {
+    fn new(command_count: usize) -> Self {
+        Self {
+            calls: AtomicU64::default(),
+            hits: AtomicU64::default(),
+            misses: Default::default(),
+            changes: AtomicU64::default(),
+            expired_lazy: AtomicU64::default(),
+            expired_active: AtomicU64::default(),
+            expired_fields_lazy: AtomicU64::default(),
+            expired_fields_active: AtomicU64::default(),
+            expired_sessions_lazy: AtomicU64::default(),
+            expired_sessions_active: AtomicU64::default(),
+            expiry_lags: Default::default(),
+            expiry_lag_ms: AtomicU64::default(),
+            commands: OnceLock::new(),
+            command_count,
+            made_bytes: AtomicU64::default(),
+        }
+    }
+
+    #[inline(always)]
+    pub(super) fn command(&self, command: usize, sample: CommandSample) {
+        let made = &self.made_bytes;
+        let commands = self
+            .commands
+            .get_or_init(|| weighed(made, (0..self.command_count).map(|_| OnceLock::new()).collect()));
+        let cells = commands[command].get_or_init(|| weighed(made, Box::default()));
+        let durations = if sample.failed {
+            cells.failed.get_or_init(|| weighed(made, Box::default()))
+        } else {
+            &cells.ok
+        };
+        add(&self.calls, 1);
+        durations.service.record(sample.service_ns);
+        durations.execution.record(sample.execution_ns);
+    }
+
+    #[inline]
+    pub(super) fn lookups(&self, hits: u32, never_seen: u32) {
+        add(&self.hits, u64::from(hits));
+        add(&self.misses[0], u64::from(never_seen));
+    }
+
+    pub(super) fn missed(&self, departed: [u32; MISS_REASONS.len() - 1]) {
+        self.misses[1..].iter().zip(departed).for_each(|(cell, misses)| add(cell, u64::from(misses)));
+    }
+
+    #[inline]
+    pub(super) fn changed(&self, changes: u32) {
+        add(&self.changes, u64::from(changes));
+    }
+
+    pub(super) fn expired(&self, mode: ExpiryMode, keys: u64) {
+        match mode {
+            ExpiryMode::Lazy => add(&self.expired_lazy, keys),
+            ExpiryMode::Active => add(&self.expired_active, keys),
+        }
+    }
+
+    pub(super) fn expired_fields(&self, mode: ExpiryMode, fields: u64) {
+        match mode {
+            ExpiryMode::Lazy => add(&self.expired_fields_lazy, fields),
+            ExpiryMode::Active => add(&self.expired_fields_active, fields),
+        }
+    }
+
+    pub(super) fn expired_sessions(&self, mode: ExpiryMode, sessions: u64) {
+        match mode {
+            ExpiryMode::Lazy => add(&self.expired_sessions_lazy, sessions),
+            ExpiryMode::Active => add(&self.expired_sessions_active, sessions),
+        }
+    }
+
+    pub(super) fn expiry_lags(&self, counts: &[u32; LAG_BUCKETS], sum_ms: u64) {
+        self.expiry_lags.iter().zip(counts).for_each(|(cell, count)| add(cell, u64::from(*count)));
+        add(&self.expiry_lag_ms, sum_ms);
+    }
+}
+
+/// What one kind of client sent and got.
+#[derive(Debug, Default)]
+pub(super) struct Traffic {
+    pub(super) bytes_in: AtomicU64,
+    pub(super) bytes_out: AtomicU64,
+}
+
+/// Error replies of one command, by index of the prefix.
+pub(super) type Errors = [AtomicU64; ERROR_TYPES.len()];
+
+/// All cells of one thread.
+#[derive(Debug)]
+pub(super) struct Shard {
+    pub(super) stores: Box<[StoreCells]>,
+    pub(super) errors: Box<[OnceLock<Box<Errors>>]>,
+    /// Those of all commands together.
+    pub(super) all_errors: Errors,
+    /// Bytes of `errors`, as far as they have been made.
+    made_bytes: AtomicU64,
+    pub(super) slow: Box<[AtomicU64]>,
+    pub(super) refused: Box<[AtomicU64]>,
+    pub(super) resp: Traffic,
+    pub(super) http: Traffic,
+    pub(super) batches: [AtomicU64; COUNT_BUCKETS],
+    pub(super) batched_commands: AtomicU64,
+    pub(super) lock_waits: Latencies,
+    pub(super) log_waits: Latencies,
+    pub(super) copies_waits: Latencies,
+    pub(super) flushes: Latencies,
+}
+
+impl Shard {
+    pub(super) fn new(commands: usize, stores: usize) -> Self {
+        Self {
+            stores: (0..stores).map(|_| StoreCells::new(commands)).collect(),
+            errors: (0..commands).map(|_| OnceLock::new()).collect(),
+            all_errors: std::array::from_fn(|_| AtomicU64::default()),
+            made_bytes: AtomicU64::default(),
+            slow: (0..commands).map(|_| AtomicU64::default()).collect(),
+            refused: (0..commands).map(|_| AtomicU64::default()).collect(),
+            resp: Traffic::default(),
+            http: Traffic::default(),
+            batches: Default::default(),
+            batched_commands: AtomicU64::default(),
+            lock_waits: Latencies::default(),
+            log_waits: Latencies::default(),
+            copies_waits: Latencies::default(),
+            flushes: Latencies::default(),
+        }
+    }
+
+    #[inline]
+    pub(super) fn store(&self, store: usize) -> &StoreCells {
+        &self.stores[store]
+    }
+
+    pub(super) fn error(&self, command: usize, kind: usize) {
+        add(&self.errors[command].get_or_init(|| weighed(&self.made_bytes, Box::default()))[kind], 1);
+        add(&self.all_errors[kind], 1);
+    }
+
+    /// Bytes of all cells: some are made when they are first counted in.
+    pub(super) fn held_bytes(&self) -> usize {
+        let made = self.stores.iter().map(|store| &store.made_bytes).chain([&self.made_bytes]);
+        let lists = [
+            size_of_val(&*self.stores),
+            size_of_val(&*self.errors),
+            size_of_val(&*self.slow),
+            size_of_val(&*self.refused),
+        ];
+        size_of_val(self)
+            + lists.iter().sum::<usize>()
+            + made.map(|bytes| bytes.load(Relaxed) as usize).sum::<usize>()
+    }
+
+    pub(super) fn refused(&self, command: usize) {
+        add(&self.refused[command], 1);
+    }
+
+    pub(super) fn slow(&self, command: usize) {
+        add(&self.slow[command], 1);
+    }
+
+    #[inline]
+    pub(super) fn batch(&self, batch: BatchSample) {
+        let traffic = match batch.proto {
+            Proto::Resp2 | Proto::Resp3 => &self.resp,
+            Proto::Http => &self.http,
+        };
+        add(&traffic.bytes_in, batch.bytes_in);
+        add(&traffic.bytes_out, batch.bytes_out);
+        if batch.commands > 0 {
+            add(&self.batches[count_bucket(u64::from(batch.commands))], 1);
+            add(&self.batched_commands, u64::from(batch.commands));
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! What all commands and stores have counted together, which takes a small part of the time of `Totals`.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use crate::meters::ERROR_TYPES;
+use crate::meters::MISS_REASONS;
+use crate::meters::Meters;
+use crate::meters::cells::Shard;
+use crate::meters::cells::StoreCells;
+
+/// Since the start, of stores that were dropped, too.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Sums {
+    /// Commands executed.
+    pub commands: u64,
+    /// Bytes read from clients.
+    pub bytes_in: u64,
+    /// Bytes written to clients.
+    pub bytes_out: u64,
+    /// Keys that reading commands found.
+    pub hits: u64,
+    /// Keys that they did not find, in the order of `MISS_REASONS`.
+    pub misses_by_reason: [u64; MISS_REASONS.len()],
+    /// Changes to data, as Redis counts them.
+    pub changes: u64,
+    /// Keys whose time was over and that were removed.
+    pub expired: u64,
+    /// The same of fields of hashes.
+    pub expired_fields: u64,
+    /// Error replies by prefix; only those that occurred.
+    pub errors: BTreeMap<&'static str, u64>,
+}
+
+impl Sums {
+    pub(super) fn gather(meters: &Meters) -> Self {
+        let mut sums = Self::default();
+        meters.all().iter().for_each(|shard| sums.add(shard));
+        sums
+    }
+
+    fn add(&mut self, shard: &Shard) {
+        self.bytes_in += sum([&shard.resp.bytes_in, &shard.http.bytes_in]);
+        self.bytes_out += sum([&shard.resp.bytes_out, &shard.http.bytes_out]);
+        shard.stores.iter().for_each(|cells| self.add_store(cells));
+        let errors = ERROR_TYPES.into_iter().zip(shard.all_errors.iter().map(|cell| cell.load(Relaxed)));
+        errors
+            .filter(|(_, count)| *count > 0)
+            .for_each(|(kind, count)| *self.errors.entry(kind).or_default() += count);
+    }
+
+    fn add_store(&mut self, cells: &StoreCells) {
+        self.hits += cells.hits.load(Relaxed);
+        self.misses_by_reason
+            .iter_mut()
+            .zip(&cells.misses)
+            .for_each(|(sum, cell)| *sum += cell.load(Relaxed));
+        self.changes += cells.changes.load(Relaxed);
+        self.expired += sum([&cells.expired_lazy, &cells.expired_active]);
+        self.expired_fields += sum([&cells.expired_fields_lazy, &cells.expired_fields_active]);
+        self.commands += cells.calls.load(Relaxed);
+    }
+}
+
+fn sum<'a>(cells: impl IntoIterator<Item = &'a AtomicU64>) -> u64 {
+    cells.into_iter().map(|cell| cell.load(Relaxed)).sum()
+}

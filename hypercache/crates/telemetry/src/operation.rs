@@ -1,0 +1,224 @@
+//! Work with a duration that is no command: a span, a duration by outcome, and a line if it fails.
+
+use crate::Telemetry;
+use crate::catalogue;
+use crate::context::TraceContext;
+use crate::definition::HistogramDef;
+use crate::duration::nanoseconds;
+use crate::event::Event;
+use crate::event::events;
+use crate::own::Reason;
+use opentelemetry::trace::TraceContextExt;
+use std::future::Future;
+use std::time::Duration;
+use std::time::Instant;
+use std::time::SystemTime;
+use tracing::Instrument;
+use tracing::Span;
+use tracing::field::Empty;
+use tracing_opentelemetry::OpenTelemetrySpanExt;
+
+/// A kind of work.
+#[derive(Debug)]
+pub struct OperationDef {
+    /// `subject.verb`: the span's name and the metric's label.
+    pub name: &'static str,
+    /// The description in `docs/telemetry.md`.
+    pub help: &'static str,
+    /// Shorter ones get no span unless they fail: periodic work with nothing to do is no news.
+    pub span_above: Duration,
+    /// A histogram of its own, beside the one of all operations.
+    histogram: Option<&'static HistogramDef<0>>,
+}
+
+/// Declares operations as statics and lists them in `OPERATIONS`: name, span threshold in milliseconds, histogram, help.
+macro_rules! operations {
+    ($($ident:ident $name:literal $millis:literal $histogram:expr; $help:literal)*) => {
+        $(
+            #[doc = $help]
+            pub static $ident: OperationDef = OperationDef {
+                name: $name,
+                help: $help,
+                span_above: Duration::from_millis($millis),
+                histogram: $histogram,
+            };
+        )*
+        /// Every kind of operation.
+        pub static OPERATIONS: [&OperationDef; [$($name),*].len()] = [$(&$ident),*];
+    };
+}
+
+operations! {
+    NODE_START "node.start" 0 None;
+    "Node startup, until every listener is open."
+
+    NODE_STOP "node.stop" 0 None;
+    "Graceful shutdown, until all data is flushed."
+
+    EXPIRY_CYCLE "expiry.cycle" 5 Some(&catalogue::EXPIRY_CYCLE_DURATION);
+    "One active expiry cycle."
+
+    MEMORY_PURGE "memory.purge" 5 None;
+    "Returning unused memory to the operating system."
+
+    MEMORY_DEFRAGMENT "memory.defragment" 0 None;
+    "Active defragmentation."
+
+    STORE_FLUSH "store.flush" 0 None;
+    "A command that empties stores, such as `FLUSHDB`."
+
+    FILTER_BUILD "filter.build" 0 None;
+    "Building a store's cuckoo filter."
+
+    LOG_SYNC "log.sync" 50 Some(&catalogue::LOG_SYNC_DURATION);
+    "One WAL fsync."
+
+    LOG_ROTATE "log.rotate" 50 None;
+    "Starting a new WAL segment."
+
+    LOG_COMPACT "log.compact" 0 None;
+    "WAL compaction: replacing WAL segments with snapshots."
+
+    SNAPSHOT_WRITE "snapshot.write" 0 None;
+    "Writing a snapshot of one store."
+
+    RECOVERY_RUN "recovery.run" 0 None;
+    "Loading persisted data at startup."
+
+    CLUSTER_FORM "cluster.form" 0 None;
+    "One attempt to form the cluster."
+
+    CLUSTER_CHANGE "cluster.change" 0 None;
+    "Committing a cluster metadata change through Raft."
+
+    CLUSTER_LETTER "cluster.letter" 0 None;
+    "Forwarding a batch of commands to another node; only for commands that the client traces."
+
+    REPLICATION_SEND "replication.send" 0 None;
+    "Sending entries to a replica and waiting for its acknowledgement; only for writes that the client traces."
+
+    REPLICATION_APPLY "replication.apply" 0 None;
+    "Applying entries on the replica; only for writes that the client traces."
+
+    REPLICATION_COPY "replication.copy" 0 None;
+    "Full sync of a partition to a replica."
+}
+
+events! {
+    /// An operation failed.
+    ERROR Node ["process"] ["error"] failure "operation.failed" "operation failed"
+    OperationFailed<'a> {
+        /// The operation.
+        operation: &'a str as "hypercache.operation",
+        /// A fixed word for the kind of failure.
+        error_type: &'a str as "error.type",
+        /// What went wrong.
+        message: &'a str as "error.message",
+        /// How long it took to fail.
+        duration_ns: u64 as "event.duration",
+    };
+}
+
+impl OperationDef {
+    /// Begins such an operation.
+    pub fn start(&'static self) -> Operation {
+        let span = tracing::info_span!(
+            target: "hypercache::operation",
+            "operation",
+            otel.name = self.name,
+            otel.kind = Empty,
+            otel.status_code = Empty,
+            otel.status_description = Empty,
+            "error.type" = Empty,
+            "hypercache.outcome" = Empty,
+        );
+        Operation { def: self, span, began: Instant::now(), outcome: "cancelled" }
+    }
+
+    /// Begins one that another node has asked for, whose span is the client's.
+    pub fn serve(&'static self, caller: &TraceContext) -> Operation {
+        let operation = caller.scope(|| self.start());
+        operation.span.record("otel.kind", "server");
+        operation
+    }
+
+    fn measure(&self, outcome: &str, took: Duration) {
+        let seconds = took.as_secs_f64();
+        catalogue::OPERATION_DURATION.of(&[self.name, outcome]).record(seconds);
+        if let Some(histogram) = self.histogram {
+            histogram.of(&[]).record(seconds);
+        }
+    }
+}
+
+impl Telemetry {
+    /// Tells of an operation that was timed by somebody else, and has succeeded right now.
+    pub fn succeeded(&self, def: &'static OperationDef, took: Duration) {
+        self.inner.voice.measure(|| def.measure("ok", took));
+        if let Some(spans) = self.inner.spans.as_ref().filter(|_| took >= def.span_above) {
+            spans.push(self.inner.builder.operation(def.name, SystemTime::now(), took), Reason::Operation);
+        }
+    }
+}
+
+/// Work under way. Dropped without an outcome, it counts as cancelled.
+#[derive(Debug)]
+pub struct Operation {
+    def: &'static OperationDef,
+    span: Span,
+    began: Instant,
+    outcome: &'static str,
+}
+
+impl Operation {
+    /// Runs a part of the work inside the operation's span.
+    pub fn scope<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.span.in_scope(work)
+    }
+
+    /// Runs a future inside the operation's span.
+    pub fn instrument<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
+        work.instrument(self.span.clone())
+    }
+
+    /// What spans of other nodes that are parts of the work take part in; none where its own span is not kept. It is a
+    /// client's span from here on: graphs of services are drawn from pairs of a client's and a server's.
+    pub fn context(&self) -> Option<TraceContext> {
+        self.span.record("otel.kind", "client");
+        let context = self.span.context();
+        let span = context.span();
+        let context = span.span_context();
+        context.is_valid().then(|| TraceContext::of(context))
+    }
+
+    /// It is done.
+    pub fn succeed(mut self) {
+        self.outcome = "ok";
+    }
+
+    /// It failed: `error_type` is a fixed word, `message` says what went wrong.
+    pub fn fail(mut self, error_type: &str, message: &str) {
+        self.outcome = "error";
+        self.span.record("error.type", error_type);
+        self.span.record("otel.status_code", "ERROR");
+        self.span.record("otel.status_description", message);
+        let duration_ns = nanoseconds(self.began.elapsed());
+        let failed = OperationFailed { operation: self.def.name, error_type, message, duration_ns };
+        self.span.in_scope(|| failed.emit());
+    }
+
+    /// It ended with this result; `error_type` names the kind of an error by a fixed word.
+    pub fn finish<T, E: std::fmt::Display>(self, result: &Result<T, E>, error_type: fn(&E) -> &'static str) {
+        match result {
+            Ok(_) => self.succeed(),
+            Err(error) => self.fail(error_type(error), &error.to_string()),
+        }
+    }
+}
+
+impl Drop for Operation {
+    fn drop(&mut self) {
+        self.span.record("hypercache.outcome", self.outcome);
+        self.def.measure(self.outcome, self.began.elapsed());
+    }
+}

@@ -1,0 +1,39 @@
+//! The generated part of `docs/telemetry.md`, so that the document cannot fall behind the program.
+
+use crate::catalogue;
+use crate::events;
+use crate::operation::OPERATIONS;
+use std::fmt::Write;
+
+/// Metrics, events and operations as Markdown.
+pub fn markdown() -> String {
+    let mut text = format!(
+        "## Metric reference\n\n{}\n## Deprecated metric names\n\n{}\n## Events\n\n{}\n## Operations\n\n",
+        catalogue::markdown(),
+        catalogue::deprecated_markdown(),
+        events::markdown()
+    );
+    text.push_str("| Operation | Minimum duration for a span | Description |\n| --- | --- | --- |\n");
+    for operation in OPERATIONS {
+        let above = humantime::format_duration(operation.span_above);
+        writeln!(text, "| `{}` | {above} | {} |", operation.name, operation.help)
+            .expect("a String takes all writes");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_names_everything_once() {
+        let text = markdown();
+        for metric in catalogue::CATALOGUE {
+            assert_eq!(text.matches(&format!("\n| `{}` |", metric.name)).count(), 1, "{}", metric.name);
+        }
+        for operation in OPERATIONS {
+            assert_eq!(text.matches(&format!("| `{}` |", operation.name)).count(), 1, "{}", operation.name);
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! The telemetry thread: turns records into lines and spans, adjusts the sampling, keeps the exporter's memory small.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use std::time::Instant;
+
+use crossbeam_channel::Receiver;
+use hypercache_system::background::Courtesy;
+use metrics_exporter_prometheus::PrometheusHandle;
+
+use crate::commands::Batch;
+use crate::commands::CommandRecord;
+use crate::commands::Inbox;
+use crate::commands::QUEUE_RECORDS;
+use crate::commands::Record;
+use crate::events::telemetry::LogSuppressed;
+use crate::exemplars::Exemplar;
+use crate::exemplars::Exemplars;
+use crate::export::SpanQueue;
+use crate::http::HttpRecord;
+use crate::limiter::Limiter;
+use crate::line_buffers::LineBuffers;
+use crate::meters::Meters;
+use crate::own::OwnMeters;
+use crate::redaction;
+use crate::sampler::Sampler;
+use crate::slow_traces::SlowTraces;
+use crate::spans::Ids;
+use crate::spans::Pipeline;
+use crate::spans::SpanBuilder;
+use crate::voice::Voice;
+
+/// How often an idle thread looks into its queue: nobody has to wake it, which would cost the one who wakes.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// Time between two turns of the sampling budget.
+const ADJUST_EVERY: Duration = Duration::from_secs(1);
+/// Time between two drains of the exporter's histogram samples.
+const UPKEEP_EVERY: Duration = Duration::from_secs(5);
+
+/// Everything the thread works with.
+pub(super) struct Worker {
+    pub(super) slow_traces: Arc<SlowTraces>,
+    pub(super) receiver: Receiver<Record>,
+    pub(super) sampler: Arc<Sampler>,
+    pub(super) meters: Arc<Meters>,
+    pub(super) builder: SpanBuilder,
+    pub(super) exemplars: Arc<Exemplars>,
+    pub(super) inbox: Arc<Inbox>,
+    pub(super) lines: Arc<LineBuffers>,
+    pub(super) own: Arc<OwnMeters>,
+    pub(super) limiter: Arc<Limiter>,
+    pub(super) voice: Arc<Voice>,
+    pub(super) spans: Option<Arc<SpanQueue>>,
+    pub(super) exporter: PrometheusHandle,
+    pub(super) stop: Arc<AtomicBool>,
+}
+
+impl Worker {
+    /// Works until it is told to stop, then empties the queue once more.
+    pub(super) fn run(mut self) {
+        let (mut adjusted, mut kept_up) = (Instant::now(), Instant::now());
+        loop {
+            let stopping = self.stop.load(Relaxed);
+            let idle = self.drain() < QUEUE_RECORDS;
+            let now = Instant::now();
+            if now.duration_since(adjusted) >= ADJUST_EVERY {
+                let share = self.sampler.adjust(now.duration_since(adjusted).as_secs_f64());
+                self.own.sampling_ratio.set(share);
+                adjusted = now;
+                self.tell_suppressed(now, false);
+            }
+            if now.duration_since(kept_up) >= UPKEEP_EVERY {
+                self.exporter.run_upkeep();
+                kept_up = now;
+            }
+            if stopping {
+                self.tell_suppressed(now, true);
+                return;
+            }
+            if idle {
+                std::thread::park_timeout(LOOK_EVERY);
+            }
+        }
+    }
+
+    /// Works off what is in the queue now; returns how many records that were.
+    fn drain(&mut self) -> usize {
+        let (mut records, mut courtesy) = (0, Courtesy::begin());
+        while let Ok(record) = self.receiver.try_recv() {
+            let size = record.size();
+            match record {
+                Record::Batch(batch) => self.batch(&batch, &mut courtesy),
+                Record::Http(record) => self.http(&record),
+            }
+            self.inbox.taken(size);
+            records += size;
+            if records >= QUEUE_RECORDS {
+                break;
+            }
+            courtesy.step();
+        }
+        self.lines.hand_on_all();
+        records
+    }
+
+    /// Tells the commands of a batch, and what they have in common.
+    fn batch(&mut self, batch: &Batch, courtesy: &mut Courtesy) {
+        let pipeline = self.spans.as_ref().and_then(|_| Pipeline::of(batch));
+        let mut last = None;
+        for record in &batch.commands {
+            last = self.command(record, pipeline.as_ref(), courtesy).or(last);
+            courtesy.step();
+        }
+        let (Some(spans), Some(first)) = (&self.spans, batch.commands.first()) else { return };
+        if let Some(pipeline) = &pipeline
+            && let Some(span) = self.builder.pipeline(pipeline, batch)
+        {
+            spans.push(span, first.keep.reason);
+        }
+        let above = pipeline.map(|pipeline| pipeline.ids()).or(last);
+        let waits = above.map(|ids| self.builder.waits(batch, ids)).unwrap_or_default();
+        waits.into_iter().for_each(|span| spans.push(span, first.keep.reason));
+    }
+
+    /// Makes the line and the span of a command, as far as they are wanted; the ids of the latter.
+    fn command(
+        &mut self,
+        record: &CommandRecord,
+        pipeline: Option<&Pipeline>,
+        courtesy: &mut Courtesy,
+    ) -> Option<Ids> {
+        let ratio = record.keep.span_ratio.filter(|_| self.spans.is_some());
+        let parent = pipeline.map(|pipeline| pipeline.above(record)).or(record.parent.as_deref());
+        let ids = ratio.map(|ratio| Ids::choose(parent, ratio));
+        if let (Some(ids), Some(spans)) = (ids, &self.spans) {
+            let store = self.meters.store_name(record.store);
+            let command = self.meters.command_name(record.command);
+            let error = record.error.as_ref().map(|error| redaction::error_text(&error.message));
+            let span = self.builder.command(record, (ids, parent), (command, &store), error.as_deref());
+            // After a sleep none of this code is in the processor's caches, and each part takes as long as a step may.
+            courtesy.step();
+            spans.push(span, record.keep.reason);
+            courtesy.step();
+            let phases = self.builder.phases(record, ids);
+            phases.into_iter().for_each(|span| spans.push(span, record.keep.reason));
+            let series = (&store, usize::from(record.command), record.error.is_some());
+            self.exemplars.note(series, Exemplar { ids, ns: record.service_ns, at: record.ended });
+            self.slow_traces.note(record, ids.trace_id);
+        }
+        if record.keep.line_ratio.is_some() {
+            courtesy.step();
+            self.lines.write(|lines| lines.command(record, &self.meters, ids));
+        }
+        ids
+    }
+
+    fn http(&mut self, record: &HttpRecord) {
+        let spanned = record.span_ratio.is_some() && self.spans.is_some();
+        if let (true, Some(spans)) = (spanned, &self.spans) {
+            spans.push(self.builder.http(record), record.reason);
+        }
+        if record.line_ratio.is_some() {
+            self.lines.write(|lines| lines.http(record, spanned));
+        }
+    }
+
+    fn tell_suppressed(&self, now: Instant, all: bool) {
+        for (source, count) in self.limiter.ended(now, all) {
+            self.voice.tell(&LogSuppressed { source, count });
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! Connections to others: whose certificates are trusted.
+
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use rustls::ClientConfig;
+use rustls::DigitallySignedStruct;
+use rustls::RootCertStore;
+use rustls::SignatureScheme;
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::client::danger::ServerCertVerified;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::client::verify_server_name;
+use rustls::crypto::CryptoProvider;
+use rustls::crypto::verify_tls12_signature;
+use rustls::crypto::verify_tls13_signature;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::ServerName;
+use rustls::pki_types::UnixTime;
+use rustls::server::ParsedCertificate;
+
+use crate::TlsError;
+use crate::files;
+use crate::provider;
+
+/// Whom to trust, and who to be.
+#[derive(Debug, Clone, Default)]
+pub struct Credentials {
+    /// Certificates that are trusted, and authorities whose certificates are, in PEM files; none: those that the system trusts.
+    pub ca_cert_files: Vec<PathBuf>,
+    /// Certificate and private key to show where one is asked for, in PEM.
+    pub identity: Option<(PathBuf, PathBuf)>,
+    /// The other one may have any name: it is known by its address.
+    pub any_name: bool,
+}
+
+impl Credentials {
+    /// What a client connection needs.
+    ///
+    /// # Errors
+    /// A file cannot be used.
+    pub fn client(&self) -> Result<Arc<ClientConfig>, TlsError> {
+        let wrong = |error: rustls::Error| TlsError::Keys(format!("cannot set up TLS: {error}"));
+        let builder = ClientConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()
+            .map_err(wrong)?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(self.verifier()?));
+        let config = match &self.identity {
+            None => builder.with_no_client_auth(),
+            Some((certificate, key)) => {
+                let (chain, key) = (files::certificates(certificate)?, files::private_key(key)?);
+                builder.with_client_auth_cert(chain, key).map_err(wrong)?
+            }
+        };
+        Ok(Arc::new(config))
+    }
+
+    pub(super) fn verifier(&self) -> Result<Verifier, TlsError> {
+        Ok(Verifier { has_any_name: self.any_name, ..Verifier::new(&self.ca_cert_files)? })
+    }
+}
+
+/// The authorities in a file, or those that the system trusts.
+///
+/// # Errors
+/// The file cannot be used, or the system trusts nobody.
+pub fn authorities(file: Option<&Path>) -> Result<RootCertStore, TlsError> {
+    match file {
+        Some(file) => files::authorities(file),
+        None => {
+            let mut roots = RootCertStore::empty();
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            if roots.is_empty() {
+                let problem = "this system has no trusted CA certificates: install ca-certificates or specify a CA file";
+                return Err(TlsError::Keys(problem.to_owned()));
+            }
+            Ok(roots)
+        }
+    }
+}
+
+/// Decides whether a server is who it should be. Unlike the usual one it takes a certificate that is itself among the trusted ones, such as one
+/// that somebody has made for a test and signed with its own key.
+#[derive(Debug)]
+pub(super) struct Verifier {
+    roots: Arc<RootCertStore>,
+    trusted: Vec<CertificateDer<'static>>,
+    has_any_name: bool,
+    provider: Arc<CryptoProvider>,
+}
+
+impl Verifier {
+    /// Trusts these authorities alone; whoever they have signed for is right.
+    pub(super) fn of_any_name(roots: Arc<RootCertStore>) -> Self {
+        Self { roots, trusted: Vec::new(), has_any_name: true, provider: provider() }
+    }
+
+    fn new(files: &[PathBuf]) -> Result<Self, TlsError> {
+        let (mut trusted, mut roots) = (Vec::new(), RootCertStore::empty());
+        for file in files {
+            trusted.extend(files::certificates(file)?);
+            roots.roots.extend(files::authorities(file)?.roots);
+        }
+        if files.is_empty() {
+            roots = authorities(None)?;
+        }
+        Ok(Self { roots: Arc::new(roots), trusted, has_any_name: false, provider: provider() })
+    }
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        server_name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        let certificate = ParsedCertificate::try_from(end_entity)?;
+        if !self.trusted.contains(end_entity) {
+            let algorithms = self.provider.signature_verification_algorithms.all;
+            verify_server_cert_signed_by_trust_anchor(
+                &certificate,
+                &self.roots,
+                intermediates,
+                now,
+                algorithms,
+            )?;
+        }
+        if !self.has_any_name {
+            verify_server_name(&certificate, server_name)?;
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls12_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls13_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.provider.signature_verification_algorithms.supported_schemes()
+    }
+}

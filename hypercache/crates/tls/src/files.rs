@@ -1,0 +1,73 @@
+//! Certificates and keys in PEM files.
+
+use std::io::Read as _;
+use std::path::Path;
+
+use rustls::RootCertStore;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::PrivateKeyDer;
+use rustls::pki_types::pem;
+use rustls::pki_types::pem::PemObject as _;
+use x509_cert::der::Decode as _;
+
+use crate::Certificate;
+use crate::TlsError;
+
+/// The authorities that a system trusts have less than half of it.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
+    let cannot = |error: std::io::Error| TlsError::file(path, format!("cannot be read: {error}"));
+    let mut bytes = Vec::new();
+    let file = std::fs::File::open(path).map_err(cannot)?;
+    file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(cannot)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(TlsError::file(path, format!("is longer than {FILE_BYTES_MAX} bytes")));
+    }
+    Ok(bytes)
+}
+
+/// All certificates in a file, at least one.
+pub(super) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(path)?).collect();
+    match found {
+        Ok(found) if found.is_empty() => {
+            Err(TlsError::file(path, "contains no PEM certificate (-----BEGIN CERTIFICATE-----)"))
+        }
+        Ok(found) => Ok(found),
+        Err(error) => Err(TlsError::file(path, format!("is not valid PEM: {error}"))),
+    }
+}
+
+/// The authorities in a file.
+pub(super) fn authorities(path: &Path) -> Result<RootCertStore, TlsError> {
+    let mut roots = RootCertStore::empty();
+    for certificate in certificates(path)? {
+        let added = roots.add(certificate);
+        added.map_err(|error| TlsError::file(path, format!("contains an unusable certificate: {error}")))?;
+    }
+    Ok(roots)
+}
+
+/// The first private key in a file.
+pub(super) fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+    let bytes = read(path)?;
+    match PrivateKeyDer::from_pem_slice(&bytes) {
+        Ok(key) => Ok(key),
+        Err(pem::Error::NoItemsFound) if bytes.windows(9).any(|window| window == b"ENCRYPTED") => Err(
+            TlsError::file(path, "is protected by a passphrase: remove it (openssl pkey -in OLD -out NEW)"),
+        ),
+        Err(pem::Error::NoItemsFound) => {
+            Err(TlsError::file(path, "contains no PEM private key (-----BEGIN PRIVATE KEY-----)"))
+        }
+        Err(error) => Err(TlsError::file(path, format!("is not valid PEM: {error}"))),
+    }
+}
+
+/// What the first certificate says, and which of them all ends first.
+pub(super) fn describe(chain: &[CertificateDer<'_>]) -> Option<Certificate> {
+    let read = chain.iter().map(|certificate| x509_cert::Certificate::from_der(certificate).ok());
+    let read: Vec<x509_cert::Certificate> = read.collect::<Option<_>>()?;
+    let ends = read.iter().map(|read| read.tbs_certificate.validity.not_after.to_unix_duration().as_secs());
+    Some(Certificate { subject: read.first()?.tbs_certificate.subject.to_string(), not_after: ends.min()? })
+}

@@ -1,0 +1,258 @@
+//! Connections over real sockets, with certificates made on the spot.
+
+use std::future::pending;
+use std::time::Duration;
+
+use hypercache_config::RequireTls;
+use rustls::pki_types::ServerName;
+use tokio::io::AsyncReadExt as _;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpListener;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use super::*;
+use crate::client::Credentials;
+use crate::door::Failure;
+use crate::door::Opened;
+use crate::fixture::Authority;
+use crate::fixture::Files;
+use crate::nodes::NodeStream;
+
+fn rules(authority: &Authority, Files { cert, key }: Files) -> config::Tls {
+    let ca_cert_file = Some(authority.file());
+    config::Tls { cert_file: Some(cert), key_file: Some(key), ca_cert_file, ..config::Tls::default() }
+}
+
+async fn connected() -> (TcpStream, TcpStream) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let connecting = TcpStream::connect(listener.local_addr().unwrap());
+    let (client, server) = tokio::join!(connecting, listener.accept());
+    (client.unwrap(), server.unwrap().0)
+}
+
+/// What a door makes of a client that trusts this authority and shows this certificate, if any; and what the client hears.
+async fn meet(
+    state: &State,
+    authority: &Authority,
+    identity: Option<Files>,
+) -> (Result<Opened, Failure>, std::io::Result<u8>) {
+    let identity = identity.map(|Files { cert, key }| (cert, key));
+    let credentials = Credentials { ca_cert_files: vec![authority.file()], identity, any_name: false };
+    let config = credentials.client().unwrap();
+    let (client, server) = connected().await;
+    let hear = async {
+        let name = ServerName::try_from("localhost").unwrap();
+        let mut stream = TlsConnector::from(config).connect(name, client).await?;
+        stream.read_u8().await
+    };
+    let answer = async {
+        let opened = state.resp().unwrap().open(server, b"", pending()).await;
+        match opened {
+            Ok(Opened::Encrypted(mut stream)) => {
+                stream.write_all(b"!").await.unwrap();
+                stream.flush().await.unwrap();
+                Ok(Opened::Encrypted(stream))
+            }
+            other => other,
+        }
+    };
+    tokio::join!(answer, hear)
+}
+
+fn reason(opened: Result<Opened, Failure>) -> &'static str {
+    match opened {
+        Ok(Opened::Encrypted(_)) => "ok",
+        Ok(Opened::Plain(_)) => "plain",
+        Ok(Opened::Nothing) => "nothing",
+        Err(failure) => {
+            assert!(door::REASONS.contains(&failure.reason) && !failure.message.is_empty(), "{failure:?}");
+            failure.reason
+        }
+    }
+}
+
+#[tokio::test]
+async fn clients_are_let_in_by_their_certificates() {
+    let (authority, other) = (Authority::new(), Authority::new());
+    let rules = rules(&authority, authority.sign(&["localhost"]));
+    for (auth, by, until, wanted) in [
+        (AuthClients::No, None, 4096, "ok"),
+        (AuthClients::Optional, None, 4096, "ok"),
+        (AuthClients::Optional, Some(&other), 4096, "bad_certificate"),
+        (AuthClients::Yes, None, 4096, "no_certificate"),
+        (AuthClients::Yes, Some(&authority), 4096, "ok"),
+        (AuthClients::Yes, Some(&authority), 2020, "bad_certificate"),
+        (AuthClients::Yes, Some(&other), 4096, "bad_certificate"),
+    ] {
+        let state = State::load(config::Tls { auth_clients: auth, ..rules.clone() }).unwrap();
+        let (opened, heard) = meet(&state, &authority, by.map(|by| by.sign_until(&["client"], until))).await;
+        assert_eq!(reason(opened), wanted, "{auth:?} {until}");
+        assert_eq!(heard.ok(), (wanted == "ok").then_some(b'!'), "{auth:?} {until}");
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_does_not_trust_the_node_goes() {
+    let (authority, other) = (Authority::new(), Authority::new());
+    for (trusted, files) in [
+        (&other, authority.sign(&["localhost"])),
+        (&authority, authority.sign_until(&["localhost"], 2020)),
+        (&authority, authority.sign(&["elsewhere"])),
+    ] {
+        let state = State::load(rules(&authority, files)).unwrap();
+        let (opened, heard) = meet(&state, trusted, None).await;
+        assert_eq!((reason(opened), heard.is_err()), ("refused_by_client", true));
+    }
+}
+
+#[tokio::test]
+async fn one_port_takes_both_kinds_unless_it_must_not() {
+    let authority = Authority::new();
+    let rules = config::Tls {
+        handshake_timeout: Duration::from_millis(50),
+        ..rules(&authority, authority.sign(&["localhost"]))
+    };
+    for (require, says, wanted, hears) in [
+        (RequireTls::None, &b"PING\r\n"[..], "plain", &b""[..]),
+        (RequireTls::Http, b"PING\r\n", "plain", b""),
+        (RequireTls::Resp, b"PING\r\n", "plaintext", b"hint"),
+        (RequireTls::All, b"", "timeout", b""),
+        // The beginning of a handshake that does not go on, and one of nonsense.
+        (RequireTls::None, b"\x16", "timeout", b""),
+        (RequireTls::None, b"\x16nonsense", "protocol_error", b"\x15"),
+    ] {
+        let state = State::load(config::Tls { require, ..rules.clone() }).unwrap();
+        let (mut client, server) = connected().await;
+        client.write_all(says).await.unwrap();
+        let opened = state.resp().unwrap().open(server, b"hint", pending()).await;
+        if let Ok(Opened::Plain(mut stream)) = opened {
+            let mut heard = vec![0; says.len()];
+            stream.read_exact(&mut heard).await.unwrap();
+            assert_eq!((wanted, &heard[..]), ("plain", says), "nothing of it is lost");
+            continue;
+        }
+        assert_eq!(reason(opened), wanted, "{require:?} {says:?}");
+        let mut heard = Vec::new();
+        client.read_to_end(&mut heard).await.unwrap();
+        assert!(heard.starts_with(hears) && heard.is_empty() == hears.is_empty(), "{heard:?}");
+    }
+}
+
+#[tokio::test]
+async fn nobody_waits_for_a_silent_client_longer_than_for_the_node() {
+    let authority = Authority::new();
+    let rules = rules(&authority, authority.sign(&["localhost"]));
+    for (require, wanted) in [(RequireTls::None, "plain"), (RequireTls::All, "nothing")] {
+        let state = State::load(config::Tls { require, ..rules.clone() }).unwrap();
+        let (_client, server) = connected().await;
+        let opened = state.resp().unwrap().open(server, b"", async {}).await;
+        assert_eq!(reason(opened), wanted);
+    }
+}
+
+#[tokio::test]
+async fn nodes_know_each_other_by_their_certificates() {
+    let (authority, other) = (Authority::new(), Authority::new());
+    let node = |signed_by: &Authority, name: &str| {
+        let rules = rules(&authority, signed_by.sign(&[name]));
+        Tls::load(config::Tls { cluster: true, ..rules }).unwrap()
+    };
+    let (one, two, stranger) =
+        (node(&authority, "node-1"), node(&authority, "node-2"), node(&other, "node-3"));
+    let meet = async |caller: &Tls, door: &Tls| {
+        let (client, server) = connected().await;
+        let call = async {
+            let mut stream = caller.call_node(Box::new(client)).await?;
+            stream.write_all(b"?").await?;
+            stream.flush().await?;
+            stream.read_u8().await.map(|_| stream)
+        };
+        let answer = async {
+            let mut stream = door.accept_node(Box::new(server)).await?;
+            stream.read_u8().await?;
+            stream.write_all(b"!").await?;
+            stream.flush().await.map(|()| stream)
+        };
+        let (called, answered): (std::io::Result<NodeStream>, std::io::Result<NodeStream>) =
+            tokio::join!(call, answer);
+        let told = |met: std::io::Result<NodeStream>, name: &str| match met {
+            Ok(stream) => stream.certifies(name).map_or_else(|reason| reason, |()| "ok".to_owned()),
+            Err(error) => error.to_string(),
+        };
+        (told(called, "node-2"), told(answered, "node-1"))
+    };
+    assert_eq!(meet(&one, &two).await, ("ok".to_owned(), "ok".to_owned()));
+    let (called, answered) = meet(&two, &one).await;
+    assert!(
+        called.contains("not valid for that name") && answered.contains("not valid for that name"),
+        "{called} | {answered}"
+    );
+    let (called, answered) = meet(&stranger, &two).await;
+    assert!(
+        called.contains("rejected the TLS handshake") && answered.contains("not signed by"),
+        "{called} | {answered}"
+    );
+    let (called, _) = meet(&one, &stranger).await;
+    assert!(called.contains("not signed by"), "{called}");
+    let (_, answered) = meet(&Tls::default(), &two).await;
+    assert!(answered.contains("does not use TLS"), "{answered}");
+}
+
+#[test]
+fn files_that_are_of_no_use_are_told_with_the_reason() {
+    let authority = Authority::new();
+    let (one, two) = (authority.sign(&["one"]), authority.sign(&["two"]));
+    let good = rules(&authority, one);
+    let file = |text: &str| {
+        let path = authority.folder().join("file");
+        std::fs::write(&path, text).unwrap();
+        Some(path)
+    };
+    let refused = |rules: config::Tls, wanted: &str| {
+        let error = State::load(rules).unwrap_err().to_string();
+        assert!(error.contains(wanted), "{error}");
+    };
+    refused(config::Tls { cert_file: Some("/nowhere".into()), ..good.clone() }, "/nowhere cannot be read");
+    refused(config::Tls { cert_file: file("text"), ..good.clone() }, "contains no PEM certificate");
+    refused(
+        config::Tls { ca_cert_file: good.key_file.clone(), ..good.clone() },
+        "contains no PEM certificate",
+    );
+    refused(config::Tls { key_file: good.cert_file.clone(), ..good.clone() }, "contains no PEM private key");
+    refused(config::Tls { key_file: Some(two.key), ..good.clone() }, "cannot be used together");
+    let protected = "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n";
+    refused(config::Tls { key_file: file(protected), ..good.clone() }, "passphrase");
+    refused(config::Tls { key_file: None, ..good.clone() }, "security.tls.cert_file requires a private key");
+    let state = State::load(good).unwrap();
+    assert_eq!(state.certificate().unwrap().subject, "CN=one");
+    assert_eq!(state.certificate().unwrap().not_after, 67_090_118_400);
+}
+
+/// What `openssl req -x509` makes is an authority that stands for itself.
+#[test]
+fn who_is_trusted_by_name_needs_no_authority() {
+    let (authority, other) = (Authority::new(), Authority::new());
+    let trusts = |authority: &Authority| Credentials {
+        ca_cert_files: vec![authority.file()],
+        ..Credentials::default()
+    };
+    let certificate = files::certificates(&authority.file()).unwrap().remove(0);
+    for (by, any_name, is_trusted) in
+        [(&authority, true, true), (&authority, false, false), (&other, true, false)]
+    {
+        let credentials = Credentials { any_name, ..trusts(by) };
+        let verifier = credentials.verifier().unwrap();
+        let name = ServerName::try_from("localhost").unwrap();
+        let now = rustls::pki_types::UnixTime::now();
+        let verified = rustls::client::danger::ServerCertVerifier::verify_server_cert(
+            &verifier,
+            &certificate,
+            &[],
+            &name,
+            &[],
+            now,
+        );
+        assert_eq!(verified.is_ok(), is_trusted);
+    }
+}
