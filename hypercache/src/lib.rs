@@ -1,11 +1,22 @@
 //! HyperCache: a Redis-compatible cache that explains itself.
 
+pub mod accounting;
+pub mod admin;
+pub mod backup;
 pub mod cli;
+pub mod client;
+mod clock;
 pub mod cluster;
 pub mod command;
+pub mod diagnostics;
+pub mod durability;
 pub mod engine;
 pub mod http;
 pub mod node;
+pub mod pubsub;
+pub mod recovery;
+pub mod replication;
+pub mod routing;
 pub mod script;
 pub mod security;
 pub mod server;

@@ -33,25 +33,23 @@ use tokio::sync::mpsc;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::accounting::Accounting;
+use crate::admin::NodeState;
+use crate::admin::Statistics;
+use crate::admin::client;
+use crate::client::Clients;
+use crate::client::pause::Pause;
+use crate::client::settings::Settings;
+use crate::clock::unix_millis;
 use crate::cluster::Cluster;
 use crate::command::table::table;
 use crate::config::Config;
-use crate::engine::Accounting;
+use crate::diagnostics::Diagnostics;
+use crate::durability::Durability;
 use crate::engine::Disposal;
 use crate::engine::Engine;
 use crate::engine::Executor;
-use crate::engine::Herald;
-use crate::engine::Observation;
 use crate::engine::Observed;
-use crate::engine::client::Clients;
-use crate::engine::durability::Durability;
-use crate::engine::pause::Pause;
-use crate::engine::pubsub::Broker;
-use crate::engine::replication::Replication;
-use crate::engine::routing::Desk;
-use crate::engine::routing::Routed;
-use crate::engine::session::unix_millis;
-use crate::engine::settings::Settings;
 use crate::engine::version::VERSION;
 use crate::http::Door;
 use crate::http::HttpState;
@@ -70,6 +68,11 @@ use crate::node::persistence::ArchiveThread;
 use crate::node::sweep::SweepThread;
 use crate::persistence::DataDir;
 use crate::persistence::Manifest;
+use crate::pubsub::Broker;
+use crate::pubsub::Notifier;
+use crate::replication::Replication;
+use crate::routing::ForwardHandler;
+use crate::routing::Routed;
 use crate::script::Scripting;
 use crate::security::Authenticator;
 use crate::security::Guarded;
@@ -78,9 +81,6 @@ use crate::server::Listener;
 use crate::server::Shared;
 use crate::server::certificates;
 use crate::server::databases::Databases;
-use crate::server::node_commands::NodeState;
-use crate::server::node_commands::Statistics;
-use crate::server::node_commands::client;
 use crate::server::seating::Seating;
 use crate::server::worker::Worker;
 use crate::store::Registry;
@@ -147,10 +147,10 @@ pub struct Node {
     defragmentation: DefragmentationThread,
     evictor: EvictionThread,
     filters: FilterThread,
-    archive: ArchiveThread,
+    storage: ArchiveThread,
     scripting: Arc<Scripting>,
     cluster: Option<Arc<Cluster>>,
-    desk: Option<Arc<Desk>>,
+    handler: Option<Arc<ForwardHandler>>,
     replication: Option<Arc<Replication>>,
     _data_dir: Option<DataDir>,
 }
@@ -287,7 +287,7 @@ impl Opened {
             clients: Arc::clone(&state.clients),
             tls: Arc::clone(&state.tls),
             scripting: Arc::clone(&state.scripting),
-            desk: parts.desk,
+            handler: parts.handler,
             replication: parts.replication,
             stopping: self.stopping,
             asked_to_stop: self.asked_to_stop,
@@ -296,7 +296,7 @@ impl Opened {
             defragmentation: DefragmentationThread::start(Arc::clone(&state)).map_err(NodeError::Thread)?,
             evictor: EvictionThread::start(&state)?,
             filters: FilterThread::start(&state)?,
-            archive: ArchiveThread::start(&state)?,
+            storage: ArchiveThread::start(&state)?,
             resp: self.resp,
             http: self.http,
             housekeeping: tokio::spawn(keep_house(state)),
@@ -323,8 +323,8 @@ impl Node {
     }
 
     /// Who answers the other nodes of its cluster.
-    pub fn desk(&self) -> Option<&Arc<Desk>> {
-        self.desk.as_ref()
+    pub fn forward_handler(&self) -> Option<&Arc<ForwardHandler>> {
+        self.handler.as_ref()
     }
 
     /// What of its keys other nodes have, and it of theirs.
@@ -364,14 +364,14 @@ impl Node {
         drop(joined.await);
         drop(self.http.await);
         // What clients have begun, of this node and of others, may need the cluster for its end.
-        if let Some(desk) = &self.desk {
-            desk.close(DESK_PATIENCE).await;
+        if let Some(handler) = &self.handler {
+            handler.close(DESK_PATIENCE).await;
         }
         if let Some(cluster) = &self.cluster {
             cluster.stop().await;
         }
-        if let Some(desk) = self.desk {
-            drop(tokio::task::spawn_blocking(move || desk.stop(DESK_PATIENCE)).await);
+        if let Some(handler) = self.handler {
+            drop(tokio::task::spawn_blocking(move || handler.stop(DESK_PATIENCE)).await);
         }
         self.housekeeping.abort();
         self.sweeper.stop();
@@ -384,7 +384,7 @@ impl Node {
             replication.seal()
         });
         // Last, when nobody changes anything any more.
-        self.archive.stop(places.unwrap_or_default());
+        self.storage.stop(places.unwrap_or_default());
         running.succeed();
         NodeStopped { duration_ns: nanoseconds(began.elapsed()), connections_cut: self.clients.len() }.emit();
     }
@@ -395,7 +395,7 @@ struct Parts {
     state: Arc<NodeState>,
     shared: Arc<Shared>,
     http: Arc<HttpState>,
-    desk: Option<Arc<Desk>>,
+    handler: Option<Arc<ForwardHandler>>,
     replication: Option<Arc<Replication>>,
 }
 
@@ -428,11 +428,11 @@ impl Parts {
             .map_err(NodeError::Users)?;
         authenticator.set_protected(config.security.protected_mode);
         authenticator.attempts().set_most(config.security.max_auth_failures);
-        let herald = Herald::new(Arc::clone(&registry), Arc::clone(&broker), Arc::clone(&clients));
-        let herald = Arc::new(herald);
+        let notifier = Notifier::new(Arc::clone(&registry), Arc::clone(&broker), Arc::clone(&clients));
+        let notifier = Arc::new(notifier);
         let durability = Arc::<Durability>::default();
         let accounting =
-            accounting(&registry, &clients, &herald, &broker, &durability, &telemetry, &scripting);
+            accounting(&registry, &clients, &notifier, &broker, &durability, &telemetry, &scripting);
         let router = membership.map(|membership| membership.router(&registry));
         let state = Arc::new(NodeState {
             seating: Arc::new(Seating::new(config.network.io_threads)),
@@ -441,7 +441,7 @@ impl Parts {
             run_id: run_id(),
             started: Instant::now(),
             started_unix: unix_millis() / 1000,
-            herald,
+            notifier,
             registry,
             clients,
             settings: Arc::new(Settings::new(&config.network)),
@@ -457,18 +457,18 @@ impl Parts {
             stop,
             router,
             statistics: Statistics::default(),
-            observation: Arc::new(Observation::new(config.telemetry.slow_command)),
+            diagnostics: Arc::new(Diagnostics::new(config.telemetry.slow_command)),
             cluster: membership.and_then(|membership| membership.cluster.clone()),
             config,
         });
         state.configure();
         let replication = membership.map(|membership| membership.replication(&state)).transpose();
         let replication = replication.map_err(NodeError::Thread)?;
-        let (executor, desk) = executors(&state).map_err(NodeError::Thread)?;
+        let (executor, handler) = executors(&state).map_err(NodeError::Thread)?;
         let http = Arc::new(http_state(&state, &executor, &stopping));
         let shared = Arc::new(Shared::of(&state, executor, stopping));
         gauges::set_at_each_scrape(&state, &http);
-        Ok(Self { state, shared, http, desk, replication })
+        Ok(Self { state, shared, http, handler, replication })
     }
 }
 
@@ -488,7 +488,7 @@ fn http_state(
         pause: Arc::clone(&state.pause),
         durability: Arc::clone(&state.durability),
         accounting: Arc::clone(&state.accounting),
-        observation: Arc::clone(&state.observation),
+        diagnostics: Arc::clone(&state.diagnostics),
         tls: Arc::clone(&state.tls),
         telemetry: state.telemetry.clone(),
         max_body: state.config.network.http_max_body,
@@ -503,7 +503,7 @@ fn http_state(
 fn accounting(
     registry: &Arc<Registry>,
     clients: &Arc<Clients>,
-    herald: &Arc<Herald>,
+    notifier: &Arc<Notifier>,
     broker: &Arc<Broker>,
     durability: &Arc<Durability>,
     telemetry: &Telemetry,
@@ -511,21 +511,21 @@ fn accounting(
 ) -> Arc<Accounting> {
     let scripting = Arc::clone(scripting);
     let (registry, clients) = (Arc::clone(registry), Arc::clone(clients));
-    let (herald, broker, durability) = (Arc::clone(herald), Arc::clone(broker), Arc::clone(durability));
+    let (notifier, broker, durability) = (Arc::clone(notifier), Arc::clone(broker), Arc::clone(durability));
     let scripts = move || scripting.census().held_bytes();
-    Arc::new(Accounting::new(registry, clients, herald, broker, durability, telemetry.clone(), scripts))
+    Arc::new(Accounting::new(registry, clients, notifier, broker, durability, telemetry.clone(), scripts))
 }
 
 /// What runs the commands of clients, and who runs those of other nodes, where there are any.
-type Executors = (Arc<dyn Executor>, Option<Arc<Desk>>);
+type Executors = (Arc<dyn Executor>, Option<Arc<ForwardHandler>>);
 
 fn executors(state: &Arc<NodeState>) -> io::Result<Executors> {
     let dispatch = dispatch(state)?;
-    let desk = membership::desk(state, &dispatch)?;
+    let handler = membership::forward_handler(state, &dispatch)?;
     let routed = Routed::new(dispatch, state.router.clone());
     let guarded = Guarded::new(Databases::new(routed, Arc::clone(state)), Arc::clone(&state.authenticator));
-    let observed = Observed::new(guarded, state.telemetry.clone(), Arc::clone(&state.observation));
-    Ok((Arc::new(observed), desk))
+    let observed = Observed::new(guarded, state.telemetry.clone(), Arc::clone(&state.diagnostics));
+    Ok((Arc::new(observed), handler))
 }
 
 /// What answers commands, with the threads for what is freed and for scripts.
@@ -539,9 +539,9 @@ fn engine(state: &NodeState) -> std::io::Result<Engine> {
         Arc::clone(&state.registry),
         state.disposal.clone(),
         state.telemetry.clone(),
-        Arc::clone(&state.herald),
+        Arc::clone(&state.notifier),
         Arc::clone(&state.waiters),
-        Arc::clone(&state.observation),
+        Arc::clone(&state.diagnostics),
     ))
 }
 

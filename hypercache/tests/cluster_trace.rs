@@ -17,10 +17,10 @@ use hypercache::cluster::peers::CallError;
 use hypercache::cluster::peers::Request;
 use hypercache::cluster::peers::Respond;
 use hypercache::config::Config;
-use hypercache::engine::routing::Desk;
 use hypercache::node::Membership;
 use hypercache::node::Node;
 use hypercache::node::start_telemetry;
+use hypercache::routing::ForwardHandler;
 use hypercache::telemetry::Telemetry;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
@@ -31,7 +31,7 @@ use tokio::net::TcpStream;
 
 /// Leads to one other node.
 #[derive(Default)]
-struct Wire(OnceLock<Arc<Desk>>);
+struct Wire(OnceLock<Arc<ForwardHandler>>);
 
 impl std::fmt::Debug for Wire {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -76,7 +76,7 @@ async fn spans_of_a_forwarded_command(collector: &Collector) -> Vec<Span> {
     let (telemetry, _guard) = start_telemetry(&config(&folder)).expect("telemetry starts");
     let first = start(NodeId(1), Arc::clone(&wire), config(&folder), telemetry.clone()).await;
     let second = start(NodeId(2), Arc::default(), config(&other), telemetry).await;
-    wire.0.get_or_init(|| Arc::clone(second.desk().expect("it is one of a cluster")));
+    wire.0.get_or_init(|| Arc::clone(second.forward_handler().expect("it is one of a cluster")));
     let mut client = TcpStream::connect(first.resp_address()).await.expect("a node listens");
     let trace =
         "CLIENT TRACECONTEXT 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01\r\nPING\r\nSET k v\r\n";

@@ -8,9 +8,9 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::NodeId;
-use crate::cluster::agreement::Agreement;
-use crate::cluster::agreement::Change;
 use crate::cluster::gossip::Sighted;
+use crate::cluster::metadata::Change;
+use crate::cluster::metadata::ClusterMetadata;
 
 /// A feature level. Builds that announce none have level 0.
 pub type Level = u32;
@@ -39,7 +39,7 @@ pub enum Support {
 }
 
 /// Whether the features of `level` can be used.
-pub fn support(level: Level, agreement: &Agreement, sighted: &Sighted) -> Support {
+pub fn support(level: Level, agreement: &ClusterMetadata, sighted: &Sighted) -> Support {
     if agreement.feature_level >= level {
         return Support::Active;
     }
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn a_feature_waits_for_every_member() {
-        let mut agreement = Agreement::default();
+        let mut agreement = ClusterMetadata::default();
         agreement.map.members =
             (1..=3).map(|id| fixture::member(id, 1)).map(|member| (member.id, member)).collect();
         let members = || agreement.map.members.keys().copied().collect::<BTreeSet<_>>();

@@ -227,7 +227,7 @@ impl Identity {
         self.change(&mut content, |content| (content.pledge, content.origin) = (Some(pledge), None))
     }
 
-    /// For how long it has promised leaders to help nobody else to lead (`cluster::meta::silence`), if it ever has.
+    /// For how long it has promised leaders to help nobody else to lead (`cluster::raft::vote_guard`), if it ever has.
     pub fn silence(&self) -> Option<Duration> {
         self.content.lock().silence_millis.map(Duration::from_millis)
     }

@@ -5,7 +5,7 @@
 //! - A node counts its lease from when it has sent the request, by its own monotonic clock, and only once it has the map by which the lease
 //!   was granted. A request counts for the time at which it was received.
 //! - The leader grants a lease up to `length` after the moment since when, as it knows from their answers, most voters have had no other leader.
-//!   Voters elect no other one before they have heard nothing for its `cluster.election_timeout`, which is longer (`cluster::meta::silence`). So
+//!   Voters elect no other one before they have heard nothing for its `cluster.election_timeout`, which is longer (`cluster::raft::vote_guard`). So
 //!   all that it has granted is over once another one leads. Only where the leader itself asks for another one they elect that at once, which then
 //!   waits as long.
 //! - The leader declares a node down only when all that it has granted to it is over, and grants it nothing from before it asks for that until

@@ -3,7 +3,7 @@
 //! Nodes find each other by gossip. Those that expect each other form a group that agrees on everything (`meta`): who belongs to the
 //! cluster, who has which partition, which stores there are. Each node has a copy of the `ClusterMap` that comes of it.
 
-pub mod agreement;
+pub mod controller;
 pub mod features;
 #[cfg(test)]
 mod fixture;
@@ -13,18 +13,18 @@ pub mod host;
 pub mod identity;
 pub mod lease;
 pub mod map;
-pub mod meta;
+pub mod metadata;
 pub mod network;
 pub mod news;
 pub mod peers;
 pub mod placement;
+pub mod raft;
 pub mod recovery;
 mod responders;
 pub mod ring;
 pub mod secret;
 #[cfg(test)]
 mod simulation;
-pub mod steward;
 pub mod stores;
 #[cfg(test)]
 mod tests;
@@ -54,9 +54,9 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::cluster::agreement::Agreement;
-use crate::cluster::agreement::Change;
-use crate::cluster::agreement::Refused;
+use crate::cluster::controller::Controller;
+use crate::cluster::controller::JoinHandler;
+use crate::cluster::controller::Memory;
 use crate::cluster::founding::Founder;
 use crate::cluster::gossip::Announcement;
 use crate::cluster::gossip::Gossip;
@@ -69,24 +69,24 @@ use crate::cluster::lease::grantor::Grantor;
 use crate::cluster::lease::holder::Holder;
 use crate::cluster::map::Endpoint;
 use crate::cluster::map::Endpoints;
-use crate::cluster::meta::Meta;
-use crate::cluster::meta::MetaError;
-use crate::cluster::meta::ProposeError;
-use crate::cluster::meta::network::Post;
-use crate::cluster::meta::silence::Silence;
+use crate::cluster::metadata::Change;
+use crate::cluster::metadata::ClusterMetadata;
+use crate::cluster::metadata::Refused;
 use crate::cluster::network::Network;
 #[cfg(test)]
 use crate::cluster::peers::Answer;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
 use crate::cluster::peers::Respond;
+use crate::cluster::raft::ProposeError;
+use crate::cluster::raft::RaftGroup;
+use crate::cluster::raft::RaftGroupError;
+use crate::cluster::raft::network::RaftTransport;
+use crate::cluster::raft::vote_guard::VoteGuard;
 use crate::cluster::responders::Followed;
 use crate::cluster::responders::Reader;
 use crate::cluster::ring::Ring;
 use crate::cluster::secret::Key;
-use crate::cluster::steward::Guest;
-use crate::cluster::steward::Memory;
-use crate::cluster::steward::Steward;
 use crate::cluster::stores::Common;
 use crate::cluster::wire::Speaker;
 use crate::cluster::wire::Wire;
@@ -115,7 +115,7 @@ pub enum ClusterError {
     Identity(#[from] IdentityError),
     /// It cannot take part in what is agreed on.
     #[error(transparent)]
-    Meta(#[from] MetaError),
+    Raft(#[from] RaftGroupError),
     /// A socket or a thread cannot be used.
     #[error("cannot start the cluster runtime: {0}")]
     System(#[from] io::Error),
@@ -155,9 +155,9 @@ pub struct Status {
     /// Why keys cannot be served, in words; none: all can.
     pub fault: Option<&'static str>,
     /// The group that agrees.
-    pub view: meta::View,
+    pub view: raft::View,
     /// What is agreed on.
-    pub agreement: Arc<Agreement>,
+    pub agreement: Arc<ClusterMetadata>,
     /// Nodes that live.
     pub sighted: Arc<Sighted>,
 }
@@ -172,7 +172,7 @@ struct Shared {
     identity: Arc<Identity>,
     founder: Arc<Founder>,
     wire: Wire,
-    meta: Arc<Meta>,
+    meta: Arc<RaftGroup>,
     view: Arc<View>,
     gossip: OnceLock<Arc<Gossip>>,
     is_ready: Arc<AtomicBool>,
@@ -221,7 +221,7 @@ impl Cluster {
     }
 
     /// What is agreed on, as it changes.
-    pub fn agreed(&self) -> watch::Receiver<Arc<Agreement>> {
+    pub fn agreed(&self) -> watch::Receiver<Arc<ClusterMetadata>> {
         self.shared.meta.agreed()
     }
 
@@ -447,7 +447,7 @@ impl Shared {
     async fn start(setup: Setup, network: Network) -> Result<Arc<Self>, ClusterError> {
         let Setup { config, common, name, endpoints, disk, folder, .. } = setup;
         let identity = Arc::new(Identity::open(Arc::clone(&disk), &folder, rand::random)?);
-        meta::stored::discard_if_incomplete(&*disk, &folder, &identity)?;
+        raft::stored::discard_if_incomplete(&*disk, &folder, &identity)?;
         let key = Key::new(&config.name, config.secret.as_ref());
         let speaker = Speaker {
             version: setup.version,
@@ -458,9 +458,9 @@ impl Shared {
             tls: setup.tls,
         };
         let wire = Wire::start(speaker, network.connector, network.listener);
-        let silence = Silence::new(Arc::clone(&identity), config.election_timeout);
-        let post = Post::new(Arc::new(wire.clone()), Arc::clone(&identity), silence);
-        let meta = Meta::start(meta::Setup { disk, folder, config: config.clone(), post }).await?;
+        let silence = VoteGuard::new(Arc::clone(&identity), config.election_timeout);
+        let post = RaftTransport::new(Arc::new(wire.clone()), Arc::clone(&identity), silence);
+        let meta = RaftGroup::start(raft::Setup { disk, folder, config: config.clone(), post }).await?;
         wire.answer(Kind::Meta, Arc::new(Reader(Arc::clone(&meta))));
         let view = Arc::<View>::default();
         view.join(identity.node());
@@ -511,7 +511,7 @@ impl Shared {
 
     /// Answers the requests that need the node's state, and starts to ask for leases.
     fn serve(self: &Arc<Self>, common: Common, was_member: bool) {
-        let guest = Guest {
+        let guest = JoinHandler {
             identity: Arc::clone(&self.identity),
             common,
             founder: Arc::clone(&self.founder),
@@ -536,7 +536,7 @@ impl Shared {
             Err(reason) => return GossipFailed { message: &reason }.emit(),
         };
         self.gossip.get_or_init(|| Arc::clone(&gossip));
-        let steward = Steward {
+        let controller = Controller {
             identity: Arc::clone(&self.identity),
             common,
             founder: Arc::clone(&self.founder),
@@ -548,12 +548,12 @@ impl Shared {
             memory: Memory::default(),
         };
         tokio::spawn(give_up_on_the_lost(self.meta.agreed(), self.wire.clone()));
-        tokio::spawn(steward.run());
+        tokio::spawn(controller.run());
     }
 }
 
 /// Lets nobody wait for nodes that are down: where the network has lost them their connections do not end for seconds.
-async fn give_up_on_the_lost(mut agreed: watch::Receiver<Arc<Agreement>>, wire: Wire) {
+async fn give_up_on_the_lost(mut agreed: watch::Receiver<Arc<ClusterMetadata>>, wire: Wire) {
     let mut down = BTreeSet::new();
     while agreed.changed().await.is_ok() {
         let now = agreed.borrow_and_update().map.down();
@@ -566,7 +566,7 @@ async fn give_up_on_the_lost(mut agreed: watch::Receiver<Arc<Agreement>>, wire: 
 }
 
 /// Has a change made, and before it what it needs: the first store with a replication factor needs partitions.
-async fn propose(meta: &Meta, change: Change, within: Duration) -> Result<u64, ProposeError> {
+async fn propose(meta: &RaftGroup, change: Change, within: Duration) -> Result<u64, ProposeError> {
     if let Change::MakeStore(rules) = &change {
         let (agreement, copies) = (Arc::clone(&meta.agreed().borrow()), rules.copies());
         if agreement.map.has_formed() && !agreement.map.placements.contains_key(&copies) {

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
-use crate::cluster::agreement::Change;
 use crate::cluster::map::Partition;
 use crate::cluster::map::Standing;
+use crate::cluster::metadata::Change;
 use crate::cluster::ring::Ring;
 
 /// Partitions that may be on their way at the same time.
@@ -96,19 +96,19 @@ fn step(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::agreement::Agreement;
-    use crate::cluster::agreement::Proposal;
     use crate::cluster::fixture::member;
+    use crate::cluster::metadata::ClusterMetadata;
+    use crate::cluster::metadata::Proposal;
     use crate::cluster::stores::Common;
 
     struct Cluster {
-        agreement: Agreement,
+        agreement: ClusterMetadata,
         token: u64,
     }
 
     impl Cluster {
         fn new(nodes: u32, copies: u8) -> Self {
-            let mut cluster = Self { agreement: Agreement::default(), token: 0 };
+            let mut cluster = Self { agreement: ClusterMetadata::default(), token: 0 };
             let ring = Ring::new((1..=nodes).map(|node| (NodeId(node), String::new())));
             cluster.apply(Change::Form {
                 members: (1..=nodes).map(|node| member(node, 1)).collect(),

@@ -6,13 +6,13 @@ use bytes::Bytes;
 use tokio::sync::watch;
 
 use crate::cluster::NodeId;
-use crate::cluster::meta::Meta;
 use crate::cluster::peers::Answer;
 use crate::cluster::peers::Request;
 use crate::cluster::peers::Respond;
+use crate::cluster::raft::RaftGroup;
 
 /// Reads letters about the consensus.
-pub(super) struct Reader(pub(super) Arc<Meta>);
+pub(super) struct Reader(pub(super) Arc<RaftGroup>);
 
 impl Respond for Reader {
     fn respond(&self, _: NodeId, request: Request) -> Answer<String> {

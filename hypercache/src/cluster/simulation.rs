@@ -24,7 +24,7 @@ use rand::seq::IndexedRandom;
 use rand::seq::SliceRandom;
 use turmoil::Sim;
 
-use crate::cluster::agreement::USES_OLD_RULES;
+use crate::cluster::metadata::USES_OLD_RULES;
 use crate::cluster::simulation::disks::Damage;
 use crate::cluster::simulation::ledger::Ledger;
 use crate::cluster::simulation::node::Flaw;

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::*;
-use crate::cluster::agreement::Refused;
 use crate::cluster::map::Standing;
+use crate::cluster::metadata::Refused;
 use crate::cluster::recovery::Integrity;
 use crate::cluster::recovery::Report;
 use crate::cluster::stores::Rules;

@@ -11,11 +11,11 @@ mod filter;
 mod locating;
 mod locks;
 mod past;
+mod pending_writes;
 mod recorded;
 mod session;
 mod shards;
 mod stores;
-mod unkept;
 mod usage;
 pub mod wait;
 
@@ -28,8 +28,8 @@ pub use locks::Locks;
 pub use locks::Place;
 pub use locks::Places;
 pub use past::Past;
+pub use pending_writes::PendingWrites;
 pub use recorded::Recorded;
-pub use unkept::Unkept;
 pub use wait::Wait;
 
 use crate::command::ReplyError;

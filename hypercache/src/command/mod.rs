@@ -7,6 +7,7 @@
 //! a replica run the same function.
 
 pub mod args;
+mod call;
 pub mod chance;
 pub mod context;
 pub mod docs;
@@ -23,6 +24,9 @@ pub(crate) mod test_bench;
 #[cfg(test)]
 mod test_model;
 
+pub use call::Call;
+pub use call::Execution;
+pub use call::Flow;
 pub use context::Context;
 pub use error::ReplyError;
 pub use spec::Spec;

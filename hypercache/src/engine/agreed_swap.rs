@@ -3,13 +3,13 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use crate::client::Client;
+use crate::client::Session;
+use crate::client::session::Frontend;
 use crate::command::Context;
 use crate::command::ReplyError;
 use crate::command::error;
 use crate::engine::Engine;
-use crate::engine::Session;
-use crate::engine::client::Client;
-use crate::engine::session::Door;
 
 impl Engine {
     /// Exchanges the keys of two stores together with the numbers that identify them in the replication stream, so an
@@ -21,14 +21,15 @@ impl Engine {
     pub fn swap_as_agreed(&self, left: usize, right: usize) -> Result<(), ReplyError> {
         let store = self.registry.get(0).ok_or(error::NO_STORE)?;
         let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
-        let mut session = Session::new(Arc::new(Client::new(0, nowhere, nowhere)), Door::Resp, None, 0);
+        let mut session = Session::new(Arc::new(Client::new(0, nowhere, nowhere)), Frontend::Resp, None, 0);
         let mut context = Context::unlocked(session.stamp(), &self.registry, store);
         context.begin();
         while !context.swap_stores_as_agreed(left, right, self.registry.epoch())? {}
         if let Some(aside) = context.take_aside() {
             self.put_aside(*aside, (&session.client, store), context.locks());
         }
-        self.serve(context.locks(), &mut session);
+        self.commit(context.locks(), &mut session);
+        self.serve_blocked(context.locks(), &mut session);
         Ok(())
     }
 }

@@ -1,10 +1,10 @@
 //! Checks that come before a command runs, read from its entry in the table.
 
+use crate::client::Session;
 use crate::command::Command;
 use crate::command::ReplyError;
 use crate::command::spec::Flags;
 use crate::command::spec::Run;
-use crate::engine::Session;
 use crate::resp::Args;
 use crate::resp::Protocol;
 

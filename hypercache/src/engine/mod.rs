@@ -1,60 +1,33 @@
 //! Runs requests on this node's data.
 
-pub mod accounting;
 mod agreed_swap;
-pub mod archive;
-pub mod backup;
-pub mod caller;
-pub mod client;
-pub mod client_memory;
+pub mod blocking;
+pub mod commit;
 pub mod disposal;
-pub mod due;
-pub mod durability;
 pub mod gate;
-pub mod herald;
-pub mod hold;
-pub mod identity;
-pub mod laps;
-mod leading;
-pub mod loading;
-pub mod log_teller;
-pub mod mailbox;
-pub mod observation;
+pub(crate) mod leadership;
 pub mod observed;
-pub mod overload;
-pub mod parked;
-pub mod pause;
-pub mod pubsub;
-mod recording;
+mod released_paths;
 pub mod replay;
-pub mod replication;
 mod room;
-pub mod routing;
-pub mod session;
-pub mod settings;
-pub mod tracking;
 mod traffic;
 pub mod transaction;
-mod unlocked;
 pub mod version;
-pub mod waiting;
 
-pub use accounting::Accounting;
-pub use archive::Archive;
 pub use disposal::Disposal;
-pub use durability::Durability;
-pub use herald::Herald;
-pub use observation::Observation;
 pub use observed::Observed;
-pub use session::Session;
+#[doc(hidden)]
+pub use released_paths::*;
 
 use std::hint::cold_path;
 use std::sync::Arc;
 use std::time::Duration;
-use std::time::Instant;
 
+use crate::client::Client;
+use crate::client::caller::Caller;
 use crate::command::Command;
 use crate::command::Context;
+use crate::command::Execution;
 use crate::command::ReplyError;
 use crate::command::context::Aside;
 use crate::command::context::Effects;
@@ -68,9 +41,9 @@ use crate::command::error;
 use crate::command::spec::Flags;
 use crate::command::spec::Keys;
 use crate::command::spec::Run;
-use crate::engine::caller::Caller;
-use crate::engine::client::Client;
-use crate::engine::waiting::Waiters;
+use crate::diagnostics::Diagnostics;
+use crate::engine::blocking::Waiters;
+use crate::pubsub::Notifier;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::store::Registry;
@@ -80,47 +53,6 @@ use crate::store::eviction::Evictor;
 use crate::telemetry::ExpiryMode;
 use crate::telemetry::Telemetry;
 use crate::telemetry::operation;
-
-/// A request on its way down.
-#[derive(Clone, Copy)]
-pub struct Call<'a> {
-    /// What it asks for.
-    pub command: &'static Command,
-    /// Its arguments, the name first.
-    pub args: Args<'a>,
-    /// When the turn of its batch came: from here its service time counts.
-    pub received: Instant,
-    /// Its place in the batch that arrived together, from 0.
-    pub position: u32,
-}
-
-/// What the door does after the reply.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub enum Flow {
-    /// Goes on.
-    #[default]
-    Continue,
-    /// Sends what is written and closes.
-    Close,
-    /// Waits for the reply, which comes later: see the session's `waiting`.
-    Wait,
-    /// Goes on; other nodes give the reply, whose place is here: see the session's `outbox`.
-    Later,
-    /// Has not run: it is to be run again elsewhere, once other nodes have answered what came before it, or once the
-    /// session's `hold` is released.
-    Hold,
-}
-
-/// How a request ended, its reply being written.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub struct Execution {
-    /// What the door does next.
-    pub flow: Flow,
-    /// What happened to the data.
-    pub effects: Effects,
-    /// It has only been put aside for `EXEC`, which will count it.
-    pub queued: bool,
-}
 
 /// Runs a request: writes its reply, or returns the error to be sent in its place, having written nothing that counts.
 /// `Observed`, `Guarded`, what answers for sessions and the node, and `Engine` are executors, each around the next.
@@ -158,7 +90,12 @@ pub enum Reach {
 
 impl Reach {
     /// What a data command touches for somebody who has selected a store.
-    fn of(registry: &Registry, command: &Command, args: Args<'_>, store: usize) -> Result<Self, ReplyError> {
+    pub fn of(
+        registry: &Registry,
+        command: &Command,
+        args: Args<'_>,
+        store: usize,
+    ) -> Result<Self, ReplyError> {
         if let Some(only) = only_key(command, args).and_then(|key| Place::of(registry, store, key)) {
             return Ok(Self::Keys(Places::from_slice(&[only])));
         }
@@ -194,9 +131,9 @@ pub struct Engine {
     disposal: Disposal,
     telemetry: Telemetry,
     waiters: Arc<Waiters>,
-    herald: Arc<Herald>,
+    notifier: Arc<Notifier>,
     evictor: Evictor,
-    observation: Arc<Observation>,
+    diagnostics: Arc<Diagnostics>,
 }
 
 /// How a command runs.
@@ -211,18 +148,18 @@ enum Manner {
 }
 
 impl Engine {
-    /// An engine for these stores; `herald` tells of changes to keys, `waiters` are those who wait for them,
-    /// `observation` keeps what took long.
+    /// An engine for these stores; `notifier` tells of changes to keys, `waiters` are those who wait for them,
+    /// `diagnostics` keeps what took long.
     pub fn new(
         registry: Arc<Registry>,
         disposal: Disposal,
         telemetry: Telemetry,
-        herald: Arc<Herald>,
+        notifier: Arc<Notifier>,
         waiters: Arc<Waiters>,
-        observation: Arc<Observation>,
+        diagnostics: Arc<Diagnostics>,
     ) -> Self {
-        let evictor = Evictor::new(Arc::clone(&registry), Arc::clone(&herald) as Arc<dyn Listener>);
-        Self { registry, disposal, telemetry, waiters, herald, evictor, observation }
+        let evictor = Evictor::new(Arc::clone(&registry), Arc::clone(&notifier) as Arc<dyn Listener>);
+        Self { registry, disposal, telemetry, waiters, notifier, evictor, diagnostics }
     }
 
     /// The stores.
@@ -231,8 +168,8 @@ impl Engine {
     }
 
     /// Who tells of changes.
-    pub fn herald(&self) -> &Arc<Herald> {
-        &self.herald
+    pub fn notifier(&self) -> &Arc<Notifier> {
+        &self.notifier
     }
 }
 
@@ -343,9 +280,10 @@ impl Engine {
         outcome.map(|wait| (Execution { effects, ..Execution::default() }, wait))
     }
 
-    /// Ends what `run_locked` has done once or several times: serves who waits for it, and gives the locks back.
+    /// Ends one or more calls of `run_locked`: commits their writes, serves blocked clients and releases the locks.
     pub fn finish<'a>(&'a self, mut locks: Locks<'a>, session: &mut Session) {
-        self.serve(&mut locks, session);
+        self.commit(&mut locks, session);
+        self.serve_blocked(&mut locks, session);
         session.pinned.clear();
     }
 
@@ -362,7 +300,7 @@ impl Engine {
     fn broadcast(&self, locks: &mut Locks<'_>) {
         if !locks.changes.is_empty() {
             cold_path();
-            self.herald.tracking().broadcast(&std::mem::take(&mut locks.changes));
+            self.notifier.tracking().broadcast(&std::mem::take(&mut locks.changes));
         }
     }
 
@@ -432,7 +370,7 @@ impl Engine {
         if caller.client.tracking.remembers() && call.command.spec.flags.has(Flags::READONLY) {
             cold_path();
             let keys = call.command.spec.keys.positions(call.args).filter_map(|at| call.args.get(at));
-            self.herald.tracking().remember(caller.client, keys);
+            self.notifier.tracking().remember(caller.client, keys);
         }
         self.tell(store, context.effects());
         outcome.map(|()| wait)
@@ -447,7 +385,7 @@ impl Engine {
         locks: &mut Locks<'_>,
     ) -> Option<Wait> {
         if !aside.notices.is_empty() {
-            self.herald.tell(aside.notices, client.id, &mut locks.changes);
+            self.notifier.tell(aside.notices, client.id, &mut locks.changes);
             if locks.changes.len() >= CHANGES_MAX {
                 self.broadcast(locks);
             }
@@ -554,8 +492,9 @@ impl Executor for Engine {
             cold_path();
             flushing.finish(&outcome, |error| error.prefix);
         }
+        self.commit(context.locks(), session);
         // What others wait for first: its own changes, such as a consumer that is new, are not to wake it.
-        self.serve(context.locks(), session);
+        self.serve_blocked(context.locks(), session);
         if let Some(wait) = outcome? {
             cold_path();
             return Ok(self.stand_in_line(call, session, wait, context.locks()));

@@ -4,15 +4,15 @@ use std::hint::cold_path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::client::Session;
+use crate::command::Call;
+use crate::command::Execution;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::context::Effects;
-use crate::engine::Call;
-use crate::engine::Execution;
+use crate::diagnostics::Diagnostics;
+use crate::diagnostics::Measured;
 use crate::engine::Executor;
-use crate::engine::Flow;
-use crate::engine::Observation;
-use crate::engine::Session;
-use crate::engine::observation::Measured;
 use crate::keyspace::departure::Departure;
 use crate::resp::ReplyWriter;
 use crate::telemetry::CommandError;
@@ -30,7 +30,7 @@ use crate::telemetry::nanoseconds;
 pub struct Observed<E> {
     inner: E,
     telemetry: Telemetry,
-    observation: Arc<Observation>,
+    diagnostics: Arc<Diagnostics>,
 }
 
 /// How long a request took, in nanoseconds. It ended with the last of its session's laps.
@@ -41,8 +41,8 @@ struct Took {
 
 impl<E> Observed<E> {
     /// Measures what goes to `inner`.
-    pub fn new(inner: E, telemetry: Telemetry, observation: Arc<Observation>) -> Self {
-        Self { inner, telemetry, observation }
+    pub fn new(inner: E, telemetry: Telemetry, diagnostics: Arc<Diagnostics>) -> Self {
+        Self { inner, telemetry, diagnostics }
     }
 }
 
@@ -125,7 +125,7 @@ impl<E> Observed<E> {
         // What is refused or only queued is not executed.
         if session.called {
             let measured = Measured { execution_ns: took.execution_ns, reply_bytes };
-            self.observation.executed(call, session, measured);
+            self.diagnostics.executed(call, session, measured);
         }
         let parent = session.use_trace();
         let (failed, service_ns) = (result.is_err(), took.service_ns);

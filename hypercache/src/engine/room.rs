@@ -2,14 +2,14 @@
 
 use std::hint::cold_path;
 
+use crate::client::Session;
+use crate::command::Call;
 use crate::command::ReplyError;
 use crate::command::context::Effects;
 use crate::command::context::Garbage;
 use crate::command::error;
 use crate::command::spec::Flags;
-use crate::engine::Call;
 use crate::engine::Engine;
-use crate::engine::Session;
 use crate::store::Store;
 use crate::store::eviction::Freed;
 use crate::store::registry::LimitReached;
@@ -65,7 +65,7 @@ impl Engine {
             self.disposal.discard(Garbage::of_values(freed.garbage));
         }
         if freed.keys > 0 {
-            self.observation.latency.sample("eviction-cycle", nanoseconds(freed.took));
+            self.diagnostics.latency.sample("eviction-cycle", nanoseconds(freed.took));
         }
         let evicted = u32::try_from(freed.keys).unwrap_or(u32::MAX);
         let making_room_ns = nanoseconds(freed.took);

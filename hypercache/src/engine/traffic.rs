@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use rand::RngExt;
 
-use crate::engine::Call;
+use crate::command::Call;
 use crate::store::Store;
 
 /// One of so many commands is looked at, on average.

@@ -14,17 +14,17 @@ use axum::http::StatusCode;
 use serde_json::Value;
 use serde_json::json;
 
-use crate::engine::Archive;
-use crate::engine::archive::Backup;
-use crate::engine::archive::Reason;
-use crate::engine::archive::SnapshotError;
-use crate::engine::loading::LOADING;
 use crate::http::place;
 use crate::http::place::AskedQuery;
 use crate::http::place::NoQuery;
 use crate::http::place::Place;
 use crate::http::place::StoreQuery;
 use crate::http::problem::Problem;
+use crate::recovery::Backup;
+use crate::recovery::Reason;
+use crate::recovery::SnapshotError;
+use crate::recovery::Storage;
+use crate::recovery::loading::LOADING;
 use crate::store::Store;
 use crate::telemetry::Event;
 use crate::telemetry::events::persistence::BackupFailed;
@@ -41,13 +41,13 @@ pub async fn snapshot(
     headers: HeaderMap,
 ) -> Result<Json<Value>, Problem> {
     let query = place::query(asked)?;
-    let archive = admit(&place, &headers, "SAVE")?;
+    let storage = admit(&place, &headers, "SAVE")?;
     let stores = match query.store.as_deref().map(|name| place.store(Some(name))).transpose()? {
-        None => archive.kept_stores(),
+        None => storage.kept_stores(),
         Some(store) if store.kept_as() == 0 => return Err(nothing_kept("store")),
         Some(store) => vec![store.index()],
     };
-    take(&place, archive, stores, Reason::Command).await
+    take(&place, storage, stores, Reason::Command).await
 }
 
 /// Takes snapshots of all stores, so that the log need not have what is in them.
@@ -57,13 +57,13 @@ pub async fn rewrite(
     headers: HeaderMap,
 ) -> Result<Json<Value>, Problem> {
     let NoQuery {} = place::query(asked)?;
-    let archive = admit(&place, &headers, "BGREWRITEAOF")?;
+    let storage = admit(&place, &headers, "BGREWRITEAOF")?;
     if !place.state.registry.all().any(|store| store.promise().is_some()) {
         let detail = format!("no store writes to the WAL, so there is nothing to rewrite; {ENABLE}");
         return Err(Problem::new(StatusCode::CONFLICT, "NOTHING_LOGGED", detail));
     }
-    let stores = archive.kept_stores();
-    take(&place, archive, stores, Reason::Rewrite).await
+    let stores = storage.kept_stores();
+    take(&place, storage, stores, Reason::Rewrite).await
 }
 
 /// Makes a copy of all that is on disk, below the data folder.
@@ -73,9 +73,9 @@ pub async fn backup(
     headers: HeaderMap,
 ) -> Result<Json<Value>, Problem> {
     let NoQuery {} = place::query(asked)?;
-    let archive = admit(&place, &headers, "SAVE")?;
+    let storage = admit(&place, &headers, "SAVE")?;
     let began = Instant::now();
-    let made = apart(move || archive.back_up()).await?;
+    let made = apart(move || storage.back_up()).await?;
     let caller = place.caller();
     let user = caller.user.as_ref().map_or("", |user| user.name());
     let (client, client_id) = (caller.address, caller.client_id);
@@ -109,12 +109,12 @@ pub async fn statistics(place: Place, asked: AskedQuery<NoQuery>) -> Result<Json
 }
 
 /// What is on disk, for a request that changes something there.
-fn admit(place: &Place, headers: &HeaderMap, command: &str) -> Result<Arc<Archive>, Problem> {
+fn admit(place: &Place, headers: &HeaderMap, command: &str) -> Result<Arc<Storage>, Problem> {
     place::refuse_pages(headers)?;
     place.permit(command)?;
     let durability = &place.state.durability;
-    match durability.archive() {
-        Some(archive) => Ok(Arc::clone(archive)),
+    match durability.storage() {
+        Some(storage) => Ok(Arc::clone(storage)),
         None if durability.loading.is_active() => Err(LOADING.into()),
         None => Err(nothing_kept("node")),
     }
@@ -127,14 +127,14 @@ fn nothing_kept(scope: &str) -> Problem {
 
 async fn take(
     place: &Place,
-    archive: Arc<Archive>,
+    storage: Arc<Storage>,
     stores: Vec<usize>,
     reason: Reason,
 ) -> Result<Json<Value>, Problem> {
     let (began, state) = (Instant::now(), Arc::clone(&place.state));
     let written = move || {
-        archive.take_snapshots(&stores, reason)?;
-        Ok(standing::snapshots(&state, &archive, &stores))
+        storage.take_snapshots(&stores, reason)?;
+        Ok(standing::snapshots(&state, &storage, &stores))
     };
     let stores = apart(written).await?.map_err(refused)?;
     Ok(Json(json!({ "stores": stores, "duration_seconds": began.elapsed().as_secs_f64() })))

@@ -9,9 +9,9 @@ use axum::http::header;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 
+use crate::client::Client;
+use crate::client::identity::Identity;
 use crate::command::ReplyError;
-use crate::engine::client::Client;
-use crate::engine::identity::Identity;
 use crate::http::HttpState;
 use crate::http::console;
 use crate::http::problem::Problem;

@@ -28,7 +28,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tower::ServiceExt;
 
-use crate::engine::overload::Overload;
+use crate::client::overload::Overload;
 use crate::http::HttpState;
 use crate::http::routes;
 use crate::http::trace::Peer;

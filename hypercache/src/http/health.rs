@@ -13,11 +13,11 @@ use serde_json::json;
 use crate::cluster::ClusterMap;
 use crate::cluster::map;
 use crate::cluster::map::PartitionId;
-use crate::engine::routing::outbox::PATIENCE;
 use crate::engine::version::COMPATIBLE_REDIS_VERSION;
 use crate::engine::version::VERSION;
 use crate::http::HttpState;
 use crate::http::cluster;
+use crate::routing::forward::outbox::PATIENCE;
 use crate::store::streams::Partition;
 
 /// What the node is and how it does.

@@ -9,9 +9,9 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::json;
 
-use crate::cluster::agreement::Change;
 use crate::cluster::map::Standing;
-use crate::cluster::meta::ProposeError;
+use crate::cluster::metadata::Change;
+use crate::cluster::raft::ProposeError;
 use crate::http::place;
 use crate::http::place::AskedQuery;
 use crate::http::place::NoQuery;

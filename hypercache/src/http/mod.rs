@@ -58,14 +58,14 @@ use std::time::Instant;
 
 use tokio::sync::watch;
 
+use crate::accounting::Accounting;
+use crate::client::Clients;
+use crate::client::pause::Pause;
+use crate::client::settings::Settings;
 use crate::cluster::Cluster;
-use crate::engine::Accounting;
-use crate::engine::Durability;
+use crate::diagnostics::Diagnostics;
+use crate::durability::Durability;
 use crate::engine::Executor;
-use crate::engine::Observation;
-use crate::engine::client::Clients;
-use crate::engine::pause::Pause;
-use crate::engine::settings::Settings;
 use crate::security::Authenticator;
 use crate::store::Registry;
 use crate::telemetry::Telemetry;
@@ -92,7 +92,7 @@ pub struct HttpState {
     /// Where memory goes.
     pub accounting: Arc<Accounting>,
     /// Commands that were slow.
-    pub observation: Arc<Observation>,
+    pub diagnostics: Arc<Diagnostics>,
     /// How connections are encrypted.
     pub tls: Arc<Tls>,
     /// Measures and tells.

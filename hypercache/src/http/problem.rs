@@ -9,9 +9,9 @@ use serde::Serialize;
 
 use crate::command::ReplyError;
 use crate::command::error;
-use crate::engine::durability::Uncertain;
-use crate::engine::loading::LOADING;
-use crate::engine::routing::LOST;
+use crate::durability::Uncertain;
+use crate::recovery::loading::LOADING;
+use crate::routing::LOST;
 
 /// Errors that say no more than `ERR` and mean that things are not as the request would have them.
 const CONFLICTS: [ReplyError; 4] =

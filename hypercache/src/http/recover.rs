@@ -10,10 +10,10 @@ use serde_json::Value;
 use serde_json::json;
 
 use crate::cluster::ClusterMap;
-use crate::cluster::agreement::Change;
 use crate::cluster::features;
 use crate::cluster::map::PartitionId;
-use crate::cluster::meta::ProposeError;
+use crate::cluster::metadata::Change;
+use crate::cluster::raft::ProposeError;
 use crate::http::place;
 use crate::http::place::AskedQuery;
 use crate::http::place::Place;

@@ -6,17 +6,16 @@ use std::time::Instant;
 
 use axum::http::StatusCode;
 
+use crate::client::Client;
+use crate::client::Session;
+use crate::client::identity::Identity;
+use crate::client::pause;
+use crate::client::session::Frontend;
+use crate::command::Call;
 use crate::command::Command;
+use crate::command::Flow;
 use crate::command::error;
 use crate::command::table::table;
-use crate::engine::Call;
-use crate::engine::Flow;
-use crate::engine::Session;
-use crate::engine::client::Client;
-use crate::engine::identity::Identity;
-use crate::engine::pause;
-use crate::engine::routing::Outbox;
-use crate::engine::session::Door;
 use crate::http::HttpState;
 use crate::http::problem::Problem;
 use crate::resp::OwnedArgs;
@@ -25,6 +24,7 @@ use crate::resp::ReplyWriter;
 use crate::resp::frame::Frame;
 use crate::resp::frame::FrameLimits;
 use crate::resp::frame::decode;
+use crate::routing::Outbox;
 use crate::security::acl::log::Scene;
 use crate::store::Store;
 use crate::telemetry::BatchSample;
@@ -63,7 +63,7 @@ impl<'a> Runner<'a> {
     /// A session of `caller` on `store`.
     pub fn new(state: &'a HttpState, caller: &Caller, store: &Store) -> Self {
         let client = Arc::new(Client::new(caller.client_id, caller.address, caller.local_address));
-        let mut session = Session::new(client, Door::Http, caller.user.clone(), rand::random());
+        let mut session = Session::new(client, Frontend::Http, caller.user.clone(), rand::random());
         session.select(store.selected());
         session.set_protocol(Protocol::Resp3);
         session.set_trace(Some(caller.trace.clone()));
@@ -115,7 +115,7 @@ impl<'a> Runner<'a> {
             outcome = self.execute(command, &args, &mut reply);
         }
         let mut outcome = outcome.map(|_| ());
-        if let Some(outbox) = self.session.outbox.take() {
+        if let Some(outbox) = self.session.outbox.take::<Outbox>() {
             outcome = self.gather(*outbox, &mut reply).await;
         }
         // A command that fails may have changed something all the same.
@@ -144,7 +144,7 @@ impl<'a> Runner<'a> {
 
     /// Sends the commands that wait to be forwarded.
     async fn deliver_all(&mut self) -> Result<(), Problem> {
-        let Some(outbox) = self.session.outbox.take() else { return Ok(()) };
+        let Some(outbox) = self.session.outbox.take::<Outbox>() else { return Ok(()) };
         let (began, mut outcome) = (Instant::now(), Ok(()));
         for delivered in outbox.deliver().await {
             self.session.called = true;
@@ -167,7 +167,7 @@ impl<'a> Runner<'a> {
 
     /// Waits until the writes so far are persisted and replicated.
     async fn commit(&mut self) -> Result<(), Problem> {
-        if let Some(due) = self.session.take_due() {
+        if let Some(due) = self.session.take_pending_commit() {
             let committed = self.state.durability.committed(&due).await;
             let waited = committed.map_err(|failure| Problem::not_kept(&failure))?;
             self.state.telemetry.meters().waited(waited);

@@ -5,8 +5,8 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::json;
 
-use crate::engine::observation::command_log::LogEntry;
-use crate::engine::observation::command_log::LogKind;
+use crate::diagnostics::command_log::LogEntry;
+use crate::diagnostics::command_log::LogKind;
 use crate::http::page;
 use crate::http::place;
 use crate::http::place::AskedQuery;
@@ -25,7 +25,7 @@ pub struct SlowLogQuery {
 pub async fn get(place: Place, asked: AskedQuery<SlowLogQuery>) -> Result<Json<Value>, Problem> {
     let count = page::limit(place::query(asked)?.count, "count")?;
     place.permit("SLOWLOG GET")?;
-    let log = place.state.observation.log.of(LogKind::Slow);
+    let log = place.state.diagnostics.log.of(LogKind::Slow);
     let commands: Value =
         log.newest(count).into_iter().map(|entry| shown(entry, &place.state.telemetry)).collect();
     Ok(Json(json!({ "threshold_seconds": log.threshold().map(seconds), "commands": commands })))

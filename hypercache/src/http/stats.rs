@@ -7,9 +7,9 @@ use serde_json::Map;
 use serde_json::Value;
 use serde_json::json;
 
+use crate::clock::unix_millis;
 use crate::config::Persistence;
 use crate::config::Word;
-use crate::engine::session::unix_millis;
 use crate::engine::version::VERSION;
 use crate::http::HttpState;
 use crate::http::place::Place;

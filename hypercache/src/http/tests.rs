@@ -36,15 +36,15 @@ use crate::command::table::table;
 use crate::config::Config;
 use crate::config::Secret;
 use crate::config::Store as StoreRules;
+use crate::diagnostics::Diagnostics;
 use crate::engine::Disposal;
 use crate::engine::Engine;
-use crate::engine::Herald;
-use crate::engine::Observation;
 use crate::engine::Observed;
 use crate::http::door::Load;
 use crate::http::run::Caller;
 use crate::http::run::Runner;
 use crate::keyspace::key::HashSeed;
+use crate::pubsub::Notifier;
 use crate::resp::frame::Frame;
 use crate::security::Guarded;
 use crate::telemetry::NodeIdentity;
@@ -92,27 +92,27 @@ impl Bench {
         let authenticator = Authenticator::new(password.map(|text| Secret(text.to_owned())))
             .with_allowed_hosts(allowed_hosts.iter().map(|&host| host.to_owned()).collect());
         let authenticator = Arc::new(authenticator.over(Arc::clone(&registry)));
-        let herald = Arc::new(Herald::new(Arc::clone(&registry), Arc::default(), Arc::default()));
+        let notifier = Arc::new(Notifier::new(Arc::clone(&registry), Arc::default(), Arc::default()));
         let disposal = Disposal::start().unwrap();
         let accounting = Accounting::new(
             Arc::clone(&registry),
             Arc::default(),
-            Arc::clone(&herald),
+            Arc::clone(&notifier),
             Arc::default(),
             Arc::default(),
             telemetry.clone(),
             || 0,
         );
-        let (stores, observation) = (Arc::clone(&registry), Arc::new(Observation::new(Duration::MAX)));
-        let observed = Arc::clone(&observation);
-        let engine = Engine::new(stores, disposal, telemetry.clone(), herald, Arc::default(), observed);
+        let (stores, diagnostics) = (Arc::clone(&registry), Arc::new(Diagnostics::new(Duration::MAX)));
+        let observed = Arc::clone(&diagnostics);
+        let engine = Engine::new(stores, disposal, telemetry.clone(), notifier, Arc::default(), observed);
         let guarded = Guarded::new(engine, Arc::clone(&authenticator));
         let (stopping, seen) = watch::channel(false);
         let state = HttpState {
             tls: Arc::default(),
             node: "node-1".to_owned(),
             executor: executor.unwrap_or_else(|| {
-                Arc::new(Observed::new(guarded, telemetry.clone(), Arc::clone(&observation)))
+                Arc::new(Observed::new(guarded, telemetry.clone(), Arc::clone(&diagnostics)))
             }),
             registry,
             clients: Arc::default(),
@@ -121,7 +121,7 @@ impl Bench {
             pause: Arc::default(),
             durability: Arc::default(),
             accounting: Arc::new(accounting),
-            observation,
+            diagnostics,
             telemetry,
             max_body: 1 << 20,
             started: Instant::now(),

@@ -5,13 +5,13 @@ mod swaps;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::admin::NodeState;
+use crate::admin::store::here;
 use crate::cluster::Cluster;
-use crate::cluster::agreement::Agreement;
+use crate::cluster::metadata::ClusterMetadata;
 use crate::cluster::stores::Rules;
 use crate::config;
 use crate::node::membership::shared_state;
-use crate::server::node_commands::NodeState;
-use crate::server::node_commands::store::here;
 use crate::store::Store;
 use crate::telemetry::Event;
 use crate::telemetry::events::cluster::StoreFollowed;
@@ -28,7 +28,7 @@ pub async fn follow(state: Arc<NodeState>, cluster: Arc<Cluster>) {
     // A store without a WAL may have lost acknowledged writes.
     cluster.ready(state.registry.all().all(|store| store.promise().is_some()));
     let mut agreed = cluster.agreed();
-    let (mut logged, mut applied) = (String::new(), None::<Arc<Agreement>>);
+    let (mut logged, mut applied) = (String::new(), None::<Arc<ClusterMetadata>>);
     loop {
         let agreement = Arc::clone(&agreed.borrow_and_update());
         if agreement.map.has_formed() {
@@ -61,7 +61,11 @@ pub async fn follow(state: Arc<NodeState>, cluster: Arc<Cluster>) {
 ///
 /// Only the settings that have changed since `previous` are applied, so that a `CONFIG SET` on this node outlasts
 /// unrelated changes to the metadata.
-fn apply(state: &NodeState, agreement: &Agreement, mut previous: Option<&Agreement>) -> Result<(), Failure> {
+fn apply(
+    state: &NodeState,
+    agreement: &ClusterMetadata,
+    mut previous: Option<&ClusterMetadata>,
+) -> Result<(), Failure> {
     let registry = &state.registry;
     if agreement.has_swapped && swaps::apply(state, agreement)? == swaps::Settings::Changed {
         previous = None;
@@ -94,7 +98,7 @@ fn apply(state: &NodeState, agreement: &Agreement, mut previous: Option<&Agreeme
 
 /// Creates the store that `agreement` has at `index`. A numbered database also gets what `CONFIG SET` has changed on
 /// this node.
-fn create(state: &NodeState, agreement: &Agreement, index: usize, number: u64) -> Result<(), Failure> {
+fn create(state: &NodeState, agreement: &ClusterMetadata, index: usize, number: u64) -> Result<(), Failure> {
     let Some(mut rules) = agreement.stores.get(&index).cloned() else { return Ok(()) };
     if config::database::is_numbered(index, &rules.name)
         && let (Some(local), Some(agreed)) = (state.registry.get(0), agreement.stores.get(&0))

@@ -7,6 +7,7 @@ use std::net::UdpSocket;
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::clock::unix_millis;
 use crate::cluster::Cluster;
 use crate::cluster::Setup;
 use crate::cluster::identity;
@@ -14,7 +15,6 @@ use crate::cluster::map::Endpoint;
 use crate::cluster::map::Endpoints;
 use crate::cluster::stores::Common;
 use crate::config::Config;
-use crate::engine::session::unix_millis;
 use crate::engine::version::VERSION;
 use crate::node::Membership;
 use crate::node::NodeError;

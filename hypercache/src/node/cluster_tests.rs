@@ -11,6 +11,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio::net::TcpStream;
 
+use crate::admin::fixture::quiet_telemetry;
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
 use crate::cluster::Peers;
@@ -27,15 +28,14 @@ use crate::cluster::peers::Request;
 use crate::cluster::peers::Respond;
 use crate::config;
 use crate::config::Config;
-use crate::engine::replication::Replication;
-use crate::engine::routing::Desk;
 use crate::keyspace::slot::partition_of;
 use crate::keyspace::slot::slot_of;
 use crate::node::Membership;
 use crate::node::Node;
+use crate::replication::Replication;
 use crate::resp::frame::FrameLimits;
 use crate::resp::frame::skip;
-use crate::server::node_commands::fixture::quiet_telemetry;
+use crate::routing::ForwardHandler;
 use crate::telemetry::TelemetryGuard;
 
 mod failures;
@@ -58,7 +58,7 @@ enum Fault {
 
 #[derive(Default)]
 struct Wires {
-    desks: Mutex<BTreeMap<NodeId, Arc<Desk>>>,
+    desks: Mutex<BTreeMap<NodeId, Arc<ForwardHandler>>>,
     replications: Mutex<BTreeMap<NodeId, Arc<Replication>>>,
     faults: Mutex<BTreeMap<NodeId, Fault>>,
     calls: Mutex<BTreeMap<NodeId, usize>>,
@@ -77,7 +77,7 @@ impl Debug for Wire {
 
 impl Peers for Wire {
     fn call(&self, to: NodeId, request: Request) -> Answer<CallError> {
-        let desk = self.wires.desks.lock().get(&to).cloned();
+        let handler = self.wires.desks.lock().get(&to).cloned();
         let fault = self.wires.faults.lock().get(&to).copied();
         if request.kind == Kind::Forward {
             *self.wires.calls.lock().entry(to).or_default() += 1;
@@ -85,13 +85,13 @@ impl Peers for Wire {
         let from = self.me;
         let is_cut = fault == Some(Fault::Unreachable)
             || self.wires.faults.lock().get(&from) == Some(&Fault::Unreachable);
-        let (Some(desk), false) = (desk, is_cut) else {
+        let (Some(handler), false) = (handler, is_cut) else {
             return Box::pin(std::future::ready(Err(CallError::Unreachable(to))));
         };
         let replication = self.wires.replications.lock().get(&to).cloned();
         let answer = match (request.kind, replication) {
             (Kind::Replicate | Kind::Copy, Some(replication)) => replication.respond(from, request),
-            _ => desk.respond(from, request),
+            _ => handler.respond(from, request),
         };
         Box::pin(async move {
             let answer = answer.await.map_err(CallError::Refused);
@@ -172,7 +172,7 @@ impl Cluster {
                 cluster: None,
             };
             let node = Node::start_in(config, None, telemetry, Some(membership)).await.unwrap();
-            wires.desks.lock().insert(id, Arc::clone(node.desk().unwrap()));
+            wires.desks.lock().insert(id, Arc::clone(node.forward_handler().unwrap()));
             wires.replications.lock().insert(id, Arc::clone(node.replication().unwrap()));
             nodes.push(node);
             views.push(view);

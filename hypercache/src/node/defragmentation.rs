@@ -8,12 +8,12 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use std::time::Instant;
 
+use crate::admin::NodeState;
 use crate::allocator;
 use crate::allocator::sparse::Sparse;
 use crate::background;
 use crate::keyspace::relocation::Extent;
 use crate::keyspace::shard::relocating::Relocated;
-use crate::server::node_commands::NodeState;
 use crate::store::defragmentation::defragment;
 use crate::store::pressure::Level;
 use crate::telemetry::Event;
@@ -129,7 +129,7 @@ impl Left {
 /// Looks at all stores once.
 fn run_once(state: &NodeState, extent: Extent, sparse: &mut Sparse, goes_on: &dyn Fn() -> bool) -> Relocated {
     let (began, running) = (Instant::now(), operation::MEMORY_DEFRAGMENT.start());
-    let totals = &state.observation.defragmentation;
+    let totals = &state.diagnostics.defragmentation;
     totals.set_running(true);
     let relocated = defragment(&state.registry, extent, &mut |address| sparse.holds(address), goes_on);
     totals.count(relocated.keys, relocated.kept);

@@ -2,9 +2,9 @@
 
 use rustix::process::Resource;
 
+use crate::admin::NodeState;
 use crate::background;
 use crate::cluster::wire::OWN_LINES_MAX;
-use crate::server::node_commands::NodeState;
 use crate::telemetry::Event;
 use crate::telemetry::events::config::ConfigWarned;
 

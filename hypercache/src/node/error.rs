@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use thiserror::Error;
 
 use crate::cluster::ClusterError;
-use crate::engine::archive::RecoveryError;
 use crate::node::listeners;
 use crate::persistence::data_dir::DataDirError;
+use crate::recovery::RecoveryError;
 use crate::tls::TlsError;
 
 /// Why a node does not start.

@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use std::time::Instant;
 
-use crate::engine::session::unix_millis;
+use crate::admin::NodeState;
+use crate::clock::unix_millis;
 use crate::node::NodeError;
-use crate::server::node_commands::NodeState;
 use crate::store::Registry;
 use crate::store::events::Listener;
 use crate::store::eviction::Evictor;
@@ -31,8 +31,8 @@ pub struct EvictionThread {
 impl EvictionThread {
     /// Starts it.
     pub fn start(state: &NodeState) -> Result<Self, NodeError> {
-        let (registry, observation) = (Arc::clone(&state.registry), Arc::clone(&state.observation));
-        let evictor = Evictor::new(Arc::clone(&registry), Arc::clone(&state.herald) as Arc<dyn Listener>);
+        let (registry, diagnostics) = (Arc::clone(&state.registry), Arc::clone(&state.diagnostics));
+        let evictor = Evictor::new(Arc::clone(&registry), Arc::clone(&state.notifier) as Arc<dyn Listener>);
         let teller = Teller::new(Arc::clone(&registry), state.telemetry.clone());
         let stopping = Arc::new(AtomicBool::new(false));
         let (stores, stopped) = (Arc::clone(&registry), Arc::clone(&stopping));
@@ -48,7 +48,7 @@ impl EvictionThread {
                 let freed;
                 (freed, more) = evictor.relieve(unix_millis(), WORK);
                 if freed.keys > 0 {
-                    observation.latency.sample("eviction-cycle", nanoseconds(freed.took));
+                    diagnostics.latency.sample("eviction-cycle", nanoseconds(freed.took));
                 }
                 stores.eviction().note_exceeded(more);
                 if !more || told.elapsed() >= PAUSE {

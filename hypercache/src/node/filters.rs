@@ -6,8 +6,8 @@ use std::sync::mpsc::Sender;
 use std::sync::mpsc::channel;
 use std::thread::JoinHandle;
 
+use crate::admin::NodeState;
 use crate::node::NodeError;
-use crate::server::node_commands::NodeState;
 use crate::store::filters::FilterKeeper;
 use crate::store::filters::INTERVAL;
 

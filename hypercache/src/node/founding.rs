@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::admin::NodeState;
+use crate::clock::unix_millis;
 use crate::cluster::Cluster;
 use crate::cluster::ClusterError;
 use crate::cluster::founding::Contents;
@@ -14,8 +16,7 @@ use crate::cluster::map::PartitionId;
 use crate::cluster::stores::Rules;
 use crate::config;
 use crate::config::Config;
-use crate::engine::Durability;
-use crate::engine::session::unix_millis;
+use crate::durability::Durability;
 use crate::keyspace::digest;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::seen::Seen;
@@ -23,7 +24,6 @@ use crate::node::NodeError;
 use crate::node::persistence;
 use crate::persistence::Manifest;
 use crate::persistence::disk::RealDisk;
-use crate::server::node_commands::NodeState;
 use crate::store::Registry;
 use crate::store::Store;
 
@@ -116,8 +116,8 @@ impl Dataset for Stores {
     }
 
     fn set_aside(&self) -> Result<PathBuf, String> {
-        let archive = self.durability.archive().ok_or("persistence is disabled")?;
-        archive.set_aside().map_err(|error| error.to_string())
+        let storage = self.durability.storage().ok_or("persistence is disabled")?;
+        storage.set_aside().map_err(|error| error.to_string())
     }
 
     fn prepare(&self) -> Result<(), String> {

@@ -6,10 +6,10 @@ pub mod persistence;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use crate::engine::pubsub::Topic;
+use crate::admin::NodeState;
+use crate::client::topics::Topic;
 use crate::http::HttpState;
 use crate::keyspace::filter::standing::Standing;
-use crate::server::node_commands::NodeState;
 use crate::store::prediction::Prediction;
 use crate::store::prediction::SIZES;
 use crate::store::pressure::Level;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::engine::client::Client;
-use crate::engine::client::Cut;
-use crate::engine::laps::Pace;
-use crate::server::node_commands::NodeState;
+use crate::admin::NodeState;
+use crate::client::Client;
+use crate::client::CloseReason;
+use crate::client::timing::Pace;
 
 /// Goes on until it is given up.
 pub async fn keep_house(state: Arc<NodeState>) {
@@ -19,17 +19,19 @@ pub async fn keep_house(state: Arc<NodeState>) {
             continue;
         }
         state.tick();
-        let cut = |why: Cut, whom: &dyn Fn(&Client) -> bool| {
+        let cut = |why: CloseReason, whom: &dyn Fn(&Client) -> bool| {
             state.clients.all().iter().filter(|client| whom(client)).for_each(|client| client.cut(why));
         };
         let patience = state.config.security.auth_timeout;
         if !patience.is_zero() && state.authenticator.required() {
-            cut(Cut::Unauthenticated, &|client| client.since.elapsed() > patience && client.user().is_none());
+            cut(CloseReason::Unauthenticated, &|client| {
+                client.since.elapsed() > patience && client.user().is_none()
+            });
         }
         if let Some(timeout) = state.settings.idle_timeout() {
             // Whoever has subscribed or waits for a reply waits for others and is not idle.
             let waits = |client: &Client| client.subscriptions.any() || client.parked().is_some();
-            cut(Cut::Idle, &|client| client.idle() > timeout && !waits(client));
+            cut(CloseReason::Idle, &|client| client.idle() > timeout && !waits(client));
         }
     }
 }

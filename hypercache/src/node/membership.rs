@@ -6,20 +6,20 @@ use std::sync::Arc;
 
 use tokio::net::TcpListener;
 
+use crate::admin::NodeState;
 use crate::cluster::Cluster;
 use crate::cluster::Peers;
 use crate::cluster::View;
 use crate::cluster::peers::Kind;
 use crate::engine::Executor;
 use crate::engine::Observed;
-use crate::engine::routing::Desk;
-use crate::engine::routing::Router;
-use crate::engine::routing::desk::Holding;
-use crate::engine::routing::desk::Means;
+use crate::routing::ForwardHandler;
+use crate::routing::Router;
+use crate::routing::forward::handler::Dependencies;
+use crate::routing::forward::handler::Holding;
 use crate::security::forwarded;
 use crate::security::forwarded::Forwarded;
 use crate::server::Dispatch;
-use crate::server::node_commands::NodeState;
 use crate::store::Registry;
 
 /// What a node has from its cluster.
@@ -44,15 +44,18 @@ impl Membership {
 }
 
 /// Answers other nodes, where there are any, and starts to follow the cluster's users and libraries.
-pub fn desk(state: &Arc<NodeState>, dispatch: &Dispatch) -> std::io::Result<Option<Arc<Desk>>> {
+pub fn forward_handler(
+    state: &Arc<NodeState>,
+    dispatch: &Dispatch,
+) -> std::io::Result<Option<Arc<ForwardHandler>>> {
     let Some(router) = &state.router else { return Ok(None) };
     if let Some(cluster) = &state.cluster {
         shared_state::start(state, cluster);
     }
     let authenticator = Arc::clone(&state.authenticator);
     let checked = Forwarded::new(Holding(dispatch.clone()), Arc::clone(&authenticator));
-    let observed = Observed::new(checked, state.telemetry.clone(), Arc::clone(&state.observation));
-    let means = Means {
+    let observed = Observed::new(checked, state.telemetry.clone(), Arc::clone(&state.diagnostics));
+    let means = Dependencies {
         executor: Arc::new(observed) as Arc<dyn Executor>,
         broker: Arc::clone(&state.broker),
         durability: Arc::clone(&state.durability),
@@ -61,11 +64,11 @@ pub fn desk(state: &Arc<NodeState>, dispatch: &Dispatch) -> std::io::Result<Opti
         telemetry: state.telemetry.clone(),
         identify: Box::new(move |name, unrestricted| forwarded::identify(&authenticator, name, unrestricted)),
     };
-    let desk = Desk::start(Arc::clone(router), means, state.config.network.io_threads)?;
+    let handler = ForwardHandler::start(Arc::clone(router), means, state.config.network.io_threads)?;
     for kind in [Kind::Forward, Kind::Publish] {
         if let Some(cluster) = &state.cluster {
-            cluster.answer(kind, Arc::new(Arc::clone(&desk)));
+            cluster.answer(kind, Arc::new(Arc::clone(&handler)));
         }
     }
-    Ok(Some(desk))
+    Ok(Some(handler))
 }

@@ -6,8 +6,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use std::time::Instant;
 
+use crate::admin::NodeState;
 use crate::allocator;
-use crate::server::node_commands::NodeState;
 use crate::store::pressure::Change;
 use crate::store::pressure::Ladder;
 use crate::store::pressure::Level;

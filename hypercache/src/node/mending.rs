@@ -15,13 +15,13 @@ use crate::config::DataFolder;
 use crate::config::Overrides;
 use crate::config::Recovery;
 use crate::config::environment;
-use crate::engine::archive::Opening;
-use crate::engine::archive::Reason;
-use crate::engine::loading::Loading;
 use crate::engine::version::VERSION;
 use crate::keyspace::key::HashSeed;
 use crate::node::transfer::cluster_partitions;
 use crate::persistence::disk::RealDisk;
+use crate::recovery::Opening;
+use crate::recovery::Reason;
+use crate::recovery::loading::Loading;
 use crate::store::Registry;
 use crate::telemetry::NodeIdentity;
 use crate::telemetry::Telemetry;
@@ -95,13 +95,13 @@ pub fn mend(folder: &Path, is_damaged: bool) -> Result<Vec<String>, String> {
         telemetry: &telemetry,
     };
     let done = telemetry.scope(|| {
-        let archive = opening.open(manifest).map_err(|error| error.to_string())?;
+        let storage = opening.open(manifest).map_err(|error| error.to_string())?;
         // Where something was left out, new snapshots are there already.
-        if is_damaged && archive.rounds() == 0 {
-            let written = archive.take_snapshots(&archive.kept_stores(), Reason::Rewrite);
+        if is_damaged && storage.rounds() == 0 {
+            let written = storage.take_snapshots(&storage.kept_stores(), Reason::Rewrite);
             written.map_err(|error| error.to_string())?;
         }
-        archive.close()
+        storage.close()
     });
     guard.shutdown(FLUSH_TIME);
     done.map(|()| lines.damages())

@@ -7,21 +7,21 @@ use std::sync::Arc;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use crate::admin::NodeState;
 use crate::background;
+use crate::clock::unix_millis;
 use crate::config::Config;
 use crate::config::PersistenceMode;
-use crate::engine::Archive;
-use crate::engine::archive::Opening;
-use crate::engine::archive::Place;
-use crate::engine::archive::Reason;
-use crate::engine::archive::RecoveryError;
-use crate::engine::archive::SnapshotError;
-use crate::engine::durability::Ending;
-use crate::engine::session::unix_millis;
+use crate::durability::Ending;
 use crate::node::NodeError;
 use crate::persistence::Manifest;
 use crate::persistence::disk::RealDisk;
-use crate::server::node_commands::NodeState;
+use crate::recovery::Opening;
+use crate::recovery::Reason;
+use crate::recovery::RecoveryError;
+use crate::recovery::SnapshotError;
+use crate::recovery::Storage;
+use crate::replication::positions::Place;
 
 /// Time between two looks at what clients have asked for.
 const LOOK: Duration = Duration::from_millis(100);
@@ -54,7 +54,7 @@ pub fn recover(state: &NodeState, manifest: Option<Manifest>) -> Result<(), Reco
     if !is_needed(&state.config, manifest.as_ref()) {
         return Ok(());
     }
-    state.open_archive(manifest)
+    state.open_storage(manifest)
 }
 
 /// The thread that takes snapshots when they are due.
@@ -82,16 +82,16 @@ impl ArchiveThread {
                     Err(mpsc::RecvTimeoutError::Timeout) => {}
                 }
                 looks = looks.wrapping_add(1);
-                if let Some(archive) = state.durability.archive()
-                    && (looks.is_multiple_of(LOOKS) || archive.scheduled().is_some())
+                if let Some(storage) = state.durability.storage()
+                    && (looks.is_multiple_of(LOOKS) || storage.scheduled().is_some())
                 {
                     // What fails is told where it happens, a panic by the hook, and all is tried again.
-                    drop(catch_unwind(AssertUnwindSafe(|| archive.tend(unix_millis()))));
-                    state.durability.set_snapshots_failing(archive.fails());
+                    drop(catch_unwind(AssertUnwindSafe(|| storage.tend(unix_millis()))));
+                    state.durability.set_snapshots_failing(storage.fails());
                 }
             };
-            if let Some(archive) = state.durability.archive() {
-                end(&state, archive, places);
+            if let Some(storage) = state.durability.storage() {
+                end(&state, storage, places);
             }
         };
         let thread = background::spawn("archive", run).map_err(NodeError::Thread)?;
@@ -108,14 +108,14 @@ impl ArchiveThread {
 }
 
 /// Puts on disk what a stop is to put there.
-fn end(state: &NodeState, archive: &Archive, places: Vec<Place>) {
-    let standings = archive.standings();
+fn end(state: &NodeState, storage: &Storage, places: Vec<Place>) {
+    let standings = storage.standings();
     let is_unsaved = |index: &usize| {
         let store = state.registry.get(*index);
         store.is_some_and(|store| store.persistence_mode() == PersistenceMode::SnapshotOnly)
             && standings.get(index).is_some_and(|standing| standing.changes > 0)
     };
-    let mut stores = archive.kept_stores();
+    let mut stores = storage.kept_stores();
     match state.durability.ending() {
         Ending::All => {}
         Ending::Unsaved => stores.retain(is_unsaved),
@@ -123,13 +123,13 @@ fn end(state: &NodeState, archive: &Archive, places: Vec<Place>) {
     }
     if !stores.is_empty() {
         // One that a client has asked for may be under way still, and does not have the latest changes.
-        while matches!(archive.take_snapshots(&stores, Reason::Stop), Err(SnapshotError::Running)) {
+        while matches!(storage.take_snapshots(&stores, Reason::Stop), Err(SnapshotError::Running)) {
             std::thread::sleep(LOOK);
         }
     }
     // The log tells of what it cannot write.
-    if archive.close().is_ok() {
+    if storage.close().is_ok() {
         // Without it the next start treats this stop as a crash.
-        drop(archive.keep_places(places));
+        drop(storage.keep_places(places));
     }
 }

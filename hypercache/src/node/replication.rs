@@ -7,19 +7,19 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
+use crate::admin::NodeState;
 use crate::cluster::Cluster;
-use crate::cluster::agreement::Change;
 use crate::cluster::features;
-use crate::cluster::meta::ProposeError;
+use crate::cluster::metadata::Change;
 use crate::cluster::peers::Kind;
+use crate::cluster::raft::ProposeError;
 use crate::cluster::stores::Rules;
 use crate::config::PersistenceMode;
-use crate::engine::replication::Means;
-use crate::engine::replication::Replication;
-use crate::engine::replication::keeping::Council;
-use crate::engine::replication::keeping::Decided;
 use crate::node::Membership;
-use crate::server::node_commands::NodeState;
+use crate::replication::Dependencies;
+use crate::replication::Replication;
+use crate::replication::isr::Decided;
+use crate::replication::isr::MetadataClient;
 
 /// How long a change may take.
 const WITHIN: Duration = Duration::from_secs(2);
@@ -32,11 +32,11 @@ impl Membership {
     /// # Errors
     /// A thread cannot be started.
     pub fn replication(&self, state: &NodeState) -> io::Result<Arc<Replication>> {
-        let replication = Replication::new(Means {
+        let replication = Replication::new(Dependencies {
             registry: Arc::clone(&state.registry),
             view: Arc::clone(&self.view),
             peers: Arc::clone(&self.peers),
-            durability: Arc::clone(&state.durability),
+            durability: Arc::clone(&state.durability) as _,
             waiters: Arc::clone(&state.waiters),
             disposal: state.disposal.clone(),
         })?;
@@ -63,7 +63,7 @@ pub async fn begin(replication: Arc<Replication>, cluster: Arc<Cluster>) {
 /// The nodes that agree.
 struct Group(Arc<Cluster>);
 
-impl Council for Group {
+impl MetadataClient for Group {
     fn decide(&self, change: Change) -> Pin<Box<dyn Future<Output = Decided> + Send>> {
         let settling = self.0.settle(change, WITHIN);
         Box::pin(async move {

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use crate::admin::NodeState;
 use crate::background;
-use crate::engine::session::unix_millis;
+use crate::clock::unix_millis;
 use crate::node::NodeError;
-use crate::server::node_commands::NodeState;
 use crate::store::sweep::Sweeper;
 use crate::telemetry::nanoseconds;
 
@@ -23,9 +23,9 @@ impl SweepThread {
     pub fn start(state: &NodeState) -> Result<Self, NodeError> {
         let (stop, stopped) = std::sync::mpsc::channel();
         let registry = Arc::clone(&state.registry);
-        let listener = Arc::clone(&state.herald);
+        let listener = Arc::clone(&state.notifier);
         let attendant = Arc::new(super::engine(state).map_err(NodeError::Thread)?);
-        let (observation, settings) = (Arc::clone(&state.observation), Arc::clone(&state.settings));
+        let (diagnostics, settings) = (Arc::clone(&state.diagnostics), Arc::clone(&state.settings));
         let mut sweeper = Sweeper::new(Arc::clone(&registry), state.telemetry.clone(), listener, attendant);
         let run = move || {
             let mut wait = registry.sweep_interval();
@@ -36,8 +36,8 @@ impl SweepThread {
                     continue;
                 }
                 let sweep = sweeper.sweep(unix_millis());
-                observation.sweeps.count(nanoseconds(sweep.worked), sweep.left);
-                observation.latency.sample("expire-cycle", nanoseconds(sweep.longest));
+                diagnostics.sweeps.count(nanoseconds(sweep.worked), sweep.left);
+                diagnostics.latency.sample("expire-cycle", nanoseconds(sweep.longest));
                 if sweep.left {
                     wait = sweep.pause;
                 }

@@ -17,6 +17,10 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 use tokio::sync::watch;
 
+use crate::admin::NodeState;
+use crate::backup::Source;
+use crate::backup::rpc::Responder;
+use crate::clock::unix_millis;
 use crate::cluster::View;
 use crate::cluster::identity;
 use crate::cluster::peers::Respond;
@@ -28,14 +32,8 @@ use crate::command::spec::Run;
 use crate::command::table::table;
 use crate::config::Config;
 use crate::config::PersistenceMode;
-use crate::engine::archive::Opening;
-use crate::engine::archive::Reason;
-use crate::engine::archive::SnapshotError;
-use crate::engine::backup::Source;
-use crate::engine::backup::rpc::Responder;
 use crate::engine::replay;
 use crate::engine::replay::ReplayError;
-use crate::engine::session::unix_millis;
 use crate::keyspace::key::HashSeed;
 use crate::node::NodeError;
 use crate::node::Parts;
@@ -55,9 +53,11 @@ use crate::rdb::file::EntryRef;
 use crate::rdb::file::FileWriter;
 use crate::rdb::file::Item;
 use crate::rdb::file::WriteError;
+use crate::recovery::Opening;
+use crate::recovery::Reason;
+use crate::recovery::SnapshotError;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
-use crate::server::node_commands::NodeState;
 use crate::store::Store;
 use crate::store::lifecycle::Refusal;
 use crate::telemetry::Telemetry;
@@ -178,9 +178,9 @@ pub fn import(config: Config, telemetry: &Telemetry, from: &Path) -> Result<Tran
     RedisFiles::open(&RealDisk, from, &Limits::default())?;
     telemetry.scope(|| persistence::recover(&state, None)).map_err(NodeError::from)?;
     let transfer = load(&state, from)?;
-    if let Some(archive) = state.durability.archive() {
-        archive.take_snapshots(&archive.kept_stores(), Reason::Command)?;
-        archive.close().map_err(|reason| SnapshotError::Disk(io::Error::other(reason)))?;
+    if let Some(storage) = state.durability.storage() {
+        storage.take_snapshots(&storage.kept_stores(), Reason::Command)?;
+        storage.close().map_err(|reason| SnapshotError::Disk(io::Error::other(reason)))?;
     }
     Ok(transfer)
 }

@@ -9,15 +9,15 @@ use std::time::Instant;
 
 use arc_swap::ArcSwap;
 
+use crate::client::Client;
+use crate::client::Session;
+use crate::client::identity::Identity;
+use crate::clock::unix_millis;
+use crate::command::Call;
 use crate::command::Command;
 use crate::command::ReplyError;
 use crate::command::error;
 use crate::config::Secret;
-use crate::engine::Call;
-use crate::engine::Session;
-use crate::engine::client::Client;
-use crate::engine::identity::Identity;
-use crate::engine::session::unix_millis;
 use crate::resp::Args;
 use crate::security::acl::Account;
 use crate::security::acl::Denial;

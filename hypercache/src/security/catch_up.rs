@@ -15,14 +15,14 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio::time::timeout_at;
 
+use crate::client::Session;
+use crate::client::hold::Hold;
+use crate::command::Call;
 use crate::command::Command;
 use crate::command::ReplyError;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
-use crate::engine::Call;
-use crate::engine::Session;
-use crate::engine::hold::Hold;
-use crate::engine::loading::LOADING;
+use crate::recovery::loading::LOADING;
 
 /// How long a request waits for the node to catch up.
 const WAIT: Duration = Duration::from_secs(3);

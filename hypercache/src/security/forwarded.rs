@@ -4,15 +4,15 @@
 
 use std::sync::Arc;
 
+use crate::client::Session;
+use crate::client::identity::Identity;
+use crate::client::identity::Standing;
+use crate::command::Call;
+use crate::command::Execution;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::spec::Run;
-use crate::engine::Call;
-use crate::engine::Execution;
 use crate::engine::Executor;
-use crate::engine::Flow;
-use crate::engine::Session;
-use crate::engine::identity::Identity;
-use crate::engine::identity::Standing;
 use crate::resp::ReplyWriter;
 use crate::security::Authenticator;
 use crate::security::acl::log::Scene;
@@ -101,9 +101,9 @@ mod tests {
     use std::time::Instant;
 
     use super::*;
+    use crate::client::Client;
+    use crate::client::session::Frontend;
     use crate::command::table::table;
-    use crate::engine::client::Client;
-    use crate::engine::session::Door;
     use crate::resp::OwnedArgs;
 
     #[test]
@@ -123,7 +123,7 @@ mod tests {
             ("stranger", false, "FCALL f 0", Some("does not exist")),
         ] {
             let identity = identify(&authenticator, user, unrestricted);
-            let mut session = Session::new(Arc::new(Client::new(1, here, here)), Door::Resp, identity, 1);
+            let mut session = Session::new(Arc::new(Client::new(1, here, here)), Frontend::Resp, identity, 1);
             let args = OwnedArgs::new(line.split(' '));
             let command = table().resolve(args.view());
             let call = Call { command, args: args.view(), received: Instant::now(), position: 0 };

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use crate::client::Session;
+use crate::command::Call;
+use crate::command::Execution;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::error;
 use crate::command::spec::Flags;
-use crate::engine::Call;
-use crate::engine::Execution;
 use crate::engine::Executor;
-use crate::engine::Flow;
-use crate::engine::Session;
 use crate::engine::gate;
 use crate::resp::ReplyWriter;
 use crate::security::Authenticator;

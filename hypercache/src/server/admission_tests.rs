@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
+use crate::admin::fixture::Fixture;
 use crate::config::Compression;
 use crate::config::Fsync;
 use crate::config::PersistenceMode;
@@ -14,7 +15,6 @@ use crate::persistence::disk::faulty::Fault;
 use crate::persistence::disk::faulty::FaultyDisk;
 use crate::persistence::log::Handling;
 use crate::persistence::log::LogOptions;
-use crate::server::node_commands::fixture::Fixture;
 
 const MISCONF: &str = "-MISCONF Redis is configured to save RDB snapshots";
 
@@ -98,15 +98,15 @@ fn while_the_log_fails_stores_that_keep_one_refuse_writes() {
     disk.fail_only("append", 1, Fault::From(ErrorKind::StorageFull));
     let handling = Handling { store: 0, fsync: Fsync::Always, compression: Compression::None };
     let record = log.append(b"record", handling);
-    fixture.session.take_due();
+    fixture.session.take_pending_commit();
     fixture.raw("GET k");
-    assert_eq!(fixture.session.take_due().unwrap().logged, Some((record, Fsync::Always)));
+    assert_eq!(fixture.session.take_pending_commit().unwrap().logged, Some((record, Fsync::Always)));
     assert!(log.write(record).is_err());
     assert!(fixture.raw("SET k w").starts_with("-MISCONF Errors writing to the AOF file: "));
     assert!(fixture.raw("PING").starts_with("-MISCONF Errors writing to the AOF file: "));
     assert_eq!(fixture.raw("GET k"), "$1\r\nv\r\n");
     // Whoever reads does not wait for what may never be on disk.
-    assert_eq!(fixture.session.take_due(), None);
+    assert_eq!(fixture.session.take_pending_commit(), None);
     fixture.raw("SELECT 1");
     assert_eq!(fixture.raw("SET k w"), "+OK\r\n");
     fixture.raw("SELECT 0");

@@ -27,7 +27,19 @@ use tokio::io::AsyncRead;
 use tokio::io::AsyncReadExt;
 use tokio::io::AsyncWrite;
 
+use crate::client::Activity;
+use crate::client::Client;
+use crate::client::CloseReason;
+use crate::client::Session;
+use crate::client::parked::Answer;
+use crate::client::parked::Parked;
+use crate::client::pause;
+use crate::client::pending_commit::PendingCommit;
+use crate::client::session::ReplyMode;
+use crate::command::Call;
 use crate::command::Command;
+use crate::command::Execution;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::context::ahead::Lookahead;
 use crate::command::context::wait::Unserved;
@@ -35,26 +47,14 @@ use crate::command::spec::NodeCommand;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
 use crate::command::table::Recent;
-use crate::engine::Call;
-use crate::engine::Execution;
 use crate::engine::Executor;
-use crate::engine::Flow;
-use crate::engine::Session;
-use crate::engine::client::Activity;
-use crate::engine::client::Client;
-use crate::engine::client::Cut;
-use crate::engine::due::Due;
-use crate::engine::parked::Answer;
-use crate::engine::parked::Parked;
-use crate::engine::pause;
-use crate::engine::routing::routed;
-use crate::engine::session::ReplyMode;
 use crate::engine::transaction;
 use crate::resp::ReplyWriter;
 use crate::resp::request::Parser;
 use crate::resp::request::ProtocolError;
 use crate::resp::request::is_http_word;
 use crate::resp::written::Written;
+use crate::routing::routed;
 use crate::server::Shared;
 use crate::server::connection::conversation::Closing;
 use crate::server::connection::ending::Ending;
@@ -98,7 +98,7 @@ enum Progress {
 /// What a connection hears from others.
 enum News {
     /// It is to end.
-    Cut(Cut),
+    Cut(CloseReason),
     /// Messages may be redirected to it.
     Target,
     /// The node stops.
@@ -159,7 +159,7 @@ struct Connection<S> {
     /// Bytes of replies that it took at once and whole. One that encrypts may hold them until it is flushed.
     unflushed: usize,
     /// What `unsent` waits for, if for anything.
-    awaited: Option<Due>,
+    awaited: Option<PendingCommit>,
     /// Since when `unsent` could be sent; none: all is.
     ready: Option<Instant>,
     /// Others of its thread have their turn before `unsent` is sent.
@@ -348,7 +348,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     fn complete(&mut self, parked: &Parked, reply: &mut ReplyWriter) {
         let (result, took) = match parked.take() {
             Some(Answer::Ran { reply: written, result, took, due }) => {
-                self.session.note_due(due);
+                self.session.await_commit(due);
                 reply.raw(&written);
                 (result, took)
             }
@@ -499,7 +499,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 }
 
 /// Counts so many bytes of replies that the socket has not taken, and waits until their client is cut off; why it is.
-async fn held_up(shared: &Shared, client: &Client, unsent: usize) -> Cut {
+async fn held_up(shared: &Shared, client: &Client, unsent: usize) -> CloseReason {
     client.note_unsent(unsent);
     shared.clients.account(client);
     client.until_cut().await

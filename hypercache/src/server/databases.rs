@@ -6,24 +6,24 @@ pub mod creation;
 use std::hint::cold_path;
 use std::sync::Arc;
 
+use crate::admin::NodeState;
+use crate::admin::store;
+use crate::client::CloseReason;
+use crate::client::Session;
 use crate::cluster::features;
 use crate::cluster::features::Support;
+use crate::command::Call;
+use crate::command::Execution;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::families::database::unused_databases;
 use crate::command::spec::Flags;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
-use crate::engine::Call;
-use crate::engine::Execution;
 use crate::engine::Executor;
-use crate::engine::Flow;
-use crate::engine::Session;
-use crate::engine::client::Cut;
 use crate::resp::ReplyWriter;
 use crate::server::databases::creation::Creations;
 use crate::server::databases::creation::Requester;
-use crate::server::node_commands::NodeState;
-use crate::server::node_commands::store;
 use crate::server::shared_state;
 use crate::store::Selected;
 
@@ -146,7 +146,7 @@ impl<E> Databases<E> {
     fn note_executed(&self, call: &Call<'_>, session: &mut Session) {
         session.client.note_command(call.command.id);
         session.called = true;
-        let monitors = &self.node.observation.monitors;
+        let monitors = &self.node.diagnostics.monitors;
         if monitors.any() {
             monitors.show(call.command, call.args, session.store, session.origin());
         }
@@ -166,6 +166,6 @@ fn refuse(call: &Call<'_>, session: &mut Session, index: usize, error: &ReplyErr
         && session.may_wait()
     {
         session.select(Selected { index, incarnation: 0 });
-        session.client.cut(Cut::Killed);
+        session.client.cut(CloseReason::Killed);
     }
 }

@@ -4,6 +4,18 @@ use std::hint::cold_path;
 use std::sync::Arc;
 use std::sync::mpsc;
 
+use crate::admin;
+use crate::admin::NodeState;
+use crate::admin::session;
+use crate::admin::transaction::queue;
+use crate::client::Session;
+use crate::client::session::Origin;
+use crate::client::timing::Stopwatch;
+use crate::client::transaction::Transaction;
+use crate::client::watch::WatchList;
+use crate::command::Call;
+use crate::command::Execution;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::context::Effects;
 use crate::command::context::Locks;
@@ -13,28 +25,16 @@ use crate::command::spec::Keys;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
 use crate::config::DebugCommand;
-use crate::engine::Call;
+use crate::diagnostics::Measured;
 use crate::engine::Engine;
-use crate::engine::Execution;
 use crate::engine::Executor;
-use crate::engine::Flow;
-use crate::engine::Session;
-use crate::engine::laps::Stopwatch;
-use crate::engine::loading::LOADING;
-use crate::engine::observation::Measured;
-use crate::engine::observation::monitors::Origin;
 use crate::engine::transaction;
-use crate::engine::transaction::Transaction;
-use crate::engine::transaction::WatchList;
 use crate::engine::transaction::aborted;
+use crate::recovery::loading::LOADING;
 use crate::resp::ReplyWriter;
 use crate::security::Authenticator;
 use crate::security::acl::log::Scene;
-use crate::server::node_commands;
-use crate::server::node_commands::NodeState;
 use crate::server::scripting::Job;
-use crate::server::session_commands;
-use crate::server::transaction_commands;
 use crate::store::Selected;
 use crate::telemetry::CommandSample;
 
@@ -94,7 +94,7 @@ impl Executor for Dispatch {
             cold_path();
             // What waits for `EXEC` is input that is not answered yet.
             let bytes_max = self.node.settings.max_query_buffer();
-            return transaction_commands::queue(call, session, &self.engine, bytes_max, reply);
+            return queue(call, session, &self.engine, bytes_max, reply);
         }
         session.called = true;
         let store = session.store;
@@ -189,7 +189,7 @@ impl Dispatch {
     /// Shows a command that was executed to those who monitor. A script has shown itself before what it calls.
     #[inline]
     pub(super) fn show(&self, call: &Call<'_>, store: usize, origin: impl FnOnce() -> Origin) {
-        let monitors = &self.node.observation.monitors;
+        let monitors = &self.node.diagnostics.monitors;
         if monitors.any() && !matches!(call.command.spec.run, Run::Script(_)) {
             cold_path();
             monitors.show(call.command, call.args, store, origin());
@@ -215,19 +215,19 @@ impl Dispatch {
         match call.command.spec.run {
             Run::Session(command) => {
                 session.client.note_command(call.command.id);
-                let world = session_commands::World {
+                let world = session::World {
                     authenticator: &self.authenticator,
                     registry: self.engine.registry(),
                     broker: &self.node.broker,
-                    observation: &self.node.observation,
-                    herald: self.engine.herald(),
+                    diagnostics: &self.node.diagnostics,
+                    notifier: self.engine.notifier(),
                     clients: &self.node.clients,
                 };
-                session_commands::run(command, call.args, session, &world, reply)
+                session::run(command, call.args, session, &world, reply)
             }
             Run::Node(command) => {
                 session.client.note_command(call.command.id);
-                node_commands::run(command, call, session, &self.node, reply)
+                admin::run(command, call, session, &self.node, reply)
             }
             // `Guarded` lets none of them through, and data has gone to the engine.
             Run::Container | Run::Unknown | Run::Data(_) | Run::Script(_) => {
@@ -364,7 +364,7 @@ impl Dispatch {
         outcome: &Result<Execution, ReplyError>,
     ) {
         let took = began.elapsed_ns();
-        self.node.observation.executed(call, session, Measured { execution_ns: took, reply_bytes });
+        self.node.diagnostics.executed(call, session, Measured { execution_ns: took, reply_bytes });
         let meters = self.node.telemetry.meters();
         meters.command(CommandSample {
             command: call.command.id,

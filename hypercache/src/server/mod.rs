@@ -13,15 +13,10 @@ pub mod dispatch;
 pub mod listener;
 #[cfg(test)]
 mod moving_tests;
-pub mod node_commands;
-pub mod pubsub;
 mod round;
 pub mod scripting;
 pub mod seating;
-pub mod session_commands;
 pub mod shared_state;
-pub mod tracking_commands;
-pub mod transaction_commands;
 mod transport;
 pub mod unix_socket;
 pub mod worker;
@@ -33,13 +28,13 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::engine::Durability;
+use crate::admin::NodeState;
+use crate::client::Clients;
+use crate::client::pause::Pause;
+use crate::client::settings::Settings;
+use crate::durability::Durability;
 use crate::engine::Executor;
-use crate::engine::client::Clients;
-use crate::engine::pause::Pause;
-use crate::engine::settings::Settings;
 use crate::security::Authenticator;
-use crate::server::node_commands::NodeState;
 use crate::server::seating::Seating;
 use crate::store::Registry;
 use crate::telemetry::Telemetry;

@@ -12,6 +12,16 @@ use std::time::Instant;
 
 use parking_lot::MutexGuard;
 
+use crate::client::Session;
+use crate::client::Slot;
+use crate::client::parked::Answer;
+use crate::client::parked::Parked;
+use crate::client::parked::Waiting;
+use crate::client::session::Origin;
+use crate::client::timing::Stopwatch;
+use crate::command::Call;
+use crate::command::Execution;
+use crate::command::Flow;
 use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::context::Effects;
@@ -24,16 +34,7 @@ use crate::command::spec::Flags;
 use crate::command::spec::Run;
 use crate::command::spec::ScriptCommand;
 use crate::command::table::table;
-use crate::engine::Call;
-use crate::engine::Execution;
-use crate::engine::Flow;
 use crate::engine::Reach;
-use crate::engine::Session;
-use crate::engine::laps::Stopwatch;
-use crate::engine::observation::monitors::Origin;
-use crate::engine::parked::Answer;
-use crate::engine::parked::Parked;
-use crate::engine::parked::Waiting;
 use crate::resp::Args;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
@@ -102,12 +103,12 @@ impl Dispatch {
                 protocol: reply.protocol(),
             };
             thread.send(job).map_err(|_| ReplyError::err("the script thread has stopped"))?;
-            session.park(Waiting::new(parked, None, None));
+            session.park(Waiting::new(parked, None, Slot::EMPTY));
             return Ok(Execution { flow: Flow::Wait, ..Execution::default() });
         }
         let mut acting = session.acting();
         let outcome = self.run_in_turn(command, call, &mut acting, reply);
-        session.note_due(acting.take_due().unwrap_or_default());
+        session.await_commit(acting.take_pending_commit().unwrap_or_default());
         outcome
     }
 
@@ -121,7 +122,7 @@ impl Dispatch {
         reply: &mut ReplyWriter,
     ) -> Option<Result<Execution, ReplyError>> {
         // Whoever monitors is to see what it does once.
-        if !command.is_call() || self.node.observation.monitors.any() {
+        if !command.is_call() || self.node.diagnostics.monitors.any() {
             return None;
         }
         let world = self.node.scripting.enter_at_once()?;
@@ -130,7 +131,7 @@ impl Dispatch {
         if let Ok(Execution { flow: Flow::Hold, .. }) = outcome {
             return None;
         }
-        session.note_due(acting.take_due().unwrap_or_default());
+        session.await_commit(acting.take_pending_commit().unwrap_or_default());
         Some(outcome)
     }
 
@@ -142,7 +143,7 @@ impl Dispatch {
         // The panic hook tells of it; the thread goes on for the others.
         let result = catch_unwind(AssertUnwindSafe(run)).unwrap_or(Err(PANICKED));
         let took = began.elapsed();
-        let due = session.take_due().unwrap_or_default();
+        let due = session.take_pending_commit().unwrap_or_default();
         parked.answer_if(|| Some(Answer::Ran { reply: reply.take(), result, took, due }));
     }
 
@@ -198,7 +199,7 @@ impl Dispatch {
             return (locks, Err(shared_state::NOT_LOCAL));
         }
         let selected = session.selected();
-        let monitors = &self.node.observation.monitors;
+        let monitors = &self.node.diagnostics.monitors;
         if monitors.any() {
             monitors.show(call.command, call.args, selected.index, session.origin());
         }

@@ -14,37 +14,38 @@ use tokio::runtime::Handle;
 use tokio::runtime::RuntimeFlavor;
 use tokio::sync::watch;
 
+use crate::admin::NodeState;
+use crate::admin::config;
+use crate::admin::store::clustered::refusal;
+use crate::client::CloseReason;
+use crate::client::Session;
+use crate::client::Slot;
+use crate::client::parked::Answer;
+use crate::client::parked::Parked;
+use crate::client::parked::Waiting;
+use crate::client::pending_commit::PendingCommit;
 use crate::cluster::Cluster;
-use crate::cluster::agreement::Refused;
-use crate::cluster::agreement::shared::Edit;
-use crate::cluster::agreement::shared::Kind;
-use crate::cluster::agreement::shared::Table;
 use crate::cluster::features;
-use crate::cluster::meta::ProposeError;
+use crate::cluster::metadata::Refused;
+use crate::cluster::metadata::shared::Edit;
+use crate::cluster::metadata::shared::Kind;
+use crate::cluster::metadata::shared::Table;
+use crate::cluster::raft::ProposeError;
+use crate::command::Call;
+use crate::command::Execution;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::spec::AclCommand;
 use crate::command::spec::NodeCommand;
 use crate::command::spec::Run;
 use crate::command::spec::ScriptCommand;
-use crate::engine::Call;
-use crate::engine::Execution;
-use crate::engine::Flow;
-use crate::engine::Session;
-use crate::engine::client::Cut;
-use crate::engine::due::Due;
-use crate::engine::loading::LOADING;
-use crate::engine::parked::Answer;
-use crate::engine::parked::Parked;
-use crate::engine::parked::Waiting;
+use crate::recovery::loading::LOADING;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::script::Preview;
 use crate::script::Sources;
 use crate::security::authenticator::DEFAULT_USER;
 use crate::security::catch_up::Progress;
-use crate::server::node_commands::NodeState;
-use crate::server::node_commands::config;
-use crate::server::node_commands::store::clustered::refusal;
 
 /// How long the Raft group may take for one entry.
 pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -126,7 +127,7 @@ pub fn run_in_background(
         return run(call, session, node, reply);
     }
     let parked = Arc::new(Parked::new(call, None));
-    session.park(Waiting::new(Arc::clone(&parked), None, None));
+    session.park(Waiting::new(Arc::clone(&parked), None, Slot::EMPTY));
     let (node, editor, client) = (Arc::clone(node), Editor::of(session), Arc::clone(&session.client));
     let mut reply = ReplyWriter::new(session.protocol());
     let work = move || {
@@ -135,12 +136,17 @@ pub fn run_in_background(
         let closes = matches!(flow, Ok(Flow::Close));
         let result = flow.map(|_| Execution::default());
         parked.answer_if(|| {
-            Some(Answer::Ran { reply: reply.take(), result, took: began.elapsed(), due: Due::default() })
+            Some(Answer::Ran {
+                reply: reply.take(),
+                result,
+                took: began.elapsed(),
+                due: PendingCommit::default(),
+            })
         });
         if closes {
             // The connection sends the reply in the step in which it stops waiting.
             wait_until(Instant::now() + PROPOSAL_TIMEOUT, || client.parked().is_none());
-            client.cut(Cut::Killed);
+            client.cut(CloseReason::Killed);
         }
     };
     if let Err(error) = std::thread::Builder::new().name("shared-state".to_owned()).spawn(work) {

@@ -14,7 +14,7 @@ use tokio::runtime::LocalOptions;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::engine::overload::Overload;
+use crate::client::overload::Overload;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::server::Shared;

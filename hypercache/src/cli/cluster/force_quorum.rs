@@ -8,8 +8,8 @@ use std::sync::Arc;
 use clap::Args;
 
 use crate::cluster::identity;
-use crate::cluster::meta::force::ForceError;
-use crate::cluster::meta::force::Survivor;
+use crate::cluster::raft::force::ForceError;
+use crate::cluster::raft::force::Survivor;
 use crate::persistence::DataDir;
 use crate::persistence::data_dir::DataDirError;
 use crate::persistence::disk::RealDisk;

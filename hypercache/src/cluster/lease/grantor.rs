@@ -10,19 +10,19 @@ use tokio::time::Instant;
 use tokio::time::MissedTickBehavior;
 
 use crate::cluster::NodeId;
-use crate::cluster::agreement::Agreement;
-use crate::cluster::agreement::Change;
 use crate::cluster::lease::Ask;
 use crate::cluster::lease::Grant;
 use crate::cluster::lease::Terms;
 use crate::cluster::map::Standing;
-use crate::cluster::meta;
-use crate::cluster::meta::Meta;
-use crate::cluster::meta::ProposeError;
+use crate::cluster::metadata::Change;
+use crate::cluster::metadata::ClusterMetadata;
 use crate::cluster::news;
 use crate::cluster::peers::Answer;
 use crate::cluster::peers::Request;
 use crate::cluster::peers::Respond;
+use crate::cluster::raft;
+use crate::cluster::raft::ProposeError;
+use crate::cluster::raft::RaftGroup;
 
 /// Time between two looks at who has not asked.
 const LOOK: Duration = Duration::from_millis(50);
@@ -36,7 +36,7 @@ const NOT_LEADING: &str = "this node is not the Raft leader";
 /// Grants leases.
 pub struct Grantor {
     me: NodeId,
-    meta: Arc<Meta>,
+    meta: Arc<RaftGroup>,
     terms: Terms,
     /// Before that another process of this node may have granted some.
     first_judgement: Instant,
@@ -57,12 +57,12 @@ struct Office {
     /// Nodes that count as down and ask.
     back: BTreeSet<NodeId>,
     /// What was agreed on at the last look.
-    seen: Option<Arc<Agreement>>,
+    seen: Option<Arc<ClusterMetadata>>,
 }
 
 impl Office {
     /// Who has no lease any more and is to count as down.
-    fn overdue(&mut self, agreement: &Agreement, terms: &Terms, now: Instant) -> Vec<NodeId> {
+    fn overdue(&mut self, agreement: &ClusterMetadata, terms: &Terms, now: Instant) -> Vec<NodeId> {
         let members = &agreement.map.members;
         self.leases.retain(|node, _| agreement.map.is_there(*node));
         let there = members.keys().copied().filter(|node| agreement.map.is_there(*node));
@@ -79,7 +79,7 @@ impl Office {
 
 impl Grantor {
     /// For a node that takes part in a group.
-    pub fn new(me: NodeId, meta: Arc<Meta>, terms: Terms) -> Self {
+    pub fn new(me: NodeId, meta: Arc<RaftGroup>, terms: Terms) -> Self {
         let first_judgement = Instant::now() + meta.silence();
         Self { me, meta, terms, first_judgement, office: Mutex::default() }
     }
@@ -156,7 +156,7 @@ impl Grantor {
     }
 
     /// Whether this node grants leases in this term; lets the cluster know if it has only begun to lead.
-    async fn governs(&self, view: &meta::View) -> bool {
+    async fn governs(&self, view: &raft::View) -> bool {
         if self.office.lock().term == Some(view.term) {
             return true;
         }
@@ -174,7 +174,7 @@ impl Grantor {
         true
     }
 
-    async fn take_back(&self, agreement: &Agreement) {
+    async fn take_back(&self, agreement: &ClusterMetadata) {
         let back = std::mem::take(&mut self.office.lock().back);
         for member in back.iter().filter_map(|node| agreement.map.members.get(node)) {
             if member.standing == Standing::Down {
@@ -185,7 +185,7 @@ impl Grantor {
         }
     }
 
-    async fn condemn(&self, agreement: &Agreement, term: u64) {
+    async fn condemn(&self, agreement: &ClusterMetadata, term: u64) {
         let nodes = {
             let mut office = self.office.lock();
             office.condemned.retain(|node| agreement.map.is_there(*node));

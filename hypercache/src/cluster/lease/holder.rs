@@ -14,19 +14,19 @@ use tokio::time::timeout;
 use crate::cluster::NodeId;
 use crate::cluster::Peers;
 use crate::cluster::View;
-use crate::cluster::agreement::Agreement;
-use crate::cluster::agreement::Change;
-use crate::cluster::agreement::Refused;
 use crate::cluster::features;
 use crate::cluster::lease::Ask;
 use crate::cluster::lease::Grant;
 use crate::cluster::lease::Terms;
 use crate::cluster::map::Partition;
-use crate::cluster::meta::Meta;
-use crate::cluster::meta::ProposeError;
+use crate::cluster::metadata::Change;
+use crate::cluster::metadata::ClusterMetadata;
+use crate::cluster::metadata::Refused;
 use crate::cluster::peers::CallError;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
+use crate::cluster::raft::ProposeError;
+use crate::cluster::raft::RaftGroup;
 use crate::telemetry::Event;
 use crate::telemetry::events::cluster::DataLost;
 
@@ -40,7 +40,7 @@ const REFUSED: u64 = 50_000_000;
 const LOOK: Duration = Duration::from_millis(20);
 
 /// Keeps a copy of the map that costs nothing to read.
-async fn follow(mut agreed: watch::Receiver<Arc<Agreement>>, view: Arc<View>) {
+async fn follow(mut agreed: watch::Receiver<Arc<ClusterMetadata>>, view: Arc<View>) {
     loop {
         let agreement = Arc::clone(&agreed.borrow_and_update());
         if view.map().version < agreement.map.version {
@@ -59,7 +59,7 @@ pub struct Holder {
     was_member: bool,
     terms: Terms,
     peers: Arc<dyn Peers>,
-    meta: Arc<Meta>,
+    meta: Arc<RaftGroup>,
     view: Arc<View>,
     /// Nanoseconds until it has to ask again: whoever grants leases may have another configuration.
     again_after: AtomicU64,
@@ -77,7 +77,7 @@ impl Holder {
         was_member: bool,
         terms: Terms,
         peers: Arc<dyn Peers>,
-        meta: Arc<Meta>,
+        meta: Arc<RaftGroup>,
         view: Arc<View>,
     ) -> Self {
         let (again_after, end, is_over) =
@@ -134,7 +134,7 @@ impl Holder {
     /// After an upgrade with a full stop, gives the cluster time to switch to the recovery rules that cannot lose data.
     async fn await_recovery_level(&self) {
         let mut agreed = self.meta.agreed();
-        let has_level = |agreement: &Arc<Agreement>| agreement.feature_level >= features::RECOVERY;
+        let has_level = |agreement: &Arc<ClusterMetadata>| agreement.feature_level >= features::RECOVERY;
         while !has_level(&agreed.borrow()) && self.meta.view().leader.is_none() {
             tokio::time::sleep(LOOK).await;
         }

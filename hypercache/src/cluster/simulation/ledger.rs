@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
-use crate::cluster::agreement::Agreement;
 use crate::cluster::map::PartitionId;
+use crate::cluster::metadata::ClusterMetadata;
 use crate::cluster::peers::CallError;
 use crate::cluster::simulation::disks::Disks;
 use crate::cluster::stores::Rules;
@@ -81,7 +81,7 @@ impl Ledger {
     }
 
     /// One node after the other makes the same of the same version, and loses no store that was acknowledged.
-    pub(super) fn agreed(&mut self, node: usize, agreement: &Agreement) {
+    pub(super) fn agreed(&mut self, node: usize, agreement: &ClusterMetadata) {
         let now = (agreement.map.clone(), agreement.stores.clone());
         let known = self.versions.entry(agreement.version).or_insert_with(|| now.clone());
         if *known != now {

@@ -9,8 +9,8 @@ use smallvec::SmallVec;
 
 use crate::command::ReplyError;
 use crate::command::context::ahead;
+use crate::command::context::pending_writes::PendingWrites;
 use crate::command::context::recorded;
-use crate::command::context::unkept::Unkept;
 use crate::keyspace::LockedShard;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::key::HashedKey;
@@ -24,7 +24,7 @@ use crate::store::script_gate::Denied;
 #[derive(Default)]
 pub struct Locks<'a> {
     /// What was done under them and is to be kept on disk. First, so that it is handed over before they are given back.
-    pub unkept: Unkept<'a>,
+    pub writes: PendingWrites<'a>,
     pub(super) held: SmallVec<[Lock<'a>; 1]>,
     /// All shards of all stores that there were when they were taken are among them.
     pub(super) whole: bool,

@@ -6,6 +6,10 @@ use parking_lot::Mutex;
 use proptest::prelude::*;
 
 use super::*;
+use crate::admin::fixture::Fixture;
+use crate::client::Session;
+use crate::client::session::Frontend;
+use crate::command::Call;
 use crate::command::properties::NARROW;
 use crate::command::properties::any_command;
 use crate::command::test_bench::Dump;
@@ -14,17 +18,13 @@ use crate::config;
 use crate::config::Config;
 use crate::config::Eviction;
 use crate::config::PersistenceMode;
-use crate::engine::Call;
 use crate::engine::Engine;
 use crate::engine::Executor;
-use crate::engine::Session;
-use crate::engine::session::Door;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::key::HashSeed;
 use crate::keyspace::seen::Seen;
 use crate::rdb::payload;
 use crate::resp::OwnedArgs;
-use crate::server::node_commands::fixture::Fixture;
 use crate::store::Store;
 use crate::store::recorder::Promise;
 use crate::store::recorder::Recorder;
@@ -44,7 +44,7 @@ impl Recorder for Memory {
     }
 
     fn keep_departure(&self, store: &Store, key: &[u8], now: UnixMillis) {
-        let record = crate::engine::archive::departure(store, key, now);
+        let record = crate::recovery::departure(store, key, now);
         self.records.lock().push(record);
     }
 
@@ -102,15 +102,15 @@ impl World {
             Arc::clone(&node.registry),
             node.disposal.clone(),
             node.telemetry.clone(),
-            Arc::clone(&node.herald),
+            Arc::clone(&node.notifier),
             Arc::clone(&node.waiters),
-            Arc::clone(&node.observation),
+            Arc::clone(&node.diagnostics),
         );
         let session = |port| {
             let (registration, client) = fixture.connect(port);
             // It stays among the connected until the test ends.
             std::mem::forget(registration);
-            Session::new(client, Door::Resp, node.authenticator.anonymous(), port.into())
+            Session::new(client, Frontend::Resp, node.authenticator.anonymous(), port.into())
         };
         let sessions = (1..4).map(session).collect();
         Self { engine, sessions, memory, now: 1_000_000, fixture }

@@ -6,19 +6,19 @@ use serde_json::Value;
 use serde_json::json;
 
 use crate::config::Word;
-use crate::engine::Archive;
-use crate::engine::archive::Round;
-use crate::engine::archive::Running;
-use crate::engine::archive::Standing;
 use crate::http::HttpState;
 use crate::persistence::disk::Disk;
 use crate::persistence::disk::RealDisk;
 use crate::persistence::log::LogState;
+use crate::recovery::Round;
+use crate::recovery::Running;
+use crate::recovery::Standing;
+use crate::recovery::Storage;
 use crate::store::Store;
 
 /// The newest snapshots of these stores.
-pub(super) fn snapshots(state: &HttpState, archive: &Archive, stores: &[usize]) -> Value {
-    let standings = archive.standings();
+pub(super) fn snapshots(state: &HttpState, storage: &Storage, stores: &[usize]) -> Value {
+    let standings = storage.standings();
     let one = |index: &usize| {
         let (store, standing) = (state.registry.get(*index)?, standings.get(index)?);
         Some(json!({
@@ -37,18 +37,18 @@ pub(super) fn all(state: &HttpState) -> Value {
     let loading = progress.map(|progress| {
         json!({ "percent": progress.percent(), "bytes": progress.loaded_bytes, "total_bytes": progress.total_bytes })
     });
-    let archive = state.durability.archive();
+    let storage = state.durability.storage();
     let standings: BTreeMap<usize, Standing> =
-        archive.map(|archive| archive.standings()).into_iter().flatten().collect();
+        storage.map(|storage| storage.standings()).into_iter().flatten().collect();
     let stores: Value =
         state.registry.all().map(|store| of_store(store, standings.get(&store.index()))).collect();
     json!({
-        "kept": archive.is_some(),
+        "kept": storage.is_some(),
         "loading": loading,
         "stores": stores,
-        "log": archive.map(|archive| of_log(archive)),
-        "snapshots": archive.map(|archive| of_rounds(state, archive)),
-        "disk": archive.map(|archive| of_disk(archive)),
+        "log": storage.map(|storage| of_log(storage)),
+        "snapshots": storage.map(|storage| of_rounds(state, storage)),
+        "disk": storage.map(|storage| of_disk(storage)),
     })
 }
 
@@ -65,8 +65,8 @@ fn of_store(store: &Store, standing: Option<&Standing>) -> Value {
     json!({ "name": store.name(), "mode": store.persistence_mode().word(), "snapshot": snapshot })
 }
 
-fn of_log(archive: &Archive) -> Value {
-    let (log, tally) = (archive.log(), archive.log().tally());
+fn of_log(storage: &Storage) -> Value {
+    let (log, tally) = (storage.log(), storage.log().tally());
     let (word, reason) = match log.state() {
         LogState::Whole => ("whole", None),
         LogState::Failing(reason) => ("failing", Some(reason)),
@@ -92,8 +92,8 @@ fn of_log(archive: &Archive) -> Value {
     })
 }
 
-fn of_rounds(state: &HttpState, archive: &Archive) -> Value {
-    let running = archive.running().map(|Running { reason, since, stores }| {
+fn of_rounds(state: &HttpState, storage: &Storage) -> Value {
+    let running = storage.running().map(|Running { reason, since, stores }| {
         let name = |index: usize| state.registry.get(index).map(Store::name);
         let stores: Value = stores
             .iter()
@@ -102,11 +102,11 @@ fn of_rounds(state: &HttpState, archive: &Archive) -> Value {
         json!({ "reason": reason.word(), "seconds": since.elapsed().as_secs_f64(), "stores": stores })
     });
     json!({
-        "succeeded": archive.rounds(),
-        "last_success_at": archive.last_success(),
+        "succeeded": storage.rounds(),
+        "last_success_at": storage.last_success(),
         "running": running,
-        "last": archive.last_round().map(of_round),
-        "last_rewrite": archive.last_rewrite().map(of_round),
+        "last": storage.last_round().map(of_round),
+        "last_rewrite": storage.last_rewrite().map(of_round),
     })
 }
 
@@ -114,10 +114,10 @@ fn of_round(Round { reason, ended_at, took, error }: Round) -> Value {
     json!({ "reason": reason.word(), "ended_at": ended_at, "seconds": took.as_secs_f64(), "error": error })
 }
 
-fn of_disk(archive: &Archive) -> Value {
-    let space = RealDisk.space(archive.folder()).ok();
+fn of_disk(storage: &Storage) -> Value {
+    let space = RealDisk.space(storage.folder()).ok();
     json!({
-        "folder": archive.folder().to_string_lossy(),
+        "folder": storage.folder().to_string_lossy(),
         "free_bytes": space.map(|space| space.free),
         "size_bytes": space.map(|space| space.total),
     })

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::http::HeaderMap;
 
+use crate::backup::rpc;
+use crate::clock::unix_millis;
 use crate::cluster::Cluster;
-use crate::engine::backup::rpc;
-use crate::engine::session::unix_millis;
 use crate::engine::version::VERSION;
 use crate::http::backup::admit;
 use crate::http::backup::restore::BODY_BYTES_MAX;

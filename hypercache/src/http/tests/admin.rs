@@ -3,8 +3,8 @@
 use super::*;
 use crate::config::DataFolder;
 use crate::config::PersistenceMode;
-use crate::engine::archive::Opening;
 use crate::persistence::disk::RealDisk;
+use crate::recovery::Opening;
 
 /// A bench whose default store is kept below a folder.
 fn kept(setup: Setup<'_>) -> (Bench, tempfile::TempDir) {

@@ -3,10 +3,10 @@
 use parking_lot::Mutex;
 
 use super::*;
+use crate::client::Session;
+use crate::command::Call;
+use crate::command::Execution;
 use crate::command::ReplyError;
-use crate::engine::Call;
-use crate::engine::Execution;
-use crate::engine::Session;
 use crate::resp::ReplyWriter;
 use crate::telemetry::TraceContext;
 

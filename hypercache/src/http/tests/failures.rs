@@ -5,10 +5,10 @@ use std::io::Write;
 use parking_lot::Mutex;
 
 use super::*;
+use crate::client::Session;
+use crate::command::Call;
+use crate::command::Execution;
 use crate::command::ReplyError;
-use crate::engine::Call;
-use crate::engine::Execution;
-use crate::engine::Session;
 use crate::resp::ReplyWriter;
 
 /// An executor that does not survive any command.

@@ -1,7 +1,7 @@
 //! `CLIENT PAUSE` holds back what comes over HTTP, too.
 
 use super::*;
-use crate::engine::pause::Held;
+use crate::client::pause::Held;
 
 const LONG: Duration = Duration::from_secs(3600);
 

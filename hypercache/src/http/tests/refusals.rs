@@ -1,8 +1,8 @@
 //! What is refused, and how that is told.
 
 use super::*;
-use crate::engine::loading::LOADING;
 use crate::http::problem::Problem;
+use crate::recovery::loading::LOADING;
 
 #[tokio::test]
 async fn what_is_wrong_is_told() {

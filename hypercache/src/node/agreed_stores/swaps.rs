@@ -3,12 +3,12 @@
 //! The metadata records the result of `SWAPDB`, not the command: which store number is at which index. A node that has
 //! missed any number of swaps, or crashed between two, reaches the same state from what it has.
 
-use crate::cluster::agreement::Agreement;
+use crate::admin::NodeState;
+use crate::admin::store::here;
+use crate::cluster::metadata::ClusterMetadata;
 use crate::config;
 use crate::node::agreed_stores;
 use crate::node::agreed_stores::Failure;
-use crate::server::node_commands::NodeState;
-use crate::server::node_commands::store::here;
 use crate::telemetry::Event;
 use crate::telemetry::events::cluster::StoreFollowed;
 
@@ -21,7 +21,7 @@ pub enum Settings {
 
 /// Leaves every store number that this node has at its agreed index. Stores with other numbers may remain, for the
 /// caller to drop.
-pub fn apply(state: &NodeState, agreement: &Agreement) -> Result<Settings, Failure> {
+pub fn apply(state: &NodeState, agreement: &ClusterMetadata) -> Result<Settings, Failure> {
     let registry = &state.registry;
     let is_agreed = |number| agreement.stores.keys().any(|index| agreement.number_of(*index) == number);
     agreed_stores::drop_stores(state, |store| store.index() != 0 && !is_agreed(store.shared_as()))?;
@@ -53,7 +53,7 @@ pub fn apply(state: &NodeState, agreement: &Agreement) -> Result<Settings, Failu
 }
 
 /// Creates an empty store with this number at an index that the metadata does not use, and returns the index.
-fn create_temporary(state: &NodeState, agreement: &Agreement, number: u64) -> Result<usize, Failure> {
+fn create_temporary(state: &NodeState, agreement: &ClusterMetadata, number: u64) -> Result<usize, Failure> {
     let (registry, name) = (&state.registry, format!("swap-{number}"));
     let is_free = |index: &usize| registry.get(*index).is_none() && !agreement.stores.contains_key(index);
     let (Some(index), Some(default)) = (registry.indexes().rev().find(is_free), registry.get(0)) else {

@@ -69,8 +69,8 @@ async fn a_node_that_stops_answers_what_it_has_run_and_lets_others_do_the_rest()
     let (counter, key) = (key_of(1, "c", 0), key_of(1, "w", 0));
     line.send(&[format!("INCR {counter}"), format!("BLPOP {key} 0")]).await;
     there.until_one_waits().await;
-    let desk = Arc::clone(cluster.nodes[1].desk().unwrap());
-    let closing = desk.close(Duration::from_secs(600));
+    let handler = Arc::clone(cluster.nodes[1].forward_handler().unwrap());
+    let closing = handler.close(Duration::from_secs(600));
     tokio::time::timeout(Duration::from_secs(60), closing)
         .await
         .expect("nobody is waited for who may never come");

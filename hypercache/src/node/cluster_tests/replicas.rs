@@ -13,21 +13,21 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use super::*;
-use crate::cluster::agreement::Agreement;
-use crate::cluster::agreement::Change;
-use crate::cluster::agreement::Outcome;
-use crate::cluster::agreement::Proposal;
 use crate::cluster::map::PartitionId;
+use crate::cluster::metadata::Change;
+use crate::cluster::metadata::ClusterMetadata;
+use crate::cluster::metadata::Outcome;
+use crate::cluster::metadata::Proposal;
 use crate::cluster::stores::Common;
 use crate::cluster::stores::Rules;
-use crate::engine::replication::keeping::Council;
-use crate::engine::replication::keeping::Decided;
 use crate::rdb::payload;
+use crate::replication::isr::Decided;
+use crate::replication::isr::MetadataClient;
 
 /// What the nodes agree on.
 #[derive(Default)]
 struct Table {
-    agreement: Mutex<Agreement>,
+    agreement: Mutex<ClusterMetadata>,
     views: Vec<Arc<View>>,
     /// Nodes that hear nothing.
     away: Mutex<BTreeSet<NodeId>>,
@@ -46,7 +46,7 @@ impl Table {
 
 struct Seat(Arc<Table>, NodeId);
 
-impl Council for Seat {
+impl MetadataClient for Seat {
     fn decide(&self, change: Change) -> Pin<Box<dyn Future<Output = Decided> + Send>> {
         if self.0.away.lock().contains(&self.1) {
             return Box::pin(async {

@@ -1,10 +1,10 @@
 //! Gauges that tell how the cluster stands, as this node sees it.
 
+use crate::admin::NodeState;
 use crate::cluster::map::Standing;
 use crate::cluster::peers::Kind;
 use crate::cluster::recovery::Outcome;
 use crate::cluster::wire::tally::OUTCOMES;
-use crate::server::node_commands::NodeState;
 use crate::telemetry::catalogue;
 
 /// Sets them; a node that stands for itself has none.

@@ -4,23 +4,23 @@ use std::time::Duration;
 use std::time::SystemTime;
 use std::time::UNIX_EPOCH;
 
+use crate::admin::NodeState;
 use crate::config;
 use crate::config::Fsync;
-use crate::engine::archive::Standing;
-use crate::engine::loading::Progress;
 use crate::persistence::Log;
 use crate::persistence::disk::Disk;
 use crate::persistence::disk::RealDisk;
 use crate::persistence::log::LogState;
 use crate::persistence::log::Tally;
-use crate::server::node_commands::NodeState;
+use crate::recovery::Standing;
+use crate::recovery::loading::Progress;
 use crate::store::Store;
 use crate::telemetry::catalogue;
 use crate::telemetry::definition::ABSENT;
 
 /// Sets those that the node knows by itself.
 pub(super) fn set(state: &NodeState) {
-    let standings = state.durability.archive().map(|archive| archive.standings()).unwrap_or_default();
+    let standings = state.durability.storage().map(|storage| storage.standings()).unwrap_or_default();
     state.registry.all().for_each(|store| set_snapshots(store, standings.get(&store.index())));
     if let Some(log) = state.durability.log() {
         set_log(log, longest_wait(state.registry.all().map(|store| store.rules().persistence.clone())));
@@ -102,11 +102,11 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::admin::fixture::Fixture;
     use crate::config::Compression;
     use crate::config::Persistence;
     use crate::config::PersistenceMode;
     use crate::persistence::log::Handling;
-    use crate::server::node_commands::fixture::Fixture;
 
     fn page(fixture: &Fixture, set: impl Fn()) -> String {
         fixture.node.telemetry.scope(set);

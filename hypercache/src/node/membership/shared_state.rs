@@ -8,17 +8,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
+use crate::admin::NodeState;
 use crate::cluster::Cluster;
-use crate::cluster::agreement::Agreement;
-use crate::cluster::agreement::Change;
-use crate::cluster::agreement::Refused;
-use crate::cluster::agreement::shared::Kind;
-use crate::cluster::agreement::shared::Table;
 use crate::cluster::features;
-use crate::cluster::meta::ProposeError;
+use crate::cluster::metadata::Change;
+use crate::cluster::metadata::ClusterMetadata;
+use crate::cluster::metadata::Refused;
+use crate::cluster::metadata::shared::Kind;
+use crate::cluster::metadata::shared::Table;
+use crate::cluster::raft::ProposeError;
 use crate::persistence::disk::RealDisk;
 use crate::persistence::manifest;
-use crate::server::node_commands::NodeState;
 use crate::server::shared_state::PROPOSAL_TIMEOUT;
 use crate::server::shared_state::adoption::Adoption;
 use crate::server::shared_state::progress;
@@ -66,7 +66,7 @@ pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
 }
 
 /// Waits until the node has applied the users and libraries of `agreement`, but not for long.
-pub async fn applied(state: &NodeState, agreement: &Agreement) {
+pub async fn applied(state: &NodeState, agreement: &ClusterMetadata) {
     for kind in [Kind::Users, Kind::Libraries] {
         let (mut progress, wanted) =
             (progress(state, kind).subscribe(), agreement.shared.table(kind).revision);
@@ -107,7 +107,7 @@ fn is_about_to_share(cluster: &Cluster) -> bool {
     !is_shared(&status.agreement) && status.agreement.map.members.keys().all(supports)
 }
 
-fn is_shared(agreement: &Agreement) -> bool {
+fn is_shared(agreement: &ClusterMetadata) -> bool {
     agreement.feature_level >= features::SHARED_STATE
 }
 

@@ -4,9 +4,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::admin::NodeState;
+use crate::clock::unix_millis;
 use crate::config::Config;
 use crate::config::database;
-use crate::engine::session::unix_millis;
 use crate::keyspace::key::HashSeed;
 use crate::node::start_telemetry;
 use crate::node::transfer::Transfer;
@@ -17,7 +18,6 @@ use crate::persistence::backup::Dataset;
 use crate::persistence::backup::Key;
 use crate::persistence::backup::StoreInfo;
 use crate::persistence::backup::Visit;
-use crate::server::node_commands::NodeState;
 use crate::telemetry::TelemetryGuard;
 
 struct Replayed {

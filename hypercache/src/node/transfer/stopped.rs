@@ -4,16 +4,16 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::cluster::identity;
-use crate::cluster::meta::stored;
+use crate::cluster::raft::stored;
 use crate::config::Config;
-use crate::engine::archive::Opening;
-use crate::engine::loading::Loading;
 use crate::keyspace::key::HashSeed;
 use crate::node::NodeError;
 use crate::node::transfer::TransferError;
 use crate::persistence::DataDir;
 use crate::persistence::backup::catalog::Functions;
 use crate::persistence::read_only::ReadOnlyDisk;
+use crate::recovery::Opening;
+use crate::recovery::loading::Loading;
 use crate::store::Registry;
 use crate::telemetry::Telemetry;
 
@@ -62,10 +62,10 @@ impl StoppedNode {
             loading: &Loading::default(),
             telemetry,
         };
-        let archive = telemetry.scope(|| opening.open(Some(manifest))).map_err(NodeError::from)?;
-        let functions = archive.functions();
+        let storage = telemetry.scope(|| opening.open(Some(manifest))).map_err(NodeError::from)?;
+        let functions = storage.functions();
         // It has nothing to write.
-        drop(archive.close());
+        drop(storage.close());
         let libraries = match functions.map_err(|error| TransferError::Unreadable(error.to_string()))? {
             Some(payload) => {
                 Functions::of_payload(&payload).libraries().map_err(TransferError::Unreadable)?

@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 
-use crate::engine::identity::Identity;
-use crate::engine::identity::Standing;
+use crate::client::identity::Identity;
+use crate::client::identity::Standing;
 use crate::security::acl::Account;
 use crate::security::acl::account::RuleError;
 use crate::security::acl::password::Hash;

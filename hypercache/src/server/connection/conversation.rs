@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::engine::Session;
-use crate::engine::client::Registration;
-use crate::engine::session::Door;
+use crate::client::Registration;
+use crate::client::Session;
+use crate::client::session::Frontend;
 use crate::resp::request::Parser;
 use crate::server::Shared;
 use crate::server::connection::ending::Ending;
@@ -39,7 +39,8 @@ impl Conversation {
     pub fn begin(Admission { registration, redirected, seat }: Admission, shared: &Shared) -> Box<Self> {
         let client = Arc::clone(registration.client());
         ConnectionOpened { protocol: "resp", client: client.address, client_id: client.id }.emit();
-        let mut session = Session::new(client, Door::Resp, shared.authenticator.anonymous(), rand::random());
+        let mut session =
+            Session::new(client, Frontend::Resp, shared.authenticator.anonymous(), rand::random());
         session.redirected = redirected;
         let closing = Closing { registration, ending: Ending::Error };
         Box::new(Self { session, seat, parser: Parser::default(), pending: Vec::new(), closing })

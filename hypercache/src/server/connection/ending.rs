@@ -1,6 +1,6 @@
 //! Why connections end; the words are labels of a metric.
 
-use crate::engine::client::Cut;
+use crate::client::CloseReason;
 
 /// See the module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -9,7 +9,7 @@ pub(super) enum Ending {
     Quit,
     Protocol,
     QueryBuffer,
-    Cut(Cut),
+    Cut(CloseReason),
     LogFailed,
     NotReplicated,
     Shutdown,
@@ -24,11 +24,11 @@ impl Ending {
             Self::Quit => "quit",
             Self::Protocol => "protocol_error",
             Self::QueryBuffer => "query_buffer",
-            Self::Cut(Cut::Killed) => "killed",
-            Self::Cut(Cut::Idle) => "idle",
-            Self::Cut(Cut::Unauthenticated) => "unauthenticated",
-            Self::Cut(Cut::OutputLimit) => "output_limit",
-            Self::Cut(Cut::Evicted) => "evicted",
+            Self::Cut(CloseReason::Killed) => "killed",
+            Self::Cut(CloseReason::Idle) => "idle",
+            Self::Cut(CloseReason::Unauthenticated) => "unauthenticated",
+            Self::Cut(CloseReason::OutputLimit) => "output_limit",
+            Self::Cut(CloseReason::Evicted) => "evicted",
             Self::LogFailed => "log_failed",
             Self::NotReplicated => "not_replicated",
             Self::Shutdown => "shutdown",

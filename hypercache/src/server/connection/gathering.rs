@@ -11,8 +11,9 @@ use std::time::Instant;
 use tokio::io::AsyncRead;
 use tokio::io::AsyncWrite;
 
-use crate::engine::routing::outbox::Delivered;
 use crate::resp::ReplyWriter;
+use crate::routing::Outbox;
+use crate::routing::forward::outbox::Delivered;
 use crate::server::connection::Connection;
 use crate::server::connection::Progress;
 use crate::server::connection::REPLY_BYTES_KEPT;
@@ -33,7 +34,7 @@ pub(super) struct Gathering {
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Has other nodes asked for what is theirs of a batch that got so far, if anything is. Its replies wait for theirs.
     pub(super) fn ask_others(&mut self, after: Progress, commands: u32, reply: &mut ReplyWriter) -> Progress {
-        let Some(outbox) = self.session.outbox.take() else { return after };
+        let Some(outbox) = self.session.outbox.take::<Outbox>() else { return after };
         self.gathering = Some(Box::new(Gathering {
             written: reply.written().to_vec(),
             answers: Box::pin(outbox.deliver()),

@@ -11,9 +11,9 @@ use tokio::io::AsyncRead;
 use tokio::io::AsyncWrite;
 use tokio::io::AsyncWriteExt;
 
-use crate::engine::client::Client;
-use crate::engine::due::Due;
-use crate::engine::durability::Uncertain;
+use crate::client::Client;
+use crate::client::pending_commit::PendingCommit;
+use crate::durability::Uncertain;
 use crate::resp::written::Written;
 use crate::server::connection::Connection;
 use crate::server::connection::ending::Ending;
@@ -25,7 +25,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub(super) fn send(&mut self, cx: &mut Context<'_>) {
         let buffers = Rc::clone(&self.buffers);
         let reply = buffers.reply.borrow();
-        if let Some(due) = self.session.take_due() {
+        if let Some(due) = self.session.take_pending_commit() {
             self.awaited.get_or_insert_default().add(due);
         }
         // As in Redis, a reply counts before it is sent: one beyond the limit never is.
@@ -66,7 +66,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Waits until the log and other nodes have what the replies that are ready rely on. Why the connection ends, where that fails: nobody knows then
     /// whether what was changed is kept, so it is not acknowledged.
-    pub(super) async fn wait_for_log(&mut self, due: Due, client: &Client) -> Result<(), Ending> {
+    pub(super) async fn wait_for_log(&mut self, due: PendingCommit, client: &Client) -> Result<(), Ending> {
         let committed = tokio::select! {
             biased;
             committed = self.shared.durability.committed(&due) => committed,

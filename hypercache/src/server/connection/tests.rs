@@ -13,16 +13,16 @@ use tokio::io::Interest;
 use tokio::sync::watch;
 
 use super::*;
+use crate::admin::fixture::Fixture;
+use crate::client::Registration;
 use crate::config::Compression;
 use crate::config::Fsync;
-use crate::engine::Durability;
-use crate::engine::client::Registration;
+use crate::durability::Durability;
 use crate::persistence::Log;
 use crate::persistence::disk::faulty::Fault;
 use crate::persistence::disk::faulty::FaultyDisk;
 use crate::persistence::log::Handling;
 use crate::persistence::log::LogOptions;
-use crate::server::node_commands::fixture::Fixture;
 
 /// A connection of the first thread.
 fn begin(registration: Registration, shared: &Shared) -> Box<Conversation> {

@@ -1,10 +1,10 @@
 //! Decides what a node's own configuration and files add to the cluster's users and libraries.
 
-use crate::cluster::agreement::shared::Definition;
-use crate::cluster::agreement::shared::Definitions;
-use crate::cluster::agreement::shared::Digests;
-use crate::cluster::agreement::shared::Edit;
-use crate::cluster::agreement::shared::Table;
+use crate::cluster::metadata::shared::Definition;
+use crate::cluster::metadata::shared::Definitions;
+use crate::cluster::metadata::shared::Digests;
+use crate::cluster::metadata::shared::Edit;
+use crate::cluster::metadata::shared::Table;
 use crate::security::authenticator::DEFAULT_USER;
 
 /// What becomes of a node's definitions.
@@ -75,7 +75,7 @@ pub fn apply_changes(table: &Table, node: &str, configured: &Definitions, has_hi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::agreement::shared::Entry;
+    use crate::cluster::metadata::shared::Entry;
 
     /// From words such as `app=1`.
     fn defined(text: &str) -> Definitions {

@@ -3,25 +3,25 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::cluster::agreement::shared::Definition;
-use crate::cluster::agreement::shared::Definitions;
-use crate::cluster::agreement::shared::Digests;
-use crate::cluster::agreement::shared::Edit;
-use crate::cluster::agreement::shared::Kind;
-use crate::cluster::agreement::shared::Table;
+use crate::admin::NodeState;
+use crate::admin::acl;
+use crate::admin::acl::revoked;
+use crate::client::Client;
+use crate::client::CloseReason;
+use crate::cluster::metadata::shared::Definition;
+use crate::cluster::metadata::shared::Definitions;
+use crate::cluster::metadata::shared::Digests;
+use crate::cluster::metadata::shared::Edit;
+use crate::cluster::metadata::shared::Kind;
+use crate::cluster::metadata::shared::Table;
 use crate::command::ReplyError;
 use crate::command::spec::AclCommand;
-use crate::engine::client::Client;
-use crate::engine::client::Cut;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::security::acl::Account;
 use crate::security::acl::users::Everyone;
 use crate::security::acl::users::Update;
 use crate::security::authenticator::DEFAULT_USER;
-use crate::server::node_commands::NodeState;
-use crate::server::node_commands::acl;
-use crate::server::node_commands::acl::revoked;
 use crate::server::shared_state::Editor;
 use crate::server::shared_state::adoption::digests;
 use crate::server::shared_state::commit;
@@ -182,7 +182,7 @@ pub fn apply(node: &NodeState, wanted: &Definitions, recreated: impl Fn(&str) ->
     closing.sort_by_key(|client| client.id);
     closing.dedup_by_key(|client| client.id);
     for client in closing.iter().filter(|client| !catch_up.editors.lock().remove(&client.id)) {
-        client.cut(Cut::Killed);
+        client.cut(CloseReason::Killed);
     }
 }
 

@@ -1,11 +1,11 @@
 //! Copies that are read, and copies that are wrong.
 
 use super::*;
-use crate::engine::replication::backlog::Position;
-use crate::engine::replication::compare::Comparison;
-use crate::engine::replication::stream::Stream;
 use crate::persistence::record;
 use crate::persistence::record::Circumstances;
+use crate::replication::backlog::Position;
+use crate::replication::stream::Stream;
+use crate::replication::verify::Verifier;
 use crate::store::streams;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -56,7 +56,7 @@ impl Group {
         for (id, partition) in self.map().partitions() {
             let replication = self.replication(partition.leader.unwrap());
             let stream = replication.stream(of(id)).unwrap();
-            let mut comparison = Comparison::default();
+            let mut comparison = Verifier::default();
             while !comparison.step(&replication, stream) {}
             until_confirmed(stream).await;
         }

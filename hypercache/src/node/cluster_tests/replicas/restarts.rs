@@ -2,7 +2,7 @@
 
 use super::copies::of;
 use super::*;
-use crate::engine::replication::backlog::Position;
+use crate::replication::backlog::Position;
 
 fn logged(config: &mut Config) {
     for store in &mut config.stores {
@@ -37,7 +37,7 @@ impl Group {
         };
         let node = Node::start_in(config, None, telemetry, Some(membership)).await.unwrap();
         let replication = Arc::clone(node.replication().unwrap());
-        self.cluster.wires.desks.lock().insert(id, Arc::clone(node.desk().unwrap()));
+        self.cluster.wires.desks.lock().insert(id, Arc::clone(node.forward_handler().unwrap()));
         self.cluster.wires.replications.lock().insert(id, Arc::clone(&replication));
         self.cluster.nodes.insert(at, node);
         self.cluster._guards.push(guard);

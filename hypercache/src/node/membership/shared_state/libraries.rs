@@ -1,15 +1,15 @@
 //! This node's replica of the cluster's function libraries.
 
-use crate::cluster::agreement::shared::Definitions;
-use crate::cluster::agreement::shared::Digests;
-use crate::cluster::agreement::shared::Kind;
-use crate::cluster::agreement::shared::Table;
-use crate::engine::session::unix_millis;
+use crate::admin::NodeState;
+use crate::clock::unix_millis;
+use crate::cluster::metadata::shared::Definitions;
+use crate::cluster::metadata::shared::Digests;
+use crate::cluster::metadata::shared::Kind;
+use crate::cluster::metadata::shared::Table;
 use crate::node::membership::shared_state::Replica;
 use crate::node::membership::shared_state::directory;
 use crate::node::membership::shared_state::write;
 use crate::script::Sources;
-use crate::server::node_commands::NodeState;
 use crate::server::shared_state::adoption;
 use crate::server::shared_state::adoption::Adoption;
 use crate::telemetry::Event;

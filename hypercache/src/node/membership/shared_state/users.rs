@@ -2,15 +2,15 @@
 
 use std::io::ErrorKind;
 
-use crate::cluster::agreement::shared::Definitions;
-use crate::cluster::agreement::shared::Kind;
-use crate::cluster::agreement::shared::Table;
+use crate::admin::NodeState;
+use crate::cluster::metadata::shared::Definitions;
+use crate::cluster::metadata::shared::Kind;
+use crate::cluster::metadata::shared::Table;
 use crate::node::membership::shared_state::Replica;
 use crate::node::membership::shared_state::directory;
 use crate::node::membership::shared_state::write;
 use crate::security::acl::Account;
 use crate::security::authenticator::DEFAULT_USER;
-use crate::server::node_commands::NodeState;
 use crate::server::shared_state::adoption;
 use crate::server::shared_state::adoption::Adoption;
 use crate::server::shared_state::users;

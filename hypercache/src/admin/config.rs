@@ -1,0 +1,335 @@
+//! `CONFIG`.
+
+mod absent;
+pub mod eviction;
+mod observation;
+mod parameters;
+mod persistence;
+mod tls;
+pub(super) mod values;
+
+use crate::admin::NodeState;
+use crate::admin::help;
+use crate::admin::statistics::Counts;
+use crate::command::ReplyError;
+use crate::command::error;
+use crate::resp::Args;
+use crate::resp::ReplyWriter;
+use crate::security::authenticator::DEFAULT_USER;
+use crate::security::authenticator::password_rule;
+use crate::server::certificates;
+use crate::server::shared_state;
+use crate::server::shared_state::Editor;
+use crate::telemetry::Event;
+use crate::telemetry::events::config::ConfigChangeRefused;
+use crate::telemetry::events::config::ConfigChanged;
+use crate::tls::State;
+use crate::value::glob;
+use absent::ABSENT;
+use absent::Absent;
+use parameters::Parameter;
+use values::Apply;
+use values::Encrypt;
+use values::HIDDEN;
+use values::IMMUTABLE;
+use values::Kept;
+
+/// Prefix of the views of our own configuration, as the node started with it.
+const OWN_PREFIX: &str = "hypercache.";
+
+/// The one parameter that a cluster shares.
+const PASSWORD: &str = "requirepass";
+
+const NO_FILE: ReplyError = ReplyError::err("The server is running without a config file");
+const NO_REWRITE: ReplyError = ReplyError::err(
+    "CONFIG REWRITE is not supported: edit the YAML configuration file to make a change permanent",
+);
+
+/// What `CONFIG` knows a name to be.
+enum Known {
+    /// A parameter of Redis that we have.
+    Real(&'static Parameter),
+    /// A parameter of Redis that has one value here.
+    Absent(&'static Absent),
+    /// A part of our own configuration, with its value.
+    Own(String, String),
+}
+
+impl Known {
+    fn name(&self) -> &str {
+        match self {
+            Self::Real(parameter) => parameter.name,
+            Self::Absent(absent) => absent.name,
+            Self::Own(name, _) => name,
+        }
+    }
+
+    fn value(&self, node: &NodeState) -> String {
+        match self {
+            Self::Real(parameter) => (parameter.get)(node),
+            Self::Absent(absent) => absent.value.to_owned(),
+            Self::Own(_, value) => value.clone(),
+        }
+    }
+
+    /// Whether it keeps its value while the node runs.
+    fn is_fixed(&self) -> bool {
+        match self {
+            Self::Real(parameter) => matches!(parameter.change, parameters::Change::Fixed),
+            Self::Absent(absent) => !absent.is_settable(),
+            Self::Own(..) => true,
+        }
+    }
+
+    /// Checks a new value; of what is fixed, the one that it has.
+    fn check<'a>(&self, node: &'a NodeState, text: &str) -> Result<Step<'a>, String> {
+        match self {
+            Self::Real(Parameter { change: parameters::Change::Set(set), .. }) => {
+                set(node, text).map(Step::Apply)
+            }
+            Self::Real(Parameter { change: parameters::Change::Keep(keep), .. }) => {
+                keep(text).map(Step::Keep)
+            }
+            Self::Real(Parameter { change: parameters::Change::Encrypt(encrypt), .. }) => {
+                encrypt(text).map(Step::Encrypt)
+            }
+            Self::Absent(absent) => absent.check(text).map(Step::Apply),
+            Self::Real(_) | Self::Own(..) => Ok(Step::Apply(Box::new(|| ()))),
+        }
+    }
+
+    /// The parameter of this name, in any case.
+    fn find(name: &[u8], node: &NodeState) -> Option<Self> {
+        let named = |known: &str| known.as_bytes().eq_ignore_ascii_case(name);
+        let real = parameters::all().find(|parameter| named(parameter.name)).map(Self::Real);
+        let absent = || ABSENT.iter().find(|absent| named(absent.name)).map(Self::Absent);
+        let own = || own(node).into_iter().find(|(known, _)| named(known));
+        real.or_else(absent).or_else(|| own().map(|(name, value)| Self::Own(name, value)))
+    }
+}
+
+/// `CONFIG GET`: each parameter that matches a pattern, once.
+pub fn get(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) {
+    let patterns = args.from(2);
+    let (globs, names): (Vec<_>, Vec<_>) = patterns.iter().partition(|pattern| is_glob(pattern));
+    let called = |name: &str| names.iter().any(|called| called.eq_ignore_ascii_case(name.as_bytes()));
+    let wanted = |name: &str| {
+        called(name) || globs.iter().any(|pattern| glob::matches_ignoring_case(pattern, name.as_bytes()))
+    };
+    let real = parameters::all().filter(|parameter| wanted(parameter.name)).map(Known::Real);
+    let absent =
+        ABSENT.iter().filter(|absent| wanted(absent.name) && (!absent.hidden || called(absent.name)));
+    let mut found: Vec<Known> = real.chain(absent.map(Known::Absent)).collect();
+    if patterns.iter().any(may_mean_own) {
+        let own = own(node).into_iter().filter(|(name, _)| wanted(name));
+        found.extend(own.map(|(name, value)| Known::Own(name, value)));
+    }
+    reply.map(found.len());
+    for known in found {
+        reply.bulk(known.name().as_bytes());
+        reply.bulk(known.value(node));
+    }
+}
+
+/// Whether it is worth while to write down our own configuration for this pattern.
+fn may_mean_own(pattern: &[u8]) -> bool {
+    let own = pattern
+        .get(..OWN_PREFIX.len())
+        .is_some_and(|start| start.eq_ignore_ascii_case(OWN_PREFIX.as_bytes()));
+    own || is_glob(pattern)
+}
+
+fn is_glob(pattern: &[u8]) -> bool {
+    pattern.iter().any(|byte| b"*?[\\".contains(byte))
+}
+
+/// Our own configuration, key by key; passwords are not in it.
+fn own(node: &NodeState) -> Vec<(String, String)> {
+    let document = serde_saphyr::from_str::<serde_json::Value>(&node.config.to_yaml());
+    let mut found = Vec::new();
+    let root = document.expect("a configuration that was written here can be read again");
+    flatten(OWN_PREFIX.trim_end_matches('.'), root, &mut found);
+    found
+}
+
+fn flatten(path: &str, value: serde_json::Value, found: &mut Vec<(String, String)>) {
+    match value {
+        serde_json::Value::Object(members) => {
+            members.into_iter().for_each(|(key, value)| flatten(&format!("{path}.{key}"), value, found));
+        }
+        serde_json::Value::Array(elements) => {
+            let numbered = elements.into_iter().enumerate();
+            numbered.for_each(|(index, value)| flatten(&format!("{path}.{index}"), value, found));
+        }
+        serde_json::Value::String(text) => found.push((path.to_owned(), text)),
+        serde_json::Value::Null => found.push((path.to_owned(), String::new())),
+        other => found.push((path.to_owned(), other.to_string())),
+    }
+}
+
+/// What makes a change.
+enum Step<'a> {
+    /// It cannot fail.
+    Apply(Apply<'a>),
+    /// It is made together with others of its kind, before all else, since the disk may refuse it.
+    Keep(Kept),
+    /// It is made together with others of its kind, since the files have to go together.
+    Encrypt(Encrypt),
+}
+
+/// A change whose value was found right.
+struct Change<'a> {
+    known: Known,
+    old: String,
+    step: Step<'a>,
+}
+
+/// Why nothing is changed.
+struct Refused {
+    /// The parameter at fault, where it exists.
+    parameter: Option<String>,
+    reason: String,
+    reply: ReplyError,
+}
+
+impl Refused {
+    fn unknown(name: &[u8]) -> Self {
+        let shown = String::from_utf8_lossy(name);
+        let reply = format!("Unknown option or number of arguments for CONFIG SET - '{shown}'");
+        Self { parameter: None, reason: "unknown parameter".to_owned(), reply: ReplyError::text(reply) }
+    }
+
+    fn value(name: &str, reason: impl Into<String>) -> Self {
+        let reason = reason.into();
+        let reply = format!("CONFIG SET failed (possibly related to argument '{name}') - {reason}");
+        Self { parameter: Some(name.to_owned()), reason, reply: ReplyError::text(reply) }
+    }
+}
+
+/// The password that a `CONFIG SET` sets, if any.
+pub fn password(args: Args<'_>) -> Option<&[u8]> {
+    let name = (2..args.len()).step_by(2).find(|at| args[*at].eq_ignore_ascii_case(PASSWORD.as_bytes()))?;
+    args.get(name + 1)
+}
+
+/// In a cluster, commits the password instead of setting it on this node.
+fn share_password(changes: &mut [Change<'_>], args: Args<'_>, node: &NodeState) -> Result<(), Refused> {
+    let Some(password) = password(args).filter(|_| shared_state::cluster_of(node).is_some()) else {
+        return Ok(());
+    };
+    shared_state::users::set(node, DEFAULT_USER, &[b"resetpass", &password_rule(password)]).map_err(
+        |reply| Refused { parameter: Some(PASSWORD.to_owned()), reason: reply.text.to_string(), reply },
+    )?;
+    for change in changes.iter_mut().filter(|change| change.known.name() == PASSWORD) {
+        change.step = Step::Apply(Box::new(|| ()));
+    }
+    Ok(())
+}
+
+/// `CONFIG SET`: all of the changes or none.
+pub fn set(
+    args: Args<'_>,
+    editor: &Editor,
+    node: &NodeState,
+    reply: &mut ReplyWriter,
+) -> Result<(), ReplyError> {
+    if !args.len().is_multiple_of(2) {
+        return Err(error::SYNTAX);
+    }
+    let (user, client) = (editor.user.as_str(), editor.address);
+    let prepared = prepare(args.from(2), node).and_then(|mut changes| {
+        let encryption = encrypt(&changes, node)?;
+        share_password(&mut changes, args, node)?;
+        Ok((keep(changes, node)?, encryption))
+    });
+    let (changes, encryption) = prepared.map_err(|refused| {
+        let name = refused.parameter.as_deref().unwrap_or_default();
+        ConfigChangeRefused { name, message: &refused.reason, user, client }.emit();
+        refused.reply
+    })?;
+    if let Some(encryption) = encryption {
+        certificates::tell(&encryption);
+        node.tls.replace(encryption);
+    }
+    for Change { known, old, step } in changes {
+        if let Step::Apply(apply) = step {
+            apply();
+        }
+        let new = known.value(node);
+        // A secret that changes into another looks the same before and after.
+        if new != old || new == HIDDEN {
+            ConfigChanged { name: known.name(), old: &old, new: &new, user, client }.emit();
+        }
+    }
+    reply.ok();
+    Ok(())
+}
+
+/// Checks all pairs, first their names, then their values, and changes nothing.
+fn prepare<'a>(pairs: Args<'_>, node: &'a NodeState) -> Result<Vec<Change<'a>>, Refused> {
+    let mut wanted: Vec<(Known, &[u8])> = Vec::new();
+    for pair in 0..pairs.len() / 2 {
+        let (name, value) = (&pairs[2 * pair], &pairs[2 * pair + 1]);
+        let known = Known::find(name, node).ok_or_else(|| Refused::unknown(name))?;
+        if known.is_fixed() && known.value(node).as_bytes() != value {
+            return Err(Refused::value(known.name(), IMMUTABLE));
+        }
+        if wanted.iter().any(|(other, _)| other.name() == known.name()) {
+            return Err(Refused::value(known.name(), "duplicate parameter"));
+        }
+        wanted.push((known, value));
+    }
+    let checked = wanted.into_iter().map(|(known, value)| {
+        let text = std::str::from_utf8(value).map_err(|_| "argument is not valid UTF-8".to_owned());
+        let step = text.and_then(|text| known.check(node, text));
+        let step = step.map_err(|reason| Refused::value(known.name(), reason))?;
+        let old = known.value(node);
+        Ok(Change { known, old, step })
+    });
+    checked.collect()
+}
+
+/// Makes the changes that the disk may refuse, all or none.
+fn keep<'a>(changes: Vec<Change<'a>>, node: &NodeState) -> Result<Vec<Change<'a>>, Refused> {
+    let of_disk = changes.iter().filter_map(|change| match &change.step {
+        Step::Keep(kept) => Some((change.known.name(), kept)),
+        Step::Apply(_) | Step::Encrypt(_) => None,
+    });
+    let (names, kept): (Vec<&str>, Vec<&Kept>) = of_disk.unzip();
+    if let Some(first) = names.first() {
+        persistence::change(node, &kept).map_err(|reason| Refused::value(first, reason))?;
+    }
+    Ok(changes)
+}
+
+/// How connections are encrypted after the changes, if any is about that. Nothing is changed yet.
+fn encrypt(changes: &[Change<'_>], node: &NodeState) -> Result<Option<State>, Refused> {
+    let of_tls = changes.iter().filter_map(|change| match &change.step {
+        Step::Encrypt(encrypt) => Some((change.known.name(), encrypt)),
+        Step::Apply(_) | Step::Keep(_) => None,
+    });
+    let (names, encrypt): (Vec<&str>, Vec<&Encrypt>) = of_tls.unzip();
+    let Some(first) = names.first() else { return Ok(None) };
+    tls::prepare(node, &encrypt).map(Some).map_err(|reason| Refused::value(first, reason))
+}
+
+/// `CONFIG RESETSTAT`: lets what `INFO` counts begin anew.
+pub fn reset_stat(node: &NodeState, reply: &mut ReplyWriter) {
+    node.statistics
+        .reset(Counts::read(&node.telemetry, &node.clients, &node.registry).with_commands(&node.telemetry));
+    node.authenticator.log().reset_counts();
+    reply.ok();
+}
+
+/// `CONFIG REWRITE`: refused.
+pub fn rewrite(node: &NodeState) -> Result<(), ReplyError> {
+    Err(if node.config_file.is_some() { NO_REWRITE } else { NO_FILE })
+}
+
+/// `CONFIG HELP`.
+pub fn help(reply: &mut ReplyWriter) {
+    help::write("CONFIG", reply);
+}
+
+#[cfg(test)]
+mod tests;

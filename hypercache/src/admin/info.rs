@@ -1,0 +1,128 @@
+//! `INFO`.
+
+mod commands;
+mod node;
+mod numbers;
+mod persistence;
+
+pub use numbers::Memory;
+
+use std::cell::LazyCell;
+use std::fmt::Write;
+
+use crate::admin::NodeState;
+use crate::admin::statistics::Counts;
+use crate::client::Session;
+use crate::resp::Args;
+use crate::resp::ReplyWriter;
+
+/// Room for the default sections.
+const PAGE_BYTES: usize = 8 << 10;
+
+/// A text of sections, each with lines `key:value`.
+struct Page {
+    text: String,
+}
+
+impl Page {
+    fn section(&mut self, title: &str) {
+        let gap = if self.text.is_empty() { "" } else { "\r\n" };
+        self.text.extend([gap, "# ", title, "\r\n"]);
+    }
+
+    fn line(&mut self, key: &str, value: impl Told) {
+        self.text.push_str(key);
+        self.text.push(':');
+        value.append_to(&mut self.text);
+        self.text.push_str("\r\n");
+    }
+}
+
+/// The value of a line. `Display` takes several times as long for a number.
+trait Told {
+    fn append_to(self, text: &mut String);
+}
+
+macro_rules! told {
+    ($($kind:ty),* => |$value:ident, $text:ident| $append:expr) => {
+        $(impl Told for $kind {
+            fn append_to(self, $text: &mut String) {
+                let $value = self;
+                $append;
+            }
+        })*
+    };
+}
+
+told!(u8, u16, u32, u64, u128, usize, i32, i64 => |number, text| text.push_str(itoa::Buffer::new().format(number)));
+told!(&str, String, &String => |words, text| text.push_str(words.as_ref()));
+told!(std::fmt::Arguments<'_> => |parts, text| text.write_fmt(parts).expect("writing to a string does not fail"));
+
+/// Read when the first section tells of it.
+type Lazy<'a, T> = LazyCell<T, Box<dyn FnOnce() -> T + 'a>>;
+
+/// What the sections tell of, read once, so that they agree with one another.
+struct Facts<'a> {
+    node: &'a NodeState,
+    /// The client that asks.
+    session: &'a Session,
+    /// Whether it is told by the cluster port.
+    in_cluster: bool,
+    counts: Lazy<'a, Counts>,
+}
+
+/// A section: its name for the caller, its title, whether it is among the default ones, and what writes its lines.
+struct Section {
+    title: &'static str,
+    default: bool,
+    write: fn(&Facts<'_>, &mut Page),
+}
+
+const fn section(title: &'static str, default: bool, write: fn(&Facts<'_>, &mut Page)) -> Section {
+    Section { title, default, write }
+}
+
+/// All sections in the order they are told in. `Stores` is our own: the numbers of `Keyspace` by name, with limits.
+const SECTIONS: [Section; 14] = [
+    section("Server", true, node::server),
+    section("Clients", true, node::clients),
+    section("Memory", true, numbers::memory),
+    section("Persistence", true, persistence::persistence),
+    section("Stats", true, numbers::stats),
+    section("Replication", true, node::replication),
+    section("CPU", true, numbers::cpu),
+    section("Modules", true, |_, _| ()),
+    section("Commandstats", false, commands::command_stats),
+    section("Errorstats", true, commands::error_stats),
+    section("Latencystats", false, commands::latency_stats),
+    section("Cluster", true, node::cluster),
+    section("Keyspace", true, node::keyspace),
+    section("Stores", true, node::stores),
+];
+
+/// `INFO`: the sections that are named, in any case and order; the default ones where none is. Unknown names are none.
+/// Clients that know clusters find one at the cluster port; for all others a node is as good as a single one.
+pub fn info(args: Args<'_>, session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
+    let named = args.from(1);
+    let asked = |name: &str| named.iter().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
+    let all = asked("all") || asked("everything");
+    let default = named.is_empty() || asked("default");
+    let by_command = all || asked("commandstats") || asked("latencystats");
+    let counts = move || {
+        let counts = Counts::read(&node.telemetry, &node.clients, &node.registry);
+        node.statistics.counts(if by_command { counts.with_commands(&node.telemetry) } else { counts })
+    };
+    let facts =
+        Facts { node, session, in_cluster: session.redirected, counts: LazyCell::new(Box::new(counts)) };
+    let mut page = Page { text: String::with_capacity(PAGE_BYTES) };
+    for section in &SECTIONS {
+        if all || (default && section.default) || asked(section.title) {
+            page.section(section.title);
+            (section.write)(&facts, &mut page);
+        }
+    }
+    reply.verbatim("txt", &page.text);
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,175 @@
+//! Sections about what the node is and has. What there is not reads as in a Redis where it is switched off.
+
+use std::sync::Arc;
+use std::sync::LazyLock;
+use std::time::SystemTime;
+
+use crate::admin::info::Facts;
+use crate::admin::info::Page;
+use crate::engine::version::COMPATIBLE_REDIS_VERSION;
+use crate::engine::version::VERSION;
+use crate::keyspace::filter::standing::Standing;
+use crate::store::Store;
+
+/// An id that belongs to nothing.
+const NO_ID: &str = "0000000000000000000000000000000000000000";
+
+static OPERATING_SYSTEM: LazyLock<String> = LazyLock::new(operating_system);
+static EXECUTABLE: LazyLock<String> = LazyLock::new(|| shown(std::env::current_exe().ok()));
+
+/// `# Server`
+pub fn server(facts: &Facts<'_>, page: &mut Page) {
+    let node = facts.node;
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let up = node.started.elapsed().as_secs();
+    let hz = node.registry.sweeps_per_second();
+    page.line("redis_version", COMPATIBLE_REDIS_VERSION);
+    page.line("server_name", "hypercache");
+    page.line("hypercache_version", VERSION);
+    page.line("node_id", &node.config.node.id);
+    page.line("redis_mode", if facts.in_cluster { "cluster" } else { "standalone" });
+    page.line("os", &*OPERATING_SYSTEM);
+    page.line("arch_bits", usize::BITS);
+    page.line("multiplexing_api", "epoll");
+    page.line("process_id", std::process::id());
+    page.line("process_supervised", "no");
+    page.line("run_id", &node.run_id);
+    page.line("tcp_port", node.config.network.resp_addr.port());
+    page.line("http_port", node.config.network.http_addr.port());
+    page.line("server_time_usec", now.as_micros());
+    page.line("uptime_in_seconds", up);
+    page.line("uptime_in_days", up / 86_400);
+    page.line("hz", hz);
+    page.line("configured_hz", hz);
+    page.line("io_threads", node.config.network.io_threads);
+    page.line("io_threads_active", u8::from(node.seating.active() > 1));
+    page.line("executable", &*EXECUTABLE);
+    page.line("config_file", shown(node.config_file.clone()));
+}
+
+fn shown(path: Option<std::path::PathBuf>) -> String {
+    path.map(|path| path.display().to_string()).unwrap_or_default()
+}
+
+/// As `uname -srm` tells it, where the system has `/proc`.
+fn operating_system() -> String {
+    let kernel = |what: &str| std::fs::read_to_string(format!("/proc/sys/kernel/{what}"));
+    match (kernel("ostype"), kernel("osrelease")) {
+        (Ok(name), Ok(release)) => format!("{} {} {}", name.trim(), release.trim(), std::env::consts::ARCH),
+        _ => format!("{} {}", std::env::consts::OS, std::env::consts::ARCH),
+    }
+}
+
+/// `# Clients`
+pub fn clients(facts: &Facts<'_>, page: &mut Page) {
+    let clients = facts.node.clients.in_any_order();
+    let pending = clients.iter().map(|client| client.traffic().query_bytes).max();
+    let waiting = clients.iter().map(|client| client.memory()).map(|held| held.unsent + held.mailbox).max();
+    let pubsub = clients.iter().filter(|client| client.subscriptions.any()).count();
+    page.line("connected_clients", clients.len());
+    page.line("cluster_connections", 0);
+    page.line("maxclients", facts.node.settings.max_connections());
+    page.line("client_recent_max_input_buffer", pending.unwrap_or(0));
+    page.line("client_recent_max_output_buffer", waiting.unwrap_or(0));
+    page.line("blocked_clients", facts.node.blocked_clients());
+    page.line("tracking_clients", facts.node.notifier.tracking().totals().clients);
+    page.line("pubsub_clients", pubsub);
+    let watched = || clients.iter().map(|client| client.transaction().1).filter(|keys| *keys > 0);
+    page.line("watching_clients", watched().count());
+    page.line("total_watched_keys", watched().sum::<usize>());
+    page.line("clients_in_timeout_table", 0);
+    page.line("total_blocking_keys", facts.node.waiters.keys());
+    page.line("total_blocking_keys_on_nokey", facts.node.waiters.keys_with_end());
+}
+
+/// `# Replication`: the node as the master of what it leads; offsets count changes. As in Redis, a master has no `master_host` and its
+/// like.
+pub fn replication(facts: &Facts<'_>, page: &mut Page) {
+    let replication = facts.node.durability.replication();
+    let followers = replication.map(|replication| replication.standing()).unwrap_or_default();
+    let (entries, bytes) = replication.map(|replication| replication.entries()).unwrap_or_default();
+    page.line("role", "master");
+    page.line("connected_slaves", followers.len());
+    let map = facts.node.router.as_ref().map(|router| Arc::clone(&router.view().map()));
+    for (number, (node, follower)) in followers.iter().enumerate() {
+        let member = map.as_ref().and_then(|map| map.members.get(node));
+        let Some(endpoint) = member.map(|member| &member.endpoints.resp) else { continue };
+        let state = if follower.is_in_sync { "online" } else { "wait_bgsave" };
+        let (host, port, lag) = (&endpoint.host, endpoint.port, follower.late.as_secs());
+        let line = format!("ip={host},port={port},state={state},offset={},lag={lag}", follower.has);
+        page.line(&format!("slave{number}"), line);
+    }
+    page.line("master_failover_state", "no-failover");
+    page.line("master_replid", NO_ID);
+    page.line("master_replid2", NO_ID);
+    page.line("master_repl_offset", entries);
+    page.line("second_repl_offset", -1);
+    page.line("repl_backlog_active", u8::from(!followers.is_empty()));
+    page.line("repl_backlog_size", bytes);
+    page.line("repl_backlog_first_byte_offset", 0);
+    page.line("repl_backlog_histlen", bytes);
+}
+
+/// `# Cluster`
+pub fn cluster(facts: &Facts<'_>, page: &mut Page) {
+    page.line("cluster_enabled", u8::from(facts.in_cluster));
+}
+
+/// `# Keyspace`: stores by index, those without keys left out.
+pub fn keyspace(facts: &Facts<'_>, page: &mut Page) {
+    for store in facts.node.visible_stores(facts.session) {
+        let census = facts.node.registry.own_census(store);
+        if census.keys > 0 {
+            let value =
+                format_args!("keys={},expires={},avg_ttl=0", census.keys, census.expiring).to_string();
+            page.line(&format!("db{}", store.index()), value);
+        }
+    }
+}
+
+/// `# Stores`
+pub fn stores(facts: &Facts<'_>, page: &mut Page) {
+    for store in facts.node.visible_stores(facts.session) {
+        page.line(&format!("store{}", store.index()), described(store));
+        if let Some(filter) = store.keyspace().filter_standing() {
+            page.line(&format!("filter{}", store.index()), described_filter(&filter));
+        }
+    }
+}
+
+fn described_filter(filter: &Standing) -> String {
+    let tally = filter.tally;
+    format!(
+        "items={},slots={},bytes={},built={:.4},wanted_rate={},expected_rate={:.6},measured_rate={:.6},\
+         negatives={},true_positives={},false_positives={},moves={},splits={},joins={}",
+        filter.items,
+        filter.slots,
+        filter.bytes,
+        filter.covered,
+        filter.wanted_rate,
+        filter.expected_rate,
+        filter.measured_rate().unwrap_or(0.0),
+        tally.negatives,
+        tally.true_positives,
+        tally.false_positives,
+        tally.kicks,
+        tally.splits,
+        tally.joins,
+    )
+}
+
+fn described(store: &Store) -> String {
+    let census = store.census();
+    let ttl = store.default_ttl().unwrap_or_default().as_millis();
+    format!(
+        "name={},keys={},expires={},sessions={},bytes={},limit_bytes={},default_ttl_ms={ttl},eviction={},evicted={}",
+        store.name(),
+        census.keys,
+        census.expiring,
+        census.sessions,
+        census.total_bytes(),
+        store.limit_bytes(),
+        store.policy_word(),
+        store.evictions().evicted_keys(),
+    )
+}

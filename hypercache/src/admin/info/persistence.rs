@@ -1,0 +1,94 @@
+//! `# Persistence`: what lies on disk, in Redis's words. Snapshots are what Redis calls RDB, the log is its AOF.
+
+use crate::admin::info::Facts;
+use crate::admin::info::Page;
+use crate::admin::persistence::last_save;
+use crate::clock::unix_millis;
+use crate::persistence::log::LogState;
+use crate::persistence::log::Tally;
+use crate::recovery::Reason;
+
+fn loading(facts: &Facts<'_>, page: &mut Page) {
+    let progress = facts.node.durability.loading.progress();
+    page.line("loading", u8::from(progress.is_some()));
+    let Some(progress) = progress else { return page.line("loading_eta_seconds", 0) };
+    page.line("loading_start_time", progress.started_unix);
+    page.line("loading_total_bytes", progress.total_bytes);
+    page.line("loading_loaded_bytes", progress.loaded_bytes);
+    page.line("loading_loaded_perc", format_args!("{:.2}", progress.percent()));
+    page.line("loading_eta_seconds", progress.eta_seconds(unix_millis() / 1000));
+}
+
+/// The section. Where nothing is kept it reads as in a Redis that never saved.
+pub fn persistence(facts: &Facts<'_>, page: &mut Page) {
+    let (node, storage) = (facts.node, facts.node.durability.storage());
+    loading(facts, page);
+    page.line("async_loading", 0);
+    // There is no fork and so no copy of its memory; what writers hand over meanwhile is what waits to be written.
+    let running = storage.and_then(|storage| storage.running());
+    let progress = || running.iter().flat_map(|running| &running.stores).map(|(_, progress)| progress);
+    let waiting: u64 = progress().map(|progress| progress.waiting_bytes()).sum();
+    let done: u64 = progress().map(|progress| progress.keys()).sum();
+    let all: usize = running
+        .iter()
+        .flat_map(|running| &running.stores)
+        .map(|(store, _)| node.registry.get(*store).map_or(0, |store| store.census().keys))
+        .sum();
+    let standings = storage.map(|storage| storage.standings());
+    // Where nothing is ever saved all changes since the start count.
+    let changes = standings.as_ref().map_or_else(
+        || facts.counts.changes,
+        |standings| standings.values().map(|standing| standing.changes).sum(),
+    );
+    page.line("current_cow_peak", waiting);
+    page.line("current_cow_size", waiting);
+    page.line("current_cow_size_age", 0);
+    page.line("current_fork_perc", "0.00");
+    page.line("current_save_keys_processed", done);
+    page.line("current_save_keys_total", all);
+    // What a client has asked for counts from then on: whoever waits for its end must not take the time before it for that.
+    let scheduled = storage.and_then(|storage| storage.scheduled());
+    let is_rewrite = running.as_ref().is_some_and(|running| running.reason == Reason::Rewrite);
+    let seconds = running.as_ref().map_or(-1, |running| running.since.elapsed().as_secs().cast_signed());
+    let saving =
+        running.is_some() && !is_rewrite || scheduled.is_some_and(|reason| reason != Reason::Rewrite);
+    let rewriting = is_rewrite || scheduled == Some(Reason::Rewrite);
+    let last = storage.and_then(|storage| storage.last_round());
+    page.line("rdb_changes_since_last_save", changes);
+    page.line("rdb_bgsave_in_progress", u8::from(saving));
+    page.line("rdb_last_save_time", last_save(node));
+    page.line("rdb_last_bgsave_status", status(last.as_ref().is_none_or(|round| round.error.is_none())));
+    page.line("rdb_last_bgsave_time_sec", last.map_or(-1, |round| round.took.as_secs().cast_signed()));
+    page.line("rdb_current_bgsave_time_sec", if saving { seconds } else { -1 });
+    page.line("rdb_saves", storage.map_or(0, |storage| storage.rounds()));
+    page.line("rdb_last_cow_size", 0);
+    page.line("rdb_last_load_keys_expired", 0);
+    page.line("rdb_last_load_keys_loaded", storage.map_or(0, |storage| storage.loaded_keys()));
+    let scheduled = scheduled == Some(Reason::Rewrite);
+    let rewrite = storage.and_then(|storage| storage.last_rewrite());
+    let logs = storage.filter(|_| node.registry.all().any(|store| store.promise().is_some()));
+    let log = logs.map(|storage| storage.log());
+    let tally = log.map_or_else(Tally::default, |log| log.tally());
+    page.line("aof_enabled", u8::from(log.is_some()));
+    page.line("aof_rewrite_in_progress", u8::from(rewriting));
+    page.line("aof_rewrite_scheduled", u8::from(scheduled));
+    let took = rewrite.as_ref().map_or(-1, |round| round.took.as_secs().cast_signed());
+    page.line("aof_last_rewrite_time_sec", took);
+    page.line("aof_current_rewrite_time_sec", if rewriting { seconds } else { -1 });
+    page.line("aof_last_bgrewrite_status", status(rewrite.is_none_or(|round| round.error.is_none())));
+    page.line("aof_last_write_status", status(log.is_none_or(|log| log.state() == LogState::Whole)));
+    page.line("aof_last_cow_size", 0);
+    let snapshots = log.and(standings.as_ref()).into_iter().flat_map(|standings| standings.values());
+    page.line("aof_current_size", tally.size_bytes);
+    page.line("aof_base_size", snapshots.map(|standing| standing.bytes).sum::<u64>());
+    page.line("aof_pending_rewrite", u8::from(scheduled));
+    page.line("aof_buffer_length", tally.pending_bytes);
+    page.line("aof_pending_bio_fsync", 0);
+    page.line("aof_delayed_fsync", tally.delayed_syncs);
+    page.line("module_fork_in_progress", 0);
+    page.line("module_fork_last_cow_size", 0);
+}
+
+fn status(is_well: bool) -> &'static str {
+    if is_well { "ok" } else { "err" }
+}

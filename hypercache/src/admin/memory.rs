@@ -1,0 +1,211 @@
+//! `MEMORY` as far as it is not about one key.
+
+use std::fmt::Write;
+
+use crate::admin::NodeState;
+use crate::admin::info::Memory;
+use crate::allocator;
+use crate::client::Session;
+use crate::command::ReplyError;
+use crate::resp::ReplyWriter;
+use crate::store::pressure::Level;
+
+const NO_PURGE: ReplyError = ReplyError::err("Error purging dirty pages");
+/// Below this much memory in use there is nothing to diagnose.
+const LITTLE_BYTES: u64 = 5 << 20;
+/// Differences below this much are no problem, whatever the ratio.
+const MUCH_BYTES: u64 = 10 << 20;
+/// More than this for each client on average is much.
+const CLIENT_BYTES: u64 = 200 << 10;
+
+/// `MEMORY STATS`: Redis's names; what there is not is left out or 0.
+pub fn stats(session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
+    let memory = Memory::read();
+    let used = memory.used();
+    let peak = node.statistics.memory_peak(used);
+    let dataset = node.registry.used_bytes().min(used);
+    let clients = node.clients.pool().held_bytes() as u64;
+    let mut stores = node.visible_stores(session);
+    stores.retain(|store| store.census().keys > 0);
+    let keys: usize = node.registry.all().map(|store| store.census().keys).sum();
+    let scripts = node.scripting.census();
+    let backlog = node.durability.replication().map_or(0, |replication| replication.entries().1);
+    let percent = |part: u64, whole: u64| if whole == 0 { 0.0 } else { 100.0 * part as f64 / whole as f64 };
+    reply.map(27 + stores.len());
+    for (name, bytes) in [
+        ("peak.allocated", peak),
+        ("total.allocated", used),
+        ("startup.allocated", node.statistics.startup_bytes()),
+        ("replication.backlog", backlog as u64),
+        ("clients.slaves", 0),
+        ("clients.normal", clients),
+        ("cluster.links", 0),
+        ("aof.buffer", 0),
+        ("lua.caches", scripts.script_bytes as u64),
+        ("functions.caches", scripts.function_bytes as u64),
+    ] {
+        write_count(name, bytes, reply);
+    }
+    for store in stores {
+        reply.bulk(format!("db.{}", store.index()));
+        reply.map(2);
+        write_count("overhead.hashtable.main", store.keyspace().all_table_bytes() as u64, reply);
+        // Deadlines are counted with the table.
+        write_count("overhead.hashtable.expires", 0, reply);
+    }
+    write_count("overhead.total", used - dataset, reply);
+    write_count("keys.count", keys as u64, reply);
+    write_count("keys.bytes-per-key", dataset.checked_div(keys as u64).unwrap_or(0), reply);
+    write_count("dataset.bytes", dataset, reply);
+    write_double("dataset.percentage", percent(dataset, used), reply);
+    write_double("peak.percentage", percent(used, peak), reply);
+    write_count("allocator.allocated", used, reply);
+    write_count("allocator.active", memory.active(), reply);
+    write_count("allocator.resident", memory.resident_in_allocator(), reply);
+    for (name, larger, smaller) in [
+        ("allocator-fragmentation", memory.active(), used),
+        ("allocator-rss", memory.resident_in_allocator(), memory.active()),
+        ("rss-overhead", memory.resident(), memory.resident_in_allocator()),
+    ] {
+        write_double(&format!("{name}.ratio"), ratio(larger, smaller), reply);
+        reply.bulk(format!("{name}.bytes"));
+        reply.integer(larger.wrapping_sub(smaller).cast_signed());
+    }
+    write_double("fragmentation", ratio(memory.resident(), used), reply);
+    reply.bulk("fragmentation.bytes");
+    reply.integer(memory.resident().wrapping_sub(used).cast_signed());
+}
+
+fn write_count(name: &str, bytes: u64, reply: &mut ReplyWriter) {
+    reply.bulk(name);
+    reply.integer(i64::try_from(bytes).unwrap_or(i64::MAX));
+}
+
+fn write_double(name: &str, number: f64, reply: &mut ReplyWriter) {
+    reply.bulk(name);
+    reply.double(number);
+}
+
+fn ratio(larger: u64, smaller: u64) -> f64 {
+    if smaller == 0 { 0.0 } else { larger as f64 / smaller as f64 }
+}
+
+/// `MEMORY DOCTOR`.
+pub fn doctor(node: &NodeState, reply: &mut ReplyWriter) {
+    let memory = Memory::read();
+    let peak = node.statistics.memory_peak(memory.used());
+    let clients = node.clients.len().max(1) as u64;
+    let held = node.clients.pool().held_bytes() as u64;
+    let pressure = node.registry.pressure();
+    reply.verbatim("txt", &diagnosis(&memory, peak, held / clients, pressure.level()));
+}
+
+fn diagnosis(memory: &Memory, peak: u64, bytes_per_client: u64, level: Level) -> String {
+    if memory.used() < LITTLE_BYTES && level == Level::Normal {
+        return "This node uses too little memory for a useful diagnosis.\n".to_owned();
+    }
+    let much = |larger: u64, smaller: u64, factor: f64| {
+        ratio(larger, smaller) > factor && larger.saturating_sub(smaller) > MUCH_BYTES
+    };
+    let mut found = Vec::new();
+    match level {
+        Level::Normal => {}
+        Level::Critical => found.push(
+            "The process has reached its memory limit (process_memory_limit in INFO memory) and is \
+             rejecting writes. Delete keys or raise the limit.",
+        ),
+        Level::Elevated | Level::High => found.push(
+            "The process is near its memory limit (process_memory_limit in INFO memory). The mem_* fields \
+             of INFO memory break down the usage.",
+        ),
+    }
+    if ratio(peak, memory.used()) > 1.5 {
+        found.push(
+            "Peak memory usage was more than 150% of current usage. Freed memory may still be resident; \
+             MEMORY PURGE returns it to the operating system.",
+        );
+    }
+    if much(memory.resident(), memory.used(), 1.4) {
+        found.push(
+            "Resident memory (RSS) is much higher than used memory. This is harmless after a peak; \
+             otherwise, changing value sizes are causing fragmentation.",
+        );
+    }
+    if much(memory.active(), memory.used(), 1.1) {
+        found.push(
+            "Allocator fragmentation is high, typically because keys were replaced by keys of other sizes. \
+             Background defragmentation (active_defrag_running in INFO memory) compacts values of up to 16 \
+             KiB.",
+        );
+    }
+    if much(memory.resident_in_allocator(), memory.active(), 1.1) {
+        found.push(
+            "The allocator is holding unused pages. MEMORY PURGE returns them to the operating system.",
+        );
+    }
+    if bytes_per_client > CLIENT_BYTES {
+        found.push(
+            "Client buffers average more than 200 KiB per client. Find the clients with CLIENT LIST \
+             (tot-mem, omem, qbuf), and limit them with client-output-buffer-limit and maxmemory-clients.",
+        );
+    }
+    if found.is_empty() {
+        return "No memory problems detected.\n".to_owned();
+    }
+    found.iter().fold(String::from("Memory problems detected:\n\n"), |text, line| text + "- " + line + "\n")
+}
+
+/// `MEMORY MALLOC-STATS`.
+pub fn malloc_stats(reply: &mut ReplyWriter) {
+    let states = allocator::States::read();
+    if states.all().is_empty() {
+        return reply.bulk("Stats not supported for the current allocator");
+    }
+    let mut text = String::from("Allocator: jemalloc\n");
+    for (state, bytes) in states.all() {
+        writeln!(text, "{state}: {bytes}").expect("writing to a string does not fail");
+    }
+    reply.verbatim("txt", &text);
+}
+
+/// `MEMORY PURGE`: returns what the allocator keeps to the system.
+pub fn purge(reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+    if !allocator::purge() {
+        return Err(NO_PURGE);
+    }
+    reply.ok();
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::fixture::Fixture;
+
+    #[test]
+    fn statistics_are_pairs_and_agree_with_one_another() {
+        let mut fixture = Fixture::new();
+        fixture.raw("SET a 1");
+        let redis::Value::Array(parts) = fixture.value("MEMORY STATS") else { panic!("no list") };
+        assert_eq!(parts.len(), 2 * 28);
+        let value = |name: &str| {
+            let at = parts.iter().position(|part| *part == redis::Value::BulkString(name.into())).unwrap();
+            &parts[at + 1]
+        };
+        assert_eq!(value("keys.count"), &redis::Value::Int(1));
+        assert_eq!(value("dataset.bytes"), value("keys.bytes-per-key"));
+        let redis::Value::Array(store) = value("db.0") else { panic!("no store") };
+        assert!(matches!(store[1], redis::Value::Int(1..)));
+    }
+
+    #[test]
+    fn the_doctor_names_what_it_sees() {
+        let memory = |used, active, allocator, resident| Memory::of([used, active, allocator, resident]);
+        let healthy = memory(100 << 20, 105 << 20, 110 << 20, 120 << 20);
+        assert_eq!(diagnosis(&healthy, 120 << 20, 0, Level::Normal), "No memory problems detected.\n");
+        assert!(diagnosis(&memory(1, 1, 1, 1), 1, 0, Level::Normal).contains("too little"));
+        let ill =
+            diagnosis(&memory(100 << 20, 150 << 20, 200 << 20, 300 << 20), 200 << 20, 1 << 20, Level::High);
+        assert_eq!(ill.matches("\n- ").count(), 6, "{ill}");
+    }
+}

@@ -1,0 +1,184 @@
+//! Commands about what lies on disk.
+
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use crate::admin::NodeState;
+use crate::client::Session;
+use crate::client::Slot;
+use crate::client::parked::Answer;
+use crate::client::parked::Parked;
+use crate::client::parked::Waiting;
+use crate::client::pending_commit::PendingCommit;
+use crate::command::Call;
+use crate::command::Execution;
+use crate::command::Flow;
+use crate::command::ReplyError;
+use crate::command::error;
+use crate::command::spec::PersistenceCommand;
+use crate::recovery::Reason;
+use crate::recovery::Storage;
+use crate::resp::Args;
+use crate::resp::ReplyWriter;
+
+const RUNNING: ReplyError = ReplyError::err("Background save already in progress");
+const REWRITING: ReplyError = ReplyError::err("Background append only file rewriting already in progress");
+
+/// Runs `command`.
+pub fn run(
+    command: PersistenceCommand,
+    call: &Call<'_>,
+    session: &mut Session,
+    node: &NodeState,
+    reply: &mut ReplyWriter,
+) -> Result<Flow, ReplyError> {
+    if command == PersistenceCommand::BackgroundSave && !is_background_save(call.args) {
+        return Err(error::SYNTAX);
+    }
+    if command == PersistenceCommand::LastSave {
+        reply.integer(i64::try_from(last_save(node)).unwrap_or(i64::MAX));
+        return Ok(Flow::Continue);
+    }
+    let Some(storage) = node.durability.storage() else {
+        let name = String::from_utf8_lossy(&call.args[0]).to_ascii_uppercase();
+        let text = format!("{name} is not available: persistence is disabled on this node");
+        return Err(ReplyError::text(text));
+    };
+    let running = storage.running().map(|running| running.reason);
+    match command {
+        PersistenceCommand::Save if running.is_some() => return Err(RUNNING),
+        PersistenceCommand::Save => return save(storage, call, session, reply),
+        PersistenceCommand::BackgroundRewriteAof if running == Some(Reason::Rewrite) => {
+            return Err(REWRITING);
+        }
+        PersistenceCommand::BackgroundRewriteAof => {
+            storage.schedule(Reason::Rewrite);
+            reply.simple(match running {
+                Some(_) => "Background append only file rewriting scheduled",
+                None => "Background append only file rewriting started",
+            });
+        }
+        _ if running.is_none() => {
+            storage.schedule(Reason::Command);
+            reply.simple("Background saving started");
+        }
+        _ if call.args.len() > 1 => {
+            storage.schedule(Reason::Command);
+            reply.simple("Background saving scheduled");
+        }
+        _ => return Err(RUNNING),
+    }
+    Ok(Flow::Continue)
+}
+
+/// When data was last put into snapshots, in seconds since the Unix epoch; as in Redis, the data of the start counts as saved.
+pub fn last_save(node: &NodeState) -> u64 {
+    let round = node.durability.storage().and_then(|storage| storage.last_success());
+    round.map_or(node.started_unix, |ended_at| ended_at / 1000)
+}
+
+/// `SAVE`: its client waits, the others go on.
+fn save(
+    storage: &Arc<Storage>,
+    call: &Call<'_>,
+    session: &mut Session,
+    reply: &mut ReplyWriter,
+) -> Result<Flow, ReplyError> {
+    if !session.may_wait() {
+        save_now(storage)?;
+        reply.ok();
+        return Ok(Flow::Continue);
+    }
+    let parked = Arc::new(Parked::new(call, None));
+    let (storage, waiting, protocol) = (Arc::clone(storage), Arc::clone(&parked), session.protocol());
+    let work = move || {
+        let began = Instant::now();
+        let saved = save_now(&storage);
+        waiting.answer_if(|| {
+            let mut reply = ReplyWriter::new(protocol);
+            if saved.is_ok() {
+                reply.ok();
+            }
+            let result = saved.map(|()| Execution::default());
+            let took: Duration = began.elapsed();
+            Some(Answer::Ran { reply: reply.take(), result, took, due: PendingCommit::default() })
+        });
+    };
+    std::thread::Builder::new()
+        .name("save".to_owned())
+        .spawn(work)
+        .map_err(|error| ReplyError::text(error.to_string()))?;
+    session.park(Waiting::new(parked, None, Slot::EMPTY));
+    Ok(Flow::Wait)
+}
+
+fn save_now(storage: &Storage) -> Result<(), ReplyError> {
+    let saved = storage.take_snapshots(&storage.kept_stores(), Reason::Command);
+    saved.map_err(|error| ReplyError::text(error.to_string()))
+}
+
+fn is_background_save(args: Args<'_>) -> bool {
+    args.len() == 1 || args.len() == 2 && args[1].eq_ignore_ascii_case(b"SCHEDULE")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::fixture::Fixture;
+    use crate::config::PersistenceMode;
+
+    #[test]
+    fn where_nothing_is_kept_nothing_is_saved_and_nobody_is_told_so() {
+        let mut fixture = Fixture::new();
+        for (line, answer) in [
+            ("SAVE", "-ERR SAVE is not available: persistence is disabled on this node\r\n"),
+            ("bgsave", "-ERR BGSAVE is not available: persistence is disabled on this node\r\n"),
+            ("BGSAVE schedule", "-ERR BGSAVE is not available: persistence is disabled on this node\r\n"),
+            ("BGSAVE SCHEDULE NOW", "-ERR syntax error\r\n"),
+            ("BGSAVE LATER", "-ERR syntax error\r\n"),
+            ("BGREWRITEAOF", "-ERR BGREWRITEAOF is not available: persistence is disabled on this node\r\n"),
+            ("SAVE NOW", "-ERR wrong number of arguments for 'save' command\r\n"),
+        ] {
+            assert_eq!(fixture.raw(line), answer, "{line}");
+        }
+    }
+
+    #[test]
+    fn the_data_of_the_start_counts_as_saved() {
+        let mut fixture = Fixture::new();
+        assert_eq!(fixture.raw("LASTSAVE"), ":1700000000\r\n");
+        assert!(fixture.text("INFO persistence").contains("rdb_last_save_time:1700000000\r\n"));
+    }
+
+    #[test]
+    fn snapshots_are_taken_when_a_client_asks_for_them() {
+        let mut fixture = Fixture::with(|config| {
+            config.stores[0].persistence.mode = PersistenceMode::SnapshotOnly;
+        });
+        fixture.node.open_storage(None).unwrap();
+        fixture.raw("SET a 1");
+        assert!(fixture.text("INFO persistence").contains("rdb_changes_since_last_save:1\r\n"));
+        assert_eq!((fixture.raw("SAVE").as_str(), fixture.flow), ("", Flow::Wait), "others go on meanwhile");
+        let waiting = fixture.session.unpark().unwrap();
+        let answer = loop {
+            if let Some(answer) = waiting.parked.take() {
+                break answer;
+            }
+            std::thread::yield_now();
+        };
+        let Answer::Ran { reply, .. } = answer else { panic!("it has run") };
+        assert_eq!(reply, b"+OK\r\n");
+        let info = fixture.text("INFO persistence");
+        for line in ["rdb_changes_since_last_save:0", "rdb_saves:1", "rdb_last_bgsave_status:ok"] {
+            assert!(info.contains(&format!("{line}\r\n")), "{line}: {info}");
+        }
+        assert_ne!(fixture.raw("LASTSAVE"), ":1700000000\r\n");
+        assert_eq!(fixture.raw("BGSAVE"), "+Background saving started\r\n");
+        assert!(
+            fixture.text("INFO persistence").contains("rdb_bgsave_in_progress:1\r\n"),
+            "it is yet to end"
+        );
+        assert_eq!(fixture.raw("BGREWRITEAOF"), "+Background append only file rewriting started\r\n");
+    }
+}

@@ -1,0 +1,353 @@
+//! `STORE`: makes, changes, drops and tells stores.
+
+pub mod clustered;
+pub mod here;
+
+use std::time::Duration;
+
+use crate::admin::NodeState;
+use crate::admin::config::values::memory;
+use crate::admin::help;
+use crate::client::Session;
+use crate::command::Call;
+use crate::command::Flow;
+use crate::command::ReplyError;
+use crate::command::error;
+use crate::command::spec::StoreCommand;
+use crate::config;
+use crate::config::StoreChange;
+use crate::config::Word;
+use crate::resp::Args;
+use crate::resp::ReplyWriter;
+use crate::store::Store;
+use crate::store::lifecycle::Altered;
+use crate::store::lifecycle::Refusal;
+use crate::telemetry::Event;
+use crate::telemetry::events::store::StoreAltered;
+use crate::telemetry::events::store::StoreChangeRefused;
+use crate::telemetry::events::store::StoreCreated;
+use crate::telemetry::events::store::StoreDropped;
+use crate::telemetry::meters::MISS_REASONS;
+use crate::telemetry::meters::StoreTotals;
+use crate::telemetry::meters::Totals;
+use crate::value::number;
+
+/// Longest part of a name or a value that an event shows; valid names are shorter.
+const SHOWN_CHARS_MAX: usize = 128;
+
+const KEEPS_COPIES: ReplyError =
+    ReplyError::err("replication_factor: cannot be changed; drop the store and create it again");
+
+/// Options about how a store is kept, with their keys in the configuration.
+const PERSISTENCE: [(&str, &str); 6] = [
+    ("PERSISTENCE", "persistence"),
+    ("FSYNC", "persistence.fsync"),
+    ("FSYNCINTERVAL", "persistence.fsync_interval"),
+    ("BATCHSIZE", "persistence.batch_size"),
+    ("SNAPSHOTINTERVAL", "persistence.snapshot_interval"),
+    ("COMPRESSION", "persistence.compression"),
+];
+
+/// Runs `command`.
+pub fn run(
+    command: StoreCommand,
+    call: &Call<'_>,
+    session: &mut Session,
+    node: &NodeState,
+    reply: &mut ReplyWriter,
+) -> Result<Flow, ReplyError> {
+    let args = call.args;
+    let changes = matches!(command, StoreCommand::Create | StoreCommand::Alter | StoreCommand::Drop);
+    if let Some(cluster) = node.cluster.as_ref().filter(|_| changes) {
+        return clustered::run(command, call, session, node, cluster, reply);
+    }
+    match command {
+        StoreCommand::Help => help::write("STORE", reply),
+        StoreCommand::List => list(session, node, reply),
+        StoreCommand::Info => {
+            let store = node.registry.find(&args[2]).ok_or(error::UNKNOWN_STORE)?;
+            describe(store, &node.telemetry.meters().totals(), reply);
+        }
+        StoreCommand::Create => told(create(args, session, node, reply), args, session)?,
+        StoreCommand::Alter => told(alter(args, session, node, reply), args, session)?,
+        StoreCommand::Drop => told(drop_store(args, session, node, reply), args, session)?,
+    }
+    Ok(Flow::Continue)
+}
+
+/// Tells a change that was refused.
+fn told<T>(outcome: Result<T, ReplyError>, args: Args<'_>, session: &Session) -> Result<T, ReplyError> {
+    outcome.inspect_err(|refused| {
+        let store: String = String::from_utf8_lossy(&args[2]).chars().take(SHOWN_CHARS_MAX).collect();
+        StoreChangeRefused {
+            store: &store,
+            message: &refused.text,
+            user: session.user_name().unwrap_or_default(),
+            client: session.client.address,
+            client_id: session.client.id,
+        }
+        .emit();
+    })
+}
+
+fn create(
+    args: Args<'_>,
+    session: &Session,
+    node: &NodeState,
+    reply: &mut ReplyWriter,
+) -> Result<(), ReplyError> {
+    let store = new_store(args, node)?;
+    let (name, rules) = (store.name.clone(), all(&store));
+    let index = here::make(node, store, None).map_err(refusal)?;
+    StoreCreated {
+        store: &name,
+        new: &rules,
+        user: session.user_name().unwrap_or_default(),
+        client: session.client.address,
+        client_id: session.client.id,
+    }
+    .emit();
+    reply.count(index);
+    Ok(())
+}
+
+/// The store that a request to make one describes.
+fn new_store(args: Args<'_>, node: &NodeState) -> Result<config::Store, ReplyError> {
+    let change = rules(args)?;
+    let name = std::str::from_utf8(&args[2]).map_err(|_| ReplyError::err("name: must be valid UTF-8"))?;
+    let folder = &node.config.persistence;
+    let mut store = node.config.new_store(name.to_owned());
+    change.check_persistence(&store, folder.enabled).map_err(ReplyError::text)?;
+    change.apply(&mut store);
+    if store.replication_factor > 1 && !node.config.cluster.enabled {
+        return Err(ReplyError::text(format!("replication_factor: {}", config::ALONE)));
+    }
+    Ok(store)
+}
+
+fn alter(
+    args: Args<'_>,
+    session: &Session,
+    node: &NodeState,
+    reply: &mut ReplyWriter,
+) -> Result<(), ReplyError> {
+    let change = altered_rules(args)?;
+    if let Some(store) = node.registry.find(&args[2]) {
+        let enabled = node.config.persistence.enabled;
+        change.check_persistence(&store.rules(), enabled).map_err(ReplyError::text)?;
+    }
+    let Altered { before, after, .. } =
+        node.registry.alter(&args[2], |store| change.apply(store)).map_err(refusal)?;
+    let (old, new): (Vec<_>, Vec<_>) = before
+        .rules()
+        .into_iter()
+        .zip(after.rules())
+        .filter(|(old, new)| old != new)
+        .map(|((key, old), (_, new))| (format!("{key}: {old}"), format!("{key}: {new}")))
+        .unzip();
+    if !new.is_empty() {
+        StoreAltered {
+            store: &after.name,
+            old: &old.join(", "),
+            new: &new.join(", "),
+            user: session.user_name().unwrap_or_default(),
+            client: session.client.address,
+            client_id: session.client.id,
+        }
+        .emit();
+    }
+    reply.ok();
+    Ok(())
+}
+
+fn drop_store(
+    args: Args<'_>,
+    session: &Session,
+    node: &NodeState,
+    reply: &mut ReplyWriter,
+) -> Result<(), ReplyError> {
+    let (rules, census) = here::remove(node, &args[2], session.client.id).map_err(refusal)?;
+    StoreDropped {
+        store: &rules.name,
+        old: &all(&rules),
+        keys: census.keys as u64,
+        bytes: census.total_bytes() as u64,
+        user: session.user_name().unwrap_or_default(),
+        client: session.client.address,
+        client_id: session.client.id,
+    }
+    .emit();
+    reply.ok();
+    Ok(())
+}
+
+/// A store's settings on one line, for the audit log.
+pub fn all(store: &config::Store) -> String {
+    store.rules().map(|(key, value)| format!("{key}: {value}")).join(", ")
+}
+
+/// The error reply for a refused change.
+pub fn refusal(refusal: Refusal) -> ReplyError {
+    match refusal {
+        Refusal::Contended => ReplyError { prefix: "TRYAGAIN", text: refusal.to_string().into() },
+        Refusal::Busy(overdue) => ReplyError::busy(overdue),
+        Refusal::Full => error::NO_STORE_LEFT,
+        Refusal::Taken => error::STORE_EXISTS,
+        Refusal::Unknown => error::UNKNOWN_STORE,
+        Refusal::Default => error::DEFAULT_STORE_STAYS,
+        Refusal::InUse => error::STORE_IN_USE,
+        Refusal::Disk(reason) => {
+            ReplyError { prefix: "MISCONF", text: format!("Errors writing to disk: {reason}").into() }
+        }
+        Refusal::Invalid(message) => ReplyError::text(message),
+    }
+}
+
+/// The rules that follow the name of a store that there is.
+fn altered_rules(args: Args<'_>) -> Result<StoreChange, ReplyError> {
+    let change = rules(args)?;
+    if change.replication_factor.is_some() { Err(KEEPS_COPIES) } else { Ok(change) }
+}
+
+/// The rules that follow the name.
+fn rules(args: Args<'_>) -> Result<StoreChange, ReplyError> {
+    let mut change = StoreChange::default();
+    let options = args.from(3);
+    if !options.len().is_multiple_of(2) {
+        return Err(error::SYNTAX);
+    }
+    for pair in 0..options.len() / 2 {
+        let (option, value) = (&options[2 * pair], &options[2 * pair + 1]);
+        let value = std::str::from_utf8(value).map_err(|_| error::SYNTAX)?;
+        let one = rule(option, value).ok_or(error::SYNTAX)?.map_err(ReplyError::text)?;
+        change.and(one).map_err(|key| ReplyError::text(format!("{key} is specified more than once")))?;
+    }
+    Ok(change)
+}
+
+/// What an option says, in the words of the configuration; none for an unknown one.
+fn rule(option: &[u8], value: &str) -> Option<Result<StoreChange, String>> {
+    let is = |name: &str| option.eq_ignore_ascii_case(name.as_bytes());
+    let lower = || value.to_ascii_lowercase();
+    // The file's forms first; what only `CONFIG SET maxmemory` takes, such as 1g, next.
+    let size = |key: &str| {
+        StoreChange::from_word(key, value).or_else(|refused| {
+            let bytes = memory(value, 0, i64::MAX).map_err(|_| refused)?;
+            StoreChange::from_word(key, &bytes.to_string())
+        })
+    };
+    if is("MAXMEMORY") {
+        return Some(size("max_memory"));
+    }
+    if is("HISTORY") {
+        return Some(size("miss_history"));
+    }
+    if is("JOURNAL") {
+        return Some(StoreChange::from_word("key_journal", value));
+    }
+    if is("REPLICAS") {
+        return Some(StoreChange::from_word("replication_factor", value));
+    }
+    if is("EVICTION") {
+        return Some(StoreChange::from_word("eviction", &lower()));
+    }
+    if is("TTL") {
+        // As with EXPIRE, a number by itself is of seconds.
+        let seconds = number::decimal(value.as_bytes()).is_some();
+        let ttl = if seconds { format!("{value}s") } else { value.to_owned() };
+        return Some(StoreChange::from_word("default_ttl", &ttl));
+    }
+    if is("FILTER") {
+        let word = match lower().as_str() {
+            "on" => "true".to_owned(),
+            "off" => "false".to_owned(),
+            other => other.to_owned(),
+        };
+        return Some(StoreChange::from_word("cuckoo_filter", &word));
+    }
+    let (_, key) = PERSISTENCE.into_iter().find(|(name, _)| is(name))?;
+    Some(StoreChange::from_word(key, &lower()))
+}
+
+fn list(session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
+    let stores = node.visible_stores(session);
+    let totals = node.telemetry.meters().totals();
+    reply.array(stores.len());
+    stores.into_iter().for_each(|store| describe(store, &totals, reply));
+}
+
+/// Rules, sizes and counts since it began; times in milliseconds, sizes in bytes.
+fn describe(store: &Store, totals: &Totals, reply: &mut ReplyWriter) {
+    let (rules, census) = (store.rules(), store.census());
+    let nothing = StoreTotals::default();
+    let counts = totals.stores.get(store.index()).unwrap_or(&nothing);
+    reply.map(24);
+    reply.bulk("name");
+    reply.bulk(&rules.name);
+    reply.bulk("index");
+    reply.count(store.index());
+    reply.bulk("keys");
+    reply.count(census.keys);
+    reply.bulk("expiring-keys");
+    reply.count(census.expiring);
+    reply.bulk("memory-bytes");
+    reply.count(census.total_bytes());
+    reply.bulk("max-memory");
+    reply.integer(i64::try_from(rules.max_memory).unwrap_or(i64::MAX));
+    reply.bulk("eviction");
+    reply.bulk(rules.eviction.word());
+    reply.bulk("default-ttl-ms");
+    reply.integer(i64::try_from(rules.default_ttl.as_millis()).unwrap_or(i64::MAX));
+    reply.bulk("filter-rate");
+    match rules.cuckoo_filter {
+        Some(rate) => reply.double(rate),
+        None => reply.null(),
+    }
+    reply.bulk("miss-history-bytes");
+    reply.integer(rules.miss_history.cast_signed());
+    reply.bulk("key-journal");
+    reply.count(rules.key_journal);
+    describe_persistence(&rules.persistence, reply);
+    reply.bulk("replication-factor");
+    reply.count(rules.replication_factor.into());
+    reply.bulk("sessions");
+    if store.keyspace().by_session() {
+        reply.count(census.sessions);
+    } else {
+        reply.null();
+    }
+    for (name, count) in [
+        ("expired-keys", counts.expired_lazy + counts.expired_active),
+        ("evicted-keys", store.evictions().evicted_keys()),
+        ("hits", counts.hits),
+        ("misses", counts.misses),
+    ] {
+        reply.bulk(name);
+        reply.integer(count.cast_signed());
+    }
+    reply.bulk("misses-by-reason");
+    reply.map(MISS_REASONS.len());
+    for (reason, count) in MISS_REASONS.into_iter().zip(counts.misses_by_reason) {
+        reply.bulk(reason);
+        reply.integer(count.cast_signed());
+    }
+}
+
+fn describe_persistence(persistence: &config::Persistence, reply: &mut ReplyWriter) {
+    let millis = |time: Duration| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
+    reply.bulk("persistence");
+    reply.bulk(persistence.mode.word());
+    reply.bulk("fsync");
+    reply.bulk(persistence.fsync.word());
+    reply.bulk("fsync-interval-ms");
+    reply.integer(millis(persistence.fsync_interval));
+    reply.bulk("batch-size");
+    reply.count(persistence.batch_size);
+    reply.bulk("snapshot-interval-ms");
+    reply.integer(millis(persistence.snapshot_interval));
+    reply.bulk("compression");
+    reply.bulk(persistence.compression.word());
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,241 @@
+//! `STORE CREATE`, `ALTER` and `DROP` in a cluster: all nodes agree on them, and each makes them hold for itself.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use crate::admin::NodeState;
+use crate::admin::store;
+use crate::client::Session;
+use crate::client::Slot;
+use crate::client::parked::Answer;
+use crate::client::parked::Parked;
+use crate::client::parked::Waiting;
+use crate::client::pending_commit::PendingCommit;
+use crate::cluster::Cluster;
+use crate::cluster::metadata::Change;
+use crate::cluster::metadata::Refused;
+use crate::cluster::raft::ProposeError;
+use crate::cluster::stores::Rules;
+use crate::command::Call;
+use crate::command::Execution;
+use crate::command::Flow;
+use crate::command::ReplyError;
+use crate::command::error;
+use crate::command::spec::StoreCommand;
+use crate::config;
+use crate::config::Eviction;
+use crate::config::StoreChange;
+use crate::resp::Args;
+use crate::resp::ReplyWriter;
+use crate::store::Registry;
+use crate::telemetry::Event;
+use crate::telemetry::events::store::StoreAltered;
+use crate::telemetry::events::store::StoreChangeRefused;
+use crate::telemetry::events::store::StoreCreated;
+use crate::telemetry::events::store::StoreDropped;
+
+/// How long the nodes may take to agree.
+const TIME: Duration = Duration::from_secs(5);
+/// The time between two checks whether every partition has a leader.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+const KEPT_BY_SESSION: ReplyError = ReplyError::err(
+    "in a cluster, an existing store cannot switch to or from session eviction; drop the store and create \
+     it again",
+);
+
+/// A change that a client has asked for.
+struct Asked {
+    change: Change,
+    store: String,
+    old: String,
+    new: String,
+    keys: u64,
+    bytes: u64,
+    user: String,
+    client: SocketAddr,
+    client_id: u64,
+}
+
+/// Has the stores of the cluster changed; its client waits, the others go on.
+pub fn run(
+    command: StoreCommand,
+    call: &Call<'_>,
+    session: &mut Session,
+    node: &NodeState,
+    cluster: &Arc<Cluster>,
+    reply: &mut ReplyWriter,
+) -> Result<Flow, ReplyError> {
+    let asked = store::told(asked(command, call.args, session, node), call.args, session)?;
+    let registry = Arc::clone(&node.registry);
+    let cluster = Arc::clone(cluster);
+    in_background(call, session, reply, move |reply| {
+        answer((&cluster, &registry), &asked, reply).inspect_err(|refused| {
+            let Asked { store, user, client, client_id, .. } = &asked;
+            let (client, client_id) = (*client, *client_id);
+            StoreChangeRefused { store, message: &refused.text, user, client, client_id }.emit();
+        })
+    })
+}
+
+/// `SWAPDB` of two numbered databases. Replies once every reachable node has swapped them.
+pub fn swap(
+    (left, right): (usize, usize),
+    call: &Call<'_>,
+    session: &mut Session,
+    cluster: &Arc<Cluster>,
+    reply: &mut ReplyWriter,
+) -> Result<Flow, ReplyError> {
+    let cluster = Arc::clone(cluster);
+    in_background(call, session, reply, move |reply| {
+        // Like a forwarded command, it waits for a failover that is in progress.
+        let deadline = Instant::now() + TIME;
+        while cluster.agreed().borrow().map.unserved() > 0 && Instant::now() < deadline {
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        cluster.change(Change::SwapDatabases { left, right }, TIME).map_err(refusal)?;
+        reply.ok();
+        Ok(())
+    })
+}
+
+/// Runs blocking work on a thread of its own while the client waits, or directly for a session that cannot wait.
+fn in_background(
+    call: &Call<'_>,
+    session: &mut Session,
+    reply: &mut ReplyWriter,
+    work: impl FnOnce(&mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
+) -> Result<Flow, ReplyError> {
+    if !session.may_wait() {
+        return work(reply).map(|()| Flow::Continue);
+    }
+    let parked = Arc::new(Parked::new(call, None));
+    let (waiting, protocol) = (Arc::clone(&parked), session.protocol());
+    let work = move || {
+        let (began, mut reply) = (Instant::now(), ReplyWriter::new(protocol));
+        let result = work(&mut reply).map(|()| Execution::default());
+        waiting.answer_if(|| {
+            Some(Answer::Ran {
+                reply: reply.take(),
+                result,
+                took: began.elapsed(),
+                due: PendingCommit::default(),
+            })
+        });
+    };
+    std::thread::Builder::new()
+        .name("store".to_owned())
+        .spawn(work)
+        .map_err(|error| ReplyError::text(error.to_string()))?;
+    session.park(Waiting::new(parked, None, Slot::EMPTY));
+    Ok(Flow::Wait)
+}
+
+/// What a request comes to.
+fn asked(
+    command: StoreCommand,
+    args: Args<'_>,
+    session: &Session,
+    node: &NodeState,
+) -> Result<Asked, ReplyError> {
+    let mut asked = Asked {
+        change: Change::DropStore { name: String::new() },
+        store: String::new(),
+        old: String::new(),
+        new: String::new(),
+        keys: 0,
+        bytes: 0,
+        user: session.user_name().unwrap_or_default().to_owned(),
+        client: session.client.address,
+        client_id: session.client.id,
+    };
+    if command == StoreCommand::Create {
+        let rules = store::new_store(args, node)?;
+        config::check_store(&rules).map_err(ReplyError::text)?;
+        (asked.store, asked.new) = (rules.name.clone(), store::all(&rules));
+        asked.change = Change::MakeStore(Rules::of(&rules));
+        return Ok(asked);
+    }
+    let known = node.registry.find(&args[2]).ok_or(error::UNKNOWN_STORE)?;
+    let before = known.rules();
+    asked.store.clone_from(&before.name);
+    if command == StoreCommand::Drop {
+        let census = known.census();
+        (asked.keys, asked.bytes) = (census.keys as u64, census.total_bytes() as u64);
+        asked.old = store::all(&before);
+        asked.change = Change::DropStore { name: before.name.clone() };
+        return Ok(asked);
+    }
+    let change = store::altered_rules(args)?;
+    change.check_persistence(&before, node.config.persistence.enabled).map_err(ReplyError::text)?;
+    let mut after = config::Store::clone(&before);
+    change.apply(&mut after);
+    config::check_store(&after).map_err(ReplyError::text)?;
+    if (before.eviction == Eviction::Session) != (after.eviction == Eviction::Session) {
+        return Err(KEPT_BY_SESSION);
+    }
+    let (old, new) = (Rules::of(&before), Rules::of(&after));
+    let told = |rules: std::collections::BTreeMap<String, String>| {
+        rules.into_iter().map(|(key, value)| format!("{key}: {value}")).collect::<Vec<_>>().join(", ")
+    };
+    let rules = new.changes_from(&old);
+    (asked.old, asked.new) = (told(old.changes_from(&new)), told(rules.clone()));
+    asked.change = Change::AlterStore { name: before.name.clone(), rules };
+    Ok(asked)
+}
+
+/// Has a change made and tells of it.
+fn answer(
+    (cluster, registry): (&Cluster, &Registry),
+    asked: &Asked,
+    reply: &mut ReplyWriter,
+) -> Result<(), ReplyError> {
+    let Asked { store, old, new, keys, bytes, user, client, client_id, .. } = asked;
+    let (client, client_id) = (*client, *client_id);
+    cluster.change(asked.change.clone(), TIME).map_err(refusal)?;
+    match &asked.change {
+        Change::MakeStore(_) => {
+            StoreCreated { store, new, user, client, client_id }.emit();
+            let agreement = Arc::clone(&cluster.agreed().borrow());
+            let made = agreement.stores.iter().find(|(_, made)| made.name == *store);
+            reply.count(made.map_or(0, |(index, _)| *index));
+        }
+        Change::AlterStore { rules, .. } => {
+            if !rules.is_empty() {
+                // If `CONFIG SET` had overridden a setting here, the metadata may have had the new value all along.
+                let altered = registry.alter(store.as_bytes(), |local| {
+                    let changes =
+                        rules.iter().filter_map(|(key, word)| StoreChange::from_rule(key, word).ok());
+                    changes.for_each(|change| change.apply(local));
+                });
+                altered.map_err(store::refusal)?;
+                StoreAltered { store, old, new, user, client, client_id }.emit();
+            }
+            reply.ok();
+        }
+        _ => {
+            StoreDropped { store, old, keys: *keys, bytes: *bytes, user, client, client_id }.emit();
+            reply.ok();
+        }
+    }
+    Ok(())
+}
+
+/// The error reply for a change that the cluster has not made.
+pub fn refusal(refused: ProposeError) -> ReplyError {
+    match refused {
+        ProposeError::NoLeader | ProposeError::Refused(Refused::Unserved) => {
+            ReplyError { prefix: "CLUSTERDOWN", text: refused.to_string().into() }
+        }
+        ProposeError::Refused(Refused::StoreExists) => error::STORE_EXISTS,
+        ProposeError::Refused(Refused::NoStore) => error::UNKNOWN_STORE,
+        ProposeError::Refused(Refused::StoresFull) => error::NO_STORE_LEFT,
+        ProposeError::Refused(Refused::DefaultStore) => error::DEFAULT_STORE_STAYS,
+        ProposeError::Refused(Refused::NotFormed) => {
+            ReplyError::new("CLUSTERDOWN", "the cluster has not formed yet")
+        }
+        ProposeError::Refused(other) => ReplyError::text(other.to_string()),
+    }
+}

@@ -1,0 +1,51 @@
+//! What making and dropping a store means for the rest of this node.
+
+use std::sync::Arc;
+
+use crate::admin::NodeState;
+use crate::command::context::Garbage;
+use crate::command::error;
+use crate::config;
+use crate::config::PersistenceMode;
+use crate::keyspace::Census;
+use crate::store::Store;
+use crate::store::events::Notices;
+use crate::store::lifecycle::Dropped;
+use crate::store::lifecycle::Refusal;
+
+/// Makes a store, at the lowest index that is free, or where the cluster has put it: at an index, and with a number by which all nodes know
+/// it. Which index that is.
+///
+/// # Errors
+/// It breaks the rules, or the disk refuses what it is to keep.
+pub fn make(node: &NodeState, rules: config::Store, place: Option<(usize, u64)>) -> Result<usize, Refusal> {
+    if rules.persistence.mode != PersistenceMode::Disabled && node.durability.storage().is_none() {
+        node.open_storage(None).map_err(|error| Refusal::Disk(error.to_string()))?;
+    }
+    let meters = node.telemetry.meters();
+    let (index, shared_as) = place.unzip();
+    node.registry.create_at(index, shared_as, rules, |index, name| meters.name_store(index, Some(name)))
+}
+
+/// Drops the store that an index or a name tells, with all its keys; its rules and sizes. Clients that wait for its keys or have cached
+/// some are told. `client_id` is of who has asked.
+///
+/// # Errors
+/// It is the default store, or there is none, or the disk refuses.
+pub fn remove(
+    node: &NodeState,
+    index_or_name: &[u8],
+    client_id: u64,
+) -> Result<(Arc<config::Store>, Census), Refusal> {
+    let end = |store: &Store| {
+        node.telemetry.meters().name_store(store.index(), None);
+        node.waiters.refuse_all_of(store.index(), &error::NO_STORE);
+        if node.registry.interests().now().tracks() {
+            let all = Notices { emptied: true, ..Notices::default() };
+            node.notifier.tell(all, client_id, &mut Vec::new());
+        }
+    };
+    let Dropped { rules, census, shards, .. } = node.registry.remove(index_or_name, end)?;
+    node.disposal.discard(Garbage::of_shards(shards));
+    Ok((rules, census))
+}

@@ -1,0 +1,230 @@
+//! Captures a partition that this node leads, with the copy-on-write mechanism of snapshots.
+
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use bytes::Bytes;
+use tokio::sync::mpsc;
+
+use crate::backup::ImageError;
+use crate::backup::Pages;
+use crate::backup::Source;
+use crate::client::pending_commit::PendingCommit;
+use crate::clock::unix_millis;
+use crate::cluster::map::PartitionId;
+use crate::command::context::Locks;
+use crate::command::context::Place;
+use crate::command::context::Places;
+use crate::persistence::backup::frame::Encoder;
+use crate::persistence::backup::frame::KeyBlock;
+use crate::persistence::backup::frame::Kind;
+use crate::persistence::snapshot::parcel::Packing;
+use crate::persistence::snapshot::parcel::Parcel;
+use crate::store::Registry;
+use crate::store::Store;
+use crate::store::streams::Partition;
+
+/// The size of a page.
+const PAGE_BYTES: usize = 1 << 20;
+/// Entries captured during one hold of a shard's lock.
+const ENTRIES_PER_STEP: usize = 64;
+/// How long one attempt waits for a shard's lock.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(10);
+/// A capture that makes no progress for this long ends, because it delays snapshots and full syncs.
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time between two checks of a capture that waits for its reader.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Old values that writes have set aside may use this much memory, or a quarter of the data if that is more.
+const BUFFER_BYTES_MIN: u64 = 64 << 20;
+
+type Sender = mpsc::Sender<Result<Bytes, ImageError>>;
+
+impl Source {
+    /// Begins to capture a partition. On a standalone node, the only partition has all keys.
+    pub fn capture(&self, partition: Partition) -> Pages {
+        let (sender, pages) = mpsc::channel(1);
+        let source = self.clone();
+        tokio::spawn(async move {
+            let result = source.send_pages(partition, &sender).await.map(|()| Bytes::new());
+            // The reader may be gone.
+            drop(sender.send_timeout(result, STALL_TIMEOUT).await);
+        });
+        pages
+    }
+
+    async fn send_pages(&self, partition: Partition, sender: &Sender) -> Result<(), ImageError> {
+        let source = self.clone();
+        let begun = tokio::task::spawn_blocking(move || source.begin(partition)).await;
+        let (mut capture, due) = begun.map_err(ImageError::failed)??;
+        // Like a reply, the image must not contain a write that a failover could undo.
+        let committed = tokio::time::timeout(STALL_TIMEOUT, self.durability.committed(&due)).await;
+        committed.map_err(ImageError::failed)?.map_err(ImageError::failed)?;
+        while !capture.is_complete {
+            let filled = tokio::task::spawn_blocking(move || (capture.fill(), capture)).await;
+            let frames;
+            (frames, capture) = filled.map_err(ImageError::failed)?;
+            let mut frames = Bytes::from(frames?);
+            while !frames.is_empty() {
+                let page = frames.split_to(frames.len().min(2 * PAGE_BYTES));
+                capture.send(page, sender).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts the capture of every shard of the partition at one moment.
+    fn begin(&self, partition: Partition) -> Result<(Capture, PendingCommit), ImageError> {
+        let registry = &*self.registry;
+        if self.durability.loading.is_active() {
+            return Err(ImageError::failed("the node is loading its data"));
+        }
+        if usize::from(partition.number) >= registry.partitions() {
+            return Err(ImageError::failed("there is no such partition"));
+        }
+        let first = usize::from(partition.number) * registry.shards_of_partition();
+        let shards = first..first + registry.shards_of_partition();
+        let is_included = |store: &&Store| self.view.is_none() || store.copies() == partition.factor;
+        let places: Places = registry
+            .all()
+            .filter(is_included)
+            .flat_map(|store| shards.clone().map(|shard| Place { store: store.index(), shard, hash: 0 }))
+            .collect();
+        let mut locks =
+            Locks::of_places(registry, places.clone()).map_err(|error| ImageError::failed(error.text))?;
+        if !self.leads(partition) {
+            return Err(ImageError::failed("the partition's leader is changing"));
+        }
+        let mut capture = Capture::new(Arc::clone(&self.registry));
+        let mut due = PendingCommit::default();
+        for (number, place) in (0..).zip(places) {
+            let store = registry.get(place.store).ok_or_else(store_dropped)?;
+            let shard = locks.shard(place).ok_or_else(store_dropped)?;
+            capture.packing.begin(number, shard).map_err(|_| ImageError::Busy)?;
+            capture.shards.push(CapturedShard { store: store.shared_as(), place, is_complete: false });
+            let section = registry.section(store, place.shard);
+            if let Some(awaited) = registry.streams().and_then(|streams| streams.unconfirmed(section)) {
+                due.add_replicated(awaited);
+            }
+        }
+        Ok((capture, due))
+    }
+
+    /// Whether this node may serve reads of a partition whose shards are locked.
+    fn leads(&self, partition: Partition) -> bool {
+        let Some(view) = &self.view else { return true };
+        let (now, id) = (Instant::now(), PartitionId { factor: partition.factor, number: partition.number });
+        let leader = view.map().get(id).and_then(|partition| partition.leader);
+        leader.is_some()
+            && leader == view.me()
+            && view.may_serve_at(now)
+            && self.registry.streams().is_none_or(|streams| streams.leads(partition))
+    }
+}
+
+fn store_dropped() -> ImageError {
+    ImageError::failed("a store was dropped")
+}
+
+struct CapturedShard {
+    /// The id of its store when the capture began.
+    store: u64,
+    place: Place,
+    is_complete: bool,
+}
+
+/// A capture in progress. It stays valid if the node stops leading the partition.
+struct Capture {
+    registry: Arc<Registry>,
+    packing: Packing,
+    time: u64,
+    shards: Vec<CapturedShard>,
+    /// The first shard that is not complete.
+    current: usize,
+    encoder: Encoder,
+    buffer_limit: u64,
+    is_complete: bool,
+}
+
+impl Capture {
+    fn new(registry: Arc<Registry>) -> Self {
+        Self {
+            buffer_limit: BUFFER_BYTES_MIN.max(registry.used_bytes() / 4),
+            registry,
+            packing: Packing::new(rand::random()),
+            time: unix_millis(),
+            shards: Vec::new(),
+            current: 0,
+            encoder: Encoder::default(),
+            is_complete: false,
+        }
+    }
+
+    /// Returns the next frames, about a page of them. Blocks the thread.
+    fn fill(&mut self) -> Result<Vec<u8>, ImageError> {
+        let (mut frames, mut progressed) = (Vec::new(), Instant::now());
+        while frames.len() < PAGE_BYTES {
+            if let Some(parcel) = self.packing.next() {
+                self.encode(parcel, &mut frames)?;
+                continue;
+            }
+            while self.shards.get(self.current).is_some_and(|shard| shard.is_complete) {
+                self.current += 1;
+            }
+            let Some(shard) = self.shards.get(self.current) else {
+                self.encoder.push(Kind::End, &[], &mut frames);
+                self.is_complete = true;
+                break;
+            };
+            if self.step(shard.place) {
+                progressed = Instant::now();
+            } else if progressed.elapsed() > STALL_TIMEOUT {
+                return Err(ImageError::failed("timed out waiting for a shard"));
+            } else {
+                // A script holds the lock, or the keys were flushed and the thread that frees them captures them.
+                std::thread::sleep(Duration::from_millis(1));
+            }
+        }
+        Ok(frames)
+    }
+
+    fn encode(&mut self, parcel: Parcel, frames: &mut Vec<u8>) -> Result<(), ImageError> {
+        match parcel {
+            Parcel::Entries { shard, bytes } => {
+                let payload = KeyBlock::encode(self.shards[shard as usize].store, self.time, &bytes);
+                self.encoder.push(Kind::Keys, &payload.map_err(ImageError::failed)?, frames);
+            }
+            Parcel::Finished(shard) => self.shards[shard as usize].is_complete = true,
+            Parcel::Lost(_) => return Err(store_dropped()),
+        }
+        Ok(())
+    }
+
+    /// Captures more of a shard, which `SWAPDB` may have moved to another store. Returns whether it was found.
+    fn step(&self, place: Place) -> bool {
+        self.registry.get(place.store).into_iter().chain(self.registry.all()).any(|store| {
+            let locked = store.keyspace().try_lock_for(place.shard, LOCK_TIMEOUT);
+            locked.is_some_and(|mut shard| self.packing.advance(&mut shard, ENTRIES_PER_STEP))
+        })
+    }
+
+    /// Waits until the reader takes a page, unless that needs too much time or memory.
+    async fn send(&mut self, page: Bytes, sender: &Sender) -> Result<(), ImageError> {
+        let began = Instant::now();
+        loop {
+            if self.packing.waiting_bytes() > self.buffer_limit {
+                return Err(ImageError::failed("keys change faster than the backup reads them"));
+            }
+            match tokio::time::timeout(POLL_INTERVAL, sender.reserve()).await {
+                Ok(permit) => {
+                    permit.map_err(|_| ImageError::failed("the reader has disconnected"))?.send(Ok(page));
+                    return Ok(());
+                }
+                Err(_) if began.elapsed() > STALL_TIMEOUT => {
+                    return Err(ImageError::failed("timed out waiting for the reader"));
+                }
+                Err(_) => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! What replies wait for before they go out: that what they tell of, or have changed, is as safe as was promised.
+
+use smallvec::SmallVec;
+
+use crate::config::Fsync;
+use crate::persistence::log::Sequence;
+use crate::store::streams::Awaited;
+
+/// See the module.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PendingCommit {
+    /// The last record that the log is to have, and how safe that has to be.
+    pub logged: Option<(Sequence, Fsync)>,
+    /// What other nodes are to have, one for each partition.
+    pub replicated: SmallVec<[Awaited; 1]>,
+}
+
+impl PendingCommit {
+    /// Whether nothing has to be waited for.
+    pub fn is_nothing(&self) -> bool {
+        self.logged.is_none() && self.replicated.is_empty()
+    }
+
+    /// Adds a record of the log.
+    pub fn add_logged(&mut self, sequence: Sequence, fsync: Fsync) {
+        let (last, strongest) = self.logged.unwrap_or((0, Fsync::Never));
+        self.logged = Some((last.max(sequence), strongest.stronger(fsync)));
+    }
+
+    /// Adds an entry that other nodes are to have.
+    pub fn add_replicated(&mut self, awaited: Awaited) {
+        let same = |known: &&mut Awaited| (known.partition, known.term) == (awaited.partition, awaited.term);
+        match self.replicated.iter_mut().find(same) {
+            Some(known) => known.index = known.index.max(awaited.index),
+            None => self.replicated.push(awaited),
+        }
+    }
+
+    /// Adds all that something else waits for.
+    pub fn add(&mut self, other: Self) {
+        if let Some((sequence, fsync)) = other.logged {
+            self.add_logged(sequence, fsync);
+        }
+        other.replicated.into_iter().for_each(|awaited| self.add_replicated(awaited));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::streams::Partition;
+
+    #[test]
+    fn the_last_of_each_kind_is_waited_for() {
+        let awaited =
+            |number, term, index| Awaited { partition: Partition { factor: 2, number }, term, index };
+        let mut due = PendingCommit::default();
+        assert!(due.is_nothing());
+        due.add_logged(7, Fsync::Never);
+        due.add_logged(5, Fsync::Always);
+        due.add_replicated(awaited(1, 1, 9));
+        due.add_replicated(awaited(1, 1, 4));
+        let mut other = PendingCommit::default();
+        other.add_replicated(awaited(2, 1, 1));
+        other.add_replicated(awaited(1, 2, 10));
+        due.add(other);
+        assert_eq!(due.logged, Some((7, Fsync::Always)));
+        assert_eq!(due.replicated[..], [awaited(1, 1, 9), awaited(2, 1, 1), awaited(1, 2, 10)]);
+    }
+}

@@ -1,0 +1,208 @@
+//! The registry of connected clients.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use hashbrown::HashMap;
+use parking_lot::Mutex;
+
+use crate::client::Client;
+use crate::client::CloseReason;
+use crate::client::limits::ClientPool;
+
+/// All connected clients.
+#[derive(Debug, Default)]
+pub struct Clients {
+    last_id: AtomicU64,
+    admitted: AtomicU64,
+    refused: AtomicU64,
+    connected: Mutex<HashMap<u64, Arc<Client>>>,
+    pool: Arc<ClientPool>,
+}
+
+/// A client's place among the connected; given up when dropped.
+#[derive(Debug)]
+pub struct Registration {
+    clients: Arc<Clients>,
+    client: Arc<Client>,
+}
+
+impl Clients {
+    /// An id that no client has had.
+    pub fn next_id(&self) -> u64 {
+        self.last_id.fetch_add(1, Relaxed) + 1
+    }
+
+    /// Registers a client, unless there are `limit` already.
+    pub fn register(
+        self: &Arc<Self>,
+        address: SocketAddr,
+        local: SocketAddr,
+        limit: usize,
+    ) -> Option<Registration> {
+        let mut connected = self.connected.lock();
+        if connected.len() >= limit {
+            self.refused.fetch_add(1, Relaxed);
+            return None;
+        }
+        self.admitted.fetch_add(1, Relaxed);
+        let mut client = Client::new(self.next_id(), address, local);
+        client.pool = Arc::clone(&self.pool);
+        client.account();
+        let client = Arc::new(client);
+        connected.insert(client.id, Arc::clone(&client));
+        Some(Registration { clients: Arc::clone(self), client })
+    }
+
+    /// What they share.
+    pub fn pool(&self) -> &ClientPool {
+        &self.pool
+    }
+
+    /// Counts what a client holds now; too much of it costs the largest their place.
+    #[inline]
+    pub fn account(&self, client: &Client) {
+        client.account();
+        if self.pool.excess_bytes() > 0 {
+            self.evict();
+        }
+    }
+
+    /// Cuts off the largest until all together are within their limit again; how many.
+    pub fn evict(&self) -> usize {
+        if self.pool.excess_bytes() == 0 {
+            return 0;
+        }
+        let connected = self.connected.lock();
+        let mut all: Vec<_> = connected.values().map(|client| (client.memory().total, client)).collect();
+        // Who is being closed already gives its memory back without being told again.
+        let going: usize =
+            all.iter().filter(|(_, client)| client.is_cut().is_some()).map(|(bytes, _)| bytes).sum();
+        let mut excess = self.pool.excess_bytes().saturating_sub(going);
+        all.retain(|(_, client)| client.is_cut().is_none() && !client.no_evict());
+        all.sort_unstable_by_key(|(bytes, client)| (std::cmp::Reverse(*bytes), client.id));
+        let mut evicted = 0;
+        for (bytes, client) in all {
+            if excess == 0 {
+                break;
+            }
+            client.cut(CloseReason::Evicted);
+            excess = excess.saturating_sub(bytes);
+            evicted += 1;
+        }
+        evicted
+    }
+
+    /// How many were registered since the start.
+    pub fn admitted(&self) -> u64 {
+        self.admitted.load(Relaxed)
+    }
+
+    /// How many were turned away since the start because there were too many.
+    pub fn refused(&self) -> u64 {
+        self.refused.load(Relaxed)
+    }
+
+    /// How many are connected.
+    pub fn len(&self) -> usize {
+        self.connected.lock().len()
+    }
+
+    /// Whether nobody is connected.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Those connected now, by id. Whoever is being closed is gone for everybody else.
+    pub fn all(&self) -> Vec<Arc<Client>> {
+        let mut all = self.in_any_order();
+        all.sort_unstable_by_key(|client| client.id);
+        all
+    }
+
+    /// The same for whoever only counts them, or sees to each.
+    pub fn in_any_order(&self) -> Vec<Arc<Client>> {
+        let connected = self.connected.lock();
+        let mut all = Vec::with_capacity(connected.len());
+        all.extend(connected.values().filter(|client| client.is_cut().is_none()).cloned());
+        all
+    }
+
+    /// The client with this id, unless it is being closed.
+    pub fn get(&self, id: u64) -> Option<Arc<Client>> {
+        self.connected.lock().get(&id).filter(|client| client.is_cut().is_none()).cloned()
+    }
+}
+
+impl Registration {
+    /// The client.
+    pub fn client(&self) -> &Arc<Client> {
+        &self.client
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.clients.connected.lock().remove(&self.client.id);
+        self.client.leave_pool();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_registration_ends_with_its_holder_and_the_limit_holds() {
+        let clients = Arc::new(Clients::default());
+        let here = SocketAddr::from(([127, 0, 0, 1], 1));
+        let first = clients.register(here, here, 2).unwrap();
+        let second = clients.register(here, here, 2).unwrap();
+        assert!(clients.register(here, here, 2).is_none());
+        assert_eq!(clients.all().iter().map(|client| client.id).collect::<Vec<_>>(), [1, 2]);
+        drop(first);
+        assert_eq!((clients.len(), clients.get(1).is_none()), (1, true));
+        assert_eq!(clients.register(here, here, 2).unwrap().client().id, 3);
+        drop(second);
+        assert!(clients.is_empty());
+        assert_eq!((clients.admitted(), clients.refused()), (3, 1));
+    }
+
+    #[test]
+    fn who_is_being_closed_is_no_longer_seen_but_keeps_its_place() {
+        let clients = Arc::new(Clients::default());
+        let here = SocketAddr::from(([127, 0, 0, 1], 1));
+        let victim = clients.register(here, here, 1).unwrap();
+        victim.client().cut(CloseReason::Killed);
+        assert_eq!((clients.all().len(), clients.get(1).is_none(), clients.len()), (0, true, 1));
+        assert!(clients.register(here, here, 1).is_none());
+    }
+
+    #[tokio::test]
+    async fn a_kill_reaches_a_connection_that_is_not_waiting_yet() {
+        let here = SocketAddr::from(([127, 0, 0, 1], 1));
+        let client = Client::new(1, here, here);
+        client.cut(CloseReason::Idle);
+        client.cut(CloseReason::Killed);
+        assert_eq!(client.until_cut().await, CloseReason::Idle);
+    }
+
+    #[tokio::test]
+    async fn a_cut_reaches_all_who_wait_for_it() {
+        let here = SocketAddr::from(([127, 0, 0, 1], 1));
+        let client = Client::new(1, here, here);
+        let mut first = std::pin::pin!(client.until_cut());
+        let mut second = std::pin::pin!(client.until_cut());
+        tokio::select! {
+            biased;
+            _ = &mut first => panic!("nobody has cut it"),
+            _ = &mut second => panic!("nobody has cut it"),
+            () = std::future::ready(()) => {}
+        }
+        client.cut(CloseReason::Killed);
+        // Whoever is asked last is told as well, although the first one is not asked again.
+        assert_eq!(second.await, CloseReason::Killed);
+    }
+}

@@ -1,0 +1,116 @@
+//! The keys that a client watches with `WATCH`.
+
+use std::sync::Arc;
+
+use crate::client::shard_cleanup;
+use crate::command::Context;
+use crate::command::ReplyError;
+use crate::command::context::Locks;
+use crate::command::context::Place;
+use crate::command::context::Stamp;
+use crate::command::error;
+use crate::keyspace::entry::UnixMillis;
+use crate::store::Registry;
+use crate::store::Selected;
+use crate::store::events::Listener;
+
+/// The keys that a client watches; given up when dropped.
+pub struct WatchList {
+    registry: Arc<Registry>,
+    keys: Vec<WatchedKey>,
+}
+
+struct WatchedKey {
+    place: Place,
+    /// The store's layout then: after another one nobody can tell what has become of the key.
+    layout: u32,
+    key: Box<[u8]>,
+    changes: u64,
+    was_there: bool,
+}
+
+impl WatchList {
+    /// Watches nothing yet.
+    pub fn new(registry: Arc<Registry>) -> Self {
+        registry.interests().add_watcher();
+        Self { registry, keys: Vec::new() }
+    }
+
+    /// Watches a key from now on. One whose time is over already is removed, which `listener` hears.
+    pub fn add(
+        &mut self,
+        selected: Selected,
+        key: &[u8],
+        now: UnixMillis,
+        listener: &dyn Listener,
+    ) -> Result<(), ReplyError> {
+        let store = selected.index;
+        let found = self.registry.selected(selected).ok_or(error::NO_STORE)?;
+        let layout = found.layout();
+        let known = |watched: &WatchedKey| {
+            (watched.place.store, watched.layout) == (store, layout) && *watched.key == *key
+        };
+        if self.keys.iter().any(known) {
+            return Ok(());
+        }
+        let stamp = Stamp { now, seed: 0 };
+        let mut cx = Context::lock(stamp, &self.registry, found, std::iter::once((store, key)))?;
+        let (Some(_), Some(place)) =
+            (self.registry.selected(selected), Place::of(&self.registry, store, key))
+        else {
+            return Err(error::NO_STORE);
+        };
+        let layout = found.layout();
+        // Looking is enough.
+        cx.peek(key);
+        if let Some(aside) = cx.take_aside()
+            && !aside.notices.is_empty()
+        {
+            listener.hear(aside.notices);
+        }
+        let (changes, was_there) = cx.into_locks().watch(&self.registry, store, key);
+        self.keys.push(WatchedKey { place, layout, key: key.into(), changes, was_there });
+        Ok(())
+    }
+
+    /// How many keys are watched.
+    pub fn len(&self) -> usize {
+        self.keys.len()
+    }
+
+    /// Whether no key is watched.
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    /// The watched keys, each with the index of its store.
+    pub fn keys(&self) -> impl Iterator<Item = (usize, &[u8])> {
+        self.keys.iter().map(|watched| (watched.place.store, &*watched.key))
+    }
+
+    /// Whether no key has changed; `locks` cover them all.
+    pub fn unchanged(&self, locks: &mut Locks<'_>, now: UnixMillis) -> bool {
+        self.keys.iter().all(|watched| {
+            let store = watched.place.store;
+            if self.registry.get(store).is_none_or(|found| found.layout() != watched.layout) {
+                return false;
+            }
+            let found = locks.changes(&self.registry, store, &watched.key, now);
+            // One that was not there is as it was where one whose time is over has taken its place.
+            found
+                .is_some_and(|(changes, lapsed)| changes == watched.changes && !(lapsed && watched.was_there))
+        })
+    }
+}
+
+impl Drop for WatchList {
+    fn drop(&mut self) {
+        for WatchedKey { place, .. } in &self.keys {
+            let place = *place;
+            shard_cleanup::later(&self.registry, place.store, place.shard, move |shard| {
+                shard.watches().end(place.hash);
+            });
+        }
+        self.registry.interests().remove_watcher();
+    }
+}

@@ -1,0 +1,128 @@
+//! Writes that wait for `engine::commit` to submit them to the WAL and the replicas.
+
+use std::cell::Cell;
+
+use smallvec::SmallVec;
+
+use crate::store::recorder::Promise;
+use crate::store::recorder::Recorder;
+use crate::store::recorder::Sequence;
+use crate::store::streams::Entry;
+use crate::store::streams::Partition;
+use crate::store::streams::Streams;
+use crate::store::streams::WalRecord;
+
+/// Memory that a thread keeps between two records.
+const SPARE_BYTES_MAX: usize = 64 * 1024;
+
+thread_local! {
+    static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
+/// The writes made under one set of locks, which form one WAL record.
+///
+/// Every command moves its locks several times and most commands write nothing, so the contents are boxed.
+#[derive(Default)]
+pub struct PendingWrites<'a>(Option<Box<Work<'a>>>);
+
+#[derive(Default)]
+struct Work<'a> {
+    recorder: Option<&'a dyn Recorder>,
+    record: Vec<u8>,
+    /// The store whose promise holds; of several the last.
+    store: usize,
+    promise: Option<Promise>,
+    /// What other nodes are to be told.
+    passing: SmallVec<[Entry; 1]>,
+    streams: Option<&'a dyn Streams>,
+}
+
+impl<'a> PendingWrites<'a> {
+    /// Lets `write` add a request that has changed a store with this index.
+    pub fn add(
+        &mut self,
+        recorder: &'a dyn Recorder,
+        (store, promise): (usize, Promise),
+        write: impl FnOnce(&mut Vec<u8>),
+    ) {
+        let work = self.0.get_or_insert_default();
+        if work.recorder.is_none() {
+            work.recorder = Some(recorder);
+            work.record = SPARE.take();
+        }
+        work.store = store;
+        work.promise = Some(work.promise.map_or(promise, |other| promise.and(other)));
+        write(&mut work.record);
+    }
+
+    /// Lets `write` add a request that has changed these shards of a partition, as other nodes are to do it.
+    pub fn pass_on(
+        &mut self,
+        streams: &'a dyn Streams,
+        (partition, shards): (Partition, &[u32]),
+        is_unlogged: bool,
+        write: impl FnOnce(&mut Vec<u8>),
+    ) {
+        let work = self.0.get_or_insert_default();
+        work.streams = Some(streams);
+        let known = work.passing.iter().position(|passing| passing.partition == partition);
+        let at = known.unwrap_or_else(|| {
+            work.passing.push(Entry { partition, record: Vec::new(), shards: SmallVec::new(), is_unlogged });
+            work.passing.len() - 1
+        });
+        let passing = &mut work.passing[at];
+        passing.is_unlogged |= is_unlogged;
+        write(&mut passing.record);
+        passing.shards.extend(
+            shards
+                .iter()
+                .copied()
+                .filter(|shard| !passing.shards.contains(shard))
+                .collect::<SmallVec<[u32; 4]>>(),
+        );
+    }
+
+    /// Lets `write` add to the WAL record, if there is one. Returns whether there is.
+    pub fn extend_record(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> bool {
+        let work = self.0.as_mut().filter(|work| work.recorder.is_some());
+        work.map(|work| write(&mut work.record)).is_some()
+    }
+
+    /// Whether there is nothing to be handed over.
+    #[inline]
+    pub fn is_nothing(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Appends the writes to the replication streams and the WAL. Returns the record's sequence and durability policy.
+    #[inline]
+    pub fn submit(&mut self) -> Option<(Sequence, Promise)> {
+        self.0.take().and_then(|work| work.hand_over())
+    }
+}
+
+impl Work<'_> {
+    fn hand_over(mut self) -> Option<(Sequence, Promise)> {
+        let (record, store) = (&mut self.record, self.store);
+        let wal = self.recorder.zip(self.promise);
+        let wal = wal.map(|(recorder, promise)| WalRecord { recorder, record, store, promise });
+        let sequence = match self.streams {
+            Some(streams) => streams.commit(&mut self.passing, wal),
+            None => wal.map(WalRecord::append),
+        };
+        let (sequence, promise) = (sequence?, self.promise?);
+        self.record.clear();
+        if self.record.capacity() <= SPARE_BYTES_MAX {
+            SPARE.set(self.record);
+        }
+        Some((sequence, promise))
+    }
+}
+
+/// A safety net, not the commit path. If a handler panics, the writes that it has made are in memory and must still reach
+/// the WAL and the replicas before the locks are released.
+impl Drop for PendingWrites<'_> {
+    fn drop(&mut self) {
+        self.submit();
+    }
+}

@@ -1,0 +1,148 @@
+//! What operators may ask afterwards or watch live: the command log, hot keys, latency spikes, `MONITOR`.
+//!
+//! A command that concerns nobody costs a few comparisons with relaxed loads.
+
+pub mod command_log;
+pub mod hot_keys;
+pub mod latency;
+pub mod monitors;
+pub mod redaction;
+
+pub use command_log::CommandLog;
+pub use hot_keys::HotKeys;
+pub use latency::LatencyMonitor;
+pub use monitors::Monitors;
+
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use crate::client::Session;
+use crate::command::Call;
+use crate::command::spec::Flags;
+use crate::command::spec::Keys;
+use crate::telemetry::Event;
+use crate::telemetry::events::security::KeysFlushed;
+
+/// All of it, of one node.
+#[derive(Debug)]
+pub struct Diagnostics {
+    /// Commands that were slow or large.
+    pub log: CommandLog,
+    /// Keys that cost most.
+    pub hot_keys: HotKeys,
+    /// Steps of the node that took long.
+    pub latency: LatencyMonitor,
+    /// Clients that watch what all others do.
+    pub monitors: Monitors,
+    /// What removing expired keys in the background took.
+    pub sweeps: Sweeps,
+    /// What was moved in memory.
+    pub defragmentation: Defragmentation,
+}
+
+/// What was moved in memory, so that pages became free.
+#[derive(Debug, Default)]
+pub struct Defragmentation {
+    is_running: AtomicBool,
+    moved: AtomicU64,
+    kept: AtomicU64,
+}
+
+impl Defragmentation {
+    /// Notes that it has begun or ended.
+    pub fn set_running(&self, is_running: bool) {
+        self.is_running.store(is_running, Relaxed);
+    }
+
+    /// Whether it goes on at present.
+    pub fn is_running(&self) -> bool {
+        self.is_running.load(Relaxed)
+    }
+
+    /// Counts keys that were moved, and those that were looked at and stayed where they were.
+    pub fn count(&self, moved: u64, kept: u64) {
+        self.moved.fetch_add(moved, Relaxed);
+        self.kept.fetch_add(kept, Relaxed);
+    }
+
+    /// Keys that were moved, and those that were looked at and stayed where they were.
+    pub fn totals(&self) -> (u64, u64) {
+        (self.moved.load(Relaxed), self.kept.load(Relaxed))
+    }
+}
+
+/// What removing expired keys in the background took.
+#[derive(Debug, Default)]
+pub struct Sweeps {
+    busy_ns: AtomicU64,
+    overruns: AtomicU64,
+}
+
+impl Sweeps {
+    /// Counts a round that took so long, and whether its time was over before all was removed.
+    pub fn count(&self, ns: u64, overrun: bool) {
+        self.busy_ns.fetch_add(ns, Relaxed);
+        self.overruns.fetch_add(overrun.into(), Relaxed);
+    }
+
+    /// Nanoseconds that the rounds took, and how many ran out of time.
+    pub fn totals(&self) -> (u64, u64) {
+        (self.busy_ns.load(Relaxed), self.overruns.load(Relaxed))
+    }
+}
+
+/// What an executed command measured.
+#[derive(Debug, Clone, Copy)]
+pub struct Measured {
+    /// Duration of the execution alone.
+    pub execution_ns: u64,
+    /// Bytes of the reply.
+    pub reply_bytes: usize,
+}
+
+impl Diagnostics {
+    /// Nothing is observed yet; commands of `slow` and more are kept, `Duration::MAX`: none.
+    pub fn new(slow: Duration) -> Self {
+        Self {
+            log: CommandLog::new(slow),
+            hot_keys: HotKeys::default(),
+            latency: LatencyMonitor::default(),
+            monitors: Monitors::default(),
+            sweeps: Sweeps::default(),
+            defragmentation: Defragmentation::default(),
+        }
+    }
+
+    /// Notes a command that was executed, where somebody wants to know of it.
+    #[inline]
+    pub fn executed(&self, call: &Call<'_>, session: &Session, measured: Measured) {
+        if self.latency.wants(measured.execution_ns) {
+            let fast = call.command.spec.flags.has(Flags::FAST);
+            self.latency.add(if fast { "fast-command" } else { "command" }, measured.execution_ns);
+        }
+        // What a script calls is part of what the script costs.
+        if self.hot_keys.active() && !session.in_script {
+            self.hot_keys.note(call, measured);
+        }
+        if self.log.wants(call.args.extent(), measured) {
+            self.log.note(call, session, measured);
+        }
+        // A command that failed has no reply yet.
+        if call.command.spec.keys == Keys::None && measured.reply_bytes > 0 {
+            audit_flush(call, session);
+        }
+    }
+}
+
+/// Writes the audit line of `FLUSHALL` and `FLUSHDB`.
+#[inline(never)]
+fn audit_flush(call: &Call<'_>, session: &Session) {
+    let command = call.command.name.as_str();
+    if matches!(command, "FLUSHALL" | "FLUSHDB") {
+        let (user, client) = (session.user_name().unwrap_or_default(), session.client.address);
+        let database = (command == "FLUSHDB").then(|| session.store.to_string());
+        KeysFlushed { command, database: database.as_deref(), user, client }.emit();
+    }
+}

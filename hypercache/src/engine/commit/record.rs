@@ -1,0 +1,143 @@
+//! Encodes a write for the WAL and for the replication stream of each partition that it changes.
+
+use smallvec::SmallVec;
+
+use crate::command::Call;
+use crate::command::Context;
+use crate::command::context::Locks;
+use crate::command::context::Place;
+use crate::command::table::table;
+use crate::engine::Engine;
+use crate::persistence::record;
+use crate::persistence::record::Circumstances;
+use crate::resp::Args;
+use crate::store::Store;
+use crate::store::streams::Section;
+use crate::store::streams::Streams;
+use crate::value::number;
+
+impl Engine {
+    /// Has a request kept that has changed something, or what is to be done in its place, where somebody keeps it. `seed` is where its
+    /// chance began.
+    #[inline(always)]
+    pub(in crate::engine) fn record<'a>(
+        &'a self,
+        context: &mut Context<'a>,
+        (call, store): (&Call<'_>, &Store),
+        seed: u64,
+    ) {
+        if store.promise().is_some() || context.keeps_instead() || self.registry.streams().is_some() {
+            self.keep(context, (call, store), seed);
+        }
+    }
+
+    #[inline(never)]
+    fn keep<'a>(&'a self, context: &mut Context<'a>, (call, store): (&Call<'_>, &Store), seed: u64) {
+        let (recorder, streams) = (self.registry.recorder(), self.registry.streams());
+        let (recorded, after) = (context.take_recorded(), context.stamp());
+        let locks = context.locks();
+        let mut add = |store: &Store, with: Circumstances, args: Args<'_>| {
+            let with = Circumstances { now: after.now, ..with };
+            if let (Some(recorder), Some(promise)) = (recorder, store.promise()) {
+                let with = Circumstances { store: store.kept_as(), ..with };
+                let write = |record: &mut Vec<u8>| record::push(record, with, args.iter());
+                locks.writes.add(recorder, (store.index(), promise), write);
+            }
+            if let Some(streams) = streams {
+                self.pass_on(locks, (streams, store), with, args);
+            }
+        };
+        let with = Circumstances { default_ttl: recorded.default_ttl_ms, ..Circumstances::default() };
+        let Some(instead) = recorded.instead else {
+            let seed = if after.seed == seed { 0 } else { seed };
+            add(store, Circumstances { seed, ..with }, call.args);
+            return;
+        };
+        for (index, args) in &instead {
+            if let Some(store) = self.registry.get(*index) {
+                add(store, with, args.view());
+            }
+        }
+    }
+
+    /// Has a request passed on to the nodes that have copies of what it has changed.
+    fn pass_on<'a>(
+        &'a self,
+        locks: &mut Locks<'a>,
+        (streams, store): (&'a dyn Streams, &Store),
+        with: Circumstances,
+        args: Args<'_>,
+    ) {
+        let with = Circumstances { store: store.shared_as(), ..with };
+        if let Some(shard) = locks.only_shard_of(store) {
+            let Section { partition, shard } = self.registry.section(store, shard);
+            if streams.has_replicas(partition) {
+                locks.writes.pass_on(
+                    streams,
+                    (partition, &[shard]),
+                    store.promise().is_none(),
+                    told(with, args),
+                );
+            }
+            return;
+        }
+        let section = |key: &[u8]| {
+            let place = Place::of(&self.registry, store.index(), key)?;
+            Some(self.registry.section(store, place.shard))
+        };
+        let positions = table().resolve(args).spec.keys.positions(args);
+        let keys = positions.filter_map(|at| Some((section(&args[at])?, &args[at])));
+        let keys: SmallVec<[(Section, &[u8]); 4]> = keys.collect();
+        let Some((first, _)) = keys.first() else {
+            return self.pass_flush_on(locks, (streams, store), with, args);
+        };
+        if keys.iter().all(|(section, _)| section.partition == first.partition) {
+            if streams.has_replicas(first.partition) {
+                let shards: SmallVec<[u32; 4]> = keys.iter().map(|(section, _)| section.shard).collect();
+                locks.writes.pass_on(
+                    streams,
+                    (first.partition, &shards),
+                    store.promise().is_none(),
+                    told(with, args),
+                );
+            }
+            return;
+        }
+        // Nobody else may have all of its keys, so each partition is told what has become of its own.
+        for (Section { partition, shard }, key) in keys {
+            if streams.has_replicas(partition)
+                && let Some(request) = locks.remake(&self.registry, store.index(), key)
+            {
+                locks.writes.pass_on(
+                    streams,
+                    (partition, &[shard]),
+                    store.promise().is_none(),
+                    told(with, request.view()),
+                );
+            }
+        }
+    }
+
+    /// The same for a request without keys: of those only what empties a partition is kept, which ends with the partition's number.
+    fn pass_flush_on<'a>(
+        &'a self,
+        locks: &mut Locks<'a>,
+        (streams, store): (&'a dyn Streams, &Store),
+        with: Circumstances,
+        args: Args<'_>,
+    ) {
+        let number = args.get(args.len().saturating_sub(1)).and_then(number::decimal);
+        let Some(number) = number.and_then(|number| usize::try_from(number).ok()) else { return };
+        let per_partition = self.registry.shards_of_partition();
+        let partition = self.registry.section(store, number.saturating_mul(per_partition)).partition;
+        if streams.has_replicas(partition) {
+            let shards: Vec<u32> = (0..u32::try_from(per_partition).unwrap_or(u32::MAX)).collect();
+            locks.writes.pass_on(streams, (partition, &shards), store.promise().is_none(), told(with, args));
+        }
+    }
+}
+
+/// Adds a request to a record.
+fn told<'a>(with: Circumstances, args: Args<'a>) -> impl FnOnce(&mut Vec<u8>) + 'a {
+    move |record| record::push(record, with, args.iter())
+}

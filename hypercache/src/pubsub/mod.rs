@@ -1,0 +1,8 @@
+//! Messages that clients receive without asking: Pub/Sub, keyspace notifications and client-side caching invalidations.
+
+pub mod broker;
+pub mod notifications;
+pub mod tracking;
+
+pub use broker::Broker;
+pub use notifications::Notifier;

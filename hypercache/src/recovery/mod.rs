@@ -1,0 +1,240 @@
+//! All that a node keeps on disk: the log of changes, the snapshots of its stores, and the manifest that ties them together.
+
+mod backup;
+pub mod loading;
+mod places;
+mod settings;
+mod snapshots;
+mod startup;
+mod stores;
+pub mod wal_telemetry;
+
+pub use backup::Backup;
+pub use snapshots::Reason;
+pub use snapshots::Round;
+pub use snapshots::Running;
+pub use snapshots::SnapshotError;
+pub use snapshots::Standing;
+pub use startup::Opening;
+pub use startup::RecoveryError;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io;
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+
+use crate::config;
+use crate::keyspace::entry::UnixMillis;
+use crate::persistence::Log;
+use crate::persistence::Manifest;
+use crate::persistence::disk::Disk;
+use crate::persistence::layout::log_folder;
+use crate::persistence::layout::set_aside_folder;
+use crate::persistence::layout::snapshot_folder;
+use crate::persistence::log::Handling;
+use crate::persistence::manifest;
+use crate::persistence::record;
+use crate::persistence::record::Circumstances;
+use crate::persistence::snapshot;
+use crate::recovery::snapshots::Snapshots;
+use crate::replication::positions::Mark;
+use crate::replication::positions::Place;
+use crate::replication::positions::Positions;
+use crate::store::Registry;
+use crate::store::Store;
+use crate::store::recorder::Promise;
+use crate::store::recorder::Recorder;
+use crate::store::recorder::Sequence;
+use crate::store::streams::Partition;
+use crate::telemetry::Telemetry;
+use crate::telemetry::operation;
+
+/// The file with the libraries of functions.
+const FUNCTIONS: &str = "functions";
+/// As much as clients may send at once, and more than any libraries take.
+const FUNCTIONS_BYTES_MAX: u64 = 1 << 30;
+
+/// Everything on disk, while the node runs.
+pub struct Storage {
+    disk: Arc<dyn Disk>,
+    /// The data folder.
+    folder: PathBuf,
+    registry: Arc<Registry>,
+    log: Arc<Log>,
+    telemetry: Telemetry,
+    settings: ArcSwap<config::DataFolder>,
+    /// When it was opened, in milliseconds since the Unix epoch.
+    opened_at: UnixMillis,
+    /// Keys that there were when it was opened.
+    loaded_keys: u64,
+    /// As it is on disk, or is about to be: whoever changes it writes it before giving the lock back.
+    manifest: Mutex<Manifest>,
+    snapshots: Snapshots,
+    /// How far the copies are that were loaded.
+    places: Vec<Place>,
+    /// The replication positions; none on a standalone node.
+    positions: Option<Arc<Positions>>,
+}
+
+impl fmt::Debug for Storage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Archive").field("folder", &self.folder).finish_non_exhaustive()
+    }
+}
+
+/// The rules of a store as the manifest has them.
+fn rules_of(store: &config::Store) -> BTreeMap<String, String> {
+    store.rules().into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+}
+
+/// A record that takes a key out of a store.
+pub(super) fn departure(store: &Store, key: &[u8], now: UnixMillis) -> Vec<u8> {
+    let mut record = Vec::new();
+    let with = Circumstances { store: store.kept_as(), now, ..Circumstances::default() };
+    record::push(&mut record, with, [b"DEL", key].into_iter());
+    record
+}
+
+impl Storage {
+    /// The log.
+    pub fn log(&self) -> &Arc<Log> {
+        &self.log
+    }
+
+    /// The folder that it is in.
+    pub fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// Keys that were loaded when it was opened.
+    pub fn loaded_keys(&self) -> u64 {
+        self.loaded_keys
+    }
+
+    /// Puts the libraries of functions on disk, as `FUNCTION DUMP` writes them, in place of those that are there.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn keep_functions(&self, payload: &[u8]) -> io::Result<()> {
+        manifest::replace(&*self.disk, &self.folder, FUNCTIONS, payload)
+    }
+
+    /// The libraries of functions that are on disk; none where there never were any.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn functions(&self) -> io::Result<Option<Vec<u8>>> {
+        match self.disk.read(&self.folder.join(FUNCTIONS), FUNCTIONS_BYTES_MAX) {
+            Ok(payload) => Ok(Some(payload)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Puts all on disk that was taken in, and ends the log.
+    ///
+    /// # Errors
+    /// The log cannot be written.
+    pub fn close(&self) -> Result<(), String> {
+        self.snapshots.cancel();
+        self.checkpoint(&[]);
+        self.log.shutdown().map_err(|failure| failure.to_string())
+    }
+
+    /// Keeps the present data in a directory of its own, as hard links. Returns that directory.
+    ///
+    /// # Errors
+    /// The disk refuses.
+    pub fn set_aside(&self) -> Result<PathBuf, SnapshotError> {
+        let parent = set_aside_folder(&self.folder);
+        self.disk.create_dir(&parent)?;
+        let Backup { name, folder, .. } = self.back_up()?;
+        if let Err(error) = self.disk.rename(&folder, &parent.join(&name)) {
+            // The next attempt makes another copy.
+            drop(self.disk.remove_folder(&folder));
+            return Err(error.into());
+        }
+        self.disk.sync_dir(&parent)?;
+        Ok(parent.join(name))
+    }
+
+    /// On a cluster node, appends all replication positions to the WAL; see `Positions::checkpoint`.
+    fn checkpoint(&self, snapshotted: &[(Partition, Mark)]) {
+        if let Some(positions) = &self.positions {
+            positions.checkpoint(&self.registry, self, snapshotted);
+        }
+    }
+
+    /// Changes the manifest, on disk before this returns. What cannot be written is as it was.
+    fn change_manifest<R>(&self, change: impl FnOnce(&mut Manifest) -> R) -> io::Result<R> {
+        let mut manifest = self.manifest.lock();
+        let mut changed = manifest.clone();
+        let result = change(&mut changed);
+        if changed != *manifest {
+            changed.write(&*self.disk, &self.folder)?;
+            *manifest = changed;
+        }
+        Ok(result)
+    }
+
+    fn write_manifest(&self) -> io::Result<()> {
+        self.manifest.lock().write(&*self.disk, &self.folder)
+    }
+
+    /// Removes files that the manifest does not name: snapshots that others have taken the place of, and records that all
+    /// snapshots have. What cannot be removed is tried again the next time.
+    fn clean(&self) -> io::Result<()> {
+        let (named, needs_after) = {
+            let manifest = self.manifest.lock();
+            let files = manifest.stores.iter().flat_map(|kept| &kept.snapshots);
+            let named: Vec<String> = files.map(|snapshot| snapshot.file.clone()).collect();
+            let needed = manifest.stores.iter().filter_map(|kept| kept.needs_after()).min();
+            (named, needed.unwrap_or_else(|| self.log.appended()))
+        };
+        let folder = snapshot_folder(&self.folder);
+        for path in self.disk.list(&folder)? {
+            let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+            let is_snapshot = path.extension().is_some_and(|extension| extension == snapshot::EXTENSION);
+            if is_snapshot && !named.iter().any(|known| known == name) {
+                self.disk.remove(&path)?;
+            }
+        }
+        let running = operation::LOG_COMPACT.start();
+        let removed = self.log.remove_through(needs_after);
+        running.finish(&removed, |_| "remove_failed");
+        removed.map(|_| ())
+    }
+}
+
+impl Recorder for Storage {
+    fn keep(&self, record: &[u8], store: usize, promise: Promise) -> Sequence {
+        let Promise { fsync, compression } = promise;
+        self.log.append(record, Handling { store: store as u16, fsync, compression })
+    }
+
+    fn keep_departure(&self, store: &Store, key: &[u8], now: UnixMillis) {
+        if let Some(promise) = store.promise() {
+            self.keep(&departure(store, key, now), store.index(), promise);
+        }
+    }
+
+    fn exchange(&self, left: &Store, right: &Store) -> Result<(), String> {
+        self.exchange_stores(left, right).map_err(|error| error.to_string())
+    }
+
+    fn adopt(&self, store: &Store, rules: &config::Store) -> Result<(), String> {
+        self.adopt_store(store, rules).map_err(|error| error.to_string())
+    }
+
+    fn forget(&self, store: &Store) -> Result<(), String> {
+        self.forget_store(store).map_err(|error| error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,527 @@
+//! Takes snapshots: of which stores, when, and what becomes of the older ones.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread;
+use std::time::Duration;
+use std::time::Instant;
+
+use hashbrown::HashMap;
+use parking_lot::Mutex;
+use parking_lot::MutexGuard;
+use thiserror::Error;
+
+use crate::clock::unix_millis;
+use crate::command::ReplyError;
+use crate::command::context::Locks;
+use crate::keyspace::Keyspace;
+use crate::keyspace::entry::UnixMillis;
+use crate::persistence::log::LogFailure;
+use crate::persistence::log::LogState;
+use crate::persistence::manifest::SnapshotFile;
+use crate::persistence::snapshot;
+use crate::persistence::snapshot::Head;
+use crate::persistence::snapshot::Progress;
+use crate::persistence::snapshot::Taking;
+use crate::persistence::snapshot::take::Pace;
+use crate::persistence::snapshot::take::TakeError;
+use crate::recovery::Storage;
+use crate::recovery::snapshot_folder;
+use crate::replication::positions::Mark;
+use crate::store::Store;
+use crate::store::recorder::Sequence;
+use crate::store::slices::Slices;
+use crate::store::streams::Partition;
+use crate::telemetry::Event;
+use crate::telemetry::events::persistence::SnapshotFailed;
+use crate::telemetry::events::persistence::SnapshotWritten;
+use crate::telemetry::nanoseconds;
+use crate::telemetry::operation;
+
+/// After a snapshot that failed the next one waits so long, as in Redis.
+const RETRY: Duration = Duration::from_secs(5);
+
+/// Why a snapshot is taken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reason {
+    /// Its time has come.
+    Interval,
+    /// A client has asked for it.
+    Command,
+    /// The log is to become shorter.
+    Rewrite,
+    /// The log does not have the beginning of the store, or may have lost a part of it.
+    Incomplete,
+    /// The node stops.
+    Stop,
+}
+
+impl Reason {
+    /// Its word in events.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Interval => "interval",
+            Self::Command => "command",
+            Self::Rewrite => "rewrite",
+            Self::Incomplete => "incomplete",
+            Self::Stop => "stop",
+        }
+    }
+
+    /// Whether somebody cannot go on before it is there.
+    fn is_waited_for(self) -> bool {
+        matches!(self, Self::Incomplete | Self::Stop)
+    }
+
+    /// How many snapshots of a store stay: one more than the new one, in case that cannot be read, unless the log behind it is to go.
+    fn files_kept(self) -> usize {
+        if self == Self::Rewrite { 1 } else { 2 }
+    }
+}
+
+/// Why there is no new snapshot.
+#[derive(Debug, Error)]
+pub enum SnapshotError {
+    /// Others are being taken.
+    #[error("Background save already in progress")]
+    Running,
+    /// A script that runs for too long holds the store.
+    #[error("{0}")]
+    Busy(ReplyError),
+    /// It could not be written.
+    #[error(transparent)]
+    Taking(#[from] TakeError),
+    /// The manifest could not be written, or the folder made.
+    #[error("{0}")]
+    Disk(#[from] io::Error),
+    /// The log is not whole, and did not become so.
+    #[error("{0}")]
+    Log(LogFailure),
+}
+
+/// How the snapshots of a store stand.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Standing {
+    /// Whether one is being taken.
+    pub running: bool,
+    /// When the last one was begun, or the store came, in milliseconds since the Unix epoch.
+    pub taken_at: u64,
+    /// Changes since then.
+    pub changes: u64,
+    /// Keys in the last one.
+    pub keys: u64,
+    /// Bytes of the last one.
+    pub bytes: u64,
+}
+
+/// How the last round of snapshots ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Round {
+    /// Why it was.
+    pub reason: Reason,
+    /// When it ended, in milliseconds since the Unix epoch.
+    pub ended_at: u64,
+    /// How long it took.
+    pub took: Duration,
+    /// What went wrong, if anything did.
+    pub error: Option<String>,
+}
+
+/// What is remembered of snapshots beside the manifest.
+#[derive(Debug, Default)]
+pub(super) struct Snapshots {
+    /// Held by whoever takes some.
+    turn: Mutex<()>,
+    running: Mutex<Option<Running>>,
+    /// Changes that each store had seen when its last one was begun, by its number.
+    counted: Mutex<HashMap<u64, u64>>,
+    last: Mutex<Option<Round>>,
+    last_rewrite: Mutex<Option<Round>>,
+    rounds: Mutex<u64>,
+    /// What a client has asked for, and when: it may ask again while that is being done.
+    scheduled: Mutex<Option<(Reason, Instant)>>,
+    succeeded_at: Mutex<Option<u64>>,
+    cancelled: AtomicBool,
+}
+
+/// Snapshots that are being taken.
+#[derive(Debug, Clone)]
+pub struct Running {
+    /// Why.
+    pub reason: Reason,
+    /// Since when.
+    pub since: Instant,
+    /// The indexes of the stores, each with how far its snapshot is.
+    pub stores: Vec<(usize, Arc<Progress>)>,
+}
+
+impl Snapshots {
+    /// Waits until those are done that are being taken, and lets none begin while the guard lives.
+    pub(super) fn pause(&self) -> MutexGuard<'_, ()> {
+        self.turn.lock()
+    }
+
+    pub(super) fn cancel(&self) {
+        self.cancelled.store(true, Relaxed);
+        if let Some(running) = &*self.running.lock() {
+            running.stores.iter().for_each(|(_, progress)| progress.cancel());
+        }
+    }
+}
+
+type Marks = Vec<(Partition, Mark)>;
+
+/// A snapshot that has begun.
+struct Begun {
+    index: usize,
+    number: u64,
+    name: String,
+    file: String,
+    covered: Sequence,
+    taken_at: u64,
+    changes: u64,
+    taking: Taking,
+}
+
+impl Storage {
+    /// Takes a snapshot of each of these stores, all as they are at one moment, on the caller's thread and some more. Stores that keep
+    /// nothing are left out.
+    ///
+    /// # Errors
+    /// There is one store at least without a new snapshot. The older ones stay.
+    pub fn take_snapshots(&self, stores: &[usize], reason: Reason) -> Result<(), SnapshotError> {
+        let Some(_turn) = self.snapshots.turn.try_lock() else { return Err(SnapshotError::Running) };
+        let began = Instant::now();
+        let outcome = self.take_in_turn(stores, reason);
+        *self.snapshots.running.lock() = None;
+        // What is the matter with one file is told where it is written.
+        if let Err(error @ (SnapshotError::Disk(_) | SnapshotError::Log(_))) = &outcome {
+            self.tell_failed(stores, reason, error, began.elapsed());
+        }
+        let error = outcome.as_ref().err().map(ToString::to_string);
+        let round = Round { reason, ended_at: unix_millis(), took: began.elapsed(), error };
+        if outcome.is_ok() {
+            *self.snapshots.rounds.lock() += 1;
+            *self.snapshots.succeeded_at.lock() = Some(round.ended_at);
+        }
+        if reason == Reason::Rewrite {
+            *self.snapshots.last_rewrite.lock() = Some(round.clone());
+        }
+        *self.snapshots.last.lock() = Some(round);
+        outcome
+    }
+
+    /// Tells that none of these stores has a new snapshot.
+    fn tell_failed(&self, stores: &[usize], reason: Reason, error: &SnapshotError, took: Duration) {
+        let (reason, message, duration_ns) = (reason.word(), &*error.to_string(), nanoseconds(took));
+        self.telemetry.scope(|| {
+            let stores = stores.iter().filter_map(|index| self.registry.get(*index));
+            for store in stores.filter(|store| store.kept_as() != 0) {
+                SnapshotFailed { store: &store.name(), reason, message, duration_ns }.emit();
+            }
+        });
+    }
+
+    fn take_in_turn(&self, stores: &[usize], reason: Reason) -> Result<(), SnapshotError> {
+        if reason == Reason::Rewrite {
+            // All that the snapshots will have is in segments then that can go. Where that fails they go the next time.
+            drop(self.log.rotate());
+        }
+        self.disk.create_dir(&snapshot_folder(&self.folder))?;
+        let (begun, marks) = self.begin_snapshots(stores)?;
+        let progress = begun.iter().map(|one| (one.index, one.taking.progress())).collect();
+        *self.snapshots.running.lock() = Some(Running { reason, since: Instant::now(), stores: progress });
+        if self.snapshots.cancelled.load(Relaxed) {
+            return Err(TakeError::Cancelled.into());
+        }
+        // All at the same time: while one waits for its turn, what is changed in its store gathers in memory.
+        let written = thread::scope(|scope| {
+            let threads: Vec<_> =
+                begun.into_iter().map(|one| scope.spawn(move || self.write_snapshot(one, reason))).collect();
+            let joined = threads
+                .into_iter()
+                .map(|thread| thread.join().unwrap_or_else(|cause| std::panic::resume_unwind(cause)));
+            joined.collect::<Vec<_>>()
+        });
+        let mut outcome = Ok(());
+        let mut done = Vec::new();
+        for one in written {
+            match one {
+                Ok(one) => done.push(one),
+                Err(error) => outcome = Err(error),
+            }
+        }
+        self.checkpoint(if outcome.is_ok() { &marks } else { &[] });
+        if !self.logged_stores().is_empty() || self.positions.is_some() && self.log.check().is_ok() {
+            // A snapshot must not know of records that the log may lose: their numbers would be given again.
+            self.log.sync().map_err(SnapshotError::Log)?;
+        }
+        let counts: Vec<_> = done.iter().map(|(number, changes, _)| (*number, *changes)).collect();
+        self.change_manifest(|manifest| {
+            for (number, _, file) in done {
+                let logs =
+                    self.registry.all().any(|store| store.kept_as() == number && store.promise().is_some());
+                let Some(kept) = manifest.kept_mut(number) else { continue };
+                kept.snapshots.insert(0, file);
+                kept.snapshots.truncate(reason.files_kept());
+                kept.was_empty = false;
+                if !logs {
+                    kept.logged_since = None;
+                }
+            }
+        })?;
+        self.snapshots.counted.lock().extend(counts);
+        if let Err(error) = self.clean() {
+            // The log tells of what it cannot remove; all else is tried again after the next snapshot.
+            drop(error);
+        }
+        outcome
+    }
+
+    /// Begins to capture all these stores at one moment. Also returns the marks that their partitions have at that moment.
+    fn begin_snapshots(&self, stores: &[usize]) -> Result<(Vec<Begun>, Marks), SnapshotError> {
+        let mut locks = Locks::of_stores(&self.registry, stores).map_err(SnapshotError::Busy)?;
+        let (covered, taken_at) = (self.log.appended(), unix_millis());
+        self.checkpoint(&[]);
+        let mut marks = self.positions.as_ref().map(|positions| positions.marks()).unwrap_or_default();
+        let factors: Vec<u8> =
+            stores.iter().filter_map(|index| self.registry.get(*index)).map(Store::copies).collect();
+        marks.retain(|(partition, _)| factors.contains(&partition.factor));
+        let meters = self.telemetry.meters();
+        let mut begun = Vec::new();
+        for store in stores.iter().filter_map(|index| self.registry.get(*index)) {
+            let number = store.kept_as();
+            if number == 0 {
+                continue;
+            }
+            let (keyspace, name) = (store.keyspace(), store.name());
+            let id: u64 = rand::random();
+            let file = format!("{number}-{covered}-{id:08x}.{}", snapshot::EXTENSION);
+            let head = Head {
+                id,
+                store: number,
+                sequence: covered,
+                time: taken_at,
+                seed: keyspace.seed().0,
+                shards: u32::try_from(keyspace.shards()).unwrap_or(u32::MAX),
+                by_session: keyspace.by_session(),
+            };
+            let path = snapshot_folder(&self.folder).join(&file);
+            let compression = store.rules().persistence.compression;
+            let mut taking = Taking::new(Arc::clone(&self.disk), path, head, compression);
+            for (number, shard) in (0..).zip(locks.shards_of(store.index())) {
+                taking.begin(number, shard).map_err(|_| SnapshotError::Running)?;
+            }
+            let changes = meters.changes(store.index());
+            begun.push(Begun {
+                index: store.index(),
+                number,
+                name,
+                file,
+                covered,
+                taken_at,
+                changes,
+                taking,
+            });
+        }
+        Ok((begun, marks))
+    }
+
+    fn write_snapshot(
+        &self,
+        begun: Begun,
+        reason: Reason,
+    ) -> Result<(u64, u64, SnapshotFile), SnapshotError> {
+        let Begun { number, name, file, covered, taken_at, changes, taking, .. } = begun;
+        let began = Instant::now();
+        let registry = &self.registry;
+        let keyspaces = || -> Vec<&Keyspace> { registry.all().map(Store::keyspace).collect() };
+        let taken = self.telemetry.scope(|| {
+            let running = operation::SNAPSHOT_WRITE.start();
+            let mut slices = Slices::begin();
+            let mut rest = |syncs| slices.step(syncs);
+            let between: Option<&mut dyn FnMut(Duration) -> bool> =
+                if reason.is_waited_for() { None } else { Some(&mut rest) };
+            let taken = taking.run(keyspaces, Pace { between, ..Pace::default() });
+            running.finish(&taken, |_| "snapshot_failed");
+            let (store, reason) = (&*name, reason.word());
+            match &taken {
+                Ok(summary) => SnapshotWritten {
+                    store,
+                    reason,
+                    keys: summary.sums.keys,
+                    bytes: summary.bytes,
+                    duration_ns: nanoseconds(summary.took),
+                }
+                .emit(),
+                Err(error) => SnapshotFailed {
+                    store,
+                    reason,
+                    message: &error.to_string(),
+                    duration_ns: nanoseconds(began.elapsed()),
+                }
+                .emit(),
+            }
+            taken
+        });
+        let summary = taken?;
+        let (keys, bytes) = (summary.sums.keys, summary.bytes);
+        Ok((number, changes, SnapshotFile { file, covered, taken_at, keys, bytes }))
+    }
+
+    /// Lets the log begin anew after it broke, and takes snapshots of all that it keeps.
+    fn mend(&self) -> Result<(), SnapshotError> {
+        self.log.mend(b"").map_err(SnapshotError::Log)?;
+        self.take_snapshots(&self.logged_stores(), Reason::Incomplete)?;
+        self.log.whole().map_err(SnapshotError::Log)
+    }
+
+    fn logged_stores(&self) -> Vec<usize> {
+        self.registry.all().filter(|store| store.promise().is_some()).map(Store::index).collect()
+    }
+
+    /// Indexes of the stores that keep something.
+    pub fn kept_stores(&self) -> Vec<usize> {
+        self.registry.all().filter(|store| store.kept_as() != 0).map(Store::index).collect()
+    }
+
+    /// Does what is due at `now`, in milliseconds since the Unix epoch: snapshots whose time has come, or that the log needs. To
+    /// be called several times a second, on a thread that may take long. What has failed is tried again after some seconds.
+    ///
+    /// # Errors
+    /// A snapshot was due and there is none.
+    pub fn tend(&self, now: UnixMillis) -> Result<(), SnapshotError> {
+        let asked = *self.snapshots.scheduled.lock();
+        if let Some((reason, _)) = asked {
+            let outcome = self.take_snapshots(&self.kept_stores(), reason);
+            if !matches!(outcome, Err(SnapshotError::Running)) {
+                self.snapshots.scheduled.lock().take_if(|next| Some(*next) == asked);
+            }
+            return outcome;
+        }
+        let failed = self.last_round().filter(|round| round.error.is_some());
+        if failed.is_some_and(|round| now.saturating_sub(round.ended_at) < RETRY.as_millis() as u64) {
+            return Ok(());
+        }
+        if matches!(self.log.state(), LogState::Broken(_)) {
+            return self.mend();
+        }
+        if let LogState::Mending(_) = self.log.state() {
+            self.take_snapshots(&self.logged_stores(), Reason::Incomplete)?;
+            return self.log.whole().map_err(SnapshotError::Log);
+        }
+        match self.due(now) {
+            Some((stores, reason)) => self.take_snapshots(&stores, reason),
+            None => Ok(()),
+        }
+    }
+
+    /// The stores that need a snapshot now.
+    fn due(&self, now: UnixMillis) -> Option<(Vec<usize>, Reason)> {
+        let manifest = self.manifest.lock().clone();
+        let kept = |store: &Store| manifest.kept(store.kept_as()).cloned();
+        let incomplete = |store: &&Store| {
+            store.promise().is_some()
+                && kept(store).is_some_and(|kept| kept.bases().all(|base| base.covered.is_none()))
+        };
+        let incomplete: Vec<usize> = self.registry.all().filter(incomplete).map(Store::index).collect();
+        if !incomplete.is_empty() {
+            return Some((incomplete, Reason::Incomplete));
+        }
+        let standings = self.standings();
+        let is_due = |store: &&Store| {
+            let rules = store.rules();
+            let interval = u64::try_from(rules.persistence.snapshot_interval.as_millis()).unwrap_or(u64::MAX);
+            rules.persistence.mode.snapshots()
+                && standings.get(&store.index()).is_some_and(|standing| {
+                    standing.changes > 0 && now.saturating_sub(standing.taken_at) >= interval
+                })
+        };
+        let due: Vec<usize> = self.registry.all().filter(is_due).map(Store::index).collect();
+        if !due.is_empty() {
+            return Some((due, Reason::Interval));
+        }
+        let logged = self.logged_stores();
+        let snapshots: u64 =
+            logged.iter().filter_map(|index| standings.get(index)).map(|standing| standing.bytes).sum();
+        let settings = self.settings();
+        let grown = snapshots / 100 * u64::from(settings.rewrite_percentage);
+        let is_long =
+            settings.rewrite_percentage > 0 && self.log.size_bytes() > settings.rewrite_min_size.max(grown);
+        (is_long && !logged.is_empty()).then_some((logged, Reason::Rewrite))
+    }
+
+    /// How the snapshots of each store stand that keeps something, by its index.
+    pub fn standings(&self) -> HashMap<usize, Standing> {
+        let manifest = self.manifest.lock().clone();
+        let meters = self.telemetry.meters();
+        let counted = self.snapshots.counted.lock();
+        let running = self.running();
+        let standing = |store: &Store| {
+            let kept = manifest.kept(store.kept_as())?;
+            let newest = kept.snapshots.first();
+            let changes = meters.changes(store.index());
+            let is_running =
+                |running: &Running| running.stores.iter().any(|(index, _)| *index == store.index());
+            Some((
+                store.index(),
+                Standing {
+                    running: running.as_ref().is_some_and(is_running),
+                    taken_at: newest.map_or(self.opened_at, |newest| newest.taken_at.max(self.opened_at)),
+                    changes: changes.saturating_sub(counted.get(&kept.number).copied().unwrap_or(0)),
+                    keys: newest.map_or(0, |newest| newest.keys),
+                    bytes: newest.map_or(0, |newest| newest.bytes),
+                },
+            ))
+        };
+        self.registry.all().filter_map(standing).collect()
+    }
+
+    /// Makes a store due for a snapshot. Changes are counted by index, so the count says nothing after a swap.
+    pub(super) fn mark_unsaved(&self, store: &Store) {
+        self.snapshots.counted.lock().remove(&store.kept_as());
+        self.telemetry.meters().changed(store.index() as u16, 1);
+    }
+
+    /// The snapshots that are being taken.
+    pub fn running(&self) -> Option<Running> {
+        self.snapshots.running.lock().clone()
+    }
+
+    /// Whether the last round of snapshots failed.
+    pub fn fails(&self) -> bool {
+        self.last_round().is_some_and(|round| round.error.is_some())
+    }
+
+    /// Has a round of snapshots of all stores taken as soon as no other is under way.
+    pub fn schedule(&self, reason: Reason) {
+        *self.snapshots.scheduled.lock() = Some((reason, Instant::now()));
+    }
+
+    /// What is to be taken next because a client has asked for it.
+    pub fn scheduled(&self) -> Option<Reason> {
+        self.snapshots.scheduled.lock().map(|(reason, _)| reason)
+    }
+
+    /// How the last round of snapshots ended.
+    pub fn last_round(&self) -> Option<Round> {
+        self.snapshots.last.lock().clone()
+    }
+
+    /// When a round last succeeded, in milliseconds since the Unix epoch.
+    pub fn last_success(&self) -> Option<u64> {
+        *self.snapshots.succeeded_at.lock()
+    }
+
+    /// As `last_round`, of those that were to shorten the log.
+    pub fn last_rewrite(&self) -> Option<Round> {
+        self.snapshots.last_rewrite.lock().clone()
+    }
+
+    /// Rounds that have succeeded since the start.
+    pub fn rounds(&self) -> u64 {
+        *self.snapshots.rounds.lock()
+    }
+}

@@ -1,0 +1,213 @@
+//! Rebuilds each partition's replication backlog from the end of the WAL. After a crash of all nodes, the new leader can
+//! then send replicas the few entries that they lack instead of a full sync.
+//!
+//! A WAL record for one partition holds the same requests as its entry, with other store ids. Entries that have no record
+//! changed nothing, so entries that do nothing take their place. A backlog starts again after any other kind of record.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::command::context::Place;
+use crate::command::table::table;
+use crate::persistence::disk::Disk;
+use crate::persistence::log::read;
+use crate::persistence::log::read::Item;
+use crate::persistence::log::read::Reader;
+use crate::persistence::position::Notes;
+use crate::persistence::record;
+use crate::persistence::record::Circumstances;
+use crate::persistence::record::Request;
+use crate::persistence::record::Requests;
+use crate::replication::backlog::Backlog;
+use crate::replication::positions::MARK_INTERVAL;
+use crate::replication::positions::Mark;
+use crate::replication::stream::BACKLOG_BYTES;
+use crate::replication::verify;
+use crate::store::Registry;
+use crate::store::recorder::Sequence;
+use crate::store::streams::Partition;
+use crate::value::number;
+
+/// The number of records at the end of the WAL that are read.
+const RECORDS: u64 = 100_000;
+
+/// Reads the WAL in `directory`, whose next record is `next`. Returns none if it cannot be read.
+pub(super) fn read(
+    (disk, directory): (&Arc<dyn Disk>, &Path),
+    (log_id, next): (u64, Sequence),
+    registry: &Registry,
+) -> Option<BTreeMap<Partition, Backlog>> {
+    let segments = read::segments(&**disk, directory).ok()?;
+    let from = next.saturating_sub(RECORDS).max(segments.first()?.first);
+    let mut reader = Reader::of(Arc::clone(disk), segments, Some(log_id), from).ok()?;
+    let mut backlogs = Backlogs::new(registry);
+    while let Some(item) = reader.next_item().ok()? {
+        match item {
+            Item::Header(_) => {}
+            Item::Damage(_) => return None,
+            Item::Block(block) => block.records().try_for_each(|(_, record)| backlogs.add(record))?,
+        }
+    }
+    Some(backlogs.backlogs)
+}
+
+struct Backlogs<'a> {
+    registry: &'a Registry,
+    requests: Requests,
+    backlogs: BTreeMap<Partition, Backlog>,
+    no_op: Bytes,
+}
+
+impl<'a> Backlogs<'a> {
+    fn new(registry: &'a Registry) -> Self {
+        Self { registry, requests: Requests::default(), backlogs: BTreeMap::new(), no_op: verify::no_op() }
+    }
+
+    /// Takes the next record. Returns none if it is malformed.
+    fn add(&mut self, record: &[u8]) -> Option<()> {
+        let (registry, backlogs) = (self.registry, &mut self.backlogs);
+        let (mut notes, mut entries) = (Notes::default(), BTreeMap::<Partition, Vec<u8>>::new());
+        let translate = |request: Request<'_>| {
+            let Some((store, partitions, has_keys)) = locate(registry, &request) else { return };
+            match partitions[..] {
+                [partition] if has_keys => {
+                    let with = Circumstances { store, ..request.circumstances };
+                    record::push(entries.entry(partition).or_default(), with, request.args.iter());
+                }
+                // Its entries are not the request itself.
+                _ => backlogs.retain(|partition, _| !partitions.contains(partition)),
+            }
+        };
+        self.requests.read_with_notes(record, translate, |note| notes.read(note)).ok()?;
+        for ((factor, number), note) in notes.positions {
+            let partition = Partition { factor, number };
+            self.advance(partition, note.into(), entries.remove(&partition));
+        }
+        // Changes without a position, such as those of a full sync.
+        self.backlogs.retain(|partition, _| !entries.contains_key(partition));
+        Some(())
+    }
+
+    /// Extends a backlog to a mark, whose record has this entry, or starts it again there.
+    fn advance(&mut self, partition: Partition, mark: Mark, entry: Option<Vec<u8>>) {
+        let (known, to) = (self.backlogs.remove(&partition), mark.position);
+        if !mark.resumable || mark.unlogged {
+            return;
+        }
+        let leads_there = |backlog: &Backlog| {
+            let gap = to.index.checked_sub(backlog.last().index);
+            gap.is_some_and(|gap| (1..=MARK_INTERVAL).contains(&gap))
+                || backlog.last() == to && entry.is_none()
+        };
+        let mut backlog = known.filter(leads_there).unwrap_or_else(|| {
+            let mut backlog = Backlog::default();
+            backlog.begin_at(to);
+            backlog
+        });
+        let last = backlog.last();
+        if last != to {
+            // The first entry of an era always has a mark, so those before this one are of the last era.
+            backlog.extend(last.era, (last.index + 1..to.index).map(|_| self.no_op.clone()));
+            backlog.extend(
+                to.era,
+                [entry.map_or_else(|| self.no_op.clone(), |entry| Bytes::copy_from_slice(&entry))],
+            );
+            backlog.trim(BACKLOG_BYTES, u64::MAX);
+        }
+        self.backlogs.insert(partition, backlog);
+    }
+}
+
+/// The cluster-wide id of a request's store, the partitions that it changes, and whether it names keys. None if the store
+/// was dropped.
+fn locate(registry: &Registry, request: &Request<'_>) -> Option<(u64, Vec<Partition>, bool)> {
+    let (store, args) =
+        (registry.all().find(|store| store.kept_as() == request.circumstances.store)?, request.args);
+    let of_key = |at: usize| registry.section(store, Place::within(store, &args[at]).shard).partition;
+    let mut partitions: Vec<Partition> =
+        table().resolve(args).spec.keys.positions(args).map(of_key).collect();
+    partitions.dedup();
+    let has_keys = !partitions.is_empty();
+    if !has_keys {
+        // `FLUSHDB PARTITION n`, or a request that may change any partition.
+        let named = args.get(2).and_then(number::decimal).and_then(|number| u16::try_from(number).ok());
+        let numbers =
+            (0..).take(registry.partitions()).filter(|number| named.is_none_or(|named| named == *number));
+        partitions.extend(numbers.map(|number| Partition { factor: store.copies(), number }));
+    }
+    Some((store.shared_as(), partitions, has_keys))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::keyspace::key::HashSeed;
+    use crate::persistence::position;
+    use crate::replication::backlog::Position;
+
+    /// `{a}` is in partition 15 of 16, and `{b}` in partition 3.
+    const PARTITION: Partition = Partition { factor: 1, number: 15 };
+
+    fn request(store: u64, line: &str) -> Vec<u8> {
+        let (mut record, args) = (Vec::new(), line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        record::push(
+            &mut record,
+            Circumstances { store, now: 9, ..Circumstances::default() },
+            args.into_iter(),
+        );
+        record
+    }
+
+    /// The backlog after these records, each with a request, a position, or both.
+    fn backlog(records: &[(&str, Option<(u64, u64)>)]) -> Backlog {
+        let config = Config::default();
+        let registry = Registry::in_partitions(&config.stores, &config.cache, HashSeed(1), 16);
+        registry.get(0).unwrap().keep_as(7);
+        let mut backlogs = Backlogs::new(&registry);
+        for (line, at) in records {
+            let mut record = if line.is_empty() { Vec::new() } else { request(7, line) };
+            if let Some((era, index)) = *at {
+                let mark = Mark { position: Position { era, index }, resumable: true, ..Mark::default() };
+                position::push(&mut record, 0, (PARTITION.factor, PARTITION.number), mark.into());
+            }
+            backlogs.add(&record).unwrap();
+        }
+        backlogs.backlogs.remove(&PARTITION).unwrap()
+    }
+
+    #[test]
+    fn records_become_entries_and_gaps_do_nothing() {
+        let backlog = backlog(&[
+            ("SET {a} 1", Some((5, 10))),
+            ("SET {b} 1", None),
+            ("INCR {a}", Some((5, 12))),
+            ("", Some((5, 12))),
+            ("INCR {a}x", Some((6, 14))),
+        ]);
+        let (first, second) =
+            (backlog.after(10, usize::MAX).unwrap(), backlog.after(13, usize::MAX).unwrap());
+        assert_eq!(first.entries, [verify::no_op(), request(0, "INCR {a}").into(), verify::no_op()]);
+        assert_eq!((first.era, second.era, second.entries), (5, 6, vec![request(0, "INCR {a}x").into()]));
+        assert!(backlog.leads_on_from(Position { era: 5, index: 10 }));
+        assert!(!backlog.leads_on_from(Position { era: 5, index: 9 }));
+    }
+
+    #[test]
+    fn a_change_that_is_not_an_entry_starts_the_backlog_again() {
+        for change in [
+            ("FLUSHDB PARTITION 15", None),
+            ("SET {a} 2", None),
+            ("MSET {a} 2 {b} 2", Some((5, 11))),
+            ("", Some((5, 11 + MARK_INTERVAL))),
+        ] {
+            let end = 12 + change.1.map_or(0, |(_, index)| index);
+            let backlog = backlog(&[("SET {a} 1", Some((5, 10))), change, ("", Some((5, end)))]);
+            assert_eq!(backlog.last(), Position { era: 5, index: end });
+            assert!(!backlog.leads_on_from(Position { era: 5, index: 10 }), "{change:?}");
+        }
+    }
+}

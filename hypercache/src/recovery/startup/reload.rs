@@ -1,0 +1,70 @@
+//! Loads what is on disk while the node runs, for those who test that it is right.
+
+use std::sync::Arc;
+
+use crate::clock::unix_millis;
+use crate::command::ReplyError;
+use crate::command::context::Locks;
+use crate::config::DataFolder;
+use crate::config::Recovery;
+use crate::persistence::Manifest;
+use crate::persistence::log::read;
+use crate::recovery::Storage;
+use crate::recovery::loading::Loading;
+use crate::recovery::log_folder;
+use crate::recovery::startup::Found;
+use crate::recovery::startup::Opening;
+use crate::recovery::startup::RecoveryError;
+
+/// Redis's words.
+const FAILED: ReplyError = ReplyError::err("Error trying to load the AOF files, check server logs.");
+
+impl Storage {
+    /// Empties the stores that keep a log and makes them anew from what is on disk, as a start does. Meanwhile others are told that
+    /// data is loaded.
+    ///
+    /// # Errors
+    /// A script runs for too long, or it cannot be loaded: the stores are incomplete then, and the node is to be started anew.
+    pub fn load_again(&self, loading: &Loading) -> Result<(), ReplyError> {
+        let _turn = self.snapshots.pause();
+        loading.begin(unix_millis() / 1000, self.log.size_bytes());
+        // Who was let in before has ended when all locks were had once.
+        let outcome = Locks::of_all(&self.registry).map(drop).and_then(|()| {
+            let settings =
+                DataFolder { recover_to: None, recovery: Recovery::Strict, ..(*self.settings()).clone() };
+            let opening = Opening {
+                disk: Arc::clone(&self.disk),
+                folder: &self.folder,
+                registry: &self.registry,
+                settings: &settings,
+                loading,
+                telemetry: &self.telemetry,
+            };
+            self.log.write(self.log.appended()).map_err(|_| FAILED)?;
+            let mut manifest = self.manifest.lock().clone();
+            let logs = |number| {
+                self.registry.all().any(|store| store.kept_as() == number && store.promise().is_some())
+            };
+            manifest.stores.retain(|kept| logs(kept.number));
+            opening.load_again(&manifest).map_err(|_| FAILED)
+        });
+        loading.end();
+        outcome
+    }
+}
+
+impl Opening<'_> {
+    fn load_again(&self, manifest: &Manifest) -> Result<(), RecoveryError> {
+        for store in self.registry.all().filter(|store| manifest.kept(store.kept_as()).is_some()) {
+            self.empty(store);
+            // Its records are older than what it has seen.
+            (0..store.keyspace().shards()).for_each(|shard| store.keyspace().lock(shard).set_time(0));
+        }
+        let (folder, mut found) = (log_folder(self.folder, manifest.log_id), Found::default());
+        let destinations = self.load_snapshots(manifest, &mut found)?;
+        let segments = read::segments(&*self.disk, &folder)?;
+        self.replay_log(manifest, (&folder, segments), &destinations, &mut found)?;
+        self.wake_sessions();
+        Ok(())
+    }
+}

@@ -1,0 +1,82 @@
+//! Stores that come, change and go, as the manifest has them.
+
+use std::io;
+
+use crate::config;
+use crate::config::PersistenceMode;
+use crate::recovery::Storage;
+use crate::recovery::rules_of;
+use crate::store::Store;
+
+impl Storage {
+    /// Notes a store that is being made, or whose rules change, before these hold.
+    pub(super) fn adopt_store(&self, store: &Store, rules: &config::Store) -> io::Result<()> {
+        let mode = rules.persistence.mode;
+        if let Some(positions) =
+            self.positions.as_ref().filter(|_| store.is_live() && !mode.logs() && store.census().keys > 0)
+        {
+            positions.note_unlogged(store.copies());
+            self.checkpoint(&[]);
+        }
+        if mode == PersistenceMode::Disabled {
+            return self.forget_store(store);
+        }
+        let (number, since) = (store.kept_as(), self.log.appended());
+        if self.positions.is_some() {
+            // Recovery may read the WAL only from here on. A WAL that fails reports that itself.
+            self.checkpoint(&[]);
+            drop(self.log.sync());
+        }
+        let is_empty = !store.is_live() || store.census().keys == 0;
+        let number = self.change_manifest(|manifest| {
+            let number = if manifest.kept(number).is_some() {
+                number
+            } else {
+                manifest.add(&rules.name, rules_of(rules))
+            };
+            if let Some(kept) = manifest.kept_mut(number) {
+                (kept.rules, kept.index) = (rules_of(rules), Some(store.index()));
+                kept.shared_as = store.number_given();
+                if mode.logs() && kept.logged_since.is_none() {
+                    (kept.logged_since, kept.was_empty) = (Some(since), is_empty);
+                }
+            }
+            number
+        })?;
+        store.keep_as(number);
+        self.log.set_policy(store.index() as u16, &rules.persistence);
+        Ok(())
+    }
+
+    /// Notes that nothing of a store is kept any more.
+    pub(super) fn forget_store(&self, store: &Store) -> io::Result<()> {
+        let number = store.kept_as();
+        if number == 0 {
+            return Ok(());
+        }
+        self.change_manifest(|manifest| manifest.stores.retain(|kept| kept.number != number))?;
+        store.keep_as(0);
+        Ok(())
+    }
+
+    /// Notes that two stores show each other's keys from now on. Each keeps its name and its rules.
+    pub(super) fn exchange_stores(&self, left: &Store, right: &Store) -> io::Result<()> {
+        let numbers = (left.kept_as(), right.kept_as());
+        self.change_manifest(|manifest| {
+            let at = |number| manifest.stores.iter().position(|kept| kept.number == number);
+            let shared_as = (left.number_given(), right.number_given());
+            let (Some(left), Some(right)) = (at(numbers.0), at(numbers.1)) else { return };
+            if let Ok([left, right]) = manifest.stores.get_disjoint_mut([left, right]) {
+                std::mem::swap(&mut left.name, &mut right.name);
+                std::mem::swap(&mut left.rules, &mut right.rules);
+                std::mem::swap(&mut left.index, &mut right.index);
+                (right.shared_as, left.shared_as) = shared_as;
+            }
+        })?;
+        left.keep_as(numbers.1);
+        right.keep_as(numbers.0);
+        self.mark_unsaved(left);
+        self.mark_unsaved(right);
+        Ok(())
+    }
+}

@@ -1,0 +1,433 @@
+use std::sync::Arc;
+
+use super::*;
+use crate::admin::fixture::Fixture;
+use crate::command::test_bench::Dump;
+use crate::command::test_bench::dump;
+use crate::config::DataFolder;
+use crate::config::Fsync;
+use crate::config::PersistenceMode;
+use crate::config::RecoverTo;
+use crate::config::Recovery;
+use crate::persistence::disk::faulty::Fault;
+use crate::persistence::disk::faulty::FaultyDisk;
+use crate::persistence::disk::faulty::Tear;
+
+mod backup;
+
+/// A node's stores on a disk of our own.
+struct World {
+    fixture: Fixture,
+    disk: FaultyDisk,
+}
+
+const FOLDER: &str = "/data";
+
+fn modes() -> [PersistenceMode; 4] {
+    use PersistenceMode::{AofAndSnapshot, AofOnly, Disabled, SnapshotOnly};
+    [AofAndSnapshot, AofOnly, SnapshotOnly, Disabled]
+}
+
+impl World {
+    /// Starts on what is on the disk.
+    fn start(disk: &FaultyDisk, settings: DataFolder) -> Result<Self, RecoveryError> {
+        Self::start_with(disk, settings, Fsync::Always)
+    }
+
+    fn start_with(disk: &FaultyDisk, settings: DataFolder, fsync: Fsync) -> Result<Self, RecoveryError> {
+        let fixture = Fixture::with(|config| {
+            config.cache.shards = 4;
+            let names = ["default", "orders", "pages", "scratch"];
+            config.stores = names
+                .iter()
+                .zip(modes())
+                .map(|(name, mode)| {
+                    let mut store = config::Store::named((*name).to_owned());
+                    (store.persistence.mode, store.persistence.fsync) = (mode, fsync);
+                    store
+                })
+                .collect();
+        });
+        let manifest = Opening::manifest(disk, Path::new(FOLDER))?;
+        let node = &fixture.node;
+        let opening = Opening {
+            disk: Arc::new(disk.clone()),
+            folder: Path::new(FOLDER),
+            registry: &node.registry,
+            settings: &settings,
+            loading: &node.durability.loading,
+            telemetry: &node.telemetry,
+        };
+        node.durability.open(opening, manifest)?;
+        node.durability.loading.end();
+        Ok(Self { fixture, disk: disk.clone() })
+    }
+
+    fn run(&mut self, line: &str) -> String {
+        self.fixture.raw(line)
+    }
+
+    fn fill(&mut self, lines: &[&str]) {
+        for line in lines {
+            let reply = self.run(line);
+            assert!(!reply.starts_with('-'), "{line}: {reply}");
+        }
+    }
+
+    fn storage(&self) -> &Arc<Storage> {
+        self.fixture.node.durability.storage().unwrap()
+    }
+
+    fn dump(&self) -> Dump {
+        dump(&self.fixture.node.registry, unix_millis())
+    }
+
+    /// Ends as a process does that is killed, or with the machine.
+    fn end(self, tear: Tear) -> FaultyDisk {
+        self.disk.crash(tear)
+    }
+}
+
+fn unix_millis() -> u64 {
+    crate::clock::unix_millis()
+}
+
+fn with_stores(dump: Dump, kept: &[usize]) -> Dump {
+    dump.into_iter().filter(|((store, _), _)| kept.contains(store)).collect()
+}
+
+const DATA: [&str; 8] = [
+    "SET a 1",
+    "RPUSH list x y z",
+    "HSET hash f 1 g 2",
+    "SELECT 1",
+    "SET order:1 new EX 1000",
+    "ZADD ranks 1 one 2 two",
+    "SELECT 2",
+    "SET page 1",
+];
+
+#[test]
+fn what_is_logged_is_there_again_and_nothing_else() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    world.fill(&DATA);
+    world.fill(&["SELECT 3", "SET gone 1", "SELECT 0", "INCR a"]);
+    world.storage().log().sync().unwrap();
+    let expected = with_stores(world.dump(), &[0, 1]);
+    let disk = world.end(Tear::All);
+    let mut again = World::start(&disk, DataFolder::default()).unwrap();
+    assert_eq!(again.dump(), expected);
+    assert_eq!(again.run("GET a"), "$1\r\n2\r\n");
+    assert_eq!(again.storage().loaded_keys(), 5);
+}
+
+#[test]
+fn records_of_many_shards_are_made_again_in_their_order() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start_with(&disk, DataFolder::default(), Fsync::Never).unwrap();
+    for number in 0..6000 {
+        world.fill(&[&format!("RPUSH list{} {number}", number % 7)]);
+        // Most portions have one that several shards need, and some have none.
+        if number % 900 < 3 {
+            world.fill(&[&format!("LMOVE list{} list{} LEFT RIGHT", number % 7, (number + 1) % 7)]);
+        }
+    }
+    world.storage().log().sync().unwrap();
+    let expected = world.dump();
+    let disk = world.end(Tear::All);
+    assert_eq!(World::start(&disk, DataFolder::default()).unwrap().dump(), expected);
+}
+
+#[test]
+fn a_snapshot_takes_the_place_of_the_log_before_it() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    world.fill(&DATA);
+    let storage = Arc::clone(world.storage());
+    storage.take_snapshots(&storage.kept_stores(), Reason::Rewrite).unwrap();
+    world.fill(&["SELECT 0", "INCR a", "SELECT 1", "DEL ranks", "SELECT 2", "SET page 2"]);
+    storage.log().sync().unwrap();
+    let mut expected = with_stores(world.dump(), &[0, 1, 2]);
+    expected.get_mut(&(2, b"page".to_vec())).unwrap().1 = b"1".to_vec();
+    let disk = world.end(Tear::All);
+    let again = World::start(&disk, DataFolder::default()).unwrap();
+    assert_eq!(again.dump(), expected);
+    let standings = again.storage().standings();
+    assert_eq!((standings[&0].keys, standings[&1].keys, standings[&2].keys), (3, 2, 1));
+}
+
+#[test]
+fn a_damaged_snapshot_gives_way_to_the_one_before_it() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    world.fill(&DATA);
+    let storage = Arc::clone(world.storage());
+    storage.take_snapshots(&storage.kept_stores(), Reason::Command).unwrap();
+    world.fill(&["SELECT 0", "INCR a"]);
+    storage.take_snapshots(&storage.kept_stores(), Reason::Command).unwrap();
+    world.fill(&["INCR a"]);
+    storage.log().sync().unwrap();
+    let newest = storage.manifest.lock().stores[0].snapshots[0].file.clone();
+    let expected = world.dump();
+    let disk = world.end(Tear::All);
+    disk.edit(&snapshot_folder(Path::new(FOLDER)).join(newest), |bytes| bytes[90] ^= 1);
+    let mut again = World::start(&disk, DataFolder::default()).unwrap();
+    assert_eq!(again.dump(), expected);
+    assert_eq!(again.run("GET a"), "$1\r\n3\r\n");
+}
+
+#[test]
+fn a_damaged_log_is_refused_or_repaired() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    for number in 0..5 {
+        world.fill(&[&format!("SET key{number} {number}")]);
+        world.storage().log().sync().unwrap();
+    }
+    let folder = log_folder(Path::new(FOLDER), world.storage().manifest.lock().log_id);
+    let disk = world.end(Tear::Nothing);
+    let segment = disk.list(&folder).unwrap().pop().unwrap();
+    let middle = disk.read(&segment, u64::MAX).unwrap().windows(4).position(|part| part == b"key2").unwrap();
+    disk.edit(&segment, |bytes| bytes[middle] ^= 1);
+    let refused = World::start(&disk, DataFolder::default()).err().unwrap().to_string();
+    assert!(refused.contains("is corrupt at byte") && refused.contains("--recovery repair"), "{refused}");
+    let repair = DataFolder { recovery: Recovery::Repair, ..DataFolder::default() };
+    let mut repaired = World::start(&disk, repair).unwrap();
+    let there: Vec<bool> =
+        (0..5).map(|number| repaired.run(&format!("EXISTS key{number}")) == ":1\r\n").collect();
+    assert_eq!(there, [true, true, false, true, true]);
+    // What was saved is without the damage.
+    let disk = repaired.end(Tear::All);
+    let mut again = World::start(&disk, DataFolder::default()).unwrap();
+    assert_eq!(again.run("DBSIZE"), ":4\r\n");
+}
+
+#[test]
+fn a_node_goes_back_to_a_moment_and_on_from_there() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    world.fill(&["SET a 1", "SET b 2"]);
+    let before = world.storage().log().appended();
+    world.fill(&["FLUSHALL", "SET c 3"]);
+    world.storage().log().sync().unwrap();
+    let disk = world.end(Tear::All);
+    let back = DataFolder { recover_to: Some(RecoverTo::Record(before)), ..DataFolder::default() };
+    let mut again = World::start(&disk, back).unwrap();
+    assert_eq!(again.run("MGET a b c"), "*3\r\n$1\r\n1\r\n$1\r\n2\r\n$-1\r\n");
+    again.fill(&["SET d 4"]);
+    again.storage().log().sync().unwrap();
+    let disk = again.end(Tear::All);
+    let mut later = World::start(&disk, DataFolder::default()).unwrap();
+    assert_eq!(later.run("MGET a b c d"), "*4\r\n$1\r\n1\r\n$1\r\n2\r\n$-1\r\n$1\r\n4\r\n");
+    let earlier = DataFolder { recover_to: Some(RecoverTo::Record(1)), ..DataFolder::default() };
+    drop(later);
+    let refused = World::start(&disk, earlier).err().unwrap().to_string();
+    assert!(refused.contains("to record:1: the oldest data on disk is more recent"), "{refused}");
+}
+
+#[test]
+fn stores_come_change_and_go_on_disk_too() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    world.fill(&[
+        "STORE CREATE made PERSISTENCE aof_only TTL 1h",
+        "SELECT made",
+        "SET a 1",
+        "STORE CREATE dropped PERSISTENCE aof_only",
+        "SELECT dropped",
+        "SET b 1",
+        "STORE DROP dropped",
+        "SELECT scratch",
+        "SET c 1",
+        "STORE ALTER scratch PERSISTENCE aof_only",
+        "SET d 1",
+    ]);
+    // What it had before is in no file yet, and so nothing of it can be brought back.
+    let storage = Arc::clone(world.storage());
+    storage.tend(unix_millis()).unwrap();
+    storage.log().sync().unwrap();
+    let disk = world.end(Tear::All);
+    let mut again = World::start(&disk, DataFolder::default()).unwrap();
+    assert_eq!(again.run("SELECT dropped"), "-ERR DB index is out of range\r\n");
+    again.fill(&["SELECT made"]);
+    assert_eq!(again.run("GET a"), "$1\r\n1\r\n");
+    assert!(again.run("TTL a").starts_with(":3"), "its rules are there, too");
+    // The configuration says again that it keeps nothing: what there was is loaded a last time.
+    again.fill(&["SELECT scratch"]);
+    assert_eq!(again.run("MGET c d"), "*2\r\n$1\r\n1\r\n$1\r\n1\r\n");
+}
+
+#[test]
+fn exchanged_stores_stay_exchanged() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    world.fill(&[
+        "STORE CREATE blue PERSISTENCE aof_only",
+        "SELECT orders",
+        "SET a green",
+        "SELECT blue",
+        "SET a blue",
+    ]);
+    assert!(world.run("SWAPDB 0 orders").contains("the same persistence mode"));
+    world.fill(&["SWAPDB orders blue", "SELECT blue", "APPEND a !", "SELECT orders", "APPEND a ?"]);
+    world.storage().log().sync().unwrap();
+    let disk = world.end(Tear::All);
+    let mut again = World::start(&disk, DataFolder::default()).unwrap();
+    again.fill(&["SELECT blue"]);
+    assert_eq!(again.run("GET a"), "$6\r\ngreen!\r\n");
+    again.fill(&["SELECT orders"]);
+    assert_eq!(again.run("GET a"), "$5\r\nblue?\r\n");
+}
+
+#[test]
+fn a_log_that_broke_is_whole_again_after_new_snapshots() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    world.fill(&["SET a 1"]);
+    disk.fail_only("sync", 1, Fault::Once(std::io::ErrorKind::Other));
+    assert!(world.storage().log().sync().is_err());
+    assert!(world.run("SET a 2").starts_with("-MISCONF"), "a write that may be lost is refused");
+    assert_eq!(world.run("GET a"), "$1\r\n1\r\n");
+    world.storage().tend(unix_millis()).unwrap();
+    world.fill(&["SET a 3"]);
+    world.storage().log().sync().unwrap();
+    let disk = world.end(Tear::All);
+    assert_eq!(World::start(&disk, DataFolder::default()).unwrap().run("GET a"), "$1\r\n3\r\n");
+}
+
+#[test]
+fn snapshots_that_the_manifest_does_not_take_up_are_told_as_failed() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    world.fill(&["SET a 1"]);
+    let failures = |world: &World| {
+        let page = world.fixture.node.telemetry.render();
+        let line = page.lines().find(|line| {
+            line.starts_with("hypercache_snapshot_failures_total") && line.contains(r#"store="default""#)
+        });
+        line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).unwrap_or(0_u64)
+    };
+    let before = failures(&world);
+    // The first gives the snapshot its name, the second the manifest.
+    disk.fail_only("rename", 2, Fault::From(std::io::ErrorKind::StorageFull));
+    assert!(matches!(world.storage().take_snapshots(&[0], Reason::Command), Err(SnapshotError::Disk(_))));
+    assert_eq!(failures(&world), before + 1);
+    disk.heal();
+    world.storage().take_snapshots(&[0], Reason::Command).unwrap();
+    assert_eq!(failures(&world), before + 1);
+}
+
+/// The numbers in a list.
+fn numbers(world: &mut World) -> Vec<u32> {
+    world.run("LRANGE numbers 0 -1").lines().filter_map(|line| line.parse().ok()).collect()
+}
+
+/// Writes up to 30 numbers, syncs after each `nth`, and takes snapshots on the way; how many are acknowledged as on disk.
+fn write_until_the_end(disk: &FaultyDisk, synced_each: usize) -> usize {
+    let settings = DataFolder { segment_size: 200, ..DataFolder::default() };
+    let Ok(mut world) = World::start_with(disk, settings, Fsync::Never) else { return 0 };
+    let mut acknowledged = 0;
+    for number in 1..=30 {
+        if world.run(&format!("RPUSH numbers {number}")).starts_with('-') {
+            break;
+        }
+        if number % synced_each == 0 {
+            if world.storage().log().sync().is_err() {
+                break;
+            }
+            acknowledged = number;
+        }
+        if number % 8 == 0 {
+            let storage = Arc::clone(world.storage());
+            drop(
+                storage.take_snapshots(
+                    &[0, 1],
+                    if number % 16 == 0 { Reason::Rewrite } else { Reason::Command },
+                ),
+            );
+        }
+    }
+    acknowledged
+}
+
+/// Whatever call the machine stops at, and however the disk tears what was not synced: what was acknowledged is there, what is there is a
+/// prefix of what was written, in order, and what is written after the next start is kept like all else.
+#[test]
+fn nothing_acknowledged_is_lost_wherever_the_machine_stops() {
+    let tears = [Tear::All, Tear::Tails(1), Tear::Sectors(2), Tear::Tails(3), Tear::Nothing];
+    let mut stops = 0;
+    for (nth, tear) in (1..).zip(tears.into_iter().cycle()) {
+        let disk = FaultyDisk::default();
+        disk.fail(nth, Fault::Crash);
+        let acknowledged = write_until_the_end(&disk, 1 + nth as usize % 3);
+        let is_over = !disk.crashed();
+        let disk = disk.crash(tear);
+        let start = |disk: &FaultyDisk| {
+            World::start(disk, DataFolder::default())
+                .unwrap_or_else(|error| panic!("stopped at call {nth}, {tear:?}: {error}"))
+        };
+        let mut again = start(&disk);
+        let mut found = numbers(&mut again);
+        let expected: Vec<u32> = (1..=found.len() as u32).collect();
+        assert_eq!(found, expected, "stopped at call {nth}, {tear:?}");
+        assert!(
+            found.len() >= acknowledged,
+            "stopped at call {nth}, {tear:?}: {acknowledged} of {}",
+            found.len()
+        );
+        again.fill(&["RPUSH numbers 77"]);
+        again.storage().log().sync().unwrap();
+        found.push(77);
+        let disk = again.end(Tear::All);
+        assert_eq!(numbers(&mut start(&disk)), found, "after the start behind call {nth}, {tear:?}");
+        stops += 1;
+        if is_over {
+            break;
+        }
+    }
+    assert!(stops > 100, "{stops}");
+}
+
+#[test]
+fn a_log_that_was_taken_away_is_missed() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    world.fill(&["SET a 1"]);
+    let folder = log_folder(Path::new(FOLDER), world.storage().manifest.lock().log_id);
+    let disk = world.end(Tear::Nothing);
+    disk.list(&folder).unwrap().iter().for_each(|path| disk.remove(path).unwrap());
+    let refused = World::start(&disk, DataFolder::default()).err().unwrap().to_string();
+    assert!(refused.contains("the WAL is missing"), "{refused}");
+}
+
+#[test]
+fn where_copies_are_is_true_only_of_what_was_there_then() {
+    let place = Place { factor: 2, partition: 7, era: u64::MAX, entry: 12 };
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    world.fill(&DATA);
+    let stop = |world: World| {
+        world.storage().close().unwrap();
+        world.storage().keep_places(vec![place]).unwrap();
+        world.end(Tear::All)
+    };
+    let disk = stop(world);
+    let world = World::start(&disk, DataFolder::default()).unwrap();
+    assert_eq!(world.storage().places(), [place]);
+    // From here on nobody knows, whether anything has changed or not.
+    let mut world = World::start(&world.end(Tear::All), DataFolder::default()).unwrap();
+    assert!(world.storage().places().is_empty());
+    world.fill(&["SELECT 0", "SET b 1"]);
+    let disk = stop(world);
+    // As when an older copy of the data takes the place of what was there.
+    let told = disk.read(Path::new("/data/places.json"), 1000).unwrap();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    assert_eq!(world.storage().places(), [place]);
+    world.fill(&["SELECT 0", "SET c 1"]);
+    world.storage().close().unwrap();
+    manifest::replace(&disk, Path::new(FOLDER), "places.json", &told).unwrap();
+    assert!(
+        World::start(&world.end(Tear::All), DataFolder::default()).unwrap().storage().places().is_empty()
+    );
+}

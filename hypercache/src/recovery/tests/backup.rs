@@ -1,0 +1,115 @@
+//! Copies of a node that goes on.
+
+use super::*;
+use crate::persistence::layout::backup_folder;
+use crate::persistence::layout::functions_file;
+use crate::persistence::survey::Survey;
+
+/// A disk that has the copy as its data folder.
+fn restored(disk: &FaultyDisk, backup: &Backup, log_id: u64) -> FaultyDisk {
+    let restored = FaultyDisk::default();
+    for folder in [&backup.folder, &snapshot_folder(&backup.folder), &log_folder(&backup.folder, log_id)] {
+        for path in disk.list(folder).unwrap() {
+            let below = path.strip_prefix(&backup.folder).unwrap();
+            restored.put(&Path::new(FOLDER).join(below), &disk.read(&path, u64::MAX).unwrap());
+        }
+    }
+    restored
+}
+
+fn log_id(world: &World) -> u64 {
+    world.storage().manifest.lock().log_id
+}
+
+#[test]
+fn a_copy_has_all_that_was_acknowledged_and_outlives_its_files() {
+    let disk = FaultyDisk::default();
+    let small = || DataFolder { segment_size: 200, ..DataFolder::default() };
+    let mut world = World::start(&disk, small()).unwrap();
+    world.fill(&DATA);
+    let storage = Arc::clone(world.storage());
+    storage.take_snapshots(&storage.kept_stores(), Reason::Command).unwrap();
+    for number in 0..40 {
+        world.fill(&[
+            "SELECT 0",
+            "INCR a",
+            "SELECT 1",
+            &format!("SET order:{number} x"),
+            "SELECT 2",
+            "INCR pages",
+        ]);
+    }
+    let expected = with_stores(world.dump(), &[0, 1, 2]);
+    disk.put(&functions_file(Path::new(FOLDER)), b"libraries");
+    let backup = storage.back_up().unwrap();
+    let log = log_id(&world);
+    // The node goes on and removes what it no longer needs.
+    for _ in 0..3 {
+        world.fill(&["SELECT 0", "SET a gone", "SELECT 1", "FLUSHDB"]);
+        storage.take_snapshots(&storage.kept_stores(), Reason::Rewrite).unwrap();
+    }
+    let copied = restored(&world.disk, &backup, log);
+    assert_eq!(copied.read(&functions_file(Path::new(FOLDER)), 100).unwrap(), b"libraries");
+    let copy: Arc<dyn Disk> = Arc::new(copied.clone());
+    let found = Survey::of(&copy, Path::new(FOLDER)).unwrap();
+    assert_eq!(found.damages, []);
+    assert!(found.log.records >= 80, "{found:?}");
+    let mut again = World::start(&copied, small()).unwrap();
+    assert_eq!(again.dump(), expected);
+    // And on from there.
+    again.fill(&["SELECT 0", "SET later 1", "SELECT 2", "SET later 1"]);
+    let storage = Arc::clone(again.storage());
+    storage.take_snapshots(&[2], Reason::Command).unwrap();
+    storage.log().sync().unwrap();
+    let expected = again.dump();
+    assert_eq!(World::start(&again.end(Tear::All), small()).unwrap().dump(), expected);
+}
+
+#[test]
+fn a_store_without_a_log_is_copied_as_it_is_now() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    world.fill(&["SELECT 2", "SET page 1"]);
+    let backup = world.storage().back_up().unwrap();
+    let log = log_id(&world);
+    let mut again = World::start(&restored(&world.disk, &backup, log), DataFolder::default()).unwrap();
+    again.fill(&["SELECT 2"]);
+    assert_eq!(again.run("GET page"), "$1\r\n1\r\n");
+}
+
+/// The position of the log is in the copy, even if no store needs any record of it.
+#[test]
+fn changes_after_a_restore_count_on_from_the_copy() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    world.fill(&["SET a 1", "SET a 2", "SET a 3"]);
+    let storage = Arc::clone(world.storage());
+    storage.take_snapshots(&storage.kept_stores(), Reason::Rewrite).unwrap();
+    let backup = storage.back_up().unwrap();
+    assert_eq!(backup.record, storage.log().appended());
+    let log = log_id(&world);
+    let mut again = World::start(&restored(&world.disk, &backup, log), DataFolder::default()).unwrap();
+    assert_eq!(again.storage().log().appended(), backup.record);
+    again.fill(&["SET a 4"]);
+    again.storage().log().sync().unwrap();
+    let disk = again.end(Tear::All);
+    assert_eq!(World::start(&disk, DataFolder::default()).unwrap().run("GET a"), "$1\r\n4\r\n");
+}
+
+#[test]
+fn what_cannot_be_copied_leaves_nothing_behind() {
+    let disk = FaultyDisk::default();
+    let mut world = World::start(&disk, DataFolder::default()).unwrap();
+    world.fill(&DATA);
+    let storage = Arc::clone(world.storage());
+    storage.take_snapshots(&storage.kept_stores(), Reason::Command).unwrap();
+    world.fill(&["SELECT 0", "INCR a"]);
+    disk.fail_only("link", 3, Fault::Once(std::io::ErrorKind::StorageFull));
+    assert!(storage.back_up().is_err());
+    let log = log_id(&world);
+    let all = backup_folder(Path::new(FOLDER));
+    let is_left = |path: &PathBuf| path.starts_with(&all);
+    assert!(!disk.paths().iter().any(is_left), "{:?}", disk.paths());
+    let backup = storage.back_up().unwrap();
+    assert!(World::start(&restored(&disk, &backup, log), DataFolder::default()).is_ok());
+}

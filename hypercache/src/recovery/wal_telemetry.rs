@@ -1,0 +1,159 @@
+//! Tells what the write-ahead log does: what is rare as events, each sync as an operation. All else is in the log's tally,
+//! which is read when somebody looks.
+
+use std::fmt;
+use std::time::Duration;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+
+use crate::persistence::log::LogFault;
+use crate::persistence::log::LogObserver;
+use crate::persistence::log::LogOperation;
+use crate::persistence::log::Sequence;
+use crate::telemetry::Event;
+use crate::telemetry::Telemetry;
+use crate::telemetry::catalogue;
+use crate::telemetry::events::persistence::LogBroken;
+use crate::telemetry::events::persistence::LogFailed;
+use crate::telemetry::events::persistence::LogRecovered;
+use crate::telemetry::events::persistence::LogRotated;
+use crate::telemetry::events::persistence::LogShortened;
+use crate::telemetry::events::persistence::LogSyncSlow;
+use crate::telemetry::nanoseconds;
+use crate::telemetry::operation;
+
+/// A sync that takes longer is told as an event: by then the next one should have begun.
+const SLOW_SYNC: Duration = Duration::from_secs(1);
+
+/// Tells it.
+pub struct WalTelemetry {
+    telemetry: Telemetry,
+    /// When the first operation failed since all was well.
+    failing_since: Mutex<Option<Instant>>,
+}
+
+impl WalTelemetry {
+    /// Tells it to `telemetry`.
+    pub fn new(telemetry: Telemetry) -> Self {
+        telemetry.scope(|| {
+            let all = [LogOperation::Write, LogOperation::Sync, LogOperation::Rotate, LogOperation::Remove];
+            // A series that is there at 0 makes the first failure visible as an increase.
+            all.iter().for_each(|operation| catalogue::LOG_FAILURES.of(&[operation.name()]).increment(0));
+        });
+        Self { telemetry, failing_since: Mutex::default() }
+    }
+}
+
+impl fmt::Debug for WalTelemetry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LogTeller").field("failing_since", &self.failing_since).finish_non_exhaustive()
+    }
+}
+
+impl LogObserver for WalTelemetry {
+    fn written(&self, _: u64, _: u64, _: Duration) {}
+
+    fn synced(&self, records: u64, took: Duration) {
+        self.telemetry.succeeded(&operation::LOG_SYNC, took);
+        self.telemetry.scope(|| {
+            catalogue::LOG_SYNC_RECORDS.of(&[]).record(records as f64);
+            if took >= SLOW_SYNC {
+                LogSyncSlow { records, duration_ns: nanoseconds(took) }.emit();
+            }
+        });
+    }
+
+    fn rotated(&self, first: Sequence, took: Duration) {
+        self.telemetry.succeeded(&operation::LOG_ROTATE, took);
+        self.telemetry.scope(|| LogRotated { first, duration_ns: nanoseconds(took) }.emit());
+    }
+
+    fn removed(&self, segments: u64, bytes: u64) {
+        self.telemetry.scope(|| LogShortened { segments, bytes }.emit());
+    }
+
+    fn failed(&self, fault: &LogFault) {
+        self.failing_since.lock().get_or_insert_with(Instant::now);
+        let (operation, message, failures) = (fault.operation.name(), &*fault.error, fault.consecutive);
+        self.telemetry.scope(|| {
+            catalogue::LOG_FAILURES.of(&[operation]).increment(1);
+            if fault.broken {
+                LogBroken { operation, message, failures }.emit();
+            } else if failures.is_power_of_two() {
+                LogFailed { operation, message, failures }.emit();
+            }
+        });
+    }
+
+    fn recovered(&self) {
+        let since = self.failing_since.lock().take();
+        let duration_ns = since.map_or(0, |since| nanoseconds(since.elapsed()));
+        self.telemetry.scope(|| LogRecovered { duration_ns }.emit());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::fixture::Fixture;
+
+    fn fault(consecutive: u64, broken: bool) -> LogFault {
+        let error = "no space left".to_owned();
+        LogFault { operation: LogOperation::Write, error, errno: Some(28), consecutive, broken }
+    }
+
+    #[test]
+    fn failures_are_counted_each_and_told_less_and_less_often() {
+        let (fixture, console) = Fixture::logging();
+        let telemetry = fixture.node.telemetry.clone();
+        let teller = WalTelemetry::new(telemetry.clone());
+        assert!(telemetry.render().contains("hypercache_log_failures_total{operation=\"remove\"} 0\n"));
+        for consecutive in 1..=5 {
+            teller.failed(&fault(consecutive, false));
+        }
+        teller.failed(&fault(6, true));
+        teller.recovered();
+        assert!(telemetry.render().contains("hypercache_log_failures_total{operation=\"write\"} 6\n"));
+        drop(fixture);
+        let text = console.text();
+        let lines: Vec<serde_json::Value> =
+            text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        let told: Vec<_> = lines
+            .iter()
+            .map(|line| (line["event.action"].as_str().unwrap(), line["hypercache.failures"].as_u64()))
+            .filter(|(action, _)| action.starts_with("log-"))
+            .collect();
+        let expected = [
+            ("log-failed", Some(1)),
+            ("log-failed", Some(2)),
+            ("log-failed", Some(4)),
+            ("log-broken", Some(6)),
+            ("log-recovered", None),
+        ];
+        assert_eq!(told, expected, "{text}");
+        let recovered = lines.iter().find(|line| line["event.action"] == "log-recovered").unwrap();
+        assert!(recovered["event.duration"].as_u64().unwrap() > 0, "since the first failure");
+    }
+
+    #[test]
+    fn each_sync_is_measured_and_a_slow_one_is_told() {
+        let (fixture, console) = Fixture::logging();
+        let telemetry = fixture.node.telemetry.clone();
+        let teller = WalTelemetry::new(telemetry.clone());
+        teller.synced(3, Duration::from_millis(4));
+        teller.synced(200, SLOW_SYNC);
+        let page = telemetry.render();
+        for line in [
+            "hypercache_log_sync_duration_seconds_bucket{le=\"0.005\"} 1\n",
+            "hypercache_log_sync_duration_seconds_count 2\n",
+            "hypercache_log_sync_records_sum 203\n",
+            "hypercache_operation_duration_seconds_count{operation=\"log.sync\",outcome=\"ok\"} 2\n",
+        ] {
+            assert!(page.contains(line), "{line}{page}");
+        }
+        drop(fixture);
+        let text = console.text();
+        assert_eq!(text.matches("\"log-sync-slow\"").count(), 1, "{text}");
+    }
+}

@@ -1,0 +1,402 @@
+//! Does on this node what a partition's leader has done.
+
+use smallvec::SmallVec;
+use thiserror::Error;
+
+use crate::client::pending_commit::PendingCommit;
+use crate::clock::unix_millis;
+use crate::command::Command;
+use crate::command::Context;
+use crate::command::context::Garbage;
+use crate::command::context::Locks;
+use crate::command::context::Place;
+use crate::command::context::Places;
+use crate::command::context::Stamp;
+use crate::command::context::ahead;
+use crate::command::spec::Run;
+use crate::command::table::Recent;
+use crate::engine::Disposal;
+use crate::engine::Reach;
+use crate::engine::replay::ReplayError;
+use crate::keyspace::capture::Captured;
+use crate::keyspace::entry::Entry;
+use crate::persistence::record;
+use crate::persistence::record::Circumstances;
+use crate::persistence::record::Requests;
+use crate::persistence::snapshot::parcel;
+use crate::replication::Dependencies;
+use crate::replication::Replication;
+use crate::replication::backlog::Position;
+use crate::replication::positions::Mark;
+use crate::replication::positions::Positions;
+use crate::replication::verify;
+use crate::resp::Args;
+use crate::resp::OwnedArgs;
+use crate::resp::Protocol;
+use crate::resp::ReplyWriter;
+use crate::store::Registry;
+use crate::store::Store;
+use crate::store::streams::Partition;
+use crate::value::number;
+
+/// Memory that the buffer for replies, which nobody reads, keeps between two requests.
+const REPLY_BYTES_KEPT: usize = 64 * 1024;
+/// How long to wait for a script that holds everything.
+const PAUSE: std::time::Duration = std::time::Duration::from_millis(1);
+
+/// What a leader has done cannot be done here: this copy is not one any more.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum ApplyError {
+    /// As for a record of the log.
+    #[error(transparent)]
+    Replay(#[from] ReplayError),
+    /// The cluster has made a store that is not here yet.
+    #[error("store {0} does not exist on this node yet")]
+    NoStore(u64),
+    /// A fault of this program ended the work.
+    #[error("replication panicked; see the node's log")]
+    Panicked,
+    /// The leader has told of keys, and what is here differs.
+    #[error("{0} keys differ from the leader's")]
+    Differs(usize),
+    /// A piece of a copy cannot be read.
+    #[error("cannot read a full sync chunk: {0}")]
+    Piece(String),
+}
+
+/// A request of an entry, to be run under locks that all of them share.
+struct Step {
+    store: usize,
+    command: &'static Command,
+    with: Circumstances,
+    args: OwnedArgs,
+}
+
+/// Entries whose turn is to come. What they change is brought into the processor's caches side by side, as for the requests of a pipeline.
+pub struct Upcoming<E> {
+    entries: E,
+    /// How many of the next were looked at already.
+    expected: usize,
+    requests: Requests,
+}
+
+impl<'e, E: Iterator<Item = &'e [u8]>> Upcoming<E> {
+    /// All of them, in order.
+    pub fn new(entries: E) -> Self {
+        Self { entries, expected: 0, requests: Requests::default() }
+    }
+
+    /// To be called before each. One that is left out makes the others slower, and nothing else.
+    pub fn step(&mut self, registry: &Registry) {
+        if self.expected == 0 {
+            let mut places = SmallVec::<[Place; ahead::TOGETHER]>::new();
+            for entry in self.entries.by_ref().take(ahead::TOGETHER) {
+                // Most commands have their key first. What is wrong with an entry is told in its turn.
+                let _malformed = self.requests.read(entry, |request| {
+                    let key = registry.shared(request.circumstances.store).zip(request.args.get(1));
+                    let key = key.filter(|_| places.len() < ahead::TOGETHER);
+                    places.extend(key.map(|(store, key)| Place::within(store, key)));
+                });
+            }
+            if places.len() > 1 {
+                ahead::expect(registry, &places);
+            }
+            self.expected = ahead::TOGETHER;
+        }
+        self.expected -= 1;
+    }
+}
+
+/// For one thread.
+pub struct Apply<'a> {
+    registry: &'a Registry,
+    positions: &'a Positions,
+    /// Replies of the leader wait for this thread, which so frees nothing large itself.
+    disposal: &'a Disposal,
+    requests: Requests,
+    recent: Recent,
+    reply: ReplyWriter,
+    /// What the log has to have before the leader is told.
+    pub due: PendingCommit,
+}
+
+impl<'a> Apply<'a> {
+    /// On the stores of this node.
+    pub fn new(replication: &'a Replication) -> Self {
+        let Dependencies { registry, disposal, .. } = &replication.means;
+        let reply = ReplyWriter::new(Protocol::Resp3);
+        Self {
+            registry,
+            positions: replication.positions(),
+            disposal,
+            requests: Requests::default(),
+            recent: Recent::default(),
+            reply,
+            due: PendingCommit::default(),
+        }
+    }
+
+    /// Makes the changes of an entry: all at the same moment, as its leader did. The entry is `at` this position of a partition.
+    ///
+    /// # Errors
+    /// One of them cannot be made.
+    pub fn entry(&mut self, entry: &[u8], at: (Partition, Position)) -> Result<(), ApplyError> {
+        let (mut steps, mut missing): (SmallVec<[Step; 1]>, _) = (SmallVec::new(), None);
+        let read =
+            self.requests.read(entry, |request| match locate(self.registry, request.circumstances.store) {
+                Ok(Some(store)) => steps.push(Step {
+                    store: store.index(),
+                    command: self.recent.resolve(request.args),
+                    with: request.circumstances,
+                    args: request.args.to_owned(),
+                }),
+                Ok(None) => {}
+                Err(error) => missing = Some(error),
+            });
+        read.map_err(ReplayError::from)?;
+        if let Some(missing) = missing {
+            return Err(missing);
+        }
+        let mut places = Places::new();
+        for step in &steps {
+            let command = step.command;
+            let refused = |reason| ReplayError::Refused { command: command.name.clone(), reason };
+            match Reach::of(self.registry, command, step.args.view(), step.store).map_err(refused)? {
+                Reach::Keys(keys) => places.extend(keys),
+                Reach::Store | Reach::Anywhere => {}
+            }
+        }
+        if places.is_empty() {
+            return self.entry_without_keys(&steps, at);
+        }
+        let mut locks = self.lock(&places);
+        let is_swapped = |step: &Step| {
+            self.registry.get(step.store).is_some_and(|store| store.shared_as() != step.with.store)
+        };
+        if steps.iter().any(is_swapped) {
+            drop(locks);
+            return self.entry(entry, at);
+        }
+        for step in &steps {
+            locks = self.step(step, locks)?;
+        }
+        let mut slot = self.positions.lock(at.0);
+        if let Some(slot) = &mut slot {
+            let is_unlogged = self.is_unlogged(&steps);
+            slot.mark.resumable = true;
+            if !locks.writes.extend_record(|record| slot.add_to(record, at.1, is_unlogged)) {
+                slot.skip(self.registry, at.1, is_unlogged);
+            }
+        }
+        if let Some((sequence, promise)) = locks.writes.submit() {
+            self.due.add_logged(sequence, promise.fsync);
+        }
+        Ok(())
+    }
+
+    /// Applies an entry that names no keys: it compares stores with the leader's, or empties their part of a partition.
+    fn entry_without_keys(&mut self, steps: &[Step], at: (Partition, Position)) -> Result<(), ApplyError> {
+        let mut has_emptied = false;
+        for step in steps {
+            let (args, with) = (step.args.view(), step.with);
+            if verify::is_comparison(args) {
+                self.compare(with.store, args, with.now)?;
+                continue;
+            }
+            let number = args.get(2).and_then(number::decimal).and_then(|number| u16::try_from(number).ok());
+            self.empty_store(with.store, number.ok_or_else(|| unknown(args))?, with.now);
+            has_emptied = true;
+        }
+        let Some(mut slot) = self.positions.lock(at.0) else { return Ok(()) };
+        if !has_emptied && slot.mark.resumable {
+            slot.skip(self.registry, at.1, false);
+            return Ok(());
+        }
+        (slot.mark.position, slot.mark.resumable) = (at.1, true);
+        slot.mark.unlogged |= has_emptied && self.is_unlogged(steps);
+        if let Some((sequence, fsync)) = slot.save(self.registry) {
+            self.due.add_logged(sequence, fsync);
+        }
+        Ok(())
+    }
+
+    /// Whether one of these requests is for a store without a WAL.
+    fn is_unlogged(&self, steps: &[Step]) -> bool {
+        steps.iter().any(|step| self.registry.get(step.store).is_some_and(|store| store.promise().is_none()))
+    }
+
+    /// Replaces the mark of a partition. The answer to the leader waits for its WAL record.
+    pub fn set_mark(&mut self, partition: Partition, mark: Mark) {
+        let Some(mut slot) = self.positions.lock(partition) else { return };
+        slot.mark = mark;
+        if let Some((sequence, fsync)) = slot.save(self.registry) {
+            self.due.add_logged(sequence, fsync);
+        }
+    }
+
+    /// The stores of this node.
+    pub(super) fn registry(&self) -> &'a Registry {
+        self.registry
+    }
+
+    /// Locks places of the store with this cluster-wide number; none if it was dropped. A swap can move the store to another
+    /// index until one of its shards is locked.
+    pub(super) fn lock_store(
+        &self,
+        number: u64,
+        places: impl Fn(&Store) -> Places,
+    ) -> Option<(&'a Store, Locks<'a>)> {
+        loop {
+            let store = self.registry.shared(number)?;
+            let locks = self.lock(&places(store));
+            if store.shared_as() == number {
+                return Some((store, locks));
+            }
+        }
+    }
+
+    /// As `lock_store`, for all shards of one partition.
+    pub(super) fn lock_partition(&self, store: u64, partition: usize) -> Option<(&'a Store, Locks<'a>)> {
+        let per_partition = self.registry.shards_of_partition();
+        let shards = partition * per_partition..(partition + 1) * per_partition;
+        self.lock_store(store, |store| {
+            shards.clone().map(|shard| Place { store: store.index(), shard, hash: 0 }).collect()
+        })
+    }
+
+    /// Locks shards, however long a script holds them.
+    fn lock(&self, places: &Places) -> Locks<'a> {
+        loop {
+            match Locks::of_places(self.registry, places.clone()) {
+                Ok(locks) => return locks,
+                Err(_) => std::thread::sleep(PAUSE),
+            }
+        }
+    }
+
+    fn step(&mut self, step: &Step, mut locks: Locks<'a>) -> Result<Locks<'a>, ApplyError> {
+        let (command, args, with) = (step.command, step.args.view(), step.with);
+        let store = self.registry.get(step.store).ok_or(ApplyError::NoStore(with.store))?;
+        let Run::Data(handler) = command.spec.run else {
+            return Err(unknown(args));
+        };
+        // The time of a copy is its leader's.
+        locks.set_time(with.now);
+        if store.keyspace().by_session() {
+            // A session lives on by reads, of which no entry tells; its end is an entry of its own. So it is alive.
+            for key in command.spec.keys.positions(args).map(|at| &args[at]) {
+                locks.touch_session(self.registry, step.store, key, with.now);
+            }
+        }
+        let stamp = Stamp { now: with.now, seed: with.seed };
+        let mut context = Context::with_locks(stamp, self.registry, store, locks);
+        context.replay_with(with.default_ttl);
+        self.reply.clear(REPLY_BYTES_KEPT);
+        let outcome = handler(&mut context, args, &mut self.reply);
+        if let Some(aside) = context.take_aside() {
+            self.disposal.discard(aside.garbage);
+        }
+        let mut locks = context.into_locks();
+        keep(self.registry, store, with, args, &mut locks);
+        outcome.map_err(|reason| ReplayError::Refused { command: command.name.clone(), reason })?;
+        Ok(locks)
+    }
+
+    /// Takes all keys of a partition away.
+    pub fn empty(&mut self, partition: Partition) {
+        self.set_mark(partition, Mark::default());
+        for store in self.registry.shared_numbers(partition.factor) {
+            self.empty_store(store, partition.number, unix_millis());
+        }
+    }
+
+    fn empty_store(&mut self, store: u64, number: u16, now: u64) {
+        let Some((store, mut locks)) = self.lock_partition(store, number.into()) else { return };
+        let shards = locks.shards_of(store.index());
+        let taken: Vec<_> = shards.map(|shard| shard.take(store.keyspace().empty_shard())).collect();
+        let args = OwnedArgs::new(["FLUSHDB", "PARTITION", &number.to_string()]);
+        keep(
+            self.registry,
+            store,
+            Circumstances { now, ..Circumstances::default() },
+            args.view(),
+            &mut locks,
+        );
+        if let Some((sequence, promise)) = locks.writes.submit() {
+            self.due.add_logged(sequence, promise.fsync);
+        }
+        drop(locks);
+        self.disposal.discard(Garbage::of_shards(taken));
+    }
+
+    /// Puts entries in that were captured at `time`.
+    ///
+    /// # Errors
+    /// They cannot be read, or belong to no store.
+    pub fn piece(&mut self, store: u64, time: u64, entries: &[u8]) -> Result<(), ApplyError> {
+        locate(self.registry, store)?;
+        let limits = self.registry.limits();
+        let entries =
+            parcel::unpack(entries, &limits).map_err(|error| ApplyError::Piece(error.to_string()))?;
+        let places_in = |store: &Store| -> Places {
+            entries.iter().map(|captured| Place::within(store, captured.entry.key())).collect()
+        };
+        let Some((store, mut locks)) = self.lock_store(store, places_in) else { return Ok(()) };
+        let places = places_in(store);
+        for (captured, place) in entries.into_iter().zip(places) {
+            self.put(store, captured, (place, time), &mut locks);
+        }
+        if let Some((sequence, promise)) = locks.writes.submit() {
+            self.due.add_logged(sequence, promise.fsync);
+        }
+        Ok(())
+    }
+
+    fn put(
+        &self,
+        store: &Store,
+        captured: Captured<Entry>,
+        (place, time): (Place, u64),
+        locks: &mut Locks<'a>,
+    ) {
+        let is_kept = store.promise().is_some() && self.registry.recorder().is_some();
+        let key: Option<Box<[u8]>> = is_kept.then(|| captured.entry.key().into());
+        if let Some(shard) = locks.shard(place) {
+            shard.put_back(place.hash, captured, time);
+        }
+        if let Some(key) = key
+            && let Some(request) = locks.remake(self.registry, store.index(), &key)
+        {
+            let with = Circumstances { now: time, ..Circumstances::default() };
+            keep(self.registry, store, with, request.view(), locks);
+        }
+    }
+}
+
+/// The store of a number that all nodes know; none: it was dropped, and what was done to it is of no interest any more.
+fn locate(registry: &Registry, number: u64) -> Result<Option<&Store>, ApplyError> {
+    match registry.shared(number) {
+        None if !registry.has_followed(number) => Err(ApplyError::NoStore(number)),
+        found => Ok(found),
+    }
+}
+
+fn unknown(args: Args<'_>) -> ApplyError {
+    ReplayError::Unknown(String::from_utf8_lossy(args.get(0).unwrap_or_default()).into_owned()).into()
+}
+
+/// Has a request kept in this node's log, where the store has one.
+fn keep<'a>(
+    registry: &'a Registry,
+    store: &Store,
+    with: Circumstances,
+    args: Args<'_>,
+    locks: &mut Locks<'a>,
+) {
+    if let (Some(recorder), Some(promise)) = (registry.recorder(), store.promise()) {
+        let with = Circumstances { store: store.kept_as(), ..with };
+        locks
+            .writes
+            .add(recorder, (store.index(), promise), |record| record::push(record, with, args.iter()));
+    }
+}

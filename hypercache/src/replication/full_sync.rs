@@ -1,0 +1,217 @@
+//! Sends a partition whole to a node that cannot go on from what it has.
+//!
+//! The keys are those of one moment (`keyspace::capture`); what changes from then on waits in the backlog. Each piece goes out when the other
+//! node has taken the one before, and so much at a time is captured: that bounds memory and what other work has to wait for.
+
+use std::time::Duration;
+use std::time::Instant;
+
+use bytes::Bytes;
+use thiserror::Error;
+
+use crate::clock::unix_millis;
+use crate::cluster::NodeId;
+use crate::cluster::peers::CallError;
+use crate::cluster::peers::Kind;
+use crate::cluster::peers::Request;
+use crate::command::context::Locks;
+use crate::command::context::Place;
+use crate::command::context::Places;
+use crate::persistence::snapshot::parcel::Packing;
+use crate::persistence::snapshot::parcel::Parcel;
+use crate::replication::Replication;
+use crate::replication::message;
+use crate::replication::message::Mark;
+use crate::replication::message::Message;
+use crate::replication::message::Piece;
+use crate::replication::message::ReplicaState;
+use crate::replication::stream::Stream;
+use crate::store::streams::Partition;
+use crate::telemetry::Event;
+use crate::telemetry::events::replication::CopyFailed;
+use crate::telemetry::events::replication::CopySent;
+use crate::telemetry::nanoseconds;
+use crate::telemetry::operation;
+
+/// Entries that a shard hands over under one hold of its lock.
+const ENTRIES: usize = 64;
+/// How long the other node may take for a piece.
+const DEADLINE: Duration = Duration::from_secs(30);
+/// How long to wait for a shard's lock before another attempt.
+const PATIENCE: Duration = Duration::from_millis(10);
+/// Bytes that go out in a second, at the most, to one node: others want the network, too.
+const BYTES_PER_SECOND: u64 = 256 << 20;
+
+/// Why a copy is not finished.
+#[derive(Debug, Error)]
+enum FullSyncError {
+    /// The node leads no more.
+    #[error("the partition leader has changed")]
+    Over,
+    /// Another capture of the same keys is under way.
+    #[error("a snapshot is in progress")]
+    Busy,
+    /// A store was dropped meanwhile.
+    #[error("a store was dropped during the full sync")]
+    Gone,
+    /// The other node does not answer, or refuses.
+    #[error(transparent)]
+    Call(#[from] CallError),
+    /// The other node cannot take it now.
+    #[error("the replica is not ready for a full sync")]
+    Waits,
+}
+
+/// The shards that are copied, by the numbers that the capture knows them by: each with the cluster-wide number of its store,
+/// which stays with the keys through a swap.
+type Captured = Vec<(u64, usize)>;
+
+struct FullSync<'a> {
+    replication: &'a Replication,
+    stream: &'a Stream,
+    term: u64,
+    to: NodeId,
+    packing: Packing,
+    copy: u64,
+    time: u64,
+    bytes: u64,
+    began: Instant,
+}
+
+/// Sends a partition that the node leads in this term; the last entry that is in the copy. Blocks its thread.
+pub fn send(replication: &Replication, partition: Partition, term: u64, to: NodeId) -> Option<u64> {
+    let stream = replication.stream(partition)?;
+    let (running, copy) = (operation::REPLICATION_COPY.start(), rand::random());
+    let mut copying = FullSync {
+        replication,
+        stream,
+        term,
+        to,
+        packing: Packing::new(copy),
+        copy,
+        time: unix_millis(),
+        bytes: 0,
+        began: Instant::now(),
+    };
+    let sent = copying.run();
+    match &sent {
+        // It counts as given up, and is tried again.
+        Err(FullSyncError::Waits | FullSyncError::Busy) => drop(running),
+        _ => running.finish(&sent, |_| "copy_failed"),
+    }
+    let (name, node) = (stream.name(), to.to_string());
+    match &sent {
+        Ok(_) => {
+            let duration_ns = nanoseconds(copying.began.elapsed());
+            CopySent { partition: &name, node: &node, bytes: copying.bytes, duration_ns }.emit();
+        }
+        // It has not looked at the map yet, or somebody else asks it to take a copy; or a snapshot is to be finished first.
+        Err(FullSyncError::Waits | FullSyncError::Busy) => {}
+        Err(error) => CopyFailed { partition: &name, node: &node, message: &error.to_string() }.emit(),
+    }
+    sent.ok()
+}
+
+impl FullSync<'_> {
+    fn run(&mut self) -> Result<u64, FullSyncError> {
+        let (captured, mark) = self.begin()?;
+        let sent = self.transfer(&captured, mark);
+        if sent.is_err() {
+            for (store, shard) in &captured {
+                if let Some(store) = self.replication.registry().shared(*store) {
+                    self.packing.give_up(&mut store.keyspace().lock(*shard));
+                }
+            }
+        }
+        sent
+    }
+
+    /// Captures all shards of the partition at one moment.
+    fn begin(&self) -> Result<(Captured, Mark), FullSyncError> {
+        let (registry, partition) = (self.replication.registry(), self.stream.partition);
+        let per_partition = registry.shards_of_partition();
+        let first = usize::from(partition.number) * per_partition;
+        let stores = registry.all().filter(|store| store.copies() == partition.factor);
+        let places = stores.flat_map(|store| {
+            (first..first + per_partition).map(|shard| Place { store: store.index(), shard, hash: 0 })
+        });
+        let places: Places = places.collect();
+        let mut locks = Locks::of_places(registry, places).map_err(|_| FullSyncError::Busy)?;
+        let mut captured = Captured::new();
+        for (number, (store, shard)) in (0..).zip(locks.places().collect::<Vec<_>>()) {
+            captured.push((registry.get(store).ok_or(FullSyncError::Gone)?.shared_as(), shard));
+            let place = Place { store, shard, hash: 0 };
+            let begun = locks.shard(place).map(|shard| self.packing.begin(number, shard));
+            begun.ok_or(FullSyncError::Gone)?.map_err(|_| FullSyncError::Busy)?;
+        }
+        // Whoever changes something of it holds one of these locks until the entry is taken in.
+        let mut state = self.stream.state();
+        if !self.stream.is_open() || self.stream.term() != self.term {
+            return Err(FullSyncError::Over);
+        }
+        let last = state.backlog.last();
+        state.copies.insert(self.to, last.index);
+        Ok((captured, Mark { partition, generation: state.generation, copy: self.copy, last }))
+    }
+
+    fn transfer(&mut self, captured: &Captured, mark: Mark) -> Result<u64, FullSyncError> {
+        self.call(&Message::CopyBegins(mark))?;
+        let mut is_open = vec![true; captured.len()];
+        for (number, (store, shard)) in captured.iter().enumerate() {
+            while is_open[number] {
+                if self.stream.term() != self.term || !self.stream.is_open() {
+                    return Err(FullSyncError::Over);
+                }
+                let found = self.replication.registry().shared(*store).ok_or(FullSyncError::Gone)?;
+                if let Some(mut locked) = found.keyspace().try_lock_for(*shard, PATIENCE) {
+                    self.packing.step(&mut locked, ENTRIES);
+                }
+                self.pass_on(captured, &mut is_open)?;
+            }
+        }
+        self.call(&Message::CopyEnds(mark))?;
+        Ok(mark.last.index)
+    }
+
+    /// Sends what has been handed over.
+    fn pass_on(&mut self, captured: &Captured, is_open: &mut [bool]) -> Result<(), FullSyncError> {
+        let registry = self.replication.registry();
+        while let Some(parcel) = self.packing.next() {
+            match parcel {
+                Parcel::Finished(number) => {
+                    if let Some(is_open) = is_open.get_mut(number as usize) {
+                        *is_open = false;
+                    }
+                }
+                Parcel::Lost(_) => return Err(FullSyncError::Gone),
+                Parcel::Entries { shard, bytes } => {
+                    let (store, _) = *captured.get(shard as usize).ok_or(FullSyncError::Gone)?;
+                    registry.shared(store).ok_or(FullSyncError::Gone)?;
+                    self.bytes += bytes.len() as u64;
+                    self.call(&Message::CopyGoesOn(Piece {
+                        partition: self.stream.partition,
+                        copy: self.copy,
+                        store,
+                        time: self.time,
+                        entries: Bytes::from(bytes),
+                    }))?;
+                    let due =
+                        Duration::from_nanos(self.bytes.saturating_mul(1_000_000_000) / BYTES_PER_SECOND);
+                    std::thread::sleep(due.saturating_sub(self.began.elapsed()));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends a message and waits until the other node has done what it says.
+    fn call(&self, message: &Message) -> Result<(), FullSyncError> {
+        let request =
+            Request { kind: Kind::Copy, body: message.write().into(), deadline: DEADLINE, trace: None };
+        let answer = self.replication.block_on(self.replication.peers().call(self.to, request))?;
+        match message::read_standings(answer).as_deref() {
+            Ok([ReplicaState::Has(_)]) => Ok(()),
+            _ => Err(FullSyncError::Waits),
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! This node's part in recovering a partition that has no leader (`cluster::recovery`): it reports what it holds, logs why
+//! the partition is unavailable, and sets data aside that the new leader lacks.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Weak;
+use std::time::Duration;
+use std::time::Instant;
+
+use crate::cluster::ClusterMap;
+use crate::cluster::NodeId;
+use crate::cluster::map;
+use crate::cluster::map::PartitionId;
+use crate::cluster::metadata::Change;
+use crate::cluster::recovery::Outcome;
+use crate::cluster::recovery::Report;
+use crate::cluster::recovery::Verdict;
+use crate::config::PersistenceMode;
+use crate::replication::Replication;
+use crate::replication::isr::Decided;
+use crate::replication::positions::Mark;
+use crate::replication::stream::Stream;
+use crate::store::streams::Partition;
+use crate::telemetry::Event;
+use crate::telemetry::events::cluster::DataLost;
+use crate::telemetry::events::replication::PartitionRecovered;
+use crate::telemetry::events::replication::PartitionUnavailable;
+use crate::telemetry::events::replication::PossibleDataLoss;
+use crate::telemetry::events::replication::ReplicaSetAside;
+use crate::telemetry::events::replication::RewindIgnored;
+use crate::telemetry::events::replication::SetAsideFailed;
+
+/// The time between two checks while a partition has no leader.
+const INTERVAL: Duration = Duration::from_millis(100);
+/// A reason is logged when it has held for this long, so that a rolling start stays quiet.
+const LOG_AFTER: Duration = Duration::from_secs(2);
+/// How long stores without persistence wait for a replica that is down, and may only be cut off, before they restart empty.
+const VOLATILE_WAIT: Duration = Duration::from_secs(10);
+
+/// A copy of the data directory, and the marks that the partitions had in it.
+pub(super) type SetAside = (PathBuf, Vec<(Partition, Mark)>);
+
+/// Why a partition is unavailable, and since when.
+struct Outage {
+    reason: String,
+    since: Instant,
+    is_logged: bool,
+}
+
+/// Reports for as long as the node runs.
+pub(super) async fn run(replication: Weak<Replication>) {
+    let mut outages = BTreeMap::new();
+    loop {
+        let Some(replication) = replication.upgrade() else { return };
+        let view = replication.view().clone();
+        let map = view.map().clone();
+        let mut decided = Decided::Made;
+        if let Some(me) = view.me().filter(|_| replication.council().recovers_from_reports()) {
+            let expired = note_outages(&mut outages, &map, me);
+            let change = replication.reports(&map, me).or(expired);
+            if let Some(change) = change {
+                decided = replication.council().decide(change).await;
+            }
+        }
+        drop(replication);
+        if decided != Decided::Made {
+            tokio::time::sleep(INTERVAL).await;
+        } else if map.unserved() > 0 {
+            drop(tokio::time::timeout(INTERVAL, view.newer_than(map.version)).await);
+        } else {
+            view.newer_than(map.version).await;
+        }
+    }
+}
+
+/// Logs each outage once. Returns the change that ends those of non-persistent stores which have waited long enough.
+fn note_outages(outages: &mut BTreeMap<PartitionId, Outage>, map: &ClusterMap, me: NodeId) -> Option<Change> {
+    let mut expired = Vec::new();
+    for (id, partition) in map.partitions() {
+        let Some(reason) = partition.unavailable_because(map) else {
+            outages.remove(&id);
+            continue;
+        };
+        if outages.get(&id).is_none_or(|outage| outage.reason != reason) {
+            outages.insert(id, Outage { reason, since: Instant::now(), is_logged: false });
+        }
+        let Some(outage) = outages.get_mut(&id) else { continue };
+        if !outage.is_logged && outage.since.elapsed() >= LOG_AFTER {
+            PartitionUnavailable { partition: &id.to_string(), message: &outage.reason }.emit();
+            outage.is_logged = true;
+        }
+        let reports = &partition.recovery.reports;
+        if outage.since.elapsed() >= VOLATILE_WAIT
+            && partition.candidates().contains(&me)
+            && reports.contains_key(&me)
+            && reports.values().all(|report| report.volatile)
+            && matches!(partition.verdict(map), Verdict::Absent(_))
+        {
+            expired.push((id, partition.generation));
+        }
+    }
+    (!expired.is_empty()).then_some(Change::AcceptLoss { partitions: expired })
+}
+
+impl Replication {
+    /// The reports that the map lacks from this node.
+    fn reports(&self, map: &ClusterMap, me: NodeId) -> Option<Change> {
+        let report = |(id, partition): (PartitionId, &map::Partition)| {
+            if partition.leader.is_some() || partition.recovery.reports.contains_key(&me) {
+                return None;
+            }
+            let stream = self.stream(Partition { factor: id.factor, number: id.number })?;
+            // Entries of the last leader may still be applied. Later ones are refused, because the generation has changed.
+            let _turn = stream.turn.try_lock()?;
+            Some((id, partition.generation, self.report(stream)))
+        };
+        let reports: Vec<_> = map.partitions().filter_map(report).collect();
+        (!reports.is_empty() && map.is_there(me)).then_some(Change::Report { node: me, reports })
+    }
+
+    fn report(&self, stream: &Stream) -> Report {
+        let (partition, mark) = (stream.partition, self.positions.mark(stream.partition));
+        let is_persistent = self.council().persistence(partition.factor).contains(&true)
+            || self.stores_of(partition).any(|store| store.persistence_mode() != PersistenceMode::Disabled);
+        Report {
+            rank: mark.position.rank(),
+            integrity: mark.integrity,
+            keys: self.stores_of(partition).map(|store| self.keys_of(store, partition)).sum(),
+            volatile: !is_persistent,
+            rewound: mark.rewound,
+        }
+    }
+
+    /// Logs the election that has made this node the leader, if it was chosen from reports.
+    pub(super) fn log_election(&self, stream: &Stream, wanted: &map::Partition, me: NodeId) {
+        let elected =
+            wanted.recovery.elections.last().filter(|election| election.generation == wanted.generation);
+        let Some(mut outcome) = elected.map(|election| election.outcome) else { return };
+        let mark = self.positions.mark(stream.partition);
+        let has_lost_volatile_stores = mark.unlogged
+            && !mark.resumable
+            && self.council().persistence(stream.partition.factor).contains(&false);
+        if outcome == Outcome::Complete && has_lost_volatile_stores {
+            outcome = Outcome::Volatile;
+        }
+        let (partition, reason, keys) = (&*stream.name(), outcome.word(), self.report(stream).keys);
+        match outcome {
+            Outcome::Complete | Outcome::Rewound => PartitionRecovered { partition, reason, keys }.emit(),
+            _ => PossibleDataLoss { partition, reason, keys }.emit(),
+        }
+        if matches!(outcome, Outcome::Volatile | Outcome::Accepted) {
+            DataLost { node: &self.view().map().name_of(me), partitions: 1 }.emit();
+        }
+    }
+
+    /// Keeps the files of a replica that is about to be emptied, if it may have writes that the leader lacks. Returns
+    /// whether it can be emptied now. The caller holds the stream's turn.
+    pub(super) fn protect(&self, stream: &Stream, wanted: &map::Partition) -> bool {
+        let (report, elections) = (self.report(stream), &wanted.recovery.elections);
+        if report.rewound && elections.last().is_none_or(|election| election.outcome != Outcome::Rewound) {
+            RewindIgnored { partition: &stream.name() }.emit();
+        }
+        // Keys that a release left behind on a node which no longer had their partition exist nowhere else.
+        let is_orphan = stream.partition.factor == 1 && report.is_unranked();
+        let is_ahead = wanted.recovery.has_passed_over(&report) || report.rank.generation > wanted.generation;
+        if report.keys == 0 || report.volatile || !is_ahead && !is_orphan {
+            return true;
+        }
+        let (name, own) = (stream.name(), (stream.partition, self.positions.mark(stream.partition)));
+        let mut latest = self.set_aside.lock();
+        // One copy serves all partitions that have not changed since it was made.
+        if latest.as_ref().is_none_or(|(_, marks)| !marks.contains(&own)) {
+            let marks = self.positions.marks();
+            match self.means.durability.set_aside() {
+                None => return true,
+                Some(Ok(directory)) => *latest = Some((directory, marks)),
+                Some(Err(message)) => {
+                    SetAsideFailed { partition: &name, message: &message }.emit();
+                    return false;
+                }
+            }
+        }
+        let directory = latest.as_ref().map(|(directory, _)| directory.to_string_lossy()).unwrap_or_default();
+        ReplicaSetAside { partition: &name, keys: report.keys, directory: &directory }.emit();
+        true
+    }
+}

@@ -1,0 +1,367 @@
+//! What nodes tell each other about the partitions that both have. All numbers are little-endian; a node reads what comes as if a
+//! stranger had sent it.
+//!
+//! A request begins with a byte that tells its kind, then come as many pieces as there is room for. An answer is a list of standings.
+
+use bytes::Buf;
+use bytes::BufMut;
+use bytes::Bytes;
+use thiserror::Error;
+
+use crate::replication::backlog::Position;
+use crate::replication::backlog::Run;
+use crate::store::streams::Partition;
+
+const ENTRIES: u8 = 1;
+const QUESTION: u8 = 2;
+const COPY_BEGINS: u8 = 3;
+const COPY_GOES_ON: u8 = 4;
+const COPY_ENDS: u8 = 5;
+
+/// What came is nothing that a node sends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+#[error("malformed replication message")]
+pub struct MalformedMessage;
+
+/// Entries of a partition from its leader.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Portion {
+    /// The partition.
+    pub partition: Partition,
+    /// That of its leader.
+    pub generation: u32,
+    /// The entries; none where the leader only wants to know how far the other is.
+    pub run: Run,
+}
+
+/// What a leader that takes office wants to know of a partition: which entries there are that it does not have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Question {
+    /// The partition.
+    pub partition: Partition,
+    /// That of the new leader. Who answers takes nothing more from older ones.
+    pub generation: u32,
+    /// What it has.
+    pub last: Position,
+}
+
+/// A piece of a copy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Piece {
+    /// The partition.
+    pub partition: Partition,
+    /// Drawn by chance for each copy.
+    pub copy: u64,
+    /// The store, by the number that all nodes know.
+    pub store: u64,
+    /// When the copy was begun, in milliseconds since the Unix epoch.
+    pub time: u64,
+    /// Entries as `persistence::snapshot` writes them.
+    pub entries: Bytes,
+}
+
+/// A copy that begins or ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Mark {
+    /// The partition.
+    pub partition: Partition,
+    /// That of its leader.
+    pub generation: u32,
+    /// Drawn by chance for each copy.
+    pub copy: u64,
+    /// The last entry that is in the copy.
+    pub last: Position,
+}
+
+/// What a node wants of another.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Message {
+    /// To take these entries.
+    Entries(Vec<Portion>),
+    /// To tell what it has.
+    Question(Question),
+    /// To forget what it has and take a copy.
+    CopyBegins(Mark),
+    /// To take a piece of it.
+    CopyGoesOn(Piece),
+    /// To go on from the copy, which is whole.
+    CopyEnds(Mark),
+}
+
+/// How a node stands to a partition that it was told about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReplicaState {
+    /// It has all up to this place.
+    Has(Position),
+    /// It is elsewhere, and has taken nothing.
+    IsAt(Position),
+    /// It cannot take anything at the moment, or not from this leader.
+    Waits,
+}
+
+impl Message {
+    /// As bytes.
+    pub fn write(&self) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(256);
+        match self {
+            Self::Entries(portions) => {
+                bytes.put_u8(ENTRIES);
+                portions.iter().for_each(|portion| put_portion(&mut bytes, portion));
+            }
+            Self::Question(Question { partition, generation, last }) => {
+                bytes.put_u8(QUESTION);
+                put_partition(&mut bytes, *partition);
+                bytes.put_u32_le(*generation);
+                put_position(&mut bytes, *last);
+            }
+            Self::CopyBegins(mark) => put_mark(&mut bytes, COPY_BEGINS, mark),
+            Self::CopyEnds(mark) => put_mark(&mut bytes, COPY_ENDS, mark),
+            Self::CopyGoesOn(Piece { partition, copy, store, time, entries }) => {
+                bytes.put_u8(COPY_GOES_ON);
+                put_partition(&mut bytes, *partition);
+                bytes.put_u64_le(*copy);
+                bytes.put_u64_le(*store);
+                bytes.put_u64_le(*time);
+                bytes.put_slice(entries);
+            }
+        }
+        bytes
+    }
+
+    /// Reads one. Its entries stay where they are.
+    ///
+    /// # Errors
+    /// It is none.
+    pub fn read(mut bytes: Bytes) -> Result<Self, MalformedMessage> {
+        let message = match byte(&mut bytes)? {
+            ENTRIES => {
+                let mut portions = Vec::new();
+                while !bytes.is_empty() {
+                    portions.push(take_portion(&mut bytes)?);
+                }
+                Self::Entries(portions)
+            }
+            QUESTION => Self::Question(Question {
+                partition: take_partition(&mut bytes)?,
+                generation: number_32(&mut bytes)?,
+                last: take_position(&mut bytes)?,
+            }),
+            COPY_BEGINS => Self::CopyBegins(take_mark(&mut bytes)?),
+            COPY_ENDS => Self::CopyEnds(take_mark(&mut bytes)?),
+            COPY_GOES_ON => Self::CopyGoesOn(Piece {
+                partition: take_partition(&mut bytes)?,
+                copy: number_64(&mut bytes)?,
+                store: number_64(&mut bytes)?,
+                time: number_64(&mut bytes)?,
+                entries: std::mem::take(&mut bytes),
+            }),
+            _ => return Err(MalformedMessage),
+        };
+        if bytes.is_empty() { Ok(message) } else { Err(MalformedMessage) }
+    }
+}
+
+/// The answer to entries, and to the marks of copies: how it stands with each partition, in the same order.
+pub fn write_standings(standings: &[ReplicaState]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(standings.len() * 17);
+    for standing in standings {
+        let (word, place) = match standing {
+            ReplicaState::Has(place) => (0, *place),
+            ReplicaState::IsAt(place) => (1, *place),
+            ReplicaState::Waits => (2, Position::default()),
+        };
+        bytes.put_u8(word);
+        put_position(&mut bytes, place);
+    }
+    bytes
+}
+
+/// Reads such an answer.
+///
+/// # Errors
+/// It is none.
+pub fn read_standings(mut bytes: Bytes) -> Result<Vec<ReplicaState>, MalformedMessage> {
+    let mut standings = Vec::new();
+    while !bytes.is_empty() {
+        let (word, place) = (byte(&mut bytes)?, take_position(&mut bytes)?);
+        standings.push(match word {
+            0 => ReplicaState::Has(place),
+            1 => ReplicaState::IsAt(place),
+            2 => ReplicaState::Waits,
+            _ => return Err(MalformedMessage),
+        });
+    }
+    Ok(standings)
+}
+
+/// The answer to a question: how far the node is, and what of that who has asked does not have.
+pub fn write_runs(last: Position, runs: &[Run]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    put_position(&mut bytes, last);
+    runs.iter().for_each(|run| put_run(&mut bytes, run));
+    bytes
+}
+
+/// Reads such an answer.
+///
+/// # Errors
+/// It is none.
+pub fn read_runs(mut bytes: Bytes) -> Result<(Position, Vec<Run>), MalformedMessage> {
+    let last = take_position(&mut bytes)?;
+    let mut runs = Vec::new();
+    while !bytes.is_empty() {
+        runs.push(take_run(&mut bytes)?);
+    }
+    Ok((last, runs))
+}
+
+fn put_partition(bytes: &mut Vec<u8>, partition: Partition) {
+    bytes.put_u8(partition.factor);
+    bytes.put_u16_le(partition.number);
+}
+
+fn put_position(bytes: &mut Vec<u8>, place: Position) {
+    bytes.put_u64_le(place.era);
+    bytes.put_u64_le(place.index);
+}
+
+fn put_portion(bytes: &mut Vec<u8>, portion: &Portion) {
+    put_partition(bytes, portion.partition);
+    bytes.put_u32_le(portion.generation);
+    put_run(bytes, &portion.run);
+}
+
+fn put_run(bytes: &mut Vec<u8>, run: &Run) {
+    put_position(bytes, run.after);
+    bytes.put_u64_le(run.era);
+    bytes.reserve(run.entries.iter().map(|entry| entry.len() + 4).sum::<usize>() + 4);
+    bytes.put_u32_le(u32::try_from(run.entries.len()).unwrap_or(u32::MAX));
+    for entry in &run.entries {
+        bytes.put_u32_le(u32::try_from(entry.len()).unwrap_or(u32::MAX));
+        bytes.put_slice(entry);
+    }
+}
+
+fn put_mark(bytes: &mut Vec<u8>, kind: u8, Mark { partition, generation, copy, last }: &Mark) {
+    bytes.put_u8(kind);
+    put_partition(bytes, *partition);
+    bytes.put_u32_le(*generation);
+    bytes.put_u64_le(*copy);
+    put_position(bytes, *last);
+}
+
+fn byte(bytes: &mut Bytes) -> Result<u8, MalformedMessage> {
+    bytes.try_get_u8().map_err(|_| MalformedMessage)
+}
+
+fn number_16(bytes: &mut Bytes) -> Result<u16, MalformedMessage> {
+    bytes.try_get_u16_le().map_err(|_| MalformedMessage)
+}
+
+fn number_32(bytes: &mut Bytes) -> Result<u32, MalformedMessage> {
+    bytes.try_get_u32_le().map_err(|_| MalformedMessage)
+}
+
+fn number_64(bytes: &mut Bytes) -> Result<u64, MalformedMessage> {
+    bytes.try_get_u64_le().map_err(|_| MalformedMessage)
+}
+
+fn take_partition(bytes: &mut Bytes) -> Result<Partition, MalformedMessage> {
+    Ok(Partition { factor: byte(bytes)?, number: number_16(bytes)? })
+}
+
+fn take_position(bytes: &mut Bytes) -> Result<Position, MalformedMessage> {
+    Ok(Position { era: number_64(bytes)?, index: number_64(bytes)? })
+}
+
+fn take_portion(bytes: &mut Bytes) -> Result<Portion, MalformedMessage> {
+    Ok(Portion { partition: take_partition(bytes)?, generation: number_32(bytes)?, run: take_run(bytes)? })
+}
+
+fn take_run(bytes: &mut Bytes) -> Result<Run, MalformedMessage> {
+    let (after, era, count) = (take_position(bytes)?, number_64(bytes)?, number_32(bytes)?);
+    let mut entries = Vec::new();
+    for _ in 0..count {
+        let length = number_32(bytes)? as usize;
+        if bytes.len() < length {
+            return Err(MalformedMessage);
+        }
+        entries.push(bytes.split_to(length));
+    }
+    Ok(Run { after, era, entries })
+}
+
+fn take_mark(bytes: &mut Bytes) -> Result<Mark, MalformedMessage> {
+    Ok(Mark {
+        partition: take_partition(bytes)?,
+        generation: number_32(bytes)?,
+        copy: number_64(bytes)?,
+        last: take_position(bytes)?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn position() -> impl Strategy<Value = Position> {
+        any::<(u64, u64)>().prop_map(|(era, index)| Position { era, index })
+    }
+
+    fn partition() -> impl Strategy<Value = Partition> {
+        any::<(u8, u16)>().prop_map(|(factor, number)| Partition { factor, number })
+    }
+
+    fn bytes() -> impl Strategy<Value = Bytes> {
+        prop::collection::vec(any::<u8>(), 0..50).prop_map(Bytes::from)
+    }
+
+    fn run() -> impl Strategy<Value = Run> {
+        (position(), any::<u64>(), prop::collection::vec(bytes(), 0..4))
+            .prop_map(|(after, era, entries)| Run { after, era, entries })
+    }
+
+    fn message() -> impl Strategy<Value = Message> {
+        let portion = (partition(), any::<u32>(), run()).prop_map(|(partition, generation, run)| Portion {
+            partition,
+            generation,
+            run,
+        });
+        let mark = || {
+            (partition(), any::<u32>(), any::<u64>(), position())
+                .prop_map(|(partition, generation, copy, last)| Mark { partition, generation, copy, last })
+        };
+        prop_oneof![
+            prop::collection::vec(portion, 0..4).prop_map(Message::Entries),
+            (partition(), any::<u32>(), position())
+                .prop_map(|(partition, generation, last)| Question { partition, generation, last })
+                .prop_map(Message::Question),
+            mark().prop_map(Message::CopyBegins),
+            mark().prop_map(Message::CopyEnds),
+            (partition(), any::<(u64, u64, u64)>(), bytes()).prop_map(
+                |(partition, (copy, store, time), entries)| {
+                    Message::CopyGoesOn(Piece { partition, copy, store, time, entries })
+                }
+            ),
+        ]
+    }
+
+    proptest! {
+        #[test]
+        fn what_is_written_is_read(message in message(), last in position(), runs in prop::collection::vec(run(), 0..3)) {
+            prop_assert_eq!(Message::read(message.write().into()), Ok(message));
+            prop_assert_eq!(read_runs(write_runs(last, &runs).into()), Ok((last, runs)));
+            let standings = [ReplicaState::Has(last), ReplicaState::IsAt(last), ReplicaState::Waits];
+            prop_assert_eq!(read_standings(write_standings(&standings).into()), Ok(standings.to_vec()));
+        }
+
+        #[test]
+        fn any_bytes_are_read_or_refused(kind in 0..7_u8, bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+            let mut message = vec![kind];
+            message.extend(&bytes);
+            drop((Message::read(message.into()), read_runs(bytes.clone().into()), read_standings(bytes.into())));
+        }
+    }
+}

@@ -1,0 +1,509 @@
+//! Copies of keys on several nodes of a cluster.
+//!
+//! The map of the cluster says for each partition who leads it, who else is to have its keys, and who of them has everything that was
+//! acknowledged (`cluster::metadata`). The leader runs commands and passes on what they have changed (`stream`, `sender`); the others do the
+//! same again in the same order (`follower`, `apply`); replies wait until all in sync have it. `office` follows the map, `keeping` asks
+//! for changes of it, `copy` brings nodes up to date that have missed too much. `commit` ties entries to WAL records, and
+//! `recovery` reports this node's positions when a partition has no leader.
+
+pub mod apply;
+pub mod backlog;
+mod commit;
+mod full_sync;
+pub mod isr;
+mod leaderless;
+mod local_storage;
+pub mod message;
+pub mod positions;
+mod receiver;
+mod roles;
+mod sender;
+pub mod status;
+pub mod stream;
+pub mod verify;
+
+pub use local_storage::LocalStorage;
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::fmt;
+use std::future::Future;
+use std::io;
+use std::sync::Arc;
+use std::sync::OnceLock;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::AcqRel;
+use std::sync::atomic::Ordering::Acquire;
+use std::sync::atomic::Ordering::Release;
+use std::time::Duration;
+use std::time::Instant;
+
+use bytes::Bytes;
+use metrics::Counter;
+use parking_lot::Mutex;
+use tokio::runtime;
+use tokio::runtime::Runtime;
+use tokio::sync::Notify;
+use tokio::sync::Semaphore;
+
+use crate::client::pending_commit::PendingCommit;
+use crate::cluster::NodeId;
+use crate::cluster::Peers;
+use crate::cluster::View;
+use crate::cluster::host::Host;
+use crate::cluster::map;
+use crate::cluster::peers::Answer;
+use crate::cluster::peers::Kind;
+use crate::cluster::peers::Request;
+use crate::cluster::peers::Respond;
+use crate::config::Fsync;
+use crate::engine::Disposal;
+use crate::engine::blocking::Waiters;
+use crate::engine::commit::wait_for_wal;
+use crate::keyspace::entry::UnixMillis;
+use crate::persistence::record;
+use crate::persistence::record::Circumstances;
+use crate::replication::backlog::Position;
+use crate::replication::isr::MetadataClient;
+use crate::replication::message::Message;
+use crate::replication::positions::Place;
+use crate::replication::positions::Positions;
+use crate::replication::stream::Over;
+use crate::replication::stream::Stream;
+use crate::store::Registry;
+use crate::store::Store;
+use crate::store::recorder::Sequence;
+use crate::store::streams;
+use crate::store::streams::Awaited;
+use crate::store::streams::Partition;
+use crate::store::streams::Section;
+use crate::store::streams::Streams;
+use crate::store::streams::WalRecord;
+use crate::telemetry::catalogue;
+
+/// Replication factors that there may be, and one more.
+const FACTORS: usize = 8;
+/// Threads that send, and look after partitions.
+const THREADS: usize = 1;
+/// Messages of one node that wait to be worked on: it has no more under way.
+const WAITING_MAX: usize = 64;
+
+/// How long a node that stops waits until others lead what it has led, and the time between two looks.
+const FAREWELL: Duration = Duration::from_secs(3);
+const LOOK: Duration = Duration::from_millis(10);
+
+/// What replication works with.
+pub struct Dependencies {
+    /// The stores.
+    pub registry: Arc<Registry>,
+    /// What the node knows of the cluster.
+    pub view: Arc<View>,
+    /// How it asks other nodes.
+    pub peers: Arc<dyn Peers>,
+    /// The WAL, which must have an entry before this node acknowledges it.
+    pub durability: Arc<dyn LocalStorage>,
+    /// Clients that wait for keys.
+    pub waiters: Arc<Waiters>,
+    /// Frees what takes long.
+    pub disposal: Disposal,
+}
+
+/// The thread that works on what a node sends of one kind.
+struct Following {
+    host: Host,
+    /// For messages that wait there.
+    room: Arc<Semaphore>,
+}
+
+/// The counters of entries and bytes that go one way.
+struct Flow {
+    entries: Counter,
+    bytes: Counter,
+}
+
+/// See the module.
+pub struct Replication {
+    means: Dependencies,
+    council: OnceLock<Arc<dyn MetadataClient>>,
+    /// By replication factor and number; those of a factor are made when the map first has them.
+    streams: [OnceLock<Box<[Stream]>>; FACTORS],
+    positions: Arc<Positions>,
+    /// The last WAL record that an answer to a leader had to have on disk.
+    awaited_sync: AtomicU64,
+    set_aside: Mutex<Option<leaderless::SetAside>>,
+    /// The node's data is loaded: until then all of it is its own.
+    has_loaded: AtomicBool,
+    has_begun: AtomicBool,
+    /// The node is about to stop: others are to lead what it leads.
+    retires: AtomicBool,
+    couriers: Mutex<BTreeMap<NodeId, Arc<Notify>>>,
+    /// Who works on what a node sends, by node and kind.
+    followers: Mutex<BTreeMap<(NodeId, u8), Arc<Following>>>,
+    runtime: Mutex<Option<Runtime>>,
+    handle: runtime::Handle,
+    sent: Flow,
+    received: Flow,
+}
+
+impl fmt::Debug for Replication {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Replication").finish_non_exhaustive()
+    }
+}
+
+impl Replication {
+    /// For a node of a cluster. Before `begin` it leads whatever it has.
+    ///
+    /// # Errors
+    /// A thread cannot be started.
+    pub fn new(means: Dependencies) -> io::Result<Arc<Self>> {
+        let runtime = runtime::Builder::new_multi_thread()
+            .worker_threads(THREADS)
+            .thread_name("replication")
+            .enable_all()
+            .build()?;
+        let flow = |entries, bytes| Flow {
+            entries: catalogue::REPLICATION_ENTRIES.of(&[entries]),
+            bytes: catalogue::REPLICATION_BYTES.of(&[bytes]),
+        };
+        Ok(Arc::new(Self {
+            sent: flow("sent", "sent"),
+            received: flow("applied", "received"),
+            positions: Arc::new(Positions::new(
+                means.view.me().map_or(0, |me| me.0),
+                means.registry.partitions(),
+            )),
+            awaited_sync: AtomicU64::new(0),
+            set_aside: Mutex::default(),
+            means,
+            council: OnceLock::new(),
+            streams: Default::default(),
+            has_loaded: AtomicBool::new(false),
+            has_begun: AtomicBool::new(false),
+            retires: AtomicBool::new(false),
+            couriers: Mutex::default(),
+            followers: Mutex::default(),
+            handle: runtime.handle().clone(),
+            runtime: Mutex::new(Some(runtime)),
+        }))
+    }
+
+    /// Notes that the node's data is loaded. From here on it leads what has copies only where the map says so.
+    pub fn note_loaded(&self) {
+        self.positions.end_loading();
+        self.has_loaded.store(true, Release);
+    }
+
+    /// Follows the map from now on: the node's data is loaded, and the cluster knows that the node has begun anew.
+    pub fn begin(self: &Arc<Self>, council: Arc<dyn MetadataClient>) {
+        self.council.get_or_init(|| council);
+        self.note_loaded();
+        if !self.has_begun.swap(true, Release) {
+            let (view, replication) = (Arc::clone(&self.means.view), Arc::downgrade(self));
+            self.make_streams(&view.map().clone());
+            self.handle.spawn(leaderless::run(Arc::downgrade(self)));
+            self.handle.spawn(async move {
+                let mut version = 0;
+                loop {
+                    view.newer_than(version).await;
+                    let Some(replication) = replication.upgrade() else { return };
+                    let map = Arc::clone(&view.map());
+                    version = map.version;
+                    replication.make_streams(&map);
+                }
+            });
+        }
+    }
+
+    /// Hands over all that others can lead, while requests are still answered; waits for that no longer than `FAREWELL`.
+    pub async fn retire_all(&self) {
+        self.retires.store(true, Release);
+        let until = Instant::now() + FAREWELL;
+        let has_heir = |stream: &Stream| {
+            stream.leads() && stream.state().followers.values().any(|follower| follower.required)
+        };
+        while Instant::now() < until
+            && self.view().may_serve_at(Instant::now())
+            && self.open_streams().any(has_heir)
+        {
+            tokio::time::sleep(LOOK).await;
+        }
+    }
+
+    /// Ends all that it does in the background.
+    pub fn stop(&self) {
+        if let Some(runtime) = self.runtime.lock().take() {
+            runtime.shutdown_background();
+        }
+        self.followers.lock().clear();
+    }
+
+    /// Makes the streams of factors that are new to the map, and has somebody look after each.
+    fn make_streams(self: &Arc<Self>, map: &map::ClusterMap) {
+        for (factor, partitions) in &map.placements {
+            let Some(slot) = self.streams.get(usize::from(*factor)) else { continue };
+            if slot.get().is_some() {
+                continue;
+            }
+            let shards = self.means.registry.shards_of_partition();
+            // Without copies a node has always led whatever it was asked for.
+            let stream = |number| {
+                let partition = Partition { factor: *factor, number };
+                let stream = Stream::new(partition, shards, *factor == 1);
+                self.resume(&stream);
+                stream
+            };
+            let count = u16::try_from(partitions.len()).unwrap_or(u16::MAX);
+            slot.get_or_init(|| (0..count).map(stream).collect());
+            for number in 0..count {
+                let partition = Partition { factor: *factor, number };
+                self.handle.spawn(roles::run(Arc::downgrade(self), partition));
+            }
+        }
+    }
+
+    /// Changes nothing more for others. How far the copies are of which the log has everything.
+    pub fn seal(&self) -> Vec<Place> {
+        let is_logged = |factor| {
+            let mut stores = self.means.registry.all().filter(|store| store.copies() == factor);
+            stores.all(|store| store.promise().is_some())
+        };
+        let place = |stream: &Stream| {
+            let Position { era, index: entry } = stream.seal()?;
+            if let Some(mut slot) = self.positions.lock(stream.partition).filter(|slot| slot.mark.resumable) {
+                slot.mark.unlogged = self.has_unlogged_data(stream.partition);
+            }
+            let Partition { factor, number: partition } = stream.partition;
+            is_logged(factor).then_some(Place { factor, partition, era, entry })
+        };
+        self.streams().filter_map(place).collect()
+    }
+
+    /// The stream of a partition, if the map has it.
+    pub fn stream(&self, partition: Partition) -> Option<&Stream> {
+        self.streams.get(usize::from(partition.factor))?.get()?.get(usize::from(partition.number))
+    }
+
+    /// All streams.
+    pub fn streams(&self) -> impl Iterator<Item = &Stream> {
+        self.streams.iter().filter_map(OnceLock::get).flat_map(|streams| streams.iter())
+    }
+
+    /// Those that take in entries.
+    fn open_streams(&self) -> impl Iterator<Item = &Stream> {
+        self.streams().filter(|stream| stream.is_open())
+    }
+
+    /// The stores.
+    pub fn registry(&self) -> &Registry {
+        &self.means.registry
+    }
+
+    /// The position of each partition on this node.
+    pub fn positions(&self) -> &Arc<Positions> {
+        &self.positions
+    }
+
+    /// Adds what earlier answers to leaders still wait for, because a position covers all entries before it.
+    fn with_earlier_records(&self, mut due: PendingCommit) -> PendingCommit {
+        let Some(log) = self.means.durability.wal().filter(|log| log.check().is_ok()) else { return due };
+        let own = due.logged.filter(|(_, fsync)| *fsync == Fsync::Always).map_or(0, |(sequence, _)| sequence);
+        let awaited = self.awaited_sync.fetch_max(own, AcqRel);
+        if awaited > log.synced() {
+            due.add_logged(awaited, Fsync::Always);
+        } else if due.logged.is_none() && log.written() < log.appended() {
+            due.add_logged(log.appended(), Fsync::Never);
+        }
+        due
+    }
+
+    fn view(&self) -> &Arc<View> {
+        &self.means.view
+    }
+
+    fn peers(&self) -> &Arc<dyn Peers> {
+        &self.means.peers
+    }
+
+    fn waiters(&self) -> &Waiters {
+        &self.means.waiters
+    }
+
+    fn council(&self) -> &dyn MetadataClient {
+        &**self.council.get().expect("nobody looks after a partition before it is there")
+    }
+
+    fn version(&self) -> u64 {
+        self.means.view.map().version
+    }
+
+    fn block_on<F: Future>(&self, future: F) -> F::Output {
+        self.handle.block_on(future)
+    }
+
+    /// Says who follows, by the map and by what was proposed.
+    fn set_followers(
+        self: &Arc<Self>,
+        stream: &Stream,
+        wanted: &map::Partition,
+        pending: &std::collections::BTreeSet<NodeId>,
+    ) {
+        let me = self.view().me();
+        let all = wanted.replicas.iter().chain(&wanted.in_sync).copied();
+        let mut others: Vec<NodeId> = all.filter(|node| Some(*node) != me).collect();
+        others.sort_unstable();
+        others.dedup();
+        let required = |node: &NodeId| wanted.in_sync.contains(node) || pending.contains(node);
+        let followers: Vec<_> =
+            others.into_iter().map(|node| (node, required(&node), self.sender(node))).collect();
+        // While a partition moves it has one replica more than it needs.
+        let is_short = roles::id(stream.partition).is_short(wanted.in_sync.len());
+        stream.set_followers(&followers, is_short);
+    }
+
+    /// What wakes the courier to a node.
+    fn sender(self: &Arc<Self>, to: NodeId) -> Arc<Notify> {
+        let mut couriers = self.couriers.lock();
+        let bell = couriers.entry(to).or_insert_with(|| {
+            let bell = Arc::<Notify>::default();
+            self.handle.spawn(sender::run(Arc::downgrade(self), to, Arc::clone(&bell)));
+            bell
+        });
+        Arc::clone(bell)
+    }
+
+    /// Waits until all who are required have an entry.
+    ///
+    /// # Errors
+    /// Nobody knows whether it will be there.
+    pub async fn confirmed(&self, Awaited { partition, term, index }: Awaited) -> Result<(), Over> {
+        self.stream(partition).ok_or(Over)?.until_confirmed(term, index).await
+    }
+
+    /// Who works on what a node sends; none: the system has no thread for that.
+    fn follower(&self, from: NodeId, kind: Kind) -> Option<Arc<Following>> {
+        let mut followers = self.followers.lock();
+        let following = match followers.entry((from, kind as u8)) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                let host = Host::start(std::thread::Builder::new().name("follower".to_owned())).ok()?;
+                new.insert(Arc::new(Following { host, room: Arc::new(Semaphore::new(WAITING_MAX)) }))
+            }
+        };
+        Some(Arc::clone(following))
+    }
+}
+
+impl Respond for Arc<Replication> {
+    fn respond(&self, from: NodeId, request: Request) -> Answer<String> {
+        let refused = |reason: String| -> Answer<String> { Box::pin(std::future::ready(Err(reason))) };
+        if !self.has_begun.load(Acquire) {
+            return refused("the node is still loading its data".to_owned());
+        }
+        self.received.bytes.increment(request.body.len() as u64);
+        let message = match Message::read(request.body) {
+            Ok(message) => message,
+            Err(error) => return refused(error.to_string()),
+        };
+        let admitted = self
+            .follower(from, request.kind)
+            .and_then(|following| Some((Arc::clone(&following.room).try_acquire_owned().ok()?, following)));
+        let Some((place, following)) = admitted else {
+            return refused("the replica has too many pending requests".to_owned());
+        };
+        let replication = Arc::clone(self);
+        // In the order in which they have come.
+        let working = following.host.runtime().spawn(async move {
+            let (answer, due) = receiver::work(&replication, from, &message, request.trace);
+            drop((place, message));
+            let due = replication.with_earlier_records(due);
+            if let Some((wal, (sequence, fsync))) = replication.means.durability.wal().zip(due.logged) {
+                let written = wait_for_wal(wal, sequence, fsync).await;
+                written.map_err(|failure| format!("cannot write the WAL: {failure}"))?;
+            }
+            Ok(Bytes::from(answer))
+        });
+        Box::pin(async move {
+            working.await.map_err(|_| "the replication request could not be processed".to_owned())?
+        })
+    }
+
+    fn home(&self, from: NodeId, kind: Kind) -> Option<runtime::Handle> {
+        self.follower(from, kind).map(|following| following.host.runtime().clone())
+    }
+}
+
+impl Streams for Replication {
+    fn leads(&self, partition: Partition) -> bool {
+        match self.stream(partition) {
+            Some(stream) => stream.leads(),
+            None => partition.factor == 1 || !self.has_loaded.load(Acquire),
+        }
+    }
+
+    fn has_copy(&self, partition: Partition) -> bool {
+        let (view, me) = (self.view(), self.view().me());
+        // With a lease the map is not older than that, and by the map this node was told of each write before it was acknowledged.
+        view.may_serve_at(Instant::now())
+            && view
+                .map()
+                .get(roles::id(partition))
+                .is_some_and(|known| me.is_some_and(|me| known.is_current(me)))
+            && self.stream(partition).is_some_and(|stream| stream.state().copy.is_none())
+    }
+
+    fn has_replicas(&self, partition: Partition) -> bool {
+        self.stream(partition).is_some_and(Stream::is_open)
+    }
+
+    fn is_short(&self, partition: Partition) -> bool {
+        self.stream(partition).is_some_and(|stream| stream.is_open() && stream.is_short())
+    }
+
+    fn commit(&self, entries: &mut [streams::Entry], wal: Option<WalRecord<'_>>) -> Option<Sequence> {
+        self.submit(entries, wal)
+    }
+
+    fn commit_departure(&self, at: Section, store: &Store, key: &[u8], now: UnixMillis) {
+        let delete_in = |store: u64| {
+            let mut record = Vec::with_capacity(key.len() + 48);
+            let with = Circumstances { store, now, ..Circumstances::default() };
+            record::push(&mut record, with, [b"DEL", key].into_iter());
+            record
+        };
+        let entry = streams::Entry {
+            partition: at.partition,
+            record: delete_in(store.shared_as()),
+            shards: [at.shard].into_iter().collect(),
+            is_unlogged: store.promise().is_none(),
+        };
+        // With a position after it, an expiry needs a record too: the key must be gone wherever that position is.
+        let logged = self.registry().recorder().zip(store.promise());
+        let mut record = logged.map(|_| delete_in(store.kept_as())).unwrap_or_default();
+        let wal = logged.map(|(recorder, promise)| WalRecord {
+            recorder,
+            record: &mut record,
+            store: store.index(),
+            promise,
+        });
+        self.submit(&mut [entry], wal);
+    }
+
+    fn unconfirmed(&self, at: Section) -> Option<Awaited> {
+        self.stream(at.partition)?.unconfirmed(at.shard)
+    }
+
+    fn all_unconfirmed(&self) -> Vec<Awaited> {
+        self.open_streams().filter_map(Stream::all_unconfirmed).collect()
+    }
+}
+
+impl Drop for Replication {
+    fn drop(&mut self) {
+        if let Some(runtime) = self.runtime.get_mut().take() {
+            // It may be one of its own threads that drops it.
+            runtime.shutdown_background();
+        }
+    }
+}

@@ -1,0 +1,286 @@
+//! The replication position of each partition on this node, kept in step with the WAL.
+//!
+//! A position is written in the same record as the change that leads to it, and the partition's slot stays locked from
+//! the moment that the entry gets its number until the record is appended. Any prefix of the WAL therefore holds a prefix
+//! of each partition's replication stream, and says which.
+//!
+//! Locks are taken in this order: shards, slots by ascending partition, then the stream's state or the WAL.
+
+use std::sync::OnceLock;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::AcqRel;
+
+use parking_lot::Mutex;
+use parking_lot::MutexGuard;
+use serde::Deserialize;
+use serde::Serialize;
+
+use crate::clock::unix_millis;
+use crate::cluster::recovery::Integrity;
+use crate::config::Compression;
+use crate::config::Fsync;
+use crate::persistence::position;
+use crate::persistence::position::Note;
+use crate::replication::backlog::Backlog;
+use crate::replication::backlog::Position;
+use crate::store::Registry;
+use crate::store::recorder::Promise;
+use crate::store::recorder::Recorder;
+use crate::store::recorder::Sequence;
+use crate::store::streams::Partition;
+
+/// A partition, and the last entry of its leader that the node has done.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Place {
+    /// Its replication factor.
+    pub factor: u8,
+    /// Which of the partitions with this factor.
+    pub partition: u16,
+    /// That of the entry.
+    pub era: u64,
+    /// Its number.
+    pub entry: u64,
+}
+
+/// The replication factors that a store can have.
+pub const FACTORS: [u8; 4] = [1, 2, 3, 5];
+/// An entry that changes nothing moves the mark only if its number is a multiple of this, or it starts an era. Replicas with
+/// the same data then have the same position, and it does not fall out of the leader's backlog.
+pub const MARK_INTERVAL: u64 = 256;
+
+const INTEGRITY: u8 = 0b111;
+const RESUMABLE: u8 = 1 << 3;
+const UNLOGGED: u8 = 1 << 4;
+const REWOUND: u8 = 1 << 5;
+
+/// The state of this node's replica of one partition.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Mark {
+    /// The last entry that it has applied, apart from later ones that changed nothing.
+    pub position: Position,
+    /// What it can prove.
+    pub integrity: Integrity,
+    /// The data is exactly the stream up to `position`, so replication can continue from there.
+    pub resumable: bool,
+    /// Some of the data is in stores without a WAL.
+    pub unlogged: bool,
+    /// The node was started with `--recover-to`, and no leader has checked the replica since.
+    pub rewound: bool,
+}
+
+impl From<Mark> for Note {
+    fn from(mark: Mark) -> Self {
+        let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
+        let flags = mark.integrity as u8
+            | flag(mark.resumable, RESUMABLE)
+            | flag(mark.unlogged, UNLOGGED)
+            | flag(mark.rewound, REWOUND);
+        Self { era: mark.position.era, index: mark.position.index, flags }
+    }
+}
+
+impl From<Note> for Mark {
+    fn from(Note { era, index, flags }: Note) -> Self {
+        Self {
+            position: Position { era, index },
+            integrity: Integrity::ALL.get(usize::from(flags & INTEGRITY)).copied().unwrap_or_default(),
+            resumable: flags & RESUMABLE != 0,
+            unlogged: flags & UNLOGGED != 0,
+            rewound: flags & REWOUND != 0,
+        }
+    }
+}
+
+/// One partition's mark, and what the WAL knows of it.
+#[derive(Debug)]
+pub struct Slot {
+    partition: Partition,
+    /// The state in memory.
+    pub mark: Mark,
+    /// The state on disk. It lags for stores that have only snapshots.
+    saved: Mark,
+    /// The latest entries in the WAL, until the partition's stream takes them.
+    pub backlog: Option<Backlog>,
+}
+
+impl Slot {
+    /// Notes an entry, and adds the mark to its WAL record, which must be appended before the slot is unlocked.
+    pub fn add_to(&mut self, record: &mut Vec<u8>, position: Position, is_unlogged: bool) {
+        self.mark.position = position;
+        self.mark.unlogged |= is_unlogged;
+        self.saved = self.mark;
+        self.add_saved_to(record, 0);
+    }
+
+    fn add_saved_to(&self, record: &mut Vec<u8>, now: u64) {
+        position::push(record, now, (self.partition.factor, self.partition.number), self.saved.into());
+    }
+
+    /// Notes an entry that has no WAL record. `is_unlogged`: it changed a store without a WAL.
+    pub fn skip(&mut self, registry: &Registry, position: Position, is_unlogged: bool) {
+        let is_milestone =
+            position.era != self.mark.position.era || position.index.is_multiple_of(MARK_INTERVAL);
+        let is_first_unlogged = is_unlogged && !self.mark.unlogged;
+        if is_milestone || is_unlogged {
+            self.mark.position = position;
+            self.mark.unlogged |= is_unlogged;
+        }
+        if is_milestone || is_first_unlogged {
+            self.save(registry);
+        }
+    }
+
+    /// Appends the mark to the WAL, if the partition has a store that uses it. Returns the record and its fsync policy.
+    pub fn save(&mut self, registry: &Registry) -> Option<(Sequence, Fsync)> {
+        let handling = strongest_promise(registry, self.partition.factor)?;
+        self.saved = self.mark;
+        Some((self.append(registry.recorder()?, handling), handling.1.fsync))
+    }
+
+    /// Notes that the replica has every acknowledged write, as far as its persistence settings keep them.
+    pub fn confirm(&mut self, registry: &Registry) {
+        for mark in [&mut self.mark, &mut self.saved] {
+            (mark.integrity, mark.rewound) = (Integrity::Complete, false);
+        }
+        if self.save(registry).is_none()
+            && let Some(recorder) = registry.recorder()
+        {
+            self.append(recorder, (0, WITHOUT_STORE));
+        }
+    }
+
+    fn append(&self, recorder: &dyn Recorder, (store, promise): (usize, Promise)) -> Sequence {
+        let mut record = Vec::new();
+        self.add_saved_to(&mut record, unix_millis());
+        recorder.keep(&record, store, promise)
+    }
+}
+
+/// How a record is handled that belongs to no store with a WAL.
+const WITHOUT_STORE: Promise = Promise { fsync: Fsync::Periodic, compression: Compression::None };
+
+/// The store of a replication factor that syncs its WAL records soonest, by index.
+fn strongest_promise(registry: &Registry, factor: u8) -> Option<(usize, Promise)> {
+    let stores = registry.all().filter(|store| store.copies() == factor);
+    let promises = stores.filter_map(|store| Some((store.index(), store.promise()?)));
+    promises
+        .reduce(|best, next| if best.1.fsync.stronger(next.1.fsync) == best.1.fsync { best } else { next })
+}
+
+/// The marks of all partitions.
+#[derive(Debug)]
+pub struct Positions {
+    node: u32,
+    partitions: u16,
+    /// By index in `FACTORS`; allocated on first use.
+    slots: [OnceLock<Box<[Mutex<Slot>]>>; FACTORS.len()],
+    /// The marks that each factor's slots start with.
+    initial: Mutex<[Mark; FACTORS.len()]>,
+    is_loaded: AtomicBool,
+}
+
+impl Positions {
+    /// For a node with this id, with so many partitions for each factor.
+    pub fn new(node: u32, partitions: usize) -> Self {
+        Self {
+            node,
+            partitions: u16::try_from(partitions).unwrap_or(position::OTHERS),
+            slots: Default::default(),
+            initial: Mutex::default(),
+            is_loaded: AtomicBool::new(false),
+        }
+    }
+
+    /// The id of this node.
+    pub fn node(&self) -> u32 {
+        self.node
+    }
+
+    /// Ends the time in which marks can be loaded from disk. Returns whether it had not ended before.
+    pub fn end_loading(&self) -> bool {
+        !self.is_loaded.swap(true, AcqRel)
+    }
+
+    /// Sets the marks of a factor from disk.
+    pub fn load(&self, factor: u8, others: Mark, marks: impl Iterator<Item = (u16, Mark)>) {
+        let Some(at) = FACTORS.iter().position(|known| *known == factor) else { return };
+        self.initial.lock()[at] = others;
+        for (number, mark) in marks {
+            if let Some(mut slot) = self.lock(Partition { factor, number }) {
+                (slot.mark, slot.saved) = (mark, mark);
+            }
+        }
+    }
+
+    /// Locks the slot of a partition.
+    pub fn lock(&self, Partition { factor, number }: Partition) -> Option<MutexGuard<'_, Slot>> {
+        let at = FACTORS.iter().position(|known| *known == factor)?;
+        let slots = match self.slots[at].get() {
+            Some(slots) => slots,
+            None => self.allocate(at),
+        };
+        slots.get(usize::from(number)).map(Mutex::lock)
+    }
+
+    #[cold]
+    fn allocate(&self, at: usize) -> &[Mutex<Slot>] {
+        // Held so that a checkpoint either includes the new slots or is appended before their records.
+        let initial = self.initial.lock();
+        let (factor, mark) = (FACTORS[at], initial[at]);
+        let slot =
+            |number| Slot { partition: Partition { factor, number }, mark, saved: mark, backlog: None };
+        self.slots[at].get_or_init(|| (0..self.partitions).map(slot).map(Mutex::new).collect())
+    }
+
+    /// The mark of a partition.
+    pub fn mark(&self, partition: Partition) -> Mark {
+        self.lock(partition).map(|slot| slot.mark).unwrap_or_default()
+    }
+
+    fn allocated(&self) -> impl Iterator<Item = &Mutex<Slot>> {
+        self.slots.iter().filter_map(OnceLock::get).flat_map(|slots| slots.iter())
+    }
+
+    /// The marks of all partitions that are in use.
+    pub fn marks(&self) -> Vec<(Partition, Mark)> {
+        self.allocated().map(Mutex::lock).map(|slot| (slot.partition, slot.mark)).collect()
+    }
+
+    /// Notes that the partitions of a factor have data that is not in the WAL.
+    pub fn note_unlogged(&self, factor: u8) {
+        for mut slot in self.allocated().map(Mutex::lock).filter(|slot| slot.partition.factor == factor) {
+            slot.mark.unlogged = true;
+        }
+    }
+
+    /// Appends all marks as one record, so that older WAL segments can be removed.
+    ///
+    /// A partition without a WAL is only as far on disk as its last snapshot. `snapshotted` has the marks at which new
+    /// snapshots were taken.
+    pub fn checkpoint(
+        &self,
+        registry: &Registry,
+        recorder: &dyn Recorder,
+        snapshotted: &[(Partition, Mark)],
+    ) {
+        let is_logged = FACTORS.map(|factor| (factor, strongest_promise(registry, factor).is_some()));
+        let initial = self.initial.lock();
+        let mut slots: Vec<_> = self.allocated().map(Mutex::lock).collect();
+        let mut record = Vec::new();
+        position::push_checkpoint(&mut record, unix_millis(), self.node);
+        for (factor, mark) in FACTORS.into_iter().zip(*initial) {
+            position::push(&mut record, 0, (factor, position::OTHERS), mark.into());
+        }
+        for slot in &mut slots {
+            if is_logged.contains(&(slot.partition.factor, true)) {
+                slot.saved = slot.mark;
+            } else if let Ok(at) =
+                snapshotted.binary_search_by_key(&slot.partition, |(partition, _)| *partition)
+            {
+                slot.saved = Mark { unlogged: true, ..snapshotted[at].1 };
+            }
+            slot.add_saved_to(&mut record, 0);
+        }
+        recorder.keep(&record, 0, WITHOUT_STORE);
+    }
+}

@@ -1,0 +1,237 @@
+//! What a node does that follows: it takes what the leader sends, in order, and tells how far it is.
+//!
+//! What comes from one node is worked on by one thread, so it stays in order. The answer goes out once the log has what the stores
+//! promise.
+
+use std::panic::AssertUnwindSafe;
+use std::panic::catch_unwind;
+
+use bytes::Bytes;
+
+use crate::client::pending_commit::PendingCommit;
+use crate::cluster::NodeId;
+use crate::cluster::recovery::Integrity;
+use crate::replication::Replication;
+use crate::replication::apply::Apply;
+use crate::replication::apply::ApplyError;
+use crate::replication::apply::Upcoming;
+use crate::replication::backlog;
+use crate::replication::backlog::Position;
+use crate::replication::message;
+use crate::replication::message::Mark;
+use crate::replication::message::Message;
+use crate::replication::message::Piece;
+use crate::replication::message::Portion;
+use crate::replication::message::Question;
+use crate::replication::message::ReplicaState;
+use crate::replication::positions;
+use crate::replication::roles::id;
+use crate::replication::stream::Stream;
+use crate::telemetry::Event;
+use crate::telemetry::TraceContext;
+use crate::telemetry::events::replication::CopyDiffers;
+use crate::telemetry::events::replication::CopyTaken;
+use crate::telemetry::events::replication::EntryRefused;
+use crate::telemetry::operation;
+
+/// Bytes of entries that are told to a new leader at the most. What it does not get it does not need: nobody was answered for it.
+const TOLD_BYTES_MAX: usize = 64 << 20;
+/// A place where no leader has been.
+const NOWHERE: Position = Position { era: u64::MAX, index: u64::MAX };
+/// Stands for the copy that is to come, where nobody has begun it.
+const NO_COPY: u64 = 0;
+
+/// Works on a message of a node, which may be a part of a trace; the answer, and what that has to wait for.
+pub fn work(
+    replication: &Replication,
+    from: NodeId,
+    message: &Message,
+    trace: Option<TraceContext>,
+) -> (Vec<u8>, PendingCommit) {
+    let applying = trace.map(|trace| operation::REPLICATION_APPLY.serve(&trace));
+    let mut follower = Receiver { replication, apply: Apply::new(replication), from };
+    let answered = follower.answer(message);
+    if let Some(applying) = applying {
+        applying.succeed();
+    }
+    (answered, follower.apply.due)
+}
+
+struct Receiver<'a> {
+    replication: &'a Replication,
+    apply: Apply<'a>,
+    from: NodeId,
+}
+
+impl Receiver<'_> {
+    /// Whether this node takes something from a leader of this generation: not while it leads itself, nor where it knows of a later one, be
+    /// it from the map alone. Else a leader that is no more could have something confirmed that the next one does not have.
+    fn admits(&self, stream: &Stream, generation: u32) -> bool {
+        let agreed =
+            self.replication.view().map().get(id(stream.partition)).map_or(0, |known| known.generation);
+        let mut state = stream.state();
+        if stream.leads() || stream.is_open() || generation < state.generation.max(agreed) {
+            return false;
+        }
+        state.generation = generation;
+        true
+    }
+
+    fn answer(&mut self, message: &Message) -> Vec<u8> {
+        match message {
+            Message::Entries(portions) => {
+                // Each partition has few entries of a message, so the look ahead goes across them.
+                let entries = portions.iter().flat_map(|portion| &portion.run.entries);
+                let mut upcoming = Upcoming::new(entries.map(|entry| &entry[..]));
+                let standings: Vec<ReplicaState> =
+                    portions.iter().map(|portion| self.take(portion, &mut upcoming)).collect();
+                message::write_standings(&standings)
+            }
+            Message::Question(question) => self.tell(*question),
+            Message::CopyBegins(mark) => message::write_standings(&[self.begin_copy(*mark)]),
+            Message::CopyGoesOn(piece) => message::write_standings(&[self.go_on(piece)]),
+            Message::CopyEnds(mark) => message::write_standings(&[self.end_copy(*mark)]),
+        }
+    }
+
+    /// Takes entries, where they go on from what is here.
+    fn take<'e>(
+        &mut self,
+        &Portion { partition, generation, ref run }: &Portion,
+        upcoming: &mut Upcoming<impl Iterator<Item = &'e [u8]>>,
+    ) -> ReplicaState {
+        let Some(stream) = self.replication.stream(partition) else { return ReplicaState::Waits };
+        let _turn = stream.turn.lock();
+        if !self.admits(stream, generation) {
+            return ReplicaState::Waits;
+        }
+        {
+            let state = stream.state();
+            if state.copy.is_some() {
+                return ReplicaState::IsAt(NOWHERE);
+            }
+            let last = state.backlog.last();
+            if last != run.after {
+                return ReplicaState::IsAt(last);
+            }
+        }
+        let mut done = 0;
+        for entry in &run.entries {
+            upcoming.step(self.apply.registry());
+            let position = Position { era: run.era, index: run.after.index + done as u64 + 1 };
+            let applied = catch_unwind(AssertUnwindSafe(|| self.apply.entry(entry, (partition, position))));
+            match applied.unwrap_or(Err(ApplyError::Panicked)) {
+                Ok(()) => done += 1,
+                // The store is yet to come, and with it this entry again.
+                Err(ApplyError::NoStore(_)) => break,
+                Err(error) => {
+                    self.distrust(stream, &error);
+                    return ReplicaState::IsAt(NOWHERE);
+                }
+            }
+        }
+        self.replication.received.entries.increment(done as u64);
+        let is_whole = done == run.entries.len();
+        let last = stream.follow(run.era, &run.entries[..done]);
+        match done {
+            _ if is_whole => ReplicaState::Has(last),
+            0 => ReplicaState::Waits,
+            _ => ReplicaState::IsAt(last),
+        }
+    }
+
+    /// This copy is wrong: what its leader has done cannot be done here, or it differs. Until another one has come it counts as none.
+    fn distrust(&self, stream: &Stream, error: &ApplyError) {
+        let (name, message, node) = (stream.name(), error.to_string(), self.from.to_string());
+        match error {
+            ApplyError::Differs(_) => CopyDiffers { partition: &name, node: &node, message: &message }.emit(),
+            _ => EntryRefused { partition: &name, node: &node, message: &message }.emit(),
+        }
+        stream.forget(backlog::new_era(0));
+        stream.state().copy = Some(NO_COPY);
+        self.replication.update_mark(stream, |mark| {
+            (mark.integrity, mark.resumable) = (mark.integrity.min(Integrity::Damaged), false);
+        });
+    }
+
+    /// Tells a new leader what it lacks. From here on nothing is taken from older ones.
+    fn tell(&mut self, Question { partition, generation, last }: Question) -> Vec<u8> {
+        let nothing = || message::write_runs(Position::default(), &[]);
+        let Some(stream) = self.replication.stream(partition) else { return nothing() };
+        let _turn = stream.turn.lock();
+        if !self.admits(stream, generation) {
+            return nothing();
+        }
+        let state = stream.state();
+        let (own, mut runs, mut bytes, mut index) = (state.backlog.last(), Vec::new(), 0, last.index);
+        if state.copy.is_none() && state.backlog.leads_on_from(last) {
+            while let Some(run) = state.backlog.after(index, TOLD_BYTES_MAX)
+                && bytes < TOLD_BYTES_MAX
+            {
+                bytes += run.entries.iter().map(Bytes::len).sum::<usize>();
+                index += run.entries.len() as u64;
+                runs.push(run);
+            }
+        }
+        message::write_runs(own, &runs)
+    }
+
+    fn begin_copy(&mut self, Mark { partition, generation, copy, last }: Mark) -> ReplicaState {
+        let Some(stream) = self.replication.stream(partition) else { return ReplicaState::Waits };
+        let _turn = stream.turn.lock();
+        if !self.admits(stream, generation) {
+            return ReplicaState::Waits;
+        }
+        // The map of the leader's generation says whether an election has passed this replica over.
+        let map = self.replication.view().map().clone();
+        let wanted = map.get(id(partition)).filter(|wanted| wanted.generation >= generation);
+        if !wanted.is_some_and(|wanted| self.replication.protect(stream, wanted)) {
+            return ReplicaState::Waits;
+        }
+        // Until it is whole this is no copy of anything, whatever happens.
+        stream.forget(backlog::new_era(0));
+        stream.state().copy = Some(copy);
+        self.apply.empty(partition);
+        ReplicaState::Has(last)
+    }
+
+    fn go_on(&mut self, Piece { partition, copy, store, time, entries }: &Piece) -> ReplicaState {
+        let Some(stream) = self.replication.stream(*partition) else { return ReplicaState::Waits };
+        let _turn = stream.turn.lock();
+        if stream.state().copy != Some(*copy) {
+            return ReplicaState::Waits;
+        }
+        match self.apply.piece(*store, *time, entries) {
+            Ok(()) => ReplicaState::Has(Position::default()),
+            // It is sent anew once the store is there.
+            Err(ApplyError::NoStore(_)) => ReplicaState::Waits,
+            Err(error) => {
+                self.distrust(stream, &error);
+                ReplicaState::Waits
+            }
+        }
+    }
+
+    fn end_copy(&mut self, Mark { partition, generation, copy, last }: Mark) -> ReplicaState {
+        let Some(stream) = self.replication.stream(partition) else { return ReplicaState::Waits };
+        let _turn = stream.turn.lock();
+        if !self.admits(stream, generation) || stream.state().copy != Some(copy) {
+            return ReplicaState::Waits;
+        }
+        let mut state = stream.state();
+        state.copy = None;
+        state.backlog.begin_at(last);
+        drop(state);
+        let unlogged = self.replication.has_unlogged_data(partition);
+        let mark = positions::Mark {
+            position: last,
+            integrity: Integrity::Complete,
+            resumable: true,
+            unlogged,
+            rewound: false,
+        };
+        self.apply.set_mark(partition, mark);
+        CopyTaken { partition: &stream.name(), node: &self.from.to_string() }.emit();
+        ReplicaState::Has(last)
+    }
+}

@@ -1,0 +1,369 @@
+//! What a node does with a partition when the map of the cluster says something else about it.
+//!
+//! A node that is to lead first asks the others in sync for what it lacks: an entry that not all of them have was not acknowledged, but who
+//! has it would need a copy. A node that leads no more lets the commands that are under way end before anybody else takes over.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::Weak;
+use std::time::Duration;
+use std::time::Instant;
+
+use crate::clock::unix_millis;
+use crate::cluster::ClusterMap;
+use crate::cluster::NodeId;
+use crate::cluster::map;
+use crate::cluster::peers::Kind;
+use crate::cluster::peers::Request;
+use crate::replication::Replication;
+use crate::replication::apply::Apply;
+use crate::replication::backlog::Position;
+use crate::replication::backlog::Run;
+use crate::replication::isr;
+use crate::replication::message;
+use crate::replication::message::Message;
+use crate::replication::message::Question;
+use crate::replication::stream::Stream;
+use crate::replication::verify;
+use crate::replication::verify::Verifier;
+use crate::store::Store;
+use crate::store::streams::Partition;
+use crate::telemetry::Event;
+use crate::telemetry::events::replication::PartitionLed;
+use crate::telemetry::nanoseconds;
+
+/// Time between two looks at who follows.
+const LOOK: Duration = Duration::from_millis(50);
+/// How long a node that is to lead waits for what others have.
+const ASKING: Duration = Duration::from_millis(400);
+
+/// What this node has to do with a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// It has not been told yet.
+    Unknown,
+    /// It leads, and nobody else has a copy.
+    Alone(u32),
+    /// It leads, and passes on what changes.
+    Leads(u32),
+    /// It does not lead.
+    Follows,
+}
+
+/// Looks after one partition.
+pub struct RoleManager {
+    pub(super) partition: Partition,
+    pub(super) duty: Role,
+    /// Nodes that were proposed to be in sync, while nobody knows what came of it.
+    pub(super) pending: BTreeSet<NodeId>,
+    /// The partition as it was when they were. Once it has changed the proposal has been accepted, or comes too late.
+    pub(super) proposed_to: Option<map::Partition>,
+    /// For each replica that has restarted, the map version and the time at which the leader learned of it.
+    pub(super) restarts: BTreeMap<NodeId, (u64, Instant)>,
+    /// The partition's generation when this process first saw it.
+    first_generation: Option<u32>,
+    /// When the node may hand the partition over.
+    pub(super) may_hand_over: Instant,
+    comparison: Verifier,
+    compares_at: Instant,
+}
+
+/// Looks after a partition for as long as the node runs.
+pub async fn run(replication: Weak<Replication>, partition: Partition) {
+    let mut office = RoleManager {
+        partition,
+        duty: Role::Unknown,
+        pending: BTreeSet::new(),
+        proposed_to: None,
+        restarts: BTreeMap::new(),
+        first_generation: None,
+        may_hand_over: Instant::now() + isr::SETTLED,
+        comparison: Verifier::default(),
+        compares_at: Instant::now() + verify::PAUSE,
+    };
+    loop {
+        let Some(replication) = replication.upgrade() else { return };
+        let map = Arc::clone(&replication.view().map());
+        office.follow(&replication, &map).await;
+        if matches!(office.duty, Role::Leads(_)) {
+            office.keep(&replication, &map).await;
+            office.compare(&replication);
+        }
+        let (view, leads) = (Arc::clone(replication.view()), matches!(office.duty, Role::Leads(_)));
+        drop(replication);
+        let changed = view.newer_than(map.version);
+        if leads {
+            drop(tokio::time::timeout(LOOK, changed).await);
+        } else {
+            changed.await;
+        }
+    }
+}
+
+impl RoleManager {
+    /// Does what follows from a map.
+    async fn follow(&mut self, replication: &Arc<Replication>, map: &ClusterMap) {
+        let (Some(me), Some(stream)) = (replication.view().me(), replication.stream(self.partition)) else {
+            return;
+        };
+        let Some(wanted) = map.get(id(self.partition)) else { return };
+        if self.proposed_to.as_ref().is_some_and(|then| then != wanted) {
+            // Who is in sync by now is required for that.
+            (self.proposed_to, self.pending) = (None, BTreeSet::new());
+        }
+        self.first_generation.get_or_insert(wanted.generation);
+        if wanted.leader == Some(me) {
+            self.lead(replication, (stream, wanted), map).await;
+        } else {
+            self.stand_by(replication, wanted, me).await;
+        }
+        if wanted.leader.is_some() && wanted.is_current(me) {
+            replication.confirm_mark(stream);
+        }
+    }
+
+    /// Starts or goes on leading.
+    async fn lead(
+        &mut self,
+        replication: &Arc<Replication>,
+        (stream, wanted): (&Stream, &map::Partition),
+        map: &ClusterMap,
+    ) {
+        let (Some(me), generation) = (wanted.leader, wanted.generation) else { return };
+        let is_alone = wanted.replicas.iter().all(|replica| *replica == me);
+        match self.duty {
+            Role::Alone(known) if known == generation && is_alone => return,
+            Role::Leads(known) if known == generation => {
+                replication.set_followers(stream, wanted, &self.pending);
+                if is_alone {
+                    // All that waited for others does so no more.
+                    replication.lead_alone(stream, generation);
+                    self.duty = Role::Alone(generation);
+                }
+                return;
+            }
+            Role::Alone(known) if known == generation => {}
+            Role::Alone(_) | Role::Unknown if is_alone && self.partition.factor == 1 => {
+                replication.log_election(stream, wanted, me);
+            }
+            _ => {
+                self.cease(replication).await;
+                self.prepare(replication, (wanted, map), me).await;
+                replication.log_election(stream, wanted, me);
+            }
+        }
+        self.pending.clear();
+        self.restarts.clear();
+        if is_alone {
+            replication.lead_alone(stream, generation);
+        } else {
+            replication.open_stream(stream, generation);
+            replication.set_followers(stream, wanted, &self.pending);
+        }
+        replication.confirm_mark(stream);
+        stream.set_leads(true);
+        self.may_hand_over = Instant::now() + isr::SETTLED;
+        self.duty = if is_alone { Role::Alone(generation) } else { Role::Leads(generation) };
+    }
+
+    /// Follows the leader, or drops data that this node no longer needs.
+    async fn stand_by(&mut self, replication: &Arc<Replication>, wanted: &map::Partition, me: NodeId) {
+        let (partition, is_replica) = (self.partition, holds(wanted, me));
+        let mark = replication.positions().mark(partition);
+        let has_anything = replication.has_data(partition) || mark.position != Position::default();
+        if self.duty == Role::Unknown && partition.factor == 1 && !is_replica && !has_anything {
+            // As it was without copies: nobody asks this node for its keys.
+            return;
+        }
+        self.cease(replication).await;
+        // After `--recover-to` this node may have the best data, and the leader in the map may not have restarted yet.
+        let last_election = wanted.recovery.elections.last().map(|election| election.generation);
+        let awaits_election =
+            wanted.leader.is_none() || mark.rewound && last_election <= self.first_generation;
+        if !is_replica && has_anything && !awaits_election {
+            self.drop_data(replication, me).await;
+        }
+    }
+
+    /// Lets the others compare some keys, where it is time for that.
+    fn compare(&mut self, replication: &Replication) {
+        if Instant::now() >= self.compares_at
+            && let Some(stream) = replication.stream(self.partition)
+        {
+            self.compares_at = Instant::now() + verify::PAUSE;
+            self.comparison.step(replication, stream);
+        }
+    }
+
+    /// Runs no more commands, and waits until those are over that have begun.
+    async fn cease(&mut self, replication: &Arc<Replication>) {
+        let Some(stream) = replication.stream(self.partition) else { return };
+        if stream.leads() || stream.is_open() {
+            replication.retire(self.partition).await;
+            stream.close();
+        }
+        self.duty = Role::Follows;
+    }
+
+    /// Has what the others in sync have before this node leads.
+    async fn prepare(
+        &self,
+        replication: &Arc<Replication>,
+        (wanted, map): (&map::Partition, &ClusterMap),
+        me: NodeId,
+    ) {
+        let Some(stream) = replication.stream(self.partition) else { return };
+        let began = Instant::now();
+        let last = {
+            let _turn = stream.turn.lock();
+            let mut state = stream.state();
+            // From here on nothing is taken from whoever led before.
+            state.generation = state.generation.max(wanted.generation);
+            state.backlog.last()
+        };
+        let question = Question { partition: self.partition, generation: wanted.generation, last };
+        let others = wanted
+            .in_sync
+            .iter()
+            .copied()
+            .filter(|node| *node != me && map.is_there(*node) && wanted.is_current(*node));
+        let asked = others.map(|node| {
+            let body = Message::Question(question).write().into();
+            replication
+                .peers()
+                .call(node, Request { kind: Kind::Replicate, body, deadline: ASKING, trace: None })
+        });
+        let answers = futures_util::future::join_all(asked).await;
+        let read = answers.into_iter().filter_map(|answer| message::read_runs(answer.ok()?).ok());
+        let best = read.max_by_key(|(_, runs)| runs.iter().map(|run| run.entries.len()).sum::<usize>());
+        let (replication, partition) = (Arc::clone(replication), self.partition);
+        let preparing = tokio::task::spawn_blocking(move || {
+            catch_up(&replication, partition, best.map(|(_, runs)| runs).unwrap_or_default());
+            wake_sessions(&replication, partition);
+        });
+        // A panic has been told by the hook.
+        drop(preparing.await);
+        let (generation, duration_ns) = (wanted.generation, nanoseconds(began.elapsed()));
+        PartitionLed { partition: &stream.name(), generation, duration_ns }.emit();
+    }
+
+    /// Takes away what this node is not to have any more.
+    async fn drop_data(&self, replication: &Arc<Replication>, me: NodeId) {
+        let (replication, partition) = (Arc::clone(replication), self.partition);
+        let emptied = tokio::task::spawn_blocking(move || {
+            let Some(stream) = replication.stream(partition) else { return };
+            let _turn = stream.turn.lock();
+            let map = replication.view().map().clone();
+            let wanted =
+                map.get(id(partition)).filter(|wanted| wanted.leader.is_some() && !holds(wanted, me));
+            if !stream.is_sealed() && wanted.is_some_and(|wanted| replication.protect(stream, wanted)) {
+                Apply::new(&replication).empty(partition);
+                let mut state = stream.state();
+                state.backlog.begin_at(Position::default());
+                state.copy = None;
+            }
+        });
+        // A panic has been told by the hook.
+        drop(emptied.await);
+    }
+}
+
+/// Whether a node is to keep a replica of a partition.
+fn holds(partition: &map::Partition, node: NodeId) -> bool {
+    partition.replicas.contains(&node)
+        || partition.in_sync.contains(&node)
+        || partition.recovery.eligible.contains(&node)
+}
+
+/// Does what the last leader has done and this node has not.
+fn catch_up(replication: &Replication, partition: Partition, runs: Vec<Run>) {
+    let Some(stream) = replication.stream(partition) else { return };
+    let _turn = stream.turn.lock();
+    let mut apply = Apply::new(replication);
+    for run in runs {
+        if stream.state().backlog.last() != run.after || stream.is_sealed() {
+            return;
+        }
+        let positions = (run.after.index + 1..).map(|index| (partition, Position { era: run.era, index }));
+        let done = run
+            .entries
+            .iter()
+            .zip(positions)
+            .take_while(|(entry, at)| apply.entry(entry, *at).is_ok())
+            .count();
+        let is_whole = done == run.entries.len();
+        stream.follow(run.era, &run.entries[..done]);
+        if !is_whole {
+            return;
+        }
+    }
+}
+
+/// Sessions live on by reads, of which no entry tells: each has its whole time again where another node leads.
+fn wake_sessions(replication: &Replication, partition: Partition) {
+    let (registry, now) = (replication.registry(), unix_millis());
+    let first = usize::from(partition.number) * registry.shards_of_partition();
+    let by_session = |store: &&Store| store.copies() == partition.factor && store.keyspace().by_session();
+    for store in registry.all().filter(by_session) {
+        for shard in first..first + registry.shards_of_partition() {
+            store.keyspace().lock(shard).touch_all_sessions(now);
+        }
+    }
+}
+
+/// A partition as the cluster's map calls it.
+pub fn id(partition: Partition) -> map::PartitionId {
+    map::PartitionId { factor: partition.factor, number: partition.number }
+}
+
+impl Replication {
+    /// Lets no command run on a partition, and waits until all have ended that have begun.
+    pub(super) async fn retire(self: &Arc<Self>, partition: Partition) {
+        let replication = Arc::clone(self);
+        let retiring = tokio::task::spawn_blocking(move || {
+            let Some(stream) = replication.stream(partition) else { return };
+            stream.set_leads(false);
+            replication.settle(stream);
+        });
+        // A panic has been told by the hook.
+        drop(retiring.await);
+    }
+
+    /// Waits until nobody holds a lock who was told that this node leads; clients that wait there for something are told that it does not.
+    fn settle(&self, stream: &Stream) {
+        let (registry, per_partition) = (self.registry(), self.registry().shards_of_partition());
+        let first = usize::from(stream.partition.number) * per_partition;
+        for store in registry.all().filter(|store| store.copies() == stream.partition.factor) {
+            for shard in first..first + per_partition {
+                drop(store.keyspace().lock(shard));
+            }
+            let is_there = |place: (usize, usize)| {
+                place.0 == store.index() && (first..first + per_partition).contains(&place.1)
+            };
+            self.waiters().refuse_where(is_there);
+        }
+    }
+
+    /// The stores that have keys in a partition.
+    pub(super) fn stores_of(&self, partition: Partition) -> impl Iterator<Item = &Store> {
+        self.registry().all().filter(move |store| store.copies() == partition.factor)
+    }
+
+    /// The number of keys that a store has in a partition.
+    pub(super) fn keys_of(&self, store: &Store, partition: Partition) -> u64 {
+        let per_partition = self.registry().shards_of_partition();
+        let first = usize::from(partition.number) * per_partition;
+        (first..first + per_partition).map(|shard| store.keyspace().census_of(shard).keys as u64).sum()
+    }
+
+    /// Whether there are any keys of a partition.
+    pub(super) fn has_data(&self, partition: Partition) -> bool {
+        self.stores_of(partition).any(|store| self.keys_of(store, partition) > 0)
+    }
+
+    /// Whether a store without a WAL has keys in a partition.
+    pub(super) fn has_unlogged_data(&self, partition: Partition) -> bool {
+        self.stores_of(partition).any(|store| store.promise().is_none() && self.keys_of(store, partition) > 0)
+    }
+}

@@ -1,0 +1,314 @@
+//! Sends to one node what it is to have of the partitions that this one leads.
+//!
+//! What gathers while an answer is under way goes out together with it: so there are as many messages as the other node can take. One that
+//! goes on from somewhere else is told what it lacks, or gets a copy.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::Weak;
+use std::time::Duration;
+use std::time::Instant;
+
+use bytes::Bytes;
+use futures_util::future::Future;
+use futures_util::stream::FuturesUnordered;
+use futures_util::stream::StreamExt;
+use hashbrown::HashMap;
+use tokio::sync::Notify;
+
+use crate::cluster::NodeId;
+use crate::cluster::peers::CallError;
+use crate::cluster::peers::Kind;
+use crate::cluster::peers::Request;
+use crate::replication::Replication;
+use crate::replication::backlog::Position;
+use crate::replication::backlog::Run;
+use crate::replication::full_sync;
+use crate::replication::message;
+use crate::replication::message::Message;
+use crate::replication::message::Portion;
+use crate::replication::message::ReplicaState;
+use crate::replication::stream::Stream;
+use crate::store::streams::Partition;
+use crate::telemetry::Operation;
+use crate::telemetry::TraceContext;
+use crate::telemetry::operation;
+
+/// Bytes of entries in a message, unless one entry has more.
+const MESSAGE_BYTES: usize = 1 << 20;
+/// Messages that may be under way.
+const UNDER_WAY_MAX: usize = 4;
+/// With so many entries waiting another message goes out before the last is answered.
+const MUCH: u64 = 512;
+/// How long a message may take.
+const DEADLINE: Duration = Duration::from_secs(10);
+/// Time between two looks where nothing happens.
+const LOOK: Duration = Duration::from_millis(50);
+/// Time until a node is asked again that could take nothing, that did not answer, or whose copy has failed.
+const PAUSES: [Duration; 3] =
+    [Duration::from_millis(10), Duration::from_millis(100), Duration::from_millis(500)];
+
+/// How far the other node is told to be with a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// It is to be asked.
+    Unknown,
+    /// It was asked.
+    Asked,
+    /// It was sent everything up to this entry.
+    Sent(u64),
+    /// It needs a copy.
+    Lost,
+    /// It gets one.
+    Copied,
+    /// It is to be asked again at this time.
+    Rests(Instant),
+}
+
+#[derive(Debug)]
+struct Cursor {
+    term: u64,
+    /// Grows whenever what is under way does not count any more.
+    round: u32,
+    stage: Stage,
+}
+
+impl Cursor {
+    fn turn(&mut self, stage: Stage) {
+        (self.stage, self.round) = (stage, self.round.wrapping_add(1));
+    }
+}
+
+/// What a message was about.
+struct Sent {
+    /// Each of its partitions, with term and round.
+    about: Vec<(Partition, u64, u32)>,
+    /// The version of the map then.
+    seen: u64,
+    answer: Result<Bytes, CallError>,
+}
+
+/// How a copy ended: the last entry in it.
+type Copied = (Partition, u64, Option<u64>);
+
+type Pending<T> = FuturesUnordered<Pin<Box<dyn Future<Output = T> + Send>>>;
+
+struct ReplicaSender {
+    to: NodeId,
+    cursors: HashMap<Partition, Cursor>,
+    messages: Pending<Sent>,
+    copies: Pending<Copied>,
+    /// What the next message is a part of, if anybody traces that.
+    trace: Option<TraceContext>,
+}
+
+/// Works for as long as the node does.
+pub async fn run(replication: Weak<Replication>, to: NodeId, bell: Arc<Notify>) {
+    let (messages, copies) = (FuturesUnordered::new(), FuturesUnordered::new());
+    let mut sender = ReplicaSender { to, cursors: HashMap::new(), messages, copies, trace: None };
+    let mut look = tokio::time::interval(LOOK);
+    look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        {
+            let Some(replication) = replication.upgrade() else { return };
+            sender.begin_copy(&replication);
+            while sender.may_send(&replication) && sender.send(&replication) {}
+        }
+        tokio::select! {
+            biased;
+            Some(sent) = sender.messages.next() => {
+                let Some(replication) = replication.upgrade() else { return };
+                sender.take(&replication, sent);
+            }
+            Some(copied) = sender.copies.next() => {
+                let Some(replication) = replication.upgrade() else { return };
+                sender.go_on(&replication, copied);
+            }
+            () = bell.notified() => {}
+            _ = look.tick() => {}
+        }
+    }
+}
+
+impl ReplicaSender {
+    fn may_send(&self, replication: &Replication) -> bool {
+        match self.messages.len() {
+            0 => true,
+            UNDER_WAY_MAX.. => false,
+            _ => {
+                let waiting = |(partition, cursor): (&Partition, &Cursor)| match cursor.stage {
+                    Stage::Sent(sent) => {
+                        replication.stream(*partition).map_or(0, |stream| stream.last().saturating_sub(sent))
+                    }
+                    _ => 0,
+                };
+                self.cursors.iter().map(waiting).sum::<u64>() >= MUCH
+            }
+        }
+    }
+
+    /// Sends what there is; whether there was anything.
+    fn send(&mut self, replication: &Arc<Replication>) -> bool {
+        let (mut portions, mut about, mut room) = (Vec::new(), Vec::new(), MESSAGE_BYTES);
+        let seen = replication.version();
+        for stream in replication.open_streams() {
+            let Some(portion) = self.portion(stream, seen, room) else { continue };
+            let cursor = &self.cursors[&stream.partition];
+            about.push((stream.partition, cursor.term, cursor.round));
+            room = room.saturating_sub(portion.run.entries.iter().map(Bytes::len).sum());
+            portions.push(portion);
+            if room == 0 {
+                break;
+            }
+        }
+        if portions.is_empty() {
+            return false;
+        }
+        let entries: usize = portions.iter().map(|portion| portion.run.entries.len()).sum();
+        let body = Bytes::from(Message::Entries(portions).write());
+        replication.sent.entries.increment(entries as u64);
+        replication.sent.bytes.increment(body.len() as u64);
+        let sending = self.trace.take().map(|trace| trace.scope(|| operation::REPLICATION_SEND.start()));
+        let trace = sending.as_ref().and_then(Operation::context);
+        let request = Request { kind: Kind::Replicate, body, deadline: DEADLINE, trace };
+        let answer = replication.peers().call(self.to, request);
+        self.messages.push(Box::pin(async move {
+            let answer = answer.await;
+            if let Some(sending) = sending {
+                sending.finish(&answer, |_| "not_answered");
+            }
+            Sent { about, seen, answer }
+        }));
+        true
+    }
+
+    /// What the other node is to be told of a partition now.
+    fn portion(&mut self, stream: &Stream, seen: u64, room: usize) -> Option<Portion> {
+        let term = stream.term();
+        let cursor =
+            self.cursors.entry(stream.partition).or_insert(Cursor { term, round: 0, stage: Stage::Unknown });
+        if cursor.term != term {
+            (cursor.term, cursor.stage) = (term, Stage::Unknown);
+        }
+        if let Stage::Rests(until) = cursor.stage
+            && until <= Instant::now()
+        {
+            cursor.stage = Stage::Unknown;
+        }
+        let sent = match cursor.stage {
+            Stage::Unknown => None,
+            // Most have nothing new, and are told so without a lock.
+            Stage::Sent(sent) if stream.last() > sent || stream.is_asked_anew(seen) => Some(sent),
+            Stage::Sent(_) | Stage::Asked | Stage::Lost | Stage::Copied | Stage::Rests(_) => return None,
+        };
+        let state = stream.state();
+        let follower = state.followers.get(&self.to)?;
+        let is_late = follower.seen < seen && self.messages.is_empty();
+        let question = |place: Position| Run { after: place, era: place.era, entries: Vec::new() };
+        let run = match sent {
+            None => {
+                cursor.turn(Stage::Asked);
+                question(state.backlog.last())
+            }
+            Some(sent) if sent < state.backlog.last().index => match state.backlog.after(sent, room) {
+                Some(run) => {
+                    let last = sent + run.entries.len() as u64;
+                    self.trace = self.trace.take().or_else(|| state.trace_of(sent + 1..=last));
+                    cursor.stage = Stage::Sent(last);
+                    run
+                }
+                None => {
+                    cursor.turn(Stage::Lost);
+                    return None;
+                }
+            },
+            Some(sent) if is_late => question(state.backlog.at(sent)),
+            Some(_) => return None,
+        };
+        Some(Portion { partition: stream.partition, generation: state.generation, run })
+    }
+
+    /// Takes in the answer to a message.
+    fn take(&mut self, replication: &Replication, Sent { about, seen, answer }: Sent) {
+        let now = Instant::now();
+        let standings = answer.ok().and_then(|answer| message::read_standings(answer).ok());
+        let standings = standings.filter(|standings| standings.len() == about.len());
+        for (at, (partition, term, round)) in about.into_iter().enumerate() {
+            let (Some(stream), Some(cursor)) =
+                (replication.stream(partition), self.cursors.get_mut(&partition))
+            else {
+                continue;
+            };
+            let standing = standings.as_ref().map(|standings| standings[at]);
+            if let Some(ReplicaState::Has(place)) = standing {
+                stream.confirm(self.to, term, place.index, seen);
+            }
+            if (cursor.term, cursor.round) != (term, round) {
+                continue;
+            }
+            match standing {
+                Some(ReplicaState::Has(place)) if cursor.stage == Stage::Asked => {
+                    cursor.stage = Stage::Sent(place.index);
+                }
+                Some(ReplicaState::Has(_)) => {}
+                Some(ReplicaState::IsAt(place)) => {
+                    let goes_on = stream.state().backlog.leads_on_from(place);
+                    if goes_on {
+                        stream.rewind(self.to, term, place.index);
+                        stream.confirm(self.to, term, place.index, seen);
+                        cursor.turn(Stage::Sent(place.index));
+                    } else {
+                        stream.lose(self.to, term);
+                        cursor.turn(Stage::Lost);
+                    }
+                }
+                Some(ReplicaState::Waits) => cursor.turn(Stage::Rests(now + PAUSES[0])),
+                None => cursor.turn(Stage::Rests(now + PAUSES[1])),
+            }
+        }
+    }
+
+    /// Begins the next copy that is needed. There is one at a time for each node.
+    fn begin_copy(&mut self, replication: &Arc<Replication>) {
+        if !self.copies.is_empty() {
+            return;
+        }
+        // A full sync empties the replica, so the cluster must no longer count on it.
+        let is_left_out = |partition: Partition| {
+            let state = replication.stream(partition).map(Stream::state);
+            state
+                .is_some_and(|state| state.followers.get(&self.to).is_some_and(|follower| !follower.required))
+        };
+        let Some((partition, cursor)) = self
+            .cursors
+            .iter_mut()
+            .find(|(partition, cursor)| cursor.stage == Stage::Lost && is_left_out(**partition))
+        else {
+            return;
+        };
+        cursor.turn(Stage::Copied);
+        let (partition, term, to) = (*partition, cursor.term, self.to);
+        let copying = tokio::task::spawn_blocking({
+            let replication = Arc::clone(replication);
+            move || full_sync::send(&replication, partition, term, to)
+        });
+        self.copies.push(Box::pin(async move {
+            // A panic has been told by the hook.
+            (partition, term, copying.await.ok().flatten())
+        }));
+    }
+
+    /// Goes on from a copy.
+    fn go_on(&mut self, replication: &Replication, (partition, term, last): Copied) {
+        let Some(cursor) = self.cursors.get_mut(&partition).filter(|cursor| cursor.term == term) else {
+            return;
+        };
+        match last {
+            Some(last) => cursor.turn(Stage::Sent(last)),
+            None => cursor.turn(Stage::Rests(Instant::now() + PAUSES[2])),
+        }
+        if let Some(stream) = replication.stream(partition) {
+            stream.end_copy(self.to, term, last);
+        }
+    }
+}

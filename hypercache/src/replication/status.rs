@@ -1,0 +1,73 @@
+//! How far those are who follow, for whoever asks.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+use std::time::Instant;
+
+use crate::cluster::NodeId;
+use crate::replication::Replication;
+use crate::store::streams::Awaited;
+
+/// A node that has copies of what this one leads.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ReplicaStatus {
+    /// Entries that it has confirmed, of all partitions.
+    pub has: u64,
+    /// Entries that it is yet to confirm.
+    pub lacks: u64,
+    /// For how long it has not confirmed all that it was to have, where that is longest.
+    pub late: Duration,
+    /// Whether it is in sync with all partitions of which it is to have a copy.
+    pub is_in_sync: bool,
+}
+
+impl Replication {
+    /// Who has copies of what this node leads.
+    pub fn standing(&self) -> BTreeMap<NodeId, ReplicaStatus> {
+        let (mut nodes, now) = (BTreeMap::<NodeId, ReplicaStatus>::new(), Instant::now());
+        for stream in self.open_streams() {
+            let (state, last) = (stream.state(), stream.last());
+            for (node, follower) in &state.followers {
+                let new = ReplicaStatus { is_in_sync: true, ..ReplicaStatus::default() };
+                let sum = nodes.entry(*node).or_insert(new);
+                sum.has += follower.has;
+                sum.lacks += last.saturating_sub(follower.has);
+                if follower.has < last {
+                    sum.late = sum.late.max(now.saturating_duration_since(follower.since));
+                }
+                sum.is_in_sync &= follower.required;
+            }
+        }
+        nodes
+    }
+
+    /// Entries of all partitions that this node leads, and bytes of those that it still has.
+    pub fn entries(&self) -> (u64, usize) {
+        let sum = |(entries, bytes), (last, held)| (entries + last, bytes + held);
+        self.open_streams().map(|stream| (stream.last(), stream.state().backlog.bytes())).fold((0, 0), sum)
+    }
+
+    /// The last entries of the partitions with this replication factor that this node leads; none: nobody follows one of them.
+    pub fn marks(&self, factor: u8) -> Option<Vec<Awaited>> {
+        let led = self.streams().filter(|stream| stream.partition.factor == factor && stream.leads());
+        led.map(|stream| {
+            stream.is_open().then(|| Awaited {
+                partition: stream.partition,
+                term: stream.term(),
+                index: stream.last(),
+            })
+        })
+        .collect()
+    }
+
+    /// How many nodes have all entries up to these.
+    pub fn reached(&self, marks: &[Awaited]) -> usize {
+        let reached = marks.iter().map(|mark| {
+            let Some(stream) = self.stream(mark.partition).filter(|stream| stream.term() == mark.term) else {
+                return 0;
+            };
+            stream.state().followers.values().filter(|follower| follower.has >= mark.index).count()
+        });
+        reached.min().unwrap_or(0)
+    }
+}

@@ -1,0 +1,177 @@
+//! Finds copies that differ from what their leader has. A fault of memory, or of this program, would else stay unseen until a copy is needed.
+//!
+//! The leader goes through its keys, a few at a time, and passes on what they come to as an entry among those that change them. So whoever
+//! follows compares the same moment, and nobody waits for it. A copy that differs is none any more, and its node gets a new one.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+
+use crate::clock::unix_millis;
+use crate::command::context::Place;
+use crate::command::context::Places;
+use crate::keyspace::digest;
+use crate::keyspace::entry::UnixMillis;
+use crate::keyspace::key::HashedKey;
+use crate::keyspace::seen::Seen;
+use crate::keyspace::table::Position;
+use crate::persistence::record;
+use crate::persistence::record::Circumstances;
+use crate::replication::Replication;
+use crate::replication::apply::Apply;
+use crate::replication::apply::ApplyError;
+use crate::replication::stream::Stream;
+use crate::resp::Args;
+use crate::resp::OwnedArgs;
+use crate::store::Store;
+use crate::store::streams::Entry;
+use crate::store::streams::Partition;
+use crate::telemetry::catalogue;
+use crate::value::number;
+
+/// Time between two steps with a partition: so a million keys take a node some ten minutes, and a thousandth of a processor.
+pub const PAUSE: Duration = Duration::from_secs(1);
+/// Keys of one step.
+const KEYS: usize = 64;
+/// Larger entries are left out: to read them whole under a lock would hold others up.
+const ENTRY_BYTES_MAX: usize = 64 << 10;
+
+/// What the requests of such entries begin with; no command has this name.
+const KEY_DIGESTS: &[u8] = b"COMPARE-KEYS";
+const KEY_COUNT: &[u8] = b"COMPARE-COUNT";
+
+/// The partition whose stream takes the comparisons.
+type Target<'a> = (&'a Replication, Partition);
+
+/// How far a leader has come with a partition.
+#[derive(Debug, Default)]
+pub struct Verifier {
+    store: usize,
+    /// Which of the partition's shards.
+    shard: usize,
+    from: Position,
+}
+
+impl Verifier {
+    /// Passes on what the next keys of a partition come to. A shard that is in use is tried again with the next step. Whether all stores have
+    /// had their turn.
+    pub fn step(&mut self, replication: &Replication, stream: &Stream) -> bool {
+        let (registry, to) = (replication.registry(), (replication, stream.partition));
+        let (partition, per_partition) = (stream.partition, registry.shards_of_partition());
+        let mut stores = registry.all().filter(|store| store.copies() == partition.factor);
+        let Some(store) = stores.find(|store| store.index() >= self.store) else {
+            *self = Self::default();
+            return true;
+        };
+        if store.index() != self.store {
+            *self = Self { store: store.index(), ..Self::default() };
+        }
+        let first = usize::from(partition.number) * per_partition;
+        if self.shard < per_partition {
+            self.tell_keys(store, first, to);
+        } else if tell_count(store, first..first + per_partition, to) {
+            *self = Self { store: store.index() + 1, ..Self::default() };
+        }
+        false
+    }
+
+    fn tell_keys(&mut self, store: &Store, first: usize, to: Target<'_>) {
+        let (keyspace, at) = (store.keyspace(), first + self.shard);
+        let Some(shard) = keyspace.try_lock_for(at, Duration::ZERO) else { return };
+        let (now, mut told) = (shard.time(unix_millis()), OwnedArgs::new([KEY_DIGESTS]));
+        let next = shard.scan(self.from.max(keyspace.first_position(at)), KEYS, |entry| {
+            if !entry.expired(now) && entry.footprint() <= ENTRY_BYTES_MAX {
+                told.push(entry.key());
+                told.push(&digest_of(entry, store, now).to_le_bytes());
+            }
+        });
+        if told.view().len() > 1 {
+            pass_on(store, now, &told, to);
+        }
+        (self.shard, self.from) = next.map_or((self.shard + 1, 0), |next| (self.shard, next));
+    }
+}
+
+/// Passes on how many keys a store has in a partition; whether it could.
+fn tell_count(store: &Store, mut shards: std::ops::Range<usize>, to: Target<'_>) -> bool {
+    let held: Option<Vec<_>> = shards.try_fold(Vec::new(), |mut held, shard| {
+        held.push(store.keyspace().try_lock_for(shard, Duration::ZERO)?);
+        Some(held)
+    });
+    let Some(held) = held else { return false };
+    let keys: usize = held.iter().map(|shard| shard.len()).sum();
+    let told = OwnedArgs::new([KEY_COUNT, to.1.number.to_string().as_bytes(), keys.to_string().as_bytes()]);
+    pass_on(store, unix_millis(), &told, to);
+    true
+}
+
+/// While the shards are locked that it tells of. No reply waits for it.
+fn pass_on(store: &Store, now: UnixMillis, told: &OwnedArgs, (replication, partition): Target<'_>) {
+    let with = Circumstances { store: store.shared_as(), now, ..Circumstances::default() };
+    let mut record = Vec::new();
+    record::push(&mut record, with, told.view().iter());
+    replication.submit(&mut [Entry { partition, record, shards: SmallVec::new(), is_unlogged: false }], None);
+}
+
+/// An entry that does nothing: a comparison of no keys.
+pub fn no_op() -> Bytes {
+    let mut entry = Vec::new();
+    record::push(&mut entry, Circumstances::default(), [KEY_DIGESTS].into_iter());
+    entry.into()
+}
+
+/// Of all that copies have in common. Where keys live by session they live on by being read, which only their leader sees.
+fn digest_of(entry: Seen<'_>, store: &Store, now: UnixMillis) -> u64 {
+    let deadline = entry.deadline().filter(|_| !store.keyspace().by_session());
+    let mut digest = digest::of_entry(&entry, false, now);
+    digest.mix(&deadline.unwrap_or(0).to_le_bytes());
+    digest.short()
+}
+
+/// Whether a request is no command, but something to compare.
+pub fn is_comparison(args: Args<'_>) -> bool {
+    args.get(0).is_some_and(|name| name == KEY_DIGESTS || name == KEY_COUNT)
+}
+
+impl Apply<'_> {
+    /// Compares what the leader has told of a store with what is here.
+    ///
+    /// # Errors
+    /// It differs.
+    pub(super) fn compare(&self, store: u64, args: Args<'_>, now: UnixMillis) -> Result<(), ApplyError> {
+        let (compared, differing) = if &args[0] == KEY_COUNT {
+            (0, self.compare_count(store, args))
+        } else {
+            (args.len() / 2, self.compare_keys(store, args, now))
+        };
+        let same = compared.saturating_sub(differing);
+        catalogue::REPLICATION_COMPARED.of(&["same"]).increment(same as u64);
+        catalogue::REPLICATION_COMPARED.of(&["different"]).increment(differing as u64);
+        if differing == 0 { Ok(()) } else { Err(ApplyError::Differs(differing)) }
+    }
+
+    fn compare_keys(&self, store: u64, args: Args<'_>, now: UnixMillis) -> usize {
+        let keys = || (1..args.len()).step_by(2).map(|at| (&args[at], args.get(at + 1)));
+        let places = |store: &Store| -> Places { keys().map(|(key, _)| Place::within(store, key)).collect() };
+        let Some((store, mut locks)) = self.lock_store(store, places) else { return 0 };
+        let mut differs = |(key, digest): &(&[u8], Option<&[u8]>)| {
+            let place = Place::within(store, key);
+            let found = locks.shard(place).and_then(|shard| {
+                Some(digest_of(shard.see(HashedKey { bytes: key, hash: place.hash })?, store, now))
+            });
+            found.is_none_or(|found| *digest != Some(&found.to_le_bytes()))
+        };
+        keys().filter(|key| differs(key)).count()
+    }
+
+    /// How many keys there are here that the leader has not, or the other way round.
+    fn compare_count(&self, store: u64, args: Args<'_>) -> usize {
+        let number =
+            |at| args.get(at).and_then(number::decimal).and_then(|number| usize::try_from(number).ok());
+        let (Some(partition), Some(wanted)) = (number(1), number(2)) else { return 1 };
+        let Some((store, mut locks)) = self.lock_partition(store, partition) else { return 0 };
+        let here: usize = locks.shards_of(store.index()).map(|shard| shard.len()).sum();
+        here.abs_diff(wanted)
+    }
+}

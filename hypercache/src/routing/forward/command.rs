@@ -1,0 +1,339 @@
+//! A forwarded command: its parts, what happens when one of them fails, and its reply.
+
+use std::time::Instant;
+
+use bytes::Bytes;
+
+use crate::command::Call;
+use crate::command::Command;
+use crate::command::Execution;
+use crate::command::ReplyError;
+use crate::command::context::Effects;
+use crate::command::error;
+use crate::command::spec::Flags;
+use crate::command::spec::Merge;
+use crate::command::spec::Route;
+use crate::command::spec::Run;
+use crate::command::spec::SessionCommand;
+use crate::command::table::table;
+use crate::engine::blocking::MOVED_AWAY;
+use crate::engine::transaction;
+use crate::resp::OwnedArgs;
+use crate::resp::Protocol;
+use crate::resp::ReplyWriter;
+use crate::routing::blocking;
+use crate::routing::forward::failure::Failure;
+use crate::routing::merge;
+use crate::routing::plan::Anchor;
+use crate::routing::plan::CROSS_SLOT;
+use crate::routing::plan::Join;
+use crate::routing::plan::NOT_SERVED;
+use crate::routing::plan::Owners;
+use crate::routing::plan::Part;
+use crate::routing::plan::Planner;
+use crate::routing::plan::parts_for;
+use crate::routing::scan::ClusterScan;
+use crate::routing::store_wide::is_store_wide;
+
+const UNREACHABLE: ReplyError =
+    ReplyError::new("CLUSTERDOWN", "The node that owns the key is unreachable; the command was not executed");
+const INCOMPLETE: ReplyError = ReplyError::new(
+    "CLUSTERDOWN",
+    "A node that the command needs is unavailable; the command may have been executed on the other nodes",
+);
+
+/// A command that other nodes answer, or have a part in.
+#[derive(Debug)]
+pub struct ForwardedCommand {
+    pub(in crate::routing) command: &'static Command,
+    pub(in crate::routing) args: OwnedArgs,
+    received: Instant,
+    position: u32,
+    pub(in crate::routing) parts: Vec<Part>,
+    pub(in crate::routing) join: Join,
+    /// The reply if the last attempt stays the last, where that attempt had an error of its own.
+    last_error: Option<ReplyError>,
+    /// What it has found so far, where it is a scan.
+    pages: Option<ClusterScan>,
+    /// What its parts that ran here have done.
+    pub effects: Effects,
+    /// Where among the replies of its batch its own belongs.
+    pub mark: usize,
+    /// Whether its client wants the reply.
+    pub wanted: bool,
+}
+
+impl ForwardedCommand {
+    /// A command in these parts.
+    pub fn new(call: &Call<'_>, parts: Vec<Part>, join: Join) -> Self {
+        Self {
+            command: call.command,
+            args: call.args.to_owned(),
+            received: call.received,
+            position: call.position,
+            parts,
+            join,
+            last_error: None,
+            pages: None,
+            effects: Effects::default(),
+            mark: 0,
+            wanted: true,
+        }
+    }
+
+    /// What nodes are asked.
+    pub fn parts(&mut self) -> &mut [Part] {
+        &mut self.parts
+    }
+
+    /// What a part is, where it is not the command as it was sent.
+    pub(in crate::routing) fn requests<'a>(&'a self, part: &'a Part) -> &'a [OwnedArgs] {
+        if part.requests.is_empty() { std::slice::from_ref(&self.args) } else { &part.requests }
+    }
+
+    /// Its reply, all its parts being answered.
+    pub fn finish(self, protocol: Protocol) -> Delivered {
+        let mut reply = ReplyWriter::new(protocol);
+        let joined = match &self.pages {
+            Some(pages) => {
+                pages.write(&mut reply);
+                Ok(())
+            }
+            None => merge::join(&self.parts, self.join, &mut reply),
+        };
+        Delivered { reply: joined.map(|()| reply.take()), forwarded: self }
+    }
+
+    /// Whether nobody has to be asked any more.
+    pub fn is_settled(&self) -> bool {
+        !matches!(self.join, Join::Page(_)) && self.parts.iter().all(|part| part.reply.is_some())
+    }
+
+    /// Takes in the page that has come, if one has, and finds out who has the next one.
+    pub(in crate::routing) fn turn_page(&mut self, planner: &Planner<'_>, store: usize) {
+        let Join::Page(end) = self.join else { return };
+        let Some(page) = self.parts.first_mut().and_then(|part| part.reply.take()) else { return };
+        let mut pages = self.pages.take().unwrap_or_default();
+        let keyspace = planner.registry.get(store).map(|store| store.keyspace());
+        let read = keyspace.and_then(|keyspace| pages.add(&page, end, keyspace));
+        let args = self.args.view();
+        let next =
+            if read.is_none() || pages.are_enough(args) { None } else { pages.turn(args, store, planner) };
+        match next {
+            Some((part, end)) => (self.parts, self.join) = (vec![part], Join::Page(end)),
+            None => {
+                self.join = Join::One;
+                let reply = if read.is_some() || page.starts_with(b"-") {
+                    page
+                } else {
+                    merge::written(&merge::UNREADABLE).into()
+                };
+                self.parts.iter_mut().for_each(|part| part.reply = Some(reply.clone()));
+            }
+        }
+        // An error is the reply, whatever was found before.
+        self.pages = read.map(|()| pages);
+    }
+
+    /// Discards what a store-wide command has planned or received for leaders that have changed since.
+    pub(in crate::routing) fn start_over(&mut self, planner: &Planner<'_>, store: usize) {
+        match self.parts.first().map(|part| part.anchor) {
+            // The pages so far are complete. The next one may have a leader that leads no further.
+            Some(Anchor::Partition(at)) => self.join = Join::Page(at + 1),
+            _ => {
+                let unserved = |_| vec![Part::new(None, Anchor::Node)];
+                self.parts = planner.holders(self.command, store).map_or_else(unserved, parts_for);
+            }
+        }
+    }
+
+    /// Whether a node may be left out: it is asked for what its own clients have to do with the command.
+    fn may_miss(&self) -> bool {
+        let missable = [Merge::Any, Merge::Distinct, Merge::Success, Merge::Sum, Merge::Tally];
+        matches!(self.command.spec.answered_by(), Route::Members(merge) if missable.contains(&merge))
+    }
+
+    fn is_exec(&self) -> bool {
+        matches!(self.command.spec.run, Run::Session(SessionCommand::Exec))
+    }
+
+    /// Whether a part can run a second time without the client noticing.
+    fn is_repeatable(&self, part: &Part) -> bool {
+        self.requests(part).iter().all(|args| {
+            let command = table().resolve(args.view());
+            let flags = command.spec.flags;
+            match command.spec.run {
+                // Of these, only those of a transaction are forwarded.
+                Run::Session(_) => true,
+                // `WAIT` and `WAITAOF`.
+                Run::Node(_) => matches!(command.spec.answered_by(), Route::Holders(_)),
+                _ => {
+                    flags.has(Flags::READONLY) && !flags.has(Flags::WRITE)
+                        || command.name.starts_with("SCRIPT|")
+                }
+            }
+        })
+    }
+
+    /// Handles the failure of a part. Unless that gives the part a reply, it is sent again.
+    pub(in crate::routing) fn fail(&mut self, at: usize, failure: Failure) {
+        self.last_error = None;
+        let error = match failure {
+            Failure::NotRun | Failure::Unknown(_) if self.may_miss() => {
+                self.parts[at].reply = Some(Bytes::new());
+                return;
+            }
+            Failure::NotRun => return,
+            Failure::NoStore => {
+                self.last_error = Some(error::NO_STORE);
+                return;
+            }
+            Failure::Unknown(_) if blocking::reads_from_stream_end(self.command, self.args.view()) => {
+                MOVED_AWAY
+            }
+            Failure::Unknown(_) if self.is_repeatable(&self.parts[at]) => return,
+            // A flush is repeated only under other leaders: by then a delayed first attempt is refused.
+            Failure::Unknown(error) if is_store_wide(self.command) => {
+                (self.parts[at].to, self.last_error) = (None, Some(error));
+                return;
+            }
+            Failure::Unknown(error) | Failure::Final(error) => error,
+        };
+        self.parts[at].reply = Some(merge::written(&error).into());
+    }
+
+    /// The reply to a `WATCH` or `EXEC` that failed on the node that watches the client's keys. No other node knows whether
+    /// they have changed, so the transaction ends as if they had. None if the failure has to be reported.
+    pub(in crate::routing) fn reply_without_watch(
+        &self,
+        failure: &Failure,
+        protocol: Protocol,
+    ) -> Option<Bytes> {
+        let mut reply = ReplyWriter::new(protocol);
+        match failure {
+            Failure::Final(_) => return None,
+            _ if !self.is_exec() => reply.ok(),
+            Failure::Unknown(_) if !self.parts.iter().all(|part| self.is_repeatable(part)) => return None,
+            _ => reply.null_array(),
+        }
+        Some(reply.take().into())
+    }
+
+    /// Finds the nodes for the unanswered parts by a newer map. `is_alone`: no other command could overtake this one.
+    pub(in crate::routing) fn plan_again(&mut self, planner: &Planner<'_>, store: usize, is_alone: bool) {
+        if let (Join::One, Route::EachKey(merge)) = (self.join, self.command.spec.answered_by())
+            && planner.owners(self.command, self.args.view(), store) == Owners::Several
+        {
+            self.parts = planner.split(self.command, self.args.view(), store);
+            self.join = Join::Merge(merge);
+            return;
+        }
+        for part in std::mem::take(&mut self.parts) {
+            let again = if part.reply.is_some() {
+                vec![part]
+            } else {
+                self.place_again(planner, part, store, is_alone)
+            };
+            self.parts.extend(again);
+        }
+    }
+
+    /// A part that was not answered, as the map is now: its keys may have come to several nodes.
+    fn place_again(&self, planner: &Planner<'_>, mut part: Part, store: usize, is_alone: bool) -> Vec<Part> {
+        match part.anchor {
+            Anchor::Node => {
+                let is_down =
+                    part.to != planner.me && part.to.is_some_and(|node| !planner.map.is_there(node));
+                if is_down && matches!(self.command.spec.answered_by(), Route::Members(_)) {
+                    // The command would not have been sent there by this map.
+                    part.reply = Some(Bytes::new());
+                }
+            }
+            Anchor::Partition(at) => {
+                part.to = planner.partitions(store).and_then(|partitions| partitions.get(at)?.leader);
+            }
+            Anchor::Keys => {
+                let requests =
+                    self.requests(&part).iter().map(|args| (table().resolve(args.view()), args.view()));
+                let lacks_leader =
+                    requests.clone().any(|(command, args)| planner.lacks_leader(command, args, store));
+                let owners = requests.fold(Owners::NoKeys, |owners, (command, args)| {
+                    match planner.owners(command, args, store) {
+                        Owners::NoKeys => owners,
+                        Owners::One(owner) => owners.and(owner),
+                        Owners::Several => Owners::Several,
+                    }
+                });
+                match owners {
+                    Owners::NoKeys => {}
+                    Owners::One(owner) => part.to = owner,
+                    Owners::Several if !part.places.is_empty() => {
+                        let places = part.places;
+                        let mut parts = planner.split(self.command, part.requests[0].view(), store);
+                        let places_of = |part: &Part| part.places.iter().map(|at| places[*at]).collect();
+                        parts.iter_mut().for_each(|part| part.places = places_of(part));
+                        return parts;
+                    }
+                    Owners::Several if lacks_leader && is_alone => part.to = None,
+                    Owners::Several => {
+                        let error = if lacks_leader { NOT_SERVED } else { CROSS_SLOT };
+                        let error = if self.is_exec() { transaction::aborted(&error) } else { error };
+                        part.reply = Some(merge::written(&error).into());
+                    }
+                }
+                let waited = self.received.elapsed();
+                if let Some(args) = blocking::with_remaining_timeout(self.command, self.args.view(), waited) {
+                    part.requests = vec![args];
+                }
+            }
+        }
+        vec![part]
+    }
+
+    /// Answers the parts that no node has answered in time with an error.
+    pub(in crate::routing) fn give_up(&mut self) {
+        // A leader whose partitions changed during a store-wide command reports it as not executed.
+        let has_begun = is_store_wide(self.command) || self.parts.iter().any(|part| part.reply.is_some());
+        let only_reads = self.command.spec.flags.has(Flags::READONLY);
+        for part in &mut self.parts {
+            let error = match &self.last_error {
+                Some(error) => error.clone(),
+                None if has_begun && !only_reads => INCOMPLETE,
+                None if part.to.is_none() => NOT_SERVED,
+                None => UNREACHABLE,
+            };
+            part.reply.get_or_insert_with(|| merge::written(&error).into());
+        }
+    }
+}
+
+/// A command that other nodes have answered.
+#[derive(Debug)]
+pub struct Delivered {
+    forwarded: ForwardedCommand,
+    /// Its reply, or what it is answered with instead.
+    pub reply: Result<Vec<u8>, ReplyError>,
+}
+
+impl Delivered {
+    /// The command as it came.
+    pub fn call(&self) -> Call<'_> {
+        Call {
+            command: self.forwarded.command,
+            args: self.forwarded.args.view(),
+            received: self.forwarded.received,
+            position: self.forwarded.position,
+        }
+    }
+
+    /// Where among the replies of its batch its own belongs, and whether its client wants it.
+    pub fn place(&self) -> (usize, bool) {
+        (self.forwarded.mark, self.forwarded.wanted)
+    }
+
+    /// How it ended.
+    pub fn result(&self) -> Result<Execution, ReplyError> {
+        let ended = Execution { effects: self.forwarded.effects, ..Execution::default() };
+        self.reply.as_ref().map(|_| ended).map_err(Clone::clone)
+    }
+}

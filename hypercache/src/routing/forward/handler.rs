@@ -1,0 +1,560 @@
+//! Answers what other nodes ask on behalf of their clients.
+//!
+//! What a client may do was checked where it has connected. Here it is checked that a request is one, and that its keys belong to
+//! this node by the map that it has when the letter comes: so of requests for the same key either all are run or none.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::Weak;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use std::time::Instant;
+
+use bytes::Bytes;
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::client::Client;
+use crate::client::Session;
+use crate::client::identity::Identity;
+use crate::client::parked;
+use crate::client::pause;
+use crate::client::pause::Pause;
+use crate::client::settings::Settings;
+use crate::cluster::ClusterMap;
+use crate::cluster::NodeId;
+use crate::cluster::View;
+use crate::cluster::host::Host;
+use crate::cluster::peers::Answer;
+use crate::cluster::peers::Kind;
+use crate::cluster::peers::Request;
+use crate::cluster::peers::Respond;
+use crate::command::Call;
+use crate::command::Command;
+use crate::command::Execution;
+use crate::command::Flow;
+use crate::command::ReplyError;
+use crate::command::context::ahead::Lookahead;
+use crate::command::context::wait::Unserved;
+use crate::command::error::NOT_LED;
+use crate::command::families::database::unused_databases;
+use crate::command::spec::Flags;
+use crate::command::spec::NodeCommand;
+use crate::command::spec::ReplicationCommand;
+use crate::command::spec::Route;
+use crate::command::spec::Run;
+use crate::command::spec::SessionCommand;
+use crate::command::table::Recent;
+use crate::command::table::table;
+use crate::config::Fsync;
+use crate::config::database;
+use crate::durability::Durability;
+use crate::engine::Executor;
+use crate::engine::blocking::MOVED_AWAY;
+use crate::engine::gate;
+use crate::pubsub::Broker;
+use crate::recovery::loading::LOADING;
+use crate::resp::Args;
+use crate::resp::ReplyWriter;
+use crate::resp::request::Limits;
+use crate::resp::request::Parser;
+use crate::routing::Router;
+use crate::routing::blocking;
+use crate::routing::forward::hosted_sessions::Found;
+use crate::routing::forward::hosted_sessions::HostedSessions;
+use crate::routing::forward::origin::Forwarder;
+use crate::routing::forward::origin::Leases;
+use crate::routing::forward::protocol::BatchHeader;
+use crate::routing::forward::protocol::ForwardRequest;
+use crate::routing::forward::protocol::Outcome;
+use crate::routing::forward::remote_session::STAY_INTERVAL;
+use crate::routing::forward::remote_session::process_of;
+use crate::routing::plan::Owners;
+use crate::routing::relay;
+use crate::routing::routed::held;
+use crate::routing::store_wide::is_store_wide;
+use crate::telemetry::Sent;
+use crate::telemetry::Telemetry;
+use crate::telemetry::TraceContext;
+
+/// Stack of a thread that runs requests, in bytes: a transaction may have a script, whose data may be nested thousands of levels deep.
+const STACK_BYTES: usize = 32 << 20;
+/// The bits of a client's number that are its own; those before them are its node's, so that no two clients have the same.
+const CLIENT_BITS: u32 = 31;
+
+/// How a node refuses requests that it does not even begin.
+///
+/// Peers compare this text, [`NO_STORE`] and [`UNACKNOWLEDGED`], so they are part of the node protocol.
+pub const STOPPED: &str = "the node stops";
+/// Why a request is not taken that is for a store which has been dropped.
+pub const NO_STORE: &str = "the store has been dropped";
+/// How the refusal begins when a batch has run, but the WAL or the replicas have not confirmed it.
+pub const UNACKNOWLEDGED: &str = "the write may be lost";
+
+const VISIT_OVER: ReplyError =
+    ReplyError::err("the remote session on the node that owns the key has ended; try again");
+
+/// Tells who a user of this name is here; whether the user may do everything where the client has connected comes with it.
+pub type Identify = Box<dyn Fn(&str, bool) -> Option<Arc<Identity>> + Send + Sync>;
+
+/// What running requests takes.
+pub struct Dependencies {
+    /// Runs them, without asking who may, and holds those whose keys are changing hands.
+    pub executor: Arc<dyn Executor>,
+    /// Knows who has subscribed to what.
+    pub broker: Arc<Broker>,
+    /// What changes wait for until they are acknowledged.
+    pub durability: Arc<Durability>,
+    /// Holds commands back while `CLIENT PAUSE` is in force.
+    pub pause: Arc<Pause>,
+    /// What a request may measure.
+    pub settings: Arc<Settings>,
+    /// Measures and tells.
+    pub telemetry: Telemetry,
+    /// Knows users.
+    pub identify: Identify,
+}
+
+/// Holds what has not run because its keys are changing hands: whoever has them next answers, and no client is told of it. So it is no error that
+/// anybody is to measure.
+pub struct Holding<E>(pub E);
+
+impl<E: Executor> Executor for Holding<E> {
+    fn execute(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        match self.0.execute(call, session, reply) {
+            Err(error) if error == NOT_LED || error == LOADING => Ok(held()),
+            result => result,
+        }
+    }
+}
+
+/// Answers other nodes, on threads of its own.
+pub struct ForwardHandler {
+    router: Arc<Router>,
+    means: Dependencies,
+    hosted: HostedSessions,
+    leases: Leases,
+    /// Those that have no answer yet.
+    unanswered: TaskTracker,
+    /// Nothing new is begun.
+    closed: CancellationToken,
+    hosts: Vec<Host>,
+    /// Connections of other nodes that were given one of them so far.
+    seated: AtomicUsize,
+}
+
+impl ForwardHandler {
+    /// Begins to answer, on so many threads, at least one.
+    ///
+    /// # Errors
+    /// A thread cannot be started.
+    pub fn start(router: Arc<Router>, means: Dependencies, threads: usize) -> io::Result<Arc<Self>> {
+        let thread =
+            |number| std::thread::Builder::new().name(format!("desk-{number}")).stack_size(STACK_BYTES);
+        let hosts = (0..threads.max(1)).map(thread).map(Host::start).collect::<io::Result<Vec<_>>>()?;
+        let handle = hosts[0].runtime().clone();
+        let messages = relay::connect(&means.broker);
+        let handler = Arc::new(Self {
+            router,
+            means,
+            hosted: HostedSessions::default(),
+            leases: Leases::default(),
+            unanswered: TaskTracker::new(),
+            closed: CancellationToken::new(),
+            hosts,
+            seated: AtomicUsize::new(0),
+        });
+        // The first one is who answers; a router has one desk.
+        handler.router.handler.get_or_init(|| Arc::downgrade(&handler));
+        handle.spawn(keep_visits(Arc::downgrade(&handler)));
+        handle.spawn(report_leases(Arc::clone(handler.router.view()), Arc::downgrade(&handler.router)));
+        if let Some(messages) = messages {
+            handle.spawn(relay::pass_on(messages, Arc::downgrade(&handler.router)));
+        }
+        Ok(handler)
+    }
+
+    /// Begins nothing more, and waits until what has begun is answered, but not for longer than that. What waits for something that may
+    /// not come is to be asked for elsewhere.
+    pub async fn close(&self, patience: Duration) {
+        self.closed.cancel();
+        self.unanswered.close();
+        drop(tokio::time::timeout(patience, self.unanswered.wait()).await);
+    }
+
+    /// Waits until what it has begun is over, but not for longer than that. Blocks its thread.
+    pub fn stop(&self, patience: Duration) {
+        self.closed.cancel();
+        let deadline = Instant::now() + patience;
+        for host in &self.hosts {
+            host.stop(deadline);
+        }
+    }
+
+    /// Who runs what a node asks: the thread that has read it, or else always the same.
+    fn runtime_for(&self, from: NodeId) -> &Handle {
+        let here = Handle::try_current().ok().map(|runtime| runtime.id());
+        let own = self.hosts.iter().find(|host| Some(host.runtime().id()) == here);
+        own.unwrap_or(&self.hosts[from.0 as usize % self.hosts.len()]).runtime()
+    }
+
+    /// `withdrawn` is cancelled when the sender no longer waits for the answer.
+    async fn serve(
+        &self,
+        from: NodeId,
+        request: Request,
+        withdrawn: &CancellationToken,
+    ) -> Result<Bytes, String> {
+        let mut parser = Parser::default();
+        let limits = self.means.settings.request_limits(true);
+        let body = &request.body[..];
+        if request.kind == Kind::Publish {
+            return relay::receive(body, &limits, &self.means.broker).map(|()| Bytes::new());
+        }
+        let is_one = parser.advance(body, &limits).map_err(|error| error.to_string())?;
+        let subject = if is_one { ForwardRequest::read(parser.args(body)) } else { None };
+        match subject.ok_or("unknown type of forwarded request")? {
+            ForwardRequest::Run(head) => {
+                self.run((from, withdrawn), &head, &mut parser, body, request.trace).await
+            }
+            ForwardRequest::Lease { process, left } => {
+                self.leases.renew((from, process), left);
+                Ok(Bytes::new())
+            }
+            ForwardRequest::Stay(remote_sessions) => {
+                self.hosted.stay(from, &remote_sessions);
+                Ok(Bytes::new())
+            }
+            ForwardRequest::Leave(visit) => {
+                self.hosted.leave((from, visit));
+                Ok(Bytes::new())
+            }
+        }
+    }
+
+    /// Runs the requests of a letter one after the other.
+    async fn run(
+        &self,
+        (from, withdrawn): (NodeId, &CancellationToken),
+        head: &BatchHeader,
+        parser: &mut Parser,
+        body: &[u8],
+        trace: Option<TraceContext>,
+    ) -> Result<Bytes, String> {
+        let registry = &self.router.registry;
+        catch_up(|| {
+            registry.find_by_name(&head.store).is_some() || database::number_in(&head.store).is_none()
+        })
+        .await;
+        let received = Instant::now();
+        let map = Arc::clone(&self.router.view().map());
+        let may_serve = self.router.view().may_serve_at(received);
+        let limits = self.means.settings.request_limits(true);
+        // A node that is still starting may not have loaded the store yet.
+        let store =
+            registry.find_by_name(&head.store).ok_or(if may_serve { NO_STORE } else { STOPPED })?.selected();
+        let mut elsewhere = head.together && !self.has_all(&map, store.index, body, &limits, may_serve)?;
+        let visit = (from, head.visit);
+        let mut session = self.find_session(from, head, withdrawn);
+        if let Some(session) = &mut session {
+            session.select(store);
+            session.set_trace(trace);
+        }
+        let (mut answer, mut reply, mut position) = (Vec::new(), ReplyWriter::new(head.protocol), 0);
+        let (mut recent, mut lookahead) = (Recent::default(), Lookahead::default());
+        while parser.advance(body, &limits).map_err(|error| error.to_string())? {
+            let args = parser.args(body);
+            let command = recent.resolve(args);
+            lookahead.step(command, (parser, body), &self.router.registry, store.index);
+            if command.spec.flags.has(Flags::NAMES_DATABASE) {
+                catch_up(|| unused_databases(command, args, registry).next().is_none()).await;
+            }
+            reply.truncate(0);
+            let is_as_planned = || {
+                head.leadership == 0
+                    || !is_store_wide(command)
+                    || self.router.leads_as_planned(head.leadership)
+            };
+            let mut has_run =
+                !elsewhere && self.has(&map, store.index, (command, args), may_serve) && is_as_planned();
+            match &mut session {
+                _ if !has_run => {}
+                Some(session) => {
+                    has_run = self.execute((command, args), position, session, withdrawn, &mut reply).await?
+                        && is_as_planned();
+                    // What follows may be for the same key, and must not overtake it.
+                    elsewhere = !has_run;
+                }
+                None => forgotten(command, &mut reply),
+            }
+            let outcome = if has_run { Outcome::Ran(reply.bytes()) } else { Outcome::Elsewhere(map.version) };
+            outcome.write(&mut answer);
+            position += 1;
+        }
+        let Some(mut session) = session else { return Ok(answer.into()) };
+        // A command that fails may have changed something all the same.
+        let mut sent = Sent::default();
+        if let Some(due) = session.take_pending_commit() {
+            let committed = self.means.durability.committed(&due).await;
+            sent.waited = committed.map_err(|failure| format!("{UNACKNOWLEDGED}: {failure}"))?;
+            self.means.telemetry.meters().waited(sent.waited);
+        }
+        session.end_batch(position);
+        session.tell_kept(&self.means.telemetry, sent);
+        if head.visit != 0 {
+            self.hosted.put_back(visit, session);
+        }
+        Ok(answer.into())
+    }
+
+    /// Whether the keys of a request belong to this node.
+    fn has(
+        &self,
+        map: &ClusterMap,
+        store: usize,
+        (command, args): (&Command, Args<'_>),
+        may_serve: bool,
+    ) -> bool {
+        let planner = self.router.planner(map);
+        match command.spec.answered_by() {
+            Route::Keys | Route::EachKey(_) if !may_serve => false,
+            Route::Keys | Route::EachKey(_) => match planner.owners(command, args, store) {
+                Owners::NoKeys => true,
+                Owners::One(owner) => owner.is_some() && owner == planner.me,
+                Owners::Several => false,
+            },
+            Route::Here | Route::Holders(_) | Route::Members(_) | Route::Scan => true,
+        }
+    }
+
+    /// Whether the keys of all requests of a letter belong to this node.
+    fn has_all(
+        &self,
+        map: &ClusterMap,
+        store: usize,
+        body: &[u8],
+        limits: &Limits,
+        may_serve: bool,
+    ) -> Result<bool, String> {
+        let mut parser = Parser::default();
+        let mut has_all = true;
+        while parser.advance(body, limits).map_err(|error| error.to_string())? {
+            // The first one, which tells what the letter is about, is no command and has no keys.
+            let args = parser.args(body);
+            has_all &= self.has(map, store, (table().resolve(args), args), may_serve);
+        }
+        Ok(has_all)
+    }
+
+    /// The session that a batch runs in. None if it belongs to a remote session that has ended.
+    fn find_session(
+        &self,
+        from: NodeId,
+        head: &BatchHeader,
+        withdrawn: &CancellationToken,
+    ) -> Option<Box<Session>> {
+        let (client, view) = (client(from, head), self.router.view());
+        if head.begins {
+            let process = process_of(head.visit).filter(|_| Some(from) != view.me());
+            let lease = process.map(|process| self.leases.renew((from, process), head.lease));
+            let forwarder =
+                Forwarder { node: from, view: Arc::clone(view), lease, withdrawn: withdrawn.clone() };
+            client.forwarder.get_or_init(|| Box::new(forwarder));
+        }
+        let found = if head.visit == 0 {
+            Found::New
+        } else {
+            self.hosted.take((from, head.visit), head.begins, &client)
+        };
+        match found {
+            Found::New => Some(Box::new(self.session(client, head))),
+            Found::Session(session) => Some(session),
+            Found::Over => None,
+        }
+    }
+
+    fn session(&self, client: Arc<Client>, head: &BatchHeader) -> Session {
+        let user = (self.means.identify)(&head.user, head.unrestricted);
+        let mut session = Session::new(client, head.door, user, rand::random());
+        session.set_protocol(head.protocol);
+        session
+    }
+
+    /// Runs a request, which may take as long as it waits for something, and writes its reply. False where it has not run because its keys are
+    /// changing hands.
+    async fn execute(
+        &self,
+        (command, args): (&'static Command, Args<'_>),
+        position: u32,
+        session: &mut Session,
+        withdrawn: &CancellationToken,
+        reply: &mut ReplyWriter,
+    ) -> Result<bool, String> {
+        if let Some(writes) = pause::concerns(command.spec)
+            && self.means.pause.holds(writes)
+        {
+            self.means.pause.released(writes).await;
+        }
+        if command.spec.flags.has(Flags::BLOCKING)
+            && session.transaction.is_none()
+            && withdrawn.is_cancelled()
+        {
+            return Ok(false);
+        }
+        let received = Instant::now();
+        session.begin_batch(received);
+        if matches!(command.spec.run, Run::Node(NodeCommand::Replication(ReplicationCommand::WaitAof)))
+            && let Some(log) = self.means.durability.log()
+        {
+            // Its client may have written anything here, on behalf of which others have asked.
+            session.note_logged(log.appended(), Fsync::Never);
+        }
+        let call = Call { command, args, received, position };
+        reply.set_protocol(session.protocol());
+        let mut result = gate::shape(command, args).map(|()| Execution::default());
+        if result.is_ok() {
+            result = self.means.executor.execute(&call, session, reply);
+        }
+        if matches!(result, Ok(Execution { flow: Flow::Wait, .. })) {
+            result = self.wait(&call, session, withdrawn, reply).await?;
+        }
+        if matches!(result, Ok(Execution { flow: Flow::Hold, .. })) {
+            return Ok(false);
+        }
+        if let Err(error) = result {
+            reply.truncate(0);
+            reply.error(error.prefix, &error.text);
+        }
+        Ok(true)
+    }
+
+    /// Waits for the reply to a request. A blocked command is returned as not executed if its client has gone or the node stops.
+    async fn wait(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        withdrawn: &CancellationToken,
+        reply: &mut ReplyWriter,
+    ) -> Result<Result<Execution, ReplyError>, String> {
+        let waiting = session.unpark().ok_or("the remote session is not blocked")?;
+        let client = Arc::clone(&session.client);
+        tokio::select! {
+            () = waiting.over() => {}
+            _ = client.until_cut() => {}
+            () = withdrawn.cancelled() => {}
+            () = self.closed.cancelled() => {}
+        }
+        // Unless it has been served.
+        waiting.parked.refuse(&MOVED_AWAY);
+        waiting.over().await;
+        let (result, took) = match waiting.parked.take() {
+            Some(parked::Answer::Ran { reply: written, result, took, due }) => {
+                session.await_commit(due);
+                reply.raw(&written);
+                (result, took)
+            }
+            Some(parked::Answer::Unserved) | None => {
+                waiting.parked.unserved.unwrap_or(Unserved::Null).write(reply);
+                (Ok(Execution::default()), Duration::ZERO)
+            }
+        };
+        if matches!(&result, Err(error) if blocking::can_resend(call, error)) {
+            return Ok(Ok(held()));
+        }
+        let result = result.map_err(|error| if error == NOT_LED { MOVED_AWAY } else { error });
+        self.means.executor.completed(call, session, &result, took, reply.len());
+        Ok(result)
+    }
+}
+
+/// A client of another node, as it is known here. It is not among those who are connected.
+fn client(from: NodeId, head: &BatchHeader) -> Arc<Client> {
+    let own = head.client & ((1 << CLIENT_BITS) - 1);
+    let id = u64::from(from.0.max(1)) << CLIENT_BITS | own;
+    let client = Client::new(id, head.address, head.address);
+    if !head.name.is_empty() {
+        client.set_name(Some(head.name.as_str().into()));
+    }
+    client.set_no_touch(head.no_touch);
+    Arc::new(client)
+}
+
+/// What is answered where a visit is over: what its client watched may have changed.
+fn forgotten(command: &Command, reply: &mut ReplyWriter) {
+    match command.spec.run {
+        Run::Session(SessionCommand::Exec) => reply.null_array(),
+        Run::Session(SessionCommand::Watch) => reply.ok(),
+        _ => reply.error(VISIT_OVER.prefix, &VISIT_OVER.text),
+    }
+}
+
+/// Ends visits that are over, and tells other nodes which of this one's go on.
+async fn keep_visits(handler: Weak<ForwardHandler>) {
+    let mut interval = tokio::time::interval(STAY_INTERVAL);
+    loop {
+        interval.tick().await;
+        let Some(handler) = handler.upgrade() else { return };
+        handler.hosted.sweep(Instant::now());
+        let router = Arc::clone(&handler.router);
+        drop(handler);
+        router.confirm_visits().await;
+    }
+}
+
+/// Records when this node joins its cluster, and from then on reports its lease to the nodes where its clients are blocked.
+async fn report_leases(view: Arc<View>, router: Weak<Router>) {
+    view.newer_than(0).await;
+    while let Some(router) = router.upgrade() {
+        router.joined.get_or_init(Instant::now);
+        let pause = router.report_lease();
+        drop(router);
+        tokio::time::sleep(pause).await;
+    }
+}
+
+impl Respond for Arc<ForwardHandler> {
+    fn respond(&self, from: NodeId, request: Request) -> Answer<String> {
+        let handler = Arc::clone(self);
+        // Counted before the look whether it is closed, so that whoever closes it waits for this one.
+        let unanswered = self.unanswered.token();
+        let open = (!self.closed.is_cancelled()).then(|| self.runtime_for(from));
+        let withdrawn = CancellationToken::new();
+        let withdraw = withdrawn.clone().drop_guard();
+        // A task of its own: what has begun is finished even if nobody waits for it any more, and a panic ends nothing else.
+        let running =
+            open.map(|runtime| runtime.spawn(async move { handler.serve(from, request, &withdrawn).await }));
+        Box::pin(async move {
+            let _guards = (unanswered, withdraw);
+            match running {
+                // A panic has been told by the hook.
+                Some(running) => running
+                    .await
+                    .unwrap_or_else(|_| Err("the forwarded request could not be executed".to_owned())),
+                None => Err(STOPPED.to_owned()),
+            }
+        })
+    }
+
+    fn home(&self, _: NodeId, _: Kind) -> Option<Handle> {
+        Some(self.hosts[self.seated.fetch_add(1, Relaxed) % self.hosts.len()].runtime().clone())
+    }
+}
+
+/// Waits briefly for a database that the forwarding node already has: nodes apply its creation at different times.
+async fn catch_up(has_database: impl Fn() -> bool) {
+    const POLL_INTERVAL: Duration = Duration::from_millis(5);
+    const POLLS: u32 = 400;
+    for _ in 0..POLLS {
+        if has_database() {
+            return;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}

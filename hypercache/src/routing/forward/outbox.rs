@@ -1,0 +1,303 @@
+//! What a batch of commands has for other nodes, and how it gets its replies.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use bytes::Bytes;
+
+use crate::client::Session;
+use crate::cluster::ClusterMap;
+use crate::cluster::NodeId;
+use crate::cluster::peers::CallError;
+use crate::cluster::peers::Kind;
+use crate::cluster::peers::Request;
+use crate::command::Call;
+use crate::command::error;
+use crate::command::spec::Flags;
+use crate::command::spec::Route;
+use crate::command::spec::Run;
+use crate::routing::RemoteSession;
+use crate::routing::Router;
+use crate::routing::forward::command::ForwardedCommand;
+use crate::routing::forward::failure::Failure;
+use crate::routing::forward::protocol;
+use crate::routing::forward::protocol::BatchHeader;
+use crate::routing::forward::protocol::ForwardRequest;
+use crate::routing::forward::protocol::Outcome;
+use crate::routing::merge;
+use crate::routing::plan::Join;
+use crate::routing::store_wide::is_store_wide;
+use crate::routing::together;
+use crate::telemetry::TraceContext;
+use crate::telemetry::operation;
+use crate::telemetry::operation::Operation;
+
+pub use crate::routing::forward::command::Delivered;
+
+/// Requests that are written down before they are sent, and their bytes: what comes after them waits.
+const ERRANDS_MAX: usize = 4096;
+const BYTES_MAX: usize = 1 << 20;
+/// How long a request that surely has not run is tried again, while others take over or the map is late.
+pub const PATIENCE: Duration = Duration::from_secs(3);
+/// Pause before it is tried again, unless there is a newer map before.
+pub(in crate::routing) const PAUSE: Duration = Duration::from_millis(25);
+/// A blocking command that is returned after this long has been blocked, and not just refused.
+const BLOCKED: Duration = Duration::from_millis(250);
+/// How long a request may run, a script for instance.
+const DEADLINE: Duration = Duration::from_secs(60);
+/// The same where it waits for something: its client decides.
+const WAITING_DEADLINE: Duration = Duration::from_secs(24 * 3600);
+
+/// The commands of a batch that other nodes answer.
+#[derive(Debug)]
+pub struct Outbox {
+    router: Arc<Router>,
+    /// The map by which the first of them was planned: so are the others, and no command overtakes another for the same key.
+    map: Arc<ClusterMap>,
+    head: BatchHeader,
+    store: usize,
+    trace: Option<TraceContext>,
+    commands: Vec<ForwardedCommand>,
+    bytes: usize,
+    /// Some of it was to be answered by this node, and is sent on because its keys are changing hands.
+    has_own: bool,
+    /// Held until all is answered.
+    visit: Option<RemoteSession>,
+    deadline: Duration,
+}
+
+/// What one node is sent at once.
+struct ForwardedBatch {
+    body: Vec<u8>,
+    /// The parts in it, each with its errand, its index there and how many requests it has.
+    parts: Vec<(usize, usize, usize)>,
+}
+
+impl Outbox {
+    /// For the commands of a session that come now.
+    pub fn new(router: &Arc<Router>, map: Arc<ClusterMap>, session: &Session) -> Self {
+        Self {
+            router: Arc::clone(router),
+            map,
+            head: BatchHeader::of(session, &router.registry),
+            store: session.store,
+            trace: session.trace().cloned(),
+            commands: Vec::new(),
+            bytes: 0,
+            has_own: false,
+            visit: None,
+            deadline: DEADLINE,
+        }
+    }
+
+    /// The map that holds for all commands of the batch.
+    pub fn map(&self) -> &Arc<ClusterMap> {
+        &self.map
+    }
+
+    /// Whether what is there has to be answered before there is more.
+    pub fn is_full(&self) -> bool {
+        self.commands.len() >= ERRANDS_MAX || self.bytes >= BYTES_MAX || self.head.leadership != 0
+    }
+
+    /// Notes whether a command for this node's keys is among those that wait.
+    pub fn note_own(&mut self, is_own: bool) {
+        self.has_own |= is_own;
+    }
+
+    /// Whether a command that this node answers may run before others have answered what is here: never before one for the same key.
+    pub fn may_overtake(&self, call: &Call<'_>) -> bool {
+        let spec = call.command.spec;
+        !self.has_own
+            && self.head.leadership == 0
+            && matches!(spec.run, Run::Data(_))
+            && !spec.flags.has(Flags::BLOCKING)
+    }
+
+    /// Adds a command.
+    pub fn push(&mut self, forwarded: ForwardedCommand) {
+        self.bytes += forwarded.args.view().bytes();
+        if is_store_wide(forwarded.command) {
+            self.head.leadership = self.map.leadership();
+        }
+        self.commands.push(forwarded);
+    }
+
+    /// Has its requests be run all or none.
+    #[must_use]
+    pub fn all_or_none(mut self) -> Self {
+        self.head.together = true;
+        self
+    }
+
+    /// Makes its requests a part of a visit, which may begin with them.
+    #[must_use]
+    pub fn during(mut self, visit: u64, begins: bool) -> Self {
+        (self.head.visit, self.head.begins) = (visit, begins);
+        self
+    }
+
+    /// As `during`, of a visit that ends with the answer.
+    #[must_use]
+    pub fn with_visit(mut self, visit: RemoteSession, begins: bool) -> Self {
+        let number = visit.number;
+        self.visit = Some(visit);
+        self.during(number, begins)
+    }
+
+    /// Lets its requests take as long as their client likes to wait.
+    #[must_use]
+    pub fn patiently(mut self) -> Self {
+        self.deadline = WAITING_DEADLINE;
+        self
+    }
+
+    /// Has all of it answered.
+    pub async fn deliver(mut self) -> Vec<Delivered> {
+        let mut failing_since = None;
+        loop {
+            if self.head.begins {
+                self.head.lease = self.router.view().lease_left();
+            }
+            let blocked_at = (self.deadline == WAITING_DEADLINE).then(|| Instant::now() + BLOCKED);
+            let letters = self.write();
+            let (nodes, letters): (Vec<NodeId>, Vec<ForwardedBatch>) = letters.into_iter().unzip();
+            let (mut asked, mut sent) = (Vec::new(), Vec::new());
+            for (node, ForwardedBatch { body, parts }) in nodes.into_iter().zip(letters) {
+                let (running, trace) = self.begin_span();
+                let request =
+                    Request { kind: Kind::Forward, body: body.into(), deadline: self.deadline, trace };
+                asked.push(self.router.ask(node, request));
+                sent.push((parts, running));
+            }
+            for ((parts, running), answer) in sent.into_iter().zip(together(asked).await) {
+                if let (Some(running), Ok(_)) = (running, &answer) {
+                    running.succeed();
+                }
+                if !matches!(answer, Err(CallError::Unreachable(_)))
+                    && blocked_at.is_some_and(|at| at <= Instant::now())
+                {
+                    failing_since = None;
+                }
+                self.settle(&parts, answer);
+            }
+            if self.turn_pages() {
+                continue;
+            }
+            if self.commands.iter().all(ForwardedCommand::is_settled) {
+                break;
+            }
+            if failing_since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE {
+                self.commands.iter_mut().for_each(ForwardedCommand::give_up);
+                break;
+            }
+            let view = Arc::clone(self.router.view());
+            // An error says that there is no newer map yet; then it is tried by the old one.
+            drop(tokio::time::timeout(PAUSE, view.newer_than(self.map.version)).await);
+            self.plan_again(Arc::clone(&view.map()));
+        }
+        self.finish()
+    }
+
+    /// Lets scans go on; whether there is somebody to be asked for one at once.
+    fn turn_pages(&mut self) -> bool {
+        let planner = self.router.planner(&self.map);
+        let mut goes_on = false;
+        let has_come = |forwarded: &&mut ForwardedCommand| {
+            matches!(forwarded.join, Join::Page(_)) && forwarded.parts.iter().all(|part| part.reply.is_some())
+        };
+        for forwarded in self.commands.iter_mut().filter(has_come) {
+            forwarded.turn_page(&planner, self.store);
+            goes_on |= !forwarded.is_settled() && forwarded.parts.iter().all(|part| part.to.is_some());
+        }
+        goes_on
+    }
+
+    /// The span of a letter, where the client keeps its own, and what the requests in it take part in.
+    fn begin_span(&self) -> (Option<Operation>, Option<TraceContext>) {
+        let kept = self.trace.as_ref().filter(|trace| trace.sampled);
+        let running = kept.map(|trace| trace.scope(|| operation::CLUSTER_LETTER.start()));
+        let context = running.as_ref().and_then(Operation::context).or_else(|| self.trace.clone());
+        (running, context)
+    }
+
+    /// One letter for each node, with all that it has not answered yet.
+    fn write(&self) -> BTreeMap<NodeId, ForwardedBatch> {
+        let mut letters: BTreeMap<NodeId, ForwardedBatch> = BTreeMap::new();
+        for (number, forwarded) in self.commands.iter().enumerate() {
+            for (at, part) in forwarded.parts.iter().enumerate().filter(|(_, part)| part.reply.is_none()) {
+                let Some(to) = part.to else { continue };
+                let letter = letters.entry(to).or_insert_with(|| {
+                    let mut body = Vec::new();
+                    ForwardRequest::Run(self.head.clone()).write(&mut body);
+                    ForwardedBatch { body, parts: Vec::new() }
+                });
+                let requests = forwarded.requests(part);
+                requests.iter().for_each(|args| protocol::push(&mut letter.body, args.view().iter()));
+                letter.parts.push((number, at, requests.len()));
+            }
+        }
+        letters
+    }
+
+    /// Notes what a node has answered, or why it has not.
+    fn settle(&mut self, parts: &[(usize, usize, usize)], mut answer: Result<Bytes, CallError>) {
+        for (number, at, requests) in parts {
+            let forwarded = &mut self.commands[*number];
+            let failure = match &mut answer {
+                Ok(answer) => match (0..*requests).fold(None, |_, _| Outcome::take(answer)) {
+                    Some(Outcome::Ran(reply)) => {
+                        forwarded.parts[*at].reply = Some(reply);
+                        continue;
+                    }
+                    Some(Outcome::Elsewhere(_)) => Failure::NotRun,
+                    None => Failure::Final(merge::UNREADABLE),
+                },
+                Err(error) => match Failure::from(&*error) {
+                    Failure::NoStore if self.router.registry.find_by_name(&self.head.store).is_none() => {
+                        Failure::Final(error::NO_STORE)
+                    }
+                    failure => failure,
+                },
+            };
+            if self.head.visit != 0
+                && !self.head.begins
+                && let Some(reply) = forwarded.reply_without_watch(&failure, self.head.protocol)
+            {
+                self.router.remote_sessions.lose(self.head.visit);
+                forwarded.parts[*at].reply = Some(reply);
+            } else {
+                forwarded.fail(*at, failure);
+            }
+        }
+    }
+
+    /// Finds out anew who is to be asked for what nobody has answered.
+    fn plan_again(&mut self, map: Arc<ClusterMap>) {
+        let has_other_leaders = self.map.leadership() != map.leadership();
+        self.map = map;
+        if self.head.leadership != 0 {
+            self.head.leadership = self.map.leadership();
+        }
+        let (planner, is_alone) = (self.router.planner(&self.map), self.commands.len() == 1);
+        for forwarded in self.commands.iter_mut().filter(|forwarded| !forwarded.is_settled()) {
+            if has_other_leaders
+                && matches!(forwarded.command.spec.answered_by(), Route::Holders(_) | Route::Scan)
+            {
+                forwarded.start_over(&planner, self.store);
+            }
+            forwarded.plan_again(&planner, self.store, is_alone);
+        }
+        let asked = self.commands.first().and_then(|forwarded| forwarded.parts.first()?.to);
+        if let Some(node) = asked.filter(|_| self.head.begins) {
+            self.router.remote_sessions.follow(self.head.visit, node);
+        }
+    }
+
+    fn finish(self) -> Vec<Delivered> {
+        let protocol = self.head.protocol;
+        self.commands.into_iter().map(|forwarded| forwarded.finish(protocol)).collect()
+    }
+}

@@ -1,0 +1,343 @@
+//! What nodes write to each other about the requests of clients.
+//!
+//! A letter is a list of requests as clients write them. Its first one tells on whose behalf the others are to be run, or that
+//! it is about visits. The answer has for each of the others a byte, a length (4 bytes, little-endian) and so many bytes: `+` and the
+//! reply as its client is to have it, or `>` and the version of the map by which another node has the keys (8 bytes, little-endian).
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::client::Session;
+use crate::client::session::Frontend;
+use crate::resp::Args;
+use crate::resp::Protocol;
+use crate::store::Registry;
+use crate::value::number;
+
+const HTTP: i64 = 1;
+const RESP3: i64 = 1 << 1;
+const NO_TOUCH: i64 = 1 << 2;
+const UNRESTRICTED: i64 = 1 << 3;
+const TOGETHER: i64 = 1 << 4;
+const BEGINS: i64 = 1 << 5;
+/// Where `BatchHeader::leadership` lies among the flags. Builds without it ignore these bits.
+const LEADERSHIP_SHIFT: u32 = 16;
+/// Where `BatchHeader::lease` lies among the flags, in milliseconds. Builds without it ignore these bits.
+const LEASE_SHIFT: u32 = 48;
+/// A longer lease is reported as this many milliseconds.
+const LEASE_MILLIS_MAX: u64 = (1 << 14) - 1;
+
+/// On whose behalf the requests of a letter are to be run, and how.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BatchHeader {
+    /// The client's number where it has connected.
+    pub client: u64,
+    /// Where it connects from.
+    pub address: SocketAddr,
+    /// What it calls itself; empty: nothing.
+    pub name: String,
+    /// Who it is; empty: nobody.
+    pub user: String,
+    /// Whether that user may do everything.
+    pub unrestricted: bool,
+    /// The name of the store that it has selected.
+    pub store: String,
+    /// How it has come.
+    pub door: Frontend,
+    /// What it speaks.
+    pub protocol: Protocol,
+    /// Its reads leave no trace in the access order.
+    pub no_touch: bool,
+    /// All requests are run by one node, or none.
+    pub together: bool,
+    /// The visit that they are a part of; 0: none.
+    pub visit: u64,
+    /// Whether the visit begins with them.
+    pub begins: bool,
+    /// The `ClusterMap::leadership` that a store-wide command was planned with; 0: not given.
+    pub leadership: u32,
+    /// How long the sender's lease still lasts, if a remote session begins.
+    pub lease: Duration,
+}
+
+/// What a letter is about.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ForwardRequest {
+    /// Requests of a client.
+    Run(BatchHeader),
+    /// Visits that go on.
+    Stay(Vec<u64>),
+    /// A visit that is over.
+    Leave(u64),
+    /// The sender's lease. It is written as `STAY 0 process milliseconds`, which has no effect on older builds.
+    Lease {
+        /// The sender's process; see `visit::process_of`.
+        process: u64,
+        /// How long the lease still lasts.
+        left: Duration,
+    },
+}
+
+impl BatchHeader {
+    /// For requests of this session.
+    pub fn of(session: &Session, registry: &Registry) -> Self {
+        let (client, user) = (&session.client, session.user.as_ref());
+        Self {
+            client: client.id,
+            address: client.address,
+            name: client.labels().name.as_deref().unwrap_or_default().to_owned(),
+            user: session.user_name().unwrap_or_default().to_owned(),
+            unrestricted: user.is_some_and(|user| user.is_unrestricted()),
+            store: registry.selected(session.selected()).map(|store| store.name()).unwrap_or_default(),
+            door: if session.may_wait() { Frontend::Resp } else { Frontend::Http },
+            protocol: session.protocol(),
+            no_touch: client.no_touch(),
+            together: false,
+            visit: 0,
+            begins: false,
+            leadership: 0,
+            lease: Duration::ZERO,
+        }
+    }
+
+    fn flags(&self) -> i64 {
+        let when = |is: bool, flag: i64| if is { flag } else { 0 };
+        when(self.door == Frontend::Http, HTTP)
+            | when(self.protocol == Protocol::Resp3, RESP3)
+            | when(self.no_touch, NO_TOUCH)
+            | when(self.unrestricted, UNRESTRICTED)
+            | when(self.together, TOGETHER)
+            | when(self.begins, BEGINS)
+            | i64::from(self.leadership) << LEADERSHIP_SHIFT
+            | (lease_millis(self.lease) << LEASE_SHIFT) as i64
+    }
+
+    fn read(args: Args<'_>) -> Option<Self> {
+        if args.len() != 8 {
+            return None;
+        }
+        let text = |index: usize| std::str::from_utf8(&args[index]).ok();
+        let flags = number::decimal(&args[1])?;
+        Some(Self {
+            client: unsigned(&args[2])?,
+            address: text(3)?.parse().ok()?,
+            name: text(4)?.to_owned(),
+            user: text(5)?.to_owned(),
+            store: text(6)?.to_owned(),
+            visit: unsigned(&args[7])?,
+            unrestricted: flags & UNRESTRICTED != 0,
+            door: if flags & HTTP == 0 { Frontend::Resp } else { Frontend::Http },
+            protocol: if flags & RESP3 == 0 { Protocol::Resp2 } else { Protocol::Resp3 },
+            no_touch: flags & NO_TOUCH != 0,
+            together: flags & TOGETHER != 0,
+            begins: flags & BEGINS != 0,
+            leadership: (flags >> LEADERSHIP_SHIFT) as u32,
+            lease: Duration::from_millis((flags >> LEASE_SHIFT) as u64 & LEASE_MILLIS_MAX),
+        })
+    }
+}
+
+fn lease_millis(left: Duration) -> u64 {
+    left.as_millis().min(LEASE_MILLIS_MAX.into()) as u64
+}
+
+fn unsigned(digits: &[u8]) -> Option<u64> {
+    number::decimal(digits).and_then(|number| u64::try_from(number).ok())
+}
+
+impl ForwardRequest {
+    /// Begins a letter.
+    pub fn write(&self, letter: &mut Vec<u8>) {
+        match self {
+            Self::Run(head) => push(
+                letter,
+                [
+                    &b"RUN"[..],
+                    head.flags().to_string().as_bytes(),
+                    head.client.to_string().as_bytes(),
+                    head.address.to_string().as_bytes(),
+                    head.name.as_bytes(),
+                    head.user.as_bytes(),
+                    head.store.as_bytes(),
+                    head.visit.to_string().as_bytes(),
+                ]
+                .into_iter(),
+            ),
+            Self::Stay(remote_sessions) => {
+                let numbers: Vec<String> = remote_sessions.iter().map(u64::to_string).collect();
+                let parts = std::iter::once(&b"STAY"[..]).chain(numbers.iter().map(String::as_bytes));
+                push(letter, parts.collect::<Vec<_>>().into_iter());
+            }
+            Self::Lease { process, left } => Self::Stay(vec![0, *process, lease_millis(*left)]).write(letter),
+            Self::Leave(visit) => push(letter, [b"LEAVE", visit.to_string().as_bytes()].into_iter()),
+        }
+    }
+
+    /// Reads the first request of a letter; none where it tells nothing that is known here.
+    pub fn read(args: Args<'_>) -> Option<Self> {
+        match args.get(0)? {
+            b"RUN" => BatchHeader::read(args).map(Self::Run),
+            b"STAY" => {
+                let numbers: Vec<u64> = args.from(1).iter().map(unsigned).collect::<Option<_>>()?;
+                Some(match numbers[..] {
+                    [0, process, millis] => {
+                        Self::Lease { process, left: Duration::from_millis(millis.min(LEASE_MILLIS_MAX)) }
+                    }
+                    _ => Self::Stay(numbers),
+                })
+            }
+            b"LEAVE" => args.get(1).and_then(unsigned).map(Self::Leave),
+            _ => None,
+        }
+    }
+}
+
+/// Adds a request to a letter.
+pub fn push<'a>(letter: &mut Vec<u8>, args: impl ExactSizeIterator<Item = &'a [u8]> + Clone) {
+    letter.reserve(args.clone().map(|arg| arg.len() + 16).sum::<usize>() + 16);
+    let header = |letter: &mut Vec<u8>, mark: u8, number: usize| {
+        letter.push(mark);
+        letter.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+        letter.extend_from_slice(b"\r\n");
+    };
+    header(letter, b'*', args.len());
+    for arg in args {
+        header(letter, b'$', arg.len());
+        letter.extend_from_slice(arg);
+        letter.extend_from_slice(b"\r\n");
+    }
+}
+
+/// What became of a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Outcome<R = Bytes> {
+    /// It ran, and this is its reply.
+    Ran(R),
+    /// It did not run: by the map of this version another node has its keys.
+    Elsewhere(u64),
+}
+
+impl<R: AsRef<[u8]>> Outcome<R> {
+    /// Adds it to an answer.
+    pub fn write(&self, answer: &mut Vec<u8>) {
+        let version;
+        let (mark, bytes) = match self {
+            Self::Ran(reply) => (b'+', reply.as_ref()),
+            Self::Elsewhere(number) => {
+                version = number.to_le_bytes();
+                (b'>', &version[..])
+            }
+        };
+        answer.push(mark);
+        // Replies end long before: see `resp::reply`.
+        answer.extend_from_slice(&u32::try_from(bytes.len()).unwrap_or(u32::MAX).to_le_bytes());
+        answer.extend_from_slice(bytes);
+    }
+}
+
+impl Outcome {
+    /// Takes the next one from the front of an answer; none where there is no whole one.
+    pub fn take(answer: &mut Bytes) -> Option<Self> {
+        let (mark, length) = (*answer.first()?, answer.get(1..5)?.first_chunk().copied()?);
+        let length = u32::from_le_bytes(length) as usize;
+        if answer.len() - 5 < length {
+            return None;
+        }
+        drop(answer.split_to(5));
+        let bytes = answer.split_to(length);
+        match mark {
+            b'+' => Some(Self::Ran(bytes)),
+            b'>' => Some(Self::Elsewhere(u64::from_le_bytes(bytes[..].try_into().ok()?))),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::resp::request::Limits;
+    use crate::resp::request::Parser;
+
+    const LIMITS: Limits =
+        Limits { bulk_bytes: 1 << 20, arguments: 1000, inline_bytes: 0, authenticated: true };
+
+    fn read(letter: &[u8]) -> Option<ForwardRequest> {
+        let mut parser = Parser::default();
+        assert_eq!(parser.advance(letter, &LIMITS), Ok(true));
+        ForwardRequest::read(parser.args(letter))
+    }
+
+    fn head() -> impl Strategy<Value = BatchHeader> {
+        let flags = any::<[bool; 6]>();
+        let number = 0..i64::MAX as u64;
+        (
+            (number.clone(), number),
+            any::<(u16, bool, u32)>(),
+            ("[a-z ]{0,9}", "\\PC{0,9}", "[a-z]{1,9}"),
+            flags,
+        )
+            .prop_map(|((client, visit), (port, v6, leadership), (name, user, store), flags)| {
+                BatchHeader {
+                    client,
+                    visit,
+                    address: if v6 {
+                        ([0, 0, 0, 0, 0, 0, 0, 1], port).into()
+                    } else {
+                        ([10, 0, 0, 1], port).into()
+                    },
+                    name,
+                    user,
+                    store,
+                    unrestricted: flags[0],
+                    door: if flags[1] { Frontend::Http } else { Frontend::Resp },
+                    protocol: if flags[2] { Protocol::Resp3 } else { Protocol::Resp2 },
+                    no_touch: flags[3],
+                    together: flags[4],
+                    begins: flags[5],
+                    leadership,
+                    lease: Duration::from_millis(client % (LEASE_MILLIS_MAX + 1)),
+                }
+            })
+    }
+
+    proptest! {
+        #[test]
+        fn what_is_written_is_read(head in head(), remote_sessions in prop::collection::vec(1..i64::MAX as u64, 0..9)) {
+            let leave = remote_sessions.first().copied().unwrap_or(7);
+            let lease = ForwardRequest::Lease { process: leave, left: head.lease };
+            for subject in [lease, ForwardRequest::Run(head), ForwardRequest::Stay(remote_sessions), ForwardRequest::Leave(leave)] {
+                let mut letter = Vec::new();
+                subject.write(&mut letter);
+                prop_assert_eq!(read(&letter), Some(subject));
+            }
+        }
+
+        #[test]
+        fn outcomes_come_back_in_order_and_half_ones_do_not(
+            replies in prop::collection::vec(prop_oneof![
+                prop::collection::vec(any::<u8>(), 0..40).prop_map(|bytes| Outcome::Ran(bytes.into())),
+                any::<u64>().prop_map(Outcome::Elsewhere),
+            ], 1..6),
+            missing in 1..5_usize,
+        ) {
+            let mut answer = Vec::new();
+            replies.iter().for_each(|reply| reply.write(&mut answer));
+            let take_all = |mut answer: Bytes| std::iter::from_fn(move || Outcome::take(&mut answer)).collect::<Vec<_>>();
+            prop_assert_eq!(&take_all(Bytes::copy_from_slice(&answer)), &replies);
+            answer.truncate(answer.len() - missing);
+            prop_assert_eq!(&take_all(answer.into())[..], &replies[..replies.len() - 1]);
+        }
+
+        #[test]
+        fn any_words_are_read_or_refused(words in prop::collection::vec("RUN|STAY|LEAVE|[0-9]{1,20}|[a-z:.]{0,5}", 1..10)) {
+            let mut letter = Vec::new();
+            push(&mut letter, words.iter().map(String::as_bytes));
+            drop(read(&letter));
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Visits: sessions that another node keeps for clients of this one, as long as they watch keys or wait for some there.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::cluster::ClusterMap;
+use crate::cluster::NodeId;
+use crate::cluster::peers::Kind;
+use crate::cluster::peers::Request;
+use crate::routing::Router;
+use crate::routing::forward::protocol::ForwardRequest;
+use crate::routing::together;
+
+/// How often the other nodes are told which visits go on.
+pub const STAY_INTERVAL: Duration = Duration::from_secs(3);
+/// The low bits of a remote session's number, which count. The others identify the process.
+const COUNTER_BITS: u32 = 36;
+
+/// The process that opened a remote session. None for older builds, which count from 1.
+pub fn process_of(visit: u64) -> Option<u64> {
+    Some(visit >> COUNTER_BITS).filter(|process| *process != 0)
+}
+
+/// The visits of this node's clients, by number.
+#[derive(Debug)]
+pub struct RemoteSessions {
+    /// Random, so that a restarted node does not take over the remote sessions of its previous process.
+    process: u64,
+    last: AtomicU64,
+    open: Mutex<BTreeMap<u64, NodeId>>,
+}
+
+impl Default for RemoteSessions {
+    fn default() -> Self {
+        let process = rand::random_range(1..1 << (i64::BITS - 1 - COUNTER_BITS));
+        Self { process, last: AtomicU64::new(0), open: Mutex::default() }
+    }
+}
+
+impl RemoteSessions {
+    /// Moves a remote session to another node, which has taken over before anything was begun.
+    pub fn follow(&self, visit: u64, node: NodeId) {
+        if let Some(known) = self.open.lock().get_mut(&visit) {
+            *known = node;
+        }
+    }
+
+    /// Gives up a remote session whose watched keys may have changed unnoticed. The other node lets it expire.
+    pub fn lose(&self, visit: u64) {
+        self.open.lock().remove(&visit);
+    }
+}
+
+/// A session at another node; given up when dropped.
+#[derive(Debug)]
+pub struct RemoteSession {
+    router: Arc<Router>,
+    /// Its number, which no other visit of this node has; never 0.
+    pub number: u64,
+    /// The replication factor and hash slot of each watched key.
+    pub watched: BTreeSet<(u8, u16)>,
+}
+
+impl RemoteSession {
+    /// Begins with the first letter that has its number.
+    pub fn new(router: &Arc<Router>, node: NodeId) -> Self {
+        let visit = Self::lost(router);
+        router.remote_sessions.open.lock().insert(visit.number, node);
+        visit
+    }
+
+    /// A remote session that no node has, so the next `EXEC` fails as if a watched key had changed.
+    pub fn lost(router: &Arc<Router>) -> Self {
+        let count = router.remote_sessions.last.fetch_add(1, Relaxed) & ((1 << COUNTER_BITS) - 1);
+        let number = router.remote_sessions.process << COUNTER_BITS | count;
+        Self { router: Arc::clone(router), number, watched: BTreeSet::new() }
+    }
+
+    /// The node that has the session. None if it is lost, or that node no longer leads a watched key.
+    pub fn node(&self, map: &ClusterMap) -> Option<NodeId> {
+        let node = *self.router.remote_sessions.open.lock().get(&self.number)?;
+        let leads = |&(factor, slot): &(u8, u16)| {
+            map.partition(factor, slot).is_some_and(|partition| partition.leader == Some(node))
+        };
+        self.watched.iter().all(leads).then_some(node)
+    }
+}
+
+impl Drop for RemoteSession {
+    fn drop(&mut self) {
+        let node = self.router.remote_sessions.open.lock().remove(&self.number);
+        // Where nothing can be sent any more the other node notices by itself.
+        if let (Some(node), Ok(runtime)) = (node, tokio::runtime::Handle::try_current()) {
+            runtime.spawn(self.router.ask(node, about(&ForwardRequest::Leave(self.number))));
+        }
+    }
+}
+
+impl Router {
+    /// Tells other nodes which visits go on.
+    pub(in crate::routing) async fn confirm_visits(self: &Arc<Self>) {
+        let mut by_node: BTreeMap<NodeId, Vec<u64>> = BTreeMap::new();
+        for (number, node) in &*self.remote_sessions.open.lock() {
+            by_node.entry(*node).or_default().push(*number);
+        }
+        let told = by_node
+            .into_iter()
+            .map(|(node, remote_sessions)| self.ask(node, about(&ForwardRequest::Stay(remote_sessions))));
+        drop(together(told.collect()).await);
+    }
+
+    /// Reports how long this node's lease lasts to the nodes that have its remote sessions. Returns when to do so again.
+    pub(in crate::routing) fn report_lease(&self) -> Duration {
+        let left = self.view.lease_left();
+        let nodes: BTreeSet<NodeId> = self.remote_sessions.open.lock().values().copied().collect();
+        for node in nodes.into_iter().filter(|node| !left.is_zero() && Some(*node) != self.view.me()) {
+            let report = ForwardRequest::Lease { process: self.remote_sessions.process, left };
+            // Not through `ask`, which would measure it as a forwarded batch.
+            tokio::spawn(self.peers.call(node, about(&report)));
+        }
+        (left / 4).clamp(Duration::from_millis(20), Duration::from_secs(1))
+    }
+}
+
+fn about(subject: &ForwardRequest) -> Request {
+    let mut letter = Vec::new();
+    subject.write(&mut letter);
+    Request { kind: Kind::Forward, body: letter.into(), deadline: STAY_INTERVAL, trace: None }
+}

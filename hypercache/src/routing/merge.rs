@@ -1,0 +1,274 @@
+//! Puts the replies of several nodes together.
+
+use std::collections::BTreeSet;
+
+use memchr::memchr;
+use rand::seq::IndexedRandom;
+
+use crate::command::ReplyError;
+use crate::command::spec::Merge;
+use crate::resp::Protocol;
+use crate::resp::ReplyWriter;
+use crate::resp::frame::FrameLimits;
+use crate::resp::frame::Kind;
+use crate::resp::frame::skip;
+use crate::routing::plan::Join;
+use crate::routing::plan::Part;
+
+/// Replies are as long as they are: our own nodes have written them.
+const LIMITS: FrameLimits =
+    FrameLimits { depth: 32, elements: usize::MAX, bulk_bytes: usize::MAX, line_bytes: usize::MAX };
+
+pub(super) const UNREADABLE: ReplyError = ReplyError::err("malformed reply from another node");
+
+/// Prefixes of errors that nodes answer with.
+const PREFIXES: &[&str] = &[
+    "ERR",
+    "WRONGTYPE",
+    "OOM",
+    "MISCONF",
+    "NOSCRIPT",
+    "BUSY",
+    "CLUSTERDOWN",
+    "TRYAGAIN",
+    "CROSSSLOT",
+    "EXECABORT",
+    "LOADING",
+    "NOPERM",
+    "NOGROUP",
+    "BUSYGROUP",
+    "BUSYKEY",
+    "NOTBUSY",
+    "UNKILLABLE",
+    "UNBLOCKED",
+    "NOSTORE",
+    "NOFILTER",
+    "READONLY",
+];
+
+/// The error that a reply is, if it is one.
+pub fn error_of(reply: &[u8]) -> Option<ReplyError> {
+    let line = reply.strip_prefix(b"-")?;
+    let text = String::from_utf8_lossy(line.trim_ascii_end()).into_owned();
+    let known = text.split_once(' ').and_then(|(prefix, rest)| {
+        let prefix = PREFIXES.iter().find(|known| **known == prefix)?;
+        Some(ReplyError { prefix, text: rest.to_owned().into() })
+    });
+    // Scripts make up prefixes of their own.
+    Some(known.unwrap_or(ReplyError { prefix: "", text: text.into() }))
+}
+
+/// The reply to a command, made of those to its parts, which are all there.
+///
+/// # Errors
+/// What the command is answered with instead: the error of a part, or that one cannot be read.
+pub fn join(parts: &[Part], join: Join, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+    let replies: Vec<&[u8]> =
+        parts.iter().filter_map(|part| part.reply.as_deref()).filter(|reply| !reply.is_empty()).collect();
+    if join == Join::Merge(Merge::Success)
+        && let Some(success) = replies.iter().find(|reply| !reply.starts_with(b"-"))
+    {
+        reply.raw(success);
+        return Ok(());
+    }
+    if let Some(error) = replies.iter().find_map(|reply| error_of(reply)) {
+        return Err(error);
+    }
+    let merge = match join {
+        Join::Merge(merge) => merge,
+        Join::One => Merge::Alike,
+        // Its pages are turned where they come in.
+        Join::Page(_) => return Err(UNREADABLE),
+    };
+    let done = match merge {
+        Merge::Alike | Merge::Success => replies.first().map(|first| reply.raw(first)),
+        Merge::Any => any(&replies, reply),
+        Merge::ByKey => by_key(parts, reply),
+        Merge::Concat => concat(&replies, reply),
+        Merge::Distinct => distinct(&replies, reply),
+        Merge::Least => least(&replies, reply),
+        Merge::Sum => sum(&replies).map(|sum| reply.integer(sum)),
+        Merge::Tally => tally(&replies, reply),
+    };
+    done.ok_or(UNREADABLE)
+}
+
+/// The elements of a list, each as it was written.
+pub(super) fn elements(reply: &[u8]) -> Option<Vec<&[u8]>> {
+    if !matches!(reply.first(), Some(b'*' | b'~' | b'>')) {
+        return None;
+    }
+    let mut rest = &reply[memchr(b'\n', reply)? + 1..];
+    let mut found = Vec::new();
+    while !rest.is_empty() {
+        let (end, _) = skip(rest, &LIMITS).ok()??;
+        let (element, after) = rest.split_at(end);
+        found.push(element);
+        rest = after;
+    }
+    Some(found)
+}
+
+fn integer(reply: &[u8]) -> Option<i64> {
+    match skip(reply, &LIMITS).ok()?? {
+        (_, Kind::Integer(number)) => Some(number),
+        _ => None,
+    }
+}
+
+/// The text of a bulk string.
+pub(super) fn text(element: &[u8]) -> Option<&[u8]> {
+    let begin = memchr(b'\n', element)? + 1;
+    element.strip_prefix(b"$").and(element.get(begin..element.len().checked_sub(2)?))
+}
+
+fn list<'a>(elements: impl ExactSizeIterator<Item = &'a [u8]>, reply: &mut ReplyWriter) {
+    reply.array(elements.len());
+    elements.for_each(|element| reply.raw(element));
+}
+
+fn sum(replies: &[&[u8]]) -> Option<i64> {
+    replies.iter().try_fold(0_i64, |sum, reply| Some(sum.saturating_add(integer(reply)?)))
+}
+
+/// One of those that are there, by chance: the nodes have about as many keys.
+fn any(replies: &[&[u8]], reply: &mut ReplyWriter) -> Option<()> {
+    let there: Vec<&[u8]> = replies
+        .iter()
+        .copied()
+        .filter(|reply| !matches!(skip(reply, &LIMITS), Ok(Some((_, Kind::Null)))))
+        .collect();
+    match there.choose(&mut rand::rng()) {
+        Some(chosen) => reply.raw(chosen),
+        None => reply.null(),
+    }
+    Some(())
+}
+
+fn by_key(parts: &[Part], reply: &mut ReplyWriter) -> Option<()> {
+    let mut found: Vec<&[u8]> = vec![&[]; parts.iter().map(|part| part.places.len()).sum()];
+    for part in parts {
+        let elements = elements(part.reply.as_deref()?)?;
+        if elements.len() != part.places.len() {
+            return None;
+        }
+        for (place, element) in part.places.iter().zip(elements) {
+            *found.get_mut(*place)? = element;
+        }
+    }
+    list(found.into_iter(), reply);
+    Some(())
+}
+
+fn concat(replies: &[&[u8]], reply: &mut ReplyWriter) -> Option<()> {
+    let lists = replies.iter().map(|reply| elements(reply)).collect::<Option<Vec<_>>>()?;
+    list(lists.concat().into_iter(), reply);
+    Some(())
+}
+
+fn distinct(replies: &[&[u8]], reply: &mut ReplyWriter) -> Option<()> {
+    let lists = replies.iter().map(|reply| elements(reply)).collect::<Option<Vec<_>>>()?;
+    let different: BTreeSet<&[u8]> = lists.into_iter().flatten().collect();
+    list(different.into_iter(), reply);
+    Some(())
+}
+
+/// The lowest number; of lists, the lowest at each place.
+fn least(replies: &[&[u8]], reply: &mut ReplyWriter) -> Option<()> {
+    let numbers = replies.iter().map(|reply| integer(reply)).collect::<Option<Vec<_>>>();
+    if let Some(lowest) = numbers.and_then(|numbers| numbers.into_iter().min()) {
+        reply.integer(lowest);
+        return Some(());
+    }
+    let lists = replies.iter().map(|reply| elements(reply)).collect::<Option<Vec<_>>>()?;
+    let places = lists.first()?.len();
+    let at = |place: usize| {
+        let numbers = lists.iter().map(|list| list.get(place).and_then(|element| integer(element)));
+        numbers.reduce(|one, other| Some(one?.min(other?))).flatten()
+    };
+    let numbers = (0..places).map(at).collect::<Option<Vec<_>>>()?;
+    reply.array(numbers.len());
+    numbers.into_iter().for_each(|number| reply.integer(number));
+    Some(())
+}
+
+fn tally(replies: &[&[u8]], reply: &mut ReplyWriter) -> Option<()> {
+    let lists = replies.iter().map(|reply| elements(reply)).collect::<Option<Vec<_>>>()?;
+    let first = lists.first()?;
+    reply.array(first.len());
+    for (place, element) in first.iter().enumerate() {
+        if place % 2 == 0 {
+            reply.raw(element);
+        } else {
+            let counts: Vec<&[u8]> = lists.iter().filter_map(|list| list.get(place).copied()).collect();
+            reply.integer(sum(&counts)?);
+        }
+    }
+    Some(())
+}
+
+/// An error as a reply.
+pub fn written(error: &ReplyError) -> Vec<u8> {
+    let mut reply = ReplyWriter::new(Protocol::Resp2);
+    reply.error(error.prefix, &error.text);
+    reply.take()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::routing::plan::Anchor;
+
+    fn joined(how: Merge, replies: &[(&str, &[usize])]) -> String {
+        let part = |(reply, places): &(&str, &[usize])| Part {
+            to: None,
+            anchor: Anchor::Node,
+            requests: Vec::new(),
+            places: places.to_vec(),
+            reply: Some(reply.replace(' ', "\r\n").into_bytes().into()),
+        };
+        let parts: Vec<Part> = replies.iter().map(part).collect();
+        let mut reply = ReplyWriter::new(Protocol::Resp2);
+        if let Err(error) = join(&parts, Join::Merge(how), &mut reply) {
+            return error.to_string();
+        }
+        String::from_utf8(reply.take()).unwrap().replace("\r\n", " ")
+    }
+
+    #[test]
+    fn replies_are_put_together() {
+        for (how, replies, wanted) in [
+            (Merge::Sum, &[(":1 ", &[][..]), (":41 ", &[])][..], ":42 "),
+            (Merge::Sum, &[(":1 ", &[]), ("", &[])], ":1 "),
+            (Merge::Alike, &[("+OK ", &[]), ("+OK ", &[])], "+OK "),
+            (Merge::ByKey, &[("*2 $1 a $-1 ", &[2, 0]), ("*1 $1 b ", &[1])], "*3 $-1 $1 b $1 a "),
+            (Merge::Concat, &[("*1 $1 a ", &[]), ("*0 ", &[]), ("*1 $1 a ", &[])], "*2 $1 a $1 a "),
+            (Merge::Distinct, &[("*2 $1 b $1 a ", &[]), ("*1 $1 a ", &[])], "*2 $1 a $1 b "),
+            (Merge::Least, &[("*2 :1 :0 ", &[]), ("*2 :0 :2 ", &[])], "*2 :0 :0 "),
+            (Merge::Least, &[(":2 ", &[]), (":1 ", &[]), (":3 ", &[])], ":1 "),
+            (
+                Merge::Tally,
+                &[("*4 $1 a :1 $1 b :0 ", &[]), ("*4 $1 a :2 $1 b :5 ", &[])],
+                "*4 $1 a :3 $1 b :5 ",
+            ),
+            (Merge::Any, &[("$-1 ", &[]), ("$1 a ", &[])], "$1 a "),
+            (Merge::Any, &[("$-1 ", &[]), ("$-1 ", &[])], "$-1 "),
+        ] {
+            assert_eq!(joined(how, replies), wanted, "{how:?}");
+        }
+    }
+
+    #[test]
+    fn an_error_of_one_is_the_reply_unless_one_success_is_enough() {
+        let replies = [("-NOTBUSY ", &[][..]), ("+OK ", &[])];
+        assert_eq!(joined(Merge::Success, &replies), "+OK ");
+        let text = "-WRONGTYPE Operation\r\n".as_bytes();
+        assert_eq!(error_of(text), Some(ReplyError::new("WRONGTYPE", "Operation")));
+        assert_eq!(error_of(b"-MINE\r\n"), Some(ReplyError::new("", "MINE")));
+        assert_eq!(error_of(b"+OK\r\n"), None);
+        assert_eq!(written(&ReplyError::new("", "MINE")), b"-MINE\r\n");
+        assert_eq!(joined(Merge::Sum, &[("-MINE ", &[]), (":1 ", &[])]), " MINE");
+        assert!(joined(Merge::Sum, &[("+OK ", &[])]).starts_with("ERR malformed reply"));
+        assert!(joined(Merge::ByKey, &[("*1 $1 a ", &[7])]).starts_with("ERR malformed reply"));
+    }
+}

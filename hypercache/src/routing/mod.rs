@@ -1,0 +1,136 @@
+//! Any node answers for any key: finds out who has the keys of a command, asks those nodes, and answers what they ask.
+//!
+//! Commands for others are written down while their batch runs, and go out when it is over: one letter to each node, all at the
+//! same time. So replies keep their order, and so do commands that concern the same key. What changes the connection, or has to wait,
+//! is held back until the others have answered.
+
+mod blocking;
+pub mod forward;
+mod leaderless;
+pub mod merge;
+pub mod plan;
+mod redirect;
+pub mod relay;
+pub mod routed;
+mod scan;
+mod store_wide;
+#[cfg(test)]
+mod tests;
+mod transactions;
+
+pub use forward::failure::LOST;
+pub use forward::handler::ForwardHandler;
+pub use forward::outbox::Outbox;
+pub use forward::remote_session::RemoteSession;
+pub use routed::Routed;
+
+use std::future::Future;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::OnceLock;
+use std::sync::Weak;
+use std::task::Poll;
+use std::time::Instant;
+
+use crate::cluster::ClusterMap;
+use crate::cluster::NodeId;
+use crate::cluster::Peers;
+use crate::cluster::View;
+use crate::cluster::peers::Answer;
+use crate::cluster::peers::CallError;
+use crate::cluster::peers::Request;
+use crate::cluster::peers::Respond;
+use crate::routing::forward::links::Links;
+use crate::routing::forward::remote_session::RemoteSessions;
+use crate::routing::leaderless::Outage;
+use crate::routing::plan::Planner;
+use crate::store::Registry;
+
+/// Knows who has which keys, and asks them.
+#[derive(Debug)]
+pub struct Router {
+    view: Arc<View>,
+    peers: Arc<dyn Peers>,
+    registry: Arc<Registry>,
+    /// Answers what this node asks itself, so that all nodes do the same for a command that concerns all.
+    handler: OnceLock<Weak<ForwardHandler>>,
+    links: Links,
+    remote_sessions: RemoteSessions,
+    outage: Outage,
+    /// When this process first had a map of its cluster.
+    joined: OnceLock<Instant>,
+}
+
+impl Router {
+    /// For a node that sees its cluster in this way.
+    pub fn new(view: Arc<View>, peers: Arc<dyn Peers>, registry: Arc<Registry>) -> Self {
+        Self {
+            view,
+            peers,
+            registry,
+            handler: OnceLock::new(),
+            links: Links::default(),
+            remote_sessions: RemoteSessions::default(),
+            outage: Outage::default(),
+            joined: OnceLock::new(),
+        }
+    }
+
+    /// What this node knows of the cluster.
+    pub fn view(&self) -> &Arc<View> {
+        &self.view
+    }
+
+    /// A map, to be asked about the stores of this node.
+    pub fn planner<'a>(&'a self, map: &'a ClusterMap) -> Planner<'a> {
+        Planner { map, me: self.view.me(), registry: &self.registry }
+    }
+
+    /// Asks a node, which may be this one.
+    fn ask(self: &Arc<Self>, to: NodeId, request: Request) -> Answer<CallError> {
+        let answer = if Some(to) == self.view.me() {
+            self.ask_here(to, request)
+        } else {
+            self.peers.call(to, request)
+        };
+        let (router, began) = (Arc::clone(self), Instant::now());
+        Box::pin(async move {
+            let answer = answer.await;
+            let took = began.elapsed();
+            let map = router.view.map();
+            router.links.note((to, &map.name_of(to)), answer.as_ref().err(), took);
+            answer
+        })
+    }
+
+    fn ask_here(&self, me: NodeId, request: Request) -> Answer<CallError> {
+        let handler = self.handler.get().and_then(Weak::upgrade);
+        Box::pin(async move {
+            match handler {
+                Some(handler) => handler.respond(me, request).await.map_err(CallError::Refused),
+                None => Err(CallError::Unreachable(me)),
+            }
+        })
+    }
+}
+
+/// Waits for all of them at the same time; what they return, in order.
+async fn together<T>(mut running: Vec<Pin<Box<dyn Future<Output = T> + Send>>>) -> Vec<T>
+where
+    T: Send,
+{
+    let mut results: Vec<Option<T>> = running.iter().map(|_| None).collect();
+    poll_fn(|cx| {
+        let mut is_over = true;
+        for (one, result) in running.iter_mut().zip(&mut results).filter(|(_, result)| result.is_none()) {
+            match one.as_mut().poll(cx) {
+                Poll::Ready(value) => *result = Some(value),
+                Poll::Pending => is_over = false,
+            }
+        }
+        if is_over { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+    results.into_iter().flatten().collect()
+}

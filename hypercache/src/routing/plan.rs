@@ -1,0 +1,326 @@
+//! Which nodes answer a command.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use crate::client::transaction::Queued;
+use crate::cluster::ClusterMap;
+use crate::cluster::NodeId;
+use crate::cluster::map::Partition;
+use crate::cluster::map::Standing;
+use crate::command::Call;
+use crate::command::Command;
+use crate::command::ReplyError;
+use crate::command::spec::Keys;
+use crate::command::spec::Merge;
+use crate::command::spec::NodeCommand;
+use crate::command::spec::Route;
+use crate::command::spec::Run;
+use crate::command::spec::SessionCommand;
+use crate::keyspace::table::POSITION_MAX;
+use crate::resp::Args;
+use crate::resp::OwnedArgs;
+use crate::routing::store_wide::is_store_wide;
+use crate::store::Registry;
+use crate::store::Store;
+
+/// The keys belong to different nodes, or over the cluster port to different slots.
+pub const CROSS_SLOT: ReplyError =
+    ReplyError::new("CROSSSLOT", "Keys in request don't hash to the same slot");
+/// Nobody answers for a key at present.
+pub const NOT_SERVED: ReplyError = ReplyError::new("CLUSTERDOWN", "Hash slot not served");
+/// Nobody answers for some keys at present, or this node must not.
+pub const DOWN: ReplyError = ReplyError::new("CLUSTERDOWN", "The cluster is down");
+const ROAMS: ReplyError = ReplyError::err(
+    "BY and GET options of SORT are denied in a cluster, because the keys they form may belong to other \
+     nodes",
+);
+
+/// Who has the keys of a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Owners {
+    /// It names none.
+    NoKeys,
+    /// One node; none: nobody at present.
+    One(Option<NodeId>),
+    /// Several.
+    Several,
+}
+
+impl Owners {
+    /// These, and one more.
+    pub fn and(self, owner: Option<NodeId>) -> Self {
+        match self {
+            Self::NoKeys => Self::One(owner),
+            Self::One(other) if other == owner => self,
+            Self::One(_) | Self::Several => Self::Several,
+        }
+    }
+}
+
+/// How the node that is asked is found again when the map has changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Anchor {
+    /// It has the keys.
+    Keys,
+    /// It leads this partition.
+    Partition(usize),
+    /// It is meant itself.
+    Node,
+}
+
+/// What one node is asked for a command.
+#[derive(Debug)]
+pub struct Part {
+    /// The node; none: nobody has the keys at present.
+    pub to: Option<NodeId>,
+    /// How it was found.
+    pub anchor: Anchor,
+    /// What it is asked, where that is not the command as it was sent. The reply to the last request counts.
+    pub requests: Vec<OwnedArgs>,
+    /// Which of the command's keys it is asked about, where each has an element of the reply.
+    pub places: Vec<usize>,
+    /// What it has replied, empty where it need not.
+    pub reply: Option<Bytes>,
+}
+
+impl Part {
+    /// A node that is asked for the command as it was sent.
+    pub fn new(to: Option<NodeId>, anchor: Anchor) -> Self {
+        Self { to, anchor, requests: Vec::new(), places: Vec::new(), reply: None }
+    }
+}
+
+/// What becomes of the replies to the parts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Join {
+    /// There is one.
+    One,
+    /// They are put together.
+    Merge(Merge),
+    /// It is a page of a scan that goes on with another node at this partition.
+    Page(usize),
+}
+
+/// Who answers a command.
+#[derive(Debug)]
+pub enum Plan {
+    /// This node.
+    Here,
+    /// Others as well, or instead.
+    Ask(Vec<Part>, Join),
+}
+
+/// The map with what is needed to read it.
+#[derive(Clone, Copy)]
+pub struct Planner<'a> {
+    /// The map.
+    pub map: &'a ClusterMap,
+    /// This node.
+    pub me: Option<NodeId>,
+    /// Its stores.
+    pub registry: &'a Registry,
+}
+
+impl Planner<'_> {
+    /// Who has a key of a store. Of a store that there is not this node tells so.
+    pub fn owner(&self, store: usize, key: &[u8]) -> Option<NodeId> {
+        let Some(store) = self.registry.get(store) else { return self.me };
+        self.map.partition(store.copies(), store.keyspace().slot_of(key))?.leader
+    }
+
+    /// Who has the keys of a command.
+    pub fn owners(&self, command: &Command, args: Args<'_>, store: usize) -> Owners {
+        let positions = command.spec.keys.positions(args);
+        let owners = positions.fold(Owners::NoKeys, |owners, at| owners.and(self.owner(store, &args[at])));
+        // A store that cannot be found is told of where the command runs.
+        match command.spec.other_store.map(|plan| plan(args, self.registry)) {
+            Some(Ok(Some((other, at)))) => owners.and(self.owner(other, &args[at])),
+            _ => owners,
+        }
+    }
+
+    /// Whether a key of a command has no leader, so it is not known yet whether one node will lead them all.
+    pub fn lacks_leader(&self, command: &Command, args: Args<'_>, store: usize) -> bool {
+        command.spec.keys.positions(args).any(|at| self.owner(store, &args[at]).is_none())
+    }
+
+    /// Whether this node has copies of all keys of a command, or leads them. Those that live by session live on by being read, where they are
+    /// led.
+    pub fn has_copies(&self, command: &Command, args: Args<'_>, store: usize) -> bool {
+        let Some(store) = self.registry.get(store).filter(|store| !store.keyspace().by_session()) else {
+            return false;
+        };
+        command.spec.keys.positions(args).all(|at| {
+            let partition = self.map.partition(store.copies(), store.keyspace().slot_of(&args[at]));
+            partition.is_some_and(|partition| self.me.is_some_and(|me| partition.in_sync.contains(&me)))
+        })
+    }
+
+    /// Who has the keys of all commands of a transaction, whose client has selected a store.
+    pub fn owners_of_all(&self, queued: &[Queued], mut store: usize) -> Owners {
+        let mut owners = Owners::NoKeys;
+        for Queued { command, args } in queued {
+            let args = args.view();
+            if matches!(command.spec.run, Run::Session(SessionCommand::Select)) {
+                store = args
+                    .get(1)
+                    .and_then(|name| self.registry.find(name))
+                    .map_or(store, |found| found.index());
+            }
+            match self.owners(command, args, store) {
+                Owners::NoKeys => {}
+                Owners::One(owner) => owners = owners.and(owner),
+                Owners::Several => return Owners::Several,
+            }
+        }
+        owners
+    }
+
+    /// Who answers a command, which may be a part of another one.
+    ///
+    /// # Errors
+    /// Its keys belong to several nodes and it cannot be split, or nobody has them.
+    pub fn plan(&self, call: &Call<'_>, store: usize) -> Result<Plan, ReplyError> {
+        let (spec, args) = (call.command.spec, call.args);
+        match spec.answered_by() {
+            Route::Here => Ok(Plan::Here),
+            Route::Keys if spec.roams_with(args) => Err(ROAMS),
+            Route::Keys => match self.owners(call.command, args, store) {
+                Owners::Several if self.lacks_leader(call.command, args, store) => Err(NOT_SERVED),
+                Owners::Several => Err(CROSS_SLOT),
+                owners => Ok(self.whole(owners)),
+            },
+            Route::EachKey(merge) => match self.owners(call.command, args, store) {
+                Owners::Several if is_even(spec.keys, args) => {
+                    Ok(Plan::Ask(self.split(call.command, args, store), Join::Merge(merge)))
+                }
+                // What is wrong with it is told here.
+                Owners::Several => Ok(Plan::Here),
+                owners => Ok(self.whole(owners)),
+            },
+            Route::Holders(merge) => {
+                let nodes = self.holders(call.command, store)?;
+                if is_store_wide(call.command) && !self.is_alone() {
+                    return Ok(Plan::Ask(parts_for(nodes), Join::Merge(merge)));
+                }
+                Ok(self.all(nodes, merge))
+            }
+            Route::Members(merge) => {
+                let members = self.map.members.values().filter(|member| member.standing != Standing::Down);
+                Ok(self.all(members.map(|member| member.id).collect(), merge))
+            }
+            Route::Scan => self.scan(args, store),
+        }
+    }
+
+    fn whole(&self, owners: Owners) -> Plan {
+        match owners {
+            Owners::One(owner) if owner != self.me || owner.is_none() => {
+                Plan::Ask(vec![Part::new(owner, Anchor::Keys)], Join::One)
+            }
+            _ => Plan::Here,
+        }
+    }
+
+    /// One part for each node that has some of the keys, which stand at even distances to the end.
+    pub fn split(&self, command: &Command, args: Args<'_>, store: usize) -> Vec<Part> {
+        let Keys::Range { first, step, .. } = command.spec.keys else { return Vec::new() };
+        let mut parts: Vec<Part> = Vec::new();
+        for (place, at) in command.spec.keys.positions(args).enumerate() {
+            let owner = self.owner(store, &args[at]);
+            let found = parts.iter().position(|part| part.to == owner).unwrap_or_else(|| {
+                let request = args.first(first).to_owned();
+                parts.push(Part { requests: vec![request], ..Part::new(owner, Anchor::Keys) });
+                parts.len() - 1
+            });
+            let part = &mut parts[found];
+            args.from(at).first(step).iter().for_each(|arg| part.requests[0].push(arg));
+            part.places.push(place);
+        }
+        parts
+    }
+
+    /// The partitions of a store, unless there are none yet. Of a store that there is not this node tells so.
+    pub fn partitions(&self, store: usize) -> Option<&[Partition]> {
+        let copies = self.registry.get(store).map_or(1, Store::copies);
+        self.map.placements.get(&copies).map(Vec::as_slice).filter(|partitions| !partitions.is_empty())
+    }
+
+    /// The leaders of the selected store's partitions, or of all if the command concerns every store.
+    ///
+    /// # Errors
+    /// One of these partitions has no leader.
+    pub fn holders(&self, command: &Command, store: usize) -> Result<BTreeSet<NodeId>, ReplyError> {
+        let store = Some(store).filter(|_| !matches!(command.name.as_str(), "FLUSHALL" | "WAITAOF"));
+        let leader = |partition: &Partition| partition.leader.ok_or(DOWN);
+        match store {
+            Some(store) => self.partitions(store).ok_or(DOWN)?.iter().map(leader).collect(),
+            None if !self.map.has_formed() => Err(DOWN),
+            None => self.map.placements.values().flatten().map(leader).collect(),
+        }
+    }
+
+    fn all(&self, nodes: BTreeSet<NodeId>, merge: Merge) -> Plan {
+        if nodes.iter().all(|node| Some(*node) == self.me) {
+            return Plan::Here;
+        }
+        Plan::Ask(parts_for(nodes), Join::Merge(merge))
+    }
+
+    fn is_alone(&self) -> bool {
+        self.map.members.len() < 2
+    }
+
+    /// The node where a scan stands, up to where another one has to be asked. A cursor is a place among the hashes, and those
+    /// begin with the partition.
+    fn scan(&self, args: Args<'_>, store: usize) -> Result<Plan, ReplyError> {
+        let cursor = args.get(1).and_then(|cursor| std::str::from_utf8(cursor).ok()?.parse().ok());
+        let (Some(cursor), Some(keys)) =
+            (cursor.filter(|cursor| *cursor <= POSITION_MAX), self.registry.get(store).map(Store::keyspace))
+        else {
+            return Ok(Plan::Here);
+        };
+        let partitions = self.partitions(store).ok_or(DOWN)?;
+        let at = keys.partition_at(cursor).min(partitions.len() - 1);
+        let leader = partitions[at].leader;
+        let run = partitions[at..].iter().take_while(|partition| partition.leader == leader).count();
+        if leader.is_some() && leader == self.me && self.is_alone() {
+            return Ok(Plan::Here);
+        }
+        Ok(Plan::Ask(vec![Part::new(leader, Anchor::Partition(at))], Join::Page(at + run)))
+    }
+
+    /// Whether a command may be a part of a transaction or a script, which one node runs.
+    ///
+    /// # Errors
+    /// All nodes have to be asked for it, or keys that it may form itself belong to any of them.
+    pub fn check_inner(&self, command: &Command, args: Args<'_>) -> Result<(), ReplyError> {
+        match command.spec.answered_by() {
+            _ if self.is_alone() || is_publish(command) => Ok(()),
+            Route::Here | Route::EachKey(_) => Ok(()),
+            Route::Keys if command.spec.roams_with(args) => Err(ROAMS),
+            Route::Keys => Ok(()),
+            Route::Holders(_) | Route::Members(_) | Route::Scan => Err(ReplyError::text(format!(
+                "{} runs on every node of the cluster and cannot be used in a transaction or a script",
+                command.name
+            ))),
+        }
+    }
+}
+
+/// One part for each of these nodes, which runs the whole command.
+pub fn parts_for(nodes: BTreeSet<NodeId>) -> Vec<Part> {
+    nodes.into_iter().map(|node| Part::new(Some(node), Anchor::Node)).collect()
+}
+
+/// Whether a command publishes a message: inside of a transaction or a script other nodes are told of it, but not asked.
+pub fn is_publish(command: &Command) -> bool {
+    matches!(command.spec.run, Run::Node(NodeCommand::Publish | NodeCommand::SPublish))
+}
+
+/// Whether each key has all that belongs to it.
+fn is_even(keys: Keys, args: Args<'_>) -> bool {
+    matches!(keys, Keys::Range { first, last: -1, step } if args.from(first).len().is_multiple_of(step))
+}

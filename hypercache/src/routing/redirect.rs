@@ -1,0 +1,57 @@
+//! The cluster port: clients that know clusters are told who has a key instead of being answered for others.
+
+use crate::cluster::ClusterMap;
+use crate::command::Call;
+use crate::command::ReplyError;
+use crate::routing::Router;
+use crate::routing::plan::CROSS_SLOT;
+use crate::routing::plan::DOWN;
+use crate::routing::plan::NOT_SERVED;
+use crate::routing::plan::is_publish;
+use crate::store::Store;
+use crate::telemetry::catalogue;
+
+impl Router {
+    /// Whether this node answers a command for a client of the cluster port; none where it is forwarded as for others: messages,
+    /// keys that live by session, whose slots clients cannot know, and stores whose keys other nodes have than those of the default store,
+    /// which alone clients learn about.
+    ///
+    /// # Errors
+    /// The keys belong to several slots, or to another node.
+    pub(super) fn redirect(
+        &self,
+        map: &ClusterMap,
+        call: &Call<'_>,
+        store: usize,
+    ) -> Option<Result<(), ReplyError>> {
+        let spec = call.command.spec;
+        let found = self.registry.get(store)?;
+        let copies = self.registry.get(0).map_or(1, Store::copies);
+        if is_publish(call.command) || found.keyspace().by_session() || found.copies() != copies {
+            return None;
+        }
+        if !spec.answered_by_keys() {
+            return Some(Ok(()));
+        }
+        let mut slots = spec.keys.positions(call.args).map(|at| found.keyspace().slot_of(&call.args[at]));
+        let slot = slots.next()?;
+        let result = if slots.any(|other| other != slot) {
+            Err(CROSS_SLOT)
+        } else {
+            self.served(map, call, (copies, slot))
+        };
+        if let Err(error) = &result {
+            catalogue::CLUSTER_REDIRECTIONS.of(&[error.prefix]).increment(1);
+        }
+        Some(result)
+    }
+
+    fn served(&self, map: &ClusterMap, call: &Call<'_>, (copies, slot): (u8, u16)) -> Result<(), ReplyError> {
+        let leader = map.leader(copies, slot).ok_or(NOT_SERVED)?;
+        if Some(leader.id) == self.view.me() {
+            return if self.view.may_serve_at(call.received) { Ok(()) } else { Err(DOWN) };
+        }
+        let text = format!("{slot} {}:{}", leader.endpoints.cluster.host, leader.endpoints.cluster.port);
+        Err(ReplyError { prefix: "MOVED", text: text.into() })
+    }
+}

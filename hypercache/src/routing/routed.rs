@@ -1,0 +1,414 @@
+//! The executor that knows where in a cluster a command is answered. On a node that stands for itself it is one branch.
+
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use arc_swap::Guard;
+use bytes::Bytes;
+
+use crate::client::Session;
+use crate::client::Slot;
+use crate::client::parked::Answer;
+use crate::client::parked::Parked;
+use crate::client::parked::Waiting;
+use crate::client::pending_commit::PendingCommit;
+use crate::client::session::ReplyMode;
+use crate::cluster::ClusterMap;
+use crate::command::Call;
+use crate::command::Execution;
+use crate::command::Flow;
+use crate::command::ReplyError;
+use crate::command::context::Effects;
+use crate::command::context::wait::Unserved;
+use crate::command::error::NOT_LED;
+use crate::command::spec::Flags;
+use crate::command::spec::NodeCommand;
+use crate::command::spec::ReplicationCommand;
+use crate::command::spec::Route;
+use crate::command::spec::Run;
+use crate::command::spec::SessionCommand;
+use crate::engine::Executor;
+use crate::engine::leadership::suits_copies;
+use crate::engine::transaction;
+use crate::resp::OwnedArgs;
+use crate::resp::ReplyWriter;
+use crate::routing::Outbox;
+use crate::routing::RemoteSession;
+use crate::routing::Router;
+use crate::routing::blocking;
+use crate::routing::forward::command::ForwardedCommand;
+use crate::routing::merge;
+use crate::routing::plan::Anchor;
+use crate::routing::plan::DOWN;
+use crate::routing::plan::Join;
+use crate::routing::plan::Owners;
+use crate::routing::plan::Part;
+use crate::routing::plan::Plan;
+use crate::routing::store_wide::is_store_wide;
+use crate::routing::transactions::exec;
+use crate::routing::transactions::watch;
+use crate::telemetry::catalogue;
+
+const NO_TRACKING: ReplyError = ReplyError::err(
+    "client-side caching is not supported on this port, which forwards commands to other nodes; use the \
+     cluster port",
+);
+
+/// To be run again: when the others have answered, or elsewhere.
+pub(super) fn held() -> Execution {
+    Execution { flow: Flow::Hold, ..Execution::default() }
+}
+
+/// Has others answer what is theirs, and `inner` what is this node's.
+pub struct Routed<E> {
+    inner: E,
+    router: Option<Arc<Router>>,
+}
+
+impl<E> Routed<E> {
+    /// Without a router all is this node's.
+    pub fn new(inner: E, router: Option<Arc<Router>>) -> Self {
+        Self { inner, router }
+    }
+}
+
+impl<E: Executor> Executor for Routed<E> {
+    #[inline(always)]
+    fn execute(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        match &self.router {
+            None => self.inner.execute(call, session, reply),
+            Some(router) => self.route(router, call, session, reply),
+        }
+    }
+}
+
+impl<E: Executor> Routed<E> {
+    #[inline(never)]
+    fn route(
+        &self,
+        router: &Arc<Router>,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        if session.transaction.is_some() && !transaction::runs_at_once(call.command) {
+            return self.queue(router, call, session, reply);
+        }
+        if let Run::Session(command) = call.command.spec.run {
+            return self.about_session(router, command, call, session, reply);
+        }
+        let map = match session.outbox.get::<Outbox>() {
+            Some(outbox) => Guard::from_inner(Arc::clone(outbox.map())),
+            None => router.view().map(),
+        };
+        let plan = match router.plan(&map, call, session) {
+            Err(refusal) if router.expects_leader(&map, &refusal) => return Ok(router.hold(&map, session)),
+            plan => plan?,
+        };
+        let (mut parts, join) = match plan {
+            Plan::Here if session.outbox.get::<Outbox>().is_some_and(|outbox| !outbox.may_overtake(call)) => {
+                return Ok(held());
+            }
+            Plan::Here => match self.inner.execute(call, session, reply) {
+                // It has not run, because its keys are changing hands: whoever has them next answers.
+                Err(error) if error == NOT_LED && session.may_send_on(call) => {
+                    (vec![Part::new(router.view().me(), Anchor::Keys)], Join::One)
+                }
+                Ok(done) if done.flow == Flow::Wait => {
+                    allow_resend(router, call, session);
+                    return Ok(done);
+                }
+                done => return done,
+            },
+            Plan::Ask(parts, join) => (parts, join),
+        };
+        let waits = session.may_wait() && may_wait(call, &parts);
+        let leadership = is_store_wide(call.command).then(|| map.leadership());
+        if session
+            .outbox
+            .get::<Outbox>()
+            .is_some_and(|outbox| waits || leadership.is_some() || outbox.is_full())
+        {
+            return Ok(held());
+        }
+        if waits {
+            return Ok(wait(router, call, session, parts, join));
+        }
+        if parts.len() > 1 {
+            catalogue::CLUSTER_SPLITS.of(&[]).increment(1);
+        }
+        let (me, mut effects) = (router.view().me(), Effects::default());
+        let sent_on = join == Join::One;
+        for part in parts.iter_mut().filter(|part| !sent_on && part.to.is_some() && part.to == me) {
+            let is_as_planned = || leadership.is_none_or(|leadership| router.leads_as_planned(leadership));
+            if !is_as_planned() {
+                continue;
+            }
+            let (written, done) = self.run_part(call, part, session, reply);
+            part.reply = written.filter(|_| is_as_planned());
+            effects.add(done);
+        }
+        let mut forwarded = ForwardedCommand::new(call, parts, join);
+        forwarded.effects = effects;
+        if forwarded.is_settled() {
+            let delivered = forwarded.finish(reply.protocol());
+            reply.raw(&delivered.reply?);
+            return Ok(Execution { effects, ..Execution::default() });
+        }
+        forwarded.mark = reply.len();
+        Ok(forward_later(router, map, session, forwarded))
+    }
+
+    /// Queues a command for `EXEC`.
+    fn queue(
+        &self,
+        router: &Router,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        let map = router.view().map();
+        match router.admit_queued(&map, call, session) {
+            Ok(()) => self.inner.execute(call, session, reply),
+            Err(refusal) if router.expects_leader(&map, &refusal) => Ok(router.hold(&map, session)),
+            Err(refusal) => {
+                session.spoil_transaction();
+                Err(refusal)
+            }
+        }
+    }
+
+    /// Runs what is this node's part of a command; its reply, unless its keys are changing hands.
+    fn run_part(
+        &self,
+        call: &Call<'_>,
+        part: &Part,
+        session: &mut Session,
+        reply: &ReplyWriter,
+    ) -> (Option<Bytes>, Effects) {
+        let args = part.requests.first().map_or(call.args, OwnedArgs::view);
+        let mut own = ReplyWriter::new(reply.protocol());
+        match self.inner.execute(&Call { args, ..*call }, session, &mut own) {
+            Ok(execution) => (Some(own.take().into()), execution.effects),
+            Err(error) if error == NOT_LED => (None, Effects::default()),
+            Err(error) => (Some(merge::written(&error).into()), Effects::default()),
+        }
+    }
+
+    /// A command about the connection.
+    fn about_session(
+        &self,
+        router: &Arc<Router>,
+        command: SessionCommand,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        if session.outbox.is_some() && !matches!(command, SessionCommand::Ping | SessionCommand::Echo) {
+            return Ok(held());
+        }
+        match command {
+            SessionCommand::Exec => {
+                if let Some(execution) = exec(router, call, session, false, reply)? {
+                    return Ok(execution);
+                }
+                return match self.inner.execute(call, session, reply) {
+                    // Nothing of it has run, because its keys are changing hands: whoever has them next runs it.
+                    Err(error) if error == NOT_LED => {
+                        exec(router, call, session, true, reply)?.ok_or_else(|| transaction::aborted(&error))
+                    }
+                    done => done,
+                };
+            }
+            SessionCommand::Watch if session.transaction.is_none() => {
+                if let Some(execution) = watch(router, call, session, reply)? {
+                    return Ok(execution);
+                }
+            }
+            SessionCommand::Unwatch => session.remote.clear(),
+            SessionCommand::ClientTracking
+                if !session.redirected
+                    && call.args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"on")) =>
+            {
+                return Err(NO_TRACKING);
+            }
+            _ => {}
+        }
+        self.inner.execute(call, session, reply)
+    }
+}
+
+impl Router {
+    /// Who answers a command of a session by this map.
+    fn plan(&self, map: &ClusterMap, call: &Call<'_>, session: &Session) -> Result<Plan, ReplyError> {
+        // Never before what the client has asked of others in the same batch: it is to find what it has written.
+        if session.reads_copies
+            && session.may_send_on(call)
+            && session.outbox.is_none()
+            && suits_copies(call.command, &session.client)
+            && self.view.may_serve_at(call.received)
+            && self.planner(map).has_copies(call.command, call.args, session.store)
+        {
+            return Ok(Plan::Here);
+        }
+        if session.redirected
+            && let Some(answered) = self.redirect(map, call, session.store)
+        {
+            return answered.map(|()| Plan::Here);
+        }
+        let plan = self.planner(map).plan(call, session.store)?;
+        let concerns_keys = call.command.spec.answered_by() != Route::Here;
+        if !matches!(plan, Plan::Here) || !concerns_keys || self.view.may_serve_at(call.received) {
+            return Ok(plan);
+        }
+        if session.may_send_on(call) && self.expects_lease() {
+            // As if another node had been asked, which waits whether somebody may answer.
+            return Ok(Plan::Ask(vec![Part::new(self.view.me(), Anchor::Keys)], Join::One));
+        }
+        Err(DOWN)
+    }
+
+    /// Whether a command may wait for `EXEC`.
+    fn admit_queued(&self, map: &ClusterMap, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
+        if session.redirected
+            && let Some(answered) = self.redirect(map, call, session.store)
+        {
+            return answered;
+        }
+        self.planner(map).check_inner(call.command, call.args)
+    }
+
+    /// Whether a script that runs here may call a command.
+    ///
+    /// # Errors
+    /// It concerns keys of other nodes.
+    pub fn admit_from_script(&self, call: &Call<'_>, store: usize) -> Result<(), ReplyError> {
+        const NOT_LOCAL: ReplyError =
+            ReplyError::err("Script attempted to access a non local key in a cluster node");
+        let map = self.view.map();
+        let planner = self.planner(&map);
+        planner.check_inner(call.command, call.args)?;
+        match planner.owners(call.command, call.args, store) {
+            Owners::NoKeys => Ok(()),
+            Owners::One(owner) if owner.is_some() && owner == planner.me => Ok(()),
+            Owners::One(None) => Err(NOT_LED),
+            Owners::One(_) | Owners::Several => Err(NOT_LOCAL),
+        }
+    }
+}
+
+/// Whether a command may take as long as something has to come, or is run by another thread where it is this node's part.
+fn may_wait(call: &Call<'_>, parts: &[Part]) -> bool {
+    let spec = call.command.spec;
+    spec.flags.has(Flags::BLOCKING)
+        || matches!(spec.run, Run::Script(_)) && parts.len() > 1
+        || matches!(
+            spec.run,
+            Run::Node(NodeCommand::Replication(ReplicationCommand::Wait | ReplicationCommand::WaitAof))
+        )
+}
+
+/// Adds a command to those that are forwarded at the end of the batch.
+fn forward_later(
+    router: &Arc<Router>,
+    map: Guard<Arc<ClusterMap>>,
+    session: &mut Session,
+    mut forwarded: ForwardedCommand,
+) -> Execution {
+    forwarded.wanted = session.reply_mode == ReplyMode::On;
+    session.reply_mode = session.reply_mode.next();
+    let mut outbox = match session.outbox.take::<Outbox>() {
+        Some(outbox) => outbox,
+        None => Box::new(Outbox::new(router, Guard::into_inner(map), session)),
+    };
+    let me = router.view().me();
+    outbox.note_own(forwarded.parts().iter().any(|part| part.to == me && part.reply.is_none()));
+    outbox.push(forwarded);
+    session.outbox.set(outbox);
+    Execution { flow: Flow::Later, ..Execution::default() }
+}
+
+/// Lets `resend` forward the command that the session now waits for on this node.
+#[cold]
+fn allow_resend(router: &Arc<Router>, call: &Call<'_>, session: &mut Session) {
+    if session.may_send_on(call)
+        && let Some(mut waiting) = session.unpark()
+    {
+        waiting.router = Slot::new(Arc::clone(router));
+        session.park(waiting);
+    }
+}
+
+/// Forwards a blocked command or a queued script that has not run, because this node stopped leading its keys. Returns
+/// whether the session waits again; if not, `ended` has the reply.
+pub fn resend(ended: &Waiting, session: &mut Session) -> bool {
+    let Some(router) = ended.router.get::<Arc<Router>>() else { return false };
+    let call = ended.parked.call();
+    if !ended.parked.error().is_some_and(|error| blocking::can_resend(&call, &error)) {
+        return false;
+    }
+    let mut part = Part::new(router.view().me(), Anchor::Keys);
+    part.requests.extend(blocking::with_remaining_timeout(call.command, call.args, call.received.elapsed()));
+    wait(router, &call, session, vec![part], Join::One);
+    true
+}
+
+/// Lets the client wait until others have answered.
+fn wait(
+    router: &Arc<Router>,
+    call: &Call<'_>,
+    session: &mut Session,
+    parts: Vec<Part>,
+    join: Join,
+) -> Execution {
+    let outbox = Outbox::new(router, Arc::clone(&router.view().map()), session);
+    // Without a leader, the remote session moves to the one that is elected.
+    let node = parts.first().and_then(|part| part.to).or(router.view().me());
+    let Some(node) = node.filter(|_| call.command.spec.flags.has(Flags::BLOCKING)) else {
+        return park(call, session, outbox, ForwardedCommand::new(call, parts, join), None);
+    };
+    let outbox = outbox.with_visit(RemoteSession::new(router, node), true).patiently();
+    let unserved = match call.command.name.as_str() {
+        "BLMOVE" | "BRPOPLPUSH" => Unserved::Null,
+        _ => Unserved::NullArray,
+    };
+    park(call, session, outbox, ForwardedCommand::new(call, parts, join), Some(unserved))
+}
+
+/// Lets the client wait for a reply that others give; `unserved` is what it is where nothing has come.
+pub(super) fn park(
+    call: &Call<'_>,
+    session: &mut Session,
+    mut outbox: Outbox,
+    forwarded: ForwardedCommand,
+    unserved: Option<Unserved>,
+) -> Execution {
+    let parked = Arc::new(Parked::new(call, unserved));
+    let waited_for = Arc::clone(&parked);
+    outbox.push(forwarded);
+    tokio::spawn(async move {
+        let began = Instant::now();
+        tokio::select! {
+            delivered = outbox.deliver() => {
+                // How long it waited for something is its client's wish.
+                let took = if unserved.is_some() { Duration::ZERO } else { began.elapsed() };
+                waited_for.answer_if(|| {
+                    let delivered = delivered.into_iter().next()?;
+                    let result = delivered.result();
+                    Some(Answer::Ran { reply: delivered.reply.unwrap_or_default(), result, took, due: PendingCommit::default() })
+                });
+            }
+            // Its client has gone, or somebody has ended its wait.
+            () = waited_for.answered() => {}
+        }
+    });
+    session.called = true;
+    session.park(Waiting::new(parked, None, Slot::EMPTY));
+    Execution { flow: Flow::Wait, ..Execution::default() }
+}

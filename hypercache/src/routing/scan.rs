@@ -1,0 +1,76 @@
+//! `SCAN` over all nodes: its cursor is a place among the hashes, and those begin with the partition. So the partitions are read in
+//! order, each at its node, until there are as many keys as were asked for.
+
+use crate::keyspace::Keyspace;
+use crate::keyspace::table::Position;
+use crate::resp::Args;
+use crate::resp::OwnedArgs;
+use crate::resp::ReplyWriter;
+use crate::routing::merge::elements;
+use crate::routing::merge::text;
+use crate::routing::plan::Anchor;
+use crate::routing::plan::Part;
+use crate::routing::plan::Planner;
+use crate::value::number;
+
+/// Keys that a scan looks at unless it is told otherwise.
+const COUNT: usize = 10;
+
+/// What a scan has found so far.
+#[derive(Debug, Default)]
+pub struct ClusterScan {
+    next: Position,
+    keys: Vec<u8>,
+    count: usize,
+}
+
+impl ClusterScan {
+    /// Takes in what a node has found, without what it has of the partitions from `end` on, for which another one is asked. None
+    /// where that cannot be read.
+    pub fn add(&mut self, page: &[u8], end: usize, keyspace: &Keyspace) -> Option<()> {
+        let [cursor, keys] = elements(page)?[..] else { return None };
+        let cursor = u64::try_from(number::decimal(text(cursor)?)?).ok()?;
+        let is_own = |key: &&[u8]| text(key).is_some_and(|key| keyspace.partition_of(key) < end);
+        for key in elements(keys)?.into_iter().filter(is_own) {
+            self.keys.extend_from_slice(key);
+            self.count += 1;
+        }
+        let is_over = cursor == 0 || keyspace.partition_at(cursor) >= end;
+        self.next = match is_over {
+            true if end >= keyspace.partitions() => 0,
+            true => keyspace.partition_begin(end),
+            false => cursor,
+        };
+        Some(())
+    }
+
+    /// Whether a scan with these arguments has enough, or has come to its end.
+    pub fn are_enough(&self, args: Args<'_>) -> bool {
+        let is_count = |at: &usize| args[*at].eq_ignore_ascii_case(b"COUNT");
+        let asked =
+            (2..args.len()).step_by(2).find(is_count).and_then(|at| number::decimal(args.get(at + 1)?));
+        let wanted = asked.and_then(|count| usize::try_from(count).ok()).unwrap_or(COUNT);
+        self.next == 0 || self.count >= wanted
+    }
+
+    /// What is to be asked next, and at which partition another node comes.
+    pub fn turn(&self, args: Args<'_>, store: usize, planner: &Planner<'_>) -> Option<(Part, usize)> {
+        let at = planner.registry.get(store)?.keyspace().partition_at(self.next);
+        let partitions = planner.partitions(store)?;
+        let leader = partitions.get(at)?.leader;
+        let run = partitions[at..].iter().take_while(|partition| partition.leader == leader).count();
+        let mut request = OwnedArgs::new([&args[0], self.next.to_string().as_bytes()]);
+        args.from(2).iter().for_each(|arg| request.push(arg));
+        let mut part = Part::new(leader, Anchor::Partition(at));
+        part.requests.push(request);
+        Some((part, at + run))
+    }
+
+    /// The reply to the scan.
+    pub fn write(&self, reply: &mut ReplyWriter) {
+        reply.array(2);
+        reply.bulk(self.next.to_string());
+        reply.array(self.count);
+        reply.raw(&self.keys);
+    }
+}

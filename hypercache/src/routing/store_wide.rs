@@ -1,0 +1,31 @@
+//! Commands on all keys of a store: `DBSIZE`, `KEYS`, `SCAN`, `RANDOMKEY`, `FLUSHDB` and `FLUSHALL`.
+//!
+//! Each leader runs such a command on the partitions that it leads at that moment, so a partition that changes its leader
+//! could be missed or counted twice. A node's part therefore counts only if the leaders were the planned ones before and
+//! after it ran. Otherwise the command is planned again, which is safe because running it twice does no harm. It is
+//! forwarded alone, so that a second run cannot overtake the client's next command.
+
+use crate::command::Command;
+use crate::command::spec::Route;
+use crate::command::spec::Run;
+use crate::routing::Router;
+use crate::store::streams::Partition;
+
+/// Whether a command is one of these.
+pub fn is_store_wide(command: &Command) -> bool {
+    matches!(command.spec.answered_by(), Route::Holders(_) | Route::Scan)
+        && matches!(command.spec.run, Run::Data(_))
+}
+
+impl Router {
+    /// Whether this node's map has this `ClusterMap::leadership`, and the node serves every partition that it leads there.
+    pub(super) fn leads_as_planned(&self, leadership: u32) -> bool {
+        let (map, me) = (self.view.map(), self.view.me());
+        let serves = |partition| self.registry.streams().is_none_or(|streams| streams.leads(partition));
+        map.leadership() == leadership
+            && map.placements.iter().all(|(&factor, partitions)| {
+                let mut own = (0..).zip(partitions).filter(|(_, partition)| partition.leader == me);
+                own.all(|(number, _)| serves(Partition { factor, number }))
+            })
+    }
+}
