@@ -12,6 +12,7 @@ use crate::cluster::map::Standing;
 use crate::command::Call;
 use crate::command::Command;
 use crate::command::ReplyError;
+use crate::command::context::Place;
 use crate::command::spec::Keys;
 use crate::command::spec::Merge;
 use crate::command::spec::NodeCommand;
@@ -144,6 +145,17 @@ impl Planner<'_> {
     /// Whether a key of a command has no leader, so it is not known yet whether one node will lead them all.
     pub fn lacks_leader(&self, command: &Command, args: Args<'_>, store: usize) -> bool {
         command.spec.keys.positions(args).any(|at| self.owner(store, &args[at]).is_none())
+    }
+
+    /// Whether this node has finished taking over the partitions of a command's keys. The map names a leader a moment before
+    /// that leader runs commands.
+    pub fn has_taken_over(&self, command: &Command, args: Args<'_>, store: usize) -> bool {
+        let Some((streams, found)) = self.registry.streams().zip(self.registry.get(store)) else {
+            return true;
+        };
+        let keys = command.spec.keys.positions(args).map(|at| &args[at]);
+        keys.filter_map(|key| Place::of(self.registry, store, key))
+            .all(|place| streams.leads(self.registry.section(found, place.shard).partition))
     }
 
     /// Whether this node has copies of all keys of a command, or leads them. Those that live by session live on by being read, where they are

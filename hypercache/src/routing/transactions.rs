@@ -123,7 +123,9 @@ pub fn watch(
         return Err(CROSS_SLOT);
     }
     let begins = session.remote.is_none();
-    if is_here && begins {
+    // Until this node has taken over, the command goes through its own forward handler, which retries.
+    let is_ready = || planner.has_taken_over(call.command, call.args, session.store);
+    if is_here && begins && (watches_here(session) || is_ready()) {
         return Ok(None);
     }
     let visit = session.remote.get_or_insert_with(|| RemoteSession::new(router, node));

@@ -1,7 +1,7 @@
-//! Answers what other nodes ask on behalf of their clients.
+//! Runs the commands that other nodes forward.
 //!
-//! What a client may do was checked where it has connected. Here it is checked that a request is one, and that its keys belong to
-//! this node by the map that it has when the letter comes: so of requests for the same key either all are run or none.
+//! The node that the client is connected to has checked its permissions. The handler checks each command's arity, and that this
+//! node leads its keys in the map of the batch's arrival. Of several commands on one key, either all run or none.
 
 use std::io;
 use std::sync::Arc;
@@ -325,6 +325,12 @@ impl ForwardHandler {
         let planner = self.router.planner(map);
         match command.spec.answered_by() {
             Route::Keys | Route::EachKey(_) if !may_serve => false,
+            // The engine checks this for data commands. A `WATCH` that is accepted too early would abort its `EXEC`.
+            _ if matches!(command.spec.run, Run::Session(SessionCommand::Watch))
+                && !planner.has_taken_over(command, args, store) =>
+            {
+                false
+            }
             Route::Keys | Route::EachKey(_) => match planner.owners(command, args, store) {
                 Owners::NoKeys => true,
                 Owners::One(owner) => owner.is_some() && owner == planner.me,
