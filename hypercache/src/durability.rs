@@ -1,4 +1,4 @@
-//! What changes wait for until they are acknowledged, and why there may be none at present.
+//! Holds replies until the WAL and the replicas have their writes, and refuses writes that cannot be persisted.
 
 use std::path::PathBuf;
 use std::sync::Arc;

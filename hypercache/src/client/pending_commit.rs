@@ -1,4 +1,4 @@
-//! What replies wait for before they go out: that what they tell of, or have changed, is as safe as was promised.
+//! The WAL record and the replication entries that must be acknowledged before a reply is sent.
 
 use smallvec::SmallVec;
 
@@ -6,7 +6,7 @@ use crate::config::Fsync;
 use crate::persistence::log::Sequence;
 use crate::store::streams::Awaited;
 
-/// See the module.
+/// The positions that a reply waits for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PendingCommit {
     /// The last record that the log is to have, and how safe that has to be.

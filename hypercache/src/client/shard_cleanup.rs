@@ -1,4 +1,4 @@
-//! Work on a shard that nobody waits for: it must not make an I/O thread wait for a script that does not end.
+//! Removes a client's state from a shard without making an I/O thread wait for a long-running script.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Who is connected: what other connections and the node see of a client.
+//! The state of a client that other connections and the node can see.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! How long the commands of a batch take, one after the other.
+//! Times the commands of a batch.
 //!
-//! Every command is measured, and a look at the processor's own counter takes a third as long as one at the system's clock. How long its ticks
-//! are is found out by that clock, again and again: a machine that moves to another host may find a counter of another rate there.
+//! Every command is timed, and reading the CPU's counter costs a third of reading the system clock. The counter is recalibrated
+//! against that clock periodically, because its rate can change when a virtual machine migrates.
 
 use std::sync::LazyLock;
 use std::sync::atomic::AtomicU64;

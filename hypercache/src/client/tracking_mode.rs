@@ -1,4 +1,4 @@
-//! How a client wants to be told of changes to what it has read.
+//! A client's `CLIENT TRACKING` options.
 
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::AtomicU64;

@@ -1,6 +1,6 @@
-//! What operators may ask afterwards or watch live: the command log, hot keys, latency spikes, `MONITOR`.
+//! The slow log and command log, hot keys, the latency monitor and `MONITOR`.
 //!
-//! A command that concerns nobody costs a few comparisons with relaxed loads.
+//! A command that none of them records costs a few comparisons with relaxed loads.
 
 pub mod command_log;
 pub mod hot_keys;

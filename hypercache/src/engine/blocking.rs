@@ -1,8 +1,7 @@
-//! Clients that stand in line for keys, and who serves them.
+//! Clients that are blocked on keys, and the step that serves them.
 //!
-//! Whoever changes a key that others wait for serves them before it gives its locks back: so nobody can take in between
-//! what was meant for the one who has waited longest. It knows before it begins which locks that may take, since what a
-//! waiting command touches is told by its arguments.
+//! A command that changes such a key serves its queue before it releases its locks, so no other client can take the element
+//! first. The keys that the blocked commands touch are known from their arguments and are locked in advance.
 
 use std::hint::cold_path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a command meets where several nodes have its keys: one of them leads, and the others are waited for.
+//! Checks, under a command's locks, that this node leads its partitions or may serve it from a replica.
 
 use crate::client::Client;
 use crate::client::Session;

@@ -1,4 +1,6 @@
-//! Runs requests on this node's data.
+//! Executes data commands on this node: takes the locks, runs the handler, commits, and serves blocked clients.
+//!
+//! `Engine::execute` is the path of a single command. `commit` submits its writes to the WAL and the replicas.
 
 mod agreed_swap;
 pub mod blocking;

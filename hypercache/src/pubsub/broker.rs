@@ -1,4 +1,4 @@
-//! Publish and subscribe within the node.
+//! Pub/Sub within one node.
 
 use std::sync::Arc;
 use std::sync::OnceLock;

@@ -1,4 +1,4 @@
-//! Tells of what happens to keys: keyspace events, over publish and subscribe, and to those who track what they have read.
+//! Turns changes to keys into keyspace notifications and client-side caching invalidations.
 
 use std::io::Write;
 use std::sync::Arc;

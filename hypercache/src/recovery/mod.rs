@@ -1,4 +1,7 @@
-//! All that a node keeps on disk: the log of changes, the snapshots of its stores, and the manifest that ties them together.
+//! The node's data on disk: the WAL, the snapshots of its stores, and the manifest that ties them together.
+//!
+//! `startup` loads them, and `snapshots` takes the snapshots that the next start begins from. The file formats are in
+//! `persistence`.
 
 mod backup;
 pub mod loading;

@@ -1,5 +1,4 @@
-//! Brings back what is on disk when a node starts: the newest snapshot of each store that can be read, and the changes that the
-//! log has after it.
+//! Loads the data at startup: the newest readable snapshot of each store, then the WAL records after it.
 
 mod backlogs;
 pub(super) mod integrity;

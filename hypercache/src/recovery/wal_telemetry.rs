@@ -1,5 +1,4 @@
-//! Tells what the write-ahead log does: what is rare as events, each sync as an operation. All else is in the log's tally,
-//! which is read when somebody looks.
+//! Reports the WAL's rare events as log lines and each fsync as an operation. Everything else is counted in the WAL's tally.
 
 use std::fmt;
 use std::time::Duration;

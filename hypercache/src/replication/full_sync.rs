@@ -1,7 +1,7 @@
-//! Sends a partition whole to a node that cannot go on from what it has.
+//! Sends a whole partition to a replica that cannot resume from the backlog.
 //!
-//! The keys are those of one moment (`keyspace::capture`); what changes from then on waits in the backlog. Each piece goes out when the other
-//! node has taken the one before, and so much at a time is captured: that bounds memory and what other work has to wait for.
+//! The keys are a point-in-time image (`keyspace::capture`), and later writes wait in the backlog. Each piece is captured and
+//! sent after the replica has accepted the previous one, which bounds both memory and the delay for other work.
 
 use std::time::Duration;
 use std::time::Instant;

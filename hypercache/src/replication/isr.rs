@@ -1,7 +1,6 @@
-//! What a leader asks the cluster for: to leave out who does not keep up, to take in who has caught up, and to let another node lead.
+//! A leader's proposals: remove a lagging replica from the in-sync set, add one that has caught up, or transfer leadership.
 //!
-//! Replies wait for everybody who may be in sync as far as this node knows: until it knows what became of a proposal, for those of both
-//! sides.
+//! Until the outcome of a proposal is known, replies wait for the replicas of both the old and the new set.
 
 use std::collections::BTreeSet;
 use std::future::Future;

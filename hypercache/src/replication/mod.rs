@@ -1,10 +1,11 @@
-//! Copies of keys on several nodes of a cluster.
+//! Replicates each partition from its leader to its replicas.
 //!
-//! The map of the cluster says for each partition who leads it, who else is to have its keys, and who of them has everything that was
-//! acknowledged (`cluster::metadata`). The leader runs commands and passes on what they have changed (`stream`, `sender`); the others do the
-//! same again in the same order (`follower`, `apply`); replies wait until all in sync have it. `office` follows the map, `keeping` asks
-//! for changes of it, `copy` brings nodes up to date that have missed too much. `commit` ties entries to WAL records, and
-//! `recovery` reports this node's positions when a partition has no leader.
+//! The cluster map names each partition's leader, replicas and in-sync set (`cluster::metadata`). The leader appends its writes to
+//! the partition's `stream`, and `commit` ties them to WAL records. A `sender` ships them to each replica, where the `receiver`
+//! applies them in order (`apply`). Replies wait until every in-sync replica has acknowledged.
+//!
+//! `roles` follows the map, `isr` proposes changes to the in-sync set, `full_sync` rebuilds a replica that is too far behind, and
+//! `verify` detects replicas that have diverged. `leaderless` reports this node's positions while a partition has no leader.
 
 pub mod apply;
 pub mod backlog;

@@ -1,7 +1,7 @@
-//! What a node does that follows: it takes what the leader sends, in order, and tells how far it is.
+//! The replica's side: applies what the leader sends and reports its position.
 //!
-//! What comes from one node is worked on by one thread, so it stays in order. The answer goes out once the log has what the stores
-//! promise.
+//! One thread handles all messages from a node, so they stay in order. The answer is sent once the WAL meets the stores' fsync
+//! policies.
 
 use std::panic::AssertUnwindSafe;
 use std::panic::catch_unwind;

@@ -1,7 +1,7 @@
-//! What a node does with a partition when the map of the cluster says something else about it.
+//! Changes this node's role for a partition when the cluster map changes.
 //!
-//! A node that is to lead first asks the others in sync for what it lacks: an entry that not all of them have was not acknowledged, but who
-//! has it would need a copy. A node that leads no more lets the commands that are under way end before anybody else takes over.
+//! A new leader first fetches the entries that it lacks from the other in-sync replicas. Such entries were never acknowledged, but
+//! a replica that has them would otherwise need a full sync. A leader that steps down lets its running commands finish first.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;

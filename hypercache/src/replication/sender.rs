@@ -1,7 +1,7 @@
-//! Sends to one node what it is to have of the partitions that this one leads.
+//! Sends one node the entries of the partitions that this node leads.
 //!
-//! What gathers while an answer is under way goes out together with it: so there are as many messages as the other node can take. One that
-//! goes on from somewhere else is told what it lacks, or gets a copy.
+//! Entries that accumulate while an answer is outstanding go out in one message, so the message rate adapts to the replica. A
+//! replica at another position gets the missing entries from the backlog, or a full sync.
 
 use std::pin::Pin;
 use std::sync::Arc;

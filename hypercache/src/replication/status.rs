@@ -1,4 +1,4 @@
-//! How far those are who follow, for whoever asks.
+//! The replicas' offsets, for `INFO`, `ROLE` and the metrics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Finds copies that differ from what their leader has. A fault of memory, or of this program, would else stay unseen until a copy is needed.
+//! Detects replicas that have diverged from their leader, through a memory error or a bug.
 //!
-//! The leader goes through its keys, a few at a time, and passes on what they come to as an entry among those that change them. So whoever
-//! follows compares the same moment, and nobody waits for it. A copy that differs is none any more, and its node gets a new one.
+//! The leader walks its keys a few at a time and appends their digests to the replication stream. Each replica therefore compares
+//! the same point in time, and no client waits. A replica that differs gets a full sync.
 
 use std::time::Duration;
 

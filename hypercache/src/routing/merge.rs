@@ -1,4 +1,4 @@
-//! Puts the replies of several nodes together.
+//! Merges the replies of several nodes into one.
 
 use std::collections::BTreeSet;
 

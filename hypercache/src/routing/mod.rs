@@ -1,8 +1,9 @@
-//! Any node answers for any key: finds out who has the keys of a command, asks those nodes, and answers what they ask.
+//! Lets any node serve any key: finds the leaders of a command's keys (`plan`), forwards to them (`forward`) and merges their
+//! replies (`merge`).
 //!
-//! Commands for others are written down while their batch runs, and go out when it is over: one letter to each node, all at the
-//! same time. So replies keep their order, and so do commands that concern the same key. What changes the connection, or has to wait,
-//! is held back until the others have answered.
+//! Commands for other nodes are collected while their batch runs. Then one forwarded batch goes to each node, concurrently.
+//! Replies keep their order, and so do commands on the same key. A command that changes the connection or blocks is held until
+//! the other nodes have answered.
 
 mod blocking;
 pub mod forward;

@@ -1,5 +1,5 @@
-//! `SCAN` over all nodes: its cursor is a place among the hashes, and those begin with the partition. So the partitions are read in
-//! order, each at its node, until there are as many keys as were asked for.
+//! `SCAN` across the cluster. The cursor is a position in hash order, and hashes begin with the partition. Partitions are therefore
+//! read in order, each at its leader, until the page is full.
 
 use crate::keyspace::Keyspace;
 use crate::keyspace::table::Position;

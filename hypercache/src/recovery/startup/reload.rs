@@ -1,4 +1,4 @@
-//! Loads what is on disk while the node runs, for those who test that it is right.
+//! Reloads the data from disk while the node runs, for `DEBUG`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Makes the changes of the log again, on several threads: each has some of the shards, and all see the records in their order.
+//! Replays the WAL on several threads. Each owns some of the shards and sees the records in order.
 
 use std::panic;
 use std::panic::AssertUnwindSafe;

@@ -1,4 +1,4 @@
-//! Sessions that this node keeps for clients of other nodes, as long as those say that they go on.
+//! The remote sessions that this node holds for other nodes' clients, for as long as those nodes confirm them.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What a batch of commands has for other nodes, and how it gets its replies.
+//! Collects a batch's commands for other nodes, sends them, and retries those that did not run.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! What nodes write to each other about the requests of clients.
+//! The wire format of forwarded batches.
 //!
-//! A letter is a list of requests as clients write them. Its first one tells on whose behalf the others are to be run, or that
-//! it is about visits. The answer has for each of the others a byte, a length (4 bytes, little-endian) and so many bytes: `+` and the
-//! reply as its client is to have it, or `>` and the version of the map by which another node has the keys (8 bytes, little-endian).
+//! A batch is a list of RESP requests. The first one names the client on whose behalf the others run, or concerns remote sessions.
+//! The answer has a tag byte, a length (4 bytes, little-endian) and a body for each of the others: `+` with the reply for the client,
+//! or `>` with the version of the map in which another node leads the keys (8 bytes, little-endian).
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Visits: sessions that another node keeps for clients of this one, as long as they watch keys or wait for some there.
+//! Remote sessions: state that another node holds for a client of this one, while the client watches keys or is blocked there.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;

@@ -1,0 +1,182 @@
+//! Which crate may depend on which, and which module may import which.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::fs;
+
+use crate::sources;
+use crate::sources::report;
+
+/// Each crate's directory, and the workspace crates that it may depend on.
+const CRATES: &[(&str, &str)] = &[
+    ("crates/system", ""),
+    ("crates/protocol", ""),
+    ("crates/config", ""),
+    ("crates/tls", "config"),
+    ("crates/telemetry", "system protocol config tls"),
+    ("crates/data", "protocol"),
+    ("crates/store", "system config telemetry data"),
+    ("crates/persistence", "system protocol config data"),
+    ("crates/cluster", "config tls telemetry data persistence"),
+    ("../loadgen", "protocol"),
+];
+
+/// The modules of the data crate, and what each may import.
+const DATA_MODULES: &[(&str, &str)] =
+    &[("prefetch", ""), ("value", ""), ("rdb", "value"), ("keyspace", "prefetch value")];
+
+/// What `COMMON` stands for in `MODULES`.
+const COMMON: &str = "clock command config keyspace resp store telemetry value";
+
+/// The modules of the `hypercache` crate, lowest first, and what each may import.
+const MODULES: &[(&str, &str)] = &[
+    ("clock", "keyspace"),
+    ("command", "keyspace rdb resp store value"),
+    ("script", "command keyspace rdb resp store telemetry value"),
+    ("client", "COMMON persistence"),
+    ("pubsub", "COMMON client"),
+    ("diagnostics", "COMMON client"),
+    ("engine", "COMMON background persistence client pubsub diagnostics"),
+    ("replication", "COMMON persistence cluster client engine"),
+    ("recovery", "COMMON persistence cluster engine replication"),
+    ("durability", "COMMON persistence client engine replication recovery"),
+    ("accounting", "COMMON allocator client pubsub durability"),
+    ("backup", "COMMON persistence cluster client durability"),
+    ("routing", "COMMON cluster client pubsub engine recovery durability"),
+    ("security", "COMMON client engine recovery"),
+    (
+        "admin",
+        "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine recovery \
+         durability accounting routing security",
+    ),
+    ("command_list", "command admin"),
+    (
+        "server",
+        "COMMON prefetch tls cluster script client diagnostics engine recovery durability routing security admin",
+    ),
+    (
+        "http",
+        "COMMON tls persistence cluster client diagnostics engine recovery durability accounting backup routing security",
+    ),
+    ("cli", "command config tls persistence cluster rdb resp value"),
+    (
+        "node",
+        "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine replication \
+         recovery durability accounting backup routing security admin server http",
+    ),
+];
+
+/// The only files that import upwards, and what they import.
+const EXCEPTIONS: &[(&str, &str)] = &[
+    // The table is built from the entries of data commands and admin commands.
+    ("src/command/table.rs", "command_list"),
+    // Re-exports that keep released paths working.
+    ("src/engine/released_paths.rs", "replication routing"),
+];
+
+/// What `engine::released_paths` re-exports.
+const RELEASED_PATHS: &str = "Call Flow Session client identity parked session replication routing";
+
+fn words(list: &'static str) -> impl Iterator<Item = &'static str> {
+    list.split_whitespace().flat_map(|word| if word == "COMMON" { COMMON } else { word }.split_whitespace())
+}
+
+#[test]
+fn crates_depend_only_on_lower_crates() {
+    let mut violations = Vec::new();
+    for entry in fs::read_dir(sources::root().join("crates")).unwrap() {
+        let directory = format!("crates/{}", entry.unwrap().file_name().display());
+        if !CRATES.iter().any(|(listed, _)| *listed == directory) {
+            violations.push(format!("{directory} is missing from CRATES"));
+        }
+    }
+    for (directory, allowed) in CRATES {
+        let manifest = fs::read_to_string(sources::root().join(directory).join("Cargo.toml")).unwrap();
+        let sections = manifest.split("\n[").filter(|section| !section.starts_with("dev-dependencies"));
+        for line in sections.flat_map(str::lines).filter(|line| line.starts_with("hypercache")) {
+            let name = line.split(['.', ' ']).next().unwrap();
+            if !words(allowed).any(|word| name.strip_prefix("hypercache-") == Some(word)) {
+                violations.push(format!("{directory} must not depend on {name}"));
+            }
+        }
+    }
+    report(violations);
+}
+
+#[test]
+fn modules_import_only_what_is_listed() {
+    let mut violations = Vec::new();
+    for source in sources::server() {
+        let (module, path) = (source.module(), source.path.display());
+        let table = match () {
+            () if module == "lib" || module == "main" => continue,
+            () if source.path.starts_with("src") => MODULES,
+            () if source.path.starts_with("crates/data") => DATA_MODULES,
+            () => continue,
+        };
+        let Some((_, allowed)) = table.iter().find(|(listed, _)| *listed == module) else {
+            violations.push(format!("{path}: the module {module} is not listed"));
+            continue;
+        };
+        let exception = EXCEPTIONS.iter().find(|(file, _)| source.path.ends_with(file));
+        let allowed: Vec<_> = words(allowed).chain(words(exception.map_or("", |(_, more)| more))).collect();
+        for import in source.names_after("crate::") {
+            if import.is_empty() {
+                violations.push(format!("{path}: write each import on its own line"));
+            } else if import != module && !allowed.contains(&import) {
+                violations.push(format!("{path}: {module} must not import {import}"));
+            }
+        }
+        if source.path.starts_with("src") && source.code().contains("use hypercache_") {
+            violations
+                .push(format!("{path}: import lower crates through `crate::`, so that this test sees it"));
+        }
+    }
+    report(violations);
+}
+
+#[test]
+fn the_lists_allow_only_downward_imports() {
+    let mut violations = Vec::new();
+    for table in [DATA_MODULES, MODULES] {
+        for (at, (module, allowed)) in table.iter().enumerate() {
+            let upward =
+                words(allowed).filter(|import| table[at..].iter().any(|(higher, _)| higher == import));
+            violations.extend(upward.map(|import| format!("{module} lists {import}, which is not below it")));
+        }
+    }
+    report(violations);
+}
+
+#[test]
+fn the_server_does_not_use_its_own_released_paths() {
+    let mut violations = Vec::new();
+    for source in sources::server() {
+        let used = source.names_after("crate::engine::");
+        let old = words(RELEASED_PATHS).filter(|name| used.contains(name));
+        violations.extend(old.map(|name| format!("{}: engine::{name} has moved", source.path.display())));
+    }
+    report(violations);
+}
+
+#[test]
+fn the_files_of_client_have_no_import_cycle() {
+    let all = sources::server();
+    let files: Vec<_> = all.iter().filter(|source| source.module() == "client").collect();
+    let root = files.iter().find(|source| source.path.ends_with("mod.rs")).unwrap();
+    let reexports = root.text.lines().filter_map(|line| line.strip_prefix("pub use ")?.strip_suffix(';'));
+    let defined_in: BTreeMap<_, _> =
+        reexports.filter_map(|path| path.split_once("::")).map(|(file, item)| (item, file)).collect();
+    let mut remaining: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for source in &files {
+        let imports = source.names_after("crate::client::").into_iter();
+        let imports = imports.map(|name| defined_in.get(name).copied().unwrap_or(name)).collect();
+        remaining.insert(source.path.file_stem().unwrap().to_str().unwrap(), imports);
+    }
+    assert!(remaining["session"].contains("state"), "the test does not see that Session imports Client");
+    while !remaining.is_empty() {
+        let before: BTreeSet<&str> = remaining.keys().copied().collect();
+        remaining.retain(|_, imports| !imports.is_disjoint(&before));
+        assert!(remaining.len() < before.len(), "these files import each other: {before:?}");
+    }
+}
