@@ -4,22 +4,21 @@ mod force_quorum;
 mod recover;
 
 use std::fmt::Write as _;
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 use std::time::Instant;
 
-use base64::Engine as _;
 use clap::Args;
 use clap::Subcommand;
 use percent_encoding::NON_ALPHANUMERIC;
 use percent_encoding::utf8_percent_encode;
 use serde_json::Value;
 
+use crate::cli::http;
+use crate::cli::http::AuthFlags;
+use crate::cli::http::Client;
+use crate::cli::http::Endpoint;
 use crate::cli::positive_duration;
-use crate::cli::request;
-use crate::cli::request::Place;
-use crate::cli::request::TlsFlags;
 
 const PATH: &str = "/api/cluster";
 /// Most bytes of an answer that are read; each node and each partition has some hundred.
@@ -50,15 +49,8 @@ pub struct Connection {
     /// file, otherwise http://127.0.0.1:9080
     #[arg(long, value_name = "URL")]
     url: Option<String>,
-    /// User to authenticate as
-    #[arg(long, value_name = "NAME", default_value = "default", requires = "password_file")]
-    user: String,
-    /// File that contains the password on a single line
-    #[arg(long, value_name = "FILE")]
-    password_file: Option<PathBuf>,
-    /// Whom to trust where the address begins with https://
     #[command(flatten)]
-    tls: TlsFlags,
+    auth: AuthFlags,
     /// Request timeout, such as 500ms or 2s
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = positive_duration)]
     timeout: Duration,
@@ -176,8 +168,9 @@ pub fn cluster(task: &Task) -> ExitCode {
 impl Connection {
     /// The same for another node, at this HTTP address.
     pub fn to(&self, address: &str) -> Self {
-        let place = Place::new(self.url.as_deref(), "", &self.tls);
-        let scheme = if place.is_ok_and(|place| place.url.starts_with("https:")) { "https" } else { "http" };
+        let endpoint = Endpoint::anonymous(self.url.as_deref(), "", &self.auth.tls);
+        let is_encrypted = endpoint.is_ok_and(|endpoint| endpoint.url.starts_with("https:"));
+        let scheme = if is_encrypted { "https" } else { "http" };
         Self { url: Some(format!("{scheme}://{address}")), ..self.clone() }
     }
 
@@ -233,28 +226,20 @@ impl Connection {
     /// # Errors
     /// In words: there is no answer, it is no JSON, or the node wants a password.
     pub fn fetch(&self, method: &str, path: &str) -> Result<(u16, Value), String> {
-        let url = self.url.as_deref().map(|url| url.trim_end_matches('/'));
-        let place = Place::new(url, path, &self.tls).map_err(|faults| faults.to_string())?;
-        let headers = match &self.password_file {
-            None => String::new(),
-            Some(file) => {
-                let text =
-                    std::fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
-                let credentials = format!("{}:{}", self.user, text.trim_end_matches(['\r', '\n']));
-                let encoded = base64::engine::general_purpose::STANDARD.encode(credentials);
-                format!("Authorization: Basic {encoded}\r\n")
-            }
-        };
-        let told = |reason: String| format!("{}: {reason}", place.url);
-        let answer = request::send(method, &place, &headers, self.timeout, ANSWER_BYTES_MAX, |_| false);
-        let answer = answer.map_err(told)?;
-        let value = serde_json::from_slice::<Value>(request::body(&answer));
-        match (request::status(&answer), value) {
-            (Some(401), _) => Err(told("authentication failed; check --user and --password-file".to_owned())),
-            (Some(status), Ok(value)) => Ok((status, value)),
-            _ => Err(told("unexpected response; is this the HTTP port of a HyperCache node?".to_owned())),
-        }
+        let endpoint = Endpoint::authenticated(self.url.as_deref(), path, &self.auth)?;
+        let mut client = Client::new(endpoint, self.timeout)?;
+        fetch_json(&mut client, method).map_err(|reason| format!("{}: {reason}", client.url()))
     }
+}
+
+fn fetch_json(client: &mut Client, method: &str) -> Result<(u16, Value), String> {
+    let response = client.probe(method)?.map_err(|_| http::UNEXPECTED)?;
+    let status = response.status.as_u16();
+    if status == 401 {
+        return Err(http::UNAUTHORIZED.to_owned());
+    }
+    let value = serde_json::from_slice(&response.body_prefix(ANSWER_BYTES_MAX));
+    Ok((status, value.map_err(|_| http::UNEXPECTED)?))
 }
 
 /// A text of an answer, without what could confuse a terminal.

@@ -3,10 +3,11 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use crate::cli::request;
-use crate::cli::request::Place;
-use crate::cli::request::TlsFlags;
-use crate::cli::request::status;
+use hyper::StatusCode;
+
+use crate::cli::http::Client;
+use crate::cli::http::Endpoint;
+use crate::cli::http::TlsFlags;
 
 /// Most bytes of an answer that are read; a status line and the reason are far shorter.
 const ANSWER_BYTES_MAX: usize = 16 * 1024;
@@ -16,55 +17,55 @@ const REASON_CHARS_MAX: usize = 300;
 /// status 200 is a failure, told with its reason on standard error.
 pub fn healthcheck(url: Option<&str>, tls: &TlsFlags, timeout: Duration) -> ExitCode {
     let path = if url.is_some() { "" } else { "/health/ready" };
-    let place = match Place::new(url, path, tls) {
-        Ok(place) => place,
-        Err(faults) => {
-            eprintln!("{faults}");
+    let client = Endpoint::anonymous(url, path, tls).and_then(|endpoint| Client::new(endpoint, timeout));
+    let mut client = match client {
+        Ok(client) => client,
+        Err(reason) => {
+            eprintln!("{reason}");
             return ExitCode::FAILURE;
         }
     };
-    let answer =
-        request::send("GET", &place, "", timeout, ANSWER_BYTES_MAX, |answer| status(answer) == Some(200));
-    let url = &place.url;
-    match answer.and_then(|answer| verdict(&answer)) {
+    match check(&mut client) {
         Ok(()) => {
-            println!("{url}: ok");
+            println!("{}: ok", client.url());
             ExitCode::SUCCESS
         }
         Err(reason) => {
-            eprintln!("{url}: {reason}");
+            eprintln!("{}: {reason}", client.url());
             ExitCode::FAILURE
         }
     }
 }
 
-fn verdict(answer: &[u8]) -> Result<(), String> {
-    match status(answer) {
-        Some(200) => Ok(()),
-        Some(code) => {
-            let text = String::from_utf8_lossy(answer);
-            let body = text.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-            let words = body.split_whitespace().collect::<Vec<_>>().join(" ");
-            let reason: String = words.chars().filter(|c| !c.is_control()).take(REASON_CHARS_MAX).collect();
-            Err(format!("returned HTTP {code} {reason}").trim_end().to_owned())
-        }
-        None if answer.is_empty() => Err("the connection closed without a response".to_owned()),
-        None => Err("the response is not HTTP".to_owned()),
+fn check(client: &mut Client) -> Result<(), String> {
+    let response = client.probe("GET")??;
+    if response.status == StatusCode::OK {
+        return Ok(());
     }
+    let code = response.status.as_u16();
+    let body = response.body_prefix(ANSWER_BYTES_MAX);
+    let words = String::from_utf8_lossy(&body).split_whitespace().collect::<Vec<_>>().join(" ");
+    let reason: String = words.chars().filter(|c| !c.is_control()).take(REASON_CHARS_MAX).collect();
+    Err(format!("returned HTTP {code} {reason}").trim_end().to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::http::tests::serve;
+
+    fn verdict(response: &str) -> Result<(), String> {
+        check(&mut serve(&[response]).0)
+    }
 
     #[test]
     fn only_200_is_well() {
-        assert_eq!(verdict(b"HTTP/1.1 200 OK\r\n\r\n"), Ok(()));
+        assert_eq!(verdict("HTTP/1.1 200 OK\r\n\r\n"), Ok(()));
         let reason =
-            verdict(b"HTTP/1.1 503 Service Unavailable\r\nA: b\r\n\r\n{\"status\":\n \"stopping\"}\x07");
+            verdict("HTTP/1.1 503 Service Unavailable\r\nA: b\r\n\r\n{\"status\":\n \"stopping\"}\x07");
         assert_eq!(reason, Err("returned HTTP 503 {\"status\": \"stopping\"}".to_owned()));
-        assert_eq!(verdict(b"HTTP/1.1 204 No Content\r\n\r\n"), Err("returned HTTP 204".to_owned()));
-        assert_eq!(verdict(b"+PONG\r\n"), Err("the response is not HTTP".to_owned()));
-        assert!(verdict(b"").is_err());
+        assert_eq!(verdict("HTTP/1.1 204 No Content\r\n\r\n"), Err("returned HTTP 204".to_owned()));
+        assert_eq!(verdict("+PONG\r\n"), Err("the response is not HTTP".to_owned()));
+        assert_eq!(verdict(""), Err("the connection closed without a response".to_owned()));
     }
 }

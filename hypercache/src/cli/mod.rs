@@ -3,9 +3,9 @@
 mod check_config;
 pub mod cluster;
 mod healthcheck;
+mod http;
 pub mod log;
 pub mod remote;
-mod request;
 pub mod top;
 mod transfer;
 
@@ -25,9 +25,9 @@ use crate::rdb::Format;
 pub use check_config::check_config;
 pub use cluster::cluster;
 pub use healthcheck::healthcheck;
+pub use http::TlsFlags;
 pub use log::log;
 pub use remote::remote;
-pub use request::TlsFlags;
 pub use top::top;
 
 /// What the command line asks for.

@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::cli::http::AuthFlags;
 use crate::cli::positive_duration;
 use crate::cli::remote::client::Client;
 use crate::cli::remote::survey::Survey;
-use crate::cli::request::TlsFlags;
 use crate::persistence::backup::ArchiveFile;
 use crate::persistence::backup::Dataset;
 use crate::persistence::backup::OutputFile;
@@ -30,14 +30,8 @@ pub type Replay = fn(&Path) -> Result<Box<dyn Dataset>, String>;
 /// How to connect to a node.
 #[derive(Debug, Clone, Args)]
 pub struct Access {
-    /// User to authenticate as
-    #[arg(long, value_name = "NAME", default_value = "default", requires = "password_file")]
-    user: String,
-    /// File that contains the password on a single line
-    #[arg(long, value_name = "FILE")]
-    password_file: Option<PathBuf>,
     #[command(flatten)]
-    tls: TlsFlags,
+    auth: AuthFlags,
     /// Time limit for each response from the node
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = positive_duration)]
     timeout: Duration,
