@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Fails where commands take more instructions than they may, counted of the program in the image: it is optimised as a whole, which would take long to
-# do a second time.
+# Fails if a command exceeds its instruction budget. It measures the image's binary, so that CI makes only one optimised build.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 

@@ -7,7 +7,7 @@ usage() {
   cat <<'HELP'
 Usage: bench.sh BENCHMARK [--smoke] [--json FILE] [--help] [OPTION ...]
 
-Makes a release build and runs one benchmark. Other options go to the benchmark's Python script.
+Makes a dist build and runs one benchmark. Other options go to the benchmark's Python script.
 
   speed         SET and GET at pipeline depths 1, 16 and 64: throughput, p99 latency and CPU time
                 relative to Valkey. 10 min; requires redis-server and valkey-server (see --redis
@@ -110,29 +110,29 @@ done
 for variable in $(compgen -e | grep -E '^(HYPERCACHE|OTEL)_' || true); do
   unset "$variable"
 done
-cargo build --quiet --locked --release -p hypercache -p loadgen --bin hypercache --bin loadgen --example span_sink --example bare_server
+cargo build --quiet --locked --profile dist -p hypercache -p loadgen --bin hypercache --bin loadgen --example span_sink --example bare_server
 target=${CARGO_TARGET_DIR:-$PWD/target}
 [[ $target == /* ]] || target=$PWD/$target
 if [ "$what" = allocators ]; then
   # Both have the same name.
-  cargo build --quiet --locked --release -p hypercache --bin hypercache --features system-allocator
-  cp "$target/release/hypercache" "$target/release/hypercache-system-allocator"
-  cargo build --quiet --locked --release -p hypercache --bin hypercache
+  cargo build --quiet --locked --profile dist -p hypercache --bin hypercache --features system-allocator
+  cp "$target/dist/hypercache" "$target/dist/hypercache-system-allocator"
+  cargo build --quiet --locked --profile dist -p hypercache --bin hypercache
 fi
 case $what in
-  speed | scale | processors | latency | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/release/loadgen" ${options[@]+"${options[@]}"}) ;;
-  allocators) program=allocator_bench.py options=(--system "$target/release/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
-  sockets) program=sockets_bench.py options=(--loadgen "$target/release/loadgen" --bare "$target/release/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
+  speed | scale | processors | latency | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/dist/loadgen" ${options[@]+"${options[@]}"}) ;;
+  allocators) program=allocator_bench.py options=(--system "$target/dist/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
+  sockets) program=sockets_bench.py options=(--loadgen "$target/dist/loadgen" --bare "$target/dist/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
   families | telemetry) program=${what}_bench.py ;;
   instructions) program=instruction_counts.py ;;
   flames) program=flame_graph.py ;;
 esac
 # A node builds spans only where somebody takes them. Instructions are counted of the thread for connections, which builds none.
 if [ "$what" != instructions ]; then
-  coproc sink { exec ${beside_client[@]+"${beside_client[@]}"} "$target/release/examples/span_sink"; }
+  coproc sink { exec ${beside_client[@]+"${beside_client[@]}"} "$target/dist/examples/span_sink"; }
   # shellcheck disable=SC2064 # the process is the one that was started just now
   trap "kill $!" EXIT
   read -r OTEL_EXPORTER_OTLP_ENDPOINT <&"${sink[0]}"
   export OTEL_EXPORTER_OTLP_ENDPOINT
 fi
-python3 "scripts/bench/$program" --node "$target/release/hypercache" ${options[@]+"${options[@]}"}
+python3 "scripts/bench/$program" --node "$target/dist/hypercache" ${options[@]+"${options[@]}"}

@@ -12,7 +12,7 @@ file in /etc/hypercache, bash completions and the configuration reference.
 
   --output DIR   output directory (default: the repository root)
 
-The script makes a release build unless $BINARY names a binary. The package installs on the Debian
+The script makes a dist build unless $BINARY names a binary. The package installs on the Debian
 release that built it and on later ones. Requires dpkg-deb.
 
   sudo apt install ./hypercache_0.1.0_amd64.deb
@@ -31,8 +31,8 @@ command -v dpkg-deb >/dev/null || { echo "debian-package.sh: dpkg-deb is not ins
 
 binary=${BINARY:-}
 if [ -z "$binary" ]; then
-  cargo build --release --locked -p hypercache
-  binary=${CARGO_TARGET_DIR:-target}/release/hypercache
+  cargo build --profile dist --locked -p hypercache
+  binary=${CARGO_TARGET_DIR:-target}/dist/hypercache
 fi
 
 source scripts/lib/own-processes.sh

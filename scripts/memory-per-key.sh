@@ -21,7 +21,7 @@ Shapes (default: all; keys are 16 bytes):
   --keys COUNT      number of keys; repeatable (default: 1000000 and 5000000)
 
 Environment (each command may include arguments):
-  HYPERCACHE      command that starts the node (default: a release build)
+  HYPERCACHE      command that starts the node (default: a dist build)
   VALKEY_SERVER   command that starts Valkey (default: valkey-server)
   REDIS_SERVER    command that starts Redis (default: redis-server)
 
@@ -56,8 +56,8 @@ for variable in $(compgen -e | grep -E '^(HYPERCACHE|OTEL)_' || true); do
 done
 node=${HYPERCACHE:-}
 if [ -z "$node" ]; then
-  cargo build --quiet --locked --release -p hypercache
-  node=$target/release/hypercache
+  cargo build --quiet --locked --profile dist -p hypercache
+  node=$target/dist/hypercache
 fi
 # shellcheck disable=SC2034 # used by name below
 read -ra valkey <<<"${VALKEY_SERVER:-valkey-server}"

@@ -7,7 +7,7 @@ usage() {
   cat <<'HELP'
 Usage: persistence-bench.sh [--smoke] [--help] [OPTION OF persistence_bench.py ...]
 
-Makes a release build and compares its persistence with that of Redis and Valkey. Sections:
+Makes a dist build and compares its persistence with that of Redis and Valkey. Sections:
 
   throughput   SET with each fsync policy, and without a WAL
   recovery     time from start to ready, from a snapshot and from the WAL alone
@@ -44,9 +44,9 @@ done
 for variable in $(compgen -e | grep -E '^(HYPERCACHE|OTEL)_' || true); do
   unset "$variable"
 done
-cargo build --quiet --locked --release -p hypercache -p loadgen --bin hypercache --bin loadgen --example log_append
+cargo build --quiet --locked --profile dist -p hypercache -p loadgen --bin hypercache --bin loadgen --example log_append
 target=${CARGO_TARGET_DIR:-$PWD/target}
 [[ $target == /* ]] || target=$PWD/$target
-exec python3 scripts/bench/persistence_bench.py --node "$target/release/hypercache" --loadgen "$target/release/loadgen" \
-  --log-append "$target/release/examples/log_append" --redis "${REDIS_SERVER:-redis-server}" \
+exec python3 scripts/bench/persistence_bench.py --node "$target/dist/hypercache" --loadgen "$target/dist/loadgen" \
+  --log-append "$target/dist/examples/log_append" --redis "${REDIS_SERVER:-redis-server}" \
   --valkey "${VALKEY_SERVER:-valkey-server}" ${options[@]+"${options[@]}"}

@@ -183,9 +183,9 @@ def options(description, loadgen=False, valkey=False, pins=False):
     """Those that all benchmarks have, those for the programs that this one needs, and the one for `pinned`."""
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--json", metavar="FILE", help="write all samples, the machine and the settings to FILE")
-    parser.add_argument("--node", required=True, metavar="PROGRAM", help="release build of hypercache")
+    parser.add_argument("--node", required=True, metavar="PROGRAM", help="optimised build of hypercache")
     if loadgen:
-        parser.add_argument("--loadgen", required=True, metavar="PROGRAM", help="release build of loadgen")
+        parser.add_argument("--loadgen", required=True, metavar="PROGRAM", help="optimised build of loadgen")
     if valkey:
         parser.add_argument("--valkey", default="valkey-server", metavar="COMMAND")
     if pins:

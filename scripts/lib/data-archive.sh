@@ -29,7 +29,7 @@ require() {
 # The program: $BINARY, else that in PATH, else the one that was built in the repository whose path is given.
 find_hypercache() {
   local target=${CARGO_TARGET_DIR:-$1/target} candidate
-  for candidate in "${BINARY:-$(command -v hypercache || true)}" "$target/release/hypercache" "$target/debug/hypercache"; do
+  for candidate in "${BINARY:-$(command -v hypercache || true)}" "$target"/{release,dist,debug}/hypercache; do
     if [ -x "$candidate" ]; then
       echo "$candidate"
       return 0
