@@ -8,6 +8,7 @@ pub mod client;
 mod clock;
 pub mod cluster;
 pub mod command;
+mod command_list;
 pub mod diagnostics;
 pub mod durability;
 pub mod engine;

@@ -36,7 +36,9 @@ use tokio::task::JoinHandle;
 use crate::accounting::Accounting;
 use crate::admin::NodeState;
 use crate::admin::Statistics;
+use crate::admin::certificates;
 use crate::admin::client;
+use crate::admin::io_threads::IoThreads;
 use crate::client::Clients;
 use crate::client::pause::Pause;
 use crate::client::settings::Settings;
@@ -79,9 +81,7 @@ use crate::security::Guarded;
 use crate::server::Dispatch;
 use crate::server::Listener;
 use crate::server::Shared;
-use crate::server::certificates;
 use crate::server::databases::Databases;
-use crate::server::seating::Seating;
 use crate::server::worker::Worker;
 use crate::store::Registry;
 use crate::telemetry::Event;
@@ -217,7 +217,7 @@ impl Opened {
         .emit();
         let descriptors = descriptors::raise_limit();
         let tls = Arc::new(Tls::load(config.security.tls.clone())?);
-        certificates::tell(&tls.now());
+        certificates::report(&tls.now());
         let data_dir = directories::open_data_dir(&mut config)?;
         let directory = config.node.data_dir.clone();
         let manifest = persistence::find(&config, &directory)?;
@@ -435,7 +435,7 @@ impl Parts {
             accounting(&registry, &clients, &notifier, &broker, &durability, &telemetry, &scripting);
         let router = membership.map(|membership| membership.router(&registry));
         let state = Arc::new(NodeState {
-            seating: Arc::new(Seating::new(config.network.io_threads)),
+            io_threads: Arc::new(IoThreads::new(config.network.io_threads)),
             accounting,
             config_file,
             run_id: run_id(),
@@ -530,7 +530,7 @@ fn executors(state: &Arc<NodeState>) -> io::Result<Executors> {
 
 /// What answers commands, with the threads for what is freed and for scripts.
 fn dispatch(state: &Arc<NodeState>) -> std::io::Result<Dispatch> {
-    Dispatch::new(engine(state)?, Arc::clone(&state.authenticator), Arc::clone(state)).start_scripts()
+    Dispatch::new(engine(state)?, Arc::clone(state)).start_scripts()
 }
 
 /// What runs data commands, with the thread for what is freed.

@@ -1,19 +1,25 @@
-//! `ACL`: users and what they may do.
+//! `ACL`: manages users and their permissions.
 
 mod reports;
-pub mod revoked;
+pub mod revocation;
 
 use std::sync::Arc;
 
+use crate::admin::Context;
+use crate::admin::Handler;
 use crate::admin::NodeState;
-use crate::admin::help;
+use crate::admin::Outcome;
+use crate::admin::shared_state;
+use crate::admin::shared_state::Editor;
 use crate::client::CloseReason;
 use crate::client::Session;
 use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::integer;
-use crate::command::spec::AclCommand;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
 use crate::command::spec::Run;
+use crate::command::spec::Spec;
 use crate::command::table::table;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
@@ -25,12 +31,104 @@ use crate::security::acl::categories;
 use crate::security::acl::file;
 use crate::security::acl::selector::has_blanks;
 use crate::security::authenticator::DEFAULT_USER;
-use crate::server::shared_state::Editor;
 use crate::telemetry::Event;
 use crate::telemetry::events::security::UserChanged;
 use crate::telemetry::events::security::UserDeleted;
 use crate::telemetry::events::security::UsersFileFailed;
 use crate::telemetry::events::security::UsersLoaded;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[Spec::container("ACL", Group::Server, ACL).doc(
+    "6.0.0",
+    "A container for Access List Control commands.",
+    "",
+    "Depends on subcommand.",
+)];
+
+const fn open(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
+    Spec::node(name, arity, handler).with(Flags::NOSCRIPT)
+}
+
+const fn admin(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
+    open(name, arity, handler).with(Flags::ADMIN)
+}
+
+const ACL: &[Spec] = &[
+    open("CAT", -2, &Handler::new(cat)).doc(
+        "6.0.0",
+        "Lists the ACL categories, or the commands inside a category.",
+        "[category]",
+        "O(1) since the categories and commands are a fixed set.",
+    ),
+    admin("DELUSER", -3, &Handler::new(delete_users).with_cluster_edit(shared_state::users::delete_users))
+        .doc(
+            "6.0.0",
+            "Deletes ACL users, and terminates their connections.",
+            "username [username ...]",
+            "O(1) amortized time considering the typical user.",
+        ),
+    admin("DRYRUN", -4, &Handler::new(dry_run)).doc(
+        "7.0.0",
+        "Simulates the execution of a command by a user, without executing the command.",
+        "username command [arg [arg ...]]",
+        "O(1)",
+    ),
+    open("GENPASS", -2, &Handler::new(generate_password)).doc(
+        "6.0.0",
+        "Generates a pseudorandom, secure password that can be used to identify ACL users.",
+        "[bits]",
+        "O(1)",
+    ),
+    admin("GETUSER", 3, &Handler::new(reports::get_user)).doc(
+        "6.0.0",
+        "Lists the ACL rules of a user.",
+        "username",
+        "O(N) where N is the number of password, command and pattern rules that the user has",
+    ),
+    Spec::help("6.0.0"),
+    admin("LIST", 2, &Handler::new(list)).doc(
+        "6.0.0",
+        "Dumps the effective rules in ACL file format.",
+        "",
+        "O(N) where N is the number of configured users",
+    ),
+    admin("LOAD", 2, &Handler::new(load).with_cluster_edit(shared_state::users::load_users)).doc(
+        "6.0.0",
+        "Reloads the rules from the configured ACL file.",
+        "",
+        "O(N) where N is the number of configured users",
+    ),
+    admin("LOG", -2, &Handler::new(reports::log)).doc(
+        "6.0.0",
+        "Lists recent security events generated due to ACL rules.",
+        "[count | RESET]",
+        "O(N) with N being the number of entries shown",
+    ),
+    admin("SAVE", 2, &Handler::new(save).with_cluster_edit(shared_state::users::save_users)).doc(
+        "6.0.0",
+        "Saves the effective ACL rules in the configured ACL file.",
+        "",
+        "O(N) where N is the number of configured users",
+    ),
+    admin("SETUSER", -3, &Handler::new(set_user).with_cluster_edit(shared_state::users::set_user)).doc(
+        "6.0.0",
+        "Creates and modifies an ACL user and its rules.",
+        "username [rule [rule ...]]",
+        "O(N) where N is the number of rules provided",
+    ),
+    admin("USERS", 2, &Handler::new(users)).doc(
+        "6.0.0",
+        "Lists all ACL users.",
+        "",
+        "O(N) where N is the number of configured users",
+    ),
+    open("WHOAMI", 2, &Handler::new(who_am_i)).doc(
+        "6.0.0",
+        "Returns the authenticated username of the current connection.",
+        "",
+        "O(1)",
+    ),
+];
 
 /// Most bits of a generated password, and how many it has unless somebody says so.
 const PASSWORD_BITS_MAX: i64 = 4096;
@@ -45,42 +143,13 @@ const NOT_SAVED: ReplyError = ReplyError::err(
     "There was an error trying to save the ACLs. Please check the server logs for more information",
 );
 
-/// Runs `command`.
-pub fn run(
-    command: AclCommand,
-    args: Args<'_>,
-    session: &Session,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<Flow, ReplyError> {
-    match command {
-        AclCommand::Cat => cat(args, reply)?,
-        AclCommand::DelUser => return delete_users(args, session, node, reply),
-        AclCommand::DryRun => dry_run(args, session, node, reply)?,
-        AclCommand::GenPass => generate_password(args, reply)?,
-        AclCommand::GetUser => reports::get_user(args, node, reply),
-        AclCommand::Help => help::write("ACL", reply),
-        AclCommand::List => list(node, reply),
-        AclCommand::Load => return load(session, node, reply),
-        AclCommand::Log => reports::log(args, session, node, reply)?,
-        AclCommand::Save => {
-            write_file(&Editor::of(session), node)?;
-            reply.ok();
-        }
-        AclCommand::SetUser => return set_user(args, session, node, reply),
-        AclCommand::Users => users(node, reply),
-        AclCommand::WhoAmI => who_am_i(session, reply),
-    }
-    Ok(Flow::Continue)
-}
-
 /// `ACL CAT`.
-fn cat(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+fn cat(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     at_most(args, 3)?;
     let Some(name) = args.get(2) else {
         reply.array(categories::CATEGORIES.len());
         categories::CATEGORIES.iter().for_each(|category| reply.bulk(category));
-        return Ok(());
+        return Ok(Flow::Continue);
     };
     let category = categories::find(name).ok_or_else(|| {
         let shown = String::from_utf8_lossy(&name[..name.len().min(CATEGORY_SHOWN_MAX)]).into_owned();
@@ -89,7 +158,7 @@ fn cat(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
     let names: Vec<_> = categories::commands(category).map(|command| command.lower_name()).collect();
     reply.array(names.len());
     names.iter().for_each(|name| reply.bulk(name));
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 fn at_most(args: Args<'_>, count: usize) -> Result<(), ReplyError> {
@@ -97,22 +166,25 @@ fn at_most(args: Args<'_>, count: usize) -> Result<(), ReplyError> {
 }
 
 /// `ACL WHOAMI`.
-fn who_am_i(session: &Session, reply: &mut ReplyWriter) {
-    reply.bulk(session.user_name().unwrap_or(DEFAULT_USER));
+fn who_am_i(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    reply.bulk(cx.session.user_name().unwrap_or(DEFAULT_USER));
+    Ok(Flow::Continue)
 }
 
 /// `ACL USERS`.
-fn users(node: &NodeState, reply: &mut ReplyWriter) {
-    let everyone = node.authenticator.users().everyone();
+fn users(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let everyone = cx.node.authenticator.users().everyone();
     reply.array(everyone.len());
     everyone.keys().for_each(|name| reply.bulk(name.as_bytes()));
+    Ok(Flow::Continue)
 }
 
 /// `ACL LIST`.
-fn list(node: &NodeState, reply: &mut ReplyWriter) {
-    let everyone = node.authenticator.users().everyone();
+fn list(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let everyone = cx.node.authenticator.users().everyone();
     reply.array(everyone.len());
     everyone.iter().for_each(|(name, user)| reply.bulk(file::line(name, &user.account)));
+    Ok(Flow::Continue)
 }
 
 /// Checks the name in `ACL SETUSER`.
@@ -133,12 +205,8 @@ pub fn deletable(args: Args<'_>) -> Result<Args<'_>, ReplyError> {
 }
 
 /// `ACL SETUSER`: all rules or none.
-fn set_user(
-    args: Args<'_>,
-    session: &Session,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<Flow, ReplyError> {
+fn set_user(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (session, node) = (&*cx.session, cx.node);
     let name = user_name(&args[2])?;
     let rules: Vec<&[u8]> = args.from(3).iter().collect();
     let changed = node.authenticator.users().change(name, &rules);
@@ -150,9 +218,9 @@ fn set_user(
         client: session.client.address,
     }
     .emit();
-    revoked::end_waiting(&changed.after, &node.clients, &node.registry);
+    revocation::end_waiting(&changed.after, &node.clients, &node.registry);
     let victims = changed.before.map_or_else(Vec::new, |before| {
-        revoked::subscribers(name, &before.account, &changed.after.account, &node.broker)
+        revocation::subscribers(name, &before.account, &changed.after.account, &node.broker)
     });
     let own = victims.iter().any(|client| client.id == session.client.id);
     victims
@@ -180,12 +248,8 @@ fn disconnect(names: &[Arc<str>], session: &Session, node: &NodeState) -> Flow {
 }
 
 /// `ACL DELUSER`.
-fn delete_users(
-    args: Args<'_>,
-    session: &Session,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<Flow, ReplyError> {
+fn delete_users(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (session, node) = (&*cx.session, cx.node);
     let names = deletable(args)?;
     let mut deleted: Vec<Arc<str>> = Vec::new();
     for name in names.iter() {
@@ -202,7 +266,7 @@ fn delete_users(
 }
 
 /// `ACL GENPASS`.
-fn generate_password(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+fn generate_password(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     at_most(args, 3)?;
     let bits = args.get(2).map_or(Ok(PASSWORD_BITS), integer)?;
     if !(1..=PASSWORD_BITS_MAX).contains(&bits) {
@@ -215,16 +279,12 @@ fn generate_password(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), Repl
     let random: Vec<String> =
         (0..digits.div_ceil(16)).map(|_| format!("{:016x}", rand::random::<u64>())).collect();
     reply.bulk(&random.concat()[..digits]);
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// `ACL DRYRUN`.
-fn dry_run(
-    args: Args<'_>,
-    session: &Session,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<(), ReplyError> {
+fn dry_run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (session, node) = (&*cx.session, cx.node);
     let shown = |at: usize| String::from_utf8_lossy(&args[at]).into_owned();
     let user = node.authenticator.users().find(&args[2]);
     let user = user.ok_or_else(|| ReplyError::text(format!("User '{}' not found", shown(2))))?;
@@ -255,11 +315,12 @@ fn dry_run(
             reply.bulk(format!("User {name} has no permissions to access database {store}"));
         }
     }
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// `ACL LOAD`: all users of the file or none. Everybody who is not the default user has to come in anew, as in Redis.
-fn load(session: &Session, node: &NodeState, reply: &mut ReplyWriter) -> Result<Flow, ReplyError> {
+fn load(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (session, node) = (&*cx.session, cx.node);
     let gone = with_file(&Editor::of(session), node, || node.authenticator.load())?;
     let (user, client) = (session.user_name().unwrap_or(DEFAULT_USER), session.client.address);
     UsersLoaded { count: node.authenticator.users().everyone().len(), user, client }.emit();
@@ -280,6 +341,13 @@ pub fn with_file<T>(
         UsersFileFailed { message: &message, user: &editor.user, client: editor.address }.emit();
         ReplyError::text(message)
     })
+}
+
+/// `ACL SAVE`.
+fn save(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    write_file(&Editor::of(cx.session), cx.node)?;
+    reply.ok();
+    Ok(Flow::Continue)
 }
 
 /// Writes the ACL file for `ACL SAVE`.

@@ -1,27 +1,152 @@
-//! `CLIENT` as far as it is about clients beside one's own.
+//! `CLIENT`: inspects, configures, pauses and disconnects clients.
+
+mod info;
+mod tracking;
+
+pub use info::line;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::admin::Context;
+use crate::admin::Handler;
 use crate::admin::NodeState;
-use crate::admin::help;
-use crate::admin::tracking;
+use crate::admin::Outcome;
+use crate::admin::client::info::shown;
 use crate::client::Client;
 use crate::client::CloseReason;
 use crate::client::Session;
-use crate::client::memory::ClientMemory;
 use crate::client::pause::Held;
-use crate::client::topics::Topic;
+use crate::client::session::ReplyMode;
 use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::error;
-use crate::command::table::table;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::NodeCommand;
+use crate::command::spec::SessionCommand;
+use crate::command::spec::Spec;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
+use crate::telemetry::TraceContext;
 use crate::value::number::decimal;
 
+/// The table entry.
+pub(super) const CLIENT: Spec = Spec::container("CLIENT", Group::Connection, SUBCOMMANDS).doc(
+    "2.4.0",
+    "A container for client connection commands.",
+    "",
+    "Depends on subcommand.",
+);
+
+const SUBCOMMANDS: &[Spec] = &[
+    tracking::CACHING,
+    Spec::session("GETNAME", 2, &Handler::new(get_name)).doc(
+        "2.6.9",
+        "Returns the name of the connection.",
+        "",
+        "O(1)",
+    ),
+    tracking::GET_REDIRECTION,
+    Spec::help("5.0.0").session_tag(SessionCommand::Other).group(Group::Connection).with(Flags::NOSCRIPT),
+    Spec::session("ID", 2, &Handler::new(id)).doc(
+        "5.0.0",
+        "Returns the unique client ID of the connection.",
+        "",
+        "O(1)",
+    ),
+    Spec::session("INFO", 2, &Handler::new(info)).session_tag(SessionCommand::ClientInfo).doc(
+        "6.2.0",
+        "Returns information about the connection.",
+        "",
+        "O(1)",
+    ),
+    Spec::node("KILL", -3, &Handler::new(kill))
+        .group(Group::Connection)
+        .with(Flags::ADMIN.and(Flags::NOSCRIPT))
+        .doc(
+            "2.4.0",
+            "Terminates open connections.",
+            "<ip:port | <[ID client-id] [TYPE type] [USER username] [ADDR ip:port] [LADDR ip:port] \
+             [SKIPME <YES | NO>] [MAXAGE maxage]>>",
+            "O(N) where N is the number of client connections",
+        ),
+    Spec::node("LIST", -2, &Handler::new(list))
+        .node_tag(NodeCommand::ClientList)
+        .group(Group::Connection)
+        .with(Flags::ADMIN.and(Flags::NOSCRIPT))
+        .doc(
+            "2.4.0",
+            "Lists open connections.",
+            "[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]",
+            "O(N) where N is the number of client connections",
+        ),
+    Spec::session("NO-EVICT", 3, &Handler::new(no_evict)).with(Flags::ADMIN).doc(
+        "7.0.0",
+        "Sets the client eviction mode of the connection.",
+        "<ON | OFF>",
+        "O(1)",
+    ),
+    Spec::session("NO-TOUCH", 3, &Handler::new(no_touch)).doc(
+        "7.2.0",
+        "Controls whether commands sent by the client affect the LRU/LFU of accessed keys.",
+        "<ON | OFF>",
+        "O(1)",
+    ),
+    Spec::node("PAUSE", -3, &Handler::new(pause))
+        .group(Group::Connection)
+        .with(Flags::ADMIN.and(Flags::NOSCRIPT))
+        .doc("3.0.0", "Suspends commands processing.", "timeout [WRITE | ALL]", "O(1)"),
+    Spec::session("REPLY", 3, &Handler::new(reply_mode)).doc(
+        "3.2.0",
+        "Instructs the server whether to reply to commands.",
+        "<ON | OFF | SKIP>",
+        "O(1)",
+    ),
+    Spec::session("SETINFO", 4, &Handler::new(set_info)).doc(
+        "7.2.0",
+        "Sets information specific to the client or connection.",
+        "<LIB-NAME libname | LIB-VER libver>",
+        "O(1)",
+    ),
+    Spec::session("SETNAME", 3, &Handler::new(set_name)).doc(
+        "2.6.9",
+        "Sets the connection name.",
+        "connection-name",
+        "O(1)",
+    ),
+    Spec::session("TRACECONTEXT", -3, &Handler::new(trace_context)).doc(
+        "7.2.0",
+        "Sets the W3C trace context for the next command or pipeline only. OFF clears it. A \
+         HyperCache extension.",
+        "<OFF | traceparent [tracestate]>",
+        "O(1)",
+    ),
+    tracking::TRACKING,
+    tracking::TRACKING_INFO,
+    Spec::node("UNBLOCK", -3, &Handler::new(unblock))
+        .group(Group::Connection)
+        .with(Flags::ADMIN.and(Flags::NOSCRIPT))
+        .doc(
+            "5.0.0",
+            "Unblocks a client blocked by a blocking command from a different connection.",
+            "client-id [TIMEOUT | ERROR]",
+            "O(log N) where N is the number of client connections",
+        ),
+    Spec::node("UNPAUSE", 2, &Handler::new(unpause))
+        .group(Group::Connection)
+        .with(Flags::ADMIN.and(Flags::NOSCRIPT))
+        .doc(
+            "6.2.0",
+            "Resumes processing commands from paused clients.",
+            "",
+            "O(N) where N is the number of paused clients",
+        ),
+];
+
+const NAME_WITH_SPACES: &str = "cannot contain spaces, newlines or special characters.";
 const NO_SUCH_CLIENT: ReplyError = ReplyError::err("No such client");
 const BAD_ID: ReplyError = ReplyError::err("Invalid client ID");
 const ID_NOT_POSITIVE: ReplyError = ReplyError::err("client-id should be greater than 0");
@@ -62,72 +187,8 @@ impl Kind {
     }
 }
 
-/// The line of `CLIENT LIST` and `CLIENT INFO` about one client, without a line break.
-///
-/// The fields and their order are those of Redis 7.2, with `watch` of later versions at the end. Buffers belong to the I/O
-/// threads, so a client has none of its own but for a request that has not arrived whole, and replies that its socket has
-/// not taken. The arguments of such a request lie in the buffer, so they are not counted apart.
-pub fn line(client: &Client) -> String {
-    let labels = client.labels().clone();
-    let text = |label: &Option<Box<str>>| label.as_deref().unwrap_or_default().to_owned();
-    let query_bytes = client.traffic().query_bytes;
-    let all = table().all();
-    let last = usize::from(client.last_command());
-    let command = if last == 0 { "NULL".to_owned() } else { all[last.min(all.len() - 1)].lower_name() };
-    let store = client.store();
-    let ClientMemory { query_free, unsent, mailbox, queued: queued_bytes, total } = client.memory();
-    let (waiting, lists) = (unsent + mailbox, usize::from(unsent > 0) + usize::from(mailbox > 0));
-    let events = if unsent > 0 { "rw" } else { "r" };
-    let (queued, watched) = client.transaction();
-    let multi = queued.map_or_else(|| "-1".to_owned(), |queued| queued.to_string());
-    format!(
-        "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={} db={store} sub={} psub={} ssub={} multi={multi} \
-         qbuf={query_bytes} qbuf-free={query_free} argv-mem=0 multi-mem={queued_bytes} rbs=0 rbp=0 obl=0 oll={lists} \
-         omem={waiting} tot-mem={total} events={events} \
-         cmd={command} user={} redir={} resp={} lib-name={} lib-ver={} watch={watched}",
-        client.id,
-        shown(client, client.address),
-        shown(client, client.local_address),
-        text(&labels.name),
-        client.since.elapsed().as_secs(),
-        client.idle().as_secs(),
-        flags(client),
-        client.subscriptions.of(Topic::Channel),
-        client.subscriptions.of(Topic::Pattern),
-        client.subscriptions.of(Topic::Shard),
-        client.user().as_deref().unwrap_or_default(),
-        tracking::redirection(client.tracking.mode()),
-        client.protocol().number(),
-        text(&labels.library),
-        text(&labels.library_version),
-    )
-}
-
-/// One of a client's addresses as Redis shows it: `path:0` for the Unix socket.
-fn shown(client: &Client, address: SocketAddr) -> String {
-    client.unix_socket.get().map_or_else(|| address.to_string(), |path| format!("{path}:0"))
-}
-
-fn flags(client: &Client) -> String {
-    let set = [
-        (client.is_monitor(), 'O'),
-        (client.subscriptions.any(), 'P'),
-        (client.transaction().0.is_some(), 'x'),
-        (client.parked().is_some(), 'b'),
-        (client.is_cut().is_some(), 'A'),
-        (client.tracking.mode().is_some(), 't'),
-        (client.tracking.broken(), 'R'),
-        (client.tracking.mode().is_some_and(|mode| mode.broadcast), 'B'),
-        (client.unix_socket.get().is_some(), 'U'),
-        (client.no_evict(), 'e'),
-        (client.no_touch(), 'T'),
-    ];
-    let flags: String = set.into_iter().filter(|(set, _)| *set).map(|(_, letter)| letter).collect();
-    if flags.is_empty() { "N".to_owned() } else { flags }
-}
-
 /// `CLIENT LIST`.
-pub fn list(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+fn list(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let mut cursor = Cursor::at(args, 2);
     let (mut kind, mut ids) = (None, None);
     while cursor.remaining() > 0 {
@@ -140,13 +201,13 @@ pub fn list(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) -> Result
         }
     }
     let mut clients = match ids {
-        Some(ids) => ids.into_iter().filter_map(|id| node.clients.get(id)).collect(),
-        None => node.clients.all(),
+        Some(ids) => ids.into_iter().filter_map(|id| cx.node.clients.get(id)).collect(),
+        None => cx.node.clients.all(),
     };
     clients.retain(|client| kind.is_none_or(|kind| kind == Kind::of(client)));
     let text: String = clients.iter().map(|client| line(client) + "\n").collect();
     reply.verbatim("txt", &text);
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// All that is left of the arguments, as ids; at least one.
@@ -230,20 +291,15 @@ fn age(seconds: &[u8]) -> Result<Duration, ReplyError> {
 }
 
 /// `CLIENT KILL`, by address alone in its old form, by conditions in its new one.
-pub fn kill(
-    args: Args<'_>,
-    session: &Session,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<Flow, ReplyError> {
+fn kill(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let old_form = args.len() == 3;
     let filter = if old_form {
         Filter { address: Some(args[2].into()), ..Filter::default() }
     } else {
-        Filter::read(args, node)?
+        Filter::read(args, cx.node)?
     };
-    let me = session.client.id;
-    let mut victims: Vec<Arc<Client>> = node.clients.all();
+    let me = cx.session.client.id;
+    let mut victims: Vec<Arc<Client>> = cx.node.clients.all();
     victims.retain(|client| filter.wants(client) && !(filter.spare_caller && client.id == me));
     if old_form && victims.is_empty() {
         return Err(NO_SUCH_CLIENT);
@@ -260,7 +316,7 @@ pub fn kill(
 }
 
 /// `CLIENT PAUSE`.
-pub fn pause(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+fn pause(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let mut cursor = Cursor::at(args, 2);
     let timeout = cursor.required()?;
     let held = match cursor.remaining() {
@@ -272,19 +328,20 @@ pub fn pause(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) -> Resul
     };
     let millis = decimal(timeout).ok_or(TIMEOUT_NOT_A_NUMBER)?;
     let duration = u64::try_from(millis).map(Duration::from_millis).map_err(|_| TIMEOUT_NEGATIVE)?;
-    node.pause.begin(held, duration);
+    cx.node.pause.begin(held, duration);
     reply.ok();
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// `CLIENT UNPAUSE`.
-pub fn unpause(node: &NodeState, reply: &mut ReplyWriter) {
-    node.pause.end();
+fn unpause(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    cx.node.pause.end();
     reply.ok();
+    Ok(Flow::Continue)
 }
 
 /// `CLIENT UNBLOCK`.
-pub fn unblock(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+fn unblock(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let mut cursor = Cursor::at(args, 2);
     let id = cursor.required()?;
     if cursor.remaining() > 1 {
@@ -295,15 +352,120 @@ pub fn unblock(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) -> Res
         return Err(UNBLOCK_REASON);
     }
     let id = decimal(id).ok_or(error::NOT_AN_INTEGER)?;
-    let client = u64::try_from(id).ok().and_then(|id| node.clients.get(id));
+    let client = u64::try_from(id).ok().and_then(|id| cx.node.clients.get(id));
     let parked = client.and_then(|client| client.parked());
     reply.integer(parked.is_some_and(|parked| parked.unblock(with_error)).into());
+    Ok(Flow::Continue)
+}
+
+fn id(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    reply.integer(i64::try_from(cx.session.client.id).unwrap_or(i64::MAX));
+    Ok(Flow::Continue)
+}
+
+fn info(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    reply.verbatim("txt", &format!("{}\n", line(&cx.session.client)));
+    Ok(Flow::Continue)
+}
+
+fn get_name(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    match &cx.session.client.labels().name {
+        Some(name) => reply.bulk(name.as_bytes()),
+        None => reply.null(),
+    }
+    Ok(Flow::Continue)
+}
+
+fn set_name(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    rename(&args[2], cx.session)?;
+    reply.ok();
+    Ok(Flow::Continue)
+}
+
+fn no_evict(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    cx.session.client.set_no_evict(switch(&args[2], reply)?);
+    Ok(Flow::Continue)
+}
+
+fn no_touch(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    cx.session.client.set_no_touch(switch(&args[2], reply)?);
+    Ok(Flow::Continue)
+}
+
+fn switch(word: &[u8], reply: &mut ReplyWriter) -> Result<bool, ReplyError> {
+    let on = match word {
+        word if word.eq_ignore_ascii_case(b"on") => true,
+        word if word.eq_ignore_ascii_case(b"off") => false,
+        _ => return Err(error::SYNTAX),
+    };
+    reply.ok();
+    Ok(on)
+}
+
+fn reply_mode(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    cx.session.reply_mode = match &args[2] {
+        word if word.eq_ignore_ascii_case(b"on") => {
+            reply.ok();
+            ReplyMode::On
+        }
+        word if word.eq_ignore_ascii_case(b"off") => ReplyMode::Off,
+        word if word.eq_ignore_ascii_case(b"skip") && cx.session.reply_mode == ReplyMode::Off => {
+            ReplyMode::Off
+        }
+        word if word.eq_ignore_ascii_case(b"skip") => ReplyMode::SkipNext,
+        _ => return Err(error::SYNTAX),
+    };
+    Ok(Flow::Continue)
+}
+
+/// A label as Redis allows it: visible ASCII. Empty stands for none.
+fn label(bytes: &[u8]) -> Option<Option<Box<str>>> {
+    let text =
+        std::str::from_utf8(bytes).ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_graphic()))?;
+    Some((!text.is_empty()).then(|| text.into()))
+}
+
+/// Validates and sets the name of a connection.
+pub(super) fn rename(name: &[u8], session: &mut Session) -> Result<(), ReplyError> {
+    let name = label(name).ok_or_else(|| ReplyError::text(format!("Client names {NAME_WITH_SPACES}")))?;
+    session.client.set_name(name);
     Ok(())
 }
 
-/// `CLIENT HELP`.
-pub fn help(reply: &mut ReplyWriter) {
-    help::write("CLIENT", reply);
+fn set_info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let attribute = args[2].to_ascii_lowercase();
+    let value = || {
+        label(&args[3]).ok_or_else(|| {
+            ReplyError::text(format!("{} {NAME_WITH_SPACES}", String::from_utf8_lossy(&attribute)))
+        })
+    };
+    match &attribute[..] {
+        b"lib-name" => cx.session.client.labels().library = value()?,
+        b"lib-ver" => cx.session.client.labels().library_version = value()?,
+        _ => {
+            let shown = String::from_utf8_lossy(&args[2]).into_owned();
+            return Err(ReplyError::text(format!("Unrecognized option '{shown}'")));
+        }
+    }
+    reply.ok();
+    Ok(Flow::Continue)
+}
+
+fn trace_context(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    if args.len() > 4 {
+        return Err(ReplyError::arity("CLIENT|TRACECONTEXT"));
+    }
+    let text = |index: usize| args.get(index).and_then(|bytes| std::str::from_utf8(bytes).ok());
+    let trace = match text(2) {
+        Some(word) if word.eq_ignore_ascii_case("off") && args.len() == 3 => None,
+        Some(parent) => Some(TraceContext::parse(parent, text(3)).ok_or(ReplyError::err(
+            "Invalid traceparent, expected 00-<32 hex digits>-<16 hex digits>-<2 hex digits>",
+        ))?),
+        None => return Err(ReplyError::err("Invalid traceparent")),
+    };
+    cx.session.set_trace_for_next(trace);
+    reply.ok();
+    Ok(Flow::Continue)
 }
 
 #[cfg(test)]

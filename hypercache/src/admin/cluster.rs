@@ -1,22 +1,138 @@
-//! `CLUSTER` and its kin: what clients that know clusters ask, in the words of Redis Cluster. They are always sent to the cluster port.
+//! `CLUSTER`, `ASKING`, `READONLY` and `READWRITE`, for Redis Cluster clients. The replies point to the cluster port.
+//!
+//! A standalone node returns the same error as Redis without cluster mode, which clients use to detect a single node.
 
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 
+use crate::admin::Context;
+use crate::admin::Handler;
 use crate::admin::NodeState;
+use crate::admin::Outcome;
 use crate::client::Session;
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
 use crate::cluster::map::Member;
 use crate::cluster::map::Partition;
 use crate::cluster::map::Standing;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::integer;
-use crate::command::spec::ClusterCommand;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::Spec;
 use crate::keyspace::slot::SLOTS;
 use crate::keyspace::slot::slot_of;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
+use crate::routing::Router;
+use std::sync::Arc;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[
+    cluster("ASKING", 1, &Handler::new(asking)).with(Flags::FAST).doc(
+        "3.0.0",
+        "Signals that a cluster client is following an -ASK redirect.",
+        "",
+        "O(1)",
+    ),
+    Spec::container("CLUSTER", Group::Cluster, CLUSTER).doc(
+        "3.0.0",
+        "A container for Redis Cluster commands.",
+        "",
+        "Depends on subcommand.",
+    ),
+    cluster("READONLY", 1, &Handler::new(read_only)).with(Flags::FAST).doc(
+        "3.0.0",
+        "Enables read-only queries for a connection to a cluster replica.",
+        "",
+        "O(1)",
+    ),
+    cluster("READWRITE", 1, &Handler::new(read_write)).with(Flags::FAST).doc(
+        "3.0.0",
+        "Enables read-write queries for a connection to a cluster replica.",
+        "",
+        "O(1)",
+    ),
+];
+
+const CLUSTER: &[Spec] = &[
+    cluster("COUNT-FAILURE-REPORTS", 3, &Handler::new(count_failure_reports)).doc(
+        "3.0.0",
+        "Returns the number of active failure reports for a node. Always 0: failure detection does \
+         not use them.",
+        "node-id",
+        "O(1)",
+    ),
+    cluster("COUNTKEYSINSLOT", 3, &Handler::new(count_keys_in_slot)).doc(
+        "3.0.0",
+        "Returns the number of keys in a hash slot.",
+        "slot",
+        "O(N) where N is the number of keys in the slot's partition",
+    ),
+    cluster("GETKEYSINSLOT", 4, &Handler::new(keys_in_slot)).doc(
+        "3.0.0",
+        "Returns the key names in a hash slot.",
+        "slot count",
+        "O(N) where N is the number of requested keys",
+    ),
+    Spec::help("5.0.0").group(Group::Cluster),
+    cluster("INFO", 2, &Handler::new(info)).doc(
+        "3.0.0",
+        "Returns information about the state of a node.",
+        "",
+        "O(1)",
+    ),
+    cluster("KEYSLOT", 3, &Handler::new(key_slot)).doc(
+        "3.0.0",
+        "Returns the hash slot for a key.",
+        "key",
+        "O(N) where N is the length of the key",
+    ),
+    cluster("LINKS", 2, &Handler::new(links)).doc(
+        "7.0.0",
+        "Returns an empty list: HyperCache does not use the Redis Cluster bus.",
+        "",
+        "O(1)",
+    ),
+    cluster("MYID", 2, &Handler::new(my_id)).doc("3.0.0", "Returns the ID of a node.", "", "O(1)"),
+    cluster("MYSHARDID", 2, &Handler::new(my_id)).doc("7.2.0", "Returns the shard ID of a node.", "", "O(1)"),
+    cluster("NODES", 2, &Handler::new(nodes)).doc(
+        "3.0.0",
+        "Returns the cluster configuration for a node.",
+        "",
+        "O(N) where N is the number of nodes",
+    ),
+    cluster("REPLICAS", 3, &Handler::new(replicas)).doc(
+        "5.0.0",
+        "Lists the replica nodes of a master node.",
+        "node-id",
+        "O(1)",
+    ),
+    cluster("RESET", -2, &Handler::new(reset)).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
+        "3.0.0",
+        "Not supported: returns an error.",
+        "[HARD | SOFT]",
+        "O(N) where N is the number of known nodes",
+    ),
+    cluster("SHARDS", 2, &Handler::new(shards)).doc(
+        "7.0.0",
+        "Returns the mapping of cluster slots to shards.",
+        "",
+        "O(N) where N is the number of nodes",
+    ),
+    cluster("SLOTS", 2, &Handler::new(slots)).doc(
+        "3.0.0",
+        "Returns the mapping of cluster slots to nodes.",
+        "",
+        "O(N) where N is the number of nodes",
+    ),
+];
+
+/// A command that only a node of a cluster can answer.
+const fn cluster(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
+    Spec::node(name, arity, handler).group(Group::Cluster)
+}
 
 const DISABLED: ReplyError = ReplyError::err("This instance has cluster support disabled");
 const NOT_JOINED: ReplyError = ReplyError::new("CLUSTERDOWN", "The node has not joined its cluster");
@@ -26,59 +142,136 @@ const NO_RESET: ReplyError = ReplyError::err(
 const BAD_SLOT: ReplyError = ReplyError::err("Invalid or out of range slot");
 const BAD_COUNT: ReplyError = ReplyError::err("Invalid number of keys");
 
-/// Slots that the same node answers for.
-struct Run<'a> {
+/// Consecutive slots with the same leader.
+struct SlotRange<'a> {
     slots: RangeInclusive<usize>,
     leader: &'a Member,
 }
 
-/// Runs `command`.
-pub fn run(
-    command: ClusterCommand,
-    args: Args<'_>,
-    session: &mut Session,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<(), ReplyError> {
-    let router = node.router.as_ref().ok_or(DISABLED)?;
-    let (map, me) = (router.view().map(), router.view().me().ok_or(NOT_JOINED)?);
-    // Clients that know clusters learn who has the keys of the default store; others are forwarded.
-    let runs = runs(router.planner(&map).partitions(0).unwrap_or_default(), &map);
-    match command {
-        // Slots are not on their way: who has them answers until another one does.
-        ClusterCommand::Asking => reply.ok(),
-        ClusterCommand::ReadOnly | ClusterCommand::ReadWrite => {
-            session.reads_copies = command == ClusterCommand::ReadOnly;
-            reply.ok();
-        }
-        ClusterCommand::CountFailureReports => {
-            find(&map, &args[2])?;
-            reply.integer(0);
-        }
-        ClusterCommand::CountKeysInSlot => {
-            let mut count = 0;
-            visit(&args[2], session, node, |_| {
-                count += 1;
-                true
-            })?;
-            reply.count(count);
-        }
-        ClusterCommand::GetKeysInSlot => keys_in_slot(args, session, node, reply)?,
-        ClusterCommand::Info => reply.verbatim("txt", &info(&map, &runs)),
-        ClusterCommand::KeySlot => reply.integer(slot_of(&args[2]).into()),
-        ClusterCommand::Links => reply.array(0),
-        ClusterCommand::MyId | ClusterCommand::MyShardId => reply.bulk(id(me)),
-        ClusterCommand::Nodes => reply.verbatim("txt", &nodes(&map, me, &runs)),
-        // Each node leads some slots and has copies of others. Clients take one that is named as a replica for nothing else.
-        ClusterCommand::Replicas => {
-            find(&map, &args[2])?;
-            reply.array(0);
-        }
-        ClusterCommand::Reset => return Err(NO_RESET),
-        ClusterCommand::Shards => shards(&map, &runs, reply),
-        ClusterCommand::Slots => slots(&runs, reply),
+/// This node's view of the cluster.
+struct Topology<'a> {
+    router: &'a Router,
+    map: Arc<ClusterMap>,
+    me: NodeId,
+}
+
+impl<'a> Topology<'a> {
+    /// Fails on a node that is standalone or has not joined its cluster, so every handler calls it first.
+    fn of(node: &'a NodeState) -> Result<Self, ReplyError> {
+        let router = node.router.as_ref().ok_or(DISABLED)?;
+        let map = Arc::clone(&router.view().map());
+        Ok(Self { router, map, me: router.view().me().ok_or(NOT_JOINED)? })
     }
-    Ok(())
+
+    /// The slot ranges of the default store. Commands on other stores are forwarded instead of redirected.
+    fn ranges(&self) -> Vec<SlotRange<'_>> {
+        slot_ranges(self.router.planner(&self.map).partitions(0).unwrap_or_default(), &self.map)
+    }
+}
+
+/// `ASKING` has no effect: a slot has one leader until its handover is complete.
+fn asking(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    Topology::of(cx.node)?;
+    reply.ok();
+    Ok(Flow::Continue)
+}
+
+fn read_only(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    Topology::of(cx.node)?;
+    cx.session.reads_copies = true;
+    reply.ok();
+    Ok(Flow::Continue)
+}
+
+fn read_write(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    Topology::of(cx.node)?;
+    cx.session.reads_copies = false;
+    reply.ok();
+    Ok(Flow::Continue)
+}
+
+fn count_failure_reports(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    find(&Topology::of(cx.node)?.map, &args[2])?;
+    reply.integer(0);
+    Ok(Flow::Continue)
+}
+
+fn count_keys_in_slot(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    Topology::of(cx.node)?;
+    let mut count = 0;
+    visit(&args[2], cx.session, cx.node, |_| {
+        count += 1;
+        true
+    })?;
+    reply.count(count);
+    Ok(Flow::Continue)
+}
+
+fn keys_in_slot(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    Topology::of(cx.node)?;
+    let most = integer(&args[3]).ok().and_then(|most| usize::try_from(most).ok()).ok_or(BAD_COUNT)?;
+    let mut keys: Vec<Box<[u8]>> = Vec::new();
+    visit(&args[2], cx.session, cx.node, |key| {
+        if keys.len() < most {
+            keys.push(key.into());
+        }
+        keys.len() < most
+    })?;
+    reply.array(keys.len());
+    keys.iter().for_each(|key| reply.bulk(key));
+    Ok(Flow::Continue)
+}
+
+fn info(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let topology = Topology::of(cx.node)?;
+    reply.verbatim("txt", &format_info(&topology.map, &topology.ranges()));
+    Ok(Flow::Continue)
+}
+
+fn key_slot(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    Topology::of(cx.node)?;
+    reply.integer(slot_of(&args[2]).into());
+    Ok(Flow::Continue)
+}
+
+fn links(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    Topology::of(cx.node)?;
+    reply.array(0);
+    Ok(Flow::Continue)
+}
+
+fn my_id(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    reply.bulk(id(Topology::of(cx.node)?.me));
+    Ok(Flow::Continue)
+}
+
+fn nodes(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let topology = Topology::of(cx.node)?;
+    reply.verbatim("txt", &format_nodes(&topology.map, topology.me, &topology.ranges()));
+    Ok(Flow::Continue)
+}
+
+/// `CLUSTER REPLICAS` is always empty. Every node leads some slots, and clients treat a listed replica as a replica only.
+fn replicas(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    find(&Topology::of(cx.node)?.map, &args[2])?;
+    reply.array(0);
+    Ok(Flow::Continue)
+}
+
+fn reset(cx: &mut Context<'_>, _: Args<'_>, _: &mut ReplyWriter) -> Outcome {
+    Topology::of(cx.node)?;
+    Err(NO_RESET)
+}
+
+fn shards(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let topology = Topology::of(cx.node)?;
+    write_shards(&topology.map, &topology.ranges(), reply);
+    Ok(Flow::Continue)
+}
+
+fn slots(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    write_slots(&Topology::of(cx.node)?.ranges(), reply);
+    Ok(Flow::Continue)
 }
 
 /// The name by which clients know a node: 40 hexadecimal digits, and never all zeros, which stands for no node.
@@ -92,23 +285,24 @@ fn find<'a>(map: &'a ClusterMap, name: &[u8]) -> Result<&'a Member, ReplyError> 
 }
 
 /// All slots that somebody answers for, in order.
-fn runs<'a>(partitions: &[Partition], map: &'a ClusterMap) -> Vec<Run<'a>> {
+fn slot_ranges<'a>(partitions: &[Partition], map: &'a ClusterMap) -> Vec<SlotRange<'a>> {
     let length = usize::from(SLOTS) / partitions.len().max(1);
-    let mut runs: Vec<Run<'_>> = Vec::new();
+    let mut ranges: Vec<SlotRange<'_>> = Vec::new();
     for (number, partition) in partitions.iter().enumerate() {
         let Some(leader) = partition.leader.and_then(|leader| map.members.get(&leader)) else { continue };
         let (first, last) = (number * length, (number + 1) * length - 1);
-        match runs.last_mut().filter(|run| run.leader.id == leader.id && run.slots.end() + 1 == first) {
-            Some(run) => run.slots = *run.slots.start()..=last,
-            None => runs.push(Run { slots: first..=last, leader }),
+        match ranges.last_mut().filter(|range| range.leader.id == leader.id && range.slots.end() + 1 == first)
+        {
+            Some(range) => range.slots = *range.slots.start()..=last,
+            None => ranges.push(SlotRange { slots: first..=last, leader }),
         }
     }
-    runs
+    ranges
 }
 
-fn slots(runs: &[Run<'_>], reply: &mut ReplyWriter) {
-    reply.array(runs.len());
-    for Run { slots, leader } in runs {
+fn write_slots(ranges: &[SlotRange<'_>], reply: &mut ReplyWriter) {
+    reply.array(ranges.len());
+    for SlotRange { slots, leader } in ranges {
         reply.array(3);
         reply.count(*slots.start());
         reply.count(*slots.end());
@@ -121,16 +315,16 @@ fn slots(runs: &[Run<'_>], reply: &mut ReplyWriter) {
     }
 }
 
-fn shards(map: &ClusterMap, runs: &[Run<'_>], reply: &mut ReplyWriter) {
+fn write_shards(map: &ClusterMap, ranges: &[SlotRange<'_>], reply: &mut ReplyWriter) {
     reply.array(map.members.len());
     for member in map.members.values() {
-        let own: Vec<&Run<'_>> = runs.iter().filter(|run| run.leader.id == member.id).collect();
+        let own: Vec<&SlotRange<'_>> = ranges.iter().filter(|range| range.leader.id == member.id).collect();
         reply.map(2);
         reply.bulk("slots");
         reply.array(2 * own.len());
-        for run in own {
-            reply.count(*run.slots.start());
-            reply.count(*run.slots.end());
+        for range in own {
+            reply.count(*range.slots.start());
+            reply.count(*range.slots.end());
         }
         reply.bulk("nodes");
         reply.array(1);
@@ -154,7 +348,7 @@ fn shards(map: &ClusterMap, runs: &[Run<'_>], reply: &mut ReplyWriter) {
     }
 }
 
-fn nodes(map: &ClusterMap, me: NodeId, runs: &[Run<'_>]) -> String {
+fn format_nodes(map: &ClusterMap, me: NodeId, ranges: &[SlotRange<'_>]) -> String {
     let mut page = String::new();
     for member in map.members.values() {
         let endpoints = &member.endpoints;
@@ -167,7 +361,7 @@ fn nodes(map: &ClusterMap, me: NodeId, runs: &[Run<'_>]) -> String {
         let address = format!("{}:{}@{rpc}", endpoints.cluster.host, endpoints.cluster.port);
         let line = format!("{id} {address} {own}master{failed} - 0 0 {version} {link}");
         page.push_str(&line);
-        for Run { slots, .. } in runs.iter().filter(|run| run.leader.id == member.id) {
+        for SlotRange { slots, .. } in ranges.iter().filter(|range| range.leader.id == member.id) {
             write!(page, " {}-{}", slots.start(), slots.end()).expect("a String takes all writes");
         }
         page.push('\n');
@@ -175,10 +369,10 @@ fn nodes(map: &ClusterMap, me: NodeId, runs: &[Run<'_>]) -> String {
     page
 }
 
-fn info(map: &ClusterMap, runs: &[Run<'_>]) -> String {
-    let served: usize = runs.iter().map(|run| run.slots.end() - run.slots.start() + 1).sum();
+fn format_info(map: &ClusterMap, ranges: &[SlotRange<'_>]) -> String {
+    let served: usize = ranges.iter().map(|range| range.slots.end() - range.slots.start() + 1).sum();
     let assigned = if map.has_formed() { usize::from(SLOTS) } else { 0 };
-    let mut leaders: Vec<NodeId> = runs.iter().map(|run| run.leader.id).collect();
+    let mut leaders: Vec<NodeId> = ranges.iter().map(|range| range.leader.id).collect();
     leaders.sort_unstable();
     leaders.dedup();
     let is_whole = served == usize::from(SLOTS);
@@ -215,21 +409,16 @@ fn visit(
     Ok(())
 }
 
-fn keys_in_slot(
-    args: Args<'_>,
-    session: &Session,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<(), ReplyError> {
-    let most = integer(&args[3]).ok().and_then(|most| usize::try_from(most).ok()).ok_or(BAD_COUNT)?;
-    let mut keys: Vec<Box<[u8]>> = Vec::new();
-    visit(&args[2], session, node, |key| {
-        if keys.len() < most {
-            keys.push(key.into());
+#[cfg(test)]
+mod tests {
+    use crate::admin::fixture::Fixture;
+
+    #[test]
+    fn there_is_no_cluster() {
+        let mut fixture = Fixture::new();
+        for line in ["CLUSTER INFO", "cluster slots", "CLUSTER KEYSLOT a", "READONLY", "ASKING"] {
+            assert_eq!(fixture.raw(line), "-ERR This instance has cluster support disabled\r\n", "{line}");
         }
-        keys.len() < most
-    })?;
-    reply.array(keys.len());
-    keys.iter().for_each(|key| reply.bulk(key));
-    Ok(())
+        assert!(fixture.raw("CLUSTER HELP").contains("+CLUSTER <subcommand>"));
+    }
 }

@@ -1,22 +1,76 @@
-//! `COMMAND`: the table of commands, as clients and `redis-cli` read it.
+//! `COMMAND`: returns the command table in the format that clients and `redis-cli` expect.
 
 mod docs;
 
 use std::iter::once;
 
-use crate::admin::help;
+use crate::admin::Context;
+use crate::admin::Handler;
+use crate::admin::Outcome;
 use crate::command::Command;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::error;
 use crate::command::key_flags;
 use crate::command::key_flags::KeyFlags;
+use crate::command::spec::Flags;
 use crate::command::spec::Keys;
 use crate::command::spec::Run;
+use crate::command::spec::Spec;
 use crate::command::table::table;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::value::glob;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] =
+    &[Spec::node("COMMAND", -1, &Handler::new(all)).with(Flags::HTTP).subcommands(COMMAND).doc(
+        "2.8.13",
+        "Returns detailed information about all commands.",
+        "",
+        "O(N) where N is the number of commands",
+    )];
+
+const COMMAND: &[Spec] = &[
+    Spec::node("COUNT", 2, &Handler::new(count)).with(Flags::HTTP).doc(
+        "2.8.13",
+        "Returns a count of commands.",
+        "",
+        "O(1)",
+    ),
+    Spec::node("DOCS", -2, &Handler::new(docs)).with(Flags::HTTP).doc(
+        "7.0.0",
+        "Returns documentation for one, multiple or all commands.",
+        "[command-name [command-name ...]]",
+        "O(N) where N is the number of commands to look up",
+    ),
+    Spec::node("GETKEYS", -3, &Handler::new(get_keys)).with(Flags::HTTP).doc(
+        "2.8.13",
+        "Extracts the key names from an arbitrary command.",
+        "command [arg [arg ...]]",
+        "O(N) where N is the number of arguments to the command",
+    ),
+    Spec::node("GETKEYSANDFLAGS", -3, &Handler::new(get_keys_and_flags)).with(Flags::HTTP).doc(
+        "7.0.0",
+        "Extracts the key names and access flags for an arbitrary command.",
+        "command [arg [arg ...]]",
+        "O(N) where N is the number of arguments to the command",
+    ),
+    Spec::help("5.0.0").with(Flags::HTTP),
+    Spec::node("INFO", -2, &Handler::new(info)).with(Flags::HTTP).doc(
+        "2.8.13",
+        "Returns information about one, multiple or all commands.",
+        "[command-name [command-name ...]]",
+        "O(N) where N is the number of commands to look up",
+    ),
+    Spec::node("LIST", -2, &Handler::new(list)).with(Flags::HTTP).doc(
+        "7.0.0",
+        "Returns a list of command names.",
+        "[FILTERBY <MODULE module-name | ACLCAT category | PATTERN pattern>]",
+        "O(N) where N is the number of commands",
+    ),
+];
 
 const NO_KEYS: ReplyError = ReplyError::err("The command has no key arguments");
 const NO_COMMAND: ReplyError = ReplyError::err("Invalid command specified");
@@ -24,21 +78,23 @@ const WRONG_NUMBER: ReplyError = ReplyError::err("Invalid number of arguments sp
 const WRONG_ARGUMENTS: ReplyError = ReplyError::err("Invalid arguments specified for command");
 
 /// `COMMAND`: what `COMMAND INFO` tells, of all commands.
-pub fn all(reply: &mut ReplyWriter) {
+fn all(_: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     reply.array(table().top_level().count());
     table().top_level().for_each(|command| describe(command, reply));
+    Ok(Flow::Continue)
 }
 
 /// `COMMAND COUNT`.
-pub fn count(reply: &mut ReplyWriter) {
+fn count(_: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     reply.count(table().top_level().count());
+    Ok(Flow::Continue)
 }
 
 /// `COMMAND INFO`: of the commands that are named, or of all.
-pub fn info(args: Args<'_>, reply: &mut ReplyWriter) {
+fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let names = args.from(2);
     if names.is_empty() {
-        return all(reply);
+        return all(cx, args, reply);
     }
     reply.array(names.len());
     for name in names.iter() {
@@ -47,10 +103,11 @@ pub fn info(args: Args<'_>, reply: &mut ReplyWriter) {
             None => reply.null(),
         }
     }
+    Ok(Flow::Continue)
 }
 
 /// `COMMAND DOCS`: of the commands that are named, or of all. Unknown names are left out.
-pub fn docs(args: Args<'_>, reply: &mut ReplyWriter) {
+fn docs(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let names = args.from(2);
     let found: Vec<&Command> = if names.is_empty() {
         table().top_level().collect()
@@ -58,6 +115,7 @@ pub fn docs(args: Args<'_>, reply: &mut ReplyWriter) {
         names.iter().filter_map(|name| table().find(name)).collect()
     };
     docs::write(&found, reply);
+    Ok(Flow::Continue)
 }
 
 /// Ten elements: name, arity, flags, first and last key and step, categories, tips, key specifications, subcommands.
@@ -232,15 +290,15 @@ fn keys_of<'a>(args: Args<'a>) -> Result<(&'static Command, Vec<&'a [u8]>), Repl
 }
 
 /// `COMMAND GETKEYS`.
-pub fn get_keys(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+fn get_keys(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (_, keys) = keys_of(args)?;
     reply.array(keys.len());
     keys.into_iter().for_each(|key| reply.bulk(key));
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// `COMMAND GETKEYSANDFLAGS`.
-pub fn get_keys_and_flags(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+fn get_keys_and_flags(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (command, keys) = keys_of(args)?;
     reply.array(keys.len());
     for (index, key) in keys.into_iter().enumerate() {
@@ -248,11 +306,11 @@ pub fn get_keys_and_flags(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(),
         reply.bulk(key);
         words(key_flags::of_key(command, args.from(2), index).iter(), reply);
     }
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// `COMMAND LIST`: names of commands and subcommands.
-pub fn list(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+fn list(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let mut cursor = Cursor::at(args, 2);
     let mut wanted: Box<dyn Fn(&Command) -> bool> = Box::new(|_| true);
     if cursor.word("FILTERBY") {
@@ -277,12 +335,7 @@ pub fn list(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
     let names: Vec<String> = every.filter(|command| wanted(command)).map(Command::lower_name).collect();
     reply.array(names.len());
     names.iter().for_each(|name| reply.bulk(name));
-    Ok(())
-}
-
-/// `COMMAND HELP`.
-pub fn help(reply: &mut ReplyWriter) {
-    help::write("COMMAND", reply);
+    Ok(Flow::Continue)
 }
 
 #[cfg(test)]

@@ -1,65 +1,72 @@
-//! `SLOWLOG` and `COMMANDLOG`.
+//! `COMMANDLOG`: the logs of slow commands, large requests and large replies.
 
-use crate::admin::NodeState;
+use crate::admin::Context;
+use crate::admin::Handler;
+use crate::admin::Outcome;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::integer;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::Spec;
 use crate::diagnostics::command_log::Log;
 use crate::diagnostics::command_log::LogEntry;
 use crate::diagnostics::command_log::LogKind;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 
-/// Entries that are told unless a number is given.
-const COUNT_DEFAULT: usize = 10;
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[Spec::container("COMMANDLOG", Group::Server, COMMANDLOG).doc(
+    "8.1.0",
+    "A container for commands on the slow, large-request and large-reply logs, as in Valkey.",
+    "",
+    "Depends on subcommand.",
+)];
+
+const COMMANDLOG: &[Spec] = &[
+    Spec::node("GET", 4, &Handler::new(get)).with(Flags::ADMIN).doc(
+        "8.1.0",
+        "Returns the newest entries of a command log. A count of -1 returns all entries.",
+        "count <SLOW | LARGE-REQUEST | LARGE-REPLY>",
+        "O(N) where N is the number of entries returned",
+    ),
+    Spec::help("8.1.0"),
+    Spec::node("LEN", 3, &Handler::new(len)).with(Flags::ADMIN).doc(
+        "8.1.0",
+        "Returns the number of entries in a command log.",
+        "<SLOW | LARGE-REQUEST | LARGE-REPLY>",
+        "O(1)",
+    ),
+    Spec::node("RESET", 3, &Handler::new(reset)).with(Flags::ADMIN).doc(
+        "8.1.0",
+        "Clears all entries from a command log.",
+        "<SLOW | LARGE-REQUEST | LARGE-REPLY>",
+        "O(N) where N is the number of entries in the log",
+    ),
+];
 
 const COUNT_TOO_SMALL: ReplyError = ReplyError::err("count should be greater than or equal to -1");
 const UNKNOWN_KIND: ReplyError =
     ReplyError::err("type should be one of the following: slow, large-request, large-reply");
 
-/// `SLOWLOG GET`.
-pub fn slow_get(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
-    let count = match args.len() {
-        2 => COUNT_DEFAULT,
-        3 => count(&args[2])?,
-        _ => return Err(ReplyError::misused_subcommand(args)),
-    };
-    write(slow(node), count, reply);
-    Ok(())
-}
-
-/// `SLOWLOG LEN`.
-pub fn slow_len(node: &NodeState, reply: &mut ReplyWriter) {
-    reply.count(slow(node).len());
-}
-
-/// `SLOWLOG RESET`.
-pub fn slow_reset(node: &NodeState, reply: &mut ReplyWriter) {
-    slow(node).clear();
-    reply.ok();
-}
-
 /// `COMMANDLOG GET`.
-pub fn get(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
-    let (count, log) = (count(&args[2])?, node.diagnostics.log.of(kind(&args[3])?));
+fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (count, log) = (count(&args[2])?, cx.node.diagnostics.log.of(kind(&args[3])?));
     write(log, count, reply);
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// `COMMANDLOG LEN`.
-pub fn len(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
-    reply.count(node.diagnostics.log.of(kind(&args[2])?).len());
-    Ok(())
+fn len(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    reply.count(cx.node.diagnostics.log.of(kind(&args[2])?).len());
+    Ok(Flow::Continue)
 }
 
 /// `COMMANDLOG RESET`.
-pub fn reset(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
-    node.diagnostics.log.of(kind(&args[2])?).clear();
+fn reset(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    cx.node.diagnostics.log.of(kind(&args[2])?).clear();
     reply.ok();
-    Ok(())
-}
-
-fn slow(node: &NodeState) -> &Log {
-    node.diagnostics.log.of(LogKind::Slow)
+    Ok(Flow::Continue)
 }
 
 fn kind(word: &[u8]) -> Result<LogKind, ReplyError> {
@@ -73,14 +80,15 @@ fn kind(word: &[u8]) -> Result<LogKind, ReplyError> {
 }
 
 /// A number of entries; -1: all.
-fn count(argument: &[u8]) -> Result<usize, ReplyError> {
+pub(super) fn count(argument: &[u8]) -> Result<usize, ReplyError> {
     match integer(argument).map_err(|_| COUNT_TOO_SMALL)? {
         -1 => Ok(usize::MAX),
         number => usize::try_from(number).map_err(|_| COUNT_TOO_SMALL),
     }
 }
 
-fn write(log: &Log, count: usize, reply: &mut ReplyWriter) {
+/// Writes the newest `count` entries of a log.
+pub(super) fn write(log: &Log, count: usize, reply: &mut ReplyWriter) {
     let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     let entries = log.newest(count);
     reply.array(entries.len());

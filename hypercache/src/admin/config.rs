@@ -1,38 +1,86 @@
-//! `CONFIG`.
+//! `CONFIG`: reads and changes parameters at runtime, under their Redis names.
 
-mod absent;
+mod diagnostics;
 pub mod eviction;
-mod observation;
 mod parameters;
 mod persistence;
 mod tls;
+mod unsupported;
 pub(super) mod values;
 
+use crate::admin::Context;
+use crate::admin::Handler;
 use crate::admin::NodeState;
-use crate::admin::help;
+use crate::admin::Outcome;
+use crate::admin::certificates;
+use crate::admin::shared_state;
+use crate::admin::shared_state::Editor;
 use crate::admin::statistics::Counts;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::error;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::Spec;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::security::authenticator::DEFAULT_USER;
 use crate::security::authenticator::password_rule;
-use crate::server::certificates;
-use crate::server::shared_state;
-use crate::server::shared_state::Editor;
 use crate::telemetry::Event;
 use crate::telemetry::events::config::ConfigChangeRefused;
 use crate::telemetry::events::config::ConfigChanged;
 use crate::tls::State;
 use crate::value::glob;
-use absent::ABSENT;
-use absent::Absent;
 use parameters::Parameter;
+use unsupported::UNSUPPORTED;
+use unsupported::Unsupported;
 use values::Apply;
 use values::Encrypt;
 use values::HIDDEN;
 use values::IMMUTABLE;
 use values::Kept;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[Spec::container("CONFIG", Group::Server, CONFIG).doc(
+    "2.0.0",
+    "A container for server configuration commands.",
+    "",
+    "Depends on subcommand.",
+)];
+
+const CONFIG: &[Spec] = &[
+    Spec::node("GET", -3, &Handler::new(get)).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
+        "2.0.0",
+        "Returns the effective values of configuration parameters.",
+        "parameter [parameter ...]",
+        "O(N) where N is the number of parameters",
+    ),
+    Spec::help("5.0.0"),
+    Spec::node("RESETSTAT", 2, &Handler::new(reset_stat)).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
+        "2.0.0",
+        "Resets the server's statistics.",
+        "",
+        "O(1)",
+    ),
+    Spec::node("REWRITE", 2, &Handler::new(rewrite)).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
+        "2.8.0",
+        "Not supported: edit the YAML configuration file instead.",
+        "",
+        "O(1)",
+    ),
+    Spec::node(
+        "SET",
+        -4,
+        &Handler::new(set).with_cluster_edit_if(|args| password(args).is_some(), set_parameters),
+    )
+    .with(Flags::ADMIN.and(Flags::NOSCRIPT))
+    .doc(
+        "2.0.0",
+        "Sets configuration parameters at runtime.",
+        "parameter value [parameter value ...]",
+        "O(N) where N is the number of parameters",
+    ),
+];
 
 /// Prefix of the views of our own configuration, as the node started with it.
 const OWN_PREFIX: &str = "hypercache.";
@@ -50,7 +98,7 @@ enum Known {
     /// A parameter of Redis that we have.
     Real(&'static Parameter),
     /// A parameter of Redis that has one value here.
-    Absent(&'static Absent),
+    Unsupported(&'static Unsupported),
     /// A part of our own configuration, with its value.
     Own(String, String),
 }
@@ -59,7 +107,7 @@ impl Known {
     fn name(&self) -> &str {
         match self {
             Self::Real(parameter) => parameter.name,
-            Self::Absent(absent) => absent.name,
+            Self::Unsupported(unsupported) => unsupported.name,
             Self::Own(name, _) => name,
         }
     }
@@ -67,7 +115,7 @@ impl Known {
     fn value(&self, node: &NodeState) -> String {
         match self {
             Self::Real(parameter) => (parameter.get)(node),
-            Self::Absent(absent) => absent.value.to_owned(),
+            Self::Unsupported(unsupported) => unsupported.value.to_owned(),
             Self::Own(_, value) => value.clone(),
         }
     }
@@ -76,7 +124,7 @@ impl Known {
     fn is_fixed(&self) -> bool {
         match self {
             Self::Real(parameter) => matches!(parameter.change, parameters::Change::Fixed),
-            Self::Absent(absent) => !absent.is_settable(),
+            Self::Unsupported(unsupported) => !unsupported.is_settable(),
             Self::Own(..) => true,
         }
     }
@@ -93,7 +141,7 @@ impl Known {
             Self::Real(Parameter { change: parameters::Change::Encrypt(encrypt), .. }) => {
                 encrypt(text).map(Step::Encrypt)
             }
-            Self::Absent(absent) => absent.check(text).map(Step::Apply),
+            Self::Unsupported(unsupported) => unsupported.check(text).map(Step::Apply),
             Self::Real(_) | Self::Own(..) => Ok(Step::Apply(Box::new(|| ()))),
         }
     }
@@ -102,14 +150,16 @@ impl Known {
     fn find(name: &[u8], node: &NodeState) -> Option<Self> {
         let named = |known: &str| known.as_bytes().eq_ignore_ascii_case(name);
         let real = parameters::all().find(|parameter| named(parameter.name)).map(Self::Real);
-        let absent = || ABSENT.iter().find(|absent| named(absent.name)).map(Self::Absent);
+        let unsupported =
+            || UNSUPPORTED.iter().find(|unsupported| named(unsupported.name)).map(Self::Unsupported);
         let own = || own(node).into_iter().find(|(known, _)| named(known));
-        real.or_else(absent).or_else(|| own().map(|(name, value)| Self::Own(name, value)))
+        real.or_else(unsupported).or_else(|| own().map(|(name, value)| Self::Own(name, value)))
     }
 }
 
 /// `CONFIG GET`: each parameter that matches a pattern, once.
-pub fn get(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) {
+fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let node = cx.node;
     let patterns = args.from(2);
     let (globs, names): (Vec<_>, Vec<_>) = patterns.iter().partition(|pattern| is_glob(pattern));
     let called = |name: &str| names.iter().any(|called| called.eq_ignore_ascii_case(name.as_bytes()));
@@ -117,9 +167,10 @@ pub fn get(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) {
         called(name) || globs.iter().any(|pattern| glob::matches_ignoring_case(pattern, name.as_bytes()))
     };
     let real = parameters::all().filter(|parameter| wanted(parameter.name)).map(Known::Real);
-    let absent =
-        ABSENT.iter().filter(|absent| wanted(absent.name) && (!absent.hidden || called(absent.name)));
-    let mut found: Vec<Known> = real.chain(absent.map(Known::Absent)).collect();
+    let unsupported = UNSUPPORTED
+        .iter()
+        .filter(|unsupported| wanted(unsupported.name) && (!unsupported.hidden || called(unsupported.name)));
+    let mut found: Vec<Known> = real.chain(unsupported.map(Known::Unsupported)).collect();
     if patterns.iter().any(may_mean_own) {
         let own = own(node).into_iter().filter(|(name, _)| wanted(name));
         found.extend(own.map(|(name, value)| Known::Own(name, value)));
@@ -129,6 +180,7 @@ pub fn get(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) {
         reply.bulk(known.name().as_bytes());
         reply.bulk(known.value(node));
     }
+    Ok(Flow::Continue)
 }
 
 /// Whether it is worth while to write down our own configuration for this pattern.
@@ -207,7 +259,7 @@ impl Refused {
 }
 
 /// The password that a `CONFIG SET` sets, if any.
-pub fn password(args: Args<'_>) -> Option<&[u8]> {
+fn password(args: Args<'_>) -> Option<&[u8]> {
     let name = (2..args.len()).step_by(2).find(|at| args[*at].eq_ignore_ascii_case(PASSWORD.as_bytes()))?;
     args.get(name + 1)
 }
@@ -226,8 +278,14 @@ fn share_password(changes: &mut [Change<'_>], args: Args<'_>, node: &NodeState) 
     Ok(())
 }
 
-/// `CONFIG SET`: all of the changes or none.
-pub fn set(
+/// `CONFIG SET`.
+fn set(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    set_parameters(args, &Editor::of(cx.session), cx.node, reply)?;
+    Ok(Flow::Continue)
+}
+
+/// Applies all of the changes or none.
+fn set_parameters(
     args: Args<'_>,
     editor: &Editor,
     node: &NodeState,
@@ -248,7 +306,7 @@ pub fn set(
         refused.reply
     })?;
     if let Some(encryption) = encryption {
-        certificates::tell(&encryption);
+        certificates::report(&encryption);
         node.tls.replace(encryption);
     }
     for Change { known, old, step } in changes {
@@ -314,21 +372,18 @@ fn encrypt(changes: &[Change<'_>], node: &NodeState) -> Result<Option<State>, Re
 }
 
 /// `CONFIG RESETSTAT`: lets what `INFO` counts begin anew.
-pub fn reset_stat(node: &NodeState, reply: &mut ReplyWriter) {
+fn reset_stat(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let node = cx.node;
     node.statistics
         .reset(Counts::read(&node.telemetry, &node.clients, &node.registry).with_commands(&node.telemetry));
     node.authenticator.log().reset_counts();
     reply.ok();
+    Ok(Flow::Continue)
 }
 
 /// `CONFIG REWRITE`: refused.
-pub fn rewrite(node: &NodeState) -> Result<(), ReplyError> {
-    Err(if node.config_file.is_some() { NO_REWRITE } else { NO_FILE })
-}
-
-/// `CONFIG HELP`.
-pub fn help(reply: &mut ReplyWriter) {
-    help::write("CONFIG", reply);
+fn rewrite(cx: &mut Context<'_>, _: Args<'_>, _: &mut ReplyWriter) -> Outcome {
+    Err(if cx.node.config_file.is_some() { NO_REWRITE } else { NO_FILE })
 }
 
 #[cfg(test)]

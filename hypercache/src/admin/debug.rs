@@ -1,15 +1,86 @@
-//! `DEBUG` as far as it is not about data.
+//! `DEBUG`. The subcommands that work on data are in `command::families::debug`.
 
 use std::time::Duration;
 
-use crate::admin::NodeState;
+use crate::admin::Context;
+use crate::admin::Handler;
+use crate::admin::Outcome;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::float;
+use crate::command::families::debug;
+use crate::command::families::debug::FLAGS;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::Spec;
 use crate::resp::Args;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::telemetry::Event;
 use crate::telemetry::events::lifecycle::DebugLogged;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[Spec::container("DEBUG", Group::Server, DEBUG).with(FLAGS).doc(
+    "1.0.0",
+    "A container for debugging commands.",
+    "",
+    "Depends on subcommand.",
+)];
+
+const DEBUG: &[Spec] = &[
+    debug::DIGEST,
+    debug::DIGEST_VALUE,
+    node("ERROR", 3, &Handler::new(error)).doc(
+        "1.0.0",
+        "Returns the message as an error.",
+        "message",
+        "O(1)",
+    ),
+    Spec::help("5.0.0").with(FLAGS),
+    node("LOADAOF", 2, &Handler::new(load_aof)).with(Flags::NO_MULTI).doc(
+        "1.0.0",
+        "Empties the stores that have a WAL and reloads them from disk.",
+        "",
+        "O(N) where N is the size of the data",
+    ),
+    node("LOG", 3, &Handler::new(log)).doc("1.0.0", "Writes the message to the log.", "message", "O(1)"),
+    debug::OBJECT,
+    node("PANIC", 2, &Handler::new(panic)).doc(
+        "1.0.0",
+        "Triggers a panic. The connection is closed and the node keeps running.",
+        "",
+        "O(1)",
+    ),
+    node("PAUSE-CRON", 3, &Handler::new(pause_cron)).doc(
+        "7.2.0",
+        "Pauses (1) or resumes (0) the background tasks that run every second.",
+        "switch",
+        "O(1)",
+    ),
+    node("PROTOCOL", 3, &Handler::new(protocol)).doc(
+        "6.0.0",
+        "Returns an example reply of the given RESP type.",
+        "type",
+        "O(1)",
+    ),
+    debug::RELOAD,
+    node("SET-ACTIVE-EXPIRE", 3, &Handler::new(set_active_expire)).doc(
+        "1.0.0",
+        "Enables (1) or disables (0) active expiry. When it is disabled, keys expire only on access.",
+        "switch",
+        "O(1)",
+    ),
+    node("SLEEP", 3, &Handler::new(sleep)).doc(
+        "1.0.0",
+        "Blocks this connection's thread for the given number of seconds.",
+        "seconds",
+        "O(1)",
+    ),
+];
+
+const fn node(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
+    Spec::node(name, arity, handler).with(FLAGS)
+}
 
 const UNKNOWN_TYPE: ReplyError = ReplyError::err(
     "Wrong protocol type name. Please use one of the following: string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false",
@@ -17,51 +88,55 @@ const UNKNOWN_TYPE: ReplyError = ReplyError::err(
 const NOT_IN_RESP2: ReplyError = ReplyError::err("RESP2 is not supported by this command");
 
 /// `DEBUG ERROR`: the message is the whole error, prefix and all.
-pub fn error(args: Args<'_>, reply: &mut ReplyWriter) {
+fn error(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let text = String::from_utf8_lossy(&args[2]);
     let (prefix, rest) = text.split_once(' ').unwrap_or((&text, ""));
     // A line break in the prefix would break the protocol; what follows it is made harmless by the writer.
     reply.error(&prefix.replace(['\r', '\n'], " "), rest);
+    Ok(Flow::Continue)
 }
 
 /// `DEBUG LOADAOF`.
-pub fn load_aof(node: &NodeState, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
-    if let Some(storage) = node.durability.storage() {
-        storage.load_again(&node.durability.loading)?;
+fn load_aof(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    if let Some(storage) = cx.node.durability.storage() {
+        storage.load_again(&cx.node.durability.loading)?;
     }
     reply.ok();
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// `DEBUG LOG`.
-pub fn log(args: Args<'_>, reply: &mut ReplyWriter) {
+fn log(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     DebugLogged { message: &String::from_utf8_lossy(&args[2]) }.emit();
     reply.ok();
+    Ok(Flow::Continue)
 }
 
 /// `DEBUG PANIC`: fails as a fault in the program would. The connection that asks for it is closed, and nothing else.
-pub fn panic() -> ! {
+fn panic(_: &mut Context<'_>, _: Args<'_>, _: &mut ReplyWriter) -> Outcome {
     panic!("DEBUG PANIC was called")
 }
 
 /// `DEBUG SLEEP`: stops the thread that serves this connection, and all others that it serves.
-pub fn sleep(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+fn sleep(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let seconds = float(&args[2])?;
     std::thread::sleep(Duration::try_from_secs_f64(seconds).unwrap_or_default());
     reply.ok();
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// `DEBUG SET-ACTIVE-EXPIRE`.
-pub fn set_active_expire(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) {
-    node.settings.set_active_expire(is_on(args));
+fn set_active_expire(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    cx.node.settings.set_active_expire(is_on(args));
     reply.ok();
+    Ok(Flow::Continue)
 }
 
 /// `DEBUG PAUSE-CRON`.
-pub fn pause_cron(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) {
-    node.settings.set_housekeeping(!is_on(args));
+fn pause_cron(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    cx.node.settings.set_housekeeping(!is_on(args));
     reply.ok();
+    Ok(Flow::Continue)
 }
 
 fn is_on(args: Args<'_>) -> bool {
@@ -69,7 +144,7 @@ fn is_on(args: Args<'_>) -> bool {
 }
 
 /// `DEBUG PROTOCOL`.
-pub fn protocol(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+fn protocol(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let new = reply.protocol() == Protocol::Resp3;
     match args[2].to_ascii_lowercase().as_slice() {
         b"string" => reply.bulk("Hello World"),
@@ -115,7 +190,7 @@ pub fn protocol(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), ReplyErro
         b"false" => reply.boolean(false),
         _ => return Err(UNKNOWN_TYPE),
     }
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! For tests: a node's executors without its doors.
+//! A test fixture: a node's state and executors, without listeners.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 use crate::accounting::Accounting;
 use crate::admin::NodeState;
 use crate::admin::Statistics;
+use crate::admin::io_threads::IoThreads;
 use crate::client::Client;
 use crate::client::Clients;
 use crate::client::Registration;
@@ -40,7 +41,6 @@ use crate::script::Scripting;
 use crate::security::Authenticator;
 use crate::security::Guarded;
 use crate::server::Dispatch;
-use crate::server::seating::Seating;
 use crate::store::Registry;
 use crate::telemetry::NodeIdentity;
 use crate::telemetry::Sent;
@@ -139,7 +139,7 @@ impl Fixture {
             || 0,
         );
         let node = Arc::new(NodeState {
-            seating: Arc::new(Seating::new(2)),
+            io_threads: Arc::new(IoThreads::new(2)),
             tls: Arc::default(),
             cluster: None,
             accounting: Arc::new(accounting),
@@ -262,7 +262,7 @@ pub fn executor(node: &Arc<NodeState>) -> Observed<Guarded<Dispatch>> {
     let (registry, diagnostics) = (Arc::clone(&node.registry), Arc::clone(&node.diagnostics));
     let engine =
         Engine::new(registry, node.disposal.clone(), node.telemetry.clone(), notifier, waiters, diagnostics);
-    let dispatch = Dispatch::new(engine, Arc::clone(&node.authenticator), Arc::clone(node));
+    let dispatch = Dispatch::new(engine, Arc::clone(node));
     let guarded = Guarded::new(dispatch, Arc::clone(&node.authenticator));
     Observed::new(guarded, node.telemetry.clone(), Arc::clone(&node.diagnostics))
 }

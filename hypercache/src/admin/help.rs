@@ -1,17 +1,24 @@
-//! `HELP` of commands with subcommands, written from the table.
+//! The `HELP` subcommand of every container, generated from the command table.
 
+use crate::admin::Context;
+use crate::admin::Outcome;
+use crate::command::Flow;
+use crate::command::ReplyError;
 use crate::command::table::table;
+use crate::resp::Args;
 use crate::resp::ReplyWriter;
 
-/// Tells the subcommands of `container`, in the form of Redis's own help texts.
-pub fn write(container: &str, reply: &mut ReplyWriter) {
-    let Some(command) = table().find(container.as_bytes()) else { return reply.array(0) };
-    let subcommands: Vec<_> = table().subcommands_of(command).collect();
+/// Lists the subcommands of the called command's container, in the format of Redis's help texts.
+pub(super) fn help(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let container = cx.call.command.container.and_then(|container| table().find(container.name.as_bytes()));
+    let container = container.ok_or_else(|| ReplyError::unknown_command(args))?;
+    let subcommands: Vec<_> = table().subcommands_of(container).collect();
     reply.array(1 + 2 * subcommands.len());
-    reply.simple(&format!("{container} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"));
+    reply.simple(&format!("{} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", container.name));
     for subcommand in subcommands {
         let spec = subcommand.spec;
         reply.simple(format!("{} {}", spec.name, spec.syntax).trim_end());
         reply.simple(&format!("    {}", spec.summary));
     }
+    Ok(Flow::Continue)
 }

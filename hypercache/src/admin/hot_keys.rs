@@ -1,14 +1,19 @@
-//! `HOTKEYS`, as Redis 8.6 has it outside of a cluster.
+//! `HOTKEYS`, compatible with a standalone Redis 8.6.
 
 use std::time::Duration;
 
-use crate::admin::NodeState;
-use crate::admin::help;
+use crate::admin::Context;
+use crate::admin::Handler;
+use crate::admin::Outcome;
 use crate::clock::unix_millis;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::error;
-use crate::command::spec::HotKeysCommand;
+use crate::command::families::top_keys;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::Spec;
 use crate::diagnostics::hot_keys::Counted;
 use crate::diagnostics::hot_keys::CpuTime;
 use crate::diagnostics::hot_keys::Report;
@@ -16,6 +21,50 @@ use crate::diagnostics::hot_keys::Wanted;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::telemetry::process::ProcessorTime;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[Spec::container("HOTKEYS", Group::Server, HOTKEYS).doc(
+    "8.6.0",
+    "A container for hotkeys tracking commands.",
+    "",
+    "Depends on subcommand.",
+)];
+
+const HOTKEYS: &[Spec] = &[
+    hot_keys("GET", 2, &Handler::new(get)).doc(
+        "8.6.0",
+        "Returns the hottest keys since tracking started, ranked by the selected metrics.",
+        "",
+        "O(K) where K is the number of keys returned",
+    ),
+    Spec::help("8.6.0"),
+    hot_keys("RESET", 2, &Handler::new(reset)).doc(
+        "8.6.0",
+        "Discards the hot key tracking results.",
+        "",
+        "O(1)",
+    ),
+    hot_keys("START", -2, &Handler::new(start)).doc(
+        "8.6.0",
+        "Starts hot key tracking. CPU ranks keys by command execution time; NET ranks them by request \
+         and reply bytes.",
+        "METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio]",
+        "O(1)",
+    ),
+    hot_keys("STOP", 2, &Handler::new(stop)).doc(
+        "8.6.0",
+        "Stops hot key tracking and retains the results.",
+        "",
+        "O(1)",
+    ),
+    top_keys::TOP,
+];
+
+const fn hot_keys(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
+    Spec::node(name, arity, handler)
+        .without(Flags::LOADING.and(Flags::STALE))
+        .with(Flags::ADMIN.and(Flags::NOSCRIPT))
+}
 
 /// Keys that are told unless a number is given.
 const KEYS_DEFAULT: usize = 10;
@@ -39,36 +88,42 @@ const WRONG_DURATION: ReplyError = ReplyError::err("DURATION must be between 1 a
 const WRONG_SAMPLE: ReplyError = ReplyError::err("SAMPLE ratio must be positive");
 const NO_SLOTS: ReplyError = ReplyError::err("SLOTS parameter cannot be used in non-cluster mode");
 
-/// Runs `command`.
-pub fn run(
-    command: HotKeysCommand,
-    args: Args<'_>,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<(), ReplyError> {
-    let hot_keys = &node.diagnostics.hot_keys;
-    match command {
-        HotKeysCommand::Help => help::write("HOTKEYS", reply),
-        HotKeysCommand::Get => match hot_keys.report() {
-            Some(report) => write(&report, reply),
-            None => reply.null(),
-        },
-        HotKeysCommand::Start => {
-            if hot_keys.report().is_some_and(|report| report.active) {
-                return Err(STARTED);
-            }
-            // Somebody else may have been faster.
-            if !hot_keys.start(wanted(args)?, unix_millis(), cpu_time()) {
-                return Err(STARTED);
-            }
-            reply.ok();
-        }
-        HotKeysCommand::Stop if hot_keys.stop() => reply.ok(),
-        HotKeysCommand::Stop => reply.null(),
-        HotKeysCommand::Reset if hot_keys.reset() => reply.ok(),
-        HotKeysCommand::Reset => return Err(NOT_STOPPED),
+fn get(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    match cx.node.diagnostics.hot_keys.report() {
+        Some(report) => write(&report, reply),
+        None => reply.null(),
     }
-    Ok(())
+    Ok(Flow::Continue)
+}
+
+fn start(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let hot_keys = &cx.node.diagnostics.hot_keys;
+    if hot_keys.report().is_some_and(|report| report.active) {
+        return Err(STARTED);
+    }
+    // Another client may have started tracking since the check.
+    if !hot_keys.start(wanted(args)?, unix_millis(), cpu_time()) {
+        return Err(STARTED);
+    }
+    reply.ok();
+    Ok(Flow::Continue)
+}
+
+fn stop(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    if cx.node.diagnostics.hot_keys.stop() {
+        reply.ok();
+    } else {
+        reply.null();
+    }
+    Ok(Flow::Continue)
+}
+
+fn reset(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    if !cx.node.diagnostics.hot_keys.reset() {
+        return Err(NOT_STOPPED);
+    }
+    reply.ok();
+    Ok(Flow::Continue)
 }
 
 /// What the arguments of `HOTKEYS START` ask for.

@@ -1,20 +1,32 @@
 //! `INFO`.
 
 mod commands;
+mod measurements;
 mod node;
-mod numbers;
 mod persistence;
 
-pub use numbers::Memory;
+pub use measurements::Memory;
 
 use std::cell::LazyCell;
 use std::fmt::Write;
 
+use crate::admin::Context;
+use crate::admin::Handler;
 use crate::admin::NodeState;
+use crate::admin::Outcome;
 use crate::admin::statistics::Counts;
 use crate::client::Session;
+use crate::command::Flow;
+use crate::command::spec::Flags;
+use crate::command::spec::Spec;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[Spec::node("INFO", -1, &Handler::new(info))
+    .with(Flags::HTTP)
+    .dangerous()
+    .doc("1.0.0", "Returns information and statistics about the server.", "[section [section ...]]", "O(1)")];
 
 /// Room for the default sections.
 const PAGE_BYTES: usize = 8 << 10;
@@ -30,7 +42,7 @@ impl Page {
         self.text.extend([gap, "# ", title, "\r\n"]);
     }
 
-    fn line(&mut self, key: &str, value: impl Told) {
+    fn line(&mut self, key: &str, value: impl FieldValue) {
         self.text.push_str(key);
         self.text.push(':');
         value.append_to(&mut self.text);
@@ -39,13 +51,13 @@ impl Page {
 }
 
 /// The value of a line. `Display` takes several times as long for a number.
-trait Told {
+trait FieldValue {
     fn append_to(self, text: &mut String);
 }
 
-macro_rules! told {
+macro_rules! field_value {
     ($($kind:ty),* => |$value:ident, $text:ident| $append:expr) => {
-        $(impl Told for $kind {
+        $(impl FieldValue for $kind {
             fn append_to(self, $text: &mut String) {
                 let $value = self;
                 $append;
@@ -54,9 +66,9 @@ macro_rules! told {
     };
 }
 
-told!(u8, u16, u32, u64, u128, usize, i32, i64 => |number, text| text.push_str(itoa::Buffer::new().format(number)));
-told!(&str, String, &String => |words, text| text.push_str(words.as_ref()));
-told!(std::fmt::Arguments<'_> => |parts, text| text.write_fmt(parts).expect("writing to a string does not fail"));
+field_value!(u8, u16, u32, u64, u128, usize, i32, i64 => |number, text| text.push_str(itoa::Buffer::new().format(number)));
+field_value!(&str, String, &String => |words, text| text.push_str(words.as_ref()));
+field_value!(std::fmt::Arguments<'_> => |parts, text| text.write_fmt(parts).expect("writing to a string does not fail"));
 
 /// Read when the first section tells of it.
 type Lazy<'a, T> = LazyCell<T, Box<dyn FnOnce() -> T + 'a>>;
@@ -86,11 +98,11 @@ const fn section(title: &'static str, default: bool, write: fn(&Facts<'_>, &mut 
 const SECTIONS: [Section; 14] = [
     section("Server", true, node::server),
     section("Clients", true, node::clients),
-    section("Memory", true, numbers::memory),
+    section("Memory", true, measurements::memory),
     section("Persistence", true, persistence::persistence),
-    section("Stats", true, numbers::stats),
+    section("Stats", true, measurements::stats),
     section("Replication", true, node::replication),
-    section("CPU", true, numbers::cpu),
+    section("CPU", true, measurements::cpu),
     section("Modules", true, |_, _| ()),
     section("Commandstats", false, commands::command_stats),
     section("Errorstats", true, commands::error_stats),
@@ -102,7 +114,8 @@ const SECTIONS: [Section; 14] = [
 
 /// `INFO`: the sections that are named, in any case and order; the default ones where none is. Unknown names are none.
 /// Clients that know clusters find one at the cluster port; for all others a node is as good as a single one.
-pub fn info(args: Args<'_>, session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
+fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (session, node) = (&*cx.session, cx.node);
     let named = args.from(1);
     let asked = |name: &str| named.iter().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
     let all = asked("all") || asked("everything");
@@ -122,6 +135,7 @@ pub fn info(args: Args<'_>, session: &Session, node: &NodeState, reply: &mut Rep
         }
     }
     reply.verbatim("txt", &page.text);
+    Ok(Flow::Continue)
 }
 
 #[cfg(test)]

@@ -5,22 +5,76 @@ mod sparkline;
 
 use std::time::SystemTime;
 
-use crate::admin::NodeState;
+use crate::admin::Context;
+use crate::admin::Handler;
+use crate::admin::Outcome;
 use crate::admin::statistics::Counts;
 use crate::command::Command;
+use crate::command::Flow;
 use crate::command::ReplyError;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::Spec;
 use crate::command::table::table;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::telemetry::buckets::LATENCY_NS;
 use crate::telemetry::meters::LatencyTotals;
 
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[Spec::container("LATENCY", Group::Server, LATENCY).doc(
+    "2.8.13",
+    "A container for latency diagnostics commands.",
+    "",
+    "Depends on subcommand.",
+)];
+
+const LATENCY: &[Spec] = &[
+    Spec::node("DOCTOR", 2, &Handler::new(doctor)).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
+        "2.8.13",
+        "Returns a human-readable latency analysis report.",
+        "",
+        "O(1)",
+    ),
+    Spec::node("GRAPH", 3, &Handler::new(graph)).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
+        "2.8.13",
+        "Returns a latency graph for an event.",
+        "event",
+        "O(1)",
+    ),
+    Spec::help("2.8.13"),
+    Spec::node("HISTOGRAM", -2, &Handler::new(histogram)).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
+        "7.0.0",
+        "Returns the cumulative distribution of latencies of a subset or all commands.",
+        "[command [command ...]]",
+        "O(N) where N is the number of commands with latency information being retrieved.",
+    ),
+    Spec::node("HISTORY", 3, &Handler::new(history)).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
+        "2.8.13",
+        "Returns timestamp-latency samples for an event.",
+        "event",
+        "O(1)",
+    ),
+    Spec::node("LATEST", 2, &Handler::new(latest)).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
+        "2.8.13",
+        "Returns the latest latency samples for all events.",
+        "",
+        "O(1)",
+    ),
+    Spec::node("RESET", -2, &Handler::new(reset)).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
+        "2.8.13",
+        "Resets the latency data for one or more events.",
+        "[event [event ...]]",
+        "O(1)",
+    ),
+];
+
 /// Columns of a graph.
 const GRAPH_COLUMNS: usize = 80;
 
 /// `LATENCY LATEST`: of each event its name, the last sample, and the worst ever.
-pub fn latest(node: &NodeState, reply: &mut ReplyWriter) {
-    let events = node.diagnostics.latency.events();
+fn latest(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let events = cx.node.diagnostics.latency.events();
     reply.array(events.len());
     for (name, series) in events {
         reply.array(4);
@@ -30,34 +84,37 @@ pub fn latest(node: &NodeState, reply: &mut ReplyWriter) {
         reply.integer(number(last.map_or(0, |sample| sample.latency)));
         reply.integer(number(series.max));
     }
+    Ok(Flow::Continue)
 }
 
 /// `LATENCY HISTORY`: the samples of an event.
-pub fn history(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) {
+fn history(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let samples =
-        node.diagnostics.latency.event(&args[2]).map(|(_, series)| series.samples).unwrap_or_default();
+        cx.node.diagnostics.latency.event(&args[2]).map(|(_, series)| series.samples).unwrap_or_default();
     reply.array(samples.len());
     for sample in samples {
         reply.array(2);
         reply.integer(number(sample.time));
         reply.integer(number(sample.latency));
     }
+    Ok(Flow::Continue)
 }
 
 /// `LATENCY RESET`: forgets the named events, or all.
-pub fn reset(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) {
-    let (latency, named) = (&node.diagnostics.latency, args.from(2));
+fn reset(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (latency, named) = (&cx.node.diagnostics.latency, args.from(2));
     let forgotten = if named.is_empty() {
         latency.reset(None)
     } else {
         named.iter().map(|name| latency.reset(Some(name))).sum()
     };
     reply.count(forgotten);
+    Ok(Flow::Continue)
 }
 
 /// `LATENCY GRAPH`: the samples of an event as a picture, each with its age.
-pub fn graph(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
-    let (name, series) = node.diagnostics.latency.event(&args[2]).ok_or_else(|| {
+fn graph(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (name, series) = cx.node.diagnostics.latency.event(&args[2]).ok_or_else(|| {
         let name = String::from_utf8_lossy(&args[2]).into_owned();
         ReplyError::text(format!("No samples available for event '{name}'"))
     })?;
@@ -75,7 +132,7 @@ pub fn graph(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) -> Resul
         shown.iter().map(|sample| (sample.latency, age(now.saturating_sub(sample.time)))).collect();
     text.push_str(&sparkline::draw(&columns));
     reply.verbatim("txt", &text);
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// Seconds in the largest unit that they fill.
@@ -89,17 +146,18 @@ fn age(seconds: u64) -> String {
 }
 
 /// `LATENCY DOCTOR`.
-pub fn doctor(node: &NodeState, reply: &mut ReplyWriter) {
-    reply.verbatim("txt", &advice::report(node));
+fn doctor(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    reply.verbatim("txt", &advice::report(cx.node));
+    Ok(Flow::Continue)
 }
 
 /// `LATENCY HISTOGRAM`: of all commands that were called, or of the named ones and their subcommands.
-pub fn histogram(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) {
+fn histogram(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let named = args.from(2);
-    let counts = node.statistics.counts(Counts::default().with_commands(&node.telemetry));
+    let counts = cx.node.statistics.counts(Counts::default().with_commands(&cx.node.telemetry));
     let of = |command: &Command| {
         let counts = counts.by_command.get(usize::from(command.id))?;
-        let tracked = node.diagnostics.latency.tracking() && counts.execution.count() > 0;
+        let tracked = cx.node.diagnostics.latency.tracking() && counts.execution.count() > 0;
         tracked.then(|| (command.lower_name(), counts.execution.clone()))
     };
     let found: Vec<(String, LatencyTotals)> = if named.is_empty() {
@@ -115,6 +173,7 @@ pub fn histogram(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) {
         reply.bulk(name);
         write_histogram(&latencies, reply);
     }
+    Ok(Flow::Continue)
 }
 
 /// Microseconds and how many calls took no longer, where that grows. Above the last bound there is none to name: what

@@ -1,14 +1,57 @@
-//! `MEMORY` as far as it is not about one key.
+//! `MEMORY`. `MEMORY USAGE` works on data and is in `command::families::memory_usage`.
 
 use std::fmt::Write;
 
-use crate::admin::NodeState;
+use crate::admin::Context;
+use crate::admin::Handler;
+use crate::admin::Outcome;
 use crate::admin::info::Memory;
 use crate::allocator;
-use crate::client::Session;
+use crate::command::Flow;
 use crate::command::ReplyError;
+use crate::command::families::memory_usage;
+use crate::command::spec::Group;
+use crate::command::spec::Spec;
+use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::store::pressure::Level;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[Spec::container("MEMORY", Group::Server, MEMORY).doc(
+    "4.0.0",
+    "A container for memory diagnostics commands.",
+    "",
+    "Depends on subcommand.",
+)];
+
+const MEMORY: &[Spec] = &[
+    Spec::node("DOCTOR", 2, &Handler::new(doctor)).doc(
+        "4.0.0",
+        "Outputs a memory problems report.",
+        "",
+        "O(1)",
+    ),
+    Spec::help("4.0.0"),
+    Spec::node("MALLOC-STATS", 2, &Handler::new(malloc_stats)).doc(
+        "4.0.0",
+        "Returns the allocator's statistics.",
+        "",
+        "O(1)",
+    ),
+    Spec::node("PURGE", 2, &Handler::new(purge)).doc(
+        "4.0.0",
+        "Asks the allocator to release memory.",
+        "",
+        "Depends on how much memory is allocated, could be slow",
+    ),
+    Spec::node("STATS", 2, &Handler::new(stats)).doc(
+        "4.0.0",
+        "Returns details about memory usage.",
+        "",
+        "O(N) where N is the number of stores",
+    ),
+    memory_usage::USAGE,
+];
 
 const NO_PURGE: ReplyError = ReplyError::err("Error purging dirty pages");
 /// Below this much memory in use there is nothing to diagnose.
@@ -19,7 +62,8 @@ const MUCH_BYTES: u64 = 10 << 20;
 const CLIENT_BYTES: u64 = 200 << 10;
 
 /// `MEMORY STATS`: Redis's names; what there is not is left out or 0.
-pub fn stats(session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
+fn stats(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (session, node) = (&*cx.session, cx.node);
     let memory = Memory::read();
     let used = memory.used();
     let peak = node.statistics.memory_peak(used);
@@ -74,6 +118,7 @@ pub fn stats(session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
     write_double("fragmentation", ratio(memory.resident(), used), reply);
     reply.bulk("fragmentation.bytes");
     reply.integer(memory.resident().wrapping_sub(used).cast_signed());
+    Ok(Flow::Continue)
 }
 
 fn write_count(name: &str, bytes: u64, reply: &mut ReplyWriter) {
@@ -91,13 +136,14 @@ fn ratio(larger: u64, smaller: u64) -> f64 {
 }
 
 /// `MEMORY DOCTOR`.
-pub fn doctor(node: &NodeState, reply: &mut ReplyWriter) {
+fn doctor(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let memory = Memory::read();
-    let peak = node.statistics.memory_peak(memory.used());
-    let clients = node.clients.len().max(1) as u64;
-    let held = node.clients.pool().held_bytes() as u64;
-    let pressure = node.registry.pressure();
+    let peak = cx.node.statistics.memory_peak(memory.used());
+    let clients = cx.node.clients.len().max(1) as u64;
+    let held = cx.node.clients.pool().held_bytes() as u64;
+    let pressure = cx.node.registry.pressure();
     reply.verbatim("txt", &diagnosis(&memory, peak, held / clients, pressure.level()));
+    Ok(Flow::Continue)
 }
 
 fn diagnosis(memory: &Memory, peak: u64, bytes_per_client: u64, level: Level) -> String {
@@ -156,25 +202,27 @@ fn diagnosis(memory: &Memory, peak: u64, bytes_per_client: u64, level: Level) ->
 }
 
 /// `MEMORY MALLOC-STATS`.
-pub fn malloc_stats(reply: &mut ReplyWriter) {
+fn malloc_stats(_: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let states = allocator::States::read();
     if states.all().is_empty() {
-        return reply.bulk("Stats not supported for the current allocator");
+        reply.bulk("Stats not supported for the current allocator");
+        return Ok(Flow::Continue);
     }
     let mut text = String::from("Allocator: jemalloc\n");
     for (state, bytes) in states.all() {
         writeln!(text, "{state}: {bytes}").expect("writing to a string does not fail");
     }
     reply.verbatim("txt", &text);
+    Ok(Flow::Continue)
 }
 
 /// `MEMORY PURGE`: returns what the allocator keeps to the system.
-pub fn purge(reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+fn purge(_: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     if !allocator::purge() {
         return Err(NO_PURGE);
     }
     reply.ok();
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 #[cfg(test)]

@@ -1,74 +1,111 @@
-//! Commands about what lies on disk.
+//! Snapshot commands: `SAVE`, `BGSAVE`, `BGREWRITEAOF` and `LASTSAVE`.
 
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
+use crate::admin::Context;
+use crate::admin::Handler;
 use crate::admin::NodeState;
-use crate::client::Session;
+use crate::admin::Outcome;
 use crate::client::Slot;
 use crate::client::parked::Answer;
 use crate::client::parked::Parked;
 use crate::client::parked::Waiting;
 use crate::client::pending_commit::PendingCommit;
-use crate::command::Call;
 use crate::command::Execution;
 use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::error;
-use crate::command::spec::PersistenceCommand;
+use crate::command::spec::Flags;
+use crate::command::spec::Spec;
 use crate::recovery::Reason;
 use crate::recovery::Storage;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[
+    saving("BGREWRITEAOF", 1, &Handler::new(background_rewrite_aof)).doc(
+        "1.0.0",
+        "Writes a snapshot of all data in the background and removes the WAL segments that it covers.",
+        "",
+        "O(1)",
+    ),
+    saving("BGSAVE", -1, &Handler::new(background_save)).doc(
+        "1.0.0",
+        "Writes a snapshot of all data in the background. Fails if persistence is disabled.",
+        "[SCHEDULE]",
+        "O(1)",
+    ),
+    Spec::node("LASTSAVE", 1, &Handler::new(report_last_save))
+        .with(Flags::FAST)
+        .category("admin")
+        .dangerous()
+        .doc(
+            "1.0.0",
+            "Returns the Unix timestamp of the last snapshot, or of startup if none has been taken since.",
+            "",
+            "O(1)",
+        ),
+    saving("SAVE", 1, &Handler::new(save)).with(Flags::NO_MULTI).doc(
+        "1.0.0",
+        "Writes a snapshot of all data and replies when it is on disk, without blocking other \
+         clients. Fails if persistence is disabled.",
+        "",
+        "O(N) where N is the number of keys",
+    ),
+];
+
+const fn saving(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
+    Spec::node(name, arity, handler)
+        .without(Flags::LOADING.and(Flags::STALE))
+        .with(Flags::ADMIN.and(Flags::NOSCRIPT))
+}
+
 const RUNNING: ReplyError = ReplyError::err("Background save already in progress");
 const REWRITING: ReplyError = ReplyError::err("Background append only file rewriting already in progress");
 
-/// Runs `command`.
-pub fn run(
-    command: PersistenceCommand,
-    call: &Call<'_>,
-    session: &mut Session,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<Flow, ReplyError> {
-    if command == PersistenceCommand::BackgroundSave && !is_background_save(call.args) {
+/// The node's on-disk storage, or the error for a node without persistence.
+fn storage<'a>(node: &'a NodeState, args: Args<'_>) -> Result<&'a Arc<Storage>, ReplyError> {
+    node.durability.storage().ok_or_else(|| {
+        let name = String::from_utf8_lossy(&args[0]).to_ascii_uppercase();
+        ReplyError::text(format!("{name} is not available: persistence is disabled on this node"))
+    })
+}
+
+/// `BGREWRITEAOF`.
+fn background_rewrite_aof(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let storage = storage(cx.node, args)?;
+    let status = match storage.running().map(|running| running.reason) {
+        Some(Reason::Rewrite) => return Err(REWRITING),
+        Some(_) => "Background append only file rewriting scheduled",
+        None => "Background append only file rewriting started",
+    };
+    storage.schedule(Reason::Rewrite);
+    reply.simple(status);
+    Ok(Flow::Continue)
+}
+
+/// `BGSAVE`.
+fn background_save(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    if !is_background_save(args) {
         return Err(error::SYNTAX);
     }
-    if command == PersistenceCommand::LastSave {
-        reply.integer(i64::try_from(last_save(node)).unwrap_or(i64::MAX));
-        return Ok(Flow::Continue);
-    }
-    let Some(storage) = node.durability.storage() else {
-        let name = String::from_utf8_lossy(&call.args[0]).to_ascii_uppercase();
-        let text = format!("{name} is not available: persistence is disabled on this node");
-        return Err(ReplyError::text(text));
+    let storage = storage(cx.node, args)?;
+    let status = match storage.running() {
+        None => "Background saving started",
+        Some(_) if args.len() > 1 => "Background saving scheduled",
+        Some(_) => return Err(RUNNING),
     };
-    let running = storage.running().map(|running| running.reason);
-    match command {
-        PersistenceCommand::Save if running.is_some() => return Err(RUNNING),
-        PersistenceCommand::Save => return save(storage, call, session, reply),
-        PersistenceCommand::BackgroundRewriteAof if running == Some(Reason::Rewrite) => {
-            return Err(REWRITING);
-        }
-        PersistenceCommand::BackgroundRewriteAof => {
-            storage.schedule(Reason::Rewrite);
-            reply.simple(match running {
-                Some(_) => "Background append only file rewriting scheduled",
-                None => "Background append only file rewriting started",
-            });
-        }
-        _ if running.is_none() => {
-            storage.schedule(Reason::Command);
-            reply.simple("Background saving started");
-        }
-        _ if call.args.len() > 1 => {
-            storage.schedule(Reason::Command);
-            reply.simple("Background saving scheduled");
-        }
-        _ => return Err(RUNNING),
-    }
+    storage.schedule(Reason::Command);
+    reply.simple(status);
+    Ok(Flow::Continue)
+}
+
+/// `LASTSAVE`.
+fn report_last_save(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    reply.integer(i64::try_from(last_save(cx.node)).unwrap_or(i64::MAX));
     Ok(Flow::Continue)
 }
 
@@ -79,19 +116,18 @@ pub fn last_save(node: &NodeState) -> u64 {
 }
 
 /// `SAVE`: its client waits, the others go on.
-fn save(
-    storage: &Arc<Storage>,
-    call: &Call<'_>,
-    session: &mut Session,
-    reply: &mut ReplyWriter,
-) -> Result<Flow, ReplyError> {
-    if !session.may_wait() {
+fn save(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let storage = storage(cx.node, args)?;
+    if storage.running().is_some() {
+        return Err(RUNNING);
+    }
+    if !cx.session.may_wait() {
         save_now(storage)?;
         reply.ok();
         return Ok(Flow::Continue);
     }
-    let parked = Arc::new(Parked::new(call, None));
-    let (storage, waiting, protocol) = (Arc::clone(storage), Arc::clone(&parked), session.protocol());
+    let parked = Arc::new(Parked::new(cx.call, None));
+    let (storage, waiting, protocol) = (Arc::clone(storage), Arc::clone(&parked), cx.session.protocol());
     let work = move || {
         let began = Instant::now();
         let saved = save_now(&storage);
@@ -109,7 +145,7 @@ fn save(
         .name("save".to_owned())
         .spawn(work)
         .map_err(|error| ReplyError::text(error.to_string()))?;
-    session.park(Waiting::new(parked, None, Slot::EMPTY));
+    cx.session.park(Waiting::new(parked, None, Slot::EMPTY));
     Ok(Flow::Wait)
 }
 

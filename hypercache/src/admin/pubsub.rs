@@ -1,17 +1,209 @@
-//! Commands of publish and subscribe.
+//! Pub/Sub commands.
 
 use std::sync::Arc;
 
-use crate::admin::help;
-use crate::client::Session;
+use crate::admin::Context;
+use crate::admin::Handler;
+use crate::admin::Outcome;
 use crate::client::topics::Topic;
+use crate::command::Flow;
 use crate::command::ReplyError;
-use crate::pubsub::Broker;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::Merge;
+use crate::command::spec::NodeCommand;
+use crate::command::spec::Route;
+use crate::command::spec::SessionCommand;
+use crate::command::spec::Spec;
 use crate::pubsub::broker::Subscriptions;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::telemetry::Event;
 use crate::telemetry::events::connection::LimitReached;
+
+/// The flags of the commands that subscribe or unsubscribe.
+const SUBSCRIBING: Flags = Flags::PUBSUB.and(Flags::SUBSCRIBED);
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[
+    Spec::session(
+        "PSUBSCRIBE",
+        -2,
+        &Handler::new(|cx, args, reply| subscribe(Topic::Pattern, cx, args, reply)),
+    )
+    .session_tag(SessionCommand::PSubscribe)
+    .group(Group::PubSub)
+    .with(SUBSCRIBING)
+    .doc(
+        "2.0.0",
+        "Listens for messages published to channels that match one or more patterns.",
+        "pattern [pattern ...]",
+        "O(N) where N is the number of patterns to subscribe to",
+    ),
+    Spec::node("PUBLISH", 3, &Handler::new(|cx, args, reply| publish(Topic::Channel, cx, args, reply)))
+        .node_tag(NodeCommand::Publish)
+        .with(Flags::HTTP)
+        .group(Group::PubSub)
+        .with(Flags::PUBSUB.and(Flags::FAST).and(Flags::MAY_REPLICATE))
+        .route(Route::Members(Merge::Sum))
+        .doc(
+            "2.0.0",
+            "Posts a message to a channel.",
+            "channel message",
+            "O(N+M) where N is the number of clients subscribed to the receiving channel and M is the \
+             number of patterns",
+        ),
+    Spec::container("PUBSUB", Group::PubSub, PUBSUB).doc(
+        "2.8.0",
+        "A container for Pub/Sub commands.",
+        "",
+        "Depends on subcommand.",
+    ),
+    Spec::session(
+        "PUNSUBSCRIBE",
+        -1,
+        &Handler::new(|cx, args, reply| unsubscribe(Topic::Pattern, cx, args, reply)),
+    )
+    .session_tag(SessionCommand::PUnsubscribe)
+    .group(Group::PubSub)
+    .with(SUBSCRIBING)
+    .doc(
+        "2.0.0",
+        "Stops listening to messages published to channels that match one or more patterns.",
+        "[pattern [pattern ...]]",
+        "O(N) where N is the number of patterns to unsubscribe",
+    ),
+    Spec::node("SPUBLISH", 3, &Handler::new(|cx, args, reply| publish(Topic::Shard, cx, args, reply)))
+        .node_tag(NodeCommand::SPublish)
+        .with(Flags::HTTP)
+        .group(Group::PubSub)
+        .with(Flags::PUBSUB.and(Flags::FAST).and(Flags::MAY_REPLICATE))
+        .route(Route::Members(Merge::Sum))
+        .doc(
+            "7.0.0",
+            "Posts a message to a shard channel.",
+            "shardchannel message",
+            "O(N) where N is the number of clients subscribed to the receiving shard channel",
+        ),
+    Spec::session(
+        "SSUBSCRIBE",
+        -2,
+        &Handler::new(|cx, args, reply| subscribe(Topic::Shard, cx, args, reply)),
+    )
+    .session_tag(SessionCommand::SSubscribe)
+    .group(Group::PubSub)
+    .with(SUBSCRIBING)
+    .doc(
+        "7.0.0",
+        "Listens for messages published to shard channels.",
+        "shardchannel [shardchannel ...]",
+        "O(N) where N is the number of shard channels to subscribe to",
+    ),
+    Spec::session(
+        "SUBSCRIBE",
+        -2,
+        &Handler::new(|cx, args, reply| subscribe(Topic::Channel, cx, args, reply)),
+    )
+    .session_tag(SessionCommand::Subscribe)
+    .group(Group::PubSub)
+    .with(SUBSCRIBING)
+    .doc(
+        "2.0.0",
+        "Listens for messages published to channels.",
+        "channel [channel ...]",
+        "O(N) where N is the number of channels to subscribe to",
+    ),
+    Spec::session(
+        "SUNSUBSCRIBE",
+        -1,
+        &Handler::new(|cx, args, reply| unsubscribe(Topic::Shard, cx, args, reply)),
+    )
+    .session_tag(SessionCommand::SUnsubscribe)
+    .group(Group::PubSub)
+    .with(SUBSCRIBING)
+    .doc(
+        "7.0.0",
+        "Stops listening to messages posted to shard channels.",
+        "[shardchannel [shardchannel ...]]",
+        "O(N) where N is the number of shard channels to unsubscribe",
+    ),
+    Spec::session(
+        "UNSUBSCRIBE",
+        -1,
+        &Handler::new(|cx, args, reply| unsubscribe(Topic::Channel, cx, args, reply)),
+    )
+    .session_tag(SessionCommand::Unsubscribe)
+    .group(Group::PubSub)
+    .with(SUBSCRIBING)
+    .doc(
+        "2.0.0",
+        "Stops listening to messages posted to channels.",
+        "[channel [channel ...]]",
+        "O(N) where N is the number of channels to unsubscribe",
+    ),
+];
+
+const PUBSUB: &[Spec] = &[
+    Spec::node("CHANNELS", -2, &Handler::new(|cx, args, reply| channels(Topic::Channel, cx, args, reply)))
+        .with(Flags::HTTP)
+        .group(Group::PubSub)
+        .with(Flags::PUBSUB)
+        .route(Route::Members(Merge::Distinct))
+        .doc(
+            "2.8.0",
+            "Returns the active channels.",
+            "[pattern]",
+            "O(N) where N is the number of active channels",
+        ),
+    Spec::help("6.2.0").group(Group::PubSub).with(Flags::HTTP),
+    Spec::node("NUMPAT", 2, &Handler::new(count_patterns))
+        .with(Flags::HTTP)
+        .group(Group::PubSub)
+        .with(Flags::PUBSUB)
+        .route(Route::Members(Merge::Sum))
+        .doc("2.8.0", "Returns a count of unique pattern subscriptions.", "", "O(1)"),
+    Spec::node(
+        "NUMSUB",
+        -2,
+        &Handler::new(|cx, args, reply| count_subscribers(Topic::Channel, cx, args, reply)),
+    )
+    .with(Flags::HTTP)
+    .group(Group::PubSub)
+    .with(Flags::PUBSUB)
+    .route(Route::Members(Merge::Tally))
+    .doc(
+        "2.8.0",
+        "Returns a count of subscribers to channels.",
+        "[channel [channel ...]]",
+        "O(N) where N is the number of requested channels",
+    ),
+    Spec::node("SHARDCHANNELS", -2, &Handler::new(|cx, args, reply| channels(Topic::Shard, cx, args, reply)))
+        .with(Flags::HTTP)
+        .group(Group::PubSub)
+        .with(Flags::PUBSUB)
+        .route(Route::Members(Merge::Distinct))
+        .doc(
+            "7.0.0",
+            "Returns the active shard channels.",
+            "[pattern]",
+            "O(N) where N is the number of active shard channels",
+        ),
+    Spec::node(
+        "SHARDNUMSUB",
+        -2,
+        &Handler::new(|cx, args, reply| count_subscribers(Topic::Shard, cx, args, reply)),
+    )
+    .with(Flags::HTTP)
+    .group(Group::PubSub)
+    .with(Flags::PUBSUB)
+    .route(Route::Members(Merge::Tally))
+    .doc(
+        "7.0.0",
+        "Returns the count of subscribers of shard channels.",
+        "[shardchannel [shardchannel ...]]",
+        "O(N) where N is the number of requested shard channels",
+    ),
+];
 
 const TOO_MANY: ReplyError =
     ReplyError::err("too many subscriptions for this client (network.max_subscriptions)");
@@ -26,15 +218,9 @@ fn words(topic: Topic) -> (&'static str, &'static str) {
 }
 
 /// `SUBSCRIBE` and its kin: one confirmation for each name, or none of them where the client has too many.
-pub fn subscribe(
-    topic: Topic,
-    args: Args<'_>,
-    session: &mut Session,
-    broker: &Arc<Broker>,
-    reply: &mut ReplyWriter,
-) -> Result<(), ReplyError> {
-    let (client, client_id) = (session.client.address, session.client.id);
-    let (subscriptions, names) = (Subscriptions::of(session, broker), args.from(1));
+fn subscribe(topic: Topic, cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (client, client_id) = (cx.session.client.address, cx.session.client.id);
+    let (subscriptions, names) = (Subscriptions::of(cx.session, &cx.node.broker), args.from(1));
     if !subscriptions.has_room_for(names.len()) {
         LimitReached { client, client_id, reason: "subscriptions" }.emit();
         return Err(TOO_MANY);
@@ -43,19 +229,13 @@ pub fn subscribe(
         subscriptions.add(topic, name);
         confirm(words(topic).0, Some(name), subscriptions.count(topic), reply);
     }
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// `UNSUBSCRIBE` and its kin, from all where no name is given. What has come before is delivered before the confirmation.
-pub fn unsubscribe(
-    topic: Topic,
-    args: Args<'_>,
-    session: &mut Session,
-    broker: &Arc<Broker>,
-    reply: &mut ReplyWriter,
-) {
-    let (client, alone) = (Arc::clone(&session.client), !session.in_transaction);
-    let subscriptions = Subscriptions::of(session, broker);
+fn unsubscribe(topic: Topic, cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (client, alone) = (Arc::clone(&cx.session.client), !cx.session.in_transaction);
+    let subscriptions = Subscriptions::of(cx.session, &cx.node.broker);
     let named: Vec<Box<[u8]>> = match args.len() {
         1 => subscriptions.names(topic),
         _ => args.from(1).iter().map(Into::into).collect(),
@@ -71,6 +251,7 @@ pub fn unsubscribe(
         }
         confirm(words(topic).1, Some(&name), subscriptions.count(topic), reply);
     }
+    Ok(Flow::Continue)
 }
 
 fn confirm(word: &str, name: Option<&[u8]>, count: usize, reply: &mut ReplyWriter) {
@@ -85,46 +266,44 @@ fn confirm(word: &str, name: Option<&[u8]>, count: usize, reply: &mut ReplyWrite
 
 /// `PUBLISH` and `SPUBLISH`. Sent by itself, it has been sent to all nodes of a cluster; inside of a transaction or a script the others
 /// are told from here, and only receivers of this node are counted.
-pub fn publish(topic: Topic, args: Args<'_>, session: &Session, broker: &Broker, reply: &mut ReplyWriter) {
+fn publish(topic: Topic, cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (channel, payload) = (&args[1], &args[2]);
-    let receivers = if session.in_transaction || session.in_script {
-        broker.announce(topic, channel, payload)
+    let receivers = if cx.session.in_transaction || cx.session.in_script {
+        cx.node.broker.announce(topic, channel, payload)
     } else if topic == Topic::Shard {
-        broker.publish_to_shard(channel, payload)
+        cx.node.broker.publish_to_shard(channel, payload)
     } else {
-        broker.publish(channel, payload)
+        cx.node.broker.publish(channel, payload)
     };
     reply.count(receivers);
+    Ok(Flow::Continue)
 }
 
 /// `PUBSUB CHANNELS` and `SHARDCHANNELS`.
-pub fn channels(
-    topic: Topic,
-    args: Args<'_>,
-    broker: &Broker,
-    reply: &mut ReplyWriter,
-) -> Result<(), ReplyError> {
+fn channels(topic: Topic, cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     if args.len() > 3 {
         let subcommand = String::from_utf8_lossy(&args[1]).to_lowercase();
         return Err(ReplyError::arity(&format!("pubsub|{subcommand}")));
     }
-    let names = broker.active(topic, args.get(2));
+    let names = cx.node.broker.active(topic, args.get(2));
     reply.array(names.len());
     names.iter().for_each(|name| reply.bulk(name));
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// `PUBSUB NUMSUB` and `SHARDNUMSUB`.
-pub fn numbers(topic: Topic, args: Args<'_>, broker: &Broker, reply: &mut ReplyWriter) {
+fn count_subscribers(topic: Topic, cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let named = args.from(2);
     reply.array(2 * named.len());
     for name in named.iter() {
         reply.bulk(name);
-        reply.count(broker.subscribers(topic, name));
+        reply.count(cx.node.broker.subscribers(topic, name));
     }
+    Ok(Flow::Continue)
 }
 
-/// `PUBSUB HELP`.
-pub fn help(reply: &mut ReplyWriter) {
-    help::write("PUBSUB", reply);
+/// `PUBSUB NUMPAT`.
+fn count_patterns(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    reply.count(cx.node.broker.count_active(Topic::Pattern));
+    Ok(Flow::Continue)
 }

@@ -1,10 +1,12 @@
-//! Commands about replicas. In a cluster each node has some, and is one for others; nobody else may become one.
+//! `WAIT` and `WAITAOF`, and the Redis replication commands, which HyperCache does not support.
 
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use crate::admin::NodeState;
+use crate::admin::Context;
+use crate::admin::Handler;
+use crate::admin::Outcome;
 use crate::client::Session;
 use crate::client::Slot;
 use crate::client::parked::Answer;
@@ -19,13 +21,94 @@ use crate::command::args::Cursor;
 use crate::command::context::wait::Unserved;
 use crate::command::context::wait::milliseconds;
 use crate::command::error;
-use crate::command::spec::ReplicationCommand;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::Merge;
+use crate::command::spec::NodeCommand;
+use crate::command::spec::Route;
+use crate::command::spec::Spec;
 use crate::persistence::Log;
 use crate::persistence::log::Sequence;
 use crate::resp::Args;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::store::Store;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[
+    admin("FAILOVER", -1, &Handler::new(failover)).with(Flags::STALE).doc(
+        "6.2.0",
+        "Not supported: failover in a cluster is automatic.",
+        "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]",
+        "O(1)",
+    ),
+    admin("PSYNC", -3, &Handler::new(link)).with(Flags::NO_MULTI).doc(
+        "2.8.0",
+        "Not supported: HyperCache does not use the Redis replication protocol.",
+        "replicationid offset",
+        "O(1)",
+    ),
+    admin("REPLCONF", -1, &Handler::new(link))
+        .with(Flags::LOADING.and(Flags::STALE).and(Flags::ALLOW_BUSY))
+        .doc(
+            "3.0.0",
+            "Not supported: HyperCache does not use the Redis replication protocol.",
+            "[option value [option value ...]]",
+            "O(1)",
+        ),
+    admin("REPLICAOF", 3, &Handler::new(replica_of)).with(Flags::STALE).doc(
+        "5.0.0",
+        "Accepts NO ONE, which has no effect. Replicating from another server is not supported.",
+        "<host port | NO ONE>",
+        "O(1)",
+    ),
+    admin("SLAVEOF", 3, &Handler::new(replica_of)).with(Flags::STALE).doc(
+        "1.0.0",
+        "Accepts NO ONE, which has no effect. Replicating from another server is not supported.",
+        "<host port | NO ONE>",
+        "O(1)",
+    ),
+    admin("SYNC", 1, &Handler::new(link)).with(Flags::NO_MULTI).doc(
+        "1.0.0",
+        "Not supported: HyperCache does not use the Redis replication protocol.",
+        "",
+        "O(1)",
+    ),
+    waiting("WAIT", 3, &Handler::new(wait))
+        .node_tag(NodeCommand::Wait)
+        .route(Route::Holders(Merge::Least))
+        .doc(
+            "3.0.0",
+            "Blocks until numreplicas replicas acknowledge the connection's writes or the timeout expires \
+             (milliseconds; 0 waits forever). Returns the number of acknowledgements.",
+            "numreplicas timeout",
+            "O(1)",
+        ),
+    waiting("WAITAOF", 4, &Handler::new(wait_aof))
+        .node_tag(NodeCommand::WaitAof)
+        .with(Flags::NOSCRIPT)
+        .route(Route::Holders(Merge::Least))
+        .doc(
+            "7.2.0",
+            "Blocks until the connection's writes are synced to the WAL or the timeout expires \
+             (milliseconds; 0 waits forever). Returns the local and replica acknowledgement counts.",
+            "numlocal numreplicas timeout",
+            "O(1)",
+        ),
+];
+
+const fn admin(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
+    Spec::node(name, arity, handler)
+        .without(Flags::LOADING.and(Flags::STALE))
+        .with(Flags::ADMIN.and(Flags::NOSCRIPT))
+}
+
+const fn waiting(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
+    Spec::node(name, arity, handler)
+        .without(Flags::LOADING.and(Flags::STALE))
+        .group(Group::Generic)
+        .category("connection")
+}
 
 /// Time between two looks how many replicas have something.
 const LOOK: Duration = Duration::from_millis(5);
@@ -41,33 +124,11 @@ const NEGATIVE: ReplyError = ReplyError::err("value is out of range, must be pos
 const NO_AOF: ReplyError =
     ReplyError::err("WAITAOF cannot be used when numlocal is set but appendonly is disabled.");
 
-/// Runs `command`.
-pub fn run(
-    command: ReplicationCommand,
-    call: &Call<'_>,
-    session: &mut Session,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<Flow, ReplyError> {
-    match command {
-        ReplicationCommand::Failover => return Err(failover(call.args)),
-        ReplicationCommand::Link => return Err(link(call.args)),
-        ReplicationCommand::ReplicaOf => replica_of(call.args, reply)?,
-        ReplicationCommand::Wait => return wait(call, session, node, reply),
-        ReplicationCommand::WaitAof => return wait_aof(call, session, node, reply),
-    }
-    Ok(Flow::Continue)
-}
-
 /// `WAIT`: counts the nodes that have copies of all that was written to the store so far. Whoever asks for more than there are waits for what
 /// does not come.
-fn wait(
-    call: &Call<'_>,
-    session: &mut Session,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<Flow, ReplyError> {
-    let mut cursor = Cursor::at(call.args, 1);
+fn wait(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (call, session, node) = (cx.call, &mut *cx.session, cx.node);
+    let mut cursor = Cursor::at(args, 1);
     let (replicas, timeout) = (cursor.integer()?, milliseconds(&mut cursor)?);
     let copies = node.registry.selected(session.selected()).map_or(1, Store::copies);
     let replication = node.durability.replication();
@@ -112,13 +173,9 @@ fn wait(
 }
 
 /// `WAITAOF`: as `WAIT`, for what lies in files.
-fn wait_aof(
-    call: &Call<'_>,
-    session: &mut Session,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<Flow, ReplyError> {
-    let mut cursor = Cursor::at(call.args, 1);
+fn wait_aof(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (call, session, node) = (cx.call, &mut *cx.session, cx.node);
+    let mut cursor = Cursor::at(args, 1);
     let local = cursor.integer()?;
     if !(0..=1).contains(&local) {
         return Err(NOT_LOCAL);
@@ -217,10 +274,10 @@ fn wait_for(
 }
 
 /// `REPLICAOF` and `SLAVEOF`: a master may be told to be one.
-fn replica_of(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
+fn replica_of(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     if args[1].eq_ignore_ascii_case(b"NO") && args[2].eq_ignore_ascii_case(b"ONE") {
         reply.ok();
-        return Ok(());
+        return Ok(Flow::Continue);
     }
     let port = Cursor::at(args, 2).integer().map_err(|_| INVALID_PORT)?;
     if !(0..=65535).contains(&port) {
@@ -230,18 +287,19 @@ fn replica_of(args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), ReplyError>
 }
 
 /// `REPLCONF`, `PSYNC` and `SYNC`: why nobody becomes a replica of this node.
-fn link(args: Args<'_>) -> ReplyError {
+fn link(_: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {
     // Options come in pairs.
     let unpaired = args[0].eq_ignore_ascii_case(b"REPLCONF") && args.len().is_multiple_of(2);
-    if unpaired { error::SYNTAX } else { NOT_PROVIDED }
+    Err(if unpaired { error::SYNTAX } else { NOT_PROVIDED })
 }
 
 /// `FAILOVER`: why there is none.
-fn failover(args: Args<'_>) -> ReplyError {
+fn failover(_: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {
     if args.len() == 2 && args[1].eq_ignore_ascii_case(b"ABORT") {
-        return NO_FAILOVER;
+        return Err(NO_FAILOVER);
     }
-    read_failover(args).err().unwrap_or(NO_REPLICAS)
+    read_failover(args)?;
+    Err(NO_REPLICAS)
 }
 
 fn read_failover(args: Args<'_>) -> Result<(), ReplyError> {

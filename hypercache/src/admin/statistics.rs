@@ -1,7 +1,6 @@
-//! What `INFO` counts: the meters since the last `CONFIG RESETSTAT`, rates, and peaks.
+//! The counters, rates and peaks in `INFO`, since the last `CONFIG RESETSTAT`.
 //!
-//! Counters for Prometheus must never go backwards, so a reset touches no meter: it keeps what they showed, and `INFO`
-//! subtracts that.
+//! Prometheus counters must never decrease, so a reset changes no meter. It records their values, and `INFO` subtracts them.
 
 use std::collections::BTreeMap;
 use std::collections::VecDeque;

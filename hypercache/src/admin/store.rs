@@ -1,19 +1,22 @@
-//! `STORE`: makes, changes, drops and tells stores.
+//! `STORE`: creates, alters, drops and describes stores.
 
 pub mod clustered;
-pub mod here;
+pub mod local;
 
 use std::time::Duration;
 
+use crate::admin::Context;
+use crate::admin::Handler;
 use crate::admin::NodeState;
+use crate::admin::Outcome;
 use crate::admin::config::values::memory;
-use crate::admin::help;
 use crate::client::Session;
-use crate::command::Call;
 use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::error;
-use crate::command::spec::StoreCommand;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::Spec;
 use crate::config;
 use crate::config::StoreChange;
 use crate::config::Word;
@@ -32,6 +35,70 @@ use crate::telemetry::meters::StoreTotals;
 use crate::telemetry::meters::Totals;
 use crate::value::number;
 
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[Spec::container("STORE", Group::Server, STORE).doc(
+    "7.2.0",
+    "A container for store management commands. A HyperCache extension.",
+    "",
+    "Depends on subcommand.",
+)];
+
+/// Which stores there are is not changed in the middle of a transaction or a script: both hold locks.
+const fn change(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
+    Spec::node(name, arity, handler)
+        .with(Flags::ADMIN.and(Flags::NOSCRIPT).and(Flags::NO_MULTI))
+        .category("keyspace")
+}
+
+const fn inspect(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
+    Spec::node(name, arity, handler).category("keyspace")
+}
+
+const STORE: &[Spec] = &[
+    change("ALTER", -5, &Handler::new(|cx, args, reply| apply(Operation::Alter, cx, args, reply))).doc(
+        "7.2.0",
+        "Atomically changes the settings of a store, specified by index or name, while it stays \
+         online.",
+        "store [MAXMEMORY size] [EVICTION policy] [TTL duration] [FILTER <ON | OFF | rate>] [HISTORY \
+         size] [JOURNAL entries] [PERSISTENCE mode] [FSYNC <ALWAYS | PERIODIC | NEVER>] \
+         [FSYNCINTERVAL duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] [COMPRESSION <NONE \
+         | LZ4 | ZSTD>]",
+        "O(1); O(N) where N is the number of shards if the key layout changes",
+    ),
+    change("CREATE", -3, &Handler::new(|cx, args, reply| apply(Operation::Create, cx, args, reply))).doc(
+        "7.2.0",
+        "Creates a store and returns its index.",
+        "name [MAXMEMORY size] [EVICTION policy] [TTL duration] [FILTER <ON | OFF | rate>] [HISTORY \
+         size] [JOURNAL entries] [REPLICAS replication-factor] [PERSISTENCE mode] [FSYNC <ALWAYS | \
+         PERIODIC | NEVER>] [FSYNCINTERVAL duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] \
+         [COMPRESSION <NONE | LZ4 | ZSTD>]",
+        "O(N) where N is the number of shards",
+    ),
+    change("DROP", 3, &Handler::new(|cx, args, reply| apply(Operation::Drop, cx, args, reply)))
+        .with(Flags::WRITE)
+        .dangerous()
+        .doc(
+            "7.2.0",
+            "Drops a store, specified by index or name, and all its keys. Clients that have it selected \
+             receive NOSTORE errors.",
+            "store",
+            "O(N) where N is the number of shards; the keys are freed in the background",
+        ),
+    Spec::help("7.2.0"),
+    inspect("INFO", 3, &Handler::new(info)).doc(
+        "7.2.0",
+        "Returns the settings, size and cumulative statistics of a store, specified by index or name.",
+        "store",
+        "O(N) where N is the number of shards",
+    ),
+    inspect("LIST", 2, &Handler::new(list)).doc(
+        "7.2.0",
+        "Returns the settings, size and cumulative statistics of every store, in index order.",
+        "",
+        "O(N) where N is the number of shards of all stores",
+    ),
+];
+
 /// Longest part of a name or a value that an event shows; valid names are shorter.
 const SHOWN_CHARS_MAX: usize = 128;
 
@@ -48,30 +115,32 @@ const PERSISTENCE: [(&str, &str); 6] = [
     ("COMPRESSION", "persistence.compression"),
 ];
 
-/// Runs `command`.
-pub fn run(
-    command: StoreCommand,
-    call: &Call<'_>,
-    session: &mut Session,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<Flow, ReplyError> {
-    let args = call.args;
-    let changes = matches!(command, StoreCommand::Create | StoreCommand::Alter | StoreCommand::Drop);
-    if let Some(cluster) = node.cluster.as_ref().filter(|_| changes) {
-        return clustered::run(command, call, session, node, cluster, reply);
+/// A change to the set of stores or to one store's settings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Operation {
+    Create,
+    Alter,
+    Drop,
+}
+
+/// Commits a change to the cluster metadata, or applies it directly on a standalone node.
+fn apply(operation: Operation, cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    if let Some(cluster) = &cx.node.cluster {
+        return clustered::run(operation, cx.call, cx.session, cx.node, cluster, reply);
     }
-    match command {
-        StoreCommand::Help => help::write("STORE", reply),
-        StoreCommand::List => list(session, node, reply),
-        StoreCommand::Info => {
-            let store = node.registry.find(&args[2]).ok_or(error::UNKNOWN_STORE)?;
-            describe(store, &node.telemetry.meters().totals(), reply);
-        }
-        StoreCommand::Create => told(create(args, session, node, reply), args, session)?,
-        StoreCommand::Alter => told(alter(args, session, node, reply), args, session)?,
-        StoreCommand::Drop => told(drop_store(args, session, node, reply), args, session)?,
-    }
+    let result = match operation {
+        Operation::Create => create(args, cx.session, cx.node, reply),
+        Operation::Alter => alter(args, cx.session, cx.node, reply),
+        Operation::Drop => drop_store(args, cx.session, cx.node, reply),
+    };
+    told(result, args, cx.session)?;
+    Ok(Flow::Continue)
+}
+
+/// `STORE INFO`.
+fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let store = cx.node.registry.find(&args[2]).ok_or(error::UNKNOWN_STORE)?;
+    describe(store, &cx.node.telemetry.meters().totals(), reply);
     Ok(Flow::Continue)
 }
 
@@ -98,7 +167,7 @@ fn create(
 ) -> Result<(), ReplyError> {
     let store = new_store(args, node)?;
     let (name, rules) = (store.name.clone(), all(&store));
-    let index = here::make(node, store, None).map_err(refusal)?;
+    let index = local::make(node, store, None).map_err(refusal)?;
     StoreCreated {
         store: &name,
         new: &rules,
@@ -166,7 +235,7 @@ fn drop_store(
     node: &NodeState,
     reply: &mut ReplyWriter,
 ) -> Result<(), ReplyError> {
-    let (rules, census) = here::remove(node, &args[2], session.client.id).map_err(refusal)?;
+    let (rules, census) = local::remove(node, &args[2], session.client.id).map_err(refusal)?;
     StoreDropped {
         store: &rules.name,
         old: &all(&rules),
@@ -269,11 +338,13 @@ fn rule(option: &[u8], value: &str) -> Option<Result<StoreChange, String>> {
     Some(StoreChange::from_word(key, &lower()))
 }
 
-fn list(session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
-    let stores = node.visible_stores(session);
-    let totals = node.telemetry.meters().totals();
+/// `STORE LIST`.
+fn list(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let stores = cx.node.visible_stores(cx.session);
+    let totals = cx.node.telemetry.meters().totals();
     reply.array(stores.len());
     stores.into_iter().for_each(|store| describe(store, &totals, reply));
+    Ok(Flow::Continue)
 }
 
 /// Rules, sizes and counts since it began; times in milliseconds, sizes in bytes.

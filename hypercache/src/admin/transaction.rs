@@ -1,21 +1,71 @@
-//! Commands that make a transaction; `EXEC` itself is with the dispatcher, which runs what was queued.
+//! Transaction commands, and the queueing of commands after `MULTI`. `server::dispatch` runs the queue on `EXEC`.
 
 use std::sync::Arc;
 
+use crate::admin::Context;
+use crate::admin::Handler;
+use crate::admin::Outcome;
 use crate::client::Session;
 use crate::client::transaction::Transaction;
 use crate::client::watch::WatchList;
 use crate::command::Call;
 use crate::command::Execution;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::Keys;
+use crate::command::spec::SessionCommand;
+use crate::command::spec::Spec;
 use crate::engine::Engine;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
-use crate::store::Registry;
-use crate::store::events::Listener;
 use crate::telemetry::Event;
 use crate::telemetry::events::connection::LimitReached;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[
+    Spec::session("DISCARD", 1, &Handler::new(discard))
+        .session_tag(SessionCommand::Discard)
+        .with(Flags::ALLOW_BUSY)
+        .group(Group::Transactions)
+        .with(Flags::FAST)
+        .doc("2.0.0", "Discards a transaction.", "", "O(N), when N is the number of queued commands"),
+    Spec::session("EXEC", 1, &Handler::new(exec))
+        .session_tag(SessionCommand::Exec)
+        .group(Group::Transactions)
+        .with(Flags::SKIP_SLOWLOG)
+        .doc(
+            "1.2.0",
+            "Executes all commands in a transaction.",
+            "",
+            "Depends on commands in the transaction",
+        ),
+    Spec::session("MULTI", 1, &Handler::new(multi))
+        .session_tag(SessionCommand::Multi)
+        .with(Flags::ALLOW_BUSY)
+        .group(Group::Transactions)
+        .with(Flags::FAST)
+        .doc("1.2.0", "Starts a transaction.", "", "O(1)"),
+    Spec::session("UNWATCH", 1, &Handler::new(unwatch))
+        .session_tag(SessionCommand::Unwatch)
+        .with(Flags::ALLOW_BUSY)
+        .group(Group::Transactions)
+        .with(Flags::FAST)
+        .doc("2.2.0", "Forgets about watched keys of a transaction.", "", "O(1)"),
+    Spec::session("WATCH", -2, &Handler::new(watch))
+        .session_tag(SessionCommand::Watch)
+        .with(Flags::ALLOW_BUSY)
+        .group(Group::Transactions)
+        .with(Flags::FAST)
+        .keys(Keys::ALL)
+        .doc(
+            "2.2.0",
+            "Monitors changes to keys to determine the execution of a transaction.",
+            "key [key ...]",
+            "O(1) for every key",
+        ),
+];
 
 /// Commands that one transaction may queue; far more than anybody means to.
 const QUEUED_MAX: usize = 1 << 20;
@@ -56,34 +106,34 @@ pub fn queue(
 }
 
 /// `MULTI`.
-pub fn multi(session: &mut Session, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
-    if session.transaction.is_some() {
+fn multi(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    if cx.session.transaction.is_some() {
         return Err(ReplyError::err("MULTI calls can not be nested"));
     }
-    session.transaction = Some(Transaction::default());
-    note(session);
+    cx.session.transaction = Some(Transaction::default());
+    note(cx.session);
     reply.ok();
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// `DISCARD`.
-pub fn discard(session: &mut Session, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
-    if session.transaction.is_none() {
+fn discard(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    if cx.session.transaction.is_none() {
         return Err(ReplyError::err("DISCARD without MULTI"));
     }
-    session.end_transaction();
+    cx.session.end_transaction();
     reply.ok();
-    Ok(())
+    Ok(Flow::Continue)
+}
+
+/// `EXEC` outside a transaction. The dispatcher runs a queued transaction itself, because it owns the engine.
+fn exec(_: &mut Context<'_>, _: Args<'_>, _: &mut ReplyWriter) -> Outcome {
+    Err(ReplyError::err("EXEC without MULTI"))
 }
 
 /// `WATCH`.
-pub fn watch(
-    args: Args<'_>,
-    session: &mut Session,
-    registry: &Arc<Registry>,
-    listener: &dyn Listener,
-    reply: &mut ReplyWriter,
-) -> Result<(), ReplyError> {
+fn watch(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (session, registry, listener) = (&mut *cx.session, &cx.node.registry, &*cx.node.notifier);
     if session.transaction.is_some() {
         return Err(ReplyError::err("WATCH inside MULTI is not allowed"));
     }
@@ -92,14 +142,15 @@ pub fn watch(
     args.from(1).iter().try_for_each(|key| watched.add(store, key, now, listener))?;
     note(session);
     reply.ok();
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 /// `UNWATCH`.
-pub fn unwatch(session: &mut Session, reply: &mut ReplyWriter) {
-    session.watched = None;
-    note(session);
+fn unwatch(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    cx.session.watched = None;
+    note(cx.session);
     reply.ok();
+    Ok(Flow::Continue)
 }
 
 fn note(session: &Session) {

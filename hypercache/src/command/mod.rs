@@ -1,7 +1,7 @@
 //! What a command is, and what it does to data.
 //!
-//! Every command stands once, in the table of its family: name, arity, flags, keys, documentation and what runs it. Gate,
-//! metrics, `COMMAND`, `docs/commands.md` and, later, ACL, log and cluster read that table and nothing else.
+//! Every command has one table entry next to its handler, in `families` or in `admin`: name, arity, flags, keys and
+//! documentation. Validation, ACLs, routing, metrics, `COMMAND` and `docs/commands.md` all read that entry.
 //!
 //! Data handlers are synchronous and deterministic: time and chance come from their context. A client, WAL replay and
 //! a replica run the same function.

@@ -1,10 +1,14 @@
 //! The entry of one command in the table.
 
+mod admin;
 mod flags;
 mod group;
 mod keys;
 mod route;
 
+pub use admin::AdminHandler;
+pub use admin::NodeCommand;
+pub use admin::SessionCommand;
 pub use flags::Flags;
 pub use group::Group;
 pub use keys::Keys;
@@ -27,9 +31,9 @@ pub type Handler = fn(&mut Context<'_>, Args<'_>, &mut ReplyWriter) -> Outcome;
 pub enum Run {
     /// A function on data.
     Data(Handler),
-    /// Changes or tells the state of its connection.
+    /// An admin command that reads or changes the state of its connection.
     Session(SessionCommand),
-    /// Changes or tells the state of the node.
+    /// An admin command that reads or changes the state of the node.
     Node(NodeCommand),
     /// Runs a script or function, or keeps them.
     Script(ScriptCommand),
@@ -37,210 +41,6 @@ pub enum Run {
     Container,
     /// Stands for names that are no command.
     Unknown,
-}
-
-/// Commands about a connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names of the commands")]
-pub enum SessionCommand {
-    Auth,
-    ClientCaching,
-    ClientGetName,
-    ClientGetRedir,
-    ClientHelp,
-    ClientId,
-    ClientInfo,
-    ClientNoEvict,
-    ClientNoTouch,
-    ClientReply,
-    ClientSetInfo,
-    ClientSetName,
-    ClientTraceContext,
-    ClientTracking,
-    ClientTrackingInfo,
-    Discard,
-    Echo,
-    Exec,
-    Hello,
-    Monitor,
-    Multi,
-    PSubscribe,
-    PUnsubscribe,
-    Ping,
-    Quit,
-    Reset,
-    SSubscribe,
-    SUnsubscribe,
-    Select,
-    Subscribe,
-    Unsubscribe,
-    Unwatch,
-    Watch,
-}
-
-/// Commands about the node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names of the commands")]
-pub enum NodeCommand {
-    Acl(AclCommand),
-    ClientKill,
-    ClientList,
-    ClientPause,
-    ClientUnblock,
-    ClientUnpause,
-    Cluster(ClusterCommand),
-    Command,
-    CommandCount,
-    CommandDocs,
-    CommandGetKeys,
-    CommandGetKeysAndFlags,
-    CommandHelp,
-    CommandInfo,
-    CommandList,
-    CommandLogGet,
-    CommandLogLen,
-    CommandLogReset,
-    ConfigGet,
-    ConfigHelp,
-    ConfigResetStat,
-    ConfigRewrite,
-    ConfigSet,
-    DebugError,
-    DebugLoadAof,
-    DebugLog,
-    DebugPanic,
-    DebugPauseCron,
-    DebugProtocol,
-    DebugSetActiveExpire,
-    DebugSleep,
-    /// The help of a command with subcommands.
-    Help(&'static str),
-    HotKeys(HotKeysCommand),
-    Info,
-    LatencyDoctor,
-    LatencyGraph,
-    LatencyHistogram,
-    LatencyHistory,
-    LatencyLatest,
-    LatencyReset,
-    Lolwut,
-    MemoryDoctor,
-    MemoryMallocStats,
-    MemoryPurge,
-    MemoryStats,
-    Module(ModuleCommand),
-    Persistence(PersistenceCommand),
-    Publish,
-    PubsubChannels,
-    PubsubHelp,
-    PubsubNumPat,
-    PubsubNumSub,
-    PubsubShardChannels,
-    PubsubShardNumSub,
-    Replication(ReplicationCommand),
-    Role,
-    SPublish,
-    Shutdown,
-    SlowlogGet,
-    SlowlogLen,
-    SlowlogReset,
-    Store(StoreCommand),
-    Time,
-}
-
-/// Commands that clients of Redis Cluster send.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names of the commands")]
-pub enum ClusterCommand {
-    Asking,
-    CountFailureReports,
-    CountKeysInSlot,
-    GetKeysInSlot,
-    Info,
-    KeySlot,
-    Links,
-    MyId,
-    MyShardId,
-    Nodes,
-    ReadOnly,
-    ReadWrite,
-    Replicas,
-    Reset,
-    Shards,
-    Slots,
-}
-
-/// Commands about the keys that cost most.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names of the commands")]
-pub enum HotKeysCommand {
-    Get,
-    Help,
-    Reset,
-    Start,
-    Stop,
-}
-
-/// Commands about which stores there are, and by which rules.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names of the commands")]
-pub enum StoreCommand {
-    Alter,
-    Create,
-    Drop,
-    Help,
-    Info,
-    List,
-}
-
-/// Commands about modules.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names of the commands")]
-pub enum ModuleCommand {
-    Help,
-    List,
-    Load,
-    Unload,
-}
-
-/// Commands about what lies on disk.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names of the commands")]
-pub enum PersistenceCommand {
-    BackgroundRewriteAof,
-    BackgroundSave,
-    LastSave,
-    Save,
-}
-
-/// Commands about replicas; `Link` is what only replicas send.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names of the commands")]
-pub enum ReplicationCommand {
-    Failover,
-    Link,
-    ReplicaOf,
-    Wait,
-    WaitAof,
-}
-
-/// Commands about users.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names of the commands")]
-pub enum AclCommand {
-    Cat,
-    DelUser,
-    DryRun,
-    GenPass,
-    GetUser,
-    Help,
-    List,
-    Load,
-    Log,
-    Save,
-    SetUser,
-    Users,
-    WhoAmI,
 }
 
 /// Commands about scripts and functions.
@@ -305,6 +105,8 @@ pub struct Spec {
     pub keys: Keys,
     /// Who runs it.
     pub run: Run,
+    /// Its handler, if `run` is `Session` or `Node`.
+    pub admin_handler: Option<AdminHandler>,
     /// Who answers it in a cluster; none: who has its keys, or the node that is asked where it names none.
     pub route: Option<Route>,
     /// Its subcommands.
@@ -337,6 +139,7 @@ impl Spec {
             flags: Flags::NONE,
             keys: Keys::None,
             run,
+            admin_handler: None,
             route: None,
             subcommands: &[],
             group,
@@ -364,17 +167,6 @@ impl Spec {
     /// A command that runs where data commands run and works on none.
     pub const fn apart(name: &'static str, arity: i16, group: Group, handler: Handler) -> Self {
         Self::new(name, arity, group, Run::Data(handler))
-    }
-
-    /// A command about its connection.
-    pub const fn session(name: &'static str, arity: i16, command: SessionCommand) -> Self {
-        Self::new(name, arity, Group::Connection, Run::Session(command))
-            .with(Flags::LOADING.and(Flags::STALE).and(Flags::NOSCRIPT))
-    }
-
-    /// A command about the node.
-    pub const fn node(name: &'static str, arity: i16, command: NodeCommand) -> Self {
-        Self::new(name, arity, Group::Server, Run::Node(command)).with(Flags::LOADING.and(Flags::STALE))
     }
 
     /// A command about scripts or functions.

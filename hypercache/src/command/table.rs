@@ -5,9 +5,9 @@ use std::sync::LazyLock;
 
 use hashbrown::HashMap;
 
-use crate::command::families;
 use crate::command::spec::Keys;
 use crate::command::spec::Spec;
+use crate::command_list;
 use crate::resp::Args;
 use crate::value::equality::same_bytes;
 
@@ -122,7 +122,7 @@ impl Table {
         static UNKNOWN: Spec = Spec::unknown();
         let mut table = Self { commands: Vec::new(), ids: HashMap::new() };
         table.add(&UNKNOWN, None);
-        for spec in families::ALL.iter().copied().flatten() {
+        for spec in command_list::ALL.iter().copied().flatten() {
             table.add(spec, None);
             for subcommand in spec.subcommands {
                 table.add(subcommand, Some(spec));

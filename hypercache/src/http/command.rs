@@ -22,9 +22,8 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use crate::command::Command;
-use crate::command::spec::NodeCommand;
+use crate::command::spec::Flags;
 use crate::command::spec::Run;
-use crate::command::spec::SessionCommand;
 use crate::command::table::table;
 use crate::http::batch::ITEMS_MAX;
 use crate::http::body;
@@ -89,30 +88,7 @@ fn runs_over_http(command: &Command) -> bool {
         Run::Data(_) | Run::Container | Run::Unknown => true,
         // The thread that serves HTTP must not run what may not end.
         Run::Script(_) => false,
-        Run::Session(command) => matches!(command, SessionCommand::Echo | SessionCommand::Ping),
-        Run::Node(command) => matches!(
-            command,
-            NodeCommand::Command
-                | NodeCommand::CommandCount
-                | NodeCommand::CommandDocs
-                | NodeCommand::CommandGetKeys
-                | NodeCommand::CommandGetKeysAndFlags
-                | NodeCommand::CommandHelp
-                | NodeCommand::CommandInfo
-                | NodeCommand::CommandList
-                | NodeCommand::Info
-                | NodeCommand::Lolwut
-                | NodeCommand::Publish
-                | NodeCommand::PubsubChannels
-                | NodeCommand::PubsubHelp
-                | NodeCommand::PubsubNumPat
-                | NodeCommand::PubsubNumSub
-                | NodeCommand::PubsubShardChannels
-                | NodeCommand::PubsubShardNumSub
-                | NodeCommand::Role
-                | NodeCommand::SPublish
-                | NodeCommand::Time
-        ),
+        Run::Session(_) | Run::Node(_) => command.spec.flags.has(Flags::HTTP),
     }
 }
 

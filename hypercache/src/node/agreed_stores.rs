@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::admin::NodeState;
-use crate::admin::store::here;
+use crate::admin::store::local;
 use crate::cluster::Cluster;
 use crate::cluster::metadata::ClusterMetadata;
 use crate::cluster::stores::Rules;
@@ -106,7 +106,7 @@ fn create(state: &NodeState, agreement: &ClusterMetadata, index: usize, number: 
         rules.rules.extend(Rules::of(&local.rules()).changes_from(agreed));
     }
     let failed = |message: String| (rules.name.clone(), message);
-    let created = here::make(state, rules.store().map_err(failed)?, Some((index, number)));
+    let created = local::make(state, rules.store().map_err(failed)?, Some((index, number)));
     created.map_err(|refusal| failed(refusal.to_string()))?;
     StoreFollowed { store: &rules.name, change: "made" }.emit();
     Ok(())
@@ -115,7 +115,7 @@ fn create(state: &NodeState, agreement: &ClusterMetadata, index: usize, number: 
 fn drop_stores(state: &NodeState, is_obsolete: impl Fn(&Store) -> bool) -> Result<(), Failure> {
     for store in state.registry.all().filter(|store| is_obsolete(store)) {
         let name = store.name();
-        let dropped = here::remove(state, store.index().to_string().as_bytes(), 0);
+        let dropped = local::remove(state, store.index().to_string().as_bytes(), 0);
         dropped.map_err(|refusal| (name.clone(), refusal.to_string()))?;
         StoreFollowed { store: &name, change: "dropped" }.emit();
     }

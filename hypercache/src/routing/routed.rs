@@ -24,7 +24,6 @@ use crate::command::context::wait::Unserved;
 use crate::command::error::NOT_LED;
 use crate::command::spec::Flags;
 use crate::command::spec::NodeCommand;
-use crate::command::spec::ReplicationCommand;
 use crate::command::spec::Route;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
@@ -308,10 +307,7 @@ fn may_wait(call: &Call<'_>, parts: &[Part]) -> bool {
     let spec = call.command.spec;
     spec.flags.has(Flags::BLOCKING)
         || matches!(spec.run, Run::Script(_)) && parts.len() > 1
-        || matches!(
-            spec.run,
-            Run::Node(NodeCommand::Replication(ReplicationCommand::Wait | ReplicationCommand::WaitAof))
-        )
+        || matches!(spec.run, Run::Node(NodeCommand::Wait | NodeCommand::WaitAof))
 }
 
 /// Adds a command to those that are forwarded at the end of the batch.

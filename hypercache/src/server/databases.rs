@@ -7,6 +7,7 @@ use std::hint::cold_path;
 use std::sync::Arc;
 
 use crate::admin::NodeState;
+use crate::admin::shared_state;
 use crate::admin::store;
 use crate::client::CloseReason;
 use crate::client::Session;
@@ -24,7 +25,6 @@ use crate::engine::Executor;
 use crate::resp::ReplyWriter;
 use crate::server::databases::creation::Creations;
 use crate::server::databases::creation::Requester;
-use crate::server::shared_state;
 use crate::store::Selected;
 
 /// Creates the databases that a command names, then passes the command to `inner`.

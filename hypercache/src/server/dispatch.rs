@@ -6,7 +6,6 @@ use std::sync::mpsc;
 
 use crate::admin;
 use crate::admin::NodeState;
-use crate::admin::session;
 use crate::admin::transaction::queue;
 use crate::client::Session;
 use crate::client::session::Origin;
@@ -32,7 +31,6 @@ use crate::engine::transaction;
 use crate::engine::transaction::aborted;
 use crate::recovery::loading::LOADING;
 use crate::resp::ReplyWriter;
-use crate::security::Authenticator;
 use crate::security::acl::log::Scene;
 use crate::server::scripting::Job;
 use crate::store::Selected;
@@ -42,16 +40,15 @@ use crate::telemetry::CommandSample;
 #[derive(Clone)]
 pub struct Dispatch {
     pub(super) engine: Arc<Engine>,
-    authenticator: Arc<Authenticator>,
     pub(super) node: Arc<NodeState>,
     /// The way to the thread for scripts; none: they run where they are asked for.
     pub(super) scripts: Option<mpsc::Sender<Job>>,
 }
 
 impl Dispatch {
-    /// Brings engine, authentication and the node's state together.
-    pub fn new(engine: Engine, authenticator: Arc<Authenticator>, node: Arc<NodeState>) -> Self {
-        Self { engine: Arc::new(engine), authenticator, node, scripts: None }
+    /// A dispatcher that runs scripts on the calling thread.
+    pub fn new(engine: Engine, node: Arc<NodeState>) -> Self {
+        Self { engine: Arc::new(engine), node, scripts: None }
     }
 }
 
@@ -204,7 +201,7 @@ impl Dispatch {
         }
     }
 
-    /// Answers what is about the session or the node.
+    /// Runs an admin command.
     #[inline(never)]
     pub(super) fn answer(
         &self,
@@ -212,28 +209,7 @@ impl Dispatch {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
-        match call.command.spec.run {
-            Run::Session(command) => {
-                session.client.note_command(call.command.id);
-                let world = session::World {
-                    authenticator: &self.authenticator,
-                    registry: self.engine.registry(),
-                    broker: &self.node.broker,
-                    diagnostics: &self.node.diagnostics,
-                    notifier: self.engine.notifier(),
-                    clients: &self.node.clients,
-                };
-                session::run(command, call.args, session, &world, reply)
-            }
-            Run::Node(command) => {
-                session.client.note_command(call.command.id);
-                admin::run(command, call, session, &self.node, reply)
-            }
-            // `Guarded` lets none of them through, and data has gone to the engine.
-            Run::Container | Run::Unknown | Run::Data(_) | Run::Script(_) => {
-                Err(ReplyError::unknown_command(call.args))
-            }
-        }
+        admin::run(call, session, &self.node, reply)
     }
 
     /// `EXEC`: runs what was queued, all under locks that are taken once.

@@ -6,7 +6,6 @@
 mod adaptation;
 #[cfg(test)]
 mod admission_tests;
-pub mod certificates;
 pub mod connection;
 pub mod databases;
 pub mod dispatch;
@@ -16,7 +15,6 @@ mod moving_tests;
 mod round;
 pub mod scripting;
 pub mod seating;
-pub mod shared_state;
 mod transport;
 pub mod unix_socket;
 pub mod worker;
@@ -73,7 +71,7 @@ impl Shared {
             executor,
             registry: Arc::clone(&state.registry),
             clients: Arc::clone(&state.clients),
-            seating: Arc::clone(&state.seating),
+            seating: Arc::new(Seating::new(Arc::clone(&state.io_threads))),
             authenticator: Arc::clone(&state.authenticator),
             settings: Arc::clone(&state.settings),
             pause: Arc::clone(&state.pause),

@@ -25,6 +25,7 @@ use crate::resp::ReplyWriter;
 use crate::server::Listener;
 use crate::server::Shared;
 use crate::server::listener::bind;
+use crate::server::seating::Seating;
 use crate::server::worker::Worker;
 use crate::tls;
 use crate::tls::client::Credentials;
@@ -53,6 +54,7 @@ impl<E: Executor> Executor for Located<E> {
 /// A door with two threads.
 struct Server {
     fixture: Fixture,
+    seating: Arc<Seating>,
     authority: Authority,
     address: SocketAddr,
     stop: watch::Sender<bool>,
@@ -71,6 +73,7 @@ impl Server {
             config::Tls { cert_file: Some(files.cert), key_file: Some(files.key), ..config::Tls::default() };
         node.tls.replace(tls::State::load(rules).unwrap());
         let shared = Shared::of(node, Arc::new(Located(executor(node))), stopping);
+        let seating = Arc::clone(&shared.seating);
         let network = config::Network {
             io_threads: 2,
             adaptive_io_threads: false,
@@ -80,7 +83,7 @@ impl Server {
         let socket = bind(([127, 0, 0, 1], 0).into(), 64).unwrap();
         let address = socket.local_addr().unwrap();
         let serving = tokio::spawn(Listener::new(socket, &network, Arc::new(shared)).unwrap().serve());
-        Self { fixture, authority, address, stop, serving }
+        Self { fixture, seating, authority, address, stop, serving }
     }
 
     async fn connect(&self, encrypts: bool) -> Box<dyn Stream> {
@@ -94,7 +97,7 @@ impl Server {
     }
 
     fn set_active(&self, threads: usize) {
-        self.fixture.node.seating.set_active(threads);
+        self.seating.set_active(threads);
     }
 
     /// Stops it, which no connection may outlive or hold up.
@@ -155,7 +158,7 @@ async fn connections_tell_where_their_packets_arrive_and_trade_threads() {
     rustix::thread::sched_setaffinity(None, &here).unwrap();
     let server = Server::start();
     let mut streams = [server.connect(false).await, server.connect(true).await];
-    let seating = &server.fixture.node.seating;
+    let seating = &server.seating;
     for (moves, threads) in [(vec![], [0, 1]), (vec![(0, 1), (1, 0)], [1, 0]), (vec![], [1, 0])] {
         seating.revise(moves.into_iter().collect());
         for (stream, thread) in streams.iter_mut().zip(threads) {
@@ -168,7 +171,7 @@ async fn connections_tell_where_their_packets_arrive_and_trade_threads() {
         told.sort_unstable();
         assert_eq!(told, [(0, threads[0], processor), (1, threads[1], processor)]);
     }
-    assert_eq!(seating.moved(), 2);
+    assert_eq!(server.fixture.node.io_threads.moved_connections(), 2);
     server.stop().await;
 }
 

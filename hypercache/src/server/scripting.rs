@@ -12,6 +12,7 @@ use std::time::Instant;
 
 use parking_lot::MutexGuard;
 
+use crate::admin::shared_state;
 use crate::client::Session;
 use crate::client::Slot;
 use crate::client::parked::Answer;
@@ -49,7 +50,6 @@ use crate::security::acl::log::Scene;
 use crate::server::Dispatch;
 use crate::server::databases::creation;
 use crate::server::databases::creation::Requester;
-use crate::server::shared_state;
 
 pub use crate::script::STACK_BYTES;
 

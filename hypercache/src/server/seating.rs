@@ -1,11 +1,14 @@
 //! Which I/O thread serves a connection: the one whose turn it was, another while that rests, or one that it has traded for.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
+
+use crate::admin::io_threads::IoThreads;
 
 /// Connections that tell where their packets arrive after a revision, which costs each a system call.
 const SIGHTINGS_MAX: usize = 1024;
@@ -16,7 +19,8 @@ pub(super) type Moves = BTreeMap<usize, usize>;
 /// The plan of who serves whom. A connection looks at it when it has answered requests and the plan was revised.
 #[derive(Debug)]
 pub struct Seating {
-    threads: usize,
+    /// Its active count changes only while `plan` is locked. The active threads are those with the lowest numbers.
+    threads: Arc<IoThreads>,
     /// Changes only while `plan` is locked.
     revision: AtomicU64,
     sightings_wanted: AtomicUsize,
@@ -25,13 +29,10 @@ pub struct Seating {
 
 #[derive(Debug, Default)]
 struct Plan {
-    /// How many threads serve: those with the lowest numbers.
-    active: usize,
     /// The last revision that has undone all trades.
     reset: u64,
     moves: Moves,
     sightings: Vec<Sighting>,
-    moved: u64,
 }
 
 /// A connection's place in the plan.
@@ -55,21 +56,21 @@ pub(super) struct Sighting {
 }
 
 impl Seating {
-    /// So many threads, at least one, all of which serve.
-    pub fn new(threads: usize) -> Self {
-        let plan = Mutex::new(Plan { active: threads, ..Plan::default() });
-        Self { threads, revision: 0.into(), sightings_wanted: 0.into(), plan }
+    /// A plan for at least one thread.
+    pub fn new(threads: Arc<IoThreads>) -> Self {
+        Self { threads, revision: 0.into(), sightings_wanted: 0.into(), plan: Mutex::default() }
     }
 
     /// The seat of a connection before which so many were accepted.
     pub(super) fn seat(&self, number: usize) -> Seat {
-        let plan = self.plan.lock();
-        Seat { thread: self.in_turn(number, plan.active), number, revision: self.revision.load(Relaxed) }
+        let _plan = self.plan.lock();
+        Seat { thread: self.in_turn(number), number, revision: self.revision.load(Relaxed) }
     }
 
     /// Threads that serve keep their own, and share those of the others.
-    fn in_turn(&self, number: usize, active: usize) -> usize {
-        let (thread, row) = (number % self.threads, number / self.threads);
+    fn in_turn(&self, number: usize) -> usize {
+        let (total, active) = (self.threads.total(), self.threads.active());
+        let (thread, row) = (number % total, number / total);
         if thread < active { thread } else { (thread + row) % active }
     }
 
@@ -84,11 +85,12 @@ impl Seating {
         let wanted = self.sightings_wanted.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
         let processor = wanted.ok().and_then(|_| processor());
         let mut plan = self.plan.lock();
-        let own =
-            if seat.revision < plan.reset { self.in_turn(seat.number, plan.active) } else { seat.thread };
+        let own = if seat.revision < plan.reset { self.in_turn(seat.number) } else { seat.thread };
         let thread = plan.moves.remove(&seat.number).unwrap_or(own);
         let moves = thread != seat.thread;
-        plan.moved += u64::from(moves);
+        if moves {
+            self.threads.count_move();
+        }
         plan.sightings.extend(processor.map(|processor| Sighting { seat: seat.number, thread, processor }));
         (seat.thread, seat.revision) = (thread, self.revision.load(Relaxed));
         moves
@@ -96,19 +98,14 @@ impl Seating {
 
     /// How many threads serve.
     pub fn active(&self) -> usize {
-        self.plan.lock().active
-    }
-
-    /// How often connections have gone to another thread.
-    pub fn moved(&self) -> u64 {
-        self.plan.lock().moved
+        self.threads.active()
     }
 
     /// Has so many threads serve, and undoes all trades.
     pub(super) fn set_active(&self, threads: usize) {
         let mut plan = self.plan.lock();
-        let (active, reset) = (threads.clamp(1, self.threads), self.revision.fetch_add(1, Relaxed) + 1);
-        *plan = Plan { active, reset, moved: plan.moved, ..Plan::default() };
+        self.threads.set_active(threads.clamp(1, self.threads.total()));
+        *plan = Plan { reset: self.revision.fetch_add(1, Relaxed) + 1, ..Plan::default() };
     }
 
     /// Has these connections move, unless they are silent until the next revision, and asks all where their packets arrive.
@@ -132,7 +129,7 @@ mod tests {
 
     #[test]
     fn threads_that_serve_keep_their_connections_and_share_the_others() {
-        let seating = Seating::new(6);
+        let seating = Seating::new(Arc::new(IoThreads::new(6)));
         for active in 1..=6 {
             seating.set_active(active);
             let mut served = vec![0; active];
@@ -147,7 +144,7 @@ mod tests {
 
     #[test]
     fn a_trade_lasts_until_it_is_undone_however_late_that_is_seen() {
-        let seating = Seating::new(2);
+        let seating = Seating::new(Arc::new(IoThreads::new(2)));
         let mut seat = seating.seat(0);
         let mut after = |moves: Moves| {
             seating.revise(moves);
@@ -160,12 +157,12 @@ mod tests {
         assert_eq!(after(Moves::new()), (false, 1));
         seating.set_active(2);
         assert_eq!(after(Moves::new()), (true, 0));
-        assert_eq!(seating.moved(), 2);
+        assert_eq!(seating.threads.moved_connections(), 2);
     }
 
     #[test]
     fn only_so_many_are_asked_where_their_packets_arrive() {
-        let (seating, mut asked) = (Seating::new(2), 0);
+        let (seating, mut asked) = (Seating::new(Arc::new(IoThreads::new(2))), 0);
         seating.revise(Moves::new());
         for number in 0..2 * SIGHTINGS_MAX {
             seating.renew(&mut seating.seat(number), || {

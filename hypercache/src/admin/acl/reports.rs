@@ -1,7 +1,8 @@
 //! `ACL GETUSER` and `ACL LOG`.
 
-use crate::admin::NodeState;
-use crate::client::Session;
+use crate::admin::Context;
+use crate::admin::Outcome;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::integer;
 use crate::resp::Args;
@@ -12,8 +13,11 @@ use crate::security::acl::Selector;
 const ENTRIES_TOLD: usize = 10;
 
 /// `ACL GETUSER`.
-pub fn get_user(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) {
-    let Some(user) = node.authenticator.users().find(&args[2]) else { return reply.null() };
+pub(super) fn get_user(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let Some(user) = cx.node.authenticator.users().find(&args[2]) else {
+        reply.null();
+        return Ok(Flow::Continue);
+    };
     let account = &user.account;
     let (root, others) = account.selectors().split_first().expect("the first selector is never removed");
     reply.map(3 + rules(root));
@@ -32,6 +36,7 @@ pub fn get_user(args: Args<'_>, node: &NodeState, reply: &mut ReplyWriter) {
         reply.map(rules(selector));
         describe(selector, reply);
     }
+    Ok(Flow::Continue)
 }
 
 /// Fields that [`describe`] writes. Redis has no rules about databases, so they are told only where there are some.
@@ -53,29 +58,24 @@ fn describe(selector: &Selector, reply: &mut ReplyWriter) {
 }
 
 /// `ACL LOG`.
-pub fn log(
-    args: Args<'_>,
-    session: &Session,
-    node: &NodeState,
-    reply: &mut ReplyWriter,
-) -> Result<(), ReplyError> {
+pub(super) fn log(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     if args.len() > 3 {
         return Err(ReplyError::misused_subcommand(args));
     }
-    let log = node.authenticator.log();
+    let log = cx.node.authenticator.log();
     let count = match args.get(2) {
         None => ENTRIES_TOLD,
         Some(word) if word.eq_ignore_ascii_case(b"RESET") => {
             log.clear();
             reply.ok();
-            return Ok(());
+            return Ok(Flow::Continue);
         }
         Some(number) => usize::try_from(integer(number)?).unwrap_or(0),
     };
     let entries = log.newest(count);
     reply.array(entries.len());
     for entry in entries {
-        let age = std::time::Duration::from_millis(session.now().saturating_sub(entry.updated_ms));
+        let age = std::time::Duration::from_millis(cx.session.now().saturating_sub(entry.updated_ms));
         let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         reply.map(10);
         reply.bulk("count");
@@ -99,5 +99,5 @@ pub fn log(
         reply.bulk("timestamp-last-updated");
         reply.integer(number(entry.updated_ms));
     }
-    Ok(())
+    Ok(Flow::Continue)
 }

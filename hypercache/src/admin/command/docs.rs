@@ -1,4 +1,4 @@
-//! `COMMAND DOCS`: what commands do and what they take.
+//! The reply of `COMMAND DOCS`: the summary and arguments of each command.
 
 use crate::command::Command;
 use crate::command::spec::Keys;

@@ -1,4 +1,4 @@
-//! Parameters about what gives way when memory is at its limit.
+//! Parameters of the memory limit and the eviction policy.
 
 use crate::admin::NodeState;
 use crate::admin::config::parameters::Parameter;

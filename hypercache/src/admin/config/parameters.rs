@@ -1,10 +1,10 @@
-//! The parameters: Redis's names for what we have, and the present value of what we do not have.
+//! The type of a `CONFIG` parameter, and the parameters that belong to no other file.
 
 use std::time::Duration;
 
 use crate::admin::NodeState;
+use crate::admin::config::diagnostics;
 use crate::admin::config::eviction;
-use crate::admin::config::observation;
 use crate::admin::config::persistence;
 use crate::admin::config::tls;
 use crate::admin::config::values::Apply;
@@ -93,7 +93,7 @@ const INPUT_BYTES_MAX: i64 = 3 << 30;
 
 /// All parameters, table by table.
 pub fn all() -> impl Iterator<Item = &'static Parameter> {
-    let others = [persistence::PARAMETERS, eviction::PARAMETERS, observation::PARAMETERS, tls::PARAMETERS];
+    let others = [persistence::PARAMETERS, eviction::PARAMETERS, diagnostics::PARAMETERS, tls::PARAMETERS];
     PARAMETERS.iter().chain(others.into_iter().flatten())
 }
 

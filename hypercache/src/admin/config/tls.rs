@@ -1,4 +1,4 @@
-//! Parameters of encryption, in Redis's words. Setting one reads all files anew, also where it stays the same.
+//! TLS parameters, under Redis's names. Setting one reloads all TLS files, even if its value is unchanged.
 
 use std::path::Path;
 use std::path::PathBuf;

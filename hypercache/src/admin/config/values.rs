@@ -1,4 +1,4 @@
-//! Values as `CONFIG SET` takes them, with Redis's words for what is wrong with them.
+//! Parses the values of `CONFIG SET`, with Redis's error messages.
 
 use crate::admin::NodeState;
 use crate::config::Persistence;

@@ -1,4 +1,4 @@
-//! Sections by command and by error.
+//! The `INFO` sections with statistics per command and per error code.
 
 use crate::admin::info::Facts;
 use crate::admin::info::Page;

@@ -1,4 +1,5 @@
-//! Sections about what the node is and has. What there is not reads as in a Redis where it is switched off.
+//! The `INFO` sections that describe the node, its clients and its stores. A feature that HyperCache lacks is reported
+//! as disabled.
 
 use std::sync::Arc;
 use std::sync::LazyLock;
@@ -42,7 +43,7 @@ pub fn server(facts: &Facts<'_>, page: &mut Page) {
     page.line("hz", hz);
     page.line("configured_hz", hz);
     page.line("io_threads", node.config.network.io_threads);
-    page.line("io_threads_active", u8::from(node.seating.active() > 1));
+    page.line("io_threads_active", u8::from(node.io_threads.active() > 1));
     page.line("executable", &*EXECUTABLE);
     page.line("config_file", shown(node.config_file.clone()));
 }

@@ -1,4 +1,4 @@
-//! `# Persistence`: what lies on disk, in Redis's words. Snapshots are what Redis calls RDB, the log is its AOF.
+//! The `Persistence` section of `INFO`. The `rdb_*` fields describe snapshots, and the `aof_*` fields describe the WAL.
 
 use crate::admin::info::Facts;
 use crate::admin::info::Page;

@@ -1,4 +1,4 @@
-//! `LATENCY DOCTOR`: what the samples show, and what may be done about it.
+//! The report of `LATENCY DOCTOR`: an analysis of the samples, with advice.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! A small chart of characters: one column for each value, its label written downwards below it.
+//! Draws the ASCII chart of `LATENCY GRAPH`: one column per sample, with a vertical label below it.
 
 /// Lines of the chart.
 const ROWS: u64 = 4;

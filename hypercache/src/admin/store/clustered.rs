@@ -1,4 +1,4 @@
-//! `STORE CREATE`, `ALTER` and `DROP` in a cluster: all nodes agree on them, and each makes them hold for itself.
+//! `STORE CREATE`, `ALTER` and `DROP` in a cluster. The change is committed to the cluster metadata, and every node applies it.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use crate::admin::NodeState;
 use crate::admin::store;
+use crate::admin::store::Operation;
 use crate::client::Session;
 use crate::client::Slot;
 use crate::client::parked::Answer;
@@ -23,7 +24,6 @@ use crate::command::Execution;
 use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::error;
-use crate::command::spec::StoreCommand;
 use crate::config;
 use crate::config::Eviction;
 use crate::config::StoreChange;
@@ -60,15 +60,15 @@ struct Asked {
 }
 
 /// Has the stores of the cluster changed; its client waits, the others go on.
-pub fn run(
-    command: StoreCommand,
+pub(super) fn run(
+    operation: Operation,
     call: &Call<'_>,
     session: &mut Session,
     node: &NodeState,
     cluster: &Arc<Cluster>,
     reply: &mut ReplyWriter,
 ) -> Result<Flow, ReplyError> {
-    let asked = store::told(asked(command, call.args, session, node), call.args, session)?;
+    let asked = store::told(asked(operation, call.args, session, node), call.args, session)?;
     let registry = Arc::clone(&node.registry);
     let cluster = Arc::clone(cluster);
     in_background(call, session, reply, move |reply| {
@@ -135,7 +135,7 @@ fn in_background(
 
 /// What a request comes to.
 fn asked(
-    command: StoreCommand,
+    operation: Operation,
     args: Args<'_>,
     session: &Session,
     node: &NodeState,
@@ -151,7 +151,7 @@ fn asked(
         client: session.client.address,
         client_id: session.client.id,
     };
-    if command == StoreCommand::Create {
+    if operation == Operation::Create {
         let rules = store::new_store(args, node)?;
         config::check_store(&rules).map_err(ReplyError::text)?;
         (asked.store, asked.new) = (rules.name.clone(), store::all(&rules));
@@ -161,7 +161,7 @@ fn asked(
     let known = node.registry.find(&args[2]).ok_or(error::UNKNOWN_STORE)?;
     let before = known.rules();
     asked.store.clone_from(&before.name);
-    if command == StoreCommand::Drop {
+    if operation == Operation::Drop {
         let census = known.census();
         (asked.keys, asked.bytes) = (census.keys as u64, census.total_bytes() as u64);
         asked.old = store::all(&before);

@@ -8,7 +8,6 @@ use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Keys;
 use crate::command::spec::Merge;
-use crate::command::spec::NodeCommand;
 use crate::command::spec::Route;
 use crate::command::spec::Spec;
 use crate::resp::Args;
@@ -32,12 +31,7 @@ const FILTER: &[Spec] = &[
         "key",
         "O(1)",
     ),
-    Spec::node("HELP", 2, NodeCommand::Help("FILTER")).doc(
-        "1.0.0",
-        "Returns helpful text about the different subcommands.",
-        "",
-        "O(1)",
-    ),
+    Spec::help("1.0.0"),
     Spec::read("INFO", 2, Group::Generic, info).with(Flags::FAST).doc(
         "1.0.0",
         "Returns the size, state and accuracy statistics of the store's filter.",

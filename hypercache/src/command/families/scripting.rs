@@ -4,7 +4,6 @@ use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Keys;
 use crate::command::spec::Merge;
-use crate::command::spec::NodeCommand;
 use crate::command::spec::Route;
 use crate::command::spec::ScriptCommand;
 use crate::command::spec::Spec;
@@ -90,12 +89,7 @@ const FUNCTION: &[Spec] = &[
             "[ASYNC | SYNC]",
             "O(N) where N is the number of functions deleted",
         ),
-    Spec::node("HELP", 2, NodeCommand::Help("FUNCTION")).group(Group::Scripting).doc(
-        "7.0.0",
-        "Returns helpful text about the different subcommands.",
-        "",
-        "O(1)",
-    ),
+    Spec::help("7.0.0").group(Group::Scripting),
     Spec::script("KILL", 2, ScriptCommand::FunctionKill)
         .with(Flags::ALLOW_BUSY)
         .route(Route::Members(Merge::Success))
@@ -146,12 +140,7 @@ const SCRIPT: &[Spec] = &[
         "[ASYNC | SYNC]",
         "O(N) with N being the number of scripts in cache",
     ),
-    Spec::node("HELP", 2, NodeCommand::Help("SCRIPT")).group(Group::Scripting).doc(
-        "5.0.0",
-        "Returns helpful text about the different subcommands.",
-        "",
-        "O(1)",
-    ),
+    Spec::help("5.0.0").group(Group::Scripting),
     Spec::script("KILL", 2, ScriptCommand::ScriptKill)
         .with(Flags::ALLOW_BUSY)
         .route(Route::Members(Merge::Success))

@@ -53,6 +53,9 @@ impl Flags {
     /// Has an argument that may name a numbered database, which is created first if it is unused.
     pub const NAMES_DATABASE: Self = Self(1 << 22);
 
+    /// An admin command that the HTTP API may run. Data commands always run there, and scripts never.
+    pub const HTTP: Self = Self(1 << 23);
+
     /// What is in here and not in `other`.
     pub const fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)

@@ -4,7 +4,7 @@
 //! missed any number of swaps, or crashed between two, reaches the same state from what it has.
 
 use crate::admin::NodeState;
-use crate::admin::store::here;
+use crate::admin::store::local;
 use crate::cluster::metadata::ClusterMetadata;
 use crate::config;
 use crate::node::agreed_stores;
@@ -60,7 +60,7 @@ fn create_temporary(state: &NodeState, agreement: &ClusterMetadata, number: u64)
         return Err((name, "no index is free for a temporary store; drop a store".to_owned()));
     };
     let rules = config::Store { name: name.clone(), ..config::Store::clone(&default.rules()) };
-    here::make(state, rules, Some((index, number))).map_err(|refusal| (name, refusal.to_string()))
+    local::make(state, rules, Some((index, number))).map_err(|refusal| (name, refusal.to_string()))
 }
 
 fn swap(state: &NodeState, holder: usize, target: usize) -> Result<Settings, String> {

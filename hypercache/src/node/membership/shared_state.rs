@@ -9,6 +9,9 @@ use std::time::Duration;
 use std::time::Instant;
 
 use crate::admin::NodeState;
+use crate::admin::shared_state::PROPOSAL_TIMEOUT;
+use crate::admin::shared_state::adoption::Adoption;
+use crate::admin::shared_state::progress;
 use crate::cluster::Cluster;
 use crate::cluster::features;
 use crate::cluster::metadata::Change;
@@ -19,9 +22,6 @@ use crate::cluster::metadata::shared::Table;
 use crate::cluster::raft::ProposeError;
 use crate::persistence::disk::RealDisk;
 use crate::persistence::manifest;
-use crate::server::shared_state::PROPOSAL_TIMEOUT;
-use crate::server::shared_state::adoption::Adoption;
-use crate::server::shared_state::progress;
 use crate::telemetry::Event;
 use crate::telemetry::events::security::SharedStateFailed;
 

@@ -42,7 +42,6 @@ use crate::command::error::NOT_LED;
 use crate::command::families::database::unused_databases;
 use crate::command::spec::Flags;
 use crate::command::spec::NodeCommand;
-use crate::command::spec::ReplicationCommand;
 use crate::command::spec::Route;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
@@ -416,7 +415,7 @@ impl ForwardHandler {
         }
         let received = Instant::now();
         session.begin_batch(received);
-        if matches!(command.spec.run, Run::Node(NodeCommand::Replication(ReplicationCommand::WaitAof)))
+        if matches!(command.spec.run, Run::Node(NodeCommand::WaitAof))
             && let Some(log) = self.means.durability.log()
         {
             // Its client may have written anything here, on behalf of which others have asked.

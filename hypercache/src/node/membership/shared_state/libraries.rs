@@ -1,6 +1,8 @@
 //! This node's replica of the cluster's function libraries.
 
 use crate::admin::NodeState;
+use crate::admin::shared_state::adoption;
+use crate::admin::shared_state::adoption::Adoption;
 use crate::clock::unix_millis;
 use crate::cluster::metadata::shared::Definitions;
 use crate::cluster::metadata::shared::Digests;
@@ -10,8 +12,6 @@ use crate::node::membership::shared_state::Replica;
 use crate::node::membership::shared_state::directory;
 use crate::node::membership::shared_state::write;
 use crate::script::Sources;
-use crate::server::shared_state::adoption;
-use crate::server::shared_state::adoption::Adoption;
 use crate::telemetry::Event;
 use crate::telemetry::events::security::LibraryNotAdopted;
 

@@ -3,6 +3,9 @@
 use std::io::ErrorKind;
 
 use crate::admin::NodeState;
+use crate::admin::shared_state::adoption;
+use crate::admin::shared_state::adoption::Adoption;
+use crate::admin::shared_state::users;
 use crate::cluster::metadata::shared::Definitions;
 use crate::cluster::metadata::shared::Kind;
 use crate::cluster::metadata::shared::Table;
@@ -11,9 +14,6 @@ use crate::node::membership::shared_state::directory;
 use crate::node::membership::shared_state::write;
 use crate::security::acl::Account;
 use crate::security::authenticator::DEFAULT_USER;
-use crate::server::shared_state::adoption;
-use crate::server::shared_state::adoption::Adoption;
-use crate::server::shared_state::users;
 use crate::telemetry::Event;
 use crate::telemetry::events::security::UserNotAdopted;
 

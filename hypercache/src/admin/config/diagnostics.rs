@@ -1,4 +1,4 @@
-//! Parameters of what is observed: command logs, latencies, and the limits of clients' buffers.
+//! Parameters of the command logs, the latency monitor and the client buffer limits.
 
 use std::time::Duration;
 

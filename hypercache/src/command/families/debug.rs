@@ -1,105 +1,58 @@
-//! `DEBUG`: what tests of clients use.
+//! The `DEBUG` subcommands that work on data. `admin::debug` has the container and the others.
+
+mod reload;
 
 use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::error;
-use crate::command::families::introspection::reload;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Handler;
 use crate::command::spec::Keys;
-use crate::command::spec::NodeCommand;
 use crate::command::spec::Spec;
 use crate::keyspace::digest;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 
-const FLAGS: Flags =
+/// The flags of `DEBUG` and all its subcommands.
+pub const FLAGS: Flags =
     Flags::ADMIN.and(Flags::NOSCRIPT).and(Flags::LOADING).and(Flags::STALE).and(Flags::PROTECTED);
 
-/// The entries of its subcommands.
-pub const COMMANDS: &[Spec] = &[
-    data("DIGEST", 2, whole).doc(
-        "1.0.0",
-        "Returns a digest of all stores. Digests are comparable only within one HyperCache version.",
-        "",
-        "O(N) where N is the size of all data",
-    ),
+/// The entry of `DEBUG DIGEST`.
+pub const DIGEST: Spec = data("DIGEST", 2, whole).doc(
+    "1.0.0",
+    "Returns a digest of all stores. Digests are comparable only within one HyperCache version.",
+    "",
+    "O(N) where N is the size of all data",
+);
+
+/// The entry of `DEBUG DIGEST-VALUE`.
+pub const DIGEST_VALUE: Spec =
     data("DIGEST-VALUE", -3, values).keys(Keys::Range { first: 2, last: -1, step: 1 }).doc(
         "1.0.0",
         "Returns digests of the values of keys.",
         "key [key ...]",
         "O(N) where N is the size of the values",
-    ),
-    node("ERROR", 3, NodeCommand::DebugError).doc(
-        "1.0.0",
-        "Returns the message as an error.",
-        "message",
-        "O(1)",
-    ),
-    node("HELP", 2, NodeCommand::Help("DEBUG")).doc(
-        "5.0.0",
-        "Returns helpful text about the different subcommands.",
-        "",
-        "O(1)",
-    ),
-    node("LOADAOF", 2, NodeCommand::DebugLoadAof).with(Flags::NO_MULTI).doc(
-        "1.0.0",
-        "Empties the stores that have a WAL and reloads them from disk.",
-        "",
-        "O(N) where N is the size of the data",
-    ),
-    node("LOG", 3, NodeCommand::DebugLog).doc("1.0.0", "Writes the message to the log.", "message", "O(1)"),
-    data("OBJECT", 3, object).keys(Keys::Range { first: 2, last: 2, step: 1 }).doc(
-        "1.0.0",
-        "Returns low-level information about a value.",
-        "key",
-        "O(1)",
-    ),
-    node("PANIC", 2, NodeCommand::DebugPanic).doc(
-        "1.0.0",
-        "Triggers a panic. The connection is closed and the node keeps running.",
-        "",
-        "O(1)",
-    ),
-    node("PAUSE-CRON", 3, NodeCommand::DebugPauseCron).doc(
-        "7.2.0",
-        "Pauses (1) or resumes (0) the background tasks that run every second.",
-        "switch",
-        "O(1)",
-    ),
-    node("PROTOCOL", 3, NodeCommand::DebugProtocol).doc(
-        "6.0.0",
-        "Returns an example reply of the given RESP type.",
-        "type",
-        "O(1)",
-    ),
-    data("RELOAD", -2, reload::reload).with(Flags::NO_MULTI).doc(
-        "1.0.0",
-        "Serializes all values and loads them again.",
-        "",
-        "O(N) where N is the size of all data",
-    ),
-    node("SET-ACTIVE-EXPIRE", 3, NodeCommand::DebugSetActiveExpire).doc(
-        "1.0.0",
-        "Enables (1) or disables (0) active expiry. When it is disabled, keys expire only on access.",
-        "switch",
-        "O(1)",
-    ),
-    node("SLEEP", 3, NodeCommand::DebugSleep).doc(
-        "1.0.0",
-        "Blocks this connection's thread for the given number of seconds.",
-        "seconds",
-        "O(1)",
-    ),
-];
+    );
+
+/// The entry of `DEBUG OBJECT`.
+pub const OBJECT: Spec = data("OBJECT", 3, object).keys(Keys::Range { first: 2, last: 2, step: 1 }).doc(
+    "1.0.0",
+    "Returns low-level information about a value.",
+    "key",
+    "O(1)",
+);
+
+/// The entry of `DEBUG RELOAD`.
+pub const RELOAD: Spec = data("RELOAD", -2, reload::reload).with(Flags::NO_MULTI).doc(
+    "1.0.0",
+    "Serializes all values and loads them again.",
+    "",
+    "O(N) where N is the size of all data",
+);
 
 const fn data(name: &'static str, arity: i16, handler: Handler) -> Spec {
     Spec::read(name, arity, Group::Server, handler).with(FLAGS)
-}
-
-const fn node(name: &'static str, arity: i16, command: NodeCommand) -> Spec {
-    Spec::node(name, arity, command).with(FLAGS)
 }
 
 fn whole(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {

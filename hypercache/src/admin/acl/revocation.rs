@@ -1,4 +1,4 @@
-//! What clients have begun that their user may not do any more.
+//! Finds the subscriptions and blocked commands that a user may no longer have after an ACL change.
 
 use std::sync::Arc;
 

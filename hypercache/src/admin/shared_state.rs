@@ -14,8 +14,9 @@ use tokio::runtime::Handle;
 use tokio::runtime::RuntimeFlavor;
 use tokio::sync::watch;
 
+use crate::admin::Handler;
 use crate::admin::NodeState;
-use crate::admin::config;
+use crate::admin::handler::ClusterEdit;
 use crate::admin::store::clustered::refusal;
 use crate::client::CloseReason;
 use crate::client::Session;
@@ -35,8 +36,6 @@ use crate::command::Call;
 use crate::command::Execution;
 use crate::command::Flow;
 use crate::command::ReplyError;
-use crate::command::spec::AclCommand;
-use crate::command::spec::NodeCommand;
 use crate::command::spec::Run;
 use crate::command::spec::ScriptCommand;
 use crate::recovery::loading::LOADING;
@@ -106,14 +105,15 @@ pub fn progress(node: &NodeState, kind: Kind) -> &watch::Sender<Progress> {
 
 /// Whether a command changes the cluster's users or libraries.
 pub fn is_edit(call: &Call<'_>, node: &NodeState) -> bool {
-    use AclCommand::{DelUser, Load, Save, SetUser};
-    let edits = match call.command.spec.run {
+    let edits = || match call.command.spec.run {
         Run::Script(command) => command.changes_libraries(),
-        Run::Node(NodeCommand::Acl(command)) => matches!(command, DelUser | Load | Save | SetUser),
-        Run::Node(NodeCommand::ConfigSet) => config::password(call.args).is_some(),
-        _ => false,
+        _ => cluster_edit(call).is_some(),
     };
-    edits && cluster_of(node).is_some()
+    node.cluster.is_some() && edits() && cluster_of(node).is_some()
+}
+
+fn cluster_edit(call: &Call<'_>) -> Option<ClusterEdit> {
+    Handler::of(call.command.spec)?.cluster_edit(call.args)
 }
 
 /// Runs an edit on a thread of its own while the client waits.
@@ -182,8 +182,9 @@ fn execute(
     editors.lock().insert(editor.id);
     let result = match call.command.spec.run {
         Run::Script(command) => edit_libraries(command, call.args, editor, node, reply),
-        Run::Node(NodeCommand::Acl(command)) => users::edit(command, call.args, editor, node, reply),
-        _ => config::set(call.args, editor, node, reply),
+        _ => cluster_edit(call)
+            .ok_or_else(|| ReplyError::unknown_command(call.args))
+            .and_then(|edit| edit(call.args, editor, node, reply)),
     };
     // The task that applies the edit removes a client that it would have disconnected.
     let stays = editors.lock().remove(&editor.id);

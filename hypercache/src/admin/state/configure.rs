@@ -1,4 +1,4 @@
-//! What a new node takes from its configuration that may change while it runs.
+//! Applies the configured initial values of the settings that `CONFIG SET` can change.
 
 use crate::admin::NodeState;
 use crate::client::limits;

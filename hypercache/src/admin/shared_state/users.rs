@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use crate::admin::NodeState;
 use crate::admin::acl;
-use crate::admin::acl::revoked;
+use crate::admin::acl::revocation;
+use crate::admin::shared_state::Editor;
+use crate::admin::shared_state::adoption::digests;
+use crate::admin::shared_state::commit;
 use crate::client::Client;
 use crate::client::CloseReason;
 use crate::cluster::metadata::shared::Definition;
@@ -15,16 +18,12 @@ use crate::cluster::metadata::shared::Edit;
 use crate::cluster::metadata::shared::Kind;
 use crate::cluster::metadata::shared::Table;
 use crate::command::ReplyError;
-use crate::command::spec::AclCommand;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::security::acl::Account;
 use crate::security::acl::users::Everyone;
 use crate::security::acl::users::Update;
 use crate::security::authenticator::DEFAULT_USER;
-use crate::server::shared_state::Editor;
-use crate::server::shared_state::adoption::digests;
-use crate::server::shared_state::commit;
 use crate::telemetry::Event;
 use crate::telemetry::events::security::SharedStateFailed;
 use crate::telemetry::events::security::UserChanged;
@@ -44,30 +43,55 @@ pub fn definitions_of(everyone: &Everyone) -> Definitions {
     definitions(everyone.iter().map(|(name, user)| (&**name, &user.account)))
 }
 
-/// `ACL SETUSER`, `DELUSER`, `LOAD` or `SAVE`.
-pub(super) fn edit(
-    command: AclCommand,
+/// `ACL SETUSER` in a cluster.
+pub fn set_user(
     args: Args<'_>,
     editor: &Editor,
     node: &NodeState,
     reply: &mut ReplyWriter,
 ) -> Result<(), ReplyError> {
-    let (user, client) = (editor.user.as_str(), editor.address);
-    match command {
-        AclCommand::SetUser => {
-            let target = acl::user_name(&args[2])?;
-            let created = set(node, target, &args.from(3).iter().collect::<Vec<_>>())?;
-            UserChanged { target, created, user, client }.emit();
-        }
-        AclCommand::DelUser => {
-            let deleted = delete(node, acl::deletable(args)?)?;
-            deleted.iter().for_each(|target| UserDeleted { target, user, client }.emit());
-            reply.count(deleted.len());
-            return Ok(());
-        }
-        AclCommand::Load => UsersLoaded { count: load(node, editor)?, user, client }.emit(),
-        _ => save(node, editor)?,
-    }
+    let target = acl::user_name(&args[2])?;
+    let created = set(node, target, &args.from(3).iter().collect::<Vec<_>>())?;
+    UserChanged { target, created, user: &editor.user, client: editor.address }.emit();
+    reply.ok();
+    Ok(())
+}
+
+/// `ACL DELUSER` in a cluster.
+pub fn delete_users(
+    args: Args<'_>,
+    editor: &Editor,
+    node: &NodeState,
+    reply: &mut ReplyWriter,
+) -> Result<(), ReplyError> {
+    let deleted = delete(node, acl::deletable(args)?)?;
+    deleted
+        .iter()
+        .for_each(|target| UserDeleted { target, user: &editor.user, client: editor.address }.emit());
+    reply.count(deleted.len());
+    Ok(())
+}
+
+/// `ACL LOAD` in a cluster.
+pub fn load_users(
+    _: Args<'_>,
+    editor: &Editor,
+    node: &NodeState,
+    reply: &mut ReplyWriter,
+) -> Result<(), ReplyError> {
+    UsersLoaded { count: load(node, editor)?, user: &editor.user, client: editor.address }.emit();
+    reply.ok();
+    Ok(())
+}
+
+/// `ACL SAVE` in a cluster.
+pub fn save_users(
+    _: Args<'_>,
+    editor: &Editor,
+    node: &NodeState,
+    reply: &mut ReplyWriter,
+) -> Result<(), ReplyError> {
+    save(node, editor)?;
     reply.ok();
     Ok(())
 }
@@ -171,8 +195,8 @@ pub fn apply(node: &NodeState, wanted: &Definitions, recreated: impl Fn(&str) ->
     }
     for changed in changes {
         let (Some(before), after) = (changed.before, changed.after) else { continue };
-        revoked::end_waiting(&after, &node.clients, &node.registry);
-        closing.extend(revoked::subscribers(
+        revocation::end_waiting(&after, &node.clients, &node.registry);
+        closing.extend(revocation::subscribers(
             after.identity.name(),
             &before.account,
             &after.account,

@@ -1,4 +1,4 @@
-//! What making and dropping a store means for the rest of this node.
+//! Creates or drops a store on this node, and updates its metrics, blocked clients and tracking clients.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Sections of measurements: memory, counters, processor time.
+//! The `Memory`, `Stats` and `CPU` sections of `INFO`.
 
 use std::time::Duration;
 

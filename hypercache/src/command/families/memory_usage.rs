@@ -1,71 +1,23 @@
-//! Commands that look into values and the process: the entries, and what works on data.
-
-mod debug;
-mod reload;
+//! `MEMORY USAGE`, the one `MEMORY` subcommand that works on data.
 
 use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::args::Cursor;
 use crate::command::error;
-use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Keys;
-use crate::command::spec::NodeCommand;
 use crate::command::spec::Spec;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 
-/// Their entries.
-pub const COMMANDS: &[Spec] = &[
-    Spec::container("DEBUG", Group::Server, debug::COMMANDS)
-        .with(Flags::ADMIN.and(Flags::NOSCRIPT).and(Flags::LOADING).and(Flags::STALE).and(Flags::PROTECTED))
-        .doc("1.0.0", "A container for debugging commands.", "", "Depends on subcommand."),
-    Spec::container("MEMORY", Group::Server, MEMORY).doc(
-        "4.0.0",
-        "A container for memory diagnostics commands.",
-        "",
-        "Depends on subcommand.",
-    ),
-];
-
-const MEMORY: &[Spec] = &[
-    Spec::node("DOCTOR", 2, NodeCommand::MemoryDoctor).doc(
-        "4.0.0",
-        "Outputs a memory problems report.",
-        "",
-        "O(1)",
-    ),
-    Spec::node("HELP", 2, NodeCommand::Help("MEMORY")).doc(
-        "4.0.0",
-        "Returns helpful text about the different subcommands.",
-        "",
-        "O(1)",
-    ),
-    Spec::node("MALLOC-STATS", 2, NodeCommand::MemoryMallocStats).doc(
-        "4.0.0",
-        "Returns the allocator's statistics.",
-        "",
-        "O(1)",
-    ),
-    Spec::node("PURGE", 2, NodeCommand::MemoryPurge).doc(
-        "4.0.0",
-        "Asks the allocator to release memory.",
-        "",
-        "Depends on how much memory is allocated, could be slow",
-    ),
-    Spec::node("STATS", 2, NodeCommand::MemoryStats).doc(
-        "4.0.0",
-        "Returns details about memory usage.",
-        "",
-        "O(N) where N is the number of stores",
-    ),
+/// The entry, which `admin::memory` lists among its subcommands.
+pub const USAGE: Spec =
     Spec::read("USAGE", -3, Group::Server, usage).keys(Keys::Range { first: 2, last: 2, step: 1 }).doc(
         "4.0.0",
         "Estimates the memory usage of a key. SAMPLES has no effect, because sizes are tracked.",
         "key [SAMPLES count]",
         "O(1)",
-    ),
-];
+    );
 
 /// Bytes that the table takes for one entry: a pointer, and its part of the segment's directory.
 const TABLE_SHARE: usize = 2 * size_of::<usize>();

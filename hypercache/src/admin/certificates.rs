@@ -1,4 +1,4 @@
-//! The node's certificate as its operators hear of it: read at the start, by `CONFIG SET`, and when the node is told that the files are new.
+//! Reloads the TLS certificate and logs its subject and expiry: at startup, after `CONFIG SET` and on a reload signal.
 
 use std::time::Duration;
 use std::time::SystemTime;
@@ -12,7 +12,7 @@ use crate::tls::State;
 use crate::tls::Tls;
 
 /// Tells whose certificate the node has and when that ends, if it has one.
-pub fn tell(state: &State) {
+pub fn report(state: &State) {
     let (Some(Certificate { subject, not_after }), Some(file)) =
         (state.certificate(), &state.rules.cert_file)
     else {
@@ -31,7 +31,7 @@ pub fn tell(state: &State) {
 pub fn reload(tls: &Tls) {
     match State::load(tls.now().rules.clone()) {
         Ok(state) => {
-            tell(&state);
+            report(&state);
             tls.replace(state);
         }
         Err(error) => CertificateRefused { message: &error.to_string() }.emit(),

@@ -1,17 +1,56 @@
-//! `CLIENT TRACKING` and what belongs to it.
+//! The `CLIENT` subcommands for client-side caching.
 
 use std::sync::Arc;
 
+use crate::admin::Context;
+use crate::admin::Handler;
+use crate::admin::Outcome;
 use crate::client::Clients;
 use crate::client::Session;
 use crate::client::tracking_mode::Mode;
+use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::error;
+use crate::command::spec::SessionCommand;
+use crate::command::spec::Spec;
 use crate::pubsub::tracking::Tracked;
-use crate::pubsub::tracking::Tracking;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
+
+/// The entry of `CLIENT CACHING`.
+pub(super) const CACHING: Spec = Spec::session("CACHING", 3, &Handler::new(caching)).doc(
+    "6.0.0",
+    "Instructs the server whether to track the keys in the next request.",
+    "<YES | NO>",
+    "O(1)",
+);
+
+/// The entry of `CLIENT GETREDIR`.
+pub(super) const GET_REDIRECTION: Spec = Spec::session("GETREDIR", 2, &Handler::new(get_redirection)).doc(
+    "6.0.0",
+    "Returns the client ID to which the connection's tracking notifications are redirected.",
+    "",
+    "O(1)",
+);
+
+/// The entry of `CLIENT TRACKING`.
+pub(super) const TRACKING: Spec =
+    Spec::session("TRACKING", -3, &Handler::new(tracking)).session_tag(SessionCommand::ClientTracking).doc(
+        "6.0.0",
+        "Controls server-assisted client-side caching for the connection.",
+        "<ON | OFF> [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] \
+         [NOLOOP]",
+        "O(1); O(N) where N is the number of prefixes",
+    );
+
+/// The entry of `CLIENT TRACKINGINFO`.
+pub(super) const TRACKING_INFO: Spec = Spec::session("TRACKINGINFO", 2, &Handler::new(info)).doc(
+    "6.2.0",
+    "Returns information about server-assisted client-side caching for the connection.",
+    "",
+    "O(1)",
+);
 
 const TWO_REDIRECTIONS: ReplyError = ReplyError::err("A client can only redirect to a single other client");
 const NO_SUCH_TARGET: ReplyError = ReplyError::err("The client ID you want redirect to does not exist");
@@ -39,13 +78,8 @@ const PREFIXES_MAX: usize = 1024;
 const TOO_MANY_PREFIXES: ReplyError = ReplyError::err("too many prefixes");
 
 /// `CLIENT TRACKING`.
-pub fn tracking(
-    args: Args<'_>,
-    session: &mut Session,
-    tracking: &Arc<Tracking>,
-    clients: &Clients,
-    reply: &mut ReplyWriter,
-) -> Result<(), ReplyError> {
+fn tracking(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (session, tracking, clients) = (&mut *cx.session, cx.node.notifier.tracking(), &cx.node.clients);
     let (mode, prefixes) = options(args, clients)?;
     match &args[2] {
         word if word.eq_ignore_ascii_case(b"on") => {
@@ -59,7 +93,7 @@ pub fn tracking(
         _ => return Err(error::SYNTAX),
     }
     reply.ok();
-    Ok(())
+    Ok(Flow::Continue)
 }
 
 fn options<'a>(args: Args<'a>, clients: &Clients) -> Result<(Mode, Vec<&'a [u8]>), ReplyError> {
@@ -139,8 +173,8 @@ fn check_prefixes(new: &[&[u8]], present: &[Box<[u8]>], mode: Mode) -> Result<()
 }
 
 /// `CLIENT CACHING`: for the next command, or the next transaction.
-pub fn caching(args: Args<'_>, session: &Session, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
-    let tracking = &session.client.tracking;
+fn caching(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let tracking = &cx.session.client.tracking;
     let mode = tracking.mode().ok_or(CACHING_WITHOUT_TRACKING)?;
     match &args[2] {
         word if word.eq_ignore_ascii_case(b"yes") && !mode.opt_in => return Err(CACHING_WITHOUT_OPTIN),
@@ -150,7 +184,13 @@ pub fn caching(args: Args<'_>, session: &Session, reply: &mut ReplyWriter) -> Re
     }
     tracking.set_caching(true);
     reply.ok();
-    Ok(())
+    Ok(Flow::Continue)
+}
+
+/// `CLIENT GETREDIR`.
+fn get_redirection(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    reply.integer(redirection(cx.session.client.tracking.mode()));
+    Ok(Flow::Continue)
 }
 
 /// The client that messages are redirected to, 0 for none, -1 where there is no tracking.
@@ -159,7 +199,8 @@ pub fn redirection(mode: Option<Mode>) -> i64 {
 }
 
 /// `CLIENT TRACKINGINFO`.
-pub fn info(session: &Session, tracking: &Tracking, reply: &mut ReplyWriter) {
+fn info(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (session, tracking) = (&*cx.session, cx.node.notifier.tracking());
     let client = &session.client;
     let mode = client.tracking.mode();
     let is = |chosen: fn(Mode) -> bool| mode.is_some_and(chosen);
@@ -186,4 +227,5 @@ pub fn info(session: &Session, tracking: &Tracking, reply: &mut ReplyWriter) {
     let prefixes = tracking.prefixes_of(client.id);
     reply.array(prefixes.len());
     prefixes.iter().for_each(|prefix| reply.bulk(prefix));
+    Ok(Flow::Continue)
 }

@@ -1,0 +1,78 @@
+//! `SLOWLOG`: Redis's name for the command log of slow commands.
+
+use crate::admin::Context;
+use crate::admin::Handler;
+use crate::admin::NodeState;
+use crate::admin::Outcome;
+use crate::admin::command_log::count;
+use crate::admin::command_log::write;
+use crate::command::Flow;
+use crate::command::ReplyError;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::Spec;
+use crate::diagnostics::command_log::Log;
+use crate::diagnostics::command_log::LogKind;
+use crate::resp::Args;
+use crate::resp::ReplyWriter;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[Spec::container("SLOWLOG", Group::Server, SLOWLOG).doc(
+    "2.2.12",
+    "A container for slow log commands.",
+    "",
+    "Depends on subcommand.",
+)];
+
+const SLOWLOG: &[Spec] = &[
+    Spec::node("GET", -2, &Handler::new(get)).with(Flags::ADMIN).doc(
+        "2.2.12",
+        "Returns the slow log's entries, 10 by default. A count of -1 returns all entries.",
+        "[count]",
+        "O(N) where N is the number of entries returned",
+    ),
+    Spec::help("6.2.0"),
+    Spec::node("LEN", 2, &Handler::new(len)).with(Flags::ADMIN).doc(
+        "2.2.12",
+        "Returns the number of entries in the slow log.",
+        "",
+        "O(1)",
+    ),
+    Spec::node("RESET", 2, &Handler::new(reset)).with(Flags::ADMIN).doc(
+        "2.2.12",
+        "Clears all entries from the slow log.",
+        "",
+        "O(N) where N is the number of entries in the slowlog",
+    ),
+];
+
+/// Entries that are told unless a number is given.
+const COUNT_DEFAULT: usize = 10;
+
+/// `SLOWLOG GET`.
+fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let count = match args.len() {
+        2 => COUNT_DEFAULT,
+        3 => count(&args[2])?,
+        _ => return Err(ReplyError::misused_subcommand(args)),
+    };
+    write(slow(cx.node), count, reply);
+    Ok(Flow::Continue)
+}
+
+/// `SLOWLOG LEN`.
+fn len(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    reply.count(slow(cx.node).len());
+    Ok(Flow::Continue)
+}
+
+/// `SLOWLOG RESET`.
+fn reset(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    slow(cx.node).clear();
+    reply.ok();
+    Ok(Flow::Continue)
+}
+
+fn slow(node: &NodeState) -> &Log {
+    node.diagnostics.log.of(LogKind::Slow)
+}
