@@ -6,7 +6,6 @@ pub mod backup;
 pub mod cli;
 pub mod client;
 mod clock;
-pub mod cluster;
 pub mod command;
 mod command_list;
 pub mod diagnostics;
@@ -22,6 +21,7 @@ pub mod script;
 pub mod security;
 pub mod server;
 
+pub use hypercache_cluster as cluster;
 pub use hypercache_config as config;
 pub use hypercache_data::keyspace;
 use hypercache_data::prefetch;

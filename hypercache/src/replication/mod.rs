@@ -57,7 +57,7 @@ use crate::cluster::map;
 use crate::cluster::peers::Answer;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
-use crate::cluster::peers::Respond;
+use crate::cluster::peers::RespondShared;
 use crate::config::Fsync;
 use crate::engine::Disposal;
 use crate::engine::blocking::Waiters;
@@ -396,8 +396,8 @@ impl Replication {
     }
 }
 
-impl Respond for Arc<Replication> {
-    fn respond(&self, from: NodeId, request: Request) -> Answer<String> {
+impl RespondShared for Replication {
+    fn respond(self: &Arc<Self>, from: NodeId, request: Request) -> Answer<String> {
         let refused = |reason: String| -> Answer<String> { Box::pin(std::future::ready(Err(reason))) };
         if !self.has_begun.load(Acquire) {
             return refused("the node is still loading its data".to_owned());

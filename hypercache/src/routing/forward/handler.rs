@@ -30,7 +30,7 @@ use crate::cluster::host::Host;
 use crate::cluster::peers::Answer;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
-use crate::cluster::peers::Respond;
+use crate::cluster::peers::RespondShared;
 use crate::command::Call;
 use crate::command::Command;
 use crate::command::Execution;
@@ -524,8 +524,8 @@ async fn report_leases(view: Arc<View>, router: Weak<Router>) {
     }
 }
 
-impl Respond for Arc<ForwardHandler> {
-    fn respond(&self, from: NodeId, request: Request) -> Answer<String> {
+impl RespondShared for ForwardHandler {
+    fn respond(self: &Arc<Self>, from: NodeId, request: Request) -> Answer<String> {
         let handler = Arc::clone(self);
         // Counted before the look whether it is closed, so that whoever closes it waits for this one.
         let unanswered = self.unanswered.token();

@@ -1,0 +1,243 @@
+//! Forms a new cluster: first the Raft group, then the first map.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::SystemTime;
+
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::cluster::ClusterFormed;
+use hypercache_telemetry::events::cluster::ClusterNotFormed;
+use hypercache_telemetry::events::cluster::ClusterWaiting;
+use hypercache_telemetry::operation;
+use thiserror::Error;
+use tokio::time::Instant;
+
+use crate::NodeId;
+use crate::controller::AGAIN;
+use crate::controller::CHANGE_TIME;
+use crate::controller::Controller;
+use crate::controller::join::Invitation;
+use crate::controller::member;
+use crate::controller::voters;
+use crate::features;
+use crate::founding;
+use crate::founding::plan;
+use crate::founding::plan::Offer;
+use crate::founding::plan::Plan;
+use crate::gossip::Announcement;
+use crate::gossip::Sighted;
+use crate::identity::ClusterId;
+use crate::identity::Pledge;
+use crate::map::Standing;
+use crate::metadata::Change;
+
+/// Why an attempt to form the cluster failed.
+#[derive(Debug, Error)]
+enum Failure {
+    /// The founders hold conflicting data. Each of them has logged it.
+    #[error("the nodes hold conflicting data")]
+    Conflict,
+    /// Any other reason.
+    #[error("{0}")]
+    Other(String),
+}
+
+impl From<String> for Failure {
+    fn from(reason: String) -> Self {
+        Self::Other(reason)
+    }
+}
+
+impl Controller {
+    /// Forms the Raft group once enough nodes have found each other and loaded their data. The first by name asks the others.
+    pub(super) async fn find_together(&mut self, sighted: &Sighted) {
+        let me = self.me();
+        let pledge = self.identity.pledge();
+        self.release_others(sighted, pledge).await;
+        if pledge.is_none() && self.would_lose_keys(sighted).await {
+            return self.founder.refuse();
+        }
+        if self.is_paused() {
+            return;
+        }
+        let asks_already = pledge.is_some_and(|pledge| pledge.asked_by == me);
+        let waits =
+            sighted.len() < self.expect || sighted.values().any(|node| node.has_formed || !node.is_ready);
+        let first = sighted.values().min_by_key(|node| (&node.name, node.id)).map(|node| node.id);
+        if waits || (!asks_already && (pledge.is_some() || first != Some(me))) {
+            if waits && self.memory.waited_with != sighted.len() {
+                self.memory.waited_with = sighted.len();
+                ClusterWaiting { nodes: sighted.len(), expected: self.expect }.emit();
+            }
+            return;
+        }
+        let running = operation::CLUSTER_FORM.start();
+        let pledge = pledge.unwrap_or_else(|| Pledge { cluster: ClusterId(rand::random()), asked_by: me });
+        let formed = running.instrument(self.form(sighted, pledge)).await;
+        if let Err(failure) = &formed {
+            self.pause(failure);
+        }
+        running.finish(&formed, |_| "not_formed");
+    }
+
+    /// Whether a cluster has formed without this node, which has keys that did not come from that cluster.
+    async fn would_lose_keys(&self, sighted: &Sighted) -> bool {
+        let formed = sighted.values().filter(|node| node.has_formed);
+        let members: Vec<(ClusterId, NodeId)> =
+            formed.filter_map(|node| Some((node.pledge?.cluster, node.id))).collect();
+        self.is_ready.load(Relaxed)
+            && !members.is_empty()
+            && !members.iter().any(|(cluster, node)| self.identity.came_from(*cluster, *node))
+            && self.founder.has_keys().await == Ok(true)
+    }
+
+    fn is_paused(&self) -> bool {
+        self.memory.pause_until.is_some_and(|until| Instant::now() < until)
+    }
+
+    fn pause(&mut self, failure: &Failure) {
+        if let Failure::Other(reason) = failure {
+            ClusterNotFormed { message: reason }.emit();
+        }
+        self.memory.pause_until = Some(Instant::now() + AGAIN);
+    }
+
+    async fn form(&mut self, sighted: &Sighted, pledge: Pledge) -> Result<(), Failure> {
+        let names: BTreeSet<&str> = sighted.values().map(|node| node.name.as_str()).collect();
+        if names.len() < sighted.len() {
+            return Err("two nodes have the same name; give each node a unique node.id".to_owned().into());
+        }
+        let mut nodes: Vec<&Announcement> = sighted.values().collect();
+        // This node promises first: after a crash, its promise shows that it may have asked others.
+        nodes.sort_by_key(|node| node.id != self.me());
+        // A conflict is found before any node commits itself.
+        let offers = self.survey(&nodes).await?;
+        self.plan(&offers).await?;
+        let invitation = Invitation::Promise {
+            pledge,
+            common: self.common.clone(),
+            stores: Vec::new(),
+            keeps_data: level_of(&nodes) >= founding::LEVEL,
+            epoch: self.identity.epoch(),
+        };
+        for node in &nodes {
+            if let Err(reason) = self.ask(node.id, &invitation).await {
+                // All are free again to form a cluster with others.
+                for other in nodes.iter().filter(|other| other.id != self.me()) {
+                    drop(self.ask(other.id, &Invitation::Release(pledge)).await);
+                }
+                self.identity.release(pledge)?;
+                return Err(format!("{} did not join: {reason}", node.name).into());
+            }
+        }
+        let all = sighted.keys().copied().collect();
+        let mut voters = voters(&all, &BTreeSet::from([self.me()]), &BTreeSet::new());
+        // The first map waits for every voter, so it cannot leave out a node with keys.
+        voters.extend(offers.iter().filter(|offer| has_keys(offer)).map(|(member, _)| member.id));
+        Ok(self.meta.form(&voters).await?)
+    }
+
+    /// Frees nodes from promises that this one has asked for and does not need any more, because it had ended in between.
+    async fn release_others(&self, sighted: &Sighted, own: Option<Pledge>) {
+        for node in sighted.values().filter(|node| node.id != self.me() && !node.has_formed) {
+            if let Some(pledge) =
+                node.pledge.filter(|pledge| pledge.asked_by == self.me() && Some(*pledge) != own)
+            {
+                drop(self.ask(node.id, &Invitation::Release(pledge)).await);
+            }
+        }
+    }
+
+    /// Collects the founders' inventories. With an older build among them, all count as empty, and those that are not refuse
+    /// their invitation.
+    async fn survey(&mut self, nodes: &[&Announcement]) -> Result<Vec<Offer>, String> {
+        if level_of(nodes) < founding::LEVEL {
+            return Ok(nodes
+                .iter()
+                .map(|node| (member(node, Standing::Up), founding::Inventory::default()))
+                .collect());
+        }
+        let offers = self.inventories(nodes, None).await?;
+        if offers.iter().filter(|offer| has_keys(offer)).count() < 2 {
+            return Ok(offers);
+        }
+        let now = || SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
+        let time = *self.memory.compared_at.get_or_insert_with(now);
+        self.inventories(nodes, Some(time)).await
+    }
+
+    async fn inventories(
+        &self,
+        nodes: &[&Announcement],
+        digests_at: Option<u64>,
+    ) -> Result<Vec<Offer>, String> {
+        let survey = Invitation::Survey { common: self.common.clone(), digests_at };
+        let asked: Vec<_> = nodes.iter().map(|node| self.ask(node.id, &survey)).collect();
+        let mut offers = Vec::new();
+        for (node, answer) in nodes.iter().zip(futures_util::future::join_all(asked).await) {
+            let inventory =
+                answer.and_then(|body| serde_json::from_slice(&body).map_err(|error| error.to_string()));
+            let inventory = inventory.map_err(|reason| format!("{} did not join: {reason}", node.name))?;
+            offers.push((member(node, Standing::Up), inventory));
+        }
+        Ok(offers)
+    }
+
+    /// Plans the first map, and has the replicas that it discards set aside. If there is a conflict, every founder logs it.
+    async fn plan(&self, offers: &[Offer]) -> Result<Plan, Failure> {
+        let conflict = match plan::plan(&self.common, offers) {
+            Ok(plan) => {
+                for (node, replicas) in &plan.discarded {
+                    let asked = self.ask(*node, &Invitation::SetAside(replicas.clone())).await;
+                    asked.map_err(|reason| format!("node {node} did not join: {reason}"))?;
+                }
+                return Ok(plan);
+            }
+            Err(conflict) => Invitation::Conflict(conflict),
+        };
+        for (member, _) in offers {
+            // A node that misses it gets it with the next attempt.
+            drop(self.ask(member.id, &conflict).await);
+        }
+        Err(Failure::Conflict)
+    }
+
+    /// Proposes the first map, once the founders are ready. For the Raft leader.
+    pub(super) async fn begin(&mut self, sighted: &Sighted, pledge: Pledge) {
+        let belongs =
+            |node: &&Announcement| node.pledge.is_some_and(|theirs| theirs.cluster == pledge.cluster);
+        let nodes: Vec<&Announcement> =
+            sighted.values().filter(belongs).filter(|node| node.is_ready).collect();
+        let ids: BTreeSet<NodeId> = nodes.iter().map(|node| node.id).collect();
+        if nodes.len() < self.expect || !self.meta.view().voters.is_subset(&ids) || self.is_paused() {
+            return;
+        }
+        let planned = match self.survey(&nodes).await {
+            Ok(offers) => self.plan(&offers).await,
+            Err(reason) => Err(reason.into()),
+        };
+        let Plan { placements, stores, .. } = match planned {
+            Ok(plan) => plan,
+            Err(failure) => return self.pause(&failure),
+        };
+        let members = nodes.iter().map(|node| member(node, Standing::Up)).collect();
+        let (common, level) = (self.common.clone(), level_of(&nodes));
+        let change = if level >= founding::LEVEL {
+            Change::Found { members, placements, common, stores, level }
+        } else {
+            Change::Form { members, placements, common }
+        };
+        if self.meta.propose(change, CHANGE_TIME).await.is_ok() {
+            ClusterFormed { nodes: nodes.len(), partitions: self.common.partitions }.emit();
+        }
+    }
+}
+
+fn has_keys((_, inventory): &Offer) -> bool {
+    !inventory.partitions.is_empty()
+}
+
+/// The highest feature level that all of these nodes support.
+fn level_of(nodes: &[&Announcement]) -> features::Level {
+    nodes.iter().map(|node| node.feature_level).fold(features::SUPPORTED, Ord::min)
+}

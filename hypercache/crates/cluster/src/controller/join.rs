@@ -1,0 +1,127 @@
+//! Answers the nodes that form a cluster or admit this node to one.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use serde::Deserialize;
+use serde::Serialize;
+
+use crate::NodeId;
+use crate::founding::Founder;
+use crate::identity::Epoch;
+use crate::identity::Identity;
+use crate::identity::Pledge;
+use crate::map::PartitionId;
+use crate::peers::Answer;
+use crate::peers::Request;
+use crate::peers::Respond;
+use crate::raft::RaftGroup;
+use crate::stores::Common;
+use crate::stores::Rules;
+
+/// What a node asks another that may come into its cluster.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Invitation {
+    /// To promise that it will belong to the cluster.
+    Promise {
+        /// To which, and by whose word.
+        pledge: Pledge,
+        /// What all must have in common.
+        common: Common,
+        /// The stores that there are by now.
+        stores: Vec<Rules>,
+        /// Whether the cluster is forming from inventories, so that the node's keys become part of it.
+        #[serde(default)]
+        keeps_data: bool,
+        /// The sender's Raft epoch.
+        #[serde(default)]
+        epoch: Epoch,
+    },
+    /// To forget the promise: the cluster has not formed.
+    Release(Pledge),
+    /// To return its inventory. The node must support `founding::LEVEL`.
+    Survey {
+        /// What all must have in common.
+        common: Common,
+        /// See `Dataset::inventory`.
+        digests_at: Option<u64>,
+    },
+    /// To log why the cluster cannot form. The node must support `founding::LEVEL`.
+    Conflict(String),
+    /// To keep a copy of these replicas, which the first map discards. The node must support `founding::LEVEL`.
+    SetAside(Vec<(PartitionId, u64)>),
+}
+
+/// Answers invitations.
+#[derive(Clone)]
+pub struct JoinHandler {
+    /// What this node has promised.
+    pub identity: Arc<Identity>,
+    /// What it brings.
+    pub common: Common,
+    /// The data that it had before it became a member.
+    pub founder: Arc<Founder>,
+    /// Whether that data is loaded.
+    pub is_ready: Arc<AtomicBool>,
+    /// Knows whether a cluster has formed.
+    pub meta: Arc<RaftGroup>,
+}
+
+impl JoinHandler {
+    async fn reply(self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
+        match serde_json::from_slice(&body).map_err(|error| error.to_string())? {
+            Invitation::Promise { pledge, common, stores, keeps_data, epoch } => {
+                let known = self.identity.pledge();
+                if known.is_some_and(|known| known.cluster == pledge.cluster) {
+                    // This reaches a former voter that has been replaced and therefore gets no Raft messages.
+                    self.meta.note_epoch(epoch);
+                }
+                self.common.fits(&common, &stores)?;
+                if known.is_none() {
+                    self.secure_keys(pledge, from, keeps_data).await?;
+                }
+                self.identity.promise(pledge)?;
+            }
+            Invitation::Release(pledge) => {
+                if pledge.asked_by != from || self.meta.has_formed().await {
+                    return Err("a promise to a cluster that has formed is kept".to_owned());
+                }
+                self.identity.release(pledge)?;
+            }
+            Invitation::Survey { common, digests_at } => {
+                self.common.fits(&common, &[])?;
+                self.require_loaded()?;
+                let inventory = self.founder.inventory(digests_at).await?;
+                return serde_json::to_vec(&inventory).map(Bytes::from).map_err(|error| error.to_string());
+            }
+            Invitation::SetAside(replicas) => self.founder.set_aside(&replicas).await?,
+            Invitation::Conflict(message) => self.founder.note_conflict(&message),
+        }
+        Ok(Bytes::new())
+    }
+
+    /// Fails if joining could discard keys that the cluster does not know.
+    async fn secure_keys(&self, pledge: Pledge, from: NodeId, keeps_data: bool) -> Result<(), String> {
+        self.require_loaded()?;
+        if keeps_data {
+            return self.founder.prepare().await;
+        }
+        if !self.identity.came_from(pledge.cluster, from) && self.founder.has_keys().await? {
+            return Err("it has keys of its own, which only a new cluster of up-to-date nodes can take over"
+                .to_owned());
+        }
+        Ok(())
+    }
+
+    fn require_loaded(&self) -> Result<(), String> {
+        if self.is_ready.load(Relaxed) { Ok(()) } else { Err("it is still loading its data".to_owned()) }
+    }
+}
+
+impl Respond for JoinHandler {
+    fn respond(&self, from: NodeId, request: Request) -> Answer<String> {
+        Box::pin(self.clone().reply(from, request.body))
+    }
+}

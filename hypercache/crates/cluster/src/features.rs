@@ -1,0 +1,108 @@
+//! Feature levels, which keep a cluster working during a rolling upgrade.
+//!
+//! Each node announces by gossip the highest level that its build supports. The Raft leader raises the cluster's level
+//! once every member announces a higher one. No node proposes a change that needs a level above the cluster's, so an
+//! older build never reads a Raft entry that it does not understand. The level never goes down, and a node below it is
+//! not admitted.
+
+use std::collections::BTreeSet;
+
+use crate::NodeId;
+use crate::gossip::Sighted;
+use crate::metadata::Change;
+use crate::metadata::ClusterMetadata;
+
+/// A feature level. Builds that announce none have level 0.
+pub type Level = u32;
+
+/// Adds `Change::CreateDatabase` and `Change::SwapDatabases`.
+pub const DATABASES: Level = 1;
+
+/// Elects the leader of a partition from what its replicas report, when every in-sync replica has restarted.
+pub const RECOVERY: Level = 2;
+
+/// Keeps ACL users and function libraries in the cluster metadata.
+pub const SHARED_STATE: Level = 2;
+
+/// The highest level that this build supports.
+pub const SUPPORTED: Level = 2;
+
+/// Whether the cluster can use a feature.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Support {
+    /// Every member supports it.
+    Active,
+    /// The member of this name runs an older build.
+    Outdated(String),
+    /// Not yet known: the cluster is forming, or a member has been down since before the upgrade.
+    Pending,
+}
+
+/// Whether the features of `level` can be used.
+pub fn support(level: Level, agreement: &ClusterMetadata, sighted: &Sighted) -> Support {
+    if agreement.feature_level >= level {
+        return Support::Active;
+    }
+    let mut members = agreement.map.members.keys().filter_map(|id| sighted.get(id));
+    let outdated = members.find(|member| member.feature_level < level);
+    outdated.map_or(Support::Pending, |member| Support::Outdated(member.name.clone()))
+}
+
+/// The change that raises a cluster of these members from level `present`, if all are up and support a higher one.
+pub fn raise(members: BTreeSet<NodeId>, present: Level, sighted: &Sighted) -> Option<Change> {
+    let announced = |id| sighted.get(id).map_or(0, |member| member.feature_level);
+    let level = members.iter().map(announced).min()?.min(SUPPORTED);
+    (level > present).then_some(Change::RaiseFeatureLevel { level, members })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture;
+    use crate::gossip::Announcement;
+
+    /// Node 1 and so on, which announce these levels.
+    fn sighted(levels: &[Level]) -> Sighted {
+        let announcement = |(id, level): (u32, &Level)| {
+            let member = fixture::member(id, 1);
+            let announcement = Announcement {
+                id: member.id,
+                name: member.name,
+                zone: member.zone,
+                endpoints: member.endpoints,
+                pledge: None,
+                has_formed: true,
+                is_ready: true,
+                feature_level: *level,
+            };
+            (member.id, announcement)
+        };
+        (1..).zip(levels).map(announcement).collect()
+    }
+
+    #[test]
+    fn a_feature_waits_for_every_member() {
+        let mut agreement = ClusterMetadata::default();
+        agreement.map.members =
+            (1..=3).map(|id| fixture::member(id, 1)).map(|member| (member.id, member)).collect();
+        let members = || agreement.map.members.keys().copied().collect::<BTreeSet<_>>();
+        let outdated = Support::Outdated("node-2".to_owned());
+        for (levels, expected) in [(&[1, 0, 1][..], outdated), (&[1, 1], Support::Pending)] {
+            assert_eq!(support(DATABASES, &agreement, &sighted(levels)), expected);
+            assert_eq!(raise(members(), 0, &sighted(levels)), None);
+        }
+        let upgraded = sighted(&[SUPPORTED + 1; 3]);
+        let change = Change::RaiseFeatureLevel { level: SUPPORTED, members: members() };
+        assert_eq!(raise(members(), 0, &upgraded), Some(change));
+        assert_eq!(raise(members(), SUPPORTED, &upgraded), None);
+        agreement.feature_level = SUPPORTED;
+        assert_eq!(support(DATABASES, &agreement, &sighted(&[1])), Support::Active);
+    }
+
+    #[test]
+    fn an_announcement_without_a_level_has_level_0() {
+        let mut json = serde_json::to_value(&sighted(&[1])[&NodeId(1)]).unwrap();
+        json.as_object_mut().unwrap().remove("feature_level").unwrap();
+        assert_eq!(serde_json::from_value::<Announcement>(json).unwrap().feature_level, 0);
+    }
+}

@@ -1,0 +1,175 @@
+//! Forming a cluster from nodes that already have keys.
+//!
+//! Each founder reports an `Inventory` before the cluster forms. `plan` makes the node that has a partition's keys its first
+//! leader. Ordinary replication and rebalancing then spread the keys.
+
+pub mod plan;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::OnceLock;
+
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::cluster::DataConflict;
+use hypercache_telemetry::events::cluster::JoinRefused;
+use hypercache_telemetry::events::replication::ReplicaSetAside;
+use parking_lot::Mutex;
+use serde::Deserialize;
+use serde::Serialize;
+use tokio::sync::watch;
+
+use crate::features::Level;
+use crate::map::PartitionId;
+use crate::stores::Rules;
+
+/// The feature level that adds inventories, `Change::Found` and format 2 of the Raft files.
+pub const LEVEL: Level = 2;
+
+/// Why a node with keys of its own does not join a running cluster.
+const UNKNOWN_KEYS: &str = "this node has keys but no cluster state, and the cluster has already formed; joining would \
+    discard the keys, so they were left unchanged. To add them to the cluster, run `hypercache export FILE` on this data \
+    directory, then `hypercache import FILE --url URL` with a member's HTTP URL. To join without them, move the data \
+    directory aside. If this node was a member and lost its cluster/ directory, import only keys that have no other replica";
+
+/// A summary of a node's keys in one partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+pub struct Contents {
+    /// The number of keys.
+    pub keys: u64,
+    /// An order-independent digest of their stores, names, values and TTLs; 0 if none was requested.
+    pub digest: u64,
+}
+
+/// What a founder brings to a new cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Inventory {
+    /// The stores that were created at run time, by index.
+    pub stores: BTreeMap<usize, Rules>,
+    /// The partitions that have keys.
+    pub partitions: Vec<(PartitionId, Contents)>,
+    /// The node's `cluster.keep_fullest`.
+    pub keep_fullest: bool,
+}
+
+/// A node's loaded data. The methods block.
+pub trait Dataset: Send + Sync {
+    /// Whether any key has not expired.
+    fn has_keys(&self) -> bool;
+
+    /// Counts the keys. With `digests_at`, a Unix time in milliseconds, it reads every key that has not expired by then.
+    fn inventory(&self, digests_at: Option<u64>) -> Inventory;
+
+    /// Gives each store the ID and the replication factor that it will have in the new cluster.
+    ///
+    /// # Errors
+    /// The change cannot be persisted.
+    fn prepare(&self) -> Result<(), String>;
+
+    /// Keeps a copy of the data files, and returns its directory.
+    ///
+    /// # Errors
+    /// The copy cannot be made.
+    fn set_aside(&self) -> Result<PathBuf, String>;
+}
+
+/// This node as a possible founder. Without a dataset it counts as empty.
+pub struct Founder {
+    keep_fullest: bool,
+    dataset: OnceLock<Arc<dyn Dataset>>,
+    /// The last inventory with digests, and the time that it was requested for.
+    digested: Arc<Mutex<Option<(u64, Inventory)>>>,
+    conflict: Mutex<Option<String>>,
+    /// The copy of the data files, once there is one.
+    set_aside: OnceLock<PathBuf>,
+    has_refused: watch::Sender<bool>,
+}
+
+impl Founder {
+    pub(super) fn new(keep_fullest: bool) -> Self {
+        Self {
+            keep_fullest,
+            dataset: OnceLock::new(),
+            digested: Arc::default(),
+            conflict: Mutex::default(),
+            set_aside: OnceLock::new(),
+            has_refused: watch::Sender::new(false),
+        }
+    }
+
+    /// Sets the node's data. Call it before `Cluster::ready`.
+    pub fn offer(&self, dataset: Arc<dyn Dataset>) {
+        self.dataset.get_or_init(|| dataset);
+    }
+
+    /// Why this node will not join its cluster, once that is decided.
+    pub fn refusal(&self) -> Option<String> {
+        self.has_refused.borrow().then(|| UNKNOWN_KEYS.to_owned())
+    }
+
+    /// Becomes true when there is a `refusal`.
+    pub fn has_refused(&self) -> watch::Receiver<bool> {
+        self.has_refused.subscribe()
+    }
+
+    pub(super) fn refuse(&self) {
+        if !self.has_refused.send_replace(true) {
+            JoinRefused { message: UNKNOWN_KEYS }.emit();
+        }
+    }
+
+    pub(super) fn has_conflict(&self) -> bool {
+        self.conflict.lock().is_some()
+    }
+
+    /// Logs a conflict between the founders, unless it is the same as the last one.
+    pub(super) fn note_conflict(&self, message: &str) {
+        if self.conflict.lock().replace(message.to_owned()).is_none_or(|last| last != message) {
+            DataConflict { message }.emit();
+        }
+    }
+
+    pub(super) async fn has_keys(&self) -> Result<bool, String> {
+        self.with_dataset(|dataset| dataset.has_keys()).await
+    }
+
+    pub(super) async fn inventory(&self, digests_at: Option<u64>) -> Result<Inventory, String> {
+        let digested = Arc::clone(&self.digested);
+        let inventory = self.with_dataset(move |dataset| {
+            let Some(time) = digests_at else { return dataset.inventory(None) };
+            // No client can write before the cluster forms, so the result stays valid.
+            let mut digested = digested.lock();
+            digested.take_if(|(cached_at, _)| *cached_at != time);
+            digested.get_or_insert_with(|| (time, dataset.inventory(digests_at))).1.clone()
+        });
+        Ok(Inventory { keep_fullest: self.keep_fullest, ..inventory.await? })
+    }
+
+    pub(super) async fn prepare(&self) -> Result<(), String> {
+        self.with_dataset(|dataset| dataset.prepare().err()).await?.map_or(Ok(()), Err)
+    }
+
+    /// Keeps a copy of the data before the new cluster overwrites these replicas. Repeated attempts to form share one copy.
+    pub(super) async fn set_aside(&self, replicas: &[(PartitionId, u64)]) -> Result<(), String> {
+        if replicas.is_empty() || self.set_aside.get().is_some() {
+            return Ok(());
+        }
+        let Some(copied) = self.with_dataset(|dataset| Some(dataset.set_aside())).await? else {
+            return Ok(());
+        };
+        let directory = copied.map_err(|reason| format!("cannot set its data aside: {reason}"))?;
+        let directory = self.set_aside.get_or_init(|| directory).to_string_lossy();
+        for (partition, keys) in replicas {
+            ReplicaSetAside { partition: &partition.to_string(), keys: *keys, directory: &directory }.emit();
+        }
+        Ok(())
+    }
+
+    async fn with_dataset<T: Default + Send + 'static>(
+        &self,
+        work: impl FnOnce(&dyn Dataset) -> T + Send + 'static,
+    ) -> Result<T, String> {
+        let Some(dataset) = self.dataset.get().cloned() else { return Ok(T::default()) };
+        tokio::task::spawn_blocking(move || work(&*dataset)).await.map_err(|error| error.to_string())
+    }
+}

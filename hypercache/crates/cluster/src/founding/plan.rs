@@ -1,0 +1,222 @@
+//! Chooses a new cluster's stores and first placement from its founders' inventories.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use crate::NodeId;
+use crate::founding::Contents;
+use crate::founding::Inventory;
+use crate::map::Member;
+use crate::map::PartitionId;
+use crate::ring::Ring;
+use crate::stores::Common;
+use crate::stores::Rules;
+
+/// The number of conflicting partitions that an error lists.
+const LISTED: usize = 16;
+
+const IMPORT: &str = "start all nodes but one with empty data directories, and add the other keys with \
+    `hypercache export FILE` and `hypercache import FILE --url URL`";
+
+/// A founder and what it brings.
+pub type Offer = (Member, Inventory);
+
+/// How a new cluster starts.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Plan {
+    /// The replicas of each partition, by replication factor, the leader first.
+    pub placements: BTreeMap<u8, Vec<Vec<NodeId>>>,
+    /// The stores that founders created at run time, by index.
+    pub stores: BTreeMap<usize, Rules>,
+    /// The replicas that each node gives up because of `cluster.keep_fullest`, with their key counts.
+    pub discarded: BTreeMap<NodeId, Vec<(PartitionId, u64)>>,
+}
+
+/// Plans a cluster in which each partition's leader has its keys. If several founders have keys, their inventories must have
+/// digests.
+///
+/// # Errors
+/// A description of the conflict between the founders, and of what the operator can do.
+pub fn plan(common: &Common, offers: &[Offer]) -> Result<Plan, String> {
+    let mut plan = Plan { stores: merge_stores(offers)?, ..Plan::default() };
+    let ring = Ring::new(offers.iter().map(|(member, _)| (member.id, member.zone.clone())));
+    let factors: BTreeSet<u8> = common.stores.iter().chain(plan.stores.values()).map(Rules::copies).collect();
+    let mut holders = BTreeMap::<PartitionId, Vec<(&Offer, Contents)>>::new();
+    for offer in offers {
+        for (id, contents) in &offer.1.partitions {
+            holders.entry(*id).or_default().push((offer, *contents));
+        }
+    }
+    let mut conflicts = Vec::new();
+    for factor in factors {
+        let mut partitions = ring.propose(common.partitions, factor.into());
+        for (number, replicas) in (0..).zip(&mut partitions) {
+            let id = PartitionId { factor, number };
+            let Some(holders) = holders.get(&id) else { continue };
+            let best = fullest(holders);
+            let (kept, others): (Vec<_>, Vec<_>) =
+                holders.iter().partition(|(_, contents)| Some(*contents) == best);
+            if others.iter().any(|((_, inventory), _)| !inventory.keep_fullest) {
+                conflicts.push(describe(id, holders));
+            }
+            for ((member, _), contents) in others {
+                plan.discarded.entry(member.id).or_default().push((id, contents.keys));
+            }
+            put_first(replicas, kept.iter().map(|((member, _), _)| member.id).collect());
+        }
+        plan.placements.insert(factor, partitions);
+    }
+    if conflicts.is_empty() {
+        return Ok(plan);
+    }
+    Err(format!(
+        "the nodes have different keys or values in {} partitions: {}{}. Nothing was changed. If they hold replicas of the \
+         same data, such as per-node backups taken under write load, restart them with cluster.keep_fullest set to true \
+         (HYPERCACHE_CLUSTER_KEEP_FULLEST). If they hold separate data, {IMPORT}",
+        conflicts.len(),
+        conflicts[..conflicts.len().min(LISTED)].join("; "),
+        if conflicts.len() > LISTED { "; and more" } else { "" },
+    ))
+}
+
+/// The contents that the most founders share, and among those the one with the most keys. Agreement comes first because a
+/// stale replica can have more keys than the current ones.
+fn fullest(holders: &[(&Offer, Contents)]) -> Option<Contents> {
+    let all = || holders.iter().map(|(_, contents)| *contents);
+    all().max_by_key(|contents| (all().filter(|other| other == contents).count(), *contents))
+}
+
+fn describe(id: PartitionId, holders: &[(&Offer, Contents)]) -> String {
+    let mut nodes: Vec<String> = holders
+        .iter()
+        .map(|((member, _), contents)| format!("{} has {} keys", member.name, contents.keys))
+        .collect();
+    nodes.sort();
+    format!("{id} ({})", nodes.join(", "))
+}
+
+/// Moves `holders` to the front of the proposed replicas, in the ring's order where it has one.
+fn put_first(replicas: &mut Vec<NodeId>, mut holders: Vec<NodeId>) {
+    holders.sort_by_key(|node| replicas.iter().position(|replica| replica == node).unwrap_or(usize::MAX));
+    let factor = replicas.len();
+    replicas.retain(|replica| !holders.contains(replica));
+    holders.append(replicas);
+    holders.truncate(factor);
+    *replicas = holders;
+}
+
+/// The union of the founders' run-time stores. Settings that do not affect the layout come from the founder with the most keys.
+fn merge_stores(offers: &[Offer]) -> Result<BTreeMap<usize, Rules>, String> {
+    let mut offers: Vec<&Offer> = offers.iter().collect();
+    offers.sort_by_key(|(_, inventory)| {
+        Reverse(inventory.partitions.iter().map(|(_, it)| it.keys).sum::<u64>())
+    });
+    let layout =
+        |rules: &Rules| (rules.copies(), rules.rules.get("eviction").is_some_and(|word| word == "session"));
+    let mut merged = BTreeMap::<usize, (&Member, &Rules)>::new();
+    for (member, inventory) in &offers {
+        for (index, rules) in &inventory.stores {
+            if usize::from(rules.copies()) > offers.len() {
+                return Err(format!(
+                    "store {} on {} has replication factor {}, but there are only {} nodes; start more nodes",
+                    rules.name,
+                    member.name,
+                    rules.copies(),
+                    offers.len()
+                ));
+            }
+            let clashes = |(other_index, (_, other)): &(&usize, &(&Member, &Rules))| match (
+                *other_index == index,
+                other.name == rules.name,
+            ) {
+                (true, true) => layout(other) != layout(rules),
+                (same_index, same_name) => same_index || same_name,
+            };
+            if let Some((other_index, (owner, other))) = merged.iter().find(clashes) {
+                return Err(format!(
+                    "store {} at index {index} on {} conflicts with store {} at index {other_index} on {}: a store needs \
+                     the same name, index, replication factor and session eviction on all nodes. Nothing was changed. \
+                     To keep both, {IMPORT}",
+                    rules.name, member.name, other.name, owner.name
+                ));
+            }
+            merged.entry(*index).or_insert((member, rules));
+        }
+    }
+    Ok(merged.into_iter().map(|(index, (_, rules))| (index, rules.clone())).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use hypercache_config as config;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::fixture::member;
+
+    fn store(name: &str, replication_factor: u8) -> Rules {
+        Rules::of(&config::Store { replication_factor, ..config::Store::named(name.to_owned()) })
+    }
+
+    /// A founder with this many keys in each partition. Equal counts stand for equal keys.
+    fn offer(node: u32, factor: u8, keys: &[u64], keep_fullest: bool) -> Offer {
+        let contents = |(number, keys): (u16, &u64)| {
+            (PartitionId { factor, number }, Contents { keys: *keys, digest: *keys })
+        };
+        let partitions = (0..).zip(keys).filter(|(_, keys)| **keys > 0).map(contents).collect();
+        (member(node, 1), Inventory { stores: BTreeMap::new(), partitions, keep_fullest })
+    }
+
+    proptest! {
+        #[test]
+        fn keys_are_discarded_only_with_consent(
+            founders in prop::collection::vec((prop::array::uniform2(0..3_u64), any::<bool>()), 3..6),
+            factor in 1..=3_u8,
+        ) {
+            let offers: Vec<Offer> =
+                (1..).zip(&founders).map(|(node, (keys, consents))| offer(node, factor, keys, *consents)).collect();
+            let differ = |at: usize| [1, 2].iter().all(|count| founders.iter().any(|(keys, _)| keys[at] == *count));
+            let Ok(plan) = plan(&Common { partitions: 2, stores: vec![store("default", factor)] }, &offers) else {
+                prop_assert!((differ(0) || differ(1)) && founders.iter().any(|(_, consents)| !consents));
+                return Ok(());
+            };
+            prop_assert_eq!(plan.discarded.is_empty(), !differ(0) && !differ(1));
+            for (at, replicas) in plan.placements[&factor].iter().enumerate() {
+                prop_assert_eq!(replicas.iter().collect::<BTreeSet<_>>().len(), usize::from(factor));
+                let served = founders[replicas[0].0 as usize - 1].0[at];
+                for (keys, consents) in &founders {
+                    prop_assert!(keys[at] == 0 || keys[at] == served || *consents && served > 0);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn two_equal_replicas_win_over_a_larger_stale_one() {
+        let offers = [offer(1, 2, &[9, 5], true), offer(2, 2, &[4, 6], true), offer(3, 2, &[4, 0], true)];
+        let plan = plan(&Common { partitions: 2, stores: vec![store("default", 2)] }, &offers).unwrap();
+        assert!(!plan.placements[&2][0].contains(&NodeId(1)));
+        assert_eq!(plan.placements[&2][1][0], NodeId(2));
+        let id = |number| PartitionId { factor: 2, number };
+        assert_eq!(plan.discarded, BTreeMap::from([(NodeId(1), vec![(id(0), 9), (id(1), 5)])]));
+    }
+
+    #[test]
+    fn run_time_stores_are_merged_unless_they_clash() {
+        let merge = |index, other: Rules| {
+            let mut offers = [offer(1, 1, &[], false), offer(2, 1, &[], false)];
+            offers[0].1.stores.insert(3, store("pages", 2));
+            offers[1].1.stores.insert(index, other);
+            merge_stores(&offers).map(|stores| stores.len())
+        };
+        assert_eq!(merge(3, store("pages", 2)), Ok(1));
+        assert_eq!(merge(5, store("db5", 1)), Ok(2));
+        for (index, other) in [(3, store("carts", 2)), (4, store("pages", 2)), (3, store("pages", 1))] {
+            assert!(
+                merge(index, other).unwrap_err().contains("conflicts with store pages at index 3 on node-1")
+            );
+        }
+        assert!(merge(4, store("carts", 3)).unwrap_err().contains("only 2 nodes"));
+    }
+}

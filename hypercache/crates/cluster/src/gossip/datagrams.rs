@@ -1,0 +1,203 @@
+//! The datagrams of gossip, encrypted with a key that only those find who know the secret of the cluster. What strangers send is dropped.
+//!
+//! | bytes | |
+//! | --- | --- |
+//! | 4 | `HCG2` |
+//! | 16 | drawn by the sender when it starts: its key is derived from the cluster's and from this |
+//! | 8 | how many datagrams it has sent before, so that no two are encrypted in the same way |
+//! | | a message of the gossip protocol, by AES-256-GCM, with 16 bytes that prove it |
+//!
+//! The protocol's own counts of heartbeats and versions make an old datagram that somebody sends again tell nothing new.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use aws_lc_rs::aead::AES_256_GCM;
+use aws_lc_rs::aead::Aad;
+use aws_lc_rs::aead::LessSafeKey;
+use aws_lc_rs::aead::NONCE_LEN;
+use aws_lc_rs::aead::Nonce;
+use aws_lc_rs::aead::UnboundKey;
+use aws_lc_rs::error::Unspecified;
+use chitchat::ChitchatMessage;
+use chitchat::Deserializable;
+use chitchat::Serializable;
+use chitchat::transport::Socket;
+use chitchat::transport::Transport;
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::cluster::StrangerIgnored;
+use parking_lot::Mutex;
+
+use crate::network::DatagramSocket;
+use crate::secret::Key;
+
+const MAGIC: [u8; 4] = *b"HCG2";
+const SALT_BYTES: usize = 16;
+const COUNT_BYTES: usize = 8;
+const HEAD_BYTES: usize = MAGIC.len() + SALT_BYTES + COUNT_BYTES;
+const PURPOSE: &[u8] = b"gossip";
+/// Longest datagram of UDP over IPv4.
+const DATAGRAM_BYTES_MAX: usize = 65_507;
+
+/// Datagrams so far.
+#[derive(Debug, Default)]
+pub struct Counts {
+    /// That were sent.
+    pub sent: AtomicU64,
+    /// That came from nodes of the cluster.
+    pub received: AtomicU64,
+    /// That came from others and were dropped.
+    pub dropped: AtomicU64,
+}
+
+/// Lets gossip have the network.
+pub struct Datagrams {
+    /// What carries them; taken when it is opened, which is done once.
+    pub socket: Mutex<Option<Box<dyn DatagramSocket>>>,
+    /// What nodes of the cluster know.
+    pub key: Key,
+    /// What passes is counted here.
+    pub counts: Arc<Counts>,
+}
+
+#[async_trait::async_trait]
+impl Transport for Datagrams {
+    async fn open(&self, address: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
+        let socket = self.socket.lock().take();
+        Ok(Box::new(Sealed {
+            socket: socket.ok_or_else(|| io::Error::other(format!("{address} is already open")))?,
+            key: self.key.clone(),
+            seal: Seal::new(&self.key, rand::random())?,
+            counts: Arc::clone(&self.counts),
+            incoming: vec![0; DATAGRAM_BYTES_MAX],
+        }))
+    }
+}
+
+struct Sealed {
+    socket: Box<dyn DatagramSocket>,
+    key: Key,
+    seal: Seal,
+    counts: Arc<Counts>,
+    incoming: Vec<u8>,
+}
+
+#[async_trait::async_trait]
+impl Socket for Sealed {
+    /// What cannot be sent is lost, as others are on their way: the next round tells it again.
+    async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
+        let Ok(datagram) = self.seal.close(&message.serialize_to_vec()) else { return Ok(()) };
+        if datagram.len() <= DATAGRAM_BYTES_MAX && self.socket.send(&datagram, to).await.is_ok() {
+            self.counts.sent.fetch_add(1, Relaxed);
+        }
+        Ok(())
+    }
+
+    async fn recv(&mut self) -> anyhow::Result<(SocketAddr, ChitchatMessage)> {
+        loop {
+            // An error tells of a datagram that did not arrive somewhere.
+            let Ok((length, from)) = self.socket.receive(&mut self.incoming).await else { continue };
+            let datagram = self.incoming.get_mut(..length).unwrap_or_default();
+            let message = open(&self.key, datagram).and_then(|message| {
+                ChitchatMessage::deserialize(&mut &*message).map_err(|_| "malformed gossip message")
+            });
+            match message {
+                Ok(message) => {
+                    self.counts.received.fetch_add(1, Relaxed);
+                    return Ok((from, message));
+                }
+                Err(reason) => {
+                    self.counts.dropped.fetch_add(1, Relaxed);
+                    StrangerIgnored { address: from, message: reason }.emit();
+                }
+            }
+        }
+    }
+}
+
+/// How one sender encrypts.
+struct Seal {
+    salt: [u8; SALT_BYTES],
+    key: LessSafeKey,
+    count: u64,
+}
+
+impl Seal {
+    fn new(key: &Key, salt: [u8; SALT_BYTES]) -> Result<Self, Unspecified> {
+        Ok(Self { salt, key: key_of(key, &salt)?, count: 0 })
+    }
+
+    fn close(&mut self, message: &[u8]) -> Result<Vec<u8>, Unspecified> {
+        let count = self.count.to_le_bytes();
+        self.count += 1;
+        let mut datagram = [&MAGIC[..], &self.salt, &count, message].concat();
+        let tag = self.key.seal_in_place_separate_tag(
+            nonce(count),
+            Aad::from(MAGIC),
+            &mut datagram[HEAD_BYTES..],
+        )?;
+        datagram.extend_from_slice(tag.as_ref());
+        Ok(datagram)
+    }
+}
+
+fn key_of(key: &Key, salt: &[u8]) -> Result<LessSafeKey, Unspecified> {
+    UnboundKey::new(&AES_256_GCM, &key.derive(PURPOSE, &[salt])).map(LessSafeKey::new)
+}
+
+fn nonce(count: [u8; COUNT_BYTES]) -> Nonce {
+    let mut nonce = [0; NONCE_LEN];
+    nonce[..COUNT_BYTES].copy_from_slice(&count);
+    Nonce::assume_unique_for_key(nonce)
+}
+
+/// The message in a datagram, which is decrypted in its place.
+fn open<'a>(key: &Key, datagram: &'a mut [u8]) -> Result<&'a [u8], &'static str> {
+    const NO_DATAGRAM: &str = "not a HyperCache gossip datagram";
+    let (head, message) = datagram.split_at_mut_checked(HEAD_BYTES).ok_or(NO_DATAGRAM)?;
+    let (magic, head) = head.split_at(MAGIC.len());
+    let (salt, count) = head.split_at(SALT_BYTES);
+    let count = <[u8; COUNT_BYTES]>::try_from(count).map_err(|_| NO_DATAGRAM)?;
+    if magic != MAGIC {
+        return Err(NO_DATAGRAM);
+    }
+    let opened = key_of(key, salt).and_then(|key| key.open_in_place(nonce(count), Aad::from(MAGIC), message));
+    opened
+        .map(|message| &*message)
+        .map_err(|_| "the sender belongs to another cluster or has a different cluster secret")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_was_changed_on_the_way_is_dropped() {
+        let key = Key::new("shop", None);
+        let datagram = Seal::new(&key, [7; 16]).unwrap().close(b"message").unwrap();
+        assert_eq!(open(&key, &mut datagram.clone()), Ok(&b"message"[..]));
+        for at in 0..datagram.len() {
+            let mut changed = datagram.clone();
+            changed[at] ^= 1;
+            assert!(open(&key, &mut changed).is_err(), "byte {at}");
+            assert!(open(&key, &mut datagram[..at].to_vec()).is_err(), "cut at {at}");
+        }
+        assert!(open(&Key::new("pages", None), &mut datagram.clone()).is_err());
+    }
+
+    #[test]
+    fn nobody_reads_along_and_no_two_datagrams_are_alike() {
+        let key = Key::new("shop", None);
+        let (mut one, mut other) = (Seal::new(&key, [1; 16]).unwrap(), Seal::new(&key, [2; 16]).unwrap());
+        let datagrams = [&mut one, &mut other].map(|seal| [(); 2].map(|()| seal.close(b"message").unwrap()));
+        let bodies: std::collections::BTreeSet<&[u8]> =
+            datagrams.iter().flatten().map(|sent| &sent[HEAD_BYTES..]).collect();
+        assert_eq!(bodies.len(), 4);
+        assert!(
+            bodies.iter().all(|body| !body.windows(4).any(|part| b"message".windows(4).any(|of| of == part)))
+        );
+    }
+}

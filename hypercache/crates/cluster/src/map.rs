@@ -1,0 +1,261 @@
+//! The map of a cluster, of which every node has a copy: its members, and who has which slots.
+//!
+//! The slots of Redis Cluster are cut into partitions of the same length, and a partition is what has a leader, is replicated and
+//! moves. Stores with the same replication factor share their partitions, so a transaction may touch several of them.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::fmt::Display;
+
+use hypercache_data::keyspace::slot::SLOTS;
+use serde::Deserialize;
+use serde::Serialize;
+
+use crate::recovery::Recovery;
+
+/// The number of a node. It draws one by chance when its data folder is new, and a node that has lost its folder is another one:
+/// so nobody votes twice, and nobody is taken for who has promised something.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct NodeId(pub u32);
+
+impl Display for NodeId {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(out)
+    }
+}
+
+/// Where something listens, as others reach it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Endpoint {
+    /// An address or a name.
+    pub host: String,
+    /// The port.
+    pub port: u16,
+}
+
+impl Display for Endpoint {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.host.contains(':') {
+            write!(out, "[{}]:{}", self.host, self.port)
+        } else {
+            write!(out, "{}:{}", self.host, self.port)
+        }
+    }
+}
+
+/// The doors of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Endpoints {
+    /// RESP for any client: answers for every key.
+    pub resp: Endpoint,
+    /// RESP for clients that know clusters: answers for its own slots and names who has the others.
+    pub cluster: Endpoint,
+    /// HTTP.
+    pub http: Endpoint,
+    /// For other nodes.
+    pub rpc: Endpoint,
+}
+
+/// How the cluster stands to a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Standing {
+    /// It takes part.
+    Up,
+    /// It hands over what it has, to leave or to be restarted.
+    Draining,
+    /// It has not been heard of for so long that others take over what they can.
+    Down,
+}
+
+impl Standing {
+    /// The word for it.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Up => "up",
+            Self::Draining => "draining",
+            Self::Down => "down",
+        }
+    }
+}
+
+/// A node of the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Member {
+    /// Its number.
+    pub id: NodeId,
+    /// Its name in the configuration.
+    pub name: String,
+    /// Where it stands; replicas are put into different zones where there are several.
+    pub zone: String,
+    /// Its doors.
+    pub endpoints: Endpoints,
+    /// Whether it takes part.
+    pub standing: Standing,
+}
+
+/// Who has the keys of a partition.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Partition {
+    /// Who answers for it; none while nobody can.
+    pub leader: Option<NodeId>,
+    /// All who are to have its data, the preferred leader first. A leader that is none of them any more is to hand over.
+    pub replicas: Vec<NodeId>,
+    /// The nodes that have acknowledged every write, including the leader, in the order of `replicas`. See `is_current`.
+    pub in_sync: Vec<NodeId>,
+    /// Goes up each time that somebody begins or ceases to lead; 0: it has not begun.
+    pub generation: u32,
+    /// What is known about replicas that have restarted.
+    #[serde(default, skip_serializing_if = "Recovery::is_empty")]
+    pub recovery: Recovery,
+}
+
+impl Partition {
+    /// Whether a node is in sync and has not restarted since, so that it still has every acknowledged write.
+    pub fn is_current(&self, node: NodeId) -> bool {
+        self.in_sync.contains(&node) && !self.recovery.restarted.contains(&node)
+    }
+}
+
+/// Which partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct PartitionId {
+    /// Replication factor of the stores whose keys it has.
+    pub factor: u8,
+    /// Its place among the partitions of that factor.
+    pub number: u16,
+}
+
+impl PartitionId {
+    /// Whether an in-sync set of this size is too small to acknowledge writes.
+    pub fn is_short(self, in_sync: usize) -> bool {
+        self.factor > 2 && 2 * in_sync <= usize::from(self.factor)
+    }
+}
+
+/// As people read it: the factor, then the number.
+impl Display for PartitionId {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}/{}", self.factor, self.number)
+    }
+}
+
+/// The map at one moment.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct ClusterMap {
+    /// Goes up with each change.
+    pub version: u64,
+    /// The nodes, by number.
+    pub members: BTreeMap<NodeId, Member>,
+    /// The partitions by replication factor, each list a power of two long; empty until the cluster has formed.
+    pub placements: BTreeMap<u8, Vec<Partition>>,
+}
+
+impl ClusterMap {
+    /// What the configuration calls a node; its number where the map does not have it.
+    pub fn name_of(&self, node: NodeId) -> Cow<'_, str> {
+        let member = self.members.get(&node);
+        member.map_or_else(|| node.to_string().into(), |member| member.name.as_str().into())
+    }
+
+    /// Who has a slot of the stores with this replication factor.
+    pub fn partition(&self, factor: u8, slot: u16) -> Option<&Partition> {
+        let partitions = self.placements.get(&factor)?;
+        partitions.get(partition_of(slot, partitions.len()))
+    }
+
+    /// Who answers for a slot of the stores with this replication factor.
+    pub fn leader(&self, factor: u8, slot: u16) -> Option<&Member> {
+        self.partition(factor, slot)?.leader.and_then(|leader| self.members.get(&leader))
+    }
+
+    /// Whether the cluster has formed.
+    pub fn has_formed(&self) -> bool {
+        !self.placements.is_empty()
+    }
+
+    /// A partition.
+    pub fn get(&self, id: PartitionId) -> Option<&Partition> {
+        self.placements.get(&id.factor)?.get(usize::from(id.number))
+    }
+
+    /// All partitions, by factor and number.
+    pub fn partitions(&self) -> impl Iterator<Item = (PartitionId, &Partition)> {
+        self.placements.iter().flat_map(|(factor, partitions)| {
+            let ids = (0..).map(|number| PartitionId { factor: *factor, number });
+            ids.zip(partitions)
+        })
+    }
+
+    /// Whether a node is a member that counts as there.
+    pub fn is_there(&self, node: NodeId) -> bool {
+        self.members.get(&node).is_some_and(|member| member.standing != Standing::Down)
+    }
+
+    /// The members that do not.
+    pub fn down(&self) -> BTreeSet<NodeId> {
+        self.members.keys().copied().filter(|node| !self.is_there(*node)).collect()
+    }
+
+    /// Partitions of which a node has the only copy that has everything.
+    pub fn only_at(&self, node: NodeId) -> usize {
+        self.placements.values().flatten().filter(|partition| partition.candidates() == [node].into()).count()
+    }
+
+    /// Replicas that do not have all data of their partition, or are down.
+    pub fn missing_replicas(&self) -> usize {
+        let misses = |partition: &Partition| {
+            let has_all = |node: &&NodeId| partition.is_current(**node) && self.is_there(**node);
+            partition.replicas.len() - partition.replicas.iter().filter(has_all).count()
+        };
+        self.placements.values().flatten().map(misses).sum()
+    }
+
+    /// Identifies who leads which partition: it changes whenever a leader does. Never 0.
+    pub fn leadership(&self) -> u32 {
+        let generations = self.placements.values().flatten().map(|partition| partition.generation);
+        generations.fold(0, u32::wrapping_add).max(1)
+    }
+
+    /// Partitions that nobody answers for.
+    pub fn unserved(&self) -> usize {
+        self.placements.values().flatten().filter(|partition| partition.leader.is_none()).count()
+    }
+}
+
+/// The partition of a slot, out of `partitions`, a power of two of at most 16,384.
+pub fn partition_of(slot: u16, partitions: usize) -> usize {
+    usize::from(slot % SLOTS) * partitions / usize::from(SLOTS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partitions_are_found_by_what_they_are_called() {
+        let of = |leader| Partition { leader: Some(NodeId(leader)), ..Partition::default() };
+        let map = ClusterMap {
+            placements: [(1, vec![of(1), of(2)]), (3, vec![of(3)])].into(),
+            ..ClusterMap::default()
+        };
+        let found: Vec<String> = map.partitions().map(|(id, _)| id.to_string()).collect();
+        assert_eq!(found, ["1/0", "1/1", "3/0"]);
+        assert!(map.partitions().all(|(id, partition)| map.get(id) == Some(partition)));
+        for (factor, number) in [(1, 2), (2, 0)] {
+            assert_eq!(map.get(PartitionId { factor, number }), None);
+        }
+    }
+
+    #[test]
+    fn partitions_are_runs_of_slots_of_one_length() {
+        for partitions in [1, 2, 16, 64, 16_384] {
+            let length = usize::from(SLOTS) / partitions;
+            for slot in (0..SLOTS).step_by(97) {
+                assert_eq!(partition_of(slot, partitions), usize::from(slot) / length);
+            }
+            assert_eq!(partition_of(SLOTS - 1, partitions), partitions - 1);
+        }
+    }
+}

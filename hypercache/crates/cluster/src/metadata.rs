@@ -1,0 +1,378 @@
+//! What the nodes of a cluster agree on, and how that changes: one change after the other, on each node with the same result.
+
+pub mod change;
+mod databases;
+mod failover;
+mod leadership;
+mod members;
+#[cfg(test)]
+mod model;
+#[cfg(test)]
+mod properties;
+mod replicas;
+#[cfg(test)]
+mod restarts;
+pub mod shared;
+
+pub use change::Change;
+pub use change::Outcome;
+pub use change::Proposal;
+pub use change::Refused;
+#[cfg(test)]
+pub use failover::USES_OLD_RULES;
+
+use std::collections::BTreeMap;
+use std::collections::VecDeque;
+
+use hypercache_config::STORES_MAX;
+use serde::Deserialize;
+use serde::Serialize;
+
+use crate::ClusterMap;
+use crate::NodeId;
+use crate::features::Level;
+use crate::map::Member;
+use crate::map::Partition;
+use crate::map::Standing;
+use crate::stores::Common;
+use crate::stores::Rules;
+
+/// So many changes are remembered, to know one that comes again.
+const REMEMBERED: usize = 256;
+
+/// What is agreed on.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct ClusterMetadata {
+    /// Goes up with each change.
+    pub version: u64,
+    /// Who belongs to the cluster, and who has what.
+    pub map: ClusterMap,
+    /// What the nodes had in common when the cluster formed.
+    pub founded_on: Common,
+    /// The stores, by index.
+    pub stores: BTreeMap<usize, Rules>,
+    /// For each store that was made later the number by which all nodes know it. None is given twice.
+    #[serde(default)]
+    numbers: BTreeMap<usize, u64>,
+    /// Whether databases have ever been swapped, so that a number may have moved to another index.
+    #[serde(default)]
+    pub has_swapped: bool,
+    /// The features that every member supports.
+    #[serde(default)]
+    pub feature_level: Level,
+    /// ACL users and function libraries.
+    #[serde(default)]
+    pub shared: shared::Shared,
+    /// The term of who grants leases.
+    pub term: u64,
+    /// For each partition the version of the map with which it has changed last, or one of its replicas was started anew.
+    touched: BTreeMap<u8, Vec<u64>>,
+    /// The latest changes by their tokens, with what came of them.
+    recent: VecDeque<(u64, Outcome)>,
+}
+
+impl ClusterMetadata {
+    /// Makes a change, unless that was done before.
+    pub fn apply(&mut self, proposal: &Proposal) -> Outcome {
+        if let Some((_, outcome)) = self.recent.iter().find(|(token, _)| *token == proposal.token) {
+            return outcome.clone();
+        }
+        let before = self.map.clone();
+        let outcome = self.change(&proposal.change).map(|()| {
+            self.version += 1;
+            self.version
+        });
+        match &outcome {
+            Ok(_) => self.note_touched(&before, &proposal.change),
+            Err(_) => self.map = before,
+        }
+        if self.recent.len() == REMEMBERED {
+            self.recent.pop_front();
+        }
+        self.recent.push_back((proposal.token, outcome.clone()));
+        outcome
+    }
+
+    /// Gives the map a new version if it has changed, and notes which partitions have.
+    fn note_touched(&mut self, before: &ClusterMap, change: &Change) {
+        let returned = match change {
+            Change::Returned { node, .. } => Some(node),
+            _ => None,
+        };
+        if self.map == *before && returned.is_none() {
+            return;
+        }
+        self.map.version += 1;
+        for (factor, partitions) in &self.map.placements {
+            let known = before.placements.get(factor).map(Vec::as_slice).unwrap_or_default();
+            let touched = self.touched.entry(*factor).or_default();
+            touched.resize(partitions.len(), 0);
+            for (at, (partition, touched)) in partitions.iter().zip(touched).enumerate() {
+                let starts_anew = returned.is_some_and(|node| partition.replicas.contains(node));
+                if starts_anew || known.get(at) != Some(partition) {
+                    *touched = self.map.version;
+                }
+            }
+        }
+    }
+
+    fn change(&mut self, change: &Change) -> Result<(), Refused> {
+        if !self.map.has_formed()
+            && !matches!(change, Change::Form { .. } | Change::Found { .. } | Change::Govern { .. })
+        {
+            return Err(Refused::NotFormed);
+        }
+        match change {
+            Change::Form { members, placements, common } => self.form(members, placements, common)?,
+            Change::Found { members, placements, common, stores, level } => {
+                self.form(members, placements, common)?;
+                self.stores.extend(stores.clone());
+                self.feature_level = *level;
+            }
+            Change::Admit(member) => self.admit(member)?,
+            Change::Stand { node, standing } => {
+                let standing = Some(*standing).filter(|standing| *standing != Standing::Down);
+                self.member(*node)?.standing = standing.ok_or(Refused::Superseded)?;
+                self.settle();
+            }
+            Change::Govern { term } => {
+                if *term < self.term {
+                    return Err(Refused::Superseded);
+                }
+                self.term = *term;
+            }
+            Change::Down { nodes, term } => {
+                if *term != self.term {
+                    return Err(Refused::Superseded);
+                }
+                for node in nodes {
+                    self.member(*node)?.standing = Standing::Down;
+                }
+                self.settle();
+            }
+            Change::Returned { node, kept } => {
+                self.member(*node)?.standing = Standing::Up;
+                self.restart(*node, *kept);
+            }
+            Change::Report { node, reports } => self.report(*node, reports)?,
+            Change::AcceptLoss { partitions } => self.accept_loss(partitions)?,
+            Change::Remove { node, force } => self.remove(*node, *force)?,
+            Change::Lay { factor, replicas } => self.lay(*factor, replicas)?,
+            Change::Place { partition, generation, replicas } => {
+                self.place(*partition, *generation, replicas)?
+            }
+            Change::InSync { partition, generation, in_sync, seen } => {
+                self.keep_in_sync(*partition, *generation, in_sync, *seen)?;
+            }
+            Change::HandOver { partition: id, generation, to } => self.hand_over(*id, *generation, *to)?,
+            Change::RaiseFeatureLevel { level, members } => {
+                if !self.map.members.keys().eq(members) {
+                    return Err(Refused::Superseded);
+                }
+                self.feature_level = self.feature_level.max(*level);
+            }
+            Change::CreateDatabase { index } => self.create_database(*index)?,
+            Change::SwapDatabases { left, right } => self.swap_databases(*left, *right)?,
+            Change::MakeStore(rules) => self.make_store(rules)?,
+            Change::AlterStore { name, rules } => {
+                let (_, store) = self.store_mut(name).ok_or(Refused::NoStore)?;
+                store.rules.extend(rules.clone());
+            }
+            Change::DropStore { name } => self.drop_store(name)?,
+            Change::EditShared { kind, revision, step } => {
+                self.shared.apply((*kind, *revision), step, &self.map)?
+            }
+        }
+        Ok(())
+    }
+
+    fn form(
+        &mut self,
+        members: &[Member],
+        placements: &BTreeMap<u8, Vec<Vec<NodeId>>>,
+        common: &Common,
+    ) -> Result<(), Refused> {
+        if self.map.has_formed() {
+            return Err(Refused::Formed);
+        }
+        self.map.members = members.iter().map(|member| (member.id, member.clone())).collect();
+        for (factor, replicas) in placements {
+            self.lay(*factor, replicas)?;
+        }
+        self.stores = common.stores.iter().cloned().enumerate().collect();
+        self.founded_on.clone_from(common);
+        Ok(())
+    }
+
+    fn member(&mut self, node: NodeId) -> Result<&mut Member, Refused> {
+        self.map.members.get_mut(&node).ok_or(Refused::NoNode(node))
+    }
+
+    fn each_partition(&mut self, change: impl Fn(&mut Partition, &dyn Fn(NodeId) -> bool)) {
+        let ClusterMap { members, placements, .. } = &mut self.map;
+        let is_there =
+            |node: NodeId| members.get(&node).is_some_and(|member| member.standing != Standing::Down);
+        placements.values_mut().flatten().for_each(|partition| change(partition, &is_there));
+    }
+
+    fn settle(&mut self) {
+        if self.recovers_from_reports() {
+            return self.fail_over(|_, _| {});
+        }
+        self.each_partition(|partition, is_there| partition.settle(is_there));
+    }
+
+    fn make_store(&mut self, rules: &Rules) -> Result<(), Refused> {
+        if self.store_mut(&rules.name).is_some() {
+            return Err(Refused::StoreExists);
+        }
+        if !self.map.placements.contains_key(&rules.copies()) {
+            return Err(Refused::NotLaid(rules.copies()));
+        }
+        let free =
+            (0..STORES_MAX).find(|index| !self.stores.contains_key(index)).ok_or(Refused::StoresFull)?;
+        self.stores.insert(free, rules.clone());
+        self.numbers.insert(free, self.next_number());
+        Ok(())
+    }
+
+    fn drop_store(&mut self, name: &str) -> Result<(), Refused> {
+        let (index, _) = self.store_mut(name).ok_or(Refused::NoStore)?;
+        if index == 0 {
+            return Err(Refused::DefaultStore);
+        }
+        self.stores.remove(&index);
+        self.numbers.remove(&index);
+        Ok(())
+    }
+
+    /// The number by which all nodes know the store at an index. Those that were there from the beginning have their indexes for numbers.
+    pub fn number_of(&self, index: usize) -> u64 {
+        self.numbers.get(&index).copied().unwrap_or(index as u64)
+    }
+
+    /// What the next store gets; those that there have been have lower ones.
+    pub fn next_number(&self) -> u64 {
+        STORES_MAX as u64 + self.version
+    }
+
+    fn store_mut(&mut self, name: &str) -> Option<(usize, &mut Rules)> {
+        self.stores.iter_mut().find(|(_, store)| store.name == name).map(|(index, store)| (*index, store))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hypercache_config as config;
+
+    use super::*;
+    use crate::fixture::member;
+
+    fn rules(name: &str) -> Rules {
+        Rules::of(&config::Store::named(name.to_owned()))
+    }
+
+    fn formed() -> ClusterMetadata {
+        let mut agreement = ClusterMetadata::default();
+        let change = Change::Form {
+            members: vec![member(1, 1), member(2, 2)],
+            placements: [(1, vec![vec![NodeId(1)], vec![NodeId(2)]])].into(),
+            common: Common { partitions: 2, stores: vec![rules("default")] },
+        };
+        assert_eq!(agreement.apply(&Proposal { token: 0, change }), Ok(1));
+        agreement
+    }
+
+    #[test]
+    fn nothing_is_agreed_on_before_the_cluster_forms_and_it_does_so_once() {
+        let mut agreement = ClusterMetadata::default();
+        let change = Change::Admit(member(1, 1));
+        assert_eq!(agreement.apply(&Proposal { token: 1, change }), Err(Refused::NotFormed));
+        assert_eq!(agreement.version, 0);
+        let mut agreement = formed();
+        let again = Change::Form { members: vec![], placements: BTreeMap::new(), common: Common::default() };
+        assert_eq!(agreement.apply(&Proposal { token: 1, change: again }), Err(Refused::Formed));
+        assert_eq!((agreement.map.members.len(), agreement.map.unserved()), (2, 0));
+    }
+
+    #[test]
+    fn a_change_that_comes_twice_is_made_once() {
+        let mut agreement = formed();
+        let make = Proposal { token: 7, change: Change::MakeStore(rules("pages")) };
+        assert_eq!(agreement.apply(&make), Ok(2));
+        assert_eq!(agreement.apply(&make), Ok(2));
+        let other = Proposal { token: 8, ..make };
+        assert_eq!(agreement.apply(&other), Err(Refused::StoreExists));
+        assert_eq!((agreement.version, agreement.stores.len()), (2, 2));
+        for token in 100..100 + REMEMBERED as u64 {
+            let change = Change::DropStore { name: "nothing".to_owned() };
+            assert_eq!(agreement.apply(&Proposal { token, change }), Err(Refused::NoStore));
+        }
+        assert_eq!(agreement.recent.len(), REMEMBERED);
+    }
+
+    #[test]
+    fn stores_take_the_lowest_index_that_is_free() {
+        let mut agreement = formed();
+        let mut token = 0;
+        let mut run = |change| {
+            token += 1;
+            agreement.apply(&Proposal { token, change }).map(|_| {
+                agreement
+                    .stores
+                    .iter()
+                    .map(|(index, store)| format!("{index}:{}", store.name))
+                    .collect::<String>()
+            })
+        };
+        let name = |name: &str| name.to_owned();
+        run(Change::MakeStore(rules("a"))).unwrap();
+        assert_eq!(run(Change::MakeStore(rules("b"))).unwrap(), "0:default1:a2:b");
+        assert_eq!(run(Change::DropStore { name: name("a") }).unwrap(), "0:default2:b");
+        assert_eq!(run(Change::MakeStore(rules("c"))).unwrap(), "0:default1:c2:b");
+        assert_eq!(run(Change::DropStore { name: name("default") }), Err(Refused::DefaultStore));
+        let changed = BTreeMap::from([(name("eviction"), name("lru"))]);
+        run(Change::AlterStore { name: name("b"), rules: changed }).unwrap();
+        assert_eq!(agreement.stores[&2].store().unwrap().eviction, config::Eviction::Lru);
+        for index in 0..STORES_MAX - 3 {
+            let change = Change::MakeStore(rules(&format!("s{index}")));
+            agreement.apply(&Proposal { token: 1000 + index as u64, change }).unwrap();
+        }
+        let full = agreement.apply(&Proposal { token: 5000, change: Change::MakeStore(rules("one-more")) });
+        assert_eq!(full, Err(Refused::StoresFull));
+    }
+
+    #[test]
+    fn no_two_stores_have_ever_the_same_number() {
+        let (mut agreement, mut numbers) = (formed(), vec![0]);
+        assert_eq!(agreement.number_of(0), 0);
+        for token in 1..10 {
+            let change = Change::MakeStore(rules("a"));
+            agreement.apply(&Proposal { token: 2 * token, change }).unwrap();
+            numbers.push(agreement.number_of(1));
+            assert!(numbers.is_sorted_by(|earlier, later| earlier < later), "{numbers:?}");
+            assert!(agreement.next_number() > agreement.number_of(1));
+            let change = Change::DropStore { name: "a".to_owned() };
+            agreement.apply(&Proposal { token: 2 * token + 1, change }).unwrap();
+        }
+    }
+
+    #[test]
+    fn who_comes_with_the_name_of_a_node_that_is_down_takes_its_place() {
+        let mut agreement = formed();
+        let newcomer = Member { name: "node-2".to_owned(), ..member(3, 3) };
+        let admit = |token| Proposal { token, change: Change::Admit(newcomer.clone()) };
+        assert_eq!(agreement.apply(&admit(1)), Err(Refused::NameTaken(NodeId(2))));
+        let down = Change::Down { nodes: vec![NodeId(2)], term: 0 };
+        agreement.apply(&Proposal { token: 2, change: down }).unwrap();
+        assert_eq!(agreement.map.unserved(), 1);
+        agreement.apply(&admit(3)).unwrap();
+        assert_eq!((agreement.map.members.len(), agreement.map.version), (2, 3));
+        let partition = &agreement.map.placements[&1][1];
+        assert_eq!((partition.leader, partition.generation), (Some(NodeId(3)), 3));
+        let before = &agreement.map.placements[&1][0];
+        assert_eq!((before.leader, before.generation), (Some(NodeId(1)), 1));
+        let nobody = Change::Stand { node: NodeId(9), standing: Standing::Up };
+        assert_eq!(agreement.apply(&Proposal { token: 4, change: nobody }), Err(Refused::NoNode(NodeId(9))));
+    }
+}

@@ -1,0 +1,47 @@
+//! Changes to the numbered databases.
+
+use hypercache_config::STORES_MAX;
+use hypercache_config::database;
+
+use crate::metadata::ClusterMetadata;
+use crate::metadata::Refused;
+use crate::stores::Rules;
+
+impl ClusterMetadata {
+    /// Creates a database with the default store's settings, unless its index already has a store.
+    pub(super) fn create_database(&mut self, index: usize) -> Result<(), Refused> {
+        if index >= STORES_MAX {
+            return Err(Refused::StoresFull);
+        }
+        if self.stores.contains_key(&index) {
+            return Ok(());
+        }
+        let name = database::free_name(index, |name| self.stores.values().any(|store| store.name == name));
+        let default = self.stores.get(&0).ok_or(Refused::NoStore)?;
+        self.stores.insert(index, Rules { name, rules: default.rules.clone() });
+        self.numbers.insert(index, self.next_number());
+        Ok(())
+    }
+
+    /// Exchanges the numbers of two databases. Each node then moves the keys to match.
+    pub(super) fn swap_databases(&mut self, left: usize, right: usize) -> Result<(), Refused> {
+        let layout = |index: usize| {
+            let store = self.stores.get(&index).filter(|store| database::is_numbered(index, &store.name));
+            let store = store.ok_or(Refused::NoStore)?;
+            // The comparison must not depend on this build's parser, or nodes could decide differently.
+            let rule = |key: &str| store.rules.get(key).map(String::as_str).unwrap_or_default();
+            Ok((store.copies(), rule("eviction") == "session", rule("persistence")))
+        };
+        if layout(left)? != layout(right)? {
+            return Err(Refused::DatabasesDiffer);
+        }
+        // The node that returns to lead such a partition could serve it before it has swapped.
+        if self.map.unserved() > 0 {
+            return Err(Refused::Unserved);
+        }
+        let numbers = (self.number_of(left), self.number_of(right));
+        self.numbers.extend([(left, numbers.1), (right, numbers.0)]);
+        self.has_swapped = true;
+        Ok(())
+    }
+}

@@ -1,0 +1,179 @@
+//! How leaders change when nodes fail, restart or are replaced, from `features::RECOVERY` on.
+//!
+//! A node that is marked up may be dead, so none of these events removes a node from the in-sync set. Only a leader
+//! does, when it is about to acknowledge writes without that node (`Change::InSync`).
+
+use std::collections::BTreeMap;
+
+use crate::NodeId;
+use crate::features;
+use crate::map::ClusterMap;
+use crate::map::Partition;
+use crate::map::PartitionId;
+use crate::metadata::ClusterMetadata;
+use crate::metadata::Refused;
+use crate::recovery::Election;
+use crate::recovery::Integrity;
+use crate::recovery::Report;
+use crate::recovery::Verdict;
+
+/// The number of elections that a partition remembers for replicas that return late.
+const ELECTIONS_MAX: usize = 4;
+
+#[cfg(test)]
+thread_local! {
+    /// Lets the simulation show that it finds the faults of the earlier rules.
+    pub static USES_OLD_RULES: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
+impl ClusterMetadata {
+    /// Whether these rules apply. Below the level, every build must decide as the release without them does.
+    pub(super) fn recovers_from_reports(&self) -> bool {
+        #[cfg(test)]
+        if USES_OLD_RULES.get() {
+            return false;
+        }
+        self.feature_level >= features::RECOVERY
+    }
+
+    /// Applies `change` to each partition, then gives a leader to each that needs one and can have one.
+    pub(super) fn fail_over(&mut self, change: impl Fn(PartitionId, &mut Partition)) {
+        let mut placements = std::mem::take(&mut self.map.placements);
+        for (factor, partitions) in &mut placements {
+            for (number, partition) in (0..).zip(partitions) {
+                change(PartitionId { factor: *factor, number }, partition);
+                partition.fail_over(&self.map);
+            }
+        }
+        self.map.placements = placements;
+    }
+
+    /// Records what a node holds of partitions that have no leader. A report for an earlier generation is ignored.
+    pub(super) fn report(
+        &mut self,
+        node: NodeId,
+        reports: &[(PartitionId, u32, Report)],
+    ) -> Result<(), Refused> {
+        if !self.map.is_there(node) {
+            return Err(Refused::NotThere(node));
+        }
+        let reports: BTreeMap<_, _> =
+            reports.iter().map(|(id, generation, report)| ((*id, *generation), *report)).collect();
+        self.fail_over(|id, partition| {
+            if let Some(report) =
+                reports.get(&(id, partition.generation)).filter(|_| partition.leader.is_none())
+            {
+                partition.recovery.reports.insert(node, *report);
+            }
+        });
+        Ok(())
+    }
+
+    /// Lets partitions go on with what the nodes that are up hold. Refused if one has changed since the operator saw it.
+    pub(super) fn accept_loss(&mut self, partitions: &[(PartitionId, u32)]) -> Result<(), Refused> {
+        for (id, generation) in partitions {
+            let partition = self.map.get(*id).ok_or(Refused::NoPartition(*id))?;
+            if partition.leader.is_some() || partition.generation != *generation {
+                return Err(Refused::Changed(*id));
+            }
+        }
+        self.fail_over(|id, partition| {
+            partition.recovery.accepts_loss |= partitions.contains(&(id, partition.generation));
+        });
+        Ok(())
+    }
+
+    /// Removes a member. With `force` also one that may have the last replica of some writes.
+    pub(super) fn remove_member(&mut self, node: NodeId, force: bool) -> Result<(), Refused> {
+        let is_needed =
+            |partition: &Partition| partition.leader == Some(node) || !force && partition.depends_on(node);
+        if self.map.members.len() == 1 || self.map.placements.values().flatten().any(is_needed) {
+            return Err(Refused::Needed(node));
+        }
+        self.map.members.remove(&node);
+        self.fail_over(|_, partition| {
+            partition.recovery.accepts_loss |= partition.depends_on(node);
+            partition.replicas.retain(|replica| *replica != node);
+            partition.in_sync.retain(|replica| *replica != node);
+            partition.recovery.restarted.remove(&node);
+            partition.recovery.eligible.remove(&node);
+        });
+        Ok(())
+    }
+}
+
+impl Partition {
+    /// Replaces a leader that is down or has restarted. Only the members of `map` are used.
+    fn fail_over(&mut self, map: &ClusterMap) {
+        let can_lead = |node: &NodeId| map.is_there(*node) && self.is_current(*node);
+        if self.leader.as_ref().is_some_and(can_lead) {
+            return;
+        }
+        let next = self.in_sync.iter().copied().find(can_lead);
+        if next != self.leader {
+            self.appoint(next);
+        }
+        if next.is_some() {
+            return;
+        }
+        self.recovery.reports.retain(|node, _| map.is_there(*node));
+        let Verdict::Elect(node, outcome) = self.verdict(map) else { return };
+        let reports = std::mem::take(&mut self.recovery.reports);
+        // After a forced quorum, the metadata can be older than the data.
+        self.generation =
+            reports.values().map(|report| report.rank.generation).fold(self.generation, u32::max);
+        if !self.replicas.contains(&node) {
+            self.replicas.push(node);
+        }
+        // The set may no longer be short, so writes must wait for the eligible nodes until the leader has checked them.
+        let eligible = std::mem::take(&mut self.recovery.eligible);
+        self.in_sync.extend(eligible.iter().chain([&node]));
+        self.order();
+        self.recovery.restarted.extend(eligible);
+        self.recovery.restarted.remove(&node);
+        self.appoint(Some(node));
+        let rank = reports.get(&node).map(|report| report.rank).unwrap_or_default();
+        let elections = &mut self.recovery.elections;
+        elections.push(Election { generation: self.generation, rank, outcome });
+        elections.drain(..elections.len().saturating_sub(ELECTIONS_MAX));
+    }
+
+    /// Notes that the process of a node has restarted.
+    pub(super) fn note_restart(&mut self, node: NodeId) {
+        if self.leader.is_none() && self.generation == 1 {
+            // It has never had a leader, so there was nothing to lose.
+            return;
+        }
+        if self.in_sync.contains(&node) {
+            self.recovery.restarted.insert(node);
+        }
+        if self.leader.is_none() {
+            // A report of the previous process may still be on its way.
+            self.appoint(None);
+        }
+    }
+
+    /// Puts an empty node in the place of one that is gone.
+    pub(super) fn substitute(&mut self, gone: NodeId, by: NodeId) {
+        for nodes in [&mut self.replicas, &mut self.in_sync] {
+            if nodes.contains(&by) {
+                nodes.retain(|node| *node != gone);
+            }
+            nodes.iter_mut().filter(|node| **node == gone).for_each(|node| *node = by);
+        }
+        self.recovery.restarted.remove(&gone);
+        if self.recovery.eligible.remove(&gone) && !self.in_sync.contains(&by) {
+            self.recovery.eligible.insert(by);
+        }
+        self.note_restart(by);
+    }
+
+    /// Whether a node is the last that may have all acknowledged writes.
+    fn depends_on(&self, node: NodeId) -> bool {
+        let mut others = self.candidates();
+        let has_lost_data = |other: &NodeId| {
+            self.recovery.reports.get(other).is_some_and(|report| report.integrity < Integrity::Unsynced)
+        };
+        self.leader.is_none() && others.remove(&node) && others.iter().all(has_lost_data)
+    }
+}

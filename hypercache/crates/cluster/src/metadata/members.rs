@@ -1,0 +1,82 @@
+//! Nodes that come and go.
+
+use std::collections::BTreeSet;
+
+use crate::NodeId;
+use crate::map::Member;
+use crate::map::Partition;
+use crate::map::Standing;
+use crate::metadata::ClusterMetadata;
+use crate::metadata::Refused;
+
+impl ClusterMetadata {
+    /// Whoever has the name of a node that is down has come in its place, without its data.
+    pub(super) fn admit(&mut self, member: &Member) -> Result<(), Refused> {
+        let members = &mut self.map.members;
+        let other = members.values().find(|known| known.name == member.name && known.id != member.id);
+        let gone = other.map(|other| (other.id, other.standing));
+        if let Some((gone, standing)) = gone
+            && standing != Standing::Down
+        {
+            return Err(Refused::NameTaken(gone));
+        }
+        // Only leases tell whether one that is known is there.
+        let standing = members.get(&member.id).map_or(Standing::Up, |known| known.standing);
+        members.insert(member.id, Member { standing, ..member.clone() });
+        if let Some((gone, _)) = gone {
+            members.remove(&gone);
+            if self.recovers_from_reports() {
+                self.fail_over(|_, partition| partition.substitute(gone, member.id));
+            } else {
+                self.each_partition(|partition, _| partition.replace(gone, member.id));
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes that the process of a node has restarted.
+    pub(super) fn restart(&mut self, node: NodeId, kept: bool) {
+        if self.recovers_from_reports() {
+            self.fail_over(|_, partition| partition.note_restart(node));
+        } else {
+            self.each_partition(|partition, is_there| partition.take_back(node, kept, is_there));
+        }
+    }
+
+    /// Lets a node go that answers for nothing. By force also one that has the last copy of something: then another replica answers with
+    /// what it has, or a node that has nothing.
+    pub(super) fn remove(&mut self, node: NodeId, force: bool) -> Result<(), Refused> {
+        self.member(node)?;
+        if self.recovers_from_reports() {
+            return self.remove_member(node, force);
+        }
+        let is_there = self.map.is_there(node);
+        let is_last = |partition: &Partition| partition.in_sync == [node];
+        let leads = |partition: &Partition| partition.leader == Some(node);
+        let is_needed = |partition: &Partition| leads(partition) || is_last(partition) && !force;
+        if self.map.placements.values().flatten().any(is_needed) || is_there && self.map.members.len() == 1 {
+            return Err(Refused::Needed(node));
+        }
+        self.map.members.remove(&node);
+        let others: BTreeSet<NodeId> =
+            self.map.members.keys().copied().filter(|other| self.map.is_there(*other)).collect();
+        let mut at = 0;
+        for partition in self.map.placements.values_mut().flatten() {
+            partition.replicas.retain(|replica| *replica != node);
+            partition.in_sync.retain(|replica| *replica != node);
+            if !partition.in_sync.is_empty() {
+                continue;
+            }
+            let with_some = partition.replicas.iter().copied().find(|replica| others.contains(replica));
+            let next = with_some.or_else(|| others.iter().copied().nth(at % others.len().max(1)));
+            let next = next.ok_or(Refused::Needed(node))?;
+            at += 1;
+            if !partition.replicas.contains(&next) {
+                partition.replicas.push(next);
+            }
+            partition.in_sync = vec![next];
+            partition.appoint(Some(next));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,479 @@
+//! One partition with its nodes as a small model, in which everything happens in every order: nodes that crash with their data or without, that
+//! lose their leases, that hear of the map late, and requests that are decided late. What is agreed on follows from the real rules.
+//!
+//! It runs below `features::RECOVERY`, where a restart ends a node's place in the in-sync set; `restarts` covers the rules above.
+//!
+//! A breadth-first search of our own: it needs no more than these lines, and the real `ClusterMetadata` is a part of each state.
+
+use std::collections::HashSet;
+use std::fmt::Debug;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::*;
+use crate::map::Endpoint;
+use crate::map::Endpoints;
+use crate::map::PartitionId;
+
+/// A set of nodes, or of writes, as bits.
+type Bits = u8;
+
+/// What may be wrong with the nodes, to see that it is found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Flaw {
+    None,
+    /// A leader that wants to leave out a replica does not wait until that is agreed on.
+    HastyShrink,
+    /// A leader asks to take in a replica whatever has become of that since.
+    BlindGrowth,
+    /// A leader goes on answering while it hands over.
+    HalfHandOver,
+    /// A node counts as down while it holds a lease.
+    EarlyJudgement,
+    /// A lease counts by an older map than that by which it was granted.
+    OldMap,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Node {
+    is_up: bool,
+    has_lease: bool,
+    /// Which of its processes it is.
+    process: u8,
+    /// The map as it knows it, with its version.
+    map: (u64, Partition),
+    /// Writes that it has.
+    log: Bits,
+    /// Whether what it had is gone with its last process.
+    has_lost: bool,
+    /// The latest generation that it has heard of, from a leader or by the map. It takes nothing from leaders of earlier ones.
+    heard: u32,
+    /// The generation in which it answers.
+    office: u32,
+    /// Whether it answers nobody, because it hands over.
+    holds: bool,
+    /// Who has to confirm what it acknowledges.
+    needs: Bits,
+    /// What it knows the others to have; and their process, with the version of its map when it began to talk with that.
+    known: [(Bits, u8, u64); 3],
+}
+
+#[derive(Debug, Clone)]
+struct State {
+    /// The partition; all nodes are its replicas.
+    at: PartitionId,
+    agreement: ClusterMetadata,
+    nodes: Vec<Node>,
+    /// Requests of leaders that are yet to be decided.
+    asked: Vec<(usize, Change)>,
+    written: u8,
+    acknowledged: Bits,
+    /// Crashes and lost leases.
+    failures: u8,
+    /// Whether the last copy was lost.
+    is_lost: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    Learn(usize),
+    Grant(usize),
+    EndLease(usize),
+    Down(Bits),
+    Up(usize),
+    Crash(usize, bool),
+    Start(usize),
+    TakeOffice(usize),
+    Write(usize),
+    Replicate(usize, usize),
+    Acknowledge(usize),
+    AskInSync(usize, Bits),
+    AskHandOver(usize, usize),
+    Decide(usize),
+}
+
+struct Model {
+    nodes: usize,
+    /// Whether only the leader is in sync at first, as when a cluster forms.
+    begins_alone: bool,
+    failures: u8,
+    flaw: Flaw,
+}
+
+fn id(node: usize) -> NodeId {
+    NodeId(node as u32)
+}
+
+fn bits(nodes: &[NodeId]) -> Bits {
+    nodes.iter().fold(0, |bits, node| bits | 1 << node.0)
+}
+
+impl State {
+    fn apply(&mut self, change: Change) -> bool {
+        let done = self.agreement.apply(&Proposal { token: 0, change }).is_ok();
+        self.agreement.recent.clear();
+        done
+    }
+
+    fn partition(&self) -> &Partition {
+        &self.agreement.map.placements[&self.at.factor][0]
+    }
+
+    /// Whether a node takes itself for the leader and has everything ready for that.
+    fn leads(&self, node: usize) -> bool {
+        let Node { is_up, map: (_, partition), office, .. } = &self.nodes[node];
+        *is_up && partition.leader == Some(id(node)) && *office == partition.generation
+    }
+
+    fn answers(&self, node: usize) -> bool {
+        self.leads(node) && self.nodes[node].has_lease && !self.nodes[node].holds
+    }
+
+    /// The same for states in which the same can happen: what matters of versions and generations is which are older than others.
+    fn key(&self) -> u64 {
+        let (version, touched) = (self.agreement.map.version, self.agreement.touched[&self.at.factor][0]);
+        let now = self.partition();
+        let mut text = Vec::with_capacity(128);
+        text.extend([now.leader.map_or(9, |leader| leader.0 as u8), bits(&now.in_sync)]);
+        let mut generations = vec![now.generation];
+        for (at, node) in self.nodes.iter().enumerate() {
+            let (known, partition) = &node.map;
+            // What others lead does not concern it.
+            let of_own = if partition.leader == Some(id(at)) { bits(&partition.in_sync) } else { 0 };
+            let flags = [node.is_up, node.has_lease, node.has_lost, node.holds];
+            text.extend(flags.map(u8::from));
+            text.extend([*known == version, *known >= touched].map(u8::from));
+            text.extend([of_own, node.process, node.log, node.needs]);
+            let talks = node.known.iter();
+            text.extend(talks.flat_map(|(log, process, seen)| [*log, *process, u8::from(*seen >= touched)]));
+            text.push(u8::from(self.agreement.map.is_there(id(at))));
+            generations.extend([partition.generation, node.heard, node.office]);
+        }
+        for (by, change) in &self.asked {
+            text.push(*by as u8);
+            match change {
+                Change::InSync { generation, in_sync, seen, .. } => {
+                    let flags = [*generation == now.generation, *seen >= touched].map(u8::from);
+                    text.extend([1, bits(in_sync), flags[0], flags[1]]);
+                }
+                Change::HandOver { generation, to, .. } => {
+                    text.extend([2, to.0 as u8, u8::from(*generation == now.generation)]);
+                }
+                _ => {}
+            }
+        }
+        text.extend([self.written, self.acknowledged, self.failures, u8::from(self.is_lost)]);
+        let mut ranks = generations.clone();
+        ranks.sort_unstable();
+        ranks.dedup();
+        text.extend(generations.iter().map(|number| ranks.partition_point(|rank| rank < number) as u8));
+        xxh3_64(&text)
+    }
+}
+
+impl Model {
+    fn start(&self) -> State {
+        let none = Endpoint { host: String::new(), port: 0 };
+        let endpoints =
+            Endpoints { resp: none.clone(), cluster: none.clone(), http: none.clone(), rpc: none };
+        // Texts without letters take no memory, and there are many states.
+        let member = |node| Member {
+            id: id(node),
+            name: String::new(),
+            zone: String::new(),
+            endpoints: endpoints.clone(),
+            standing: Standing::Up,
+        };
+        let factor = self.nodes as u8;
+        let mut state = State {
+            at: PartitionId { factor, number: 0 },
+            agreement: ClusterMetadata::default(),
+            nodes: Vec::new(),
+            asked: Vec::new(),
+            written: 0,
+            acknowledged: 0,
+            failures: 0,
+            is_lost: false,
+        };
+        let form = Change::Form {
+            members: (0..self.nodes).map(member).collect(),
+            placements: [(factor, vec![(0..self.nodes).map(id).collect()])].into(),
+            common: Common::default(),
+        };
+        assert!(state.apply(form));
+        let in_sync = (0..self.nodes).map(id).collect();
+        let all = Change::InSync { partition: state.at, generation: 1, in_sync, seen: u64::MAX };
+        assert!(self.begins_alone || state.apply(all));
+        let map = (state.agreement.map.version, state.partition().clone());
+        state.nodes = vec![Node { is_up: true, has_lease: true, map, ..Node::default() }; self.nodes];
+        state
+    }
+
+    fn steps(&self, state: &State) -> Vec<Step> {
+        let all = || 0..self.nodes;
+        let sets = || 0..1_u8 << self.nodes;
+        let mut steps: Vec<Step> = sets().skip(1).map(Step::Down).collect();
+        for node in all() {
+            use Step::*;
+            steps.extend([Learn(node), Grant(node), EndLease(node), Up(node), Start(node), TakeOffice(node)]);
+            steps.extend([Crash(node, false), Crash(node, true), Write(node), Acknowledge(node)]);
+            steps.extend(all().flat_map(|other| [Replicate(node, other), AskHandOver(node, other)]));
+            steps.extend(sets().map(|set| AskInSync(node, set)));
+        }
+        steps.extend((0..state.asked.len()).map(Step::Decide));
+        steps
+    }
+
+    /// What comes of a step; none where it cannot be taken.
+    fn take(&self, state: &State, step: Step) -> Option<State> {
+        let node = |node: usize| &state.nodes[node];
+        let is_there = |node: usize| state.agreement.map.is_there(id(node));
+        let version = state.agreement.map.version;
+        let can = match step {
+            Step::Learn(at) => node(at).is_up && node(at).map.0 < version,
+            Step::Grant(at) => {
+                let has_map = node(at).map.0 == version || self.flaw == Flaw::OldMap;
+                node(at).is_up && !node(at).has_lease && is_there(at) && has_map
+            }
+            Step::EndLease(at) => node(at).has_lease && state.failures < self.failures,
+            Step::Down(set) => (0..self.nodes)
+                .filter(|at| set >> at & 1 == 1)
+                .all(|at| is_there(at) && (!node(at).has_lease || self.flaw == Flaw::EarlyJudgement)),
+            Step::Up(at) => node(at).is_up && !is_there(at),
+            Step::Crash(at, _) => node(at).is_up && state.failures < self.failures,
+            Step::Start(at) => !node(at).is_up,
+            Step::TakeOffice(at) => {
+                let (_, partition) = &node(at).map;
+                let is_new = node(at).office < partition.generation && node(at).heard <= partition.generation;
+                node(at).is_up && partition.leader == Some(id(at)) && is_new
+            }
+            Step::Write(at) => state.answers(at) && state.written == 0,
+            Step::Replicate(from, to) => {
+                let is_news = node(from).known[to].0 != node(from).log
+                    || node(from).known[to].1 != node(to).process
+                    || node(to).log != node(from).log;
+                from != to
+                    && state.leads(from)
+                    && node(to).is_up
+                    && is_news
+                    && node(to).heard <= node(from).office
+            }
+            Step::Acknowledge(at) => state.leads(at) && self.confirmed(state, at) & !state.acknowledged != 0,
+            Step::AskInSync(at, set) => {
+                let (_, partition) = &node(at).map;
+                let now = bits(&partition.in_sync);
+                let is_up_to_date = |other: usize| other == at || node(at).known[other].0 == node(at).log;
+                let are_up_to_date =
+                    (0..self.nodes).all(|other| (set & !now) >> other & 1 == 0 || is_up_to_date(other));
+                // Whoever is left out and is there cannot be reached, which is a failure.
+                let may_fail = now & !set == 0 || state.failures < self.failures;
+                may_fail
+                    && state.leads(at)
+                    && state.asked.is_empty()
+                    && set >> at & 1 == 1
+                    && set != now
+                    && are_up_to_date
+            }
+            Step::AskHandOver(at, to) => {
+                at != to
+                    && state.answers(at)
+                    && state.asked.is_empty()
+                    && node(at).map.1.in_sync.contains(&id(to))
+            }
+            Step::Decide(_) => true,
+        };
+        can.then(|| self.taken(state.clone(), step))
+    }
+
+    /// Writes that a leader may acknowledge.
+    fn confirmed(&self, state: &State, at: usize) -> Bits {
+        let leader = &state.nodes[at];
+        let others = (0..self.nodes).filter(|other| *other != at && leader.needs >> other & 1 == 1);
+        others.fold(leader.log, |confirmed, other| confirmed & leader.known[other].0)
+    }
+
+    #[expect(clippy::too_many_lines, reason = "it has an arm for each step")]
+    fn taken(&self, mut state: State, step: Step) -> State {
+        let map = (state.agreement.map.version, state.partition().clone());
+        match step {
+            Step::Learn(at) => {
+                let is_asking = state.asked.iter().any(|(by, _)| *by == at);
+                let node = &mut state.nodes[at];
+                if node.map.1.generation != map.1.generation {
+                    node.holds = false;
+                }
+                if !is_asking {
+                    // It knows what came of what it has asked for.
+                    node.holds = false;
+                    node.needs = bits(&map.1.in_sync);
+                }
+                node.map = map;
+            }
+            Step::Grant(at) => state.nodes[at].has_lease = true,
+            Step::EndLease(at) => {
+                state.nodes[at].has_lease = false;
+                state.failures += 1;
+            }
+            Step::Down(set) => {
+                let nodes = (0..self.nodes).filter(|at| set >> at & 1 == 1).map(id).collect();
+                state.apply(Change::Down { nodes, term: 0 });
+            }
+            Step::Up(at) => drop(state.apply(Change::Stand { node: id(at), standing: Standing::Up })),
+            Step::Crash(at, loses) => {
+                let node = &mut state.nodes[at];
+                let log = if loses { 0 } else { node.log };
+                let (process, map) = (node.process + 1, node.map.clone());
+                *node = Node { log, has_lost: loses, process, map, ..Node::default() };
+                state.failures += 1;
+            }
+            Step::Start(at) => {
+                let kept = !state.nodes[at].has_lost;
+                state.nodes[at].is_up = true;
+                let had_last = state.partition().in_sync == [id(at)];
+                state.apply(Change::Returned { node: id(at), kept });
+                state.is_lost |= had_last && !kept;
+                // It sees no map before it has returned.
+                state.nodes[at].map = (state.agreement.map.version, state.partition().clone());
+            }
+            Step::TakeOffice(at) => {
+                let node = &mut state.nodes[at];
+                (node.office, node.heard) = (node.map.1.generation, node.map.1.generation);
+                (node.known, node.needs) = (Default::default(), bits(&node.map.1.in_sync));
+            }
+            Step::Write(at) => {
+                state.nodes[at].log |= 1 << state.written;
+                state.written += 1;
+            }
+            Step::Replicate(from, to) => {
+                let (process, log, office) =
+                    (state.nodes[to].process, state.nodes[from].log, state.nodes[from].office);
+                let leader = &mut state.nodes[from];
+                let (_, known, seen) = leader.known[to];
+                let has_begun = seen != 0 && known == process;
+                leader.known[to] = (log, process, if has_begun { seen } else { leader.map.0 });
+                (state.nodes[to].log, state.nodes[to].heard) = (log, office);
+            }
+            Step::Acknowledge(at) => state.acknowledged |= self.confirmed(&state, at),
+            Step::AskInSync(at, set) => {
+                let node = &mut state.nodes[at];
+                let (version, partition) = &node.map;
+                let new = (0..self.nodes).filter(|other| (set & !bits(&partition.in_sync)) >> other & 1 == 1);
+                state.failures += u8::from(bits(&partition.in_sync) & !set != 0);
+                let seen = new.map(|other| node.known[other].2).min().unwrap_or(*version);
+                let seen = if self.flaw == Flaw::BlindGrowth { u64::MAX } else { seen };
+                let in_sync = (0..self.nodes).filter(|other| set >> other & 1 == 1).map(id).collect();
+                let generation = partition.generation;
+                node.needs = if self.flaw == Flaw::HastyShrink { set } else { node.needs | set };
+                state.asked.push((at, Change::InSync { partition: state.at, generation, in_sync, seen }));
+            }
+            Step::AskHandOver(at, to) => {
+                let generation = state.nodes[at].map.1.generation;
+                state.nodes[at].holds = self.flaw != Flaw::HalfHandOver;
+                state.asked.push((at, Change::HandOver { partition: state.at, generation, to: id(to) }));
+            }
+            Step::Decide(which) => {
+                let (_, change) = state.asked.remove(which);
+                state.apply(change);
+            }
+        }
+        // What only a leader has to know makes no other states.
+        for (at, node) in state.nodes.iter_mut().enumerate() {
+            let (_, partition) = &node.map;
+            node.heard = node.heard.max(partition.generation);
+            if partition.leader != Some(id(at)) || node.office != partition.generation {
+                (node.office, node.holds, node.needs, node.known) = Default::default();
+            }
+        }
+        state
+    }
+
+    /// What is wrong with a state.
+    fn fault(&self, state: &State) -> Option<&'static str> {
+        let answering: Vec<usize> = (0..self.nodes).filter(|node| state.answers(*node)).collect();
+        if answering.len() > 1 {
+            return Some("two nodes answer");
+        }
+        if state.is_lost {
+            let is_single = state.failures < 2 && !self.begins_alone;
+            return is_single.then_some("one failure has cost the last copy");
+        }
+        let misses = |node: &usize| state.acknowledged & !state.nodes[*node].log != 0;
+        // Whoever is in sync may lead next.
+        let in_sync = (0..self.nodes)
+            .filter(|node| state.nodes[*node].is_up && state.partition().in_sync.contains(&id(*node)));
+        answering
+            .into_iter()
+            .chain(in_sync)
+            .any(|node| misses(&node))
+            .then_some("what was acknowledged is not there")
+    }
+
+    /// All states that can be reached: how many; or what leads to one with a fault.
+    fn search(&self) -> Result<usize, String> {
+        let mut seen = HashSet::new();
+        let mut states = vec![(self.start(), usize::MAX, None)];
+        let mut at = 0;
+        while at < states.len() {
+            let state = states[at].0.clone();
+            for step in self.steps(&state) {
+                let Some(next) = self.take(&state, step) else { continue };
+                if !seen.insert(next.key()) {
+                    continue;
+                }
+                let fault = self.fault(&next);
+                states.push((next, at, Some(step)));
+                if let Some(fault) = fault {
+                    return Err(format!("{fault}: {:?}", path(&states)));
+                }
+            }
+            at += 1;
+        }
+        Ok(states.len())
+    }
+}
+
+/// The steps that have led to the last state.
+fn path(states: &[(State, usize, Option<Step>)]) -> Vec<Step> {
+    let mut steps = Vec::new();
+    let mut at = states.len() - 1;
+    while let Some((_, before, Some(step))) = states.get(at) {
+        steps.push(*step);
+        at = *before;
+    }
+    steps.reverse();
+    steps
+}
+
+#[test]
+fn no_order_of_events_loses_a_write_or_lets_two_nodes_answer() {
+    for begins_alone in [false, true] {
+        let found = Model { nodes: 2, failures: 1, begins_alone, flaw: Flaw::None }.search();
+        println!("begins alone: {begins_alone}: {found:?} states");
+        assert!(found.is_ok_and(|states| states > 1000));
+    }
+}
+
+/// Takes minutes and some gigabytes.
+#[test]
+#[ignore = "there are many more states"]
+fn nor_does_any_with_two_failures() {
+    let found = Model { nodes: 2, failures: 2, begins_alone: false, flaw: Flaw::None }.search();
+    println!("{found:?} states");
+    assert!(found.is_ok());
+}
+
+#[test]
+fn flaws_are_found() {
+    const LOST: &str = "what was acknowledged is not there";
+    for (flaw, begins_alone, expected) in [
+        (Flaw::HastyShrink, false, LOST),
+        (Flaw::BlindGrowth, true, LOST),
+        (Flaw::HalfHandOver, false, "two nodes answer"),
+        (Flaw::EarlyJudgement, false, "one failure has cost the last copy"),
+        (Flaw::OldMap, false, ""),
+    ] {
+        let found = Model { nodes: 2, failures: 1, begins_alone, flaw }.search();
+        println!("{flaw:?}: {found:?}");
+        assert!(found.is_err_and(|fault| fault.starts_with(expected)), "{flaw:?}");
+    }
+}

@@ -1,0 +1,300 @@
+//! A model of one partition after a crash of all nodes. It tracks what each disk holds, and tries every order in which
+//! nodes restart, are marked down, report, and are synced by the leader. The decisions come from the real `ClusterMetadata`.
+
+use std::collections::HashSet;
+
+use super::*;
+use crate::features;
+use crate::map::Endpoint;
+use crate::map::Endpoints;
+use crate::map::PartitionId;
+use crate::recovery::Integrity;
+use crate::recovery::Outcome;
+use crate::recovery::Rank;
+use crate::recovery::Report;
+
+/// The writes that were acknowledged before the crash.
+const ACKNOWLEDGED: u64 = 2;
+/// Added to the id of a node that replaces a wiped one.
+const REPLACEMENT: u32 = 100;
+
+/// What the crash did to a node's disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+enum Fate {
+    Intact,
+    /// It was restored from an older copy.
+    Stale,
+    /// Only the Raft state is left.
+    PartlyWiped,
+    /// The node returns with a new identity.
+    Wiped,
+    /// The last write was not synced.
+    Unsynced,
+    /// It is older, and the node cannot tell.
+    RolledBack,
+}
+
+const FATES: [Fate; 6] =
+    [Fate::Intact, Fate::Stale, Fate::PartlyWiped, Fate::Wiped, Fate::Unsynced, Fate::RolledBack];
+
+#[derive(Debug, Clone, Copy)]
+struct Node {
+    id: NodeId,
+    /// None until it starts.
+    fate: Option<Fate>,
+    /// It has the writes from 1 to this one.
+    writes: u64,
+    integrity: Integrity,
+}
+
+impl Node {
+    fn report(&self) -> Report {
+        let rank = Rank { generation: u32::from(self.writes > 0), index: self.writes };
+        Report { rank, integrity: self.integrity, keys: self.writes, ..Report::default() }
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    Start(usize, Fate),
+    /// The lease of a node that has not started expires.
+    Down(usize),
+    Report(usize),
+    /// The leader overwrites the replicas that have started, and makes them the in-sync set.
+    Sync,
+    AcceptLoss,
+}
+
+#[derive(Debug, Clone)]
+struct State {
+    agreement: ClusterMetadata,
+    at: PartitionId,
+    nodes: Vec<Node>,
+}
+
+struct Model {
+    factor: u8,
+    level: features::Level,
+    /// The number of replicas that had left the in-sync set, and missed the last write unless the set was short.
+    lagging: usize,
+    fates: &'static [Fate],
+}
+
+fn member(id: NodeId, name: usize) -> Member {
+    let none = Endpoint { host: String::new(), port: 0 };
+    let endpoints = Endpoints { resp: none.clone(), cluster: none.clone(), http: none.clone(), rpc: none };
+    Member { id, name: name.to_string(), zone: String::new(), endpoints, standing: Standing::Up }
+}
+
+impl State {
+    fn apply(&mut self, change: Change) {
+        self.agreement.change(&change).unwrap_or_else(|refused| panic!("{change:?}: {refused}"));
+    }
+
+    fn partition(&self) -> &Partition {
+        self.agreement.map.get(self.at).unwrap()
+    }
+
+    fn started(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().filter(|node| node.fate.is_some())
+    }
+
+    fn leader(&self) -> Option<&Node> {
+        self.started().find(|node| self.partition().leader == Some(node.id))
+    }
+
+    fn outcome(&self) -> Option<Outcome> {
+        self.partition().recovery.elections.last().map(|election| election.outcome)
+    }
+
+    fn keep_in_sync(&mut self, in_sync: Vec<NodeId>) {
+        let generation = self.partition().generation;
+        self.apply(Change::InSync { partition: self.at, generation, in_sync, seen: u64::MAX });
+    }
+
+    /// Equal for states that differ only in the numbering of the nodes.
+    fn key(&self) -> impl std::hash::Hash + Eq + use<> {
+        let (partition, recovery) = (self.partition(), &self.partition().recovery);
+        let describe = |node: &Node| {
+            let flags = [
+                self.agreement.map.is_there(node.id),
+                partition.leader == Some(node.id),
+                partition.in_sync.contains(&node.id),
+                recovery.restarted.contains(&node.id),
+                recovery.eligible.contains(&node.id),
+                recovery.reports.contains_key(&node.id),
+            ];
+            (node.fate, node.writes, node.integrity, flags)
+        };
+        let mut nodes: Vec<_> = self.nodes.iter().map(describe).collect();
+        nodes.sort_unstable();
+        (nodes, recovery.accepts_loss, self.outcome().map(Outcome::word))
+    }
+
+    fn start(&mut self, at: usize, fate: Fate) {
+        let node = &mut self.nodes[at];
+        (node.writes, node.integrity) = match fate {
+            Fate::Intact => (node.writes, Integrity::Complete),
+            Fate::Stale => (node.writes - 1, Integrity::Restored),
+            Fate::Unsynced => (node.writes - 1, Integrity::Unsynced),
+            Fate::RolledBack => (node.writes - 1, Integrity::Complete),
+            Fate::PartlyWiped | Fate::Wiped => (0, Integrity::Missing),
+        };
+        node.fate = Some(fate);
+        let change = if fate == Fate::Wiped {
+            node.id.0 += REPLACEMENT;
+            Change::Admit(member(node.id, at))
+        } else {
+            // The old rule asks only whether the stores have a WAL.
+            Change::Returned { node: node.id, kept: true }
+        };
+        self.apply(change);
+    }
+
+    fn sync(&mut self, writes: u64) -> Result<(), &'static str> {
+        let recovery = &self.partition().recovery;
+        if self.started().any(|node| node.writes > writes && !recovery.has_passed_over(&node.report())) {
+            return Err("data is overwritten by less");
+        }
+        for node in self.nodes.iter_mut().filter(|node| node.fate.is_some()) {
+            (node.writes, node.integrity) = (writes, Integrity::Complete);
+        }
+        self.keep_in_sync(self.started().map(|node| node.id).collect());
+        Ok(())
+    }
+}
+
+impl Model {
+    fn crashed(&self) -> State {
+        let ids: Vec<NodeId> = (0..self.factor.into()).map(NodeId).collect();
+        let at = PartitionId { factor: self.factor, number: 0 };
+        let kept = ids.len() - self.lagging;
+        let node = |(index, id): (usize, &NodeId)| {
+            let writes = ACKNOWLEDGED - u64::from(index >= kept && !at.is_short(kept));
+            Node { id: *id, fate: None, writes, integrity: Integrity::Complete }
+        };
+        let agreement = ClusterMetadata { feature_level: self.level, ..ClusterMetadata::default() };
+        let mut state = State { agreement, at, nodes: ids.iter().enumerate().map(node).collect() };
+        state.apply(Change::Form {
+            members: ids.iter().enumerate().map(|(index, id)| member(*id, index)).collect(),
+            placements: [(self.factor, vec![ids.clone()])].into(),
+            common: Common::default(),
+        });
+        state.keep_in_sync(ids.clone());
+        state.keep_in_sync(ids[..kept].to_vec());
+        state
+    }
+
+    fn steps(&self, state: &State) -> Vec<Step> {
+        let (map, partition, mut steps) = (&state.agreement.map, state.partition(), Vec::new());
+        let takes_reports = partition.leader.is_none() && self.level >= features::RECOVERY;
+        for (at, node) in state.nodes.iter().enumerate() {
+            if node.fate.is_none() {
+                let can_start = |fate: &&Fate| **fate != Fate::Wiped || !map.is_there(node.id);
+                steps.extend(self.fates.iter().filter(can_start).map(|fate| Step::Start(at, *fate)));
+                steps.extend(map.is_there(node.id).then_some(Step::Down(at)));
+            } else if takes_reports && !partition.recovery.reports.contains_key(&node.id) {
+                steps.push(Step::Report(at));
+            }
+        }
+        steps.extend(state.leader().map(|_| Step::Sync));
+        if takes_reports && !partition.recovery.accepts_loss && partition.unavailable_because(map).is_some() {
+            steps.push(Step::AcceptLoss);
+        }
+        steps
+    }
+
+    fn take(state: &State, step: Step) -> Result<State, &'static str> {
+        let (mut next, generation) = (state.clone(), state.partition().generation);
+        match step {
+            Step::Start(at, fate) => next.start(at, fate),
+            Step::Down(at) => next.apply(Change::Down { nodes: vec![state.nodes[at].id], term: 0 }),
+            Step::Report(at) => {
+                let node = &state.nodes[at];
+                next.apply(Change::Report {
+                    node: node.id,
+                    reports: vec![(state.at, generation, node.report())],
+                });
+            }
+            Step::Sync => next.sync(state.leader().unwrap().writes)?,
+            Step::AcceptLoss => next.apply(Change::AcceptLoss { partitions: vec![(state.at, generation)] }),
+        }
+        let Some(leader) = next.leader().filter(|_| next.partition().generation != generation) else {
+            return Ok(next);
+        };
+        if next.started().any(|node| node.writes > leader.writes) {
+            return Err("a node that is up has a write that the new leader lacks");
+        }
+        let is_fooled = next.started().any(|node| node.fate == Some(Fate::RolledBack));
+        let is_silent = next.outcome().is_none_or(|outcome| outcome == Outcome::Complete);
+        if leader.writes < ACKNOWLEDGED && is_silent && !is_fooled {
+            return Err("a write is lost silently");
+        }
+        Ok(next)
+    }
+
+    /// Whether the partition stays unavailable although a node that is up has proof of every write.
+    fn is_stuck(&self, state: &State) -> bool {
+        let is_waiting = self.steps(state).iter().any(|step| matches!(step, Step::Down(_) | Step::Report(_)));
+        let has_proof = |node: &Node| node.fate == Some(Fate::Intact) && node.writes == ACKNOWLEDGED;
+        state.leader().is_none() && !is_waiting && state.started().any(has_proof)
+    }
+
+    /// Returns the number of states, and for each kind of fault the shortest way to it.
+    fn search(&self) -> (usize, BTreeMap<&'static str, Vec<Step>>) {
+        let (mut seen, mut faults) = (HashSet::new(), BTreeMap::new());
+        let mut queue = VecDeque::from([(self.crashed(), Vec::new())]);
+        while let Some((state, path)) = queue.pop_front() {
+            for step in self.steps(&state) {
+                let path = || path.iter().copied().chain([step]).collect::<Vec<Step>>();
+                match Self::take(&state, step) {
+                    Err(fault) => drop(faults.entry(fault).or_insert_with(path)),
+                    Ok(next) if seen.insert(next.key()) => {
+                        if self.is_stuck(&next) {
+                            faults.entry("the partition is unavailable without need").or_insert_with(path);
+                        }
+                        queue.push_back((next, path()));
+                    }
+                    Ok(_) => {}
+                }
+            }
+        }
+        (seen.len(), faults)
+    }
+}
+
+fn assert_safe(factor: u8, lagging: std::ops::Range<usize>, fates: &'static [Fate]) {
+    for lagging in lagging {
+        let (states, faults) = Model { factor, level: features::RECOVERY, lagging, fates }.search();
+        println!("factor {factor}, {lagging} lagging: {states} states");
+        assert!(states > 50 && faults.is_empty(), "factor {factor}, {lagging} lagging: {faults:#?}");
+    }
+}
+
+#[test]
+fn no_restart_order_loses_a_write_that_a_running_node_has() {
+    assert_safe(2, 0..2, &FATES);
+    assert_safe(3, 0..3, &FATES);
+}
+
+#[test]
+fn nor_does_any_with_factor_5() {
+    assert_safe(5, 0..1, &FATES[..4]);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn nor_does_any_with_factor_5_and_lagging_replicas() {
+    assert_safe(5, 0..5, &FATES);
+}
+
+#[test]
+fn the_rule_before_feature_level_2_loses_data() {
+    for factor in [2, 3, 5] {
+        let (_, faults) =
+            Model { factor, level: features::DATABASES, lagging: 0, fates: &FATES[..4] }.search();
+        println!("factor {factor}: {faults:#?}");
+        assert!(faults.contains_key("a node that is up has a write that the new leader lacks"), "{factor}");
+        assert!(faults.contains_key("the partition is unavailable without need"), "{factor}");
+    }
+}

@@ -1,0 +1,38 @@
+//! Tells what has changed from one map to a later one. Only who leads the cluster does, so that each thing is told once.
+
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::cluster::NodeDown;
+use hypercache_telemetry::events::cluster::NodeUp;
+use hypercache_telemetry::events::cluster::PartitionsLed;
+use hypercache_telemetry::events::cluster::PartitionsPlaced;
+use hypercache_telemetry::events::cluster::ReplicasChanged;
+
+use crate::ClusterMap;
+use crate::map::Partition;
+
+/// Emits the events for what is new.
+pub fn tell(before: &ClusterMap, now: &ClusterMap) {
+    for member in now.members.values().filter(|member| before.members.contains_key(&member.id)) {
+        match (before.is_there(member.id), now.is_there(member.id)) {
+            (true, false) => NodeDown { node: &member.name }.emit(),
+            (false, true) => NodeUp { node: &member.name }.emit(),
+            _ => {}
+        }
+    }
+    let changed = |differ: fn(&Partition, &Partition) -> bool| {
+        let known = now.partitions().filter_map(|(id, partition)| Some((before.get(id)?, partition)));
+        known.filter(|(before, now)| differ(before, now)).count()
+    };
+    let placed = changed(|before, now| before.replicas != now.replicas);
+    if placed > 0 {
+        PartitionsPlaced { partitions: placed }.emit();
+    }
+    let led = changed(|before, now| before.leader != now.leader);
+    if led > 0 {
+        PartitionsLed { partitions: led, unserved: now.unserved() }.emit();
+    }
+    let in_sync = changed(|before, now| before.in_sync != now.in_sync);
+    if in_sync > 0 {
+        ReplicasChanged { partitions: in_sync, missing: now.missing_replicas() }.emit();
+    }
+}

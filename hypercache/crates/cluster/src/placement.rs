@@ -1,0 +1,212 @@
+//! Brings partitions to the nodes that are to have them, a few at a time: the new replica is put beside the old ones, and the old one goes once
+//! the new one has everything.
+//!
+//! Nobody moves data here: the leader of a partition sees who its replicas are and looks after them.
+
+use std::collections::BTreeSet;
+
+use crate::ClusterMap;
+use crate::NodeId;
+use crate::map::Partition;
+use crate::map::Standing;
+use crate::metadata::Change;
+use crate::ring::Ring;
+
+/// Partitions that may be on their way at the same time.
+const MOVING_MAX: usize = 2;
+
+/// The next changes on the way to where partitions belong; none: all are there, or have to wait. `gone` are nodes that have been down for so
+/// long that others are to have what they had.
+pub fn next(map: &ClusterMap, gone: &BTreeSet<NodeId>) -> Vec<Change> {
+    let ring = ring(map, gone);
+    let (mut moving, mut changes) = (0, Vec::new());
+    for (factor, partitions) in &map.placements {
+        let copies = usize::from(*factor);
+        let targets = ring.propose(partitions.len(), copies);
+        moving += partitions.iter().filter(|partition| partition.replicas.len() > copies).count();
+        let of_factor = map.partitions().filter(|(id, _)| id.factor == *factor);
+        for ((id, partition), target) in of_factor.zip(targets) {
+            let Some(replicas) = step(partition, target, copies, moving < MOVING_MAX) else { continue };
+            moving += usize::from(replicas.len() > copies && partition.replicas.len() <= copies);
+            changes.push(Change::Place { partition: id, generation: partition.generation, replicas });
+        }
+    }
+    changes
+}
+
+/// How many partitions are not where they belong among the nodes that are there.
+pub fn misplaced(map: &ClusterMap) -> usize {
+    let down = map.members.keys().copied().filter(|node| !map.is_there(*node)).collect();
+    let ring = ring(map, &down);
+    let of_factor = |(factor, partitions): (&u8, &Vec<Partition>)| {
+        let targets = ring.propose(partitions.len(), usize::from(*factor));
+        let is_misplaced = |(partition, target): &(&Partition, Vec<NodeId>)| {
+            step(partition, target.clone(), usize::from(*factor), true).is_some()
+                || partition.leader != partition.replicas.first().copied()
+        };
+        partitions.iter().zip(targets).filter(is_misplaced).count()
+    };
+    map.placements.iter().map(of_factor).sum()
+}
+
+/// Who may have partitions.
+fn ring(map: &ClusterMap, gone: &BTreeSet<NodeId>) -> Ring {
+    let stays = map.members.values().filter(|member| member.standing != Standing::Draining);
+    Ring::new(
+        stays.filter(|member| !gone.contains(&member.id)).map(|member| (member.id, member.zone.clone())),
+    )
+}
+
+/// The replicas that a partition has next; none: it stays as it is.
+fn step(
+    partition: &Partition,
+    mut target: Vec<NodeId>,
+    copies: usize,
+    may_begin: bool,
+) -> Option<Vec<NodeId>> {
+    // Without a leader nobody could bring a new replica up to date.
+    partition.leader?;
+    // With too few nodes some of the present ones stay.
+    for replica in &partition.replicas {
+        if target.len() < copies && !target.contains(replica) {
+            target.push(*replica);
+        }
+    }
+    if target.is_empty() || partition.replicas == target {
+        return None;
+    }
+    let Partition { replicas, in_sync, .. } = partition;
+    if replicas.len() <= copies {
+        return match target.iter().find(|node| !replicas.contains(node)) {
+            Some(new) if may_begin => Some(replicas.iter().copied().chain([*new]).collect()),
+            Some(_) => None,
+            // Only the order is another.
+            None => Some(target),
+        };
+    }
+    // There is one more than there are to be: one goes without which all that stay have everything, or that has not everything itself.
+    let others_have_all =
+        |leaving: &NodeId| replicas.iter().all(|node| node == leaving || partition.is_current(*node));
+    let may_go =
+        |node: &&NodeId| !target.contains(node) && (!in_sync.contains(node) || others_have_all(node));
+    let leaves = replicas.iter().find(may_go)?;
+    Some(replicas.iter().copied().filter(|node| node != leaves).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::member;
+    use crate::metadata::ClusterMetadata;
+    use crate::metadata::Proposal;
+    use crate::stores::Common;
+
+    struct Cluster {
+        agreement: ClusterMetadata,
+        token: u64,
+    }
+
+    impl Cluster {
+        fn new(nodes: u32, copies: u8) -> Self {
+            let mut cluster = Self { agreement: ClusterMetadata::default(), token: 0 };
+            let ring = Ring::new((1..=nodes).map(|node| (NodeId(node), String::new())));
+            cluster.apply(Change::Form {
+                members: (1..=nodes).map(|node| member(node, 1)).collect(),
+                placements: [(copies, ring.propose(16, copies.into()))].into(),
+                common: Common { partitions: 16, stores: Vec::new() },
+            });
+            cluster
+        }
+
+        fn apply(&mut self, change: Change) {
+            self.token += 1;
+            self.agreement.apply(&Proposal { token: self.token, change }).unwrap();
+        }
+
+        /// What leaders do, and the planner, until nothing more happens. How often a partition was on its way.
+        fn settle(&mut self, gone: &BTreeSet<NodeId>) -> usize {
+            let mut moves = 0;
+            for _ in 0..1000 {
+                let map = self.agreement.map.clone();
+                let mut is_quiet = true;
+                for (id, partition) in map.partitions() {
+                    let Partition { leader: Some(leader), replicas, in_sync, generation, .. } = partition
+                    else {
+                        continue;
+                    };
+                    let there = replicas.iter().filter(|node| map.is_there(**node) || *node == leader);
+                    let mut wanted: Vec<NodeId> = there.copied().collect();
+                    let is_led_by_first = wanted.first() == Some(leader);
+                    if !wanted.contains(leader) {
+                        wanted.push(*leader);
+                    }
+                    if wanted != *in_sync {
+                        let (generation, seen) = (*generation, map.version);
+                        self.apply(Change::InSync { partition: id, generation, in_sync: wanted, seen });
+                        is_quiet = false;
+                    } else if !is_led_by_first {
+                        let (generation, to) = (*generation, wanted[0]);
+                        self.apply(Change::HandOver { partition: id, generation, to });
+                        is_quiet = false;
+                    }
+                }
+                let changes = next(&self.agreement.map, gone);
+                is_quiet &= changes.is_empty();
+                moves += changes.len();
+                changes.into_iter().for_each(|change| self.apply(change));
+                let moving = self
+                    .agreement
+                    .map
+                    .partitions()
+                    .filter(|(id, partition)| partition.replicas.len() > usize::from(id.factor));
+                assert!(moving.count() <= MOVING_MAX);
+                if is_quiet {
+                    return moves;
+                }
+            }
+            panic!("it never ends: {:?}", next(&self.agreement.map, gone));
+        }
+
+        fn holds(&self, node: u32) -> usize {
+            let all = self.agreement.map.partitions();
+            all.filter(|(_, partition)| partition.replicas.contains(&NodeId(node))).count()
+        }
+    }
+
+    #[test]
+    fn who_comes_gets_its_share_and_who_drains_keeps_nothing() {
+        for copies in [1, 2, 3] {
+            let mut cluster = Cluster::new(3, copies);
+            cluster.settle(&BTreeSet::new());
+            assert_eq!(cluster.settle(&BTreeSet::new()), 0, "it is where it belongs");
+            assert_eq!(misplaced(&cluster.agreement.map), 0);
+            cluster.apply(Change::Admit(member(4, 1)));
+            assert!(misplaced(&cluster.agreement.map) > 0);
+            cluster.settle(&BTreeSet::new());
+            let share = 16 * usize::from(copies) / 4;
+            assert!(cluster.holds(4).abs_diff(share) <= 2, "{} of {share}", cluster.holds(4));
+            cluster.apply(Change::Stand { node: NodeId(2), standing: Standing::Draining });
+            cluster.settle(&BTreeSet::new());
+            assert_eq!((cluster.holds(2), misplaced(&cluster.agreement.map)), (0, 0));
+            cluster.apply(Change::Remove { node: NodeId(2), force: false });
+            assert_eq!(cluster.agreement.map.unserved(), 0);
+        }
+    }
+
+    #[test]
+    fn who_is_gone_for_long_is_replaced_where_there_is_another() {
+        let mut cluster = Cluster::new(4, 2);
+        cluster.settle(&BTreeSet::new());
+        cluster.apply(Change::Down { nodes: vec![NodeId(1)], term: 0 });
+        cluster.settle(&BTreeSet::new());
+        assert!(cluster.holds(1) > 0, "it may be back soon");
+        cluster.settle(&BTreeSet::from([NodeId(1)]));
+        assert_eq!((cluster.holds(1), cluster.agreement.map.missing_replicas()), (0, 0));
+        // With as many nodes as copies there is none.
+        let mut cluster = Cluster::new(2, 2);
+        cluster.settle(&BTreeSet::new());
+        cluster.apply(Change::Down { nodes: vec![NodeId(1)], term: 0 });
+        cluster.settle(&BTreeSet::from([NodeId(1)]));
+        assert_eq!(cluster.holds(1), 16);
+    }
+}

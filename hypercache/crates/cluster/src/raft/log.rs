@@ -1,0 +1,234 @@
+//! The log of the consensus: in memory to be read, in a file to be relied on, which one task writes.
+
+use std::fmt::Debug;
+use std::io;
+use std::ops::RangeBounds;
+use std::path::Path;
+use std::sync::Arc;
+
+use hypercache_persistence::disk::Disk;
+use openraft::LogState;
+use openraft::OptionalSend;
+use openraft::RaftLogReader;
+use openraft::storage::IOFlushed;
+use openraft::storage::RaftLogStorage;
+use parking_lot::Mutex;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::mpsc::error::SendError;
+use tokio::sync::mpsc::unbounded_channel;
+use tokio::sync::oneshot;
+
+use crate::identity::FORMAT;
+use crate::raft::EntryOf;
+use crate::raft::LogIdOf;
+use crate::raft::Types;
+use crate::raft::VoteOf;
+use crate::raft::aside;
+use crate::raft::file::Kept;
+use crate::raft::file::LogError;
+use crate::raft::file::LogFile;
+use crate::raft::file::Record;
+use crate::raft::format::Entry;
+use crate::raft::format::Place;
+use crate::raft::format::log_id;
+
+const NOBODY_WRITES: &str = "the Raft log writer has stopped";
+
+/// The log. Clones share it.
+#[derive(Clone)]
+pub struct RaftLog {
+    kept: Arc<Mutex<Kept>>,
+    jobs: UnboundedSender<Job>,
+}
+
+struct Job {
+    work: Work,
+    done: Done,
+}
+
+enum Work {
+    Append(Record),
+    Rewrite(Kept),
+}
+
+/// Whom to tell that something is on disk.
+enum Done {
+    Flushed(IOFlushed<Types>),
+    Waiting(oneshot::Sender<io::Result<()>>),
+}
+
+impl Done {
+    fn tell(self, result: io::Result<()>) {
+        match self {
+            Self::Flushed(callback) => callback.io_completed(result),
+            // Who has waited may have gone.
+            Self::Waiting(waiting) => drop(waiting.send(result)),
+        }
+    }
+}
+
+impl RaftLog {
+    /// Opens that of a folder. It is written on the runtime that this is called on.
+    ///
+    /// # Errors
+    /// As `LogFile::open`.
+    pub fn open(disk: Arc<dyn Disk>, folder: &Path) -> Result<Self, LogError> {
+        let (file, kept) = LogFile::open(Arc::clone(&disk), folder)?;
+        let (jobs, received) = unbounded_channel();
+        tokio::spawn(write(disk, file, received));
+        Ok(Self { kept: Arc::new(Mutex::new(kept)), jobs })
+    }
+
+    /// Declares the format of feature level 2. Every earlier write is on disk when this returns.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub async fn upgrade(&self) -> io::Result<()> {
+        let record = Record::Format(FORMAT);
+        self.kept.lock().take(record.clone());
+        self.wait_for(Work::Append(record)).await
+    }
+
+    fn hand_over(&self, work: Work, done: Done) {
+        if let Err(SendError(job)) = self.jobs.send(Job { work, done }) {
+            job.done.tell(Err(io::Error::other(NOBODY_WRITES)));
+        }
+    }
+
+    async fn wait_for(&self, work: Work) -> io::Result<()> {
+        let (done, told) = oneshot::channel();
+        self.hand_over(work, Done::Waiting(done));
+        told.await.unwrap_or_else(|_| Err(io::Error::other(NOBODY_WRITES)))
+    }
+}
+
+/// Writes until nobody has anything more to be written. What waits is written together.
+async fn write(disk: Arc<dyn Disk>, file: LogFile, mut jobs: UnboundedReceiver<Job>) {
+    let mut file = Some(file);
+    let mut failure: Option<String> = None;
+    let mut next = None;
+    loop {
+        let job = match next.take() {
+            Some(job) => Some(job),
+            None => jobs.recv().await,
+        };
+        let Some(Job { work, done }) = job else { return };
+        let mut waiting = vec![done];
+        let mut records = Vec::new();
+        let rewritten = match work {
+            Work::Rewrite(kept) => Some(kept),
+            Work::Append(record) => {
+                records.push(record);
+                while let Ok(job) = jobs.try_recv() {
+                    match job.work {
+                        Work::Append(record) => {
+                            records.push(record);
+                            waiting.push(job.done);
+                        }
+                        Work::Rewrite(_) => {
+                            next = Some(job);
+                            break;
+                        }
+                    }
+                }
+                None
+            }
+        };
+        let written = match file.take().filter(|_| failure.is_none()) {
+            None => Ok(()),
+            Some(mut open) => {
+                let writing = aside(&*disk, move || {
+                    let written = match rewritten {
+                        Some(kept) => open.rewrite(&kept),
+                        None => open.append(&records),
+                    };
+                    (open, written)
+                });
+                writing.await.and_then(|(open, written)| {
+                    file = Some(open);
+                    written
+                })
+            }
+        };
+        // After one failure nobody knows what the file has: nothing more is promised until it is opened anew.
+        failure = failure.or_else(|| written.err().map(|error| error.to_string()));
+        for done in waiting {
+            done.tell(failure.as_ref().map_or(Ok(()), |reason| Err(io::Error::other(reason.clone()))));
+        }
+    }
+}
+
+impl RaftLogReader<Types> for RaftLog {
+    async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+        &mut self,
+        range: R,
+    ) -> Result<Vec<EntryOf>, io::Error> {
+        let entries: Vec<Entry> =
+            self.kept.lock().entries.range(range).map(|(_, entry)| entry.clone()).collect();
+        entries.into_iter().map(|entry| entry.entry().map_err(io::Error::other)).collect()
+    }
+
+    /// Bounds the size of an append, which has to be answered within one heartbeat.
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<EntryOf>, io::Error> {
+        const BATCH_BYTES: usize = 64 << 10;
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        for (_, entry) in self.kept.lock().entries.range(start..end) {
+            bytes += serde_json::to_vec(entry).map_err(io::Error::other)?.len();
+            if bytes > BATCH_BYTES && !entries.is_empty() {
+                break;
+            }
+            entries.push(entry.clone());
+        }
+        entries.into_iter().map(|entry| entry.entry().map_err(io::Error::other)).collect()
+    }
+
+    async fn read_vote(&mut self) -> Result<Option<VoteOf>, io::Error> {
+        Ok(self.kept.lock().vote.map(VoteOf::from))
+    }
+}
+
+impl RaftLogStorage<Types> for RaftLog {
+    type LogReader = Self;
+
+    async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
+        let kept = self.kept.lock();
+        Ok(LogState { last_purged_log_id: log_id(kept.purged), last_log_id: log_id(kept.last()) })
+    }
+
+    async fn get_log_reader(&mut self) -> Self {
+        self.clone()
+    }
+
+    async fn save_vote(&mut self, vote: &VoteOf) -> Result<(), io::Error> {
+        let record = Record::Vote(vote.into());
+        self.kept.lock().take(record.clone());
+        self.wait_for(Work::Append(record)).await
+    }
+
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> Result<(), io::Error>
+    where
+        I: IntoIterator<Item = EntryOf> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let record = Record::Entries(entries.into_iter().map(|entry| Entry::from(&entry)).collect());
+        self.kept.lock().take(record.clone());
+        self.hand_over(Work::Append(record), Done::Flushed(callback));
+        Ok(())
+    }
+
+    async fn truncate_after(&mut self, last: Option<LogIdOf>) -> Result<(), io::Error> {
+        let record = Record::Cut(last.map_or(0, |last| last.index() + 1));
+        self.kept.lock().take(record.clone());
+        self.wait_for(Work::Append(record)).await
+    }
+
+    async fn purge(&mut self, up_to: LogIdOf) -> Result<(), io::Error> {
+        let kept = {
+            let mut kept = self.kept.lock();
+            kept.take(Record::Purged(Place::from(&up_to)));
+            kept.clone()
+        };
+        self.wait_for(Work::Rewrite(kept)).await
+    }
+}

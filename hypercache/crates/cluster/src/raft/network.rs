@@ -1,0 +1,374 @@
+//! The consensus between nodes: the library's requests as letters, and the answers to those of others.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use openraft::OptionalSend;
+use openraft::RaftNetworkFactory;
+use openraft::RaftNetworkV2;
+use openraft::errors::NetworkError;
+use openraft::errors::RPCError;
+use openraft::errors::ReplicationClosed;
+use openraft::errors::StreamingError;
+use openraft::errors::Unreachable;
+use openraft::network::RPCOption;
+use openraft::raft::AppendEntriesRequest;
+use openraft::raft::AppendEntriesResponse;
+use openraft::raft::SnapshotResponse;
+use openraft::raft::TransferLeaderError;
+use openraft::raft::TransferLeaderRequest;
+use openraft::raft::TransferLeaderResponse;
+use openraft::raft::VoteRequest;
+use openraft::raft::VoteResponse;
+use tokio::sync::watch;
+
+use crate::NodeId;
+use crate::Peers;
+use crate::identity::Epoch;
+use crate::identity::Identity;
+use crate::peers::CallError;
+use crate::peers::Kind;
+use crate::peers::Request;
+use crate::raft::Raft;
+use crate::raft::SnapshotMetaOf;
+use crate::raft::SnapshotOf;
+use crate::raft::StoredMembershipOf;
+use crate::raft::Types;
+use crate::raft::VoteOf;
+use crate::raft::format::Candidacy;
+use crate::raft::format::Entry;
+use crate::raft::format::Envelope;
+use crate::raft::format::Message;
+use crate::raft::format::Reply;
+use crate::raft::format::State;
+use crate::raft::format::log_id;
+use crate::raft::format::place;
+use crate::raft::vote_guard::VoteGuard;
+
+const MAY_HAVE_HEARD: &str = "vote refused: another leader's lease may still be valid";
+const OBSOLETE: &str = "the Raft state predates a forced quorum and is being replaced";
+/// No configuration has a longer `cluster.election_timeout`.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+/// Sends letters to other nodes.
+#[derive(Clone)]
+pub struct RaftTransport {
+    /// The way to them.
+    pub peers: Arc<dyn Peers>,
+    /// Knows which cluster the letters are about.
+    pub identity: Arc<Identity>,
+    /// Knows whether this node may ask for votes.
+    pub silence: Arc<VoteGuard>,
+    /// The epoch of the Raft instance that sends through this.
+    epoch: Epoch,
+    /// The latest epoch that this node has heard of.
+    latest: Arc<watch::Sender<Epoch>>,
+}
+
+impl RaftTransport {
+    /// For the node with this identity.
+    pub fn new(peers: Arc<dyn Peers>, identity: Arc<Identity>, silence: VoteGuard) -> Self {
+        let epoch = identity.epoch();
+        Self {
+            peers,
+            identity,
+            silence: Arc::new(silence),
+            epoch,
+            latest: Arc::new(watch::Sender::new(epoch)),
+        }
+    }
+
+    /// A clone for a Raft instance that starts now. A stopped instance never sends in a later epoch.
+    pub(super) fn in_current_epoch(&self) -> Self {
+        Self { epoch: self.identity.epoch(), ..self.clone() }
+    }
+
+    /// Records that a node of this cluster is in `epoch`.
+    pub(super) fn note_epoch(&self, epoch: Epoch) {
+        self.latest.send_if_modified(|latest| {
+            let is_later = epoch.number > latest.number;
+            if is_later {
+                *latest = epoch;
+            }
+            is_later
+        });
+    }
+
+    /// Waits until a later epoch is known, and returns it.
+    pub(super) async fn later_epoch(&self) -> Epoch {
+        let mut latest = self.latest.subscribe();
+        // This holds the sender, so the channel stays open.
+        latest.wait_for(|latest| latest.number > self.epoch.number).await.map_or(self.epoch, |latest| *latest)
+    }
+
+    /// Sends a letter; the answer.
+    ///
+    /// # Errors
+    /// As `Peers::call`.
+    pub async fn send(&self, to: NodeId, message: Message, deadline: Duration) -> Result<Reply, CallError> {
+        let refused = |reason: String| CallError::Refused(reason);
+        let pledge = self
+            .identity
+            .pledge()
+            .ok_or_else(|| refused("this node has not joined a cluster yet".to_owned()))?;
+        let silence_millis = u64::try_from(self.silence.own().as_millis()).ok();
+        let letter = Envelope { cluster: pledge.cluster, epoch: self.epoch, silence_millis, message };
+        let body = serde_json::to_vec(&letter).map_err(|error| refused(error.to_string()))?;
+        let request = Request { kind: Kind::Meta, body: body.into(), deadline, trace: None };
+        let answer = self.peers.call(to, request).await?;
+        match serde_json::from_slice(&answer).map_err(|error| refused(error.to_string()))? {
+            Reply::Obsolete(epoch) => {
+                self.note_epoch(epoch);
+                Err(refused(OBSOLETE.to_owned()))
+            }
+            reply => Ok(reply),
+        }
+    }
+}
+
+/// The cluster's number of a node of the consensus.
+pub fn node_id(raft: u64) -> NodeId {
+    // They are made from numbers of nodes and nothing else.
+    NodeId(u32::try_from(raft).unwrap_or(0))
+}
+
+impl RaftNetworkFactory<Types> for RaftTransport {
+    type Network = RaftPeer;
+
+    async fn new_client(&mut self, target: u64, _: &openraft::EmptyNode) -> RaftPeer {
+        RaftPeer { post: self.clone(), to: target }
+    }
+}
+
+/// Sends letters to one node.
+pub struct RaftPeer {
+    post: RaftTransport,
+    to: u64,
+}
+
+impl RaftPeer {
+    /// Another leader may rely on it that this node does not want to lead.
+    fn may_ask_for_votes(&self, rpc: &VoteRequest<Types>) -> Result<(), RPCError<Types>> {
+        if rpc.leadership_transfer || !self.post.silence.is_kept() {
+            return Ok(());
+        }
+        let reason = CallError::Refused(MAY_HAVE_HEARD.to_owned());
+        Err(RPCError::Unreachable(Unreachable::new(&reason)))
+    }
+
+    async fn ask(&self, message: Message, option: &RPCOption) -> Result<Reply, RPCError<Types>> {
+        let answer = self.post.send(node_id(self.to), message, option.soft_ttl()).await;
+        answer.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))
+    }
+}
+
+fn senseless(reply: &Reply) -> RPCError<Types> {
+    RPCError::Network(NetworkError::from_string(format!("unexpected reply type: {reply:?}")))
+}
+
+fn candidacy(rpc: &VoteRequest<Types>) -> Candidacy {
+    Candidacy {
+        vote: (&rpc.vote).into(),
+        last: place(rpc.last_log_id.as_ref()),
+        is_transfer: rpc.leadership_transfer,
+    }
+}
+
+fn voted(reply: Reply) -> Result<VoteResponse<Types>, RPCError<Types>> {
+    match reply {
+        Reply::Voted { vote, is_granted, last } => {
+            Ok(VoteResponse { vote: vote.into(), vote_granted: is_granted, last_log_id: log_id(last) })
+        }
+        other => Err(senseless(&other)),
+    }
+}
+
+impl RaftNetworkV2<Types> for RaftPeer {
+    type SnapshotData = State;
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<Types>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        let message = Message::Append {
+            vote: (&rpc.vote).into(),
+            after: place(rpc.prev_log_id.as_ref()),
+            entries: rpc.entries.iter().map(Entry::from).collect(),
+            committed: place(rpc.leader_commit.as_ref()),
+        };
+        match self.ask(message, &option).await? {
+            Reply::Appended => Ok(AppendEntriesResponse::Success),
+            Reply::AppendedUpTo(last) => Ok(AppendEntriesResponse::PartialSuccess(log_id(last))),
+            Reply::Conflict => Ok(AppendEntriesResponse::Conflict),
+            Reply::HigherVote(vote) => Ok(AppendEntriesResponse::HigherVote(vote.into())),
+            other => Err(senseless(&other)),
+        }
+    }
+
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.may_ask_for_votes(&rpc)?;
+        voted(self.ask(Message::Vote(candidacy(&rpc)), &option).await?)
+    }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.may_ask_for_votes(&rpc)?;
+        voted(self.ask(Message::PreVote(candidacy(&rpc)), &option).await?)
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: VoteOf,
+        snapshot: SnapshotOf,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        option: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let message = Message::Install { vote: (&vote).into(), state: Box::new(snapshot.snapshot) };
+        let answer = tokio::select! {
+            answer = self.ask(message, &option) => answer?,
+            closed = cancel => return Err(StreamingError::Closed(closed)),
+        };
+        match answer {
+            Reply::Installed(vote) => Ok(SnapshotResponse::new(vote.into())),
+            other => Err(senseless(&other).into()),
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        req: TransferLeaderRequest<Types>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+        let last = place(req.last_log_id());
+        let message = Message::Transfer { vote: req.from_leader().into(), to: *req.to_node_id(), last };
+        Ok(match self.ask(message, &option).await? {
+            Reply::Transferred => Ok(()),
+            Reply::HigherVote(actual) => {
+                Err(TransferLeaderError::VoteChanged { expected: *req.from_leader(), actual: actual.into() })
+            }
+            Reply::LogBehind(actual) => {
+                let expected = req.last_log_id().copied();
+                Err(TransferLeaderError::LogNotFlushed { expected, actual: log_id(actual) })
+            }
+            other => return Err(senseless(&other)),
+        })
+    }
+}
+
+/// Reads a letter of another node, and answers. While it is silent it votes only where the leader itself asks for another one;
+/// `note_transfer` is called when it does.
+///
+/// # Errors
+/// In words: it makes no sense here, or this node takes no part any more.
+pub async fn read(
+    raft: &Raft,
+    post: &RaftTransport,
+    body: &[u8],
+    note_transfer: impl Fn(),
+) -> Result<Bytes, String> {
+    let RaftTransport { identity, silence, .. } = post;
+    let encode =
+        |reply: &Reply| serde_json::to_vec(reply).map(Bytes::from).map_err(|error| error.to_string());
+    let letter: Envelope = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+    match identity.pledge() {
+        Some(pledge) if pledge.cluster == letter.cluster => {}
+        Some(pledge) => return Err(format!("this node belongs to cluster {}", pledge.cluster)),
+        None => return Err("this node has not joined a cluster yet".to_owned()),
+    }
+    post.note_epoch(letter.epoch);
+    let latest = *post.latest.borrow();
+    if letter.epoch.number < latest.number {
+        return encode(&Reply::Obsolete(latest));
+    }
+    if post.epoch.number < latest.number {
+        return Err(OBSOLETE.to_owned());
+    }
+    if letter.epoch != post.epoch {
+        return Err("force-quorum was run on two nodes; stop one and run it again on the other".to_owned());
+    }
+    let relied_on = letter.silence_millis.map_or(silence.own(), Duration::from_millis).min(SILENCE_MAX);
+    match &letter.message {
+        Message::Vote(Candidacy { is_transfer: false, .. }) | Message::PreVote(_) if silence.is_kept() => {
+            return Err(MAY_HAVE_HEARD.to_owned());
+        }
+        // Before the answer is found: from then on it must hold.
+        Message::Append { .. } | Message::Install { .. } => silence.promise(relied_on)?,
+        Message::Transfer { .. } => {
+            silence.promise(relied_on)?;
+            note_transfer();
+        }
+        _ => {}
+    }
+    encode(&answer(raft, letter.message).await?)
+}
+
+async fn answer(raft: &Raft, message: Message) -> Result<Reply, String> {
+    Ok(match message {
+        Message::Append { vote, after, entries, committed } => {
+            let entries = entries.into_iter().map(Entry::entry).collect::<Result<_, _>>()?;
+            let request = AppendEntriesRequest {
+                vote: vote.into(),
+                prev_log_id: log_id(after),
+                entries,
+                leader_commit: log_id(committed),
+            };
+            match raft.append_entries(request).await.map_err(|error| error.to_string())? {
+                AppendEntriesResponse::Success => Reply::Appended,
+                AppendEntriesResponse::PartialSuccess(last) => Reply::AppendedUpTo(place(last.as_ref())),
+                AppendEntriesResponse::Conflict => Reply::Conflict,
+                AppendEntriesResponse::HigherVote(vote) => Reply::HigherVote((&vote).into()),
+            }
+        }
+        Message::Vote(candidacy) => {
+            granted(&raft.vote(request(candidacy)).await.map_err(|error| error.to_string())?)
+        }
+        Message::PreVote(candidacy) => {
+            granted(&raft.pre_vote(request(candidacy)).await.map_err(|error| error.to_string())?)
+        }
+        Message::Install { vote, state } => {
+            let (since, members) = state.members.clone();
+            let meta = SnapshotMetaOf {
+                last_log_id: log_id(state.applied),
+                last_membership: StoredMembershipOf::new(log_id(since), members.membership()?),
+            };
+            let snapshot = SnapshotOf { meta, snapshot: *state };
+            let installed = raft.install_full_snapshot(vote.into(), snapshot).await;
+            Reply::Installed((&installed.map_err(|error| error.to_string())?.vote).into())
+        }
+        Message::Transfer { vote, to, last } => {
+            let request = TransferLeaderRequest::new(vote.into(), to, log_id(last));
+            match raft.handle_transfer_leader(request).await.map_err(|error| error.to_string())? {
+                Ok(()) => Reply::Transferred,
+                Err(TransferLeaderError::VoteChanged { actual, .. }) => Reply::HigherVote((&actual).into()),
+                Err(TransferLeaderError::LogNotFlushed { actual, .. }) => {
+                    Reply::LogBehind(place(actual.as_ref()))
+                }
+            }
+        }
+        Message::Propose(proposal) => super::decide(raft, proposal).await?,
+    })
+}
+
+fn request(candidacy: Candidacy) -> VoteRequest<Types> {
+    let mut request = VoteRequest::new(candidacy.vote.into(), log_id(candidacy.last));
+    request.leadership_transfer = candidacy.is_transfer;
+    request
+}
+
+fn granted(response: &VoteResponse<Types>) -> Reply {
+    Reply::Voted {
+        vote: (&response.vote).into(),
+        is_granted: response.vote_granted,
+        last: place(response.last_log_id.as_ref()),
+    }
+}

@@ -1,0 +1,258 @@
+//! What the consensus has led to: the agreement, in memory and from time to time in a file, so that the log stays short.
+
+use std::io;
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use futures_util::Stream;
+use futures_util::TryStreamExt;
+use hypercache_persistence::disk::Disk;
+use hypercache_persistence::manifest;
+use openraft::EntryPayload;
+use openraft::OptionalSend;
+use openraft::RaftSnapshotBuilder;
+use openraft::storage::EntryResponder;
+use openraft::storage::RaftStateMachine;
+use parking_lot::Mutex;
+use serde::Serialize;
+use thiserror::Error;
+use tokio::sync::watch;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::founding;
+use crate::identity;
+use crate::metadata::ClusterMetadata;
+use crate::raft::LogIdOf;
+use crate::raft::SnapshotMetaOf;
+use crate::raft::SnapshotOf;
+use crate::raft::StoredMembershipOf;
+use crate::raft::Types;
+use crate::raft::aside;
+use crate::raft::format::Members;
+use crate::raft::format::Place;
+use crate::raft::format::State;
+use crate::raft::format::log_id;
+use crate::raft::format::place;
+
+pub(super) const FILE: &str = "agreement.json";
+/// Longer files are not read: there are few nodes and stores.
+const BYTES_MAX: u64 = 64 << 20;
+
+/// Why the file cannot be used.
+#[derive(Debug, Error)]
+pub enum StateError {
+    /// The file has a later format.
+    #[error("{0}: {newer}", newer = identity::NEWER)]
+    Newer(PathBuf),
+    /// The file is corrupt or unreadable.
+    #[error("{path}: {reason}; remove this file to rejoin the cluster as a new node")]
+    Damaged {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong.
+        reason: String,
+    },
+}
+
+/// The contents of the file. Builds that know no `format` ignore it.
+#[derive(Serialize)]
+struct Versioned<'a> {
+    format: u32,
+    #[serde(flatten)]
+    state: &'a State,
+}
+
+/// The state that entries are applied to. Clones share it.
+#[derive(Clone)]
+pub struct StateMachine {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    disk: Arc<dyn Disk>,
+    folder: PathBuf,
+    now: Mutex<Now>,
+    /// Whether the file may be written. Locked during each write.
+    is_open: Mutex<bool>,
+    /// Who looks for changes.
+    told: Arc<watch::Sender<Arc<ClusterMetadata>>>,
+}
+
+struct Now {
+    state: State,
+    saved: Option<State>,
+    /// Whether the state is at least as new as it was before the node was started anew. An older one is told to nobody.
+    is_current: bool,
+}
+
+impl StateMachine {
+    /// Begins with what a folder has. `told` hears of changes once `publish` was called.
+    ///
+    /// # Errors
+    /// There is a file that cannot be read.
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        folder: &Path,
+        told: Arc<watch::Sender<Arc<ClusterMetadata>>>,
+    ) -> Result<Self, StateError> {
+        let saved = read(&*disk, folder)?;
+        let now = Now { state: saved.clone().unwrap_or_default(), saved, is_current: false };
+        let (folder, now, is_open) = (folder.to_owned(), Mutex::new(now), Mutex::new(true));
+        Ok(Self { inner: Arc::new(Inner { disk, folder, now, is_open, told }) })
+    }
+
+    /// Waits for a running write of the file and refuses further ones.
+    pub fn close(&self) {
+        *self.inner.is_open.lock() = false;
+    }
+
+    /// Tells of what is agreed on, now and at each change.
+    pub fn publish(&self) {
+        let mut now = self.inner.now.lock();
+        now.is_current = true;
+        self.tell(&now);
+    }
+
+    /// What is agreed on as far as this node knows, even if that is old.
+    pub fn agreement(&self) -> ClusterMetadata {
+        self.inner.now.lock().state.agreement.clone()
+    }
+
+    fn tell(&self, now: &Now) {
+        if now.is_current {
+            self.inner.told.send_if_modified(|told| {
+                let is_new = told.version < now.state.agreement.version;
+                if is_new {
+                    *told = Arc::new(now.state.agreement.clone());
+                }
+                is_new
+            });
+        }
+    }
+
+    /// Puts a state on disk; then the log need not have what led to it.
+    async fn save(&self, state: State) -> io::Result<()> {
+        let inner = Arc::clone(&self.inner);
+        let saving = aside(&*self.inner.disk, move || {
+            let is_open = inner.is_open.lock();
+            if !*is_open {
+                return Err(io::Error::other("the Raft state has been replaced"));
+            }
+            write(&*inner.disk, &inner.folder, &state)?;
+            inner.now.lock().saved = Some(state);
+            Ok(())
+        });
+        saving.await?
+    }
+}
+
+/// Atomically replaces a directory's snapshot.
+pub(super) fn write(disk: &dyn Disk, directory: &Path, state: &State) -> io::Result<()> {
+    let is_upgraded = state.agreement.feature_level >= founding::LEVEL;
+    let format = if is_upgraded { identity::FORMAT } else { identity::FIRST_FORMAT };
+    let mut text = serde_json::to_vec(&Versioned { format, state }).map_err(io::Error::other)?;
+    let checksum = xxh3_64(&text);
+    text.extend(format!("\n{checksum:016x}\n").into_bytes());
+    manifest::replace(disk, directory, FILE, &text)
+}
+
+/// Reads a directory's snapshot, if it has one.
+pub(super) fn read(disk: &dyn Disk, directory: &Path) -> Result<Option<State>, StateError> {
+    let path = directory.join(FILE);
+    let damaged = |reason: String| StateError::Damaged { path: path.clone(), reason };
+    let bytes = match disk.read(&path, BYTES_MAX) {
+        Ok(bytes) => bytes,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(damaged(error.to_string())),
+    };
+    let text = std::str::from_utf8(&bytes).map_err(|_| damaged("the file is not valid UTF-8".to_owned()))?;
+    let parts =
+        text.trim_end().rsplit_once('\n').ok_or_else(|| damaged("the file is truncated".to_owned()))?;
+    if u64::from_str_radix(parts.1, 16) != Ok(xxh3_64(parts.0.as_bytes())) {
+        return Err(damaged("checksum mismatch".to_owned()));
+    }
+    if identity::is_newer(parts.0.as_bytes()) {
+        return Err(StateError::Newer(path.clone()));
+    }
+    serde_json::from_str(parts.0).map(Some).map_err(|error| damaged(error.to_string()))
+}
+
+fn meta_of(state: &State) -> io::Result<SnapshotMetaOf> {
+    let (since, members) = state.members.clone();
+    let membership = members.membership().map_err(io::Error::other)?;
+    Ok(SnapshotMetaOf {
+        last_log_id: log_id(state.applied),
+        last_membership: StoredMembershipOf::new(log_id(since), membership),
+    })
+}
+
+impl RaftSnapshotBuilder<Types> for StateMachine {
+    type SnapshotData = State;
+
+    async fn build_snapshot(&mut self) -> Result<SnapshotOf, io::Error> {
+        let state = self.inner.now.lock().state.clone();
+        self.save(state.clone()).await?;
+        Ok(SnapshotOf { meta: meta_of(&state)?, snapshot: state })
+    }
+}
+
+impl RaftStateMachine<Types> for StateMachine {
+    type SnapshotData = State;
+    type SnapshotBuilder = Self;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogIdOf>, StoredMembershipOf), io::Error> {
+        let meta = meta_of(&self.inner.now.lock().state)?;
+        Ok((meta.last_log_id, meta.last_membership))
+    }
+
+    async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
+    where
+        S: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
+    {
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let outcome = {
+                let mut now = self.inner.now.lock();
+                let at = Place::from(&entry.log_id);
+                now.state.applied = Some(at);
+                let outcome = match &entry.payload {
+                    EntryPayload::Blank => Ok(now.state.agreement.version),
+                    EntryPayload::Normal(proposal) => now.state.agreement.apply(proposal),
+                    EntryPayload::Membership(membership) => {
+                        now.state.members = (Some(at), Members::from(membership));
+                        Ok(now.state.agreement.version)
+                    }
+                };
+                self.tell(&now);
+                outcome
+            };
+            if let Some(responder) = responder {
+                responder.send(outcome);
+            }
+        }
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Self {
+        self.clone()
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf, snapshot: State) -> Result<(), io::Error> {
+        let membership = meta.last_membership.membership();
+        let state = State {
+            applied: place(meta.last_log_id.as_ref()),
+            members: (place(meta.last_membership.log_id().as_ref()), Members::from(membership)),
+            agreement: snapshot.agreement,
+        };
+        self.save(state.clone()).await?;
+        let mut now = self.inner.now.lock();
+        now.state = state;
+        self.tell(&now);
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotOf>, io::Error> {
+        let saved = self.inner.now.lock().saved.clone();
+        saved.map(|state| Ok(SnapshotOf { meta: meta_of(&state)?, snapshot: state })).transpose()
+    }
+}

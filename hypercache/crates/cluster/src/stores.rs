@@ -1,0 +1,152 @@
+//! Stores as a cluster knows them: the same on all nodes, with the same rules, at the same indexes.
+
+use std::collections::BTreeMap;
+
+use hypercache_config as config;
+use hypercache_config::StoreChange;
+use serde::Deserialize;
+use serde::Serialize;
+
+/// A store's name and its rules, as `config::Store::rules` writes them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rules {
+    /// Its name.
+    pub name: String,
+    /// Each rule by its key.
+    pub rules: BTreeMap<String, String>,
+}
+
+impl Rules {
+    /// Those of a store.
+    pub fn of(store: &config::Store) -> Self {
+        let rules = store.rules().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
+        Self { name: store.name.clone(), rules }
+    }
+
+    /// The store that has them.
+    ///
+    /// # Errors
+    /// In words: this build does not know a rule, or the configuration would not take it.
+    pub fn store(&self) -> Result<config::Store, String> {
+        let mut store = config::Store::named(self.name.clone());
+        for (key, value) in &self.rules {
+            StoreChange::from_rule(key, value)?.apply(&mut store);
+        }
+        config::check_store(&store)?;
+        Ok(store)
+    }
+
+    /// How many nodes are to have each of its keys.
+    pub fn copies(&self) -> u8 {
+        self.rules.get("replication_factor").and_then(|copies| copies.parse().ok()).unwrap_or(1)
+    }
+
+    /// The rules that are not as in another store, with the values here.
+    pub fn changes_from(&self, other: &Self) -> BTreeMap<String, String> {
+        let differs = |(key, value): &(&String, &String)| other.rules.get(*key) != Some(*value);
+        self.rules.iter().filter(differs).map(|(key, value)| (key.clone(), value.clone())).collect()
+    }
+}
+
+/// What nodes must have in common from the start.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Common {
+    /// Into how many parts the slots are cut.
+    pub partitions: usize,
+    /// The stores that the configuration names, in order.
+    pub stores: Vec<Rules>,
+}
+
+impl Common {
+    /// What a configuration says.
+    pub fn of(config: &config::Config) -> Self {
+        Self { partitions: config.cluster.partitions, stores: config.stores.iter().map(Rules::of).collect() }
+    }
+
+    /// Whether a node with this can be in a cluster that began with `theirs` and has the stores `present` now: a rule may be as
+    /// it was then or as it is now.
+    ///
+    /// # Errors
+    /// In words: the first thing that differs, by its name.
+    pub fn fits(&self, theirs: &Self, present: &[Rules]) -> Result<(), String> {
+        if self.partitions != theirs.partitions {
+            return Err(format!(
+                "cluster.partitions is {} on this node but {} in the cluster",
+                self.partitions, theirs.partitions
+            ));
+        }
+        let names =
+            |stores: &[Rules]| stores.iter().map(|store| store.name.as_str()).collect::<Vec<_>>().join(", ");
+        let (mine, known) = (names(&self.stores), names(&theirs.stores));
+        if mine != known {
+            return Err(format!("the configured stores are {mine} on this node but {known} in the cluster"));
+        }
+        for (mine, then) in self.stores.iter().zip(&theirs.stores) {
+            let now = present.iter().find(|store| store.name == mine.name);
+            for (key, here) in mine.changes_from(then) {
+                if now.is_some_and(|now| now.rules.get(&key) == Some(&here)) {
+                    continue;
+                }
+                let there = now.unwrap_or(then).rules.get(&key).map_or("unknown", String::as_str);
+                return Err(format!(
+                    "{key} of store {} is {here} on this node but {there} in the cluster",
+                    mine.name
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn store(name: &str, max_memory: u64) -> Rules {
+        Rules::of(&config::Store { max_memory, ..config::Store::named(name.to_owned()) })
+    }
+
+    #[test]
+    fn rules_make_the_store_again() {
+        let store = config::Store {
+            eviction: config::Eviction::Lfu,
+            cuckoo_filter: Some(0.05),
+            ..config::Store::named("pages".to_owned())
+        };
+        let rules = Rules::of(&store);
+        assert_eq!(rules.store(), Ok(store));
+        let mut unknown = rules.clone();
+        unknown.rules.insert("colour".to_owned(), "red".to_owned());
+        assert!(unknown.store().unwrap_err().contains("colour"));
+        let changed = unknown.changes_from(&rules);
+        assert_eq!(changed, BTreeMap::from([("colour".to_owned(), "red".to_owned())]));
+    }
+
+    #[test]
+    fn a_difference_is_told_by_its_name() {
+        let common = |stores: &[Rules]| Common { partitions: 16, stores: stores.to_vec() };
+        let theirs = common(&[store("default", 0), store("pages", 1 << 20)]);
+        let present = [store("default", 0), store("pages", 2 << 20), store("made", 0)];
+        for fits in [1 << 20, 2 << 20] {
+            let mine = common(&[store("default", 0), store("pages", fits)]);
+            assert_eq!(mine.fits(&theirs, &present), Ok(()));
+        }
+        for (mine, reason) in [
+            (
+                Common { partitions: 32, ..theirs.clone() },
+                "cluster.partitions is 32 on this node but 16 in the cluster",
+            ),
+            (
+                common(&[store("default", 0)]),
+                "the configured stores are default on this node but default, pages",
+            ),
+            (
+                common(&[store("default", 0), store("pages", 3 << 20)]),
+                "max_memory of store pages is 3MB on this node but 2MB in the cluster",
+            ),
+        ] {
+            let told = mine.fits(&theirs, &present).unwrap_err();
+            assert!(told.starts_with(reason), "{told}");
+        }
+    }
+}

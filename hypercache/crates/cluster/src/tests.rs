@@ -1,0 +1,215 @@
+//! Whole clusters in one process: real sockets, disks in memory.
+
+use std::path::Path;
+
+use hypercache_config::Secret;
+use hypercache_persistence::disk::faulty::FaultyDisk;
+use hypercache_persistence::disk::faulty::Tear;
+
+use super::*;
+use crate::map::Standing;
+use crate::metadata::Refused;
+use crate::recovery::Integrity;
+use crate::recovery::Report;
+use crate::stores::Rules;
+
+/// Sockets of a node to be.
+struct Sockets {
+    rpc: TcpListener,
+    gossip: UdpSocket,
+}
+
+impl Sockets {
+    fn bind() -> Self {
+        Self::at([0, 0])
+    }
+
+    fn at([rpc, gossip]: [u16; 2]) -> Self {
+        Self {
+            rpc: TcpListener::bind(("127.0.0.1", rpc)).unwrap(),
+            gossip: UdpSocket::bind(("127.0.0.1", gossip)).unwrap(),
+        }
+    }
+
+    fn ports(&self) -> [u16; 2] {
+        [self.rpc.local_addr().unwrap().port(), self.gossip.local_addr().unwrap().port()]
+    }
+}
+
+fn at(port: u16) -> Endpoint {
+    Endpoint { host: "127.0.0.1".to_owned(), port }
+}
+
+struct Plan {
+    seeds: Vec<String>,
+    expect: usize,
+    secret: &'static str,
+    stores: Vec<&'static str>,
+}
+
+impl Plan {
+    fn start(&self, name: &str, sockets: Sockets, disk: &FaultyDisk) -> Arc<Cluster> {
+        let [rpc, gossip] = sockets.ports();
+        let stores = self.stores.iter().map(|name| Rules::of(&config::Store::named((*name).to_owned())));
+        let setup = Setup {
+            tls: Arc::default(),
+            config: config::Cluster {
+                enabled: true,
+                seeds: self.seeds.clone(),
+                expect: self.expect,
+                secret: Some(Secret(self.secret.to_owned())),
+                heartbeat: Duration::from_millis(100),
+                election_timeout: Duration::from_millis(1000),
+                ..config::Cluster::default()
+            },
+            common: Common { partitions: 16, stores: stores.collect() },
+            name: name.to_owned(),
+            version: "1",
+            generation: std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64,
+            endpoints: Endpoints { resp: at(1), cluster: at(2), http: at(3), rpc: at(rpc) },
+            gossip_endpoint: at(gossip),
+            disk: Arc::new(disk.clone()),
+            folder: Path::new("/cluster").to_owned(),
+        };
+        let cluster = Cluster::start(setup, sockets.rpc, sockets.gossip).unwrap();
+        cluster.ready(true);
+        cluster
+    }
+}
+
+fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+    let until = Instant::now() + Duration::from_secs(60);
+    while Instant::now() < until {
+        if let Some(found) = look() {
+            return found;
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    panic!("in vain: {what}");
+}
+
+fn stop(cluster: &Cluster) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(cluster.stop());
+}
+
+fn make_store(name: &str) -> Change {
+    Change::MakeStore(Rules::of(&config::Store::named(name.to_owned())))
+}
+
+/// Reports for a restarted node that it has all its data, as replication does in a real node.
+fn report_complete(node: &Cluster) {
+    wait_for("it has a lease", || node.view().may_serve_at(std::time::Instant::now()).then_some(()));
+    let (map, report) =
+        (Arc::clone(&node.view().map()), Report { integrity: Integrity::Complete, ..Report::default() });
+    let leaderless = map.partitions().filter(|(_, partition)| partition.leader.is_none());
+    let reports = leaderless.map(|(id, partition)| (id, partition.generation, report)).collect();
+    node.note_followed(u64::MAX);
+    node.change(Change::Report { node: node.me(), reports }, Duration::from_secs(20)).unwrap();
+}
+
+const SECRET: &str = "a secret of tests";
+
+#[test]
+fn nodes_form_a_cluster_lose_one_and_get_it_back() {
+    let sockets: Vec<Sockets> = (0..3).map(|_| Sockets::bind()).collect();
+    let ports: Vec<[u16; 2]> = sockets.iter().map(Sockets::ports).collect();
+    let seeds = ports.iter().map(|[_, gossip]| format!("127.0.0.1:{gossip}")).collect();
+    let plan = Plan { seeds, expect: 3, secret: SECRET, stores: vec!["default"] };
+    let disks: Vec<FaultyDisk> = (0..3).map(|_| FaultyDisk::default()).collect();
+    let names = ["node-1", "node-2", "node-3"];
+    let mut nodes: Vec<Arc<Cluster>> = Vec::new();
+    for ((name, sockets), disk) in names.into_iter().zip(sockets).zip(&disks) {
+        nodes.push(plan.start(name, sockets, disk));
+    }
+    wait_for("all are well", || nodes.iter().all(|node| node.status().fault.is_none()).then_some(()));
+    let map = ClusterMap::clone(&nodes[0].view().map());
+    wait_for("all have the same map", || nodes.iter().all(|node| **node.view().map() == map).then_some(()));
+    assert_eq!((map.members.len(), map.placements[&1].len()), (3, 16));
+    for node in &nodes {
+        let own = map.placements[&1].iter().filter(|partition| partition.leader == Some(node.me())).count();
+        assert!((1..=6).contains(&own), "{own} of 16 partitions");
+        wait_for("it is in touch", || node.view().may_serve_at(std::time::Instant::now()).then_some(()));
+    }
+
+    // A change asked of any node holds on all.
+    for (index, node) in nodes.iter().enumerate() {
+        node.note_followed(u64::MAX);
+        node.change(make_store(&format!("store-{index}")), Duration::from_secs(20)).unwrap();
+    }
+    let again = nodes[1].change(make_store("store-0"), Duration::from_secs(20));
+    assert_eq!(again, Err(ProposeError::Refused(Refused::StoreExists)));
+
+    // One dies; its partitions have nobody until it is back, with what it had on disk.
+    let lost = nodes.pop().unwrap();
+    let lost_id = lost.me();
+    lost.runtime.lock().take().unwrap().shutdown_timeout(Duration::from_secs(5));
+    drop(lost);
+    wait_for("it is seen as down", || {
+        let map = nodes[0].view().map();
+        (map.members[&lost_id].standing == Standing::Down && map.unserved() > 0).then_some(())
+    });
+    nodes[0].change(make_store("meanwhile"), Duration::from_secs(20)).unwrap();
+    let disk = disks[2].crash(Tear::All);
+    wait_for("its ports are free", || {
+        let is_free = TcpListener::bind(("127.0.0.1", ports[2][0])).is_ok();
+        (is_free && UdpSocket::bind(("127.0.0.1", ports[2][1])).is_ok()).then_some(())
+    });
+    nodes.push(plan.start("node-3", Sockets::at(ports[2]), &disk));
+    assert_eq!(nodes[2].me(), lost_id);
+    report_complete(&nodes[2]);
+    wait_for("all are well again", || nodes.iter().all(|node| node.status().fault.is_none()).then_some(()));
+    wait_for("it knows what was agreed on meanwhile", || {
+        let agreement = Arc::clone(&nodes[2].agreed().borrow());
+        agreement.stores.values().any(|store| store.name == "meanwhile").then_some(())
+    });
+
+    // One that is left alone changes nothing, and knows that it must not serve.
+    stop(&nodes[1]);
+    stop(&nodes[2]);
+    wait_for("it notices", || (!nodes[0].view().may_serve_at(std::time::Instant::now())).then_some(()));
+    assert_eq!(nodes[0].status().fault, Some("a quorum is unreachable"));
+    let refused = nodes[0].change(make_store("alone"), Duration::from_secs(2));
+    assert_eq!(refused, Err(ProposeError::NoLeader));
+    assert_eq!(nodes[0].agreed().borrow().stores.len(), 5);
+    stop(&nodes[0]);
+}
+
+#[test]
+fn a_newcomer_is_let_in_unless_it_is_a_stranger_or_has_other_stores() {
+    let sockets = Sockets::bind();
+    let seeds = vec![format!("127.0.0.1:{}", sockets.ports()[1])];
+    let plan = Plan { seeds, expect: 1, secret: SECRET, stores: vec!["default"] };
+    let first = plan.start("node-1", sockets, &FaultyDisk::default());
+    wait_for("one forms a cluster by itself", || first.status().fault.is_none().then_some(()));
+
+    let stranger =
+        Plan { seeds: plan.seeds.clone(), expect: 2, secret: "another secret of tests", stores: vec![] };
+    let stranger = stranger.start("node-9", Sockets::bind(), &FaultyDisk::default());
+    wait_for("its datagrams are dropped", || (first.datagrams()[2] > 0).then_some(()));
+
+    let other =
+        Plan { seeds: plan.seeds.clone(), expect: 2, secret: SECRET, stores: vec!["default", "pages"] };
+    let other = other.start("node-8", Sockets::bind(), &FaultyDisk::default());
+    wait_for("they see each other", || (other.status().sighted.len() == 2).then_some(()));
+
+    let second = plan.clone_with_expect(2).start("node-2", Sockets::bind(), &FaultyDisk::default());
+    wait_for("it is let in", || second.status().fault.is_none().then_some(()));
+    let map = ClusterMap::clone(&second.view().map());
+    assert_eq!(map.members.len(), 2);
+    assert!(
+        map.placements[&1].iter().all(|partition| partition.leader == Some(first.me())),
+        "it has nothing yet"
+    );
+    for refused in [&stranger, &other] {
+        assert!(!refused.view().map().has_formed() && refused.status().pledge.is_none());
+    }
+    assert_eq!(stranger.status().sighted.len(), 1);
+    [&stranger, &other, &second, &first].into_iter().for_each(|node| stop(node));
+}
+
+impl Plan {
+    fn clone_with_expect(&self, expect: usize) -> Self {
+        Self { seeds: self.seeds.clone(), expect, secret: self.secret, stores: self.stores.clone() }
+    }
+}

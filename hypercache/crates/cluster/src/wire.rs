@@ -1,0 +1,358 @@
+//! How nodes talk to each other: requests and answers in frames over TCP. Each node calls those that it wants something of, with a
+//! connection for each lane. For what clients wait for each runtime has connections of its own, so that no other thread has to be woken.
+
+pub mod conversation;
+pub mod frame;
+pub mod hello;
+mod hosting;
+pub mod line;
+pub mod pending;
+pub mod stream;
+pub mod tally;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use hypercache_telemetry::Event;
+use hypercache_telemetry::events::cluster::PeerConnected;
+use hypercache_telemetry::events::cluster::PeerLost;
+use hypercache_telemetry::events::cluster::PeerRefused;
+use hypercache_telemetry::events::cluster::PeerRefuses;
+use hypercache_tls::Tls;
+use hypercache_tls::nodes::Connection;
+use hypercache_tls::nodes::is_of_tls;
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::time::Instant;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::NodeId;
+use crate::Peers;
+use crate::identity::Identity;
+use crate::map::Endpoint;
+use crate::network::Connector;
+use crate::network::Listener;
+use crate::peers::Answer;
+use crate::peers::CallError;
+use crate::peers::Kind;
+use crate::peers::Lane;
+use crate::peers::Request;
+use crate::peers::Respond;
+use crate::secret::Key;
+use crate::wire::conversation::Conversation;
+use crate::wire::conversation::Responders;
+use crate::wire::hello::HELLO_TIME;
+use crate::wire::hello::HelloError;
+use crate::wire::hello::Introduction;
+use crate::wire::hello::PROTOCOLS;
+use crate::wire::line::Line;
+use crate::wire::stream::FramedStream;
+use crate::wire::tally::Tally;
+
+/// How long a connection may take to come about.
+const CONNECT_TIME: Duration = Duration::from_secs(1);
+/// Time between two attempts to reach a node, at first and at the most.
+const BACKOFF: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(1)];
+/// After an error of the listener others may have freed what was missing.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Connections of others that may be open at the same time.
+const CONNECTIONS_MAX: usize = 4096;
+/// Runtimes that have a connection of their own to a node for a lane; further ones share that of the cluster's runtime.
+pub const OWN_LINES_MAX: usize = 16;
+/// Why a node cannot be called of which neither the agreement nor gossip has told yet.
+const UNHEARD_OF: &str = "the node's address is not known yet";
+
+/// This node, for those that it talks to.
+#[derive(Debug)]
+pub struct Speaker {
+    /// Version of the program.
+    pub version: &'static str,
+    /// Name of the cluster.
+    pub cluster: String,
+    /// Name of the node.
+    pub name: String,
+    /// Its number and the cluster that it belongs to.
+    pub identity: Arc<Identity>,
+    /// What nodes of the cluster know.
+    pub key: Key,
+    /// How connections are encrypted.
+    pub tls: Arc<Tls>,
+}
+
+impl Speaker {
+    fn introduction(&self, to: Option<NodeId>, lane: Option<Lane>) -> Introduction {
+        Introduction {
+            protocol: *PROTOCOLS.start(),
+            protocol_max: Some(*PROTOCOLS.end()),
+            version: self.version.to_owned(),
+            cluster: self.cluster.clone(),
+            belongs_to: self.identity.pledge().map(|pledge| pledge.cluster),
+            node: self.identity.node(),
+            name: self.name.clone(),
+            nonce: rand::random(),
+            to,
+            lane,
+        }
+    }
+}
+
+type Lines = BTreeMap<(NodeId, Lane), Vec<Arc<Line>>>;
+
+/// Closes a line when nobody serves it any more: its runtime may end before others do.
+struct Served(Arc<Line>);
+
+impl Drop for Served {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+struct Inner {
+    speaker: Speaker,
+    connector: Arc<dyn Connector>,
+    /// Where nodes are reached.
+    known: Mutex<BTreeMap<NodeId, Endpoint>>,
+    lines: ArcSwap<Lines>,
+    responders: Arc<Responders>,
+    tally: Arc<Tally>,
+    /// Connections that others have opened.
+    conversations: TaskTracker,
+    /// Nothing more is taken from them.
+    leaving: CancellationToken,
+    runtime: Handle,
+}
+
+/// Talks to other nodes. Clones share everything.
+#[derive(Clone)]
+pub struct Wire {
+    inner: Arc<Inner>,
+}
+
+impl fmt::Debug for Wire {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Wire").field("speaker", &self.inner.speaker).finish_non_exhaustive()
+    }
+}
+
+impl Wire {
+    /// Begins to listen. What is served nowhere else is served on the runtime that this is called on.
+    pub fn start(speaker: Speaker, connector: Arc<dyn Connector>, listener: Box<dyn Listener>) -> Self {
+        let runtime = Handle::current();
+        let wire = Self {
+            inner: Arc::new(Inner {
+                speaker,
+                connector,
+                known: Mutex::default(),
+                lines: ArcSwap::default(),
+                responders: Arc::default(),
+                tally: Arc::default(),
+                conversations: TaskTracker::new(),
+                leaving: CancellationToken::new(),
+                runtime: runtime.clone(),
+            }),
+        };
+        runtime.spawn(wire.clone().listen(listener));
+        wire
+    }
+
+    /// Has requests of a kind answered from now on.
+    pub fn answer(&self, kind: Kind, responder: Arc<dyn Respond>) {
+        self.inner.responders.set(kind, responder);
+    }
+
+    /// Notes where a node is reached.
+    pub fn learn(&self, node: NodeId, endpoint: Endpoint) {
+        self.inner.known.lock().insert(node, endpoint);
+    }
+
+    /// What became of requests so far.
+    pub fn tally(&self) -> &Tally {
+        &self.inner.tally
+    }
+
+    /// Answers nothing more. Tells those who ask this node what it has not begun, and waits until they have heard it, but not for longer than that.
+    pub async fn take_leave(&self, patience: Duration) {
+        self.inner.leaving.cancel();
+        self.inner.conversations.close();
+        drop(timeout(patience, self.inner.conversations.wait()).await);
+    }
+
+    /// Ends all ways to other nodes: whoever waits for an answer is told that there is none.
+    pub fn close(&self) {
+        self.inner.lines.load().values().flatten().for_each(|line| line.close());
+    }
+
+    /// Tells all who wait for an answer of a node that there is none, and sends it nothing more of what was on its way, but for signs of life.
+    pub fn give_up_on(&self, node: NodeId) {
+        self.for_lines_to(node, |line| {
+            if line.lane != Lane::Control {
+                line.give_up_on_node();
+            }
+        });
+    }
+
+    /// A node that calls can be called.
+    fn meet(&self, node: NodeId) {
+        self.for_lines_to(node, |line| line.is_there.notify_waiters());
+    }
+
+    fn for_lines_to(&self, node: NodeId, act: impl Fn(&Line)) {
+        self.inner.lines.load().values().flatten().filter(|line| line.to == node).for_each(|line| act(line));
+    }
+
+    /// The caller's way to a node.
+    fn line(&self, to: NodeId, lane: Lane) -> Arc<Line> {
+        let own = Handle::try_current().ok().filter(|_| lane.is_hot());
+        // The line, or else the runtime that is to serve a new one.
+        let find = |lines: &Lines| {
+            let lines = lines.get(&(to, lane)).map_or(&[][..], Vec::as_slice);
+            let on = |runtime: &Handle| lines.iter().find(|line| line.runtime == runtime.id());
+            let own = own.as_ref().filter(|own| lines.len() < OWN_LINES_MAX || on(own).is_some());
+            let runtime = own.unwrap_or(&self.inner.runtime);
+            on(runtime).cloned().ok_or_else(|| runtime.clone())
+        };
+        find(&self.inner.lines.load()).unwrap_or_else(|_| {
+            // One at a time: a way has one task that serves it.
+            let _known = self.inner.known.lock();
+            let mut lines = Lines::clone(&self.inner.lines.load());
+            find(&lines).unwrap_or_else(|runtime| {
+                let line = Arc::new(Line::new(to, lane, runtime.id(), Arc::clone(&self.inner.tally)));
+                lines.entry((to, lane)).or_default().push(Arc::clone(&line));
+                self.inner.lines.store(Arc::new(lines));
+                runtime.spawn(self.clone().serve(Served(Arc::clone(&line))));
+                line
+            })
+        })
+    }
+
+    /// Connects a way when it is wanted, and again when the connection has ended.
+    async fn serve(self, served: Served) {
+        let line = &served.0;
+        let mut backoff = BACKOFF[0];
+        let mut last_reason = String::new();
+        loop {
+            line.wanted().await;
+            let dialled = tokio::select! {
+                dialled = self.dial(line.to, line.lane) => dialled,
+                // What was sent before it was there is lost, and would be waited for.
+                () = line.is_there.notified() => self.dial(line.to, line.lane).await,
+            };
+            let (reason, was_open) = match dialled {
+                Ok(stream) => {
+                    let began = Instant::now();
+                    (last_reason, backoff) = (String::new(), BACKOFF[0]);
+                    PeerConnected { node: line.to.0, lane: line.lane.word() }.emit();
+                    let ended = line.exchange(stream).await;
+                    (ended.reason, ended.is_given_up || began.elapsed() >= BACKOFF[1])
+                }
+                Err(reason) => (reason, false),
+            };
+            // The same again is no news, and neither is that a node which has just started has yet to hear of the others.
+            if reason != last_reason && reason != UNHEARD_OF {
+                PeerLost { node: line.to.0, lane: line.lane.word(), message: &reason }.emit();
+                last_reason = reason;
+            }
+            if !was_open {
+                line.shut();
+                drop(timeout(backoff, line.is_there.notified()).await);
+                backoff = (backoff * 2).min(BACKOFF[1]);
+                line.reopen();
+            }
+        }
+    }
+
+    async fn dial(&self, to: NodeId, lane: Lane) -> Result<FramedStream, String> {
+        let endpoint = self.inner.known.lock().get(&to).cloned();
+        let endpoint = endpoint.ok_or(UNHEARD_OF)?;
+        let connecting = timeout(CONNECT_TIME, self.inner.connector.connect(&endpoint));
+        let connected = connecting.await.map_err(|_| format!("connection to {endpoint} timed out"))?;
+        let connected = connected.map_err(|error| format!("{endpoint}: {error}"))?;
+        let speaker = &self.inner.speaker;
+        let encrypted = timeout(HELLO_TIME, speaker.tls.call_node(connected)).await;
+        let encrypted = encrypted.map_err(|_| format!("TLS handshake with {endpoint} timed out"))?;
+        let encrypted = encrypted.map_err(|error| format!("{endpoint}: {error}"))?;
+        let mut stream = FramedStream::new(encrypted);
+        let me = speaker.introduction(Some(to), Some(lane));
+        let met = timeout(HELLO_TIME, hello::call(&mut stream, &me, &speaker.key)).await;
+        match met.map_err(|_| format!("cluster handshake with {endpoint} timed out"))? {
+            Ok(other) if other.node == to => Ok(stream),
+            Ok(other) => {
+                Err(format!("{endpoint} belongs to a different node: {} ({})", other.node, other.name))
+            }
+            Err(error) => {
+                if !matches!(error, HelloError::Connection(_)) {
+                    PeerRefuses { node: to.0, address: &endpoint.to_string(), message: &error.to_string() }
+                        .emit();
+                }
+                Err(format!("{endpoint}: {error}"))
+            }
+        }
+    }
+
+    async fn listen(self, mut listener: Box<dyn Listener>) {
+        loop {
+            match listener.accept().await {
+                Ok((stream, address)) if self.inner.conversations.len() < CONNECTIONS_MAX => {
+                    let wire = self.clone();
+                    self.inner.conversations.spawn(async move {
+                        if let Err(reason) = wire.converse(stream).await {
+                            PeerRefused { address, message: &reason }.emit();
+                        }
+                    });
+                }
+                // One more than there may be: it is closed.
+                Ok(_) => {}
+                Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+            }
+        }
+    }
+
+    /// Serves a connection until it ends. An error: who has called was refused.
+    async fn converse(&self, stream: Box<dyn Connection>) -> Result<(), String> {
+        let speaker = &self.inner.speaker;
+        let stream = match timeout(HELLO_TIME, speaker.tls.accept_node(stream)).await {
+            Ok(Ok(stream)) => stream,
+            Ok(Err(error)) if is_of_tls(&error) => return Err(error.to_string()),
+            Ok(Err(_)) => return Ok(()),
+            Err(_) => return Err("TLS handshake timed out".to_owned()),
+        };
+        let mut stream = FramedStream::new(stream);
+        let me = speaker.introduction(None, None);
+        match timeout(HELLO_TIME, hello::answer(&mut stream, &me, &speaker.key)).await {
+            Ok(Ok(other)) => {
+                self.meet(other.node);
+                let responders = &self.inner.responders;
+                let conversation = Conversation::new(stream, other.node, Arc::clone(responders));
+                let home = responders.home(other.node, other.lane);
+                hosting::hold(conversation, home, self.inner.leaving.clone()).await;
+                Ok(())
+            }
+            Ok(Err(HelloError::Connection(_))) => Ok(()),
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(_) => Err("cluster handshake timed out".to_owned()),
+        }
+    }
+}
+
+impl Peers for Wire {
+    fn call(&self, to: NodeId, request: Request) -> Answer<CallError> {
+        if to == self.inner.speaker.identity.node() {
+            let answer = self.inner.responders.respond(to, request);
+            return Box::pin(async move { answer.await.map_err(CallError::Refused) });
+        }
+        if request.body.len() > frame::FRAME_BYTES_MAX / 2 {
+            let reason =
+                format!("a request of {} bytes exceeds the size limit between nodes", request.body.len());
+            return Box::pin(std::future::ready(Err(CallError::Refused(reason))));
+        }
+        self.line(to, request.kind.lane()).call(&request)
+    }
+}

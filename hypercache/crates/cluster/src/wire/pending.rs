@@ -1,0 +1,108 @@
+//! Requests that wait for their answers, by the numbers that they were given.
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::peers::CallError;
+use crate::peers::Kind;
+
+/// A request that waits.
+#[derive(Debug)]
+pub struct Waiter {
+    /// Whom to tell.
+    pub answer: oneshot::Sender<Result<Bytes, CallError>>,
+    /// What it is about.
+    pub kind: Kind,
+    /// When it was made.
+    pub since: Instant,
+    /// After this time an answer is of no use.
+    pub deadline: Instant,
+    /// Where its frame begins in all that was ever sent this way.
+    pub at: u64,
+}
+
+#[derive(Debug, Default)]
+struct Slot {
+    /// Goes up each time that the slot is used, so that a late answer finds nobody.
+    round: u32,
+    waiter: Option<Waiter>,
+}
+
+/// All that wait.
+#[derive(Debug, Default)]
+pub struct Pending {
+    slots: Vec<Slot>,
+    free: Vec<u32>,
+}
+
+impl Pending {
+    /// How many wait.
+    pub fn waiting(&self) -> usize {
+        self.slots.len() - self.free.len()
+    }
+
+    /// Adds one; its number.
+    pub fn add(&mut self, waiter: Waiter) -> u64 {
+        let index = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(Slot::default());
+            // A slot for each request under way, which memory bounds long before.
+            u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX)
+        });
+        let slot = &mut self.slots[index as usize];
+        slot.round = slot.round.wrapping_add(1);
+        slot.waiter = Some(waiter);
+        u64::from(slot.round) << 32 | u64::from(index)
+    }
+
+    /// Takes out the one with this number; none where it does not wait any more.
+    pub fn take(&mut self, number: u64) -> Option<Waiter> {
+        let index = u32::try_from(number & u64::from(u32::MAX)).ok()?;
+        let slot = self.slots.get_mut(index as usize)?;
+        if u64::from(slot.round) != number >> 32 {
+            return None;
+        }
+        let waiter = slot.waiter.take()?;
+        self.free.push(index);
+        Some(waiter)
+    }
+
+    /// Takes out all for which this holds, each with its number.
+    pub fn take_where(&mut self, holds: impl Fn(&Waiter) -> bool) -> Vec<(u64, Waiter)> {
+        let of_slot = |(index, slot): (usize, &Slot)| {
+            let number = u64::from(slot.round) << 32 | index as u64;
+            slot.waiter.as_ref().filter(|waiter| holds(waiter)).map(|_| number)
+        };
+        let numbers: Vec<u64> = self.slots.iter().enumerate().filter_map(of_slot).collect();
+        numbers.into_iter().filter_map(|number| Some((number, self.take(number)?))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn waiter(at: u64) -> Waiter {
+        let now = Instant::now();
+        Waiter { answer: oneshot::channel().0, kind: Kind::Meta, since: now, deadline: now, at }
+    }
+
+    #[test]
+    fn each_is_taken_once_and_a_late_answer_finds_nobody() {
+        let mut pending = Pending::default();
+        let (first, second) = (pending.add(waiter(1)), pending.add(waiter(2)));
+        assert_eq!(pending.take(first).unwrap().at, 1);
+        assert!(pending.take(first).is_none());
+        let third = pending.add(waiter(3));
+        assert!(third != first && pending.take(first).is_none());
+        assert_eq!(pending.waiting(), 2);
+        assert!(pending.take(u64::MAX).is_none());
+        let taken = pending.take_where(|waiter| waiter.at > 2);
+        assert_eq!(
+            taken.iter().map(|(number, waiter)| (*number, waiter.at)).collect::<Vec<_>>(),
+            [(third, 3)]
+        );
+        assert_eq!(pending.take(second).unwrap().at, 2);
+        assert_eq!(pending.waiting(), 0);
+    }
+}

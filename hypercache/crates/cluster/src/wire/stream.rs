@@ -1,0 +1,138 @@
+//! A connection as frames, for tasks that read and write at the same time.
+
+use std::future::Future;
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::pin::pin;
+use std::task::Context;
+use std::task::Poll;
+use std::task::ready;
+
+use bytes::Buf;
+use bytes::Bytes;
+use bytes::BytesMut;
+use hypercache_tls::nodes::NodeStream;
+use tokio::io::AsyncReadExt;
+use tokio::io::AsyncWrite;
+use tokio::runtime::Handle;
+
+use crate::wire::frame;
+
+/// Room for at least so many bytes is made before each read.
+const READ_BYTES: usize = 16 << 10;
+/// A buffer that was larger is given back when it is empty.
+const KEPT_BYTES_MAX: usize = 1 << 20;
+
+/// A connection with what has come and is yet to be understood, and what is yet to go out.
+#[derive(Debug)]
+pub struct FramedStream {
+    stream: NodeStream,
+    incoming: BytesMut,
+    /// What is to go out next.
+    pub outgoing: BytesMut,
+    /// Something may have been encrypted and not have gone out.
+    holds_back: bool,
+}
+
+impl FramedStream {
+    /// Takes over a connection.
+    pub fn new(stream: NodeStream) -> Self {
+        Self { stream, incoming: BytesMut::new(), outgoing: BytesMut::new(), holds_back: false }
+    }
+
+    /// Whether the other node may call itself so, as far as it has a certificate.
+    ///
+    /// # Errors
+    /// In words: that is for others.
+    pub fn certifies(&self, name: &str) -> Result<(), String> {
+        self.stream.certifies(name)
+    }
+
+    /// Has a runtime hear of the connection from now on. Where that fails it is slower, and nothing is lost.
+    pub fn listen_on(&mut self, runtime: &Handle) {
+        let _there = runtime.enter();
+        drop(self.stream.connection().listen_here());
+    }
+
+    /// Whether there is something to write.
+    pub fn has_outgoing(&self) -> bool {
+        self.holds_back || !self.outgoing.is_empty()
+    }
+
+    /// Reads once; ready when something has come.
+    ///
+    /// # Errors
+    /// The connection has ended or failed.
+    pub fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.incoming.capacity() - self.incoming.len() < READ_BYTES {
+            // At most as much again as has come: no length that somebody tells makes it more.
+            self.incoming.reserve(self.incoming.len().max(READ_BYTES));
+        }
+        let read = pin!(self.stream.read_buf(&mut self.incoming)).poll(context);
+        match ready!(read)? {
+            0 => Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into())),
+            _ => Poll::Ready(Ok(())),
+        }
+    }
+
+    /// The next frame that has come whole.
+    ///
+    /// # Errors
+    /// It is longer than any may be.
+    pub fn take(&mut self) -> io::Result<Option<Bytes>> {
+        frame::take(&mut self.incoming).map_err(io::Error::other)
+    }
+
+    /// Reads and forgets until the connection has ended.
+    pub async fn drain(&mut self) {
+        while poll_fn(|context| self.poll_read(context)).await.is_ok() {
+            self.incoming.clear();
+        }
+    }
+
+    /// Writes; ready when all has gone out.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub fn poll_write(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.outgoing.is_empty() {
+            self.holds_back = true;
+            match ready!(Pin::new(&mut self.stream).poll_write(context, &self.outgoing))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                written => self.outgoing.advance(written),
+            }
+        }
+        ready!(Pin::new(&mut self.stream).poll_flush(context))?;
+        self.holds_back = false;
+        if self.outgoing.capacity() > KEPT_BYTES_MAX {
+            self.outgoing = BytesMut::new();
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// Sends a frame with these bytes.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
+        frame::put_plain(&mut self.outgoing, bytes);
+        poll_fn(|context| self.poll_write(context)).await
+    }
+
+    /// Waits for the next frame, which must not be longer than this.
+    ///
+    /// # Errors
+    /// The connection has ended or failed, or the frame is too long.
+    pub async fn receive(&mut self, bytes_max: usize) -> io::Result<Bytes> {
+        let too_long = || io::Error::other("the frame exceeds the size limit");
+        loop {
+            match self.take()? {
+                Some(frame) if frame.len() <= bytes_max => return Ok(frame),
+                Some(_) => return Err(too_long()),
+                None if self.incoming.len() > bytes_max + 4 => return Err(too_long()),
+                None => poll_fn(|context| self.poll_read(context)).await?,
+            }
+        }
+    }
+}

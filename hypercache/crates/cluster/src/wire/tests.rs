@@ -1,0 +1,276 @@
+//! Nodes that talk to each other over real sockets.
+
+use std::path::Path;
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use hypercache_config::Secret;
+use hypercache_persistence::disk::faulty::FaultyDisk;
+use tokio::net::TcpListener;
+use tokio::net::TcpStream;
+
+use super::*;
+use crate::host::Host;
+use crate::network::Network;
+
+/// What a node of these tests does with what it is asked.
+struct Echo {
+    given_up: Arc<AtomicU32>,
+}
+
+struct Guard(Arc<AtomicU32>);
+
+impl Drop for Guard {
+    fn drop(&mut self) {
+        self.0.fetch_add(1, Relaxed);
+    }
+}
+
+impl Respond for Echo {
+    fn respond(&self, from: NodeId, request: Request) -> Answer<String> {
+        let guard = Guard(Arc::clone(&self.given_up));
+        Box::pin(async move {
+            match &request.body[..] {
+                b"refuse" => Err(format!("node {from} asks too much")),
+                b"never" => {
+                    std::future::pending::<()>().await;
+                    drop(guard);
+                    Ok(Bytes::new())
+                }
+                b"late" => {
+                    tokio::time::sleep(Duration::from_millis(20)).await;
+                    Ok(request.body)
+                }
+                _ => Ok(request.body),
+            }
+        })
+    }
+}
+
+struct Node {
+    wire: Wire,
+    endpoint: Endpoint,
+    given_up: Arc<AtomicU32>,
+}
+
+fn node(number: u32, secret: &str) -> Node {
+    let identity = Identity::open(Arc::new(FaultyDisk::default()), Path::new("/cluster"), || number).unwrap();
+    let speaker = Speaker {
+        tls: Arc::default(),
+        version: "1",
+        cluster: "shop".to_owned(),
+        name: format!("node-{number}"),
+        identity: Arc::new(identity),
+        key: Key::new("shop", Some(&Secret(secret.to_owned()))),
+    };
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let datagrams = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    let endpoint = Endpoint { host: "127.0.0.1".to_owned(), port: listener.local_addr().unwrap().port() };
+    let network = Network::new(listener, datagrams).unwrap();
+    let wire = Wire::start(speaker, network.connector, network.listener);
+    let given_up = Arc::<AtomicU32>::default();
+    wire.answer(Kind::Forward, Arc::new(Echo { given_up: Arc::clone(&given_up) }));
+    Node { wire, endpoint, given_up }
+}
+
+fn request(body: &[u8], deadline: Duration) -> Request {
+    Request { kind: Kind::Forward, body: Bytes::copy_from_slice(body), deadline, trace: None }
+}
+
+const SOON: Duration = Duration::from_secs(10);
+const TWO: NodeId = NodeId(2);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_overtake_each_other_and_each_gets_its_answer() {
+    let (one, two) = (node(1, "s"), node(2, "s"));
+    one.wire.learn(TWO, two.endpoint.clone());
+    let late = one.wire.call(TWO, request(b"late", SOON));
+    let bodies: Vec<Bytes> = (0..2000_u32).map(|number| number.to_le_bytes().repeat(30).into()).collect();
+    let answers = join_all(bodies.iter().map(|body| one.wire.call(TWO, request(body, SOON)))).await;
+    assert!(answers.into_iter().eq(bodies.into_iter().map(Ok)));
+    assert_eq!(late.await, Ok(Bytes::from_static(b"late")));
+    let refused = one.wire.call(TWO, request(b"refuse", SOON)).await;
+    assert_eq!(refused, Err(CallError::Refused("node 1 asks too much".to_owned())));
+    let large = vec![7; 5 << 20];
+    assert_eq!(one.wire.call(TWO, request(&large, SOON)).await.unwrap().len(), large.len());
+    let to_itself = two.wire.call(TWO, request(b"me", SOON)).await;
+    assert_eq!(to_itself, Ok(Bytes::from_static(b"me")));
+    assert_eq!(one.wire.tally().of(Kind::Forward), [2002, 1, 0, 0]);
+    let unknown = Request { kind: Kind::Publish, ..request(b"", SOON) };
+    let refused = one.wire.call(TWO, unknown).await.unwrap_err().to_string();
+    assert!(refused.contains("does not accept publish requests"), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_nobody_waits_for_is_given_up() {
+    let (one, two) = (node(1, "s"), node(2, "s"));
+    one.wire.learn(TWO, two.endpoint.clone());
+    let overdue = one.wire.call(TWO, request(b"never", Duration::from_millis(100))).await;
+    assert_eq!(overdue, Err(CallError::Lost(TWO)));
+    let mut waiting = one.wire.call(TWO, request(b"never", SOON));
+    assert!(timeout(Duration::from_millis(50), &mut waiting).await.is_err());
+    drop(waiting);
+    for _ in 0..1000 {
+        if two.given_up.load(Relaxed) == 2 {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    panic!("{} were given up", two.given_up.load(Relaxed));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_waits_for_a_node_that_was_given_up_waits_no_more() {
+    let (one, two) = (node(1, "s"), node(2, "s"));
+    one.wire.learn(TWO, two.endpoint.clone());
+    assert!(one.wire.call(TWO, request(b"there", SOON)).await.is_ok());
+    let mut waiting = one.wire.call(TWO, request(b"never", Duration::from_secs(3600)));
+    assert!(timeout(Duration::from_millis(50), &mut waiting).await.is_err());
+    one.wire.give_up_on(NodeId(3));
+    assert!(timeout(Duration::from_millis(50), &mut waiting).await.is_err());
+    one.wire.give_up_on(TWO);
+    assert_eq!(waiting.await, Err(CallError::Lost(TWO)));
+    for _ in 0..100 {
+        assert_eq!(one.wire.call(TWO, request(b"back", SOON)).await, Ok(Bytes::from_static(b"back")));
+        one.wire.give_up_on(TWO);
+    }
+    let (asked, _) = (one.wire.call(TWO, request(b"late", SOON)), one.wire.give_up_on(TWO));
+    assert!(asked.await.is_err(), "what was asked before is over");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_is_not_there_is_told_from_one_that_has_gone() {
+    let one = node(1, "s");
+    assert_eq!(one.wire.call(TWO, request(b"a", SOON)).await, Err(CallError::Unreachable(TWO)));
+    // A proxy that ends connections when it is told to.
+    let two = node(2, "s");
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    one.wire.learn(TWO, Endpoint { port, ..two.endpoint.clone() });
+    let target = two.endpoint.port;
+    let proxy = tokio::spawn(async move {
+        let (mut inside, _) = listener.accept().await.unwrap();
+        let mut outside = TcpStream::connect(("127.0.0.1", target)).await.unwrap();
+        tokio::io::copy_bidirectional(&mut inside, &mut outside).await.unwrap();
+    });
+    while one.wire.call(TWO, request(b"a", SOON)).await.is_err() {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    let mut waiting = one.wire.call(TWO, request(b"never", SOON));
+    assert!(timeout(Duration::from_millis(50), &mut waiting).await.is_err());
+    proxy.abort();
+    assert_eq!(waiting.await, Err(CallError::Lost(TWO)), "nobody knows whether it was done");
+    one.wire.learn(TWO, two.endpoint.clone());
+    while one.wire.call(TWO, request(b"a", SOON)).await.is_err() {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    one.wire.close();
+    assert_eq!(one.wire.call(TWO, request(b"a", SOON)).await, Err(CallError::Unreachable(TWO)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_leaves_tells_what_was_not_begun() {
+    let (one, two) = (node(1, "s"), node(2, "s"));
+    one.wire.learn(TWO, two.endpoint.clone());
+    let mut begun = one.wire.call(TWO, request(b"never", SOON));
+    assert!(timeout(Duration::from_millis(50), &mut begun).await.is_err());
+    let asking = tokio::spawn(async move {
+        let mut outcomes = Vec::new();
+        // Until the node has gone, and those that are under way then.
+        while !matches!(outcomes.last(), Some(Err(_))) {
+            outcomes.extend(join_all((0..200).map(|_| one.wire.call(TWO, request(b"a", SOON)))).await);
+        }
+        outcomes
+    });
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    two.wire.take_leave(SOON).await;
+    assert_eq!(begun.await, Err(CallError::Lost(TWO)), "it was begun, and has no answer");
+    let outcomes = asking.await.unwrap();
+    assert!(outcomes.iter().any(Result::is_ok));
+    assert!(outcomes.iter().all(|outcome| outcome.is_ok() || *outcome == Err(CallError::Unreachable(TWO))));
+}
+
+/// Longer than a node may say nothing.
+const HELD_UP: Duration = Duration::from_millis(4500);
+
+/// Tells on which thread it was asked, after it has held that up if it is told to.
+struct Resident(Host);
+
+impl Respond for Resident {
+    fn respond(&self, _: NodeId, request: Request) -> Answer<String> {
+        let thread = std::thread::current().name().unwrap_or_default().to_owned();
+        let working = self.0.runtime().spawn(async move {
+            if request.body == "hold" {
+                std::thread::sleep(HELD_UP);
+            }
+        });
+        Box::pin(async move { working.await.map(|()| thread.into()).map_err(|error| error.to_string()) })
+    }
+
+    fn home(&self, _: NodeId, _: Kind) -> Option<Handle> {
+        Some(self.0.runtime().clone())
+    }
+}
+
+fn host(name: &str) -> Host {
+    Host::start(std::thread::Builder::new().name(name.to_owned())).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_connection_comes_to_who_answers_and_lasts_while_that_is_held_up() {
+    let (one, two) = (node(1, "s"), node(2, "s"));
+    one.wire.learn(TWO, two.endpoint.clone());
+    let ask = |body: &[u8]| one.wire.call(TWO, Request { kind: Kind::Replicate, ..request(body, 6 * SOON) });
+    assert!(matches!(ask(b"").await, Err(CallError::Refused(_))), "nobody answers yet");
+    two.wire.answer(Kind::Replicate, Arc::new(Resident(host("resident"))));
+    assert_eq!(ask(b"").await, Ok("resident".into()));
+    assert_eq!(ask(b"hold").await, Ok("resident".into()));
+    two.wire.take_leave(6 * SOON).await;
+    assert_eq!(ask(b"").await, Err(CallError::Unreachable(TWO)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_was_held_up_does_not_take_the_other_node_for_lost() {
+    let (one, two, caller) = (node(1, "s"), node(2, "s"), host("caller"));
+    one.wire.learn(TWO, two.endpoint.clone());
+    let asking = caller.runtime().spawn(async move {
+        one.wire.call(TWO, request(b"first", SOON)).await.unwrap();
+        let under_way = one.wire.call(TWO, request(b"late", 6 * SOON));
+        tokio::task::yield_now().await;
+        std::thread::sleep(HELD_UP);
+        under_way.await
+    });
+    assert_eq!(asking.await.unwrap(), Ok("late".into()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn runtimes_have_lines_of_their_own_which_end_with_them() {
+    let (one, two) = (node(1, "s"), node(2, "s"));
+    one.wire.learn(TWO, two.endpoint.clone());
+    let callers: Vec<Host> = (0..OWN_LINES_MAX + 3).map(|_| host("caller")).collect();
+    let ask = |caller: &Host, body: &[u8]| {
+        let _there = caller.runtime().enter();
+        one.wire.call(TWO, request(body, 6 * SOON))
+    };
+    for caller in callers.iter().chain(&callers) {
+        assert_eq!(ask(caller, b"a").await, Ok("a".into()));
+    }
+    assert_eq!(two.wire.inner.conversations.len(), OWN_LINES_MAX + 1);
+    let (ended, other) = (ask(&callers[0], b"never"), ask(&callers[1], b"late"));
+    assert!(callers[0].stop(std::time::Instant::now() + 6 * SOON));
+    assert!(timeout(SOON, ended).await.unwrap().is_err());
+    assert_eq!(other.await, Ok("late".into()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_another_secret_gets_no_answer() {
+    let (one, two) = (node(1, "s"), node(2, "another"));
+    one.wire.learn(TWO, two.endpoint.clone());
+    two.wire.learn(NodeId(1), one.endpoint.clone());
+    assert_eq!(one.wire.call(TWO, request(b"a", SOON)).await, Err(CallError::Unreachable(TWO)));
+    let answer = two.wire.call(NodeId(1), request(b"a", SOON)).await;
+    assert_eq!(answer, Err(CallError::Unreachable(NodeId(1))));
+    assert_eq!(one.given_up.load(Relaxed) + two.given_up.load(Relaxed), 0, "nobody was asked");
+}
