@@ -1,6 +1,7 @@
 //! Numbers as Redis reads, adds and writes them.
 
 /// A canonical decimal: optional minus, no leading zeros, no spaces, no plus, within 64 bits.
+#[inline]
 pub fn decimal(digits: &[u8]) -> Option<i64> {
     let (negative, digits) = match digits {
         [b'-', rest @ ..] => (true, rest),

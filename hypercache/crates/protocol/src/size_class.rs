@@ -7,6 +7,7 @@ const EVEN_BYTES_MAX: usize = 128;
 
 /// Bytes that jemalloc takes for `bytes` of memory, as its manual lists them (jemalloc 5, quantum of 16 bytes): 8, the
 /// multiples of 16 up to 128, then four sizes between one power of two and the next.
+#[inline]
 pub fn size_class(bytes: usize) -> usize {
     match bytes {
         0 => 0,
@@ -21,6 +22,7 @@ pub fn size_class(bytes: usize) -> usize {
 
 /// Makes room for `more` bytes and for those beyond them that the allocator gives anyway. One size is a seventh larger than the one before it at least, so
 /// bytes that come one after the other are moved a few times only.
+#[inline]
 pub fn reserve(bytes: &mut Vec<u8>, more: usize) {
     let needed = bytes.len() + more;
     if needed > bytes.capacity() {

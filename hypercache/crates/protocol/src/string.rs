@@ -36,6 +36,7 @@ impl Str {
     }
 
     /// It for reading.
+    #[inline]
     pub fn view(&self) -> StrRef<'_> {
         match self {
             Self::Int(number) => StrRef::Int(*number),
@@ -130,6 +131,7 @@ pub enum StrRef<'a> {
 
 impl<'a> StrRef<'a> {
     /// A string of these bytes; an integer where they are one.
+    #[inline]
     pub fn new(bytes: &'a [u8]) -> Self {
         number::decimal(bytes).map_or(Self::Fixed(bytes), Self::Int)
     }
@@ -176,6 +178,7 @@ impl<'a> StrRef<'a> {
     }
 
     /// Its bytes as they are kept; an integer has none.
+    #[inline]
     pub fn heap_bytes(self) -> usize {
         match self {
             Self::Int(_) => 0,

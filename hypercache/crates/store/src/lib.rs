@@ -124,11 +124,13 @@ impl Store {
     }
 
     /// Whether there is a store in the slot.
+    #[inline]
     pub fn is_live(&self) -> bool {
         self.selected().is_of_a_store()
     }
 
     /// The store that is here now.
+    #[inline]
     pub fn selected(&self) -> Selected {
         Selected { index: self.index, incarnation: self.incarnation.load(Acquire) }
     }
@@ -149,6 +151,7 @@ impl Store {
     }
 
     /// What it promises of each of its changes; none: they are not kept one by one.
+    #[inline]
     pub fn promise(&self) -> Option<Promise> {
         self.promise.promise()
     }
@@ -190,6 +193,7 @@ impl Store {
     }
 
     /// Bytes it may hold; 0: no limit of its own.
+    #[inline]
     pub fn limit_bytes(&self) -> u64 {
         self.limit_bytes.load(Relaxed)
     }
@@ -200,6 +204,7 @@ impl Store {
     }
 
     /// Time to live of keys written without one, in whole milliseconds.
+    #[inline]
     pub fn default_ttl(&self) -> Option<Duration> {
         let millis = self.default_ttl_ms.load(Relaxed);
         (millis != 0).then_some(Duration::from_millis(millis))
@@ -218,6 +223,7 @@ impl Store {
     }
 
     /// Its keys. A slot that never had a store has none and is not asked.
+    #[inline]
     pub fn keyspace(&self) -> &Keyspace {
         self.keyspace.get().expect("whoever has a store got it from a slot that had one")
     }

@@ -120,6 +120,7 @@ impl Pressure {
 
     /// Bytes of data of all stores together that stores which may evict are to come down to; none: as many as their
     /// limits allow. Holds from `high` on.
+    #[inline]
     pub fn eviction_limit_bytes(&self) -> Option<u64> {
         Some(self.eviction_limit.load(Relaxed)).filter(|limit| *limit != NO_LIMIT)
     }

@@ -71,6 +71,7 @@ impl Told {
         self.0.store(u8::from(persistence.mode.logs()) | fsync << 1 | compression << 3, Relaxed);
     }
 
+    #[inline]
     pub(super) fn promise(&self) -> Option<Promise> {
         let told = self.0.load(Relaxed);
         if told & LOGS == 0 {

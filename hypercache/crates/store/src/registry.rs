@@ -220,11 +220,13 @@ impl Registry {
     }
 
     /// The store at `index`.
+    #[inline]
     pub fn get(&self, index: usize) -> Option<&Store> {
         self.slots.get(index).filter(|store| store.is_live())
     }
 
     /// The store that somebody has selected, unless it has been dropped since.
+    #[inline]
     pub fn selected(&self, selected: Selected) -> Option<&Store> {
         let there = |store: &&Store| selected.is_of_a_store() && store.selected() == selected;
         self.slots.get(selected.index).filter(there)
@@ -293,6 +295,7 @@ impl Registry {
     /// Grows before a store is made, is dropped, or has its keys laid out anew, while all its shards are locked. So whoever
     /// finds it the same after taking locks as before finding out which, has the right ones; whoever finds it changed looks
     /// again.
+    #[inline]
     pub fn epoch(&self) -> u64 {
         self.epoch.load(Acquire)
     }
@@ -337,6 +340,7 @@ impl Registry {
     }
 
     /// Bytes all stores together may hold; 0: no limit.
+    #[inline]
     pub fn limit_bytes(&self) -> u64 {
         self.limit_bytes.load(Relaxed)
     }
@@ -348,6 +352,7 @@ impl Registry {
 
     /// Bytes that stores which may evict are to bring the data down to: the limit of all stores, or less while the process
     /// is near its own; 0: no limit.
+    #[inline]
     pub fn eviction_target_bytes(&self) -> u64 {
         let own = Some(self.limit_bytes()).filter(|limit| *limit != 0);
         // One byte is as good as nothing, and is not taken for no limit.
@@ -361,6 +366,7 @@ impl Registry {
     }
 
     /// Up to which size collections are kept in their compact forms.
+    #[inline]
     pub fn limits(&self) -> Limits {
         **self.limits.load()
     }

@@ -68,6 +68,7 @@ impl std::fmt::Debug for Deferred {
 
 impl ScriptGate {
     /// What has run for too long, if anything has.
+    #[inline]
     pub fn overdue(&self) -> Option<Overdue> {
         match self.overdue.load(Acquire) {
             0 => None,

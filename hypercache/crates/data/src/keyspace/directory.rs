@@ -33,6 +33,7 @@ impl Directory {
     }
 
     /// The segment at a place.
+    #[inline]
     pub fn at(&self, place: usize) -> usize {
         self.segments[place] as usize
     }

@@ -55,32 +55,38 @@ impl Entry {
     }
 
     /// The key.
+    #[inline]
     pub fn key(&self) -> &[u8] {
         self.0.key()
     }
 
     /// The value.
+    #[inline]
     pub fn value(&self) -> ValueRef<'_> {
         self.0.value()
     }
 
     /// When it expires; none: never.
+    #[inline]
     pub fn deadline(&self) -> Option<UnixMillis> {
         self.0.deadline()
     }
 
     /// Whether its time is over at `now`, or that of every part of its value.
+    #[inline]
     pub fn expired(&self, now: UnixMillis) -> bool {
         self.deadline().is_some_and(|deadline| deadline <= now)
             || self.0.hash().is_some_and(|hash| hash.lapsed(now))
     }
 
     /// Whether the time of a part of its value is over at `now`.
+    #[inline]
     pub fn part_expired(&self, now: UnixMillis) -> bool {
         self.earliest_part().is_some_and(|earliest| earliest <= now)
     }
 
     /// The earliest deadline of a part of its value.
+    #[inline]
     pub fn earliest_part(&self) -> Option<UnixMillis> {
         self.0.hash().and_then(Hash::earliest)
     }
@@ -146,11 +152,13 @@ impl Entry {
         if self.0.is_whole() { None } else { self.0.take_own() }
     }
 
+    #[inline]
     pub(super) fn touch(&mut self, now: UnixMillis) {
         self.0.set_access(Access { touched: ticks(now), ..self.0.access() });
     }
 
     /// Notes a read.
+    #[inline]
     pub(super) fn hit(&mut self, now: UnixMillis) {
         let access = self.0.access();
         self.0.set_access(Access { touched: ticks(now), hits: access.hits.saturating_add(1), ..access });
@@ -245,11 +253,13 @@ fn told(deadline: Option<UnixMillis>) -> Option<UnixMillis> {
 }
 
 /// A time in ticks since the Unix epoch.
+#[inline]
 pub(super) fn unix_ticks(now: UnixMillis) -> u64 {
     now / 1000 * u64::from(TICKS_PER_SECOND) + now % 1000 * u64::from(TICKS_PER_SECOND) / 1000
 }
 
 /// A time as entries note it: what does not fit is cut off, only differences count.
+#[inline]
 pub(super) fn ticks(now: UnixMillis) -> Ticks {
     unix_ticks(now) as Ticks
 }

@@ -91,6 +91,7 @@ pub struct Author {
 
 impl Author {
     /// A client that connects from `address`, without names; `trace` is what the request takes part in, 0 for none.
+    #[inline]
     pub fn new(client: u64, address: SocketAddr, via: Via, trace: u128) -> Self {
         let ip = match address.ip() {
             IpAddr::V4(ip) => ip.to_ipv6_mapped(),
@@ -257,6 +258,7 @@ impl Journal {
     }
 
     /// Tells on whose behalf the newest fact came about, which is about the key of this hash.
+    #[inline]
     pub fn sign(&mut self, hash: u64, author: Option<&Author>) {
         if let (Some(newest), Some(author)) = (self.newest_mut(), author)
             && newest.hash == hash
@@ -287,6 +289,7 @@ impl Journal {
         other.limit(mine);
     }
 
+    #[inline]
     fn newest_mut(&mut self) -> Option<&mut Fact> {
         let at = self.next.checked_sub(1).or(self.ring.len().checked_sub(1))?;
         self.ring.get_mut(at)

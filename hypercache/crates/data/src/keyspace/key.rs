@@ -30,6 +30,7 @@ pub struct KeyHasher {
 impl KeyHasher {
     /// For keys in shards that the leading `shard_bits` bits choose, fewer than 64: where keys live and go by session, these
     /// bits come from the session.
+    #[inline]
     pub fn of_shards(seed: HashSeed, by_session: bool, shard_bits: u32) -> Self {
         debug_assert!(shard_bits < 64, "some bits have to tell keys of a session apart");
         Self { seed, session_bits: if by_session { shard_bits } else { 0 }, partition_bits: 0 }

@@ -100,6 +100,7 @@ impl Deref for LockedShard<'_> {
 }
 
 impl DerefMut for LockedShard<'_> {
+    #[inline]
     fn deref_mut(&mut self) -> &mut Shard {
         self.is_changed = true;
         &mut self.shard

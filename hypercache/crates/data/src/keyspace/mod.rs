@@ -183,6 +183,7 @@ impl Keyspace {
     }
 
     /// Whether keys of one session share a shard. It stays the same while a shard is locked.
+    #[inline]
     pub fn by_session(&self) -> bool {
         self.by_session.load(Relaxed)
     }
@@ -230,6 +231,7 @@ impl Keyspace {
     }
 
     /// How its keys are hashed. It stays the same while a shard is locked.
+    #[inline]
     pub fn hasher(&self) -> KeyHasher {
         let hasher = KeyHasher::of_shards(self.seed, self.by_session(), self.shard_bits);
         hasher.in_partitions(self.partition_bits)
@@ -241,11 +243,13 @@ impl Keyspace {
     }
 
     /// A key with its hash here.
+    #[inline]
     pub fn hashed<'a>(&self, key: &'a [u8]) -> HashedKey<'a> {
         HashedKey { bytes: key, hash: self.hasher().hash(key) }
     }
 
     /// The shard that a hash belongs to.
+    #[inline]
     pub fn shard_of(&self, hash: u64) -> usize {
         if self.shard_bits == 0 { 0 } else { (hash >> (64 - self.shard_bits)) as usize }
     }

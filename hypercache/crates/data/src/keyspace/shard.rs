@@ -154,6 +154,7 @@ impl Shard {
     /// The time for whoever comes at `now`: threads read their clocks one after the other, and here time does not go back
     /// for that. So a key whose time was over for one is not there again for the next, and whoever makes the same changes
     /// again at the same times meets the same keys. A clock that was set back by more than `SET_BACK_MIN` is believed.
+    #[inline]
     pub fn time(&self, now: UnixMillis) -> UnixMillis {
         if self.clock.saturating_sub(now) < SET_BACK_MIN { now.max(self.clock) } else { now }
     }
@@ -164,6 +165,7 @@ impl Shard {
     }
 
     /// Whether reading a key may change what is told of the shard: of its sessions, or of how its filter does.
+    #[inline]
     pub fn tells_of_reads(&self) -> bool {
         self.sessions.is_some() || self.filtering.is_on()
     }
@@ -213,6 +215,7 @@ impl Shard {
     }
 
     /// The entry of `key`, noted as read at `now`.
+    #[inline]
     pub fn read(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Option<&Entry> {
         self.touch_session(key.bytes, now);
         self.asked(key.hash);
@@ -434,6 +437,7 @@ impl Shard {
     }
 
     /// Where a key with this hash lies, to be brought into the caches.
+    #[inline]
     pub fn ahead(&self, hash: u64) -> Ahead<'_> {
         self.table.ahead(hash, &self.history)
     }

@@ -202,11 +202,13 @@ impl Table {
     }
 
     /// The entry at a spot.
+    #[inline]
     pub fn at(&self, spot: Spot) -> &Entry {
         self.segments[spot.segment].entries.get(spot.slot).expect("no entry has come or gone since")
     }
 
     /// The entry at a spot, to be changed.
+    #[inline]
     pub fn at_mut(&mut self, spot: Spot) -> &mut Entry {
         self.segments[spot.segment].entries.get_mut(spot.slot).expect("no entry has come or gone since")
     }
@@ -369,6 +371,7 @@ impl Table {
         self.segment_bytes = self.segment_bytes - before + segment.bytes();
     }
 
+    #[inline]
     fn segment_of(&self, hash: u64) -> usize {
         self.directory.segment_of(hash)
     }

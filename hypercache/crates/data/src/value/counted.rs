@@ -35,6 +35,7 @@ impl Counted {
     }
 
     /// How many there are.
+    #[inline]
     pub fn len(&self) -> usize {
         self.read().0
     }
@@ -45,6 +46,7 @@ impl Counted {
     }
 
     /// How many there are, and their bytes.
+    #[inline]
     pub fn read(&self) -> (usize, &[u8]) {
         if self.len == 0 { (0, &[]) } else { varint::split(self.all()) }
     }

@@ -36,6 +36,7 @@ impl Hash {
         Self(Form::Plain(Records::new()))
     }
 
+    #[inline]
     fn records(&self) -> &Records<PairLayout> {
         match &self.0 {
             Form::Plain(records) => records,
@@ -43,6 +44,7 @@ impl Hash {
         }
     }
 
+    #[inline]
     fn times(&self) -> Option<&Times> {
         match &self.0 {
             Form::Plain(_) => None,
@@ -77,11 +79,13 @@ impl Hash {
     }
 
     /// A field with its value and deadline.
+    #[inline]
     pub fn pair(&self, field: &[u8]) -> Option<Pair<'_>> {
         self.records().find(field).map(|place| Pair::read(self.records().get(place)))
     }
 
     /// The value of a field.
+    #[inline]
     pub fn get(&self, field: &[u8]) -> Option<&[u8]> {
         self.pair(field).map(|pair| pair.value)
     }
@@ -164,6 +168,7 @@ impl Hash {
     }
 
     /// The earliest deadline of a field.
+    #[inline]
     pub fn earliest(&self) -> Option<u64> {
         self.times().map(Times::earliest)
     }

@@ -52,6 +52,7 @@ impl List {
     }
 
     /// How many elements it has.
+    #[inline]
     pub fn len(&self) -> usize {
         match &self.0 {
             Form::Small(entries) => entries.len(),
@@ -284,6 +285,7 @@ impl PartialEq for List {
 }
 
 /// The entries of a small list.
+#[inline]
 fn read(small: &Counted) -> Entries<'_> {
     let (len, bytes) = small.read();
     Entries { bytes, len }
@@ -297,6 +299,7 @@ fn change(small: &mut Counted, numbers: Range<usize>, entries: &[&[u8]]) {
 }
 
 /// Most bytes of a piece, for sizes that are negative; for others, which count entries, Redis's bound for safety.
+#[inline]
 fn bytes_max(size: i32) -> usize {
     match size {
         -1 => 4 << 10,
@@ -308,6 +311,7 @@ fn bytes_max(size: i32) -> usize {
 }
 
 /// Whether a piece of so many bytes and entries is larger than `list-max-listpack-size` allows.
+#[inline]
 fn exceeds(size: i32, bytes: usize, len: usize) -> bool {
     bytes > bytes_max(size) || usize::try_from(size).is_ok_and(|entries| len > entries.max(1))
 }

@@ -61,6 +61,7 @@ pub enum Value {
 
 impl Value {
     /// It for reading.
+    #[inline]
     pub fn view(&self) -> ValueRef<'_> {
         match self {
             Self::Bloom(filter) => ValueRef::Bloom(filter),
@@ -148,6 +149,7 @@ impl Value {
     }
 
     /// The list for changing in place, if it is one.
+    #[inline]
     pub fn as_list_mut(&mut self) -> Option<&mut List> {
         match self {
             Self::List(list) => Some(list),
@@ -161,6 +163,7 @@ impl Value {
     }
 
     /// The set for changing in place, if it is one.
+    #[inline]
     pub fn as_set_mut(&mut self) -> Option<&mut Set> {
         match self {
             Self::Set(set) => Some(set),
@@ -200,6 +203,7 @@ impl Value {
     }
 
     /// The sorted set for changing in place, if it is one.
+    #[inline]
     pub fn as_zset_mut(&mut self) -> Option<&mut ZSet> {
         match self {
             Self::ZSet(zset) => Some(zset),
@@ -208,6 +212,7 @@ impl Value {
     }
 
     /// As `ValueRef::is_empty_collection`.
+    #[inline]
     pub fn is_empty_collection(&self) -> bool {
         self.view().is_empty_collection()
     }

@@ -109,6 +109,7 @@ impl Set {
 
     /// Prepares for `count` members to be added at once, as Redis does: a set that may become large is kept as a large one
     /// from the start.
+    #[inline]
     pub fn expect(&mut self, count: usize, limits: &Limits) {
         let (packed_max, integers_max) = (limits.set_listpack_entries, limits.set_intset_entries);
         let large = match &self.0 {

@@ -5,6 +5,7 @@
 pub const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Steps on to the next state.
+#[inline]
 pub fn advance(state: &mut u64) {
     *state = state.wrapping_add(STEP);
 }

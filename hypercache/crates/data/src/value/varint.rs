@@ -27,6 +27,7 @@ pub fn width(number: usize) -> usize {
 }
 
 /// Reads the number that `bytes` begin with, and what follows it. The bytes must come from `push`.
+#[inline]
 pub fn split(bytes: &[u8]) -> (usize, &[u8]) {
     let (mut number, mut shift) = (0, 0);
     for (at, byte) in bytes.iter().enumerate() {

@@ -48,6 +48,7 @@ impl<'a> ValueRef<'a> {
     }
 
     /// The place of its type among `TYPE_NAMES`.
+    #[inline]
     pub fn type_index(self) -> usize {
         match self {
             Self::Str(_) => 0,
@@ -104,6 +105,7 @@ impl<'a> ValueRef<'a> {
     }
 
     /// Whether dropping it takes so long that it is worth being handed over to whoever has the time.
+    #[inline]
     pub fn takes_long_to_drop(self) -> bool {
         self.heap_bytes() >= LONG_TO_DROP_BYTES
     }
@@ -139,6 +141,7 @@ impl<'a> ValueRef<'a> {
     }
 
     /// The hash, if it is one.
+    #[inline]
     pub fn as_hash(self) -> Option<&'a Hash> {
         match self {
             Self::Hash(hash) => Some(hash),
@@ -147,6 +150,7 @@ impl<'a> ValueRef<'a> {
     }
 
     /// The list, if it is one.
+    #[inline]
     pub fn as_list(self) -> Option<&'a List> {
         match self {
             Self::List(list) => Some(list),
@@ -155,6 +159,7 @@ impl<'a> ValueRef<'a> {
     }
 
     /// The set, if it is one.
+    #[inline]
     pub fn as_set(self) -> Option<&'a Set> {
         match self {
             Self::Set(set) => Some(set),
@@ -180,6 +185,7 @@ impl<'a> ValueRef<'a> {
     }
 
     /// The sorted set, if it is one.
+    #[inline]
     pub fn as_zset(self) -> Option<&'a ZSet> {
         match self {
             Self::ZSet(zset) => Some(zset),

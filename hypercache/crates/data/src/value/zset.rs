@@ -75,6 +75,7 @@ impl ZSet {
     }
 
     /// Whether it has none.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -119,6 +120,7 @@ impl ZSet {
     }
 
     /// The score of a member.
+    #[inline]
     pub fn score(&self, member: &[u8]) -> Option<f64> {
         match &self.0 {
             Form::Packed(packed) => packed.find(member).map(|(_, score)| score),

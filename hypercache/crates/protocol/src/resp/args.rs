@@ -11,11 +11,13 @@ pub struct Span {
 
 impl Span {
     /// A span of `len` bytes from `start`. Buffers of 4 GiB and more do not occur: the query buffer limit is lower.
+    #[inline]
     pub fn new(start: usize, len: usize) -> Self {
         let narrow = |n: usize| u32::try_from(n).expect("the query buffer limit keeps commands under 4 GiB");
         Self { start: narrow(start), len: narrow(len) }
     }
 
+    #[inline]
     fn of(self, data: &[u8]) -> &[u8] {
         &data[self.start as usize..self.start as usize + self.len as usize]
     }
@@ -40,38 +42,45 @@ impl<'a> Args<'a> {
     }
 
     /// Whether there is nothing, not even a name.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.spans.is_empty()
     }
 
     /// The argument at `index`, if there are so many.
+    #[inline]
     pub fn get(&self, index: usize) -> Option<&'a [u8]> {
         self.spans.get(index).map(|span| span.of(self.data))
     }
 
     /// The arguments from `index` on.
+    #[inline]
     pub fn from(&self, index: usize) -> Args<'a> {
         Args { data: self.data, spans: self.spans.get(index..).unwrap_or_default() }
     }
 
     /// The first `count` arguments, or all where there are fewer.
+    #[inline]
     pub fn first(&self, count: usize) -> Args<'a> {
         Args { data: self.data, spans: &self.spans[..count.min(self.spans.len())] }
     }
 
     /// All arguments in order.
+    #[inline]
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &'a [u8]> + ExactSizeIterator + Clone + use<'a> {
         let data = self.data;
         self.spans.iter().map(move |span| span.of(data))
     }
 
     /// Sum of the arguments' lengths, in bytes.
+    #[inline]
     pub fn bytes(&self) -> usize {
         self.spans.iter().map(|span| span.len as usize).sum()
     }
 
     /// Bytes from the first argument's beginning to the last one's end, what the protocol puts in between included. Takes
     /// the same time however many there are.
+    #[inline]
     pub fn extent(&self) -> usize {
         match (self.spans.first(), self.spans.last()) {
             (Some(first), Some(last)) => {
@@ -93,6 +102,7 @@ impl<'a> Args<'a> {
 impl Index<usize> for Args<'_> {
     type Output = [u8];
 
+    #[inline]
     fn index(&self, index: usize) -> &[u8] {
         self.spans[index].of(self.data)
     }
@@ -132,17 +142,20 @@ impl OwnedArgs {
     }
 
     /// Appends others.
+    #[inline]
     pub fn extend(&mut self, args: Args<'_>) {
         args.iter().for_each(|part| self.push(part));
     }
 
     /// Empties it and keeps the memory.
+    #[inline]
     pub fn clear(&mut self) {
         self.data.clear();
         self.spans.clear();
     }
 
     /// A borrowed view.
+    #[inline]
     pub fn view(&self) -> Args<'_> {
         Args::new(&self.data, &self.spans)
     }

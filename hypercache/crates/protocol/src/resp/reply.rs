@@ -52,6 +52,7 @@ impl ReplyWriter {
 
     /// Whether something was not written because the reply had grown too long; asks once. What is there is not whole then,
     /// and has to be taken back.
+    #[inline]
     pub fn take_cut(&mut self) -> bool {
         std::mem::take(&mut self.cut)
     }
@@ -67,11 +68,13 @@ impl ReplyWriter {
     }
 
     /// Writes what was written elsewhere for the same client.
+    #[inline]
     pub fn raw(&mut self, bytes: &[u8]) {
         self.written.own.extend_from_slice(bytes);
     }
 
     /// What is written so far, if it was not made to share long strings.
+    #[inline]
     pub fn bytes(&self) -> &[u8] {
         self.written.plain().expect("who lets long strings be shared asks for them, too")
     }
@@ -82,21 +85,25 @@ impl ReplyWriter {
     }
 
     /// Bytes written so far; also a mark for `truncate`.
+    #[inline]
     pub fn len(&self) -> usize {
         self.written.len()
     }
 
     /// Whether nothing is written.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.written.is_empty()
     }
 
     /// Takes back what was written after `mark`.
+    #[inline]
     pub fn truncate(&mut self, mark: usize) {
         self.written.truncate(mark);
     }
 
     /// Empties the writer; memory beyond `kept_bytes` is given back.
+    #[inline]
     pub fn clear(&mut self, kept_bytes: usize) {
         self.written.clear(kept_bytes);
     }
@@ -115,6 +122,7 @@ impl ReplyWriter {
     }
 
     /// `OK`.
+    #[inline]
     pub fn ok(&mut self) {
         self.written.own.extend_from_slice(b"+OK\r\n");
     }
@@ -150,6 +158,7 @@ impl ReplyWriter {
     }
 
     /// A length, count or other number that is never negative.
+    #[inline]
     pub fn count(&mut self, number: usize) {
         self.integer(i64::try_from(number).unwrap_or(i64::MAX));
     }

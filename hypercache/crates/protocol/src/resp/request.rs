@@ -126,6 +126,7 @@ impl Parser {
     }
 
     /// The arguments of the command that `advance` has found complete in this `buffer`.
+    #[inline]
     pub fn args<'a>(&'a self, buffer: &'a [u8]) -> Args<'a> {
         let data = if self.from_inline { &self.inline[..] } else { &buffer[self.start..] };
         Args::new(data, &self.spans)
@@ -141,6 +142,7 @@ impl Parser {
     }
 
     /// Bytes at the front of the buffer that are no longer needed. The caller removes them.
+    #[inline]
     pub fn take_consumed(&mut self) -> usize {
         self.release();
         std::mem::take(&mut self.start)
@@ -159,6 +161,7 @@ impl Parser {
     }
 
     /// Bytes of the buffer that belong to no command handed out so far.
+    #[inline]
     pub fn unread(&self, buffer: &[u8]) -> usize {
         buffer.len() - self.start - self.finished.unwrap_or(0)
     }

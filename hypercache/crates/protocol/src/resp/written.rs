@@ -26,6 +26,7 @@ struct Insert {
 }
 
 impl From<Vec<u8>> for Written {
+    #[inline]
     fn from(own: Vec<u8>) -> Self {
         Self { own, ..Self::default() }
     }
@@ -38,21 +39,25 @@ impl Written {
     }
 
     /// How many there are.
+    #[inline]
     pub fn len(&self) -> usize {
         self.own.len() + self.long_bytes
     }
 
     /// Whether there is none.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     /// All of them, if no long string is among them.
+    #[inline]
     pub fn plain(&self) -> Option<&[u8]> {
         self.long.is_empty().then_some(&self.own)
     }
 
     /// Adds bytes.
+    #[inline]
     pub fn extend(&mut self, bytes: &[u8]) {
         self.own.extend_from_slice(bytes);
     }
@@ -74,6 +79,7 @@ impl Written {
     }
 
     /// Leaves the first `len` bytes. They end before a long string or after it, not within.
+    #[inline]
     pub fn truncate(&mut self, len: usize) {
         while let Some(last) = self.long.last()
             && last.at + self.long_bytes - last.string.len() >= len

@@ -24,6 +24,7 @@ pub struct Interest(u64);
 
 impl Interests {
     /// As it is now. Read under the lock of a shard, it knows of everybody who began to watch one of its keys before.
+    #[inline]
     pub fn now(&self) -> Interest {
         Interest(self.0.load(SeqCst))
     }
@@ -58,6 +59,7 @@ impl Interests {
 
 impl Interest {
     /// Whether nobody is interested in anything.
+    #[inline]
     pub fn is_none(self) -> bool {
         self.0 & !SELECTED == 0 && self.selection().heard() == 0
     }

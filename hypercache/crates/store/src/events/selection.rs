@@ -62,6 +62,7 @@ impl Selection {
     }
 
     /// The classes that are really published, a bit each: none where no channel is chosen.
+    #[inline]
     pub(super) fn heard(self) -> u64 {
         if self.by_key() || self.by_event() { u64::from(self.0 & !(KEYSPACE | KEYEVENT | MODULE)) } else { 0 }
     }

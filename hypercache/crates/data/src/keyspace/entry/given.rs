@@ -49,6 +49,7 @@ fn is_short(string: StrRef<'_>) -> bool {
 }
 
 impl<'a> From<StrRef<'a>> for Given<'a> {
+    #[inline]
     fn from(string: StrRef<'a>) -> Self {
         Self::Str(string)
     }

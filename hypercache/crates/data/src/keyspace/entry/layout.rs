@@ -102,6 +102,7 @@ impl Shape {
         self.0 >> KIND_SHIFT & KIND_MASK
     }
 
+    #[inline]
     fn text_len(self) -> usize {
         usize::from(self.0 >> LEN_SHIFT)
     }
@@ -110,15 +111,18 @@ impl Shape {
         self.0 & DEADLINE != 0
     }
 
+    #[inline]
     fn slot_at(self) -> usize {
         size_of::<Header>() + WORD * usize::from(self.0 & DEADLINE)
     }
 
+    #[inline]
     fn key_at(self) -> usize {
         size_of::<Header>() + WORD * (self.0 & (DEADLINE | SLOT | WIDE)).count_ones() as usize
     }
 
     /// How the whole piece is asked for. The same for all shapes of one size class, which can take each other's place.
+    #[inline]
     fn layout(self, key_len: usize) -> Layout {
         let bytes = size_class(self.key_at() + key_len + self.text_len());
         Layout::from_size_align(bytes, ALIGN).expect("a key has less than 4 GiB")
@@ -214,23 +218,27 @@ impl Piece {
         }
     }
 
+    #[inline]
     pub(super) fn access(&self) -> Access {
         let Header { touched, written, hits, .. } = *self.header();
         Access { touched, written, hits }
     }
 
+    #[inline]
     pub(super) fn set_access(&mut self, access: Access) {
         // SAFETY: the header is written, and ours alone for as long as `self` is borrowed.
         let header = unsafe { self.0.as_mut() };
         (header.touched, header.written, header.hits) = (access.touched, access.written, access.hits);
     }
 
+    #[inline]
     pub(super) fn key(&self) -> &[u8] {
         let Header { key_len, shape, .. } = *self.header();
         // SAFETY: a key of this length was written there.
         unsafe { std::slice::from_raw_parts(self.at(shape.key_at()).as_ptr(), key_len as usize) }
     }
 
+    #[inline]
     pub(super) fn deadline(&self) -> Option<u64> {
         // SAFETY: where the shape has a deadline, it follows the header and was written; all words are aligned.
         self.shape().has_deadline().then(|| unsafe { self.at(size_of::<Header>()).cast::<u64>().read() })
@@ -269,11 +277,13 @@ impl Piece {
     }
 
     /// Whether all of the value lies in the piece itself: a short string, or an integer.
+    #[inline]
     pub(super) fn is_whole(&self) -> bool {
         self.shape().kind() <= INTEGER
     }
 
     /// The value if it is a hash: the only kind with parts that expire.
+    #[inline]
     pub(super) fn hash(&self) -> Option<&Hash> {
         // SAFETY: the head of a hash is in the slot.
         (self.shape().kind() == HASH).then(|| unsafe { self.slot() })
@@ -364,6 +374,7 @@ impl Piece {
     }
 
     /// Bytes that the allocator takes for the piece; for what the value has of its own not counted.
+    #[inline]
     pub(super) fn bytes(&self) -> usize {
         self.layout().size()
     }
@@ -437,15 +448,18 @@ impl Piece {
         }
     }
 
+    #[inline]
     fn header(&self) -> &Header {
         // SAFETY: the header is written, and nobody changes it for as long as `self` is borrowed.
         unsafe { self.0.as_ref() }
     }
 
+    #[inline]
     fn shape(&self) -> Shape {
         self.header().shape
     }
 
+    #[inline]
     fn layout(&self) -> Layout {
         self.shape().layout(self.header().key_len as usize)
     }

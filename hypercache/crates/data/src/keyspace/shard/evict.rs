@@ -72,6 +72,7 @@ impl Shard {
     }
 
     /// Notes that somebody asked for a key, be it there or not.
+    #[inline]
     pub fn asked(&mut self, hash: u64) {
         if let Some(usage) = &mut self.usage {
             usage.note(hash);

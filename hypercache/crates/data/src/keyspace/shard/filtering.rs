@@ -33,6 +33,7 @@ impl Filtering {
     }
 
     /// Whether there is a filter.
+    #[inline]
     pub fn is_on(&self) -> bool {
         self.filter.is_some()
     }

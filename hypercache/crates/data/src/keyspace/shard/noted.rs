@@ -30,6 +30,7 @@ impl Noted {
 
 impl Shard {
     /// As `note`, for an entry that is in the table before and after.
+    #[inline]
     pub(super) fn note_change(&mut self, hash: u64, before: Noted, after: Noted) {
         self.table.retime(hash, before.deadline, after.deadline);
         self.note(hash, before, after);

@@ -190,6 +190,7 @@ impl Shard {
         }
     }
 
+    #[inline]
     fn session_over(&self, key: &[u8], now: UnixMillis) -> Option<u64> {
         let sessions = self.sessions.as_ref()?;
         let session = sessions.of_key(key);

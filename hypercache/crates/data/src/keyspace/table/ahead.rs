@@ -20,6 +20,7 @@ pub struct Ahead<'a> {
 
 impl Table {
     /// Where a key with this hash lies; `history` is asked about one that is not there.
+    #[inline]
     pub fn ahead<'a>(&'a self, hash: u64, history: &'a History) -> Ahead<'a> {
         let segment = self.segment_of(hash);
         prefetch::<2>(self.segments.as_ptr().wrapping_add(segment));

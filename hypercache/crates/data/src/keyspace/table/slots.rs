@@ -110,11 +110,13 @@ impl Slots {
     }
 
     /// The entry of a number, if there are so many.
+    #[inline]
     pub(super) fn get(&self, number: usize) -> Option<&Entry> {
         self.entries.get(number)
     }
 
     /// As `get`, to be changed.
+    #[inline]
     pub(super) fn get_mut(&mut self, number: usize) -> Option<&mut Entry> {
         self.entries.get_mut(number)
     }

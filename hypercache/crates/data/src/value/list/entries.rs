@@ -19,6 +19,7 @@ pub struct Entries<'a> {
 
 impl<'a> Entries<'a> {
     /// Bytes that a listpack of them has.
+    #[inline]
     pub fn listpack_bytes(self) -> usize {
         self.bytes.len() + FRAME_BYTES
     }
