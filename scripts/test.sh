@@ -56,6 +56,11 @@ if $quick; then
   exit 0
 fi
 
+step "recipes for contributors"
+if have python3 "recipes for contributors"; then
+  python3 scripts/ci/recipes_test.py
+fi
+
 step "dependencies: licences, bans, sources and advisories"
 if have cargo-deny "dependencies"; then
   # Duplicate versions are warnings only, and their report is long.
