@@ -129,3 +129,22 @@ async fn a_store_that_is_yet_to_come_gets_what_was_done_to_it() {
     group.until_in_sync(3).await;
     assert_eq!(group.check_copies(), 1);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn watch_waits_until_the_leader_has_taken_over() {
+    let group = Group::start(2, |_| {}).await;
+    let key = key_of(1, "watched", 0);
+    assert_eq!(group.cluster.connect(1).await.ask(format!("SET {key} 0")).await, "+OK");
+    let leader = group.cluster.wires.replications.lock()[&NodeId(1)].clone();
+    let led: Vec<_> = leader.streams().filter(|stream| stream.leads()).collect();
+    for (node, expected) in [(0, "*1 :1"), (1, "*1 :2")] {
+        let mut line = group.cluster.connect(node).await;
+        led.iter().for_each(|stream| stream.set_leads(false));
+        line.send(&[format!("WATCH {key}"), "MULTI".into(), format!("INCR {key}"), "EXEC".into()]).await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        led.iter().for_each(|stream| stream.set_leads(true));
+        for reply in ["+OK", "+OK", "+QUEUED", expected] {
+            assert_eq!(line.read().await, reply, "through node {node}");
+        }
+    }
+}
