@@ -168,11 +168,6 @@ impl Engine {
     pub fn registry(&self) -> &Arc<Registry> {
         &self.registry
     }
-
-    /// Who tells of changes.
-    pub fn notifier(&self) -> &Arc<Notifier> {
-        &self.notifier
-    }
 }
 
 impl Engine {

@@ -160,6 +160,25 @@ fn the_server_does_not_use_its_own_released_paths() {
 }
 
 #[test]
+fn cluster_metadata_is_below_raft_which_is_below_the_controller() {
+    let (all, mut violations) = (sources::server(), Vec::new());
+    for (module, higher) in [("metadata", "raft controller gossip peers wire"), ("raft", "controller gossip")]
+    {
+        let directory = format!("crates/cluster/src/{module}");
+        let files: Vec<_> =
+            all.iter().filter(|source| source.path.with_extension("").starts_with(&directory)).collect();
+        assert!(!files.is_empty(), "{directory} has no source files");
+        for source in files {
+            let imports = source.names_after("crate::");
+            let upward = words(higher).filter(|name| imports.contains(name));
+            violations
+                .extend(upward.map(|name| format!("{}: must not import {name}", source.path.display())));
+        }
+    }
+    report(violations);
+}
+
+#[test]
 fn the_files_of_client_have_no_import_cycle() {
     let all = sources::server();
     let files: Vec<_> = all.iter().filter(|source| source.module() == "client").collect();

@@ -1,4 +1,4 @@
-//! What a node does for its cluster by itself: it finds the others, forms the cluster with them, and lets others in while it leads.
+//! The background task that finds the other nodes, forms the cluster with them, and admits new nodes while this one leads Raft.
 
 mod bootstrap;
 mod join;

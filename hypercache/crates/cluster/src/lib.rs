@@ -1,7 +1,7 @@
-//! The nodes that stand together: who they are, which of them has which keys, and how they talk to each other.
+//! Cluster membership, the partition map, leases and the node-to-node protocol.
 //!
-//! Nodes find each other by gossip. Those that expect each other form a group that agrees on everything (`meta`): who belongs to the
-//! cluster, who has which partition, which stores there are. Each node has a copy of the `ClusterMap` that comes of it.
+//! Nodes find each other by `gossip`, and the `controller` forms them into a Raft group (`raft`). The group replicates the
+//! `metadata`: the members, each partition's leader and replicas, and the stores. Every node reads its own `ClusterMap`.
 
 pub mod controller;
 pub mod features;

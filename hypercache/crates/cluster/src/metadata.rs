@@ -1,4 +1,4 @@
-//! What the nodes of a cluster agree on, and how that changes: one change after the other, on each node with the same result.
+//! The cluster metadata: a deterministic state machine that every node feeds with the same Raft entries.
 
 pub mod change;
 mod databases;
@@ -40,7 +40,7 @@ use crate::stores::Rules;
 /// So many changes are remembered, to know one that comes again.
 const REMEMBERED: usize = 256;
 
-/// What is agreed on.
+/// The state that Raft replicates.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ClusterMetadata {
     /// Goes up with each change.

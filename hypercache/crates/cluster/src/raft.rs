@@ -1,4 +1,4 @@
-//! The group of all nodes that agrees on what the cluster is (Raft, by openraft): at most five of them vote, the others follow.
+//! The Raft group (openraft) that replicates the cluster metadata. At most five nodes vote, and the others are learners.
 
 pub mod file;
 pub mod force;

@@ -1,4 +1,4 @@
-//! Who leads a partition, and who has all of its data: what follows from what happens to nodes.
+//! How a partition's leader and in-sync set change when nodes fail and return.
 //!
 //! A write is acknowledged once all in `in_sync` have it. So each of them has everything that was acknowledged, and may lead; nobody else
 //! may. Whoever is left out cannot lead until the leader takes it in again.

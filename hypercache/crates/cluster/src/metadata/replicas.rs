@@ -1,4 +1,4 @@
-//! Who is to have a partition's data, and who has all of it.
+//! Changes to a partition's replicas and in-sync set.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What the consensus has led to: the agreement, in memory and from time to time in a file, so that the log stays short.
+//! Applies Raft entries to the cluster metadata, and snapshots it to a file so that the Raft log stays short.
 
 use std::io;
 use std::path::Path;

@@ -1,8 +1,7 @@
-//! For how long a node helps nobody else to lead.
+//! The period during which a node votes for no other Raft leader.
 //!
-//! Whoever leads relies on being the only one for a while after others have answered it (`cluster::lease`), and says with each letter for how
-//! long: the others may have another `cluster.election_timeout`, as while somebody changes it node by node. A node keeps on disk what it has
-//! promised, since it may be started anew meanwhile.
+//! The leader relies on being the only one for a while after a quorum has answered it (`lease`). Each of its messages states that
+//! period, because nodes can differ in `cluster.election_timeout`. A node persists the period, so that it holds across a restart.
 
 use std::sync::Arc;
 use std::time::Duration;
