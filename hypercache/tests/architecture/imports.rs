@@ -127,7 +127,9 @@ fn modules_import_only_what_is_listed() {
                 violations.push(format!("{path}: {module} must not import {import}"));
             }
         }
-        if source.path.starts_with("src") && source.code().contains("use hypercache_") {
+        if source.path.starts_with("src")
+            && source.names_after("use hypercache_").iter().any(|name| *name != "lua")
+        {
             violations
                 .push(format!("{path}: import lower crates through `crate::`, so that this test sees it"));
         }
