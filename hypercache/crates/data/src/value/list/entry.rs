@@ -49,7 +49,14 @@ impl<'a> Element<'a> {
     /// The entry that it is written as.
     pub fn written(self) -> Written {
         let mut entry = Written::new();
-        self.write_by(|bytes| entry.extend_from_slice(bytes));
+        // The header and the trailing length are usually one byte each, which `push` adds without a call.
+        self.write_by(
+            #[inline(always)]
+            |bytes| match bytes {
+                [byte] => entry.push(*byte),
+                _ => entry.extend_from_slice(bytes),
+            },
+        );
         entry
     }
 
