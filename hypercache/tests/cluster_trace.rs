@@ -63,7 +63,11 @@ async fn start(id: NodeId, wire: Arc<Wire>, config: Config, telemetry: Telemetry
     let view = Arc::new(View::default());
     view.join(id);
     let partition = Partition { leader: Some(NodeId(2)), ..Partition::default() };
-    view.show(ClusterMap { version: 1, placements: [(1, vec![partition])].into(), ..ClusterMap::default() });
+    view.show(ClusterMap {
+        version: 1,
+        placements: [(hypercache::config::PlacementGroup::sharded(1), vec![partition])].into(),
+        ..ClusterMap::default()
+    });
     let membership = Membership { view, peers: wire, partitions: 1, port: None, cluster: None };
     Node::start_in(config, None, telemetry, Some(membership)).await.expect("a node starts")
 }

@@ -27,6 +27,7 @@ use crate::command::spec::Merge;
 use crate::command::spec::NodeCommand;
 use crate::command::spec::Route;
 use crate::command::spec::Spec;
+use crate::config::PlacementGroup;
 use crate::persistence::Log;
 use crate::persistence::log::Sequence;
 use crate::resp::Args;
@@ -130,10 +131,10 @@ fn wait(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     let (call, session, node) = (cx.call, &mut *cx.session, cx.node);
     let mut cursor = Cursor::at(args, 1);
     let (replicas, timeout) = (cursor.integer()?, milliseconds(&mut cursor)?);
-    let copies = node.registry.selected(session.selected()).map_or(1, Store::copies);
+    let group = node.registry.selected(session.selected()).map_or(PlacementGroup::sharded(1), Store::group);
     let replication = node.durability.replication();
     let marks =
-        replication.and_then(|replication| Some((Arc::clone(replication), replication.marks(copies)?)));
+        replication.and_then(|replication| Some((Arc::clone(replication), replication.marks(group)?)));
     let Some((replication, marks)) = marks else {
         return Ok(wait_for(replicas > 0, timeout, Unserved::Zero, call, session, reply));
     };

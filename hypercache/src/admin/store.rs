@@ -69,7 +69,7 @@ const STORE: &[Spec] = &[
         "7.2.0",
         "Creates a store and returns its index.",
         "name [MAXMEMORY size] [EVICTION policy] [TTL duration] [FILTER <ON | OFF | rate>] [HISTORY \
-         size] [JOURNAL entries] [REPLICAS replication-factor] [PERSISTENCE mode] [FSYNC <ALWAYS | \
+         size] [JOURNAL entries] [REPLICAS replication-factor] [SHARDED <YES | NO>] [PERSISTENCE mode] [FSYNC <ALWAYS | \
          PERIODIC | NEVER>] [FSYNCINTERVAL duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] \
          [COMPRESSION <NONE | LZ4 | ZSTD>]",
         "O(N) where N is the number of shards",
@@ -252,7 +252,7 @@ fn drop_store(
 
 /// A store's settings on one line, for the audit log.
 pub fn all(store: &config::Store) -> String {
-    store.rules().map(|(key, value)| format!("{key}: {value}")).join(", ")
+    store.rules().iter().map(|(key, value)| format!("{key}: {value}")).collect::<Vec<_>>().join(", ")
 }
 
 /// The error reply for a refused change.
@@ -275,7 +275,11 @@ pub fn refusal(refusal: Refusal) -> ReplyError {
 /// The rules that follow the name of a store that there is.
 fn altered_rules(args: Args<'_>) -> Result<StoreChange, ReplyError> {
     let change = rules(args)?;
-    if change.replication_factor.is_some() { Err(KEEPS_COPIES) } else { Ok(change) }
+    if change.replication_factor.is_some() || change.sharded.is_some() {
+        Err(KEEPS_COPIES)
+    } else {
+        Ok(change)
+    }
 }
 
 /// The rules that follow the name.
@@ -317,6 +321,9 @@ fn rule(option: &[u8], value: &str) -> Option<Result<StoreChange, String>> {
     if is("REPLICAS") {
         return Some(StoreChange::from_word("replication_factor", value));
     }
+    if is("SHARDED") {
+        return Some(StoreChange::from_word("sharded", &lower()));
+    }
     if is("EVICTION") {
         return Some(StoreChange::from_word("eviction", &lower()));
     }
@@ -352,7 +359,7 @@ fn describe(store: &Store, totals: &Totals, reply: &mut ReplyWriter) {
     let (rules, census) = (store.rules(), store.census());
     let nothing = StoreTotals::default();
     let counts = totals.stores.get(store.index()).unwrap_or(&nothing);
-    reply.map(24);
+    reply.map(25);
     reply.bulk("name");
     reply.bulk(&rules.name);
     reply.bulk("index");
@@ -402,6 +409,8 @@ fn describe(store: &Store, totals: &Totals, reply: &mut ReplyWriter) {
         reply.bulk(reason);
         reply.integer(count.cast_signed());
     }
+    reply.bulk("sharded");
+    reply.bulk(if rules.sharded { "yes" } else { "no" });
 }
 
 fn describe_persistence(persistence: &config::Persistence, reply: &mut ReplyWriter) {

@@ -79,12 +79,11 @@ impl Source {
         if self.durability.loading.is_active() {
             return Err(ImageError::failed("the node is loading its data"));
         }
-        if usize::from(partition.number) >= registry.partitions() {
+        if usize::from(partition.number) >= partition.group.partitions(registry.partitions()) {
             return Err(ImageError::failed("there is no such partition"));
         }
-        let first = usize::from(partition.number) * registry.shards_of_partition();
-        let shards = first..first + registry.shards_of_partition();
-        let is_included = |store: &&Store| self.view.is_none() || store.copies() == partition.factor;
+        let shards = registry.shards_of(partition);
+        let is_included = |store: &&Store| self.view.is_none() || store.group() == partition.group;
         let places: Places = registry
             .all()
             .filter(is_included)
@@ -113,7 +112,7 @@ impl Source {
     /// Whether this node may serve reads of a partition whose shards are locked.
     fn leads(&self, partition: Partition) -> bool {
         let Some(view) = &self.view else { return true };
-        let (now, id) = (Instant::now(), PartitionId { factor: partition.factor, number: partition.number });
+        let (now, id) = (Instant::now(), PartitionId { group: partition.group, number: partition.number });
         let leader = view.map().get(id).and_then(|partition| partition.leader);
         leader.is_some()
             && leader == view.me()

@@ -23,6 +23,7 @@ use crate::cluster::peers::CallError;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
 use crate::cluster::peers::Respond;
+use crate::config::PlacementGroup;
 use crate::persistence::backup::inventory::NodeReport;
 use crate::store::streams::Partition;
 
@@ -35,7 +36,12 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 enum Call {
     /// Begins a capture under an id that the caller has chosen, and returns its first page.
-    Open { id: u64, factor: u8, number: u16 },
+    Open {
+        id: u64,
+        #[serde(rename = "factor")]
+        group: PlacementGroup,
+        number: u16,
+    },
     /// Returns the next page.
     Next { id: u64 },
     /// Ends a capture early.
@@ -58,7 +64,7 @@ pub fn fetch(peers: Arc<dyn Peers>, leader: NodeId, partition: Partition) -> Pag
     let (sender, pages) = mpsc::channel(1);
     tokio::spawn(async move {
         let id = rand::random();
-        let mut next = Call::Open { id, factor: partition.factor, number: partition.number };
+        let mut next = Call::Open { id, group: partition.group, number: partition.number };
         loop {
             let page = call(&*peers, leader, next).await;
             let is_last = !page.as_ref().is_ok_and(|page| !page.is_empty());
@@ -98,7 +104,7 @@ impl Responder {
     async fn serve(self, body: Bytes) -> Result<Bytes, ImageError> {
         self.captures.lock().retain(|_, (_, used)| used.elapsed() < 2 * STALL_TIMEOUT);
         let (id, mut pages) = match serde_json::from_slice(&body).map_err(ImageError::failed)? {
-            Call::Open { id, factor, number } => (id, self.source.capture(Partition { factor, number })),
+            Call::Open { id, group, number } => (id, self.source.capture(Partition { group, number })),
             Call::Next { id } => {
                 let open = self.captures.lock().remove(&id);
                 (id, open.ok_or_else(|| ImageError::failed("the capture has timed out"))?.0)

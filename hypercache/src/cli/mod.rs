@@ -277,6 +277,9 @@ struct NodeFlags {
     /// Default replication factor in a cluster: 1, 2, 3 or 5 [default: 1]
     #[arg(long, value_name = "COUNT")]
     replication_factor: Option<String>,
+    /// Whether stores in a cluster are sharded by default; false gives each store one leader [default: true]
+    #[arg(long, value_name = "BOOL")]
+    sharded: Option<String>,
     /// Address for cluster-aware Redis clients [default: 127.0.0.1:8180]
     #[arg(long, value_name = "HOST:PORT")]
     cluster_addr: Option<String>,
@@ -366,6 +369,7 @@ impl NodeFlags {
             ("--cluster-seeds", "cluster.seeds", self.cluster_seeds),
             ("--cluster-expect", "cluster.expect", self.cluster_expect),
             ("--replication-factor", "cluster.replication_factor", self.replication_factor),
+            ("--sharded", "cluster.sharded", self.sharded),
             ("--cluster-addr", "cluster.cluster_addr", self.cluster_addr),
             ("--gossip-addr", "cluster.gossip_addr", self.gossip_addr),
             ("--rpc-addr", "cluster.rpc_addr", self.rpc_addr),

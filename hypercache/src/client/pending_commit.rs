@@ -52,8 +52,11 @@ mod tests {
 
     #[test]
     fn the_last_of_each_kind_is_waited_for() {
-        let awaited =
-            |number, term, index| Awaited { partition: Partition { factor: 2, number }, term, index };
+        let awaited = |number, term, index| Awaited {
+            partition: Partition { group: crate::config::PlacementGroup::sharded(2), number },
+            term,
+            index,
+        };
         let mut due = PendingCommit::default();
         assert!(due.is_nothing());
         due.add_logged(7, Fsync::Never);

@@ -26,6 +26,7 @@ use crate::backup::Source;
 use crate::backup::rpc;
 use crate::cluster::features::Support;
 use crate::cluster::map::PartitionId;
+use crate::config::PlacementGroup;
 use crate::http::HttpState;
 use crate::http::place;
 use crate::http::place::AskedQuery;
@@ -43,7 +44,7 @@ use crate::telemetry::events::security::CommandDenied;
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PartitionQuery {
-    replication_factor: u8,
+    group: PlacementGroup,
     number: u16,
 }
 
@@ -54,8 +55,8 @@ pub async fn partition(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     admit(&place, &headers, "backup")?;
-    let PartitionQuery { replication_factor: factor, number } = place::query(asked)?;
-    let (id, caller) = (PartitionId { factor, number }, place.caller().clone());
+    let PartitionQuery { group, number } = place::query(asked)?;
+    let (id, caller) = (PartitionId { group, number }, place.caller().clone());
     let mut pages = open(&place.state, id)?;
     let first = next_page(&mut pages, &caller).await.map_err(|error| match error {
         ImageError::Busy => Problem::new(StatusCode::CONFLICT, "RUNNING", error.to_string()),
@@ -72,10 +73,10 @@ pub async fn partition(
 }
 
 fn open(state: &HttpState, id: PartitionId) -> Result<Pages, Problem> {
-    let partition = Partition { factor: id.factor, number: id.number };
+    let partition = Partition { group: id.group, number: id.number };
     let unknown = || Problem::new(StatusCode::NOT_FOUND, "NO_SUCH_PARTITION", format!("no partition {id}"));
     let Some(cluster) = &state.cluster else {
-        return ((id.factor, id.number) == (1, 0))
+        return ((id.group, id.number) == (PlacementGroup::sharded(1), 0))
             .then(|| source(state).capture(partition))
             .ok_or_else(unknown);
     };

@@ -9,6 +9,7 @@ use crate::cluster::Status;
 use crate::cluster::map::Endpoints;
 use crate::cluster::map::Partition;
 use crate::cluster::placement;
+use crate::config::PlacementGroup;
 use crate::http::place;
 use crate::http::place::AskedQuery;
 use crate::http::place::NoQuery;
@@ -38,7 +39,7 @@ fn described(node: &str, status: &Status) -> Value {
         .values()
         .map(|member| {
             let leads = |partition: &&Partition| partition.leader == Some(member.id);
-            let partitions = map.placements.values().flatten().filter(leads).count();
+            let partitions = map.used_partitions().filter(leads).count();
             json!({
                 "id": member.id.0,
                 "name": member.name,
@@ -73,14 +74,17 @@ fn described(node: &str, status: &Status) -> Value {
 fn partitions(status: &Status) -> Value {
     let map = &status.agreement.map;
     let name = |node| map.members.get(&node).map(|member| member.name.as_str());
-    let of_factor = |(factor, partitions): (&u8, &Vec<Partition>)| {
+    let of_group = |(group, partitions): (&PlacementGroup, &Vec<Partition>)| {
         let slots = usize::from(SLOTS) / partitions.len().max(1);
+        let stores = status.agreement.stores.iter().filter(|(index, rules)| rules.group(**index) == *group);
         let described = partitions.iter().enumerate().map(|(index, partition)| {
             // While there is a leader, it is about to drop the nodes that are down or have restarted.
             let is_in_sync = |node: &NodeId| partition.leader.is_none() || partition.is_current(*node) && map.is_there(*node);
             json!({
-                "name": format!("{factor}/{index}"),
-                "replication_factor": factor,
+                "name": group.partition_name(index as u16).to_string(),
+                "replication_factor": group.factor(),
+                "sharded": group.is_sharded(),
+                "stores": stores.clone().map(|(_, rules)| rules.name.as_str()).collect::<Value>(),
                 "first_slot": index * slots,
                 "last_slot": (index + 1) * slots - 1,
                 "leader": partition.leader.and_then(name),
@@ -92,7 +96,7 @@ fn partitions(status: &Status) -> Value {
         });
         described.collect::<Vec<Value>>()
     };
-    map.placements.iter().flat_map(of_factor).collect()
+    map.placements.iter().filter(|(group, _)| !map.unused.contains(group)).flat_map(of_group).collect()
 }
 
 fn addresses(endpoints: &Endpoints) -> Value {

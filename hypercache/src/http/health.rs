@@ -45,7 +45,7 @@ pub async fn health(State(state): State<Arc<HttpState>>) -> Response {
             "state": cluster::state_word(&status),
             "reason": status.fault,
             "quorum": has_quorum(&state),
-            "partitions": status.agreement.map.partitions().count(),
+            "partitions": status.agreement.map.used_partitions().count(),
             "unavailable_partitions": unavailable_partitions(&state, &status.agreement.map),
         })),
     });
@@ -100,13 +100,13 @@ fn has_no_leader(state: &HttpState) -> bool {
     let Some(cluster) = &state.cluster else { return false };
     let map = cluster.view().map();
     let mut partitions =
-        state.registry.all().filter_map(|store| map.placements.get(&store.copies())).flatten();
+        state.registry.all().filter_map(|store| map.placements.get(&store.group())).flatten();
     partitions.all(|partition| partition.leader.is_none())
 }
 
 /// How many partitions this node cannot serve or forward to. Without a quorum its map is stale, so all of them count.
 fn unavailable_partitions(state: &HttpState, map: &ClusterMap) -> usize {
-    if has_quorum(state) { map.unserved() } else { map.partitions().count() }
+    if has_quorum(state) { map.unserved() } else { map.used_partitions().count() }
 }
 
 /// Whether the node has yet to find its place in its cluster: to hear that there is one, and to begin with the keys that it was the first
@@ -115,7 +115,7 @@ fn joins(state: &HttpState) -> bool {
     let Some(cluster) = &state.cluster else { return false };
     let (map, me) = (Arc::clone(&cluster.view().map()), cluster.view().me());
     let begins = |(id, partition): (PartitionId, &map::Partition)| {
-        let own = Partition { factor: id.factor, number: id.number };
+        let own = Partition { group: id.group, number: id.number };
         partition.generation == 1
             && partition.leader == me
             && state.registry.streams().is_some_and(|streams| !streams.leads(own))

@@ -137,6 +137,7 @@ fn one(state: &HttpState, store: &Store, totals: &Totals) -> Value {
         "miss_history_bytes": rules.miss_history,
         "key_journal": rules.key_journal,
         "replication_factor": rules.replication_factor,
+        "sharded": rules.sharded,
         "persistence": persistence(&rules.persistence),
         "expired": expired,
         "evicted": store.evictions().evicted_keys(),

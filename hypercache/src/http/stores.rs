@@ -119,6 +119,9 @@ async fn run(place: &Place, command: &str, store: &[u8], change: &StoreChange) -
     if let Some(copies) = change.replication_factor {
         say("REPLICAS", copies.to_string());
     }
+    if let Some(sharded) = change.sharded {
+        say("SHARDED", sharded.to_string());
+    }
     let kept = &change.persistence;
     for (option, value) in [
         ("PERSISTENCE", kept.mode.map(|mode| mode.word().to_owned())),

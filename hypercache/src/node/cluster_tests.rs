@@ -180,7 +180,8 @@ impl Cluster {
             folders.push(folder);
         }
         let partition = |number: usize| Partition { leader: Some(home(number)), ..Partition::default() };
-        map.placements.insert(1, (0..PARTITIONS).map(partition).collect());
+        map.placements
+            .insert(crate::config::PlacementGroup::sharded(1), (0..PARTITIONS).map(partition).collect());
         let cluster = Self { nodes, views, wires, map, _guards: guards, _folders: folders };
         cluster.show();
         cluster

@@ -50,6 +50,7 @@ pub fn offer(state: &NodeState, cluster: &Cluster) {
         durability: Arc::clone(&state.durability),
         configured: state.config.stores.len(),
         default_factor: state.config.cluster.replication_factor,
+        default_sharded: state.config.cluster.sharded,
     }));
     let (mut has_refused, stop) = (cluster.founder().has_refused(), state.stop.clone());
     tokio::spawn(async move {
@@ -65,19 +66,24 @@ struct Stores {
     /// The number of stores in the configuration. They have the lowest indexes.
     configured: usize,
     default_factor: u8,
+    default_sharded: bool,
 }
 
 impl Stores {
-    /// A store's replication factor in the new cluster. A standalone node gives every store factor 1, so a run-time store with
-    /// that factor gets the one it would have if it were created now.
-    fn factor_of(&self, store: &Store) -> u8 {
+    /// A store's settings in the new cluster. A standalone node gives every store factor 1 and leaves it sharded, so a run-time
+    /// store with those settings gets the ones it would have if it were created now.
+    fn rules_of(&self, store: &Store) -> config::Store {
+        let mut rules = config::Store::clone(&store.rules());
         if store.index() < self.configured || store.copies() > 1 {
-            store.copies()
-        } else if config::database::is_numbered(store.index(), &store.name()) {
-            self.registry.get(0).map_or(self.default_factor, Store::copies)
-        } else {
-            self.default_factor
+            return rules;
         }
+        let default =
+            self.registry.get(0).filter(|_| config::database::is_numbered(store.index(), &rules.name));
+        (rules.replication_factor, rules.sharded) = match default {
+            Some(default) => (default.copies(), default.group().is_sharded()),
+            None => (self.default_factor, self.default_sharded && rules.sharded),
+        };
+        rules
     }
 }
 
@@ -96,15 +102,14 @@ impl Dataset for Stores {
     fn inventory(&self, digests_at: Option<u64>) -> Inventory {
         let (mut stores, mut partitions) = (BTreeMap::new(), BTreeMap::<PartitionId, Contents>::new());
         for store in self.registry.all() {
-            let (factor, keyspace) = (self.factor_of(store), store.keyspace());
+            let (rules, keyspace) = (self.rules_of(store), store.keyspace());
+            let group = rules.group(store.index());
             if store.index() >= self.configured {
-                let rules =
-                    config::Store { replication_factor: factor, ..config::Store::clone(&store.rules()) };
                 stores.insert(store.index(), Rules::of(&rules));
             }
             for shard in 0..keyspace.shards() {
-                let number = self.registry.section(store, shard).partition.number;
-                let contents = partitions.entry(PartitionId { factor, number }).or_default();
+                let number = (shard / self.registry.shards_per_partition(group)) as u16;
+                let contents = partitions.entry(PartitionId { group, number }).or_default();
                 match digests_at {
                     Some(now) => add_digests(contents, store, shard, now),
                     None => contents.keys += keyspace.lock(shard).len() as u64,
@@ -127,11 +132,10 @@ impl Dataset for Stores {
                 store.share_as(None);
                 self.registry.recorder().map_or(Ok(()), |recorder| recorder.adopt(store, &store.rules()))?;
             }
-            let factor = self.factor_of(store);
-            if factor != store.copies() {
+            let wanted = self.rules_of(store);
+            if wanted != *store.rules() {
                 let index = store.index().to_string();
-                let altered =
-                    self.registry.alter(index.as_bytes(), |rules| rules.replication_factor = factor);
+                let altered = self.registry.alter(index.as_bytes(), |rules| *rules = wanted);
                 altered.map_err(|refusal| format!("store {}: {refusal}", store.name()))?;
             }
         }

@@ -15,6 +15,7 @@ use crate::cluster::peers::Kind;
 use crate::cluster::raft::ProposeError;
 use crate::cluster::stores::Rules;
 use crate::config::PersistenceMode;
+use crate::config::PlacementGroup;
 use crate::node::Membership;
 use crate::replication::Dependencies;
 use crate::replication::Replication;
@@ -79,11 +80,12 @@ impl MetadataClient for Group {
         self.0.agreed().borrow().feature_level >= features::RECOVERY
     }
 
-    fn persistence(&self, factor: u8) -> Vec<bool> {
+    fn persistence(&self, group: PlacementGroup) -> Vec<bool> {
         let agreement = Arc::clone(&self.0.agreed().borrow());
         let is_persistent = |rules: &Rules| {
             !rules.store().is_ok_and(|store| store.persistence.mode == PersistenceMode::Disabled)
         };
-        agreement.stores.values().filter(|rules| rules.copies() == factor).map(is_persistent).collect()
+        let stores = agreement.stores.iter().filter(|(index, rules)| rules.group(**index) == group);
+        stores.map(|(_, rules)| is_persistent(rules)).collect()
     }
 }

@@ -11,6 +11,7 @@ use std::time::UNIX_EPOCH;
 use serde::Deserialize;
 use serde::Serialize;
 
+use crate::config::PlacementGroup;
 use crate::persistence::disk::Disk;
 use crate::persistence::layout::log_folder;
 use crate::persistence::manifest;
@@ -38,7 +39,7 @@ pub(super) struct Run {
     /// The WAL was on disk up to this record.
     pub synced: Sequence,
     /// The replication factors whose stores synced each write.
-    pub synced_factors: Vec<u8>,
+    pub synced_factors: Vec<PlacementGroup>,
     /// At the stop, every store without a WAL had a current snapshot.
     pub is_saved: bool,
 }

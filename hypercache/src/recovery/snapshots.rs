@@ -286,9 +286,9 @@ impl Storage {
         let (covered, taken_at) = (self.log.appended(), unix_millis());
         self.checkpoint(&[]);
         let mut marks = self.positions.as_ref().map(|positions| positions.marks()).unwrap_or_default();
-        let factors: Vec<u8> =
-            stores.iter().filter_map(|index| self.registry.get(*index)).map(Store::copies).collect();
-        marks.retain(|(partition, _)| factors.contains(&partition.factor));
+        let groups: Vec<_> =
+            stores.iter().filter_map(|index| self.registry.get(*index)).map(Store::group).collect();
+        marks.retain(|(partition, _)| groups.contains(&partition.group));
         let meters = self.telemetry.meters();
         let mut begun = Vec::new();
         for store in stores.iter().filter_map(|index| self.registry.get(*index)) {

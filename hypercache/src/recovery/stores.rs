@@ -15,7 +15,7 @@ impl Storage {
         if let Some(positions) =
             self.positions.as_ref().filter(|_| store.is_live() && !mode.logs() && store.census().keys > 0)
         {
-            positions.note_unlogged(store.copies());
+            positions.note_unlogged(store.group());
             self.checkpoint(&[]);
         }
         if mode == PersistenceMode::Disabled {

@@ -37,6 +37,7 @@ use crate::resp::ReplyWriter;
 use crate::store::Registry;
 use crate::store::Store;
 use crate::store::streams::Partition;
+use crate::store::streams::WHOLE_STORE;
 use crate::value::number;
 
 /// Memory that the buffer for replies, which nobody reads, keeps between two requests.
@@ -255,12 +256,15 @@ impl<'a> Apply<'a> {
         }
     }
 
-    /// As `lock_store`, for all shards of one partition.
+    /// As `lock_store`, for all shards of one partition. An unsharded store has only one, whatever the number.
     pub(super) fn lock_partition(&self, store: u64, partition: usize) -> Option<(&'a Store, Locks<'a>)> {
-        let per_partition = self.registry.shards_of_partition();
-        let shards = partition * per_partition..(partition + 1) * per_partition;
         self.lock_store(store, |store| {
-            shards.clone().map(|shard| Place { store: store.index(), shard, hash: 0 }).collect()
+            let group = store.group();
+            let number = u16::try_from(partition).ok().filter(|_| group.is_sharded()).unwrap_or(0);
+            self.registry
+                .shards_of(Partition { group, number })
+                .map(|shard| Place { store: store.index(), shard, hash: 0 })
+                .collect()
         })
     }
 
@@ -305,7 +309,7 @@ impl<'a> Apply<'a> {
     /// Takes all keys of a partition away.
     pub fn empty(&mut self, partition: Partition) {
         self.set_mark(partition, Mark::default());
-        for store in self.registry.shared_numbers(partition.factor) {
+        for store in self.registry.shared_numbers(partition.group) {
             self.empty_store(store, partition.number, unix_millis());
         }
     }
@@ -314,6 +318,7 @@ impl<'a> Apply<'a> {
         let Some((store, mut locks)) = self.lock_partition(store, number.into()) else { return };
         let shards = locks.shards_of(store.index());
         let taken: Vec<_> = shards.map(|shard| shard.take(store.keyspace().empty_shard())).collect();
+        let number = if store.group().is_sharded() { number } else { WHOLE_STORE };
         let args = OwnedArgs::new(["FLUSHDB", "PARTITION", &number.to_string()]);
         keep(
             self.registry,

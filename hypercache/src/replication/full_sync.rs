@@ -129,11 +129,9 @@ impl FullSync<'_> {
     /// Captures all shards of the partition at one moment.
     fn begin(&self) -> Result<(Captured, Mark), FullSyncError> {
         let (registry, partition) = (self.replication.registry(), self.stream.partition);
-        let per_partition = registry.shards_of_partition();
-        let first = usize::from(partition.number) * per_partition;
-        let stores = registry.all().filter(|store| store.copies() == partition.factor);
+        let stores = registry.all().filter(|store| store.group() == partition.group);
         let places = stores.flat_map(|store| {
-            (first..first + per_partition).map(|shard| Place { store: store.index(), shard, hash: 0 })
+            registry.shards_of(partition).map(|shard| Place { store: store.index(), shard, hash: 0 })
         });
         let places: Places = places.collect();
         let mut locks = Locks::of_places(registry, places).map_err(|_| FullSyncError::Busy)?;

@@ -15,6 +15,7 @@ use crate::cluster::NodeId;
 use crate::cluster::map;
 use crate::cluster::map::Standing;
 use crate::cluster::metadata::Change;
+use crate::config::PlacementGroup;
 use crate::replication::Replication;
 use crate::replication::roles;
 use crate::replication::roles::Role;
@@ -58,7 +59,7 @@ pub trait MetadataClient: Send + Sync {
 
     /// For each of the cluster's stores with this replication factor, whether it is persistent. This node may not have
     /// created them all yet.
-    fn persistence(&self, factor: u8) -> Vec<bool>;
+    fn persistence(&self, group: PlacementGroup) -> Vec<bool>;
 }
 
 impl RoleManager {

@@ -109,7 +109,7 @@ impl Replication {
             if partition.leader.is_some() || partition.recovery.reports.contains_key(&me) {
                 return None;
             }
-            let stream = self.stream(Partition { factor: id.factor, number: id.number })?;
+            let stream = self.stream(Partition { group: id.group, number: id.number })?;
             // Entries of the last leader may still be applied. Later ones are refused, because the generation has changed.
             let _turn = stream.turn.try_lock()?;
             Some((id, partition.generation, self.report(stream)))
@@ -120,7 +120,7 @@ impl Replication {
 
     fn report(&self, stream: &Stream) -> Report {
         let (partition, mark) = (stream.partition, self.positions.mark(stream.partition));
-        let is_persistent = self.council().persistence(partition.factor).contains(&true)
+        let is_persistent = self.council().persistence(partition.group).contains(&true)
             || self.stores_of(partition).any(|store| store.persistence_mode() != PersistenceMode::Disabled);
         Report {
             rank: mark.position.rank(),
@@ -139,7 +139,7 @@ impl Replication {
         let mark = self.positions.mark(stream.partition);
         let has_lost_volatile_stores = mark.unlogged
             && !mark.resumable
-            && self.council().persistence(stream.partition.factor).contains(&false);
+            && self.council().persistence(stream.partition.group).contains(&false);
         if outcome == Outcome::Complete && has_lost_volatile_stores {
             outcome = Outcome::Volatile;
         }
@@ -161,7 +161,7 @@ impl Replication {
             RewindIgnored { partition: &stream.name() }.emit();
         }
         // Keys that a release left behind on a node which no longer had their partition exist nowhere else.
-        let is_orphan = stream.partition.factor == 1 && report.is_unranked();
+        let is_orphan = stream.partition.group.factor() == 1 && report.is_unranked();
         let is_ahead = wanted.recovery.has_passed_over(&report) || report.rank.generation > wanted.generation;
         if report.keys == 0 || report.volatile || !is_ahead && !is_orphan {
             return true;

@@ -8,6 +8,7 @@ use bytes::BufMut;
 use bytes::Bytes;
 use thiserror::Error;
 
+use crate::config::PlacementGroup;
 use crate::replication::backlog::Position;
 use crate::replication::backlog::Run;
 use crate::store::streams::Partition;
@@ -216,7 +217,7 @@ pub fn read_runs(mut bytes: Bytes) -> Result<(Position, Vec<Run>), MalformedMess
 }
 
 fn put_partition(bytes: &mut Vec<u8>, partition: Partition) {
-    bytes.put_u8(partition.factor);
+    bytes.put_u8(partition.group.id());
     bytes.put_u16_le(partition.number);
 }
 
@@ -267,7 +268,7 @@ fn number_64(bytes: &mut Bytes) -> Result<u64, MalformedMessage> {
 }
 
 fn take_partition(bytes: &mut Bytes) -> Result<Partition, MalformedMessage> {
-    Ok(Partition { factor: byte(bytes)?, number: number_16(bytes)? })
+    Ok(Partition { group: PlacementGroup::from_id(byte(bytes)?), number: number_16(bytes)? })
 }
 
 fn take_position(bytes: &mut Bytes) -> Result<Position, MalformedMessage> {
@@ -311,7 +312,7 @@ mod tests {
     }
 
     fn partition() -> impl Strategy<Value = Partition> {
-        any::<(u8, u16)>().prop_map(|(factor, number)| Partition { factor, number })
+        any::<(u8, u16)>().prop_map(|(id, number)| Partition { group: PlacementGroup::from_id(id), number })
     }
 
     fn bytes() -> impl Strategy<Value = Bytes> {

@@ -59,6 +59,7 @@ use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
 use crate::cluster::peers::RespondShared;
 use crate::config::Fsync;
+use crate::config::PlacementGroup;
 use crate::engine::Disposal;
 use crate::engine::blocking::Waiters;
 use crate::engine::commit::wait_for_wal;
@@ -83,8 +84,6 @@ use crate::store::streams::Streams;
 use crate::store::streams::WalRecord;
 use crate::telemetry::catalogue;
 
-/// Replication factors that there may be, and one more.
-const FACTORS: usize = 8;
 /// Threads that send, and look after partitions.
 const THREADS: usize = 1;
 /// Messages of one node that wait to be worked on: it has no more under way.
@@ -127,8 +126,8 @@ struct Flow {
 pub struct Replication {
     means: Dependencies,
     council: OnceLock<Arc<dyn MetadataClient>>,
-    /// By replication factor and number; those of a factor are made when the map first has them.
-    streams: [OnceLock<Box<[Stream]>>; FACTORS],
+    /// By placement group and number; those of a group are made when the map first has them.
+    streams: [OnceLock<Box<[Stream]>>; PlacementGroup::COUNT],
     positions: Arc<Positions>,
     /// The last WAL record that an answer to a leader had to have on disk.
     awaited_sync: AtomicU64,
@@ -179,7 +178,7 @@ impl Replication {
             set_aside: Mutex::default(),
             means,
             council: OnceLock::new(),
-            streams: Default::default(),
+            streams: [const { OnceLock::new() }; PlacementGroup::COUNT],
             has_loaded: AtomicBool::new(false),
             has_begun: AtomicBool::new(false),
             retires: AtomicBool::new(false),
@@ -240,25 +239,25 @@ impl Replication {
         self.followers.lock().clear();
     }
 
-    /// Makes the streams of factors that are new to the map, and has somebody look after each.
+    /// Makes the streams of groups that are new to the map, and has somebody look after each.
     fn make_streams(self: &Arc<Self>, map: &map::ClusterMap) {
-        for (factor, partitions) in &map.placements {
-            let Some(slot) = self.streams.get(usize::from(*factor)) else { continue };
+        for (&group, partitions) in &map.placements {
+            let slot = &self.streams[usize::from(group.id())];
             if slot.get().is_some() {
                 continue;
             }
-            let shards = self.means.registry.shards_of_partition();
+            let shards = self.means.registry.shards_per_partition(group);
             // Without copies a node has always led whatever it was asked for.
             let stream = |number| {
-                let partition = Partition { factor: *factor, number };
-                let stream = Stream::new(partition, shards, *factor == 1);
+                let partition = Partition { group, number };
+                let stream = Stream::new(partition, shards, group.factor() == 1);
                 self.resume(&stream);
                 stream
             };
             let count = u16::try_from(partitions.len()).unwrap_or(u16::MAX);
             slot.get_or_init(|| (0..count).map(stream).collect());
             for number in 0..count {
-                let partition = Partition { factor: *factor, number };
+                let partition = Partition { group, number };
                 self.handle.spawn(roles::run(Arc::downgrade(self), partition));
             }
         }
@@ -266,8 +265,8 @@ impl Replication {
 
     /// Changes nothing more for others. How far the copies are of which the log has everything.
     pub fn seal(&self) -> Vec<Place> {
-        let is_logged = |factor| {
-            let mut stores = self.means.registry.all().filter(|store| store.copies() == factor);
+        let is_logged = |group| {
+            let mut stores = self.means.registry.all().filter(|store| store.group() == group);
             stores.all(|store| store.promise().is_some())
         };
         let place = |stream: &Stream| {
@@ -275,15 +274,15 @@ impl Replication {
             if let Some(mut slot) = self.positions.lock(stream.partition).filter(|slot| slot.mark.resumable) {
                 slot.mark.unlogged = self.has_unlogged_data(stream.partition);
             }
-            let Partition { factor, number: partition } = stream.partition;
-            is_logged(factor).then_some(Place { factor, partition, era, entry })
+            let Partition { group, number: partition } = stream.partition;
+            is_logged(group).then_some(Place { group, partition, era, entry })
         };
         self.streams().filter_map(place).collect()
     }
 
     /// The stream of a partition, if the map has it.
     pub fn stream(&self, partition: Partition) -> Option<&Stream> {
-        self.streams.get(usize::from(partition.factor))?.get()?.get(usize::from(partition.number))
+        self.streams[usize::from(partition.group.id())].get()?.get(usize::from(partition.number))
     }
 
     /// All streams.
@@ -439,7 +438,7 @@ impl Streams for Replication {
     fn leads(&self, partition: Partition) -> bool {
         match self.stream(partition) {
             Some(stream) => stream.leads(),
-            None => partition.factor == 1 || !self.has_loaded.load(Acquire),
+            None => partition.group.factor() == 1 || !self.has_loaded.load(Acquire),
         }
     }
 

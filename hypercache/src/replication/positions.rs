@@ -19,11 +19,13 @@ use crate::clock::unix_millis;
 use crate::cluster::recovery::Integrity;
 use crate::config::Compression;
 use crate::config::Fsync;
+use crate::config::PlacementGroup;
 use crate::persistence::position;
 use crate::persistence::position::Note;
 use crate::replication::backlog::Backlog;
 use crate::replication::backlog::Position;
 use crate::store::Registry;
+use crate::store::Store;
 use crate::store::recorder::Promise;
 use crate::store::recorder::Recorder;
 use crate::store::recorder::Sequence;
@@ -32,9 +34,10 @@ use crate::store::streams::Partition;
 /// A partition, and the last entry of its leader that the node has done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
-    /// Its replication factor.
-    pub factor: u8,
-    /// Which of the partitions with this factor.
+    /// Its placement group.
+    #[serde(rename = "factor")]
+    pub group: PlacementGroup,
+    /// Which of the group's partitions.
     pub partition: u16,
     /// That of the entry.
     pub era: u64,
@@ -42,8 +45,6 @@ pub struct Place {
     pub entry: u64,
 }
 
-/// The replication factors that a store can have.
-pub const FACTORS: [u8; 4] = [1, 2, 3, 5];
 /// An entry that changes nothing moves the mark only if its number is a multiple of this, or it starts an era. Replicas with
 /// the same data then have the same position, and it does not fall out of the leader's backlog.
 pub const MARK_INTERVAL: u64 = 256;
@@ -113,7 +114,7 @@ impl Slot {
     }
 
     fn add_saved_to(&self, record: &mut Vec<u8>, now: u64) {
-        position::push(record, now, (self.partition.factor, self.partition.number), self.saved.into());
+        position::push(record, now, (self.partition.group.id(), self.partition.number), self.saved.into());
     }
 
     /// Notes an entry that has no WAL record. `is_unlogged`: it changed a store without a WAL.
@@ -132,7 +133,7 @@ impl Slot {
 
     /// Appends the mark to the WAL, if the partition has a store that uses it. Returns the record and its fsync policy.
     pub fn save(&mut self, registry: &Registry) -> Option<(Sequence, Fsync)> {
-        let handling = strongest_promise(registry, self.partition.factor)?;
+        let handling = strongest_promise(registry, self.partition.group)?;
         self.saved = self.mark;
         Some((self.append(registry.recorder()?, handling), handling.1.fsync))
     }
@@ -159,9 +160,9 @@ impl Slot {
 /// How a record is handled that belongs to no store with a WAL.
 const WITHOUT_STORE: Promise = Promise { fsync: Fsync::Periodic, compression: Compression::None };
 
-/// The store of a replication factor that syncs its WAL records soonest, by index.
-fn strongest_promise(registry: &Registry, factor: u8) -> Option<(usize, Promise)> {
-    let stores = registry.all().filter(|store| store.copies() == factor);
+/// The store of a placement group that syncs its WAL records soonest, by index.
+fn strongest_promise(registry: &Registry, group: PlacementGroup) -> Option<(usize, Promise)> {
+    let stores = registry.all().filter(|store| store.group() == group);
     let promises = stores.filter_map(|store| Some((store.index(), store.promise()?)));
     promises
         .reduce(|best, next| if best.1.fsync.stronger(next.1.fsync) == best.1.fsync { best } else { next })
@@ -172,21 +173,21 @@ fn strongest_promise(registry: &Registry, factor: u8) -> Option<(usize, Promise)
 pub struct Positions {
     node: u32,
     partitions: u16,
-    /// By index in `FACTORS`; allocated on first use.
-    slots: [OnceLock<Box<[Mutex<Slot>]>>; FACTORS.len()],
-    /// The marks that each factor's slots start with.
-    initial: Mutex<[Mark; FACTORS.len()]>,
+    /// By group id; allocated on first use.
+    slots: [OnceLock<Box<[Mutex<Slot>]>>; PlacementGroup::COUNT],
+    /// The marks that each group's slots start with.
+    initial: Mutex<[Mark; PlacementGroup::COUNT]>,
     is_loaded: AtomicBool,
 }
 
 impl Positions {
-    /// For a node with this id, with so many partitions for each factor.
+    /// For a node with this id, with so many partitions for each sharded group.
     pub fn new(node: u32, partitions: usize) -> Self {
         Self {
             node,
             partitions: u16::try_from(partitions).unwrap_or(position::OTHERS),
-            slots: Default::default(),
-            initial: Mutex::default(),
+            slots: [const { OnceLock::new() }; PlacementGroup::COUNT],
+            initial: Mutex::new([Mark::default(); PlacementGroup::COUNT]),
             is_loaded: AtomicBool::new(false),
         }
     }
@@ -201,35 +202,33 @@ impl Positions {
         !self.is_loaded.swap(true, AcqRel)
     }
 
-    /// Sets the marks of a factor from disk.
-    pub fn load(&self, factor: u8, others: Mark, marks: impl Iterator<Item = (u16, Mark)>) {
-        let Some(at) = FACTORS.iter().position(|known| *known == factor) else { return };
-        self.initial.lock()[at] = others;
+    /// Sets the marks of a group from disk.
+    pub fn load(&self, group: PlacementGroup, others: Mark, marks: impl Iterator<Item = (u16, Mark)>) {
+        self.initial.lock()[usize::from(group.id())] = others;
         for (number, mark) in marks {
-            if let Some(mut slot) = self.lock(Partition { factor, number }) {
+            if let Some(mut slot) = self.lock(Partition { group, number }) {
                 (slot.mark, slot.saved) = (mark, mark);
             }
         }
     }
 
     /// Locks the slot of a partition.
-    pub fn lock(&self, Partition { factor, number }: Partition) -> Option<MutexGuard<'_, Slot>> {
-        let at = FACTORS.iter().position(|known| *known == factor)?;
-        let slots = match self.slots[at].get() {
+    pub fn lock(&self, Partition { group, number }: Partition) -> Option<MutexGuard<'_, Slot>> {
+        let slots = match self.slots[usize::from(group.id())].get() {
             Some(slots) => slots,
-            None => self.allocate(at),
+            None => self.allocate(group),
         };
         slots.get(usize::from(number)).map(Mutex::lock)
     }
 
     #[cold]
-    fn allocate(&self, at: usize) -> &[Mutex<Slot>] {
+    fn allocate(&self, group: PlacementGroup) -> &[Mutex<Slot>] {
         // Held so that a checkpoint either includes the new slots or is appended before their records.
         let initial = self.initial.lock();
-        let (factor, mark) = (FACTORS[at], initial[at]);
-        let slot =
-            |number| Slot { partition: Partition { factor, number }, mark, saved: mark, backlog: None };
-        self.slots[at].get_or_init(|| (0..self.partitions).map(slot).map(Mutex::new).collect())
+        let at = usize::from(group.id());
+        let (mark, count) = (initial[at], if group.is_sharded() { self.partitions } else { 1 });
+        let slot = |number| Slot { partition: Partition { group, number }, mark, saved: mark, backlog: None };
+        self.slots[at].get_or_init(|| (0..count).map(slot).map(Mutex::new).collect())
     }
 
     /// The mark of a partition.
@@ -246,9 +245,9 @@ impl Positions {
         self.allocated().map(Mutex::lock).map(|slot| (slot.partition, slot.mark)).collect()
     }
 
-    /// Notes that the partitions of a factor have data that is not in the WAL.
-    pub fn note_unlogged(&self, factor: u8) {
-        for mut slot in self.allocated().map(Mutex::lock).filter(|slot| slot.partition.factor == factor) {
+    /// Notes that the partitions of a group have data that is not in the WAL.
+    pub fn note_unlogged(&self, group: PlacementGroup) {
+        for mut slot in self.allocated().map(Mutex::lock).filter(|slot| slot.partition.group == group) {
             slot.mark.unlogged = true;
         }
     }
@@ -263,16 +262,21 @@ impl Positions {
         recorder: &dyn Recorder,
         snapshotted: &[(Partition, Mark)],
     ) {
-        let is_logged = FACTORS.map(|factor| (factor, strongest_promise(registry, factor).is_some()));
+        let logged: Vec<_> =
+            registry.all().filter(|store| store.promise().is_some()).map(Store::group).collect();
         let initial = self.initial.lock();
         let mut slots: Vec<_> = self.allocated().map(Mutex::lock).collect();
         let mut record = Vec::new();
         position::push_checkpoint(&mut record, unix_millis(), self.node);
-        for (factor, mark) in FACTORS.into_iter().zip(*initial) {
-            position::push(&mut record, 0, (factor, position::OTHERS), mark.into());
+        for group in PlacementGroup::all() {
+            let mark = initial[usize::from(group.id())];
+            // An unsharded group without a note counts as missing.
+            if group.is_sharded() || mark.integrity != Integrity::Missing {
+                position::push(&mut record, 0, (group.id(), position::OTHERS), mark.into());
+            }
         }
         for slot in &mut slots {
-            if is_logged.contains(&(slot.partition.factor, true)) {
+            if logged.contains(&slot.partition.group) {
                 slot.saved = slot.mark;
             } else if let Ok(at) =
                 snapshotted.binary_search_by_key(&slot.partition, |(partition, _)| *partition)

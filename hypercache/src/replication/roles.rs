@@ -144,7 +144,7 @@ impl RoleManager {
                 return;
             }
             Role::Alone(known) if known == generation => {}
-            Role::Alone(_) | Role::Unknown if is_alone && self.partition.factor == 1 => {
+            Role::Alone(_) | Role::Unknown if is_alone && self.partition.group.factor() == 1 => {
                 replication.log_election(stream, wanted, me);
             }
             _ => {
@@ -172,7 +172,7 @@ impl RoleManager {
         let (partition, is_replica) = (self.partition, holds(wanted, me));
         let mark = replication.positions().mark(partition);
         let has_anything = replication.has_data(partition) || mark.position != Position::default();
-        if self.duty == Role::Unknown && partition.factor == 1 && !is_replica && !has_anything {
+        if self.duty == Role::Unknown && partition.group.factor() == 1 && !is_replica && !has_anything {
             // As it was without copies: nobody asks this node for its keys.
             return;
         }
@@ -303,10 +303,9 @@ fn catch_up(replication: &Replication, partition: Partition, runs: Vec<Run>) {
 /// Sessions live on by reads, of which no entry tells: each has its whole time again where another node leads.
 fn wake_sessions(replication: &Replication, partition: Partition) {
     let (registry, now) = (replication.registry(), unix_millis());
-    let first = usize::from(partition.number) * registry.shards_of_partition();
-    let by_session = |store: &&Store| store.copies() == partition.factor && store.keyspace().by_session();
+    let by_session = |store: &&Store| store.group() == partition.group && store.keyspace().by_session();
     for store in registry.all().filter(by_session) {
-        for shard in first..first + registry.shards_of_partition() {
+        for shard in registry.shards_of(partition) {
             store.keyspace().lock(shard).touch_all_sessions(now);
         }
     }
@@ -314,7 +313,7 @@ fn wake_sessions(replication: &Replication, partition: Partition) {
 
 /// A partition as the cluster's map calls it.
 pub fn id(partition: Partition) -> map::PartitionId {
-    map::PartitionId { factor: partition.factor, number: partition.number }
+    map::PartitionId { group: partition.group, number: partition.number }
 }
 
 impl Replication {
@@ -332,29 +331,24 @@ impl Replication {
 
     /// Waits until nobody holds a lock who was told that this node leads; clients that wait there for something are told that it does not.
     fn settle(&self, stream: &Stream) {
-        let (registry, per_partition) = (self.registry(), self.registry().shards_of_partition());
-        let first = usize::from(stream.partition.number) * per_partition;
-        for store in registry.all().filter(|store| store.copies() == stream.partition.factor) {
-            for shard in first..first + per_partition {
+        let (registry, shards) = (self.registry(), self.registry().shards_of(stream.partition));
+        for store in registry.all().filter(|store| store.group() == stream.partition.group) {
+            for shard in shards.clone() {
                 drop(store.keyspace().lock(shard));
             }
-            let is_there = |place: (usize, usize)| {
-                place.0 == store.index() && (first..first + per_partition).contains(&place.1)
-            };
+            let is_there = |place: (usize, usize)| place.0 == store.index() && shards.contains(&place.1);
             self.waiters().refuse_where(is_there);
         }
     }
 
     /// The stores that have keys in a partition.
     pub(super) fn stores_of(&self, partition: Partition) -> impl Iterator<Item = &Store> {
-        self.registry().all().filter(move |store| store.copies() == partition.factor)
+        self.registry().all().filter(move |store| store.group() == partition.group)
     }
 
     /// The number of keys that a store has in a partition.
     pub(super) fn keys_of(&self, store: &Store, partition: Partition) -> u64 {
-        let per_partition = self.registry().shards_of_partition();
-        let first = usize::from(partition.number) * per_partition;
-        (first..first + per_partition).map(|shard| store.keyspace().census_of(shard).keys as u64).sum()
+        self.registry().shards_of(partition).map(|shard| store.keyspace().census_of(shard).keys as u64).sum()
     }
 
     /// Whether there are any keys of a partition.

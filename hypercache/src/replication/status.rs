@@ -5,6 +5,7 @@ use std::time::Duration;
 use std::time::Instant;
 
 use crate::cluster::NodeId;
+use crate::config::PlacementGroup;
 use crate::replication::Replication;
 use crate::store::streams::Awaited;
 
@@ -48,8 +49,8 @@ impl Replication {
     }
 
     /// The last entries of the partitions with this replication factor that this node leads; none: nobody follows one of them.
-    pub fn marks(&self, factor: u8) -> Option<Vec<Awaited>> {
-        let led = self.streams().filter(|stream| stream.partition.factor == factor && stream.leads());
+    pub fn marks(&self, group: PlacementGroup) -> Option<Vec<Awaited>> {
+        let led = self.streams().filter(|stream| stream.partition.group == group && stream.leads());
         led.map(|stream| {
             stream.is_open().then(|| Awaited {
                 partition: stream.partition,

@@ -381,7 +381,7 @@ impl Stream {
 
     /// The partition as people read it: the factor, then the number.
     pub fn name(&self) -> String {
-        format!("{}/{}", self.partition.factor, self.partition.number)
+        self.partition.group.partition_name(self.partition.number).to_string()
     }
 
     /// What a reply waits for that tells of a shard as it is now.
@@ -440,7 +440,7 @@ impl Stream {
 mod tests {
     use super::*;
 
-    const PARTITION: Partition = Partition { factor: 2, number: 3 };
+    const PARTITION: Partition = Partition { group: crate::config::PlacementGroup::sharded(2), number: 3 };
 
     fn open() -> (Stream, Arc<Notify>) {
         let stream = Stream::new(PARTITION, 2, true);

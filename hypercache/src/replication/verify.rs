@@ -58,8 +58,9 @@ impl Verifier {
     /// had their turn.
     pub fn step(&mut self, replication: &Replication, stream: &Stream) -> bool {
         let (registry, to) = (replication.registry(), (replication, stream.partition));
-        let (partition, per_partition) = (stream.partition, registry.shards_of_partition());
-        let mut stores = registry.all().filter(|store| store.copies() == partition.factor);
+        let (partition, per_partition) =
+            (stream.partition, registry.shards_per_partition(stream.partition.group));
+        let mut stores = registry.all().filter(|store| store.group() == partition.group);
         let Some(store) = stores.find(|store| store.index() >= self.store) else {
             *self = Self::default();
             return true;

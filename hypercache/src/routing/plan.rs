@@ -128,7 +128,7 @@ impl Planner<'_> {
     /// Who has a key of a store. Of a store that there is not this node tells so.
     pub fn owner(&self, store: usize, key: &[u8]) -> Option<NodeId> {
         let Some(store) = self.registry.get(store) else { return self.me };
-        self.map.partition(store.copies(), store.keyspace().slot_of(key))?.leader
+        self.map.partition(store.group(), store.keyspace().slot_of(key))?.leader
     }
 
     /// Who has the keys of a command.
@@ -165,7 +165,7 @@ impl Planner<'_> {
             return false;
         };
         command.spec.keys.positions(args).all(|at| {
-            let partition = self.map.partition(store.copies(), store.keyspace().slot_of(&args[at]));
+            let partition = self.map.partition(store.group(), store.keyspace().slot_of(&args[at]));
             partition.is_some_and(|partition| self.me.is_some_and(|me| partition.in_sync.contains(&me)))
         })
     }
@@ -256,8 +256,8 @@ impl Planner<'_> {
 
     /// The partitions of a store, unless there are none yet. Of a store that there is not this node tells so.
     pub fn partitions(&self, store: usize) -> Option<&[Partition]> {
-        let copies = self.registry.get(store).map_or(1, Store::copies);
-        self.map.placements.get(&copies).map(Vec::as_slice).filter(|partitions| !partitions.is_empty())
+        let group = self.registry.get(store).or(self.registry.get(0))?.group();
+        self.map.placements.get(&group).map(Vec::as_slice).filter(|partitions| !partitions.is_empty())
     }
 
     /// The leaders of the selected store's partitions, or of all if the command concerns every store.
@@ -270,7 +270,7 @@ impl Planner<'_> {
         match store {
             Some(store) => self.partitions(store).ok_or(DOWN)?.iter().map(leader).collect(),
             None if !self.map.has_formed() => Err(DOWN),
-            None => self.map.placements.values().flatten().map(leader).collect(),
+            None => self.map.used_partitions().map(leader).collect(),
         }
     }
 
@@ -294,14 +294,20 @@ impl Planner<'_> {
         else {
             return Ok(Plan::Here);
         };
-        let partitions = self.partitions(store).ok_or(DOWN)?;
-        let at = keys.partition_at(cursor).min(partitions.len() - 1);
-        let leader = partitions[at].leader;
-        let run = partitions[at..].iter().take_while(|partition| partition.leader == leader).count();
+        let at = keys.partition_at(cursor);
+        let (leader, end) = self.scan_run(store, at).ok_or(DOWN)?;
         if leader.is_some() && leader == self.me && self.is_alone() {
             return Ok(Plan::Here);
         }
-        Ok(Plan::Ask(vec![Part::new(leader, Anchor::Partition(at))], Join::Page(at + run)))
+        Ok(Plan::Ask(vec![Part::new(leader, Anchor::Partition(at))], Join::Page(end)))
+    }
+
+    /// The leader of a store's slot range `at`, and the first later range that has another leader.
+    pub fn scan_run(&self, store: usize, at: usize) -> Option<(Option<NodeId>, usize)> {
+        let (partitions, ranges) = (self.partitions(store)?, self.registry.partitions());
+        let leader = |range: usize| partitions.get(range * partitions.len() / ranges).map(|it| it.leader);
+        let first = leader(at)?;
+        Some((first, (at..ranges).find(|range| leader(*range) != Some(first)).unwrap_or(ranges)))
     }
 
     /// Whether a command may be a part of a transaction or a script, which one node runs.

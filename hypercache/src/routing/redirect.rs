@@ -3,12 +3,12 @@
 use crate::cluster::ClusterMap;
 use crate::command::Call;
 use crate::command::ReplyError;
+use crate::config::PlacementGroup;
 use crate::routing::Router;
 use crate::routing::plan::CROSS_SLOT;
 use crate::routing::plan::DOWN;
 use crate::routing::plan::NOT_SERVED;
 use crate::routing::plan::is_publish;
-use crate::store::Store;
 use crate::telemetry::catalogue;
 
 impl Router {
@@ -26,8 +26,8 @@ impl Router {
     ) -> Option<Result<(), ReplyError>> {
         let spec = call.command.spec;
         let found = self.registry.get(store)?;
-        let copies = self.registry.get(0).map_or(1, Store::copies);
-        if is_publish(call.command) || found.keyspace().by_session() || found.copies() != copies {
+        let group = self.registry.get(0)?.group();
+        if is_publish(call.command) || found.keyspace().by_session() || found.group() != group {
             return None;
         }
         if !spec.answered_by_keys() {
@@ -38,7 +38,7 @@ impl Router {
         let result = if slots.any(|other| other != slot) {
             Err(CROSS_SLOT)
         } else {
-            self.served(map, call, (copies, slot))
+            self.served(map, call, (group, slot))
         };
         if let Err(error) = &result {
             catalogue::CLUSTER_REDIRECTIONS.of(&[error.prefix]).increment(1);
@@ -46,8 +46,13 @@ impl Router {
         Some(result)
     }
 
-    fn served(&self, map: &ClusterMap, call: &Call<'_>, (copies, slot): (u8, u16)) -> Result<(), ReplyError> {
-        let leader = map.leader(copies, slot).ok_or(NOT_SERVED)?;
+    fn served(
+        &self,
+        map: &ClusterMap,
+        call: &Call<'_>,
+        (group, slot): (PlacementGroup, u16),
+    ) -> Result<(), ReplyError> {
+        let leader = map.leader(group, slot).ok_or(NOT_SERVED)?;
         if Some(leader.id) == self.view.me() {
             return if self.view.may_serve_at(call.received) { Ok(()) } else { Err(DOWN) };
         }

@@ -56,14 +56,12 @@ impl ClusterScan {
     /// What is to be asked next, and at which partition another node comes.
     pub fn turn(&self, args: Args<'_>, store: usize, planner: &Planner<'_>) -> Option<(Part, usize)> {
         let at = planner.registry.get(store)?.keyspace().partition_at(self.next);
-        let partitions = planner.partitions(store)?;
-        let leader = partitions.get(at)?.leader;
-        let run = partitions[at..].iter().take_while(|partition| partition.leader == leader).count();
+        let (leader, end) = planner.scan_run(store, at)?;
         let mut request = OwnedArgs::new([&args[0], self.next.to_string().as_bytes()]);
         args.from(2).iter().for_each(|arg| request.push(arg));
         let mut part = Part::new(leader, Anchor::Partition(at));
         part.requests.push(request);
-        Some((part, at + run))
+        Some((part, end))
     }
 
     /// The reply to the scan.

@@ -23,9 +23,9 @@ impl Router {
         let (map, me) = (self.view.map(), self.view.me());
         let serves = |partition| self.registry.streams().is_none_or(|streams| streams.leads(partition));
         map.leadership() == leadership
-            && map.placements.iter().all(|(&factor, partitions)| {
+            && map.placements.iter().all(|(&group, partitions)| {
                 let mut own = (0..).zip(partitions).filter(|(_, partition)| partition.leader == me);
-                own.all(|(number, _)| serves(Partition { factor, number }))
+                own.all(|(number, _)| serves(Partition { group, number }))
             })
     }
 }

@@ -131,7 +131,7 @@ pub fn watch(
     let visit = session.remote.get_or_insert_with(|| RemoteSession::new(router, node));
     if let Some(store) = planner.registry.get(session.store) {
         let keys = call.args.from(1).iter();
-        visit.watched.extend(keys.map(|key| (store.copies(), store.keyspace().slot_of(key))));
+        visit.watched.extend(keys.map(|key| (store.group(), store.keyspace().slot_of(key))));
     }
     let number = visit.number;
     let outbox = Outbox::new(router, map, session).during(number, begins);

@@ -96,7 +96,10 @@ fn entries() -> Vec<Vec<u8>> {
 
 /// For `nodes`.
 pub fn nodes() -> Seeds {
-    let (partition, last) = (Partition { factor: 2, number: 3 }, Position { era: 5, index: 9 });
+    let (partition, last) = (
+        Partition { group: hypercache::config::PlacementGroup::sharded(2), number: 3 },
+        Position { era: 5, index: 9 },
+    );
     let run = Run { after: last, era: 5, entries: vec!["one".into(), "".into(), vec![1; 200].into()] };
     let mark = Mark { partition, generation: 4, copy: 77, last };
     let messages = [

@@ -24,8 +24,11 @@ pub const RECOVERY: Level = 2;
 /// Keeps ACL users and function libraries in the cluster metadata.
 pub const SHARED_STATE: Level = 2;
 
+/// Adds unsharded placement groups.
+pub const PLACEMENT_GROUPS: Level = 3;
+
 /// The highest level that this build supports.
-pub const SUPPORTED: Level = 2;
+pub const SUPPORTED: Level = 3;
 
 /// Whether the cluster can use a feature.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -48,6 +48,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hypercache_config::PlacementGroup;
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::runtime::Runtime;
@@ -92,7 +93,6 @@ use crate::raft::network::RaftTransport;
 use crate::raft::vote_guard::VoteGuard;
 use crate::responders::Followed;
 use crate::responders::Reader;
-use crate::ring::Ring;
 use crate::secret::Key;
 use crate::stores::Common;
 use crate::wire::Speaker;
@@ -566,18 +566,31 @@ async fn give_up_on_the_lost(mut agreed: watch::Receiver<Arc<ClusterMetadata>>, 
     }
 }
 
-/// Has a change made, and before it what it needs: the first store with a replication factor needs partitions.
+/// Proposes a change. The first store of a placement group needs that group's partitions before it.
 async fn propose(meta: &RaftGroup, change: Change, within: Duration) -> Result<u64, ProposeError> {
-    if let Change::MakeStore(rules) = &change {
-        let (agreement, copies) = (Arc::clone(&meta.agreed().borrow()), rules.copies());
-        if agreement.map.has_formed() && !agreement.map.placements.contains_key(&copies) {
-            let nodes = agreement.map.members.values().map(|member| (member.id, member.zone.clone()));
-            let replicas = Ring::new(nodes).propose(agreement.founded_on.partitions, copies.into());
-            match meta.propose(Change::Lay { factor: copies, replicas }, within).await {
-                Ok(_) | Err(ProposeError::Refused(Refused::Laid(_))) => {}
-                Err(error) => return Err(error),
-            }
+    let Change::MakeStore(rules) = &change else { return meta.propose(change, within).await };
+    let agreement = Arc::clone(&meta.agreed().borrow());
+    if !rules.is_sharded()
+        && agreement.map.has_formed()
+        && agreement.feature_level < features::PLACEMENT_GROUPS
+    {
+        return Err(ProposeError::Refused(Refused::Outdated));
+    }
+    // The group depends on the store's index, which a concurrent change can take.
+    loop {
+        match meta.propose(change.clone(), within).await {
+            Err(ProposeError::Refused(Refused::NotLaid(group))) => lay(meta, group, within).await?,
+            outcome => return outcome,
         }
     }
-    meta.propose(change, within).await
+}
+
+/// Gives a placement group its partitions, unless it has them.
+async fn lay(meta: &RaftGroup, group: PlacementGroup, within: Duration) -> Result<(), ProposeError> {
+    let agreement = Arc::clone(&meta.agreed().borrow());
+    let replicas = placement::first(&agreement.map, group, agreement.founded_on.partitions);
+    match meta.propose(Change::Lay { group, replicas }, within).await {
+        Ok(_) | Err(ProposeError::Refused(Refused::Laid(_))) => Ok(()),
+        Err(error) => Err(error),
+    }
 }

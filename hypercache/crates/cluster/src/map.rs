@@ -1,7 +1,7 @@
 //! The map of a cluster, of which every node has a copy: its members, and who has which slots.
 //!
 //! The slots of Redis Cluster are cut into partitions of the same length, and a partition is what has a leader, is replicated and
-//! moves. Stores with the same replication factor share their partitions, so a transaction may touch several of them.
+//! moves. The stores of a placement group share their partitions, so a transaction may touch several of them.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::fmt::Display;
 
+use hypercache_config::PlacementGroup;
 use hypercache_data::keyspace::slot::SLOTS;
 use serde::Deserialize;
 use serde::Serialize;
@@ -121,23 +122,24 @@ impl Partition {
 /// Which partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PartitionId {
-    /// Replication factor of the stores whose keys it has.
-    pub factor: u8,
-    /// Its place among the partitions of that factor.
+    /// The placement group of the stores whose keys it has.
+    #[serde(rename = "factor")]
+    pub group: PlacementGroup,
+    /// Its place among the partitions of that group.
     pub number: u16,
 }
 
 impl PartitionId {
     /// Whether an in-sync set of this size is too small to acknowledge writes.
     pub fn is_short(self, in_sync: usize) -> bool {
-        self.factor > 2 && 2 * in_sync <= usize::from(self.factor)
+        let factor = usize::from(self.group.factor());
+        factor > 2 && 2 * in_sync <= factor
     }
 }
 
-/// As people read it: the factor, then the number.
 impl Display for PartitionId {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}/{}", self.factor, self.number)
+        self.group.partition_name(self.number).fmt(out)
     }
 }
 
@@ -148,8 +150,11 @@ pub struct ClusterMap {
     pub version: u64,
     /// The nodes, by number.
     pub members: BTreeMap<NodeId, Member>,
-    /// The partitions by replication factor, each list a power of two long; empty until the cluster has formed.
-    pub placements: BTreeMap<u8, Vec<Partition>>,
+    /// The partitions by placement group, each list a power of two long; empty until the cluster has formed.
+    pub placements: BTreeMap<PlacementGroup, Vec<Partition>>,
+    /// The groups that have no store. They stay in the map, because their generations must never start again.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unused: BTreeSet<PlacementGroup>,
 }
 
 impl ClusterMap {
@@ -159,15 +164,15 @@ impl ClusterMap {
         member.map_or_else(|| node.to_string().into(), |member| member.name.as_str().into())
     }
 
-    /// Who has a slot of the stores with this replication factor.
-    pub fn partition(&self, factor: u8, slot: u16) -> Option<&Partition> {
-        let partitions = self.placements.get(&factor)?;
+    /// Who has a slot of a placement group.
+    pub fn partition(&self, group: PlacementGroup, slot: u16) -> Option<&Partition> {
+        let partitions = self.placements.get(&group)?;
         partitions.get(partition_of(slot, partitions.len()))
     }
 
-    /// Who answers for a slot of the stores with this replication factor.
-    pub fn leader(&self, factor: u8, slot: u16) -> Option<&Member> {
-        self.partition(factor, slot)?.leader.and_then(|leader| self.members.get(&leader))
+    /// Who answers for a slot of a placement group.
+    pub fn leader(&self, group: PlacementGroup, slot: u16) -> Option<&Member> {
+        self.partition(group, slot)?.leader.and_then(|leader| self.members.get(&leader))
     }
 
     /// Whether the cluster has formed.
@@ -177,15 +182,20 @@ impl ClusterMap {
 
     /// A partition.
     pub fn get(&self, id: PartitionId) -> Option<&Partition> {
-        self.placements.get(&id.factor)?.get(usize::from(id.number))
+        self.placements.get(&id.group)?.get(usize::from(id.number))
     }
 
-    /// All partitions, by factor and number.
+    /// All partitions, by group and number.
     pub fn partitions(&self) -> impl Iterator<Item = (PartitionId, &Partition)> {
-        self.placements.iter().flat_map(|(factor, partitions)| {
-            let ids = (0..).map(|number| PartitionId { factor: *factor, number });
+        self.placements.iter().flat_map(|(group, partitions)| {
+            let ids = (0..).map(|number| PartitionId { group: *group, number });
             ids.zip(partitions)
         })
+    }
+
+    /// The partitions of the groups that have a store.
+    pub fn used_partitions(&self) -> impl Iterator<Item = &Partition> {
+        self.placements.iter().filter(|(group, _)| !self.unused.contains(group)).flat_map(|(_, all)| all)
     }
 
     /// Whether a node is a member that counts as there.
@@ -200,7 +210,7 @@ impl ClusterMap {
 
     /// Partitions of which a node has the only copy that has everything.
     pub fn only_at(&self, node: NodeId) -> usize {
-        self.placements.values().flatten().filter(|partition| partition.candidates() == [node].into()).count()
+        self.used_partitions().filter(|partition| partition.candidates() == [node].into()).count()
     }
 
     /// Replicas that do not have all data of their partition, or are down.
@@ -209,7 +219,7 @@ impl ClusterMap {
             let has_all = |node: &&NodeId| partition.is_current(**node) && self.is_there(**node);
             partition.replicas.len() - partition.replicas.iter().filter(has_all).count()
         };
-        self.placements.values().flatten().map(misses).sum()
+        self.used_partitions().map(misses).sum()
     }
 
     /// Identifies who leads which partition: it changes whenever a leader does. Never 0.
@@ -220,7 +230,7 @@ impl ClusterMap {
 
     /// Partitions that nobody answers for.
     pub fn unserved(&self) -> usize {
-        self.placements.values().flatten().filter(|partition| partition.leader.is_none()).count()
+        self.used_partitions().filter(|partition| partition.leader.is_none()).count()
     }
 }
 
@@ -237,14 +247,16 @@ mod tests {
     fn partitions_are_found_by_what_they_are_called() {
         let of = |leader| Partition { leader: Some(NodeId(leader)), ..Partition::default() };
         let map = ClusterMap {
-            placements: [(1, vec![of(1), of(2)]), (3, vec![of(3)])].into(),
+            placements: [(1, vec![of(1), of(2)]), (3, vec![of(3)])]
+                .map(|(id, all)| (PlacementGroup::sharded(id), all))
+                .into(),
             ..ClusterMap::default()
         };
         let found: Vec<String> = map.partitions().map(|(id, _)| id.to_string()).collect();
         assert_eq!(found, ["1/0", "1/1", "3/0"]);
         assert!(map.partitions().all(|(id, partition)| map.get(id) == Some(partition)));
         for (factor, number) in [(1, 2), (2, 0)] {
-            assert_eq!(map.get(PartitionId { factor, number }), None);
+            assert_eq!(map.get(PartitionId { group: PlacementGroup::sharded(factor), number }), None);
         }
     }
 

@@ -22,14 +22,17 @@ pub use change::Refused;
 pub use failover::USES_OLD_RULES;
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::collections::VecDeque;
 
+use hypercache_config::PlacementGroup;
 use hypercache_config::STORES_MAX;
 use serde::Deserialize;
 use serde::Serialize;
 
 use crate::ClusterMap;
 use crate::NodeId;
+use crate::features;
 use crate::features::Level;
 use crate::map::Member;
 use crate::map::Partition;
@@ -66,7 +69,7 @@ pub struct ClusterMetadata {
     /// The term of who grants leases.
     pub term: u64,
     /// For each partition the version of the map with which it has changed last, or one of its replicas was started anew.
-    touched: BTreeMap<u8, Vec<u64>>,
+    touched: BTreeMap<PlacementGroup, Vec<u64>>,
     /// The latest changes by their tokens, with what came of them.
     recent: VecDeque<(u64, Outcome)>,
 }
@@ -79,6 +82,7 @@ impl ClusterMetadata {
         }
         let before = self.map.clone();
         let outcome = self.change(&proposal.change).map(|()| {
+            self.note_unused_groups();
             self.version += 1;
             self.version
         });
@@ -103,9 +107,9 @@ impl ClusterMetadata {
             return;
         }
         self.map.version += 1;
-        for (factor, partitions) in &self.map.placements {
-            let known = before.placements.get(factor).map(Vec::as_slice).unwrap_or_default();
-            let touched = self.touched.entry(*factor).or_default();
+        for (group, partitions) in &self.map.placements {
+            let known = before.placements.get(group).map(Vec::as_slice).unwrap_or_default();
+            let touched = self.touched.entry(*group).or_default();
             touched.resize(partitions.len(), 0);
             for (at, (partition, touched)) in partitions.iter().zip(touched).enumerate() {
                 let starts_anew = returned.is_some_and(|node| partition.replicas.contains(node));
@@ -157,7 +161,7 @@ impl ClusterMetadata {
             Change::Report { node, reports } => self.report(*node, reports)?,
             Change::AcceptLoss { partitions } => self.accept_loss(partitions)?,
             Change::Remove { node, force } => self.remove(*node, *force)?,
-            Change::Lay { factor, replicas } => self.lay(*factor, replicas)?,
+            Change::Lay { group, replicas } => self.lay(*group, replicas)?,
             Change::Place { partition, generation, replicas } => {
                 self.place(*partition, *generation, replicas)?
             }
@@ -189,15 +193,15 @@ impl ClusterMetadata {
     fn form(
         &mut self,
         members: &[Member],
-        placements: &BTreeMap<u8, Vec<Vec<NodeId>>>,
+        placements: &BTreeMap<PlacementGroup, Vec<Vec<NodeId>>>,
         common: &Common,
     ) -> Result<(), Refused> {
         if self.map.has_formed() {
             return Err(Refused::Formed);
         }
         self.map.members = members.iter().map(|member| (member.id, member.clone())).collect();
-        for (factor, replicas) in placements {
-            self.lay(*factor, replicas)?;
+        for (group, replicas) in placements {
+            self.lay(*group, replicas)?;
         }
         self.stores = common.stores.iter().cloned().enumerate().collect();
         self.founded_on.clone_from(common);
@@ -222,15 +226,27 @@ impl ClusterMetadata {
         self.each_partition(|partition, is_there| partition.settle(is_there));
     }
 
+    /// The index that the next named store gets.
+    pub fn free_index(&self) -> Option<usize> {
+        (0..STORES_MAX).find(|index| !self.stores.contains_key(index))
+    }
+
+    /// Lists the placement groups without a store in the map. Older builds do not, and every node must have the same map.
+    fn note_unused_groups(&mut self) {
+        if self.feature_level >= features::PLACEMENT_GROUPS {
+            let used: BTreeSet<_> = self.stores.iter().map(|(index, rules)| rules.group(*index)).collect();
+            self.map.unused = self.map.placements.keys().copied().filter(|it| !used.contains(it)).collect();
+        }
+    }
+
     fn make_store(&mut self, rules: &Rules) -> Result<(), Refused> {
         if self.store_mut(&rules.name).is_some() {
             return Err(Refused::StoreExists);
         }
-        if !self.map.placements.contains_key(&rules.copies()) {
-            return Err(Refused::NotLaid(rules.copies()));
+        let free = self.free_index().ok_or(Refused::StoresFull)?;
+        if !self.map.placements.contains_key(&rules.group(free)) {
+            return Err(Refused::NotLaid(rules.group(free)));
         }
-        let free =
-            (0..STORES_MAX).find(|index| !self.stores.contains_key(index)).ok_or(Refused::StoresFull)?;
         self.stores.insert(free, rules.clone());
         self.numbers.insert(free, self.next_number());
         Ok(())
@@ -276,7 +292,7 @@ mod tests {
         let mut agreement = ClusterMetadata::default();
         let change = Change::Form {
             members: vec![member(1, 1), member(2, 2)],
-            placements: [(1, vec![vec![NodeId(1)], vec![NodeId(2)]])].into(),
+            placements: [(PlacementGroup::sharded(1), vec![vec![NodeId(1)], vec![NodeId(2)]])].into(),
             common: Common { partitions: 2, stores: vec![rules("default")] },
         };
         assert_eq!(agreement.apply(&Proposal { token: 0, change }), Ok(1));
@@ -368,9 +384,9 @@ mod tests {
         assert_eq!(agreement.map.unserved(), 1);
         agreement.apply(&admit(3)).unwrap();
         assert_eq!((agreement.map.members.len(), agreement.map.version), (2, 3));
-        let partition = &agreement.map.placements[&1][1];
+        let partition = &agreement.map.placements[&PlacementGroup::sharded(1)][1];
         assert_eq!((partition.leader, partition.generation), (Some(NodeId(3)), 3));
-        let before = &agreement.map.placements[&1][0];
+        let before = &agreement.map.placements[&PlacementGroup::sharded(1)][0];
         assert_eq!((before.leader, before.generation), (Some(NodeId(1)), 1));
         let nobody = Change::Stand { node: NodeId(9), standing: Standing::Up };
         assert_eq!(agreement.apply(&Proposal { token: 4, change: nobody }), Err(Refused::NoNode(NodeId(9))));

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use hypercache_config::PlacementGroup;
+
 use crate::ClusterMap;
 use crate::NodeId;
 use crate::map::Partition;
@@ -18,14 +20,12 @@ const MOVING_MAX: usize = 2;
 /// The next changes on the way to where partitions belong; none: all are there, or have to wait. `gone` are nodes that have been down for so
 /// long that others are to have what they had.
 pub fn next(map: &ClusterMap, gone: &BTreeSet<NodeId>) -> Vec<Change> {
-    let ring = ring(map, gone);
     let (mut moving, mut changes) = (0, Vec::new());
-    for (factor, partitions) in &map.placements {
-        let copies = usize::from(*factor);
-        let targets = ring.propose(partitions.len(), copies);
+    for ((group, partitions), targets) in map.placements.iter().zip(targets(map, gone)) {
+        let copies = usize::from(group.factor());
         moving += partitions.iter().filter(|partition| partition.replicas.len() > copies).count();
-        let of_factor = map.partitions().filter(|(id, _)| id.factor == *factor);
-        for ((id, partition), target) in of_factor.zip(targets) {
+        let of_group = map.partitions().filter(|(id, _)| id.group == *group);
+        for ((id, partition), target) in of_group.zip(targets) {
             let Some(replicas) = step(partition, target, copies, moving < MOVING_MAX) else { continue };
             moving += usize::from(replicas.len() > copies && partition.replicas.len() <= copies);
             changes.push(Change::Place { partition: id, generation: partition.generation, replicas });
@@ -37,16 +37,31 @@ pub fn next(map: &ClusterMap, gone: &BTreeSet<NodeId>) -> Vec<Change> {
 /// How many partitions are not where they belong among the nodes that are there.
 pub fn misplaced(map: &ClusterMap) -> usize {
     let down = map.members.keys().copied().filter(|node| !map.is_there(*node)).collect();
-    let ring = ring(map, &down);
-    let of_factor = |(factor, partitions): (&u8, &Vec<Partition>)| {
-        let targets = ring.propose(partitions.len(), usize::from(*factor));
+    let of_group = |((group, partitions), targets): ((&PlacementGroup, &Vec<Partition>), Vec<_>)| {
         let is_misplaced = |(partition, target): &(&Partition, Vec<NodeId>)| {
-            step(partition, target.clone(), usize::from(*factor), true).is_some()
+            step(partition, target.clone(), group.factor().into(), true).is_some()
                 || partition.leader != partition.replicas.first().copied()
         };
         partitions.iter().zip(targets).filter(is_misplaced).count()
     };
-    map.placements.iter().map(of_factor).sum()
+    let groups = map.placements.iter().zip(targets(map, &down));
+    groups.filter(|((group, _), _)| !map.unused.contains(group)).map(of_group).sum()
+}
+
+/// The first placement of a group that the map does not have yet.
+pub fn first(map: &ClusterMap, group: PlacementGroup, partitions: usize) -> Vec<Vec<NodeId>> {
+    let ring = Ring::new(map.members.values().map(|member| (member.id, member.zone.clone())));
+    let groups = sizes(map).chain([(group, group.partitions(partitions))]);
+    ring.propose_groups(groups).remove(&group).unwrap_or_default()
+}
+
+/// The ring's proposal for each group of the map, in order.
+fn targets(map: &ClusterMap, gone: &BTreeSet<NodeId>) -> impl Iterator<Item = Vec<Vec<NodeId>>> + use<> {
+    ring(map, gone).propose_groups(sizes(map)).into_values()
+}
+
+fn sizes(map: &ClusterMap) -> impl Iterator<Item = (PlacementGroup, usize)> {
+    map.placements.iter().map(|(group, partitions)| (*group, partitions.len()))
 }
 
 /// Who may have partitions.
@@ -112,7 +127,7 @@ mod tests {
             let ring = Ring::new((1..=nodes).map(|node| (NodeId(node), String::new())));
             cluster.apply(Change::Form {
                 members: (1..=nodes).map(|node| member(node, 1)).collect(),
-                placements: [(copies, ring.propose(16, copies.into()))].into(),
+                placements: [(PlacementGroup::sharded(copies), ring.propose(16, copies.into()))].into(),
                 common: Common { partitions: 16, stores: Vec::new() },
             });
             cluster
@@ -158,7 +173,7 @@ mod tests {
                     .agreement
                     .map
                     .partitions()
-                    .filter(|(id, partition)| partition.replicas.len() > usize::from(id.factor));
+                    .filter(|(id, partition)| partition.replicas.len() > usize::from(id.group.factor()));
                 assert!(moving.count() <= MOVING_MAX);
                 if is_quiet {
                     return moves;

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use hypercache_config::PlacementGroup;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::NodeId;
@@ -77,6 +78,43 @@ impl Ring {
         }
         while self.even_out(&mut proposed, &mut load, hold_max) {}
         proposed
+    }
+
+    /// The proposal for each of these placement groups.
+    ///
+    /// Sharded groups are placed independently. Unsharded groups have one partition each, so they are placed in the order of
+    /// their owners, each on the first node clockwise that leads the fewest so far. A new store therefore moves no store that
+    /// has a lower index.
+    pub fn propose_groups(
+        &self,
+        groups: impl IntoIterator<Item = (PlacementGroup, usize)>,
+    ) -> BTreeMap<PlacementGroup, Vec<Vec<NodeId>>> {
+        let (mut proposed, mut orders) = (BTreeMap::new(), BTreeMap::<u8, Vec<NodeId>>::new());
+        for (group, partitions) in groups.into_iter().collect::<BTreeMap<_, _>>() {
+            let factor = usize::from(group.factor());
+            let Some(owner) = group.owner() else {
+                proposed.insert(group, self.propose(partitions, factor));
+                continue;
+            };
+            if !orders.contains_key(&owner) {
+                let order = self.preference(owner, &orders);
+                orders.insert(owner, order);
+            }
+            proposed.insert(group, vec![orders[&owner].iter().copied().take(factor).collect()]);
+        }
+        proposed
+    }
+
+    /// All nodes, in the order in which they get a replica of an unsharded group: the leader, then one node of each other zone.
+    fn preference(&self, owner: u8, placed: &BTreeMap<u8, Vec<NodeId>>) -> Vec<NodeId> {
+        let mut order = self.clockwise(owner.into());
+        let led = |node: &NodeId| placed.values().filter(|other| other.first() == Some(node)).count();
+        let leader = (0..order.len()).min_by_key(|at| led(&order[*at]));
+        order.rotate_left(leader.unwrap_or(0));
+        let mut zones = BTreeSet::new();
+        let (first, rest): (Vec<_>, Vec<_>) =
+            order.into_iter().partition(|node| zones.insert(self.zone(*node)));
+        [first, rest].concat()
     }
 
     /// Gives a replica of a node that has too many to one that has room; whether there was one. The last partitions had to take who was left,
@@ -184,6 +222,27 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn unsharded_leaders_are_spread_and_a_new_store_moves_no_earlier_one(
+            nodes in prop::collection::btree_set(1..10_000_u32, 3..8),
+            indexes in prop::collection::btree_set(0..62_usize, 2..12),
+            zones in 0..4_u32,
+        ) {
+            let nodes: Vec<u32> = nodes.into_iter().collect();
+            let ring = ring(&nodes, zones);
+            let groups: Vec<_> = indexes.iter().map(|index| (PlacementGroup::of(*index, "a", 3, false), 1)).collect();
+            let mut proposed = ring.propose_groups(groups.clone());
+            let all: Vec<Vec<NodeId>> = proposed.values().flatten().cloned().collect();
+            prop_assert!(loads(&all, true).values().all(|led| *led <= groups.len().div_ceil(nodes.len())));
+            let available = ring.zones.values().collect::<BTreeSet<_>>().len().min(3);
+            for replicas in &all {
+                let used: BTreeSet<&str> = replicas.iter().map(|node| ring.zone(*node)).collect();
+                prop_assert_eq!((replicas.iter().collect::<BTreeSet<_>>().len(), used.len()), (3, available));
+            }
+            proposed.pop_last();
+            prop_assert_eq!(ring.propose_groups(groups[..groups.len() - 1].to_vec()), proposed);
+        }
+
         #[test]
         fn loads_are_even_and_replicas_distinct(
             nodes in prop::collection::btree_set(1..10_000_u32, 1..12),

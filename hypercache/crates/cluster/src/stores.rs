@@ -3,9 +3,13 @@
 use std::collections::BTreeMap;
 
 use hypercache_config as config;
+use hypercache_config::PlacementGroup;
 use hypercache_config::StoreChange;
 use serde::Deserialize;
 use serde::Serialize;
+
+/// The rule that only an unsharded store has.
+const SHARDED: &str = "sharded";
 
 /// A store's name and its rules, as `config::Store::rules` writes them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,10 +45,22 @@ impl Rules {
         self.rules.get("replication_factor").and_then(|copies| copies.parse().ok()).unwrap_or(1)
     }
 
+    /// Whether its keys are split into partitions.
+    pub fn is_sharded(&self) -> bool {
+        self.rules.get(SHARDED).is_none_or(|sharded| sharded != "false")
+    }
+
+    /// Its placement group when it is at `index`.
+    pub fn group(&self, index: usize) -> PlacementGroup {
+        PlacementGroup::of(index, &self.name, self.copies(), self.is_sharded())
+    }
+
     /// The rules that are not as in another store, with the values here.
     pub fn changes_from(&self, other: &Self) -> BTreeMap<String, String> {
         let differs = |(key, value): &(&String, &String)| other.rules.get(*key) != Some(*value);
-        self.rules.iter().filter(differs).map(|(key, value)| (key.clone(), value.clone())).collect()
+        let changes = self.rules.iter().filter(differs).map(|(key, value)| (key.clone(), value.clone()));
+        let becomes_sharded = self.is_sharded() && !other.is_sharded();
+        changes.chain(becomes_sharded.then(|| (SHARDED.to_owned(), "true".to_owned()))).collect()
     }
 }
 
@@ -87,7 +103,8 @@ impl Common {
                 if now.is_some_and(|now| now.rules.get(&key) == Some(&here)) {
                     continue;
                 }
-                let there = now.unwrap_or(then).rules.get(&key).map_or("unknown", String::as_str);
+                let absent = if key == SHARDED { "true" } else { "unknown" };
+                let there = now.unwrap_or(then).rules.get(&key).map_or(absent, String::as_str);
                 return Err(format!(
                     "{key} of store {} is {here} on this node but {there} in the cluster",
                     mine.name

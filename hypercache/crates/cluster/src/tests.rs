@@ -125,9 +125,15 @@ fn nodes_form_a_cluster_lose_one_and_get_it_back() {
     wait_for("all are well", || nodes.iter().all(|node| node.status().fault.is_none()).then_some(()));
     let map = ClusterMap::clone(&nodes[0].view().map());
     wait_for("all have the same map", || nodes.iter().all(|node| **node.view().map() == map).then_some(()));
-    assert_eq!((map.members.len(), map.placements[&1].len()), (3, 16));
+    assert_eq!(
+        (map.members.len(), map.placements[&hypercache_config::PlacementGroup::sharded(1)].len()),
+        (3, 16)
+    );
     for node in &nodes {
-        let own = map.placements[&1].iter().filter(|partition| partition.leader == Some(node.me())).count();
+        let own = map.placements[&hypercache_config::PlacementGroup::sharded(1)]
+            .iter()
+            .filter(|partition| partition.leader == Some(node.me()))
+            .count();
         assert!((1..=6).contains(&own), "{own} of 16 partitions");
         wait_for("it is in touch", || node.view().may_serve_at(std::time::Instant::now()).then_some(()));
     }
@@ -198,7 +204,9 @@ fn a_newcomer_is_let_in_unless_it_is_a_stranger_or_has_other_stores() {
     let map = ClusterMap::clone(&second.view().map());
     assert_eq!(map.members.len(), 2);
     assert!(
-        map.placements[&1].iter().all(|partition| partition.leader == Some(first.me())),
+        map.placements[&hypercache_config::PlacementGroup::sharded(1)]
+            .iter()
+            .all(|partition| partition.leader == Some(first.me())),
         "it has nothing yet"
     );
     for refused in [&stranger, &other] {

@@ -61,6 +61,8 @@ pub struct Cluster {
     pub partitions: usize,
     /// Nodes that have each key of a store that does not say it itself, one of `REPLICATION_FACTORS`.
     pub replication_factor: u8,
+    /// Whether stores are sharded unless they say otherwise.
+    pub sharded: bool,
     /// Time between two signs of life of the leader.
     pub heartbeat: Duration,
     /// Without a sign of life for this long, up to twice as long, nodes elect another leader. A node that is cut off ceases to answer
@@ -112,6 +114,7 @@ impl Default for Cluster {
             announce: Announce::default(),
             partitions: 16,
             replication_factor: 1,
+            sharded: true,
             heartbeat: Duration::from_millis(150),
             election_timeout: Duration::from_millis(750),
             secret: None,
@@ -165,6 +168,7 @@ pub(super) fn resolve(cluster: &mut Cluster, said: ClusterSection, findings: &mu
     announce(&mut cluster.announce, said.announce.unwrap_or_default());
     set(&mut cluster.partitions, said.partitions);
     set(&mut cluster.replication_factor, said.replication_factor.map(|Copies(copies)| copies));
+    set(&mut cluster.sharded, said.sharded);
     set_time(&mut cluster.heartbeat, said.heartbeat);
     set_time(&mut cluster.election_timeout, said.election_timeout);
     cluster.secret = secret("cluster.secret", "secret", said.secret, said.secret_file, findings);

@@ -167,6 +167,7 @@ section! {
         announce: AnnounceSection,
         partitions: usize,
         replication_factor: Copies,
+        sharded: bool,
         heartbeat: HumanDuration,
         election_timeout: HumanDuration,
         secret: Secret,
@@ -200,6 +201,7 @@ section! {
         key_journal: usize,
         persistence: StorePersistence,
         replication_factor: Copies,
+        sharded: bool,
     }
 }
 

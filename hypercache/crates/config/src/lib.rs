@@ -13,6 +13,7 @@ mod load;
 pub mod memory_limit;
 mod notice;
 mod persistence;
+mod placement_group;
 mod read;
 mod render;
 mod resolve;
@@ -50,6 +51,7 @@ pub use persistence::PersistenceChange;
 pub use persistence::PersistenceMode;
 pub use persistence::RecoverTo;
 pub use persistence::Recovery;
+pub use placement_group::PlacementGroup;
 pub use store_change::StoreChange;
 pub use tls::AuthClients;
 pub use tls::RequireTls;
@@ -94,6 +96,7 @@ impl Config {
             default_ttl: self.cache.default_ttl,
             persistence: self.persistence.stores.clone(),
             replication_factor: self.cluster.usual_copies(),
+            sharded: self.cluster.sharded || !self.cluster.enabled,
             ..Store::named(name)
         }
     }
@@ -244,6 +247,8 @@ pub struct Store {
     pub persistence: Persistence,
     /// How many nodes of a cluster have each of its keys.
     pub replication_factor: u8,
+    /// Whether a cluster splits its keys into partitions. Otherwise one node leads all of them.
+    pub sharded: bool,
 }
 
 impl Store {
@@ -259,6 +264,7 @@ impl Store {
             key_journal: 16_384,
             persistence: Persistence::default(),
             replication_factor: 1,
+            sharded: true,
         }
     }
 }

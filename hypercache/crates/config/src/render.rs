@@ -123,6 +123,7 @@ impl Config {
         page.key(4, "rpc_port", announce.rpc_port);
         page.key(2, "partitions", cluster.partitions);
         page.key(2, "replication_factor", cluster.replication_factor);
+        page.key(2, "sharded", cluster.sharded);
         page.key(2, "heartbeat", time(cluster.heartbeat));
         page.key(2, "election_timeout", time(cluster.election_timeout));
         match cluster.secret {
@@ -151,6 +152,7 @@ impl Config {
             page.section(4, "persistence");
             page.persistence(6, &store.persistence);
             page.key(4, "replication_factor", store.replication_factor);
+            page.key(4, "sharded", store.sharded);
         }
     }
 

@@ -272,6 +272,7 @@ fn stores(listed: Vec<StoreSection>, usual: &Store, findings: &mut Findings) -> 
         set(&mut store.miss_history, said.miss_history.map(|Size(bytes)| bytes));
         set(&mut store.key_journal, said.key_journal);
         set(&mut store.replication_factor, said.replication_factor.map(|Copies(copies)| copies));
+        set(&mut store.sharded, said.sharded);
         store.cuckoo_filter = said.cuckoo_filter.and_then(|CuckooFilter(rate)| rate);
         if let Some(StorePersistence(map)) = &said.persistence {
             let change = map.change();

@@ -45,6 +45,8 @@ pub struct StoreChange {
     pub persistence: PersistenceChange,
     /// `replication_factor`: for a new store only.
     pub replication_factor: Option<u8>,
+    /// `sharded`.
+    pub sharded: Option<bool>,
 }
 
 impl StoreChange {
@@ -114,6 +116,7 @@ impl StoreChange {
             key_journal: section.key_journal,
             persistence: section.persistence.map(|StorePersistence(map)| map.change()).unwrap_or_default(),
             replication_factor: section.replication_factor.map(|Copies(copies)| copies),
+            sharded: section.sharded,
         })
     }
 
@@ -140,6 +143,7 @@ impl StoreChange {
         one(&mut self.miss_history, other.miss_history, "miss_history")?;
         one(&mut self.key_journal, other.key_journal, "key_journal")?;
         one(&mut self.replication_factor, other.replication_factor, "replication_factor")?;
+        one(&mut self.sharded, other.sharded, "sharded")?;
         let (kept, other) = (&mut self.persistence, other.persistence);
         one(&mut kept.mode, other.mode, "persistence")?;
         one(&mut kept.fsync, other.fsync, "persistence.fsync")?;
@@ -177,13 +181,15 @@ impl StoreChange {
         store.key_journal = self.key_journal.unwrap_or(store.key_journal);
         self.persistence.apply(&mut store.persistence);
         store.replication_factor = self.replication_factor.unwrap_or(store.replication_factor);
+        store.sharded = self.sharded.unwrap_or(store.sharded);
     }
 }
 
 impl Store {
-    /// Its rules as the file writes them, each by its key; the name is none of them.
-    pub fn rules(&self) -> [(&'static str, String); 8] {
-        [
+    /// Its rules as the file writes them, each by its key; the name is none of them. `sharded` appears only when it is false,
+    /// so that older builds can read the rules of a sharded store.
+    pub fn rules(&self) -> Vec<(&'static str, String)> {
+        let mut rules = vec![
             ("max_memory", Size(self.max_memory).to_string()),
             ("eviction", self.eviction.word().to_owned()),
             ("default_ttl", HumanDuration(self.default_ttl).to_string()),
@@ -192,7 +198,9 @@ impl Store {
             ("key_journal", self.key_journal.to_string()),
             ("persistence", self.persistence.to_string()),
             ("replication_factor", self.replication_factor.to_string()),
-        ]
+        ];
+        rules.extend((!self.sharded).then(|| ("sharded", "false".to_owned())));
+        rules
     }
 }
 
@@ -202,7 +210,7 @@ mod tests {
 
     #[test]
     fn a_body_has_the_keys_and_forms_of_the_file() {
-        let text = r#"{"name": "a", "max_memory": "1GB", "eviction": "lru", "default_ttl": "1h", "cuckoo_filter": {"false_positive_rate": 0.02}, "miss_history": "2MB", "key_journal": 100, "persistence": "aof_only", "replication_factor": 3}"#;
+        let text = r#"{"name": "a", "max_memory": "1GB", "eviction": "lru", "default_ttl": "1h", "cuckoo_filter": {"false_positive_rate": 0.02}, "miss_history": "2MB", "key_journal": 100, "persistence": "aof_only", "replication_factor": 3, "sharded": false}"#;
         let change = StoreChange::from_json(text).unwrap();
         let expected = StoreChange {
             name: Some("a".to_owned()),
@@ -217,16 +225,17 @@ mod tests {
                 ..PersistenceChange::default()
             },
             replication_factor: Some(3),
+            sharded: Some(false),
         };
         assert_eq!(change, expected);
         let mut store = Store::named("b".to_owned());
         change.apply(&mut store);
-        let rules = store.rules().map(|(_, value)| value);
+        let rules: Vec<_> = store.rules().into_iter().map(|(_, value)| value).collect();
         assert_eq!(
-            (store.name.as_str(), rules.each_ref().map(String::as_str)),
+            (store.name.as_str(), rules.iter().map(String::as_str).collect::<Vec<_>>()),
             (
                 "b",
-                [
+                vec![
                     "1GB",
                     "lru",
                     "1h",
@@ -235,7 +244,8 @@ mod tests {
                     "100",
                     "{mode: aof_only, fsync: periodic, fsync_interval: 1s, batch_size: 10000, snapshot_interval: 5m, \
                      compression: none}",
-                    "3"
+                    "3",
+                    "false"
                 ]
             )
         );

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! checkpoint = 0, node id (4 bytes)
-//! position   = 1, replication factor, partition (2), flags, era (8), entry number (0 to 8)
+//! position   = 1, placement group, partition (2), flags, era (8), entry number (0 to 8)
 //! ```
 //!
 //! A record that changes a replicated partition ends with that partition's position. A checkpoint is followed by the
@@ -15,7 +15,7 @@ use crate::record;
 const CHECKPOINT: u8 = 0;
 const POSITION: u8 = 1;
 
-/// The partition number that stands for all partitions of a factor that have no note of their own.
+/// The partition number that stands for all partitions of a placement group that have no note of their own.
 pub const OTHERS: u16 = u16::MAX;
 
 /// The position of one partition.
@@ -25,14 +25,14 @@ pub struct Note {
     pub era: u64,
     /// The number of the last entry.
     pub index: u64,
-    /// The state of the replica, as `engine::archive::positions` encodes it.
+    /// The state of the replica, as `replication::positions` encodes it.
     pub flags: u8,
 }
 
 /// Adds the position of a partition to a record.
-pub fn push(record: &mut Vec<u8>, now: u64, (factor, partition): (u8, u16), note: Note) {
+pub fn push(record: &mut Vec<u8>, now: u64, (group, partition): (u8, u16), note: Note) {
     let mut bytes = [0; 21];
-    bytes[..2].copy_from_slice(&[POSITION, factor]);
+    bytes[..2].copy_from_slice(&[POSITION, group]);
     bytes[2..4].copy_from_slice(&partition.to_le_bytes());
     bytes[4] = note.flags;
     bytes[5..13].copy_from_slice(&note.era.to_le_bytes());
@@ -52,7 +52,7 @@ pub fn push_checkpoint(record: &mut Vec<u8>, now: u64, node: u32) {
 pub struct Notes {
     /// The node that wrote the last checkpoint; none if there is no checkpoint.
     pub node: Option<u32>,
-    /// By replication factor and partition.
+    /// By placement group and partition.
     pub positions: BTreeMap<(u8, u16), Note>,
 }
 
@@ -63,11 +63,11 @@ impl Notes {
             [CHECKPOINT, a, b, c, d] => {
                 *self = Self { node: Some(u32::from_le_bytes([*a, *b, *c, *d])), ..Self::default() };
             }
-            [POSITION, factor, low, high, flags, rest @ ..] => {
+            [POSITION, group, low, high, flags, rest @ ..] => {
                 let Some((era, used)) = rest.split_first_chunk() else { return };
                 let index = used.iter().rev().fold(0, |index, byte| index << 8 | u64::from(*byte));
                 let note = Note { era: u64::from_le_bytes(*era), index, flags: *flags };
-                self.positions.insert((*factor, u16::from_le_bytes([*low, *high])), note);
+                self.positions.insert((*group, u16::from_le_bytes([*low, *high])), note);
             }
             _ => {}
         }

@@ -67,7 +67,7 @@ pub struct Store {
     limit_bytes: AtomicU64,
     default_ttl_ms: AtomicU64,
     eviction: AtomicU8,
-    copies: AtomicU8,
+    group: AtomicU8,
     promise: recorder::Told,
     /// The number that its keys have on disk, wherever they are shown; 0: none yet.
     kept_as: AtomicU64,
@@ -108,7 +108,7 @@ impl Store {
             limit_bytes: AtomicU64::new(0),
             default_ttl_ms: AtomicU64::new(0),
             eviction: AtomicU8::new(0),
-            copies: AtomicU8::new(1),
+            group: AtomicU8::new(1),
             promise: recorder::Told::default(),
             kept_as: AtomicU64::new(0),
             shared_as: AtomicU64::new(BY_INDEX),
@@ -219,7 +219,13 @@ impl Store {
 
     /// How many nodes of a cluster are to have each of its keys.
     pub fn copies(&self) -> u8 {
-        self.copies.load(Relaxed)
+        self.group().factor()
+    }
+
+    /// The placement group whose partitions hold its keys.
+    #[inline]
+    pub fn group(&self) -> config::PlacementGroup {
+        config::PlacementGroup::from_id(self.group.load(Relaxed))
     }
 
     /// Its keys. A slot that never had a store has none and is not asked.
@@ -263,7 +269,7 @@ impl Store {
         let millis = u64::try_from(rules.default_ttl.as_millis()).unwrap_or(u64::MAX);
         self.limit_bytes.store(rules.max_memory, Relaxed);
         self.default_ttl_ms.store(millis, Relaxed);
-        self.copies.store(rules.replication_factor, Relaxed);
+        self.group.store(rules.group(self.index).id(), Relaxed);
         self.promise.set(&rules.persistence);
         let policy = Eviction::WORDS.iter().position(|(_, policy)| *policy == rules.eviction);
         self.eviction.store(policy.and_then(|at| u8::try_from(at).ok()).unwrap_or(0), Relaxed);

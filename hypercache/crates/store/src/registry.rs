@@ -173,12 +173,14 @@ impl Registry {
         self.streams.get_or_init(|| streams);
     }
 
-    /// How many shards of each store a partition has.
+    /// How many shards of each store a partition of a sharded group has.
+    #[inline]
     pub fn shards_of_partition(&self) -> usize {
         self.shards >> self.partition_bits
     }
 
-    /// How many partitions the keys of a store are cut into; 1 outside of a cluster.
+    /// How many partitions the keys of a store are cut into if it is sharded; 1 outside of a cluster.
+    #[inline]
     pub fn partitions(&self) -> usize {
         1 << self.partition_bits
     }
@@ -262,10 +264,10 @@ impl Registry {
         })
     }
 
-    /// The cluster-wide numbers of all stores with this replication factor.
-    pub fn shared_numbers(&self, factor: u8) -> Vec<u64> {
+    /// The cluster-wide numbers of all stores of a placement group.
+    pub fn shared_numbers(&self, group: config::PlacementGroup) -> Vec<u64> {
         let _renumbering = self.renumbering.lock();
-        self.all().filter(|store| store.copies() == factor).map(Store::shared_as).collect()
+        self.all().filter(|store| store.group() == group).map(Store::shared_as).collect()
     }
 
     /// Exchanges the numbers by which the cluster knows two stores. All their shards must be locked, so a number that is

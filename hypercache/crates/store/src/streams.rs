@@ -1,10 +1,12 @@
 //! Keys of which other nodes have copies, as stores see it: what changes them is passed on.
 //!
-//! In a cluster the keys of all stores with the same number of copies are cut into partitions (`keyspace::partitions`). Each has one
+//! In a cluster the keys of all stores of a placement group are cut into partitions (`keyspace::partitions`). Each has one
 //! node that leads it, which alone runs commands on its keys, and others that do after it what it has done.
 
 use std::fmt::Debug;
+use std::ops::Range;
 
+use hypercache_config::PlacementGroup;
 use hypercache_data::keyspace::Census;
 use hypercache_data::keyspace::entry::UnixMillis;
 use smallvec::SmallVec;
@@ -18,13 +20,16 @@ use crate::recorder::Sequence;
 /// A part of the keys that has one leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Partition {
-    /// How many nodes are to have its keys.
-    pub factor: u8,
-    /// Which of the partitions with this factor, from 0.
+    /// The placement group of its stores.
+    pub group: PlacementGroup,
+    /// Which of the group's partitions, from 0.
     pub number: u16,
 }
 
-/// A shard of a partition: stores with the same factor share the numbers.
+/// The partition number in a flush record that stands for a whole store.
+pub const WHOLE_STORE: u16 = u16::MAX;
+
+/// A shard of a partition: the stores of a group share the numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Section {
     /// The partition.
@@ -110,11 +115,26 @@ pub trait Streams: Debug + Send + Sync {
 
 impl Registry {
     /// Which partition a shard of a store belongs to.
+    #[inline]
     pub fn section(&self, store: &Store, shard: usize) -> Section {
-        let bits = self.shards_of_partition().trailing_zeros();
-        let number = u16::try_from(shard >> bits).unwrap_or(u16::MAX);
-        let shard = u32::try_from(shard & (self.shards_of_partition() - 1)).unwrap_or(u32::MAX);
-        Section { partition: Partition { factor: store.copies(), number }, shard }
+        let group = store.group();
+        let shards = self.shards_per_partition(group);
+        let number = u16::try_from(shard >> shards.trailing_zeros()).unwrap_or(u16::MAX);
+        let shard = u32::try_from(shard & (shards - 1)).unwrap_or(u32::MAX);
+        Section { partition: Partition { group, number }, shard }
+    }
+
+    /// How many shards of each store a partition of this group has.
+    #[inline]
+    pub fn shards_per_partition(&self, group: PlacementGroup) -> usize {
+        self.shards_of_partition() * if group.is_sharded() { 1 } else { self.partitions() }
+    }
+
+    /// The shards that a partition has in each store of its group.
+    pub fn shards_of(&self, partition: Partition) -> Range<usize> {
+        let count = self.shards_per_partition(partition.group);
+        let first = usize::from(partition.number) * count;
+        first..first + count
     }
 
     /// Whether this node runs commands on a shard of a store. It does alone, and in a cluster unless the shard's keys are here as a

@@ -56,19 +56,22 @@ fn download_partitions(
 ) -> Result<Option<u64>, String> {
     let catalog = &inventory.catalog;
     let mut writer = ArchiveWriter::new(output.file(), catalog).map_err(about(output.path()))?;
-    let factors = catalog.stores.iter().map(|store| Ok(store.parse()?.replication_factor));
+    let groups = catalog.stores.iter().map(|store| Ok(store.parse()?.group(store.index)));
     let mut keys = 0;
-    for factor in factors.collect::<Result<BTreeSet<u8>, String>>()? {
-        let partitions = inventory.replicas.get(&factor).filter(|partitions| !partitions.is_empty());
+    for group in groups.collect::<Result<BTreeSet<_>, String>>()? {
+        let partitions = inventory.replicas.get(&group).filter(|partitions| !partitions.is_empty());
         let partitions =
-            partitions.ok_or_else(|| format!("no partitions have replication factor {factor}"))?;
-        for number in 0..partitions.len() {
-            let path = format!("/api/admin/partition?replication_factor={factor}&number={number}");
+            partitions.ok_or_else(|| format!("partition {} does not exist", group.partition_name(0)))?;
+        for number in (0..).take(partitions.len()) {
+            let path = format!("/api/admin/partition?group={}&number={number}", group.id());
             let start = writer.checkpoint();
-            let count = client.retry(&format!("cannot read partition {factor}/{number}"), |client| {
-                writer.rewind(start);
-                download_partition(client, &path, catalog, &mut writer)
-            })?;
+            let count = client.retry(
+                &format!("cannot read partition {}", group.partition_name(number)),
+                |client| {
+                    writer.rewind(start);
+                    download_partition(client, &path, catalog, &mut writer)
+                },
+            )?;
             let Some(count) = count else { return Ok(None) };
             keys += count;
         }

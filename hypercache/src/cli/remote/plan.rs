@@ -6,6 +6,7 @@ use crate::cli::remote::survey::Survey;
 use crate::config::Eviction;
 use crate::config::PARTITIONS_MAX;
 use crate::config::PersistenceMode;
+use crate::config::PlacementGroup;
 use crate::config::STORES_MAX;
 use crate::config::Store;
 use crate::config::database;
@@ -75,7 +76,7 @@ impl Plan {
     }
 
     /// Plans a new store with the source's settings. What it shared with the source's default store follows the target's
-    /// default store: every setting of a numbered database, and the persistence and replication factor of a named store.
+    /// default store: every setting of a numbered database, and the persistence, replication factor and sharding of a named store.
     fn create(
         &mut self,
         source: &StoreInfo,
@@ -94,8 +95,13 @@ impl Plan {
             }
         }
         let mut store = info.parse()?;
-        let possible = target.replicas.range(..=store.replication_factor).next_back();
-        let factor = possible.map_or(default.replication_factor, |(factor, _)| *factor);
+        let is_sharded = |store: &StoreInfo| !store.settings.contains_key("sharded");
+        let follows = database::is_numbered(source.index, &source.name)
+            || source_default.is_none_or(is_sharded) == is_sharded(source);
+        store.sharded = if follows { default.sharded } else { is_sharded(source) };
+        let factors = target.replicas.keys().map(|group| group.factor());
+        let possible = factors.filter(|factor| *factor <= store.replication_factor).max();
+        let factor = possible.unwrap_or(default.replication_factor);
         if factor != store.replication_factor {
             let (name, wanted) = (&store.name, store.replication_factor);
             self.warnings.push(format!("store {name} gets replication factor {factor} instead of {wanted}"));
@@ -145,12 +151,14 @@ impl Plan {
         for (source, usage) in &survey.usage {
             let index = self.destinations.get(source).ok_or("keys belong to an unknown store")?;
             let store = &self.stores[index];
-            let partitions = target.replicas.get(&store.replication_factor).filter(|all| !all.is_empty());
-            let partitions = partitions.ok_or_else(|| format!("store {} has no partitions", store.name))?;
+            let partitions = placement(target, store.group(*index));
+            if partitions.is_empty() {
+                return Err(format!("store {} has no partitions", store.name));
+            }
             let sizes = if is_session_store(store) { &usage.session_bytes } else { &usage.bytes };
             let mut shares = BTreeMap::<&str, u64>::new();
             for (number, bytes) in sizes.iter().enumerate() {
-                for node in &partitions[number * partitions.len() / PARTITIONS_MAX] {
+                for &node in &partitions[number * partitions.len() / PARTITIONS_MAX] {
                     *shares.entry(node).or_default() += bytes;
                 }
             }
@@ -166,6 +174,16 @@ impl Plan {
         }
         Ok(())
     }
+}
+
+/// The nodes of each partition of a group. A group that does not exist yet is assumed to be spread evenly.
+fn placement(target: &Inventory, group: PlacementGroup) -> Vec<Vec<&str>> {
+    if let Some(partitions) = target.replicas.get(&group) {
+        return partitions.iter().map(|nodes| nodes.iter().map(String::as_str).collect()).collect();
+    }
+    let (nodes, count) = (target.nodes.keys().map(String::as_str), target.nodes.len());
+    let replicas = |first| nodes.clone().cycle().skip(first).take(count.min(group.factor().into())).collect();
+    (0..group.partitions(count)).map(replicas).collect()
 }
 
 fn store_name(store: &StoreInfo) -> String {

@@ -6,6 +6,7 @@ use crate::command::error;
 use crate::keyspace::departure::Departure;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::slot;
+use crate::store::streams::WHOLE_STORE;
 
 const BY_SESSION: ReplyError =
     ReplyError::err("a store with session eviction can be swapped only with another such store");
@@ -45,10 +46,11 @@ impl Context<'_> {
         self.lock_stores(stores.clone())?;
         self.check_selected()?;
         let bits = self.registry.wal_partition_bits();
-        if partition.is_some_and(|number| u32::from(number) >> bits != 0) {
+        let part = partition.filter(|number| *number != WHOLE_STORE);
+        if part.is_some_and(|number| u32::from(number) >> bits != 0) {
             return Err(MORE_PARTITIONS);
         }
-        if let Some(number) = partition.filter(|_| 1 << bits != self.registry.partitions()) {
+        if let Some(number) = part.filter(|_| 1 << bits != self.registry.partitions()) {
             self.remove_partition(&stores, number.into(), bits);
             return Ok(Vec::new());
         }
@@ -56,7 +58,8 @@ impl Context<'_> {
         for lock in self.locks.held.iter_mut().filter(|lock| stores.contains(&lock.store())) {
             let store = self.registry.get(lock.store()).expect("a locked store exists");
             let goes = match partition {
-                Some(number) => self.registry.section(store, lock.shard()).partition.number == number,
+                Some(WHOLE_STORE) => true,
+                Some(number) => lock.shard() / self.registry.shards_of_partition() == usize::from(number),
                 None => self.registry.leads(store, lock.shard()),
             };
             if !goes {
@@ -149,7 +152,9 @@ impl Context<'_> {
     }
 
     fn has_copies(&self, store: usize) -> bool {
-        self.registry.get(store).is_some_and(|store| store.copies() > 1)
+        self.registry.get(store).is_some_and(|store| {
+            store.copies() > 1 || self.registry.streams().is_some() && !store.group().is_sharded()
+        })
     }
 
     /// Lets files know that two stores show each other's keys, where they keep any.

@@ -16,6 +16,7 @@ use crate::command::spec::Spec;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::store::Registry;
+use crate::store::streams::WHOLE_STORE;
 use crate::value::number;
 
 /// Their entries.
@@ -235,8 +236,9 @@ fn keep_flush(cx: &mut Context<'_>, index: usize) {
     if registry.streams().is_none() {
         return cx.keep_instead(index, ["FLUSHDB"]);
     }
-    for number in 0..registry.partitions() {
+    for number in 0..store.group().partitions(registry.partitions()) {
         if registry.leads(store, number * registry.shards_of_partition()) {
+            let number = if store.group().is_sharded() { number } else { WHOLE_STORE.into() };
             cx.keep_instead(index, ["FLUSHDB", PARTITION, &number.to_string()]);
         }
     }

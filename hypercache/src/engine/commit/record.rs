@@ -128,7 +128,8 @@ impl Engine {
     ) {
         let number = args.get(args.len().saturating_sub(1)).and_then(number::decimal);
         let Some(number) = number.and_then(|number| usize::try_from(number).ok()) else { return };
-        let per_partition = self.registry.shards_of_partition();
+        let number = if store.group().is_sharded() { number } else { 0 };
+        let per_partition = self.registry.shards_per_partition(store.group());
         let partition = self.registry.section(store, number.saturating_mul(per_partition)).partition;
         if streams.has_replicas(partition) {
             let shards: Vec<u32> = (0..u32::try_from(per_partition).unwrap_or(u32::MAX)).collect();

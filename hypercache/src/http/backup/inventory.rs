@@ -8,6 +8,7 @@ use axum::http::HeaderMap;
 use crate::backup::rpc;
 use crate::clock::unix_millis;
 use crate::cluster::Cluster;
+use crate::config::PlacementGroup;
 use crate::engine::version::VERSION;
 use crate::http::backup::admit;
 use crate::http::backup::restore::BODY_BYTES_MAX;
@@ -45,6 +46,7 @@ pub async fn inventory(
         if state.cluster.is_none() {
             // The data directory may come from a cluster.
             info.settings.insert("replication_factor".to_owned(), "1".to_owned());
+            info.settings.remove("sharded");
         }
         let counted = place.runner(store).run(["DBSIZE"]).await.map_err(|problem| match problem.code {
             "CLUSTERDOWN" => {
@@ -62,7 +64,7 @@ pub async fn inventory(
     let mut inventory = Inventory {
         catalog: Catalog { time: unix_millis(), version: VERSION.to_owned(), stores, functions },
         keys,
-        replicas: BTreeMap::from([(1, vec![vec![state.node.clone()]])]),
+        replicas: BTreeMap::from([(PlacementGroup::sharded(1), vec![vec![state.node.clone()]])]),
         nodes: BTreeMap::from([(state.node.clone(), source(state).report())]),
         databases: state.registry.database_count(),
         max_value_bytes: (BODY_BYTES_MAX - RESERVED_BYTES) as u64,
@@ -81,7 +83,7 @@ async fn add_cluster(inventory: &mut Inventory, cluster: &Cluster) -> Result<(),
     for (id, partition) in map.partitions() {
         let members = partition.replicas.iter().filter_map(|node| map.members.get(node));
         let names = members.map(|member| member.name.clone()).collect();
-        inventory.replicas.entry(id.factor).or_default().push(names);
+        inventory.replicas.entry(id.group).or_default().push(names);
     }
     for member in map.members.values() {
         if member.id != cluster.me() && map.is_there(member.id) {

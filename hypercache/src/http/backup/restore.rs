@@ -112,7 +112,9 @@ async fn create(
         return Err(taken());
     }
     let default = place.store(None)?.rules();
-    let fixed = |store: &config::Store| (store.eviction == Eviction::Session, store.replication_factor);
+    let fixed = |store: &config::Store| {
+        (store.eviction == Eviction::Session, store.replication_factor, store.sharded)
+    };
     let number = index.to_string();
     if config::database::is_numbered(index, &store.name)
         && registry.unused_database(number.as_bytes()).is_some()
@@ -134,6 +136,7 @@ async fn create(
     }
     let mut command = store_command("CREATE", &store.name, store);
     command.extend(["REPLICAS".to_owned(), store.replication_factor.to_string()]);
+    command.extend(["SHARDED".to_owned(), store.sharded.to_string()]);
     let reply = run(place, command).await?;
     created.stores.push(store.name.clone());
     if matches!(reply, Frame::Integer(actual) if usize::try_from(actual) == Ok(index)) {

@@ -21,7 +21,13 @@ pub fn paths() -> Map<String, Value> {
         ("200", json!({ "description": "Key frames and an end frame, as in an archive", "content": binary })),
     );
     partition["parameters"] = json!([
-        parameter("replication_factor", "query", true, "integer", "1 on a standalone node"),
+        parameter(
+            "group",
+            "query",
+            true,
+            "integer",
+            "A placement group of the inventory; 1 on a standalone node"
+        ),
         parameter("number", "query", true, "integer", "0 on a standalone node"),
     ]);
     let mut prepare = operation(

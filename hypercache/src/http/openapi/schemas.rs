@@ -93,6 +93,8 @@ fn new_store() -> Value {
         "enum": REPLICATION_FACTORS,
         "description": "Number of nodes that hold each key; values above 1 apply only to a cluster",
     });
+    rules["properties"]["sharded"] =
+        json!({ "type": "boolean", "description": "If false, one node of a cluster leads all keys" });
     rules["required"] = json!(["name"]);
     rules
 }

@@ -6,7 +6,7 @@ impl Cluster {
     /// The third node has from now on what the second had; the nodes have yet to see that.
     fn third_takes_over(&mut self) {
         self.map.version += 1;
-        let partitions = self.map.placements.get_mut(&1).unwrap();
+        let partitions = self.map.placements.get_mut(&crate::config::PlacementGroup::sharded(1)).unwrap();
         for partition in partitions.iter_mut().filter(|partition| partition.leader == Some(NodeId(1))) {
             partition.leader = Some(NodeId(2));
         }
@@ -34,7 +34,7 @@ async fn a_request_waits_for_whoever_takes_over() {
     }
     // The third node and the one that is asked take over what the second had.
     cluster.map.version += 1;
-    let partitions = cluster.map.placements.get_mut(&1).unwrap();
+    let partitions = cluster.map.placements.get_mut(&crate::config::PlacementGroup::sharded(1)).unwrap();
     for (number, partition) in partitions.iter_mut().enumerate() {
         if partition.leader == Some(NodeId(1)) {
             partition.leader = Some(NodeId(if number % 2 == 0 { 0 } else { 2 }));
@@ -172,7 +172,7 @@ async fn without_anybody_who_has_the_keys_the_cluster_is_down() {
     let mut line = cluster.connect(0).await;
     let (key, own) = (key_of(1, "d", 0), key_of(0, "d", 0));
     cluster.map.version += 1;
-    for partition in cluster.map.placements.get_mut(&1).unwrap() {
+    for partition in cluster.map.placements.get_mut(&crate::config::PlacementGroup::sharded(1)).unwrap() {
         partition.leader = partition.leader.filter(|leader| *leader != NodeId(1));
     }
     cluster.show();

@@ -178,7 +178,11 @@ async fn data_of_a_single_node_is_found_when_it_joins_a_cluster() {
     let view = Arc::new(View::default());
     view.join(NodeId(0));
     let own = vec![Partition { leader: Some(NodeId(0)), ..Partition::default() }; PARTITIONS];
-    view.show(ClusterMap { version: 1, placements: [(1, own)].into(), ..ClusterMap::default() });
+    view.show(ClusterMap {
+        version: 1,
+        placements: [(crate::config::PlacementGroup::sharded(1), own)].into(),
+        ..ClusterMap::default()
+    });
     let peers = Arc::new(Wire { me: NodeId(0), wires: Arc::default() });
     let membership = Membership { view, peers, partitions: PARTITIONS, port: None, cluster: None };
     let node = Node::start_in(config(), None, telemetry, Some(membership)).await.unwrap();

@@ -62,7 +62,7 @@ impl MetadataClient for Seat {
         self.0.agreement.lock().feature_level >= crate::cluster::features::RECOVERY
     }
 
-    fn persistence(&self, _: u8) -> Vec<bool> {
+    fn persistence(&self, _: crate::config::PlacementGroup) -> Vec<bool> {
         Vec::new()
     }
 }
@@ -98,7 +98,11 @@ impl Group {
         }
         let change = Change::Form {
             members: cluster.map.members.values().cloned().collect(),
-            placements: [(factor, (0..PARTITIONS).map(replicas).collect())].into(),
+            placements: [(
+                crate::config::PlacementGroup::sharded(factor),
+                (0..PARTITIONS).map(replicas).collect(),
+            )]
+            .into(),
             common: Common { partitions: PARTITIONS, stores },
         };
         table.agreement.lock().map.version = 1;

@@ -18,7 +18,7 @@ pub fn set(state: &NodeState) {
         catalogue::CLUSTER_NODES.of(&[standing.word()]).set(nodes as f64);
     }
     catalogue::CLUSTER_SIGHTED.of(&[]).set(status.sighted.len() as f64);
-    let partitions: Vec<_> = map.placements.values().flatten().collect();
+    let partitions: Vec<_> = map.used_partitions().collect();
     let own = partitions.iter().filter(|partition| partition.leader == Some(status.me)).count();
     let unserved = map.unserved();
     for (holder, count) in

@@ -26,7 +26,7 @@ use crate::telemetry::Telemetry;
 pub fn cluster_partitions(data_dir: &Path) -> Result<Option<usize>, String> {
     let agreement = stored::agreement(&ReadOnlyDisk, &data_dir.join(identity::DIRECTORY));
     let agreement = agreement.map_err(|error| error.to_string())?;
-    Ok(agreement.and_then(|agreement| agreement.map.placements.values().next().map(Vec::len)))
+    Ok(agreement.filter(|it| it.map.has_formed()).map(|agreement| agreement.founded_on.partitions))
 }
 
 /// The persisted data of a node.

@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use crate::command::context::Place;
 use crate::command::table::table;
+use crate::config::PlacementGroup;
 use crate::persistence::disk::Disk;
 use crate::persistence::log::read;
 use crate::persistence::log::read::Item;
@@ -82,8 +83,8 @@ impl<'a> Backlogs<'a> {
             }
         };
         self.requests.read_with_notes(record, translate, |note| notes.read(note)).ok()?;
-        for ((factor, number), note) in notes.positions {
-            let partition = Partition { factor, number };
+        for ((id, number), note) in notes.positions {
+            let partition = Partition { group: PlacementGroup::from_id(id), number };
             self.advance(partition, note.into(), entries.remove(&partition));
         }
         // Changes without a position, such as those of a full sync.
@@ -134,9 +135,11 @@ fn locate(registry: &Registry, request: &Request<'_>) -> Option<(u64, Vec<Partit
     if !has_keys {
         // `FLUSHDB PARTITION n`, or a request that may change any partition.
         let named = args.get(2).and_then(number::decimal).and_then(|number| u16::try_from(number).ok());
-        let numbers =
-            (0..).take(registry.partitions()).filter(|number| named.is_none_or(|named| named == *number));
-        partitions.extend(numbers.map(|number| Partition { factor: store.copies(), number }));
+        let named = named.filter(|_| store.group().is_sharded());
+        let numbers = (0..)
+            .take(store.group().partitions(registry.partitions()))
+            .filter(|number| named.is_none_or(|named| named == *number));
+        partitions.extend(numbers.map(|number| Partition { group: store.group(), number }));
     }
     Some((store.shared_as(), partitions, has_keys))
 }
@@ -150,7 +153,7 @@ mod tests {
     use crate::replication::backlog::Position;
 
     /// `{a}` is in partition 15 of 16, and `{b}` in partition 3.
-    const PARTITION: Partition = Partition { factor: 1, number: 15 };
+    const PARTITION: Partition = Partition { group: PlacementGroup::sharded(1), number: 15 };
 
     fn request(store: u64, line: &str) -> Vec<u8> {
         let (mut record, args) = (Vec::new(), line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
@@ -172,7 +175,7 @@ mod tests {
             let mut record = if line.is_empty() { Vec::new() } else { request(7, line) };
             if let Some((era, index)) = *at {
                 let mark = Mark { position: Position { era, index }, resumable: true, ..Mark::default() };
-                position::push(&mut record, 0, (PARTITION.factor, PARTITION.number), mark.into());
+                position::push(&mut record, 0, (PARTITION.group.id(), PARTITION.number), mark.into());
             }
             backlogs.add(&record).unwrap();
         }

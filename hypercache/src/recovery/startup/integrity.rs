@@ -3,12 +3,12 @@
 use crate::cluster::recovery::Integrity;
 use crate::config::Fsync;
 use crate::config::PersistenceMode;
+use crate::config::PlacementGroup;
 use crate::persistence::position;
 use crate::persistence::position::Notes;
 use crate::recovery::places::Previous;
 use crate::recovery::places::Run;
 use crate::replication::backlog::Position;
-use crate::replication::positions::FACTORS;
 use crate::replication::positions::Mark;
 use crate::replication::positions::Positions;
 use crate::store::Registry;
@@ -36,7 +36,7 @@ pub(super) struct Evidence {
     pub present: Run,
 }
 
-/// How the persistent stores of one replication factor are written.
+/// How the persistent stores of one placement group are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Persistence {
     /// There are none.
@@ -50,10 +50,9 @@ enum Persistence {
 }
 
 impl Persistence {
-    fn of(registry: &Registry, factor: u8) -> Self {
-        let is_persistent = |store: &&Store| {
-            store.copies() == factor && store.persistence_mode() != PersistenceMode::Disabled
-        };
+    fn of(registry: &Registry, group: PlacementGroup) -> Self {
+        let is_persistent =
+            |store: &&Store| store.group() == group && store.persistence_mode() != PersistenceMode::Disabled;
         let policies: Vec<_> = registry.all().filter(is_persistent).map(Store::promise).collect();
         match () {
             () if policies.is_empty() => Self::None,
@@ -64,9 +63,9 @@ impl Persistence {
     }
 }
 
-/// The replication factors whose persistent stores all sync each write.
-pub(in crate::recovery) fn synced_factors(registry: &Registry) -> Vec<u8> {
-    FACTORS.into_iter().filter(|factor| Persistence::of(registry, *factor) == Persistence::Synced).collect()
+/// The placement groups whose persistent stores all sync each write.
+pub(in crate::recovery) fn synced_factors(registry: &Registry) -> Vec<PlacementGroup> {
+    PlacementGroup::all().filter(|group| Persistence::of(registry, *group) == Persistence::Synced).collect()
 }
 
 impl Evidence {
@@ -74,8 +73,8 @@ impl Evidence {
     pub(super) fn load_into(&self, positions: &Positions, registry: &Registry) {
         // Positions from under another identity may belong to another cluster's history.
         let is_own = self.notes.node == Some(positions.node());
-        for factor in FACTORS {
-            let mut limit = self.limit(factor, Persistence::of(registry, factor));
+        for group in PlacementGroup::all() {
+            let mut limit = self.limit(group, Persistence::of(registry, group));
             if self.notes.node.is_some() && !is_own {
                 limit = limit.min(Integrity::Restored);
             }
@@ -87,27 +86,29 @@ impl Evidence {
                 rewound: mark.rewound || self.is_rewound,
                 ..mark
             };
-            let noted = self.notes.positions.range((factor, 0)..=(factor, position::OTHERS));
+            let noted = self.notes.positions.range((group.id(), 0)..=(group.id(), position::OTHERS));
             let mut marks: Vec<(u16, Mark)> = noted
                 .filter(|_| is_own)
                 .map(|((_, number), note)| (*number, limited((*note).into())))
                 .collect();
             let unknown = limited(Mark { integrity: Integrity::Complete, ..Mark::default() });
+            // A checkpoint leaves out the unsharded groups that are missing.
+            let unnoted = if is_own && !group.is_sharded() { limited(Mark::default()) } else { unknown };
             let others =
-                marks.pop_if(|(number, _)| *number == position::OTHERS).map_or(unknown, |(_, mark)| mark);
+                marks.pop_if(|(number, _)| *number == position::OTHERS).map_or(unnoted, |(_, mark)| mark);
             if self.previous.run.is_none() && !self.is_damaged {
-                let places = self.previous.places.iter().filter(|place| place.factor == factor);
+                let places = self.previous.places.iter().filter(|place| place.group == group);
                 marks.extend(places.map(|place| {
                     let position = Position { era: place.era, index: place.entry };
                     (place.partition, Mark { position, resumable: true, ..unknown })
                 }));
             }
-            positions.load(factor, others, marks.into_iter());
+            positions.load(group, others, marks.into_iter());
         }
     }
 
-    /// The most that the node can claim for the partitions of a factor.
-    fn limit(&self, factor: u8, persistence: Persistence) -> Integrity {
+    /// The most that the node can claim for the partitions of a group.
+    fn limit(&self, group: PlacementGroup, persistence: Persistence) -> Integrity {
         let Previous { run, is_stopped, .. } = &self.previous;
         if self.is_new || persistence == Persistence::None {
             return Integrity::Missing;
@@ -130,7 +131,7 @@ impl Evidence {
             _ => {
                 *is_stopped
                     || has_page_cache
-                    || persistence == Persistence::Synced && run.synced_factors.contains(&factor)
+                    || persistence == Persistence::Synced && run.synced_factors.contains(&group)
             }
         };
         if is_complete { Integrity::Complete } else { Integrity::Unsynced }
@@ -148,7 +149,7 @@ mod tests {
             boot_id: Some("a".to_owned()),
             created: Some(1),
             synced: 5,
-            synced_factors: vec![3],
+            synced_factors: vec![PlacementGroup::sharded(3)],
             is_saved: false,
         };
         Evidence {
@@ -164,9 +165,9 @@ mod tests {
     fn limits(change: impl FnOnce(&mut Evidence)) -> [Integrity; 3] {
         let mut evidence = killed();
         change(&mut evidence);
-        assert_eq!(evidence.limit(3, Persistence::None), Missing);
+        assert_eq!(evidence.limit(PlacementGroup::sharded(3), Persistence::None), Missing);
         [Persistence::Snapshots, Persistence::Written, Persistence::Synced]
-            .map(|stores| evidence.limit(3, stores))
+            .map(|stores| evidence.limit(PlacementGroup::sharded(3), stores))
     }
 
     #[test]

@@ -65,6 +65,9 @@ impl Opening<'_> {
             && let Some(before) = manifest.stores.iter().find(|other| other.name == default.name)
         {
             let inherited = |(key, _): &(String, String)| kept.rules.get(key) == before.rules.get(key);
+            if kept.rules.get("sharded") == before.rules.get("sharded") {
+                words.remove("sharded");
+            }
             words.extend(rules_of(&default).into_iter().filter(inherited));
         }
         let mut rules = config::Store::named(kept.name.clone());

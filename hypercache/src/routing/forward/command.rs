@@ -250,7 +250,7 @@ impl ForwardedCommand {
                 }
             }
             Anchor::Partition(at) => {
-                part.to = planner.partitions(store).and_then(|partitions| partitions.get(at)?.leader);
+                part.to = planner.scan_run(store, at).and_then(|(leader, _)| leader);
             }
             Anchor::Keys => {
                 let requests =

@@ -13,6 +13,7 @@ use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
+use crate::config::PlacementGroup;
 use crate::routing::Router;
 use crate::routing::forward::protocol::ForwardRequest;
 use crate::routing::together;
@@ -63,8 +64,8 @@ pub struct RemoteSession {
     router: Arc<Router>,
     /// Its number, which no other visit of this node has; never 0.
     pub number: u64,
-    /// The replication factor and hash slot of each watched key.
-    pub watched: BTreeSet<(u8, u16)>,
+    /// The placement group and hash slot of each watched key.
+    pub watched: BTreeSet<(PlacementGroup, u16)>,
 }
 
 impl RemoteSession {
@@ -85,8 +86,8 @@ impl RemoteSession {
     /// The node that has the session. None if it is lost, or that node no longer leads a watched key.
     pub fn node(&self, map: &ClusterMap) -> Option<NodeId> {
         let node = *self.router.remote_sessions.open.lock().get(&self.number)?;
-        let leads = |&(factor, slot): &(u8, u16)| {
-            map.partition(factor, slot).is_some_and(|partition| partition.leader == Some(node))
+        let leads = |&(group, slot): &(PlacementGroup, u16)| {
+            map.partition(group, slot).is_some_and(|partition| partition.leader == Some(node))
         };
         self.watched.iter().all(leads).then_some(node)
     }

@@ -30,6 +30,7 @@ use crate::identity::ClusterId;
 use crate::identity::Pledge;
 use crate::map::Standing;
 use crate::metadata::Change;
+use crate::metadata::Refused;
 
 /// Why an attempt to form the cluster failed.
 #[derive(Debug, Error)]
@@ -222,6 +223,9 @@ impl Controller {
         };
         let members = nodes.iter().map(|node| member(node, Standing::Up)).collect();
         let (common, level) = (self.common.clone(), level_of(&nodes));
+        if level < features::PLACEMENT_GROUPS && placements.keys().any(|group| !group.is_sharded()) {
+            return self.pause(&Refused::Outdated.to_string().into());
+        }
         let change = if level >= founding::LEVEL {
             Change::Found { members, placements, common, stores, level }
         } else {

@@ -2,7 +2,8 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+
+use hypercache_config::PlacementGroup;
 
 use crate::NodeId;
 use crate::founding::Contents;
@@ -25,8 +26,8 @@ pub type Offer = (Member, Inventory);
 /// How a new cluster starts.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Plan {
-    /// The replicas of each partition, by replication factor, the leader first.
-    pub placements: BTreeMap<u8, Vec<Vec<NodeId>>>,
+    /// The replicas of each partition, by placement group, the leader first.
+    pub placements: BTreeMap<PlacementGroup, Vec<Vec<NodeId>>>,
     /// The stores that founders created at run time, by index.
     pub stores: BTreeMap<usize, Rules>,
     /// The replicas that each node gives up because of `cluster.keep_fullest`, with their key counts.
@@ -41,7 +42,10 @@ pub struct Plan {
 pub fn plan(common: &Common, offers: &[Offer]) -> Result<Plan, String> {
     let mut plan = Plan { stores: merge_stores(offers)?, ..Plan::default() };
     let ring = Ring::new(offers.iter().map(|(member, _)| (member.id, member.zone.clone())));
-    let factors: BTreeSet<u8> = common.stores.iter().chain(plan.stores.values()).map(Rules::copies).collect();
+    let stores =
+        common.stores.iter().enumerate().chain(plan.stores.iter().map(|(index, rules)| (*index, rules)));
+    let groups = stores.map(|(index, rules)| rules.group(index));
+    let proposed = ring.propose_groups(groups.map(|group| (group, group.partitions(common.partitions))));
     let mut holders = BTreeMap::<PartitionId, Vec<(&Offer, Contents)>>::new();
     for offer in offers {
         for (id, contents) in &offer.1.partitions {
@@ -49,10 +53,9 @@ pub fn plan(common: &Common, offers: &[Offer]) -> Result<Plan, String> {
         }
     }
     let mut conflicts = Vec::new();
-    for factor in factors {
-        let mut partitions = ring.propose(common.partitions, factor.into());
+    for (group, mut partitions) in proposed {
         for (number, replicas) in (0..).zip(&mut partitions) {
-            let id = PartitionId { factor, number };
+            let id = PartitionId { group, number };
             let Some(holders) = holders.get(&id) else { continue };
             let best = fullest(holders);
             let (kept, others): (Vec<_>, Vec<_>) =
@@ -65,7 +68,7 @@ pub fn plan(common: &Common, offers: &[Offer]) -> Result<Plan, String> {
             }
             put_first(replicas, kept.iter().map(|((member, _), _)| member.id).collect());
         }
-        plan.placements.insert(factor, partitions);
+        plan.placements.insert(group, partitions);
     }
     if conflicts.is_empty() {
         return Ok(plan);
@@ -112,8 +115,13 @@ fn merge_stores(offers: &[Offer]) -> Result<BTreeMap<usize, Rules>, String> {
     offers.sort_by_key(|(_, inventory)| {
         Reverse(inventory.partitions.iter().map(|(_, it)| it.keys).sum::<u64>())
     });
-    let layout =
-        |rules: &Rules| (rules.copies(), rules.rules.get("eviction").is_some_and(|word| word == "session"));
+    let layout = |rules: &Rules| {
+        (
+            rules.copies(),
+            rules.is_sharded(),
+            rules.rules.get("eviction").is_some_and(|word| word == "session"),
+        )
+    };
     let mut merged = BTreeMap::<usize, (&Member, &Rules)>::new();
     for (member, inventory) in &offers {
         for (index, rules) in &inventory.stores {
@@ -136,7 +144,7 @@ fn merge_stores(offers: &[Offer]) -> Result<BTreeMap<usize, Rules>, String> {
             if let Some((other_index, (owner, other))) = merged.iter().find(clashes) {
                 return Err(format!(
                     "store {} at index {index} on {} conflicts with store {} at index {other_index} on {}: a store needs \
-                     the same name, index, replication factor and session eviction on all nodes. Nothing was changed. \
+                     the same name, index, replication factor, sharding and session eviction on all nodes. Nothing was changed. \
                      To keep both, {IMPORT}",
                     rules.name, member.name, other.name, owner.name
                 ));
@@ -149,6 +157,8 @@ fn merge_stores(offers: &[Offer]) -> Result<BTreeMap<usize, Rules>, String> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use hypercache_config as config;
     use proptest::prelude::*;
 
@@ -162,7 +172,10 @@ mod tests {
     /// A founder with this many keys in each partition. Equal counts stand for equal keys.
     fn offer(node: u32, factor: u8, keys: &[u64], keep_fullest: bool) -> Offer {
         let contents = |(number, keys): (u16, &u64)| {
-            (PartitionId { factor, number }, Contents { keys: *keys, digest: *keys })
+            (
+                PartitionId { group: PlacementGroup::sharded(factor), number },
+                Contents { keys: *keys, digest: *keys },
+            )
         };
         let partitions = (0..).zip(keys).filter(|(_, keys)| **keys > 0).map(contents).collect();
         (member(node, 1), Inventory { stores: BTreeMap::new(), partitions, keep_fullest })
@@ -182,7 +195,7 @@ mod tests {
                 return Ok(());
             };
             prop_assert_eq!(plan.discarded.is_empty(), !differ(0) && !differ(1));
-            for (at, replicas) in plan.placements[&factor].iter().enumerate() {
+            for (at, replicas) in plan.placements[&PlacementGroup::sharded(factor)].iter().enumerate() {
                 prop_assert_eq!(replicas.iter().collect::<BTreeSet<_>>().len(), usize::from(factor));
                 let served = founders[replicas[0].0 as usize - 1].0[at];
                 for (keys, consents) in &founders {
@@ -196,9 +209,9 @@ mod tests {
     fn two_equal_replicas_win_over_a_larger_stale_one() {
         let offers = [offer(1, 2, &[9, 5], true), offer(2, 2, &[4, 6], true), offer(3, 2, &[4, 0], true)];
         let plan = plan(&Common { partitions: 2, stores: vec![store("default", 2)] }, &offers).unwrap();
-        assert!(!plan.placements[&2][0].contains(&NodeId(1)));
-        assert_eq!(plan.placements[&2][1][0], NodeId(2));
-        let id = |number| PartitionId { factor: 2, number };
+        assert!(!plan.placements[&PlacementGroup::sharded(2)][0].contains(&NodeId(1)));
+        assert_eq!(plan.placements[&PlacementGroup::sharded(2)][1][0], NodeId(2));
+        let id = |number| PartitionId { group: PlacementGroup::sharded(2), number };
         assert_eq!(plan.discarded, BTreeMap::from([(NodeId(1), vec![(id(0), 9), (id(1), 5)])]));
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fmt;
 
+use hypercache_config::PlacementGroup;
 use hypercache_config::STORES_MAX;
 use serde::Deserialize;
 use serde::Serialize;
@@ -35,8 +36,8 @@ pub enum Change {
     Form {
         /// Its nodes.
         members: Vec<Member>,
-        /// Who is to have which partitions, by replication factor, the preferred leader first.
-        placements: BTreeMap<u8, Vec<Vec<NodeId>>>,
+        /// Who is to have which partitions, by placement group, the preferred leader first.
+        placements: BTreeMap<PlacementGroup, Vec<Vec<NodeId>>>,
         /// What the nodes have in common.
         common: Common,
     },
@@ -44,8 +45,8 @@ pub enum Change {
     Found {
         /// The founders.
         members: Vec<Member>,
-        /// The replicas of each partition, by replication factor, the leader first.
-        placements: BTreeMap<u8, Vec<Vec<NodeId>>>,
+        /// The replicas of each partition, by placement group, the leader first.
+        placements: BTreeMap<PlacementGroup, Vec<Vec<NodeId>>>,
         /// The configuration that the founders share.
         common: Common,
         /// The stores that founders created at run time, by index.
@@ -101,10 +102,11 @@ pub enum Change {
         /// Whether it goes even with data that nobody else has.
         force: bool,
     },
-    /// There are partitions of a replication factor from now on.
+    /// There are partitions of a placement group from now on. An unsharded group needs `features::PLACEMENT_GROUPS`.
     Lay {
-        /// The factor.
-        factor: u8,
+        /// The group.
+        #[serde(rename = "factor")]
+        group: PlacementGroup,
         /// Who is to have each, the preferred leader first.
         replicas: Vec<Vec<NodeId>>,
     },
@@ -244,12 +246,15 @@ pub enum Refused {
     /// Replicas that cannot be.
     #[error("a partition needs at least one replica, and each replica must be on a different cluster member")]
     Replicas,
-    /// There are partitions of the factor already.
-    #[error("partitions with replication factor {0} already exist")]
-    Laid(u8),
-    /// There are no partitions of the factor.
-    #[error("there are no partitions with replication factor {0}")]
-    NotLaid(u8),
+    /// The placement group already has partitions.
+    #[error("partition {} already exists", .0.partition_name(0))]
+    Laid(PlacementGroup),
+    /// The placement group has no partitions.
+    #[error("partition {} does not exist; try again", .0.partition_name(0))]
+    NotLaid(PlacementGroup),
+    /// A member runs a build without placement groups. It is returned before the change is proposed.
+    #[error("unsharded stores need every node of the cluster to be upgraded")]
+    Outdated,
     /// There are fewer nodes than copies.
     #[error("replication factor {factor} exceeds the number of nodes in the cluster ({nodes})")]
     TooFewNodes {
@@ -281,7 +286,7 @@ pub enum Refused {
     DefaultStore,
     /// Two databases store their keys differently.
     #[error(
-        "databases can be swapped only if they have the same replication factor and persistence settings, and both or neither evict by session"
+        "databases can be swapped only if they have the same replication factor, sharding and persistence settings, and both or neither evict by session"
     )]
     DatabasesDiffer,
     /// A partition has no leader.

@@ -30,7 +30,7 @@ impl ClusterMetadata {
             let store = store.ok_or(Refused::NoStore)?;
             // The comparison must not depend on this build's parser, or nodes could decide differently.
             let rule = |key: &str| store.rules.get(key).map(String::as_str).unwrap_or_default();
-            Ok((store.copies(), rule("eviction") == "session", rule("persistence")))
+            Ok((store.group(index), rule("eviction") == "session", rule("persistence")))
         };
         if layout(left)? != layout(right)? {
             return Err(Refused::DatabasesDiffer);

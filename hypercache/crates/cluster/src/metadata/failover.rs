@@ -39,9 +39,9 @@ impl ClusterMetadata {
     /// Applies `change` to each partition, then gives a leader to each that needs one and can have one.
     pub(super) fn fail_over(&mut self, change: impl Fn(PartitionId, &mut Partition)) {
         let mut placements = std::mem::take(&mut self.map.placements);
-        for (factor, partitions) in &mut placements {
+        for (group, partitions) in &mut placements {
             for (number, partition) in (0..).zip(partitions) {
-                change(PartitionId { factor: *factor, number }, partition);
+                change(PartitionId { group: *group, number }, partition);
                 partition.fail_over(&self.map);
             }
         }

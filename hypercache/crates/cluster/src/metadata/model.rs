@@ -8,6 +8,7 @@
 use std::collections::HashSet;
 use std::fmt::Debug;
 
+use hypercache_config::PlacementGroup;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::*;
@@ -116,7 +117,7 @@ impl State {
     }
 
     fn partition(&self) -> &Partition {
-        &self.agreement.map.placements[&self.at.factor][0]
+        &self.agreement.map.placements[&self.at.group][0]
     }
 
     /// Whether a node takes itself for the leader and has everything ready for that.
@@ -131,7 +132,7 @@ impl State {
 
     /// The same for states in which the same can happen: what matters of versions and generations is which are older than others.
     fn key(&self) -> u64 {
-        let (version, touched) = (self.agreement.map.version, self.agreement.touched[&self.at.factor][0]);
+        let (version, touched) = (self.agreement.map.version, self.agreement.touched[&self.at.group][0]);
         let now = self.partition();
         let mut text = Vec::with_capacity(128);
         text.extend([now.leader.map_or(9, |leader| leader.0 as u8), bits(&now.in_sync)]);
@@ -184,9 +185,9 @@ impl Model {
             endpoints: endpoints.clone(),
             standing: Standing::Up,
         };
-        let factor = self.nodes as u8;
+        let group = PlacementGroup::sharded(self.nodes as u8);
         let mut state = State {
-            at: PartitionId { factor, number: 0 },
+            at: PartitionId { group, number: 0 },
             agreement: ClusterMetadata::default(),
             nodes: Vec::new(),
             asked: Vec::new(),
@@ -197,7 +198,7 @@ impl Model {
         };
         let form = Change::Form {
             members: (0..self.nodes).map(member).collect(),
-            placements: [(factor, vec![(0..self.nodes).map(id).collect()])].into(),
+            placements: [(group, vec![(0..self.nodes).map(id).collect()])].into(),
             common: Common::default(),
         };
         assert!(state.apply(form));

@@ -51,7 +51,8 @@ impl World {
         };
         let formed = world.apply(Change::Form {
             members: (1..=NODES).map(|node| member(node, 1)).collect(),
-            placements: [(copies, (0..PARTITIONS).map(replicas).collect())].into(),
+            placements: [(config::PlacementGroup::sharded(copies), (0..PARTITIONS).map(replicas).collect())]
+                .into(),
             common: Common { partitions: PARTITIONS, stores: vec![Rules::of(&rules)] },
         });
         assert!(formed);

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use hypercache_config::PlacementGroup;
+
 use crate::NodeId;
 use crate::map::Partition;
 use crate::map::PartitionId;
@@ -9,10 +11,11 @@ use crate::metadata::ClusterMetadata;
 use crate::metadata::Refused;
 
 impl ClusterMetadata {
-    pub(super) fn lay(&mut self, factor: u8, replicas: &[Vec<NodeId>]) -> Result<(), Refused> {
-        if self.map.placements.contains_key(&factor) {
-            return Err(Refused::Laid(factor));
+    pub(super) fn lay(&mut self, group: PlacementGroup, replicas: &[Vec<NodeId>]) -> Result<(), Refused> {
+        if self.map.placements.contains_key(&group) {
+            return Err(Refused::Laid(group));
         }
+        let factor = group.factor();
         for replicas in replicas {
             self.check_replicas(replicas)?;
             if replicas.len() != usize::from(factor) {
@@ -22,7 +25,7 @@ impl ClusterMetadata {
         let begin =
             |replicas: &Vec<NodeId>| Partition::begin(replicas.clone(), |node| self.map.is_there(node));
         let partitions = replicas.iter().map(begin).collect();
-        self.map.placements.insert(factor, partitions);
+        self.map.placements.insert(group, partitions);
         Ok(())
     }
 
@@ -60,7 +63,7 @@ impl ClusterMetadata {
         in_sync: &[NodeId],
         seen: u64,
     ) -> Result<(), Refused> {
-        let touched = self.touched.get(&id.factor).and_then(|all| all.get(usize::from(id.number)));
+        let touched = self.touched.get(&id.group).and_then(|all| all.get(usize::from(id.number)));
         let has_changed = touched.is_some_and(|touched| *touched > seen);
         let gone = in_sync.iter().find(|node| !self.map.is_there(**node)).copied();
         let keeps_eligible = self.recovers_from_reports() && id.is_short(in_sync.len());
@@ -100,7 +103,7 @@ impl ClusterMetadata {
 
     /// A partition, if it is still in this generation.
     fn partition(&mut self, id: PartitionId, generation: u32) -> Result<&mut Partition, Refused> {
-        let partitions = self.map.placements.get_mut(&id.factor);
+        let partitions = self.map.placements.get_mut(&id.group);
         let partition = partitions.and_then(|partitions| partitions.get_mut(usize::from(id.number)));
         let partition = partition.ok_or(Refused::NoPartition(id))?;
         if partition.generation == generation { Ok(partition) } else { Err(Refused::Changed(id)) }

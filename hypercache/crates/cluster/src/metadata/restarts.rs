@@ -4,6 +4,8 @@
 use std::collections::HashSet;
 
 use super::*;
+use hypercache_config::PlacementGroup;
+
 use crate::features;
 use crate::map::Endpoint;
 use crate::map::Endpoints;
@@ -167,7 +169,7 @@ impl State {
 impl Model {
     fn crashed(&self) -> State {
         let ids: Vec<NodeId> = (0..self.factor.into()).map(NodeId).collect();
-        let at = PartitionId { factor: self.factor, number: 0 };
+        let at = PartitionId { group: PlacementGroup::sharded(self.factor), number: 0 };
         let kept = ids.len() - self.lagging;
         let node = |(index, id): (usize, &NodeId)| {
             let writes = ACKNOWLEDGED - u64::from(index >= kept && !at.is_short(kept));
@@ -177,7 +179,7 @@ impl Model {
         let mut state = State { agreement, at, nodes: ids.iter().enumerate().map(node).collect() };
         state.apply(Change::Form {
             members: ids.iter().enumerate().map(|(index, id)| member(*id, index)).collect(),
-            placements: [(self.factor, vec![ids.clone()])].into(),
+            placements: [(at.group, vec![ids.clone()])].into(),
             common: Common::default(),
         });
         state.keep_in_sync(ids.clone());

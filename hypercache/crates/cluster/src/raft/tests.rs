@@ -76,7 +76,7 @@ async fn what_was_agreed_on_is_told_once_it_is_current_and_survives_in_a_snapsho
     let mut machine = open();
     let change = Change::Form {
         members: vec![member(1, 1)],
-        placements: BTreeMap::from([(1, Vec::new())]),
+        placements: BTreeMap::from([(hypercache_config::PlacementGroup::sharded(1), Vec::new())]),
         common: Common::default(),
     };
     let entries = [Ok((entry(0, Says::Change(Proposal { token: 1, change })), None))];

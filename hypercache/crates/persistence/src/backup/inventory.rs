@@ -16,9 +16,9 @@ pub struct Inventory {
     pub catalog: Catalog,
     /// The number of keys on all nodes, by store index.
     pub keys: BTreeMap<usize, u64>,
-    /// For each replication factor and partition, the names of the nodes with a replica. A standalone node has one
+    /// For each placement group and partition, the names of the nodes with a replica. A standalone node has one
     /// partition with factor 1.
-    pub replicas: BTreeMap<u8, Vec<Vec<String>>>,
+    pub replicas: BTreeMap<hypercache_config::PlacementGroup, Vec<Vec<String>>>,
     /// The nodes that are up, by name.
     pub nodes: BTreeMap<String, NodeReport>,
     /// `cache.databases`.

@@ -77,7 +77,7 @@ impl Group {
 
     fn partition_of(&self, key: &str) -> PartitionId {
         let number = partition_of(slot_of(key.as_bytes()), 4);
-        PartitionId { factor: self.factor, number: number.try_into().unwrap() }
+        PartitionId { group: crate::config::PlacementGroup::sharded(self).group: crate::config::PlacementGroup::sharded(factor), number: number.try_into().unwrap() }
     }
 
     pub(super) fn is_led_by(&self, key: &str, node: NodeId) -> bool {
@@ -98,7 +98,7 @@ impl Group {
 }
 
 pub(super) fn of(id: PartitionId) -> streams::Partition {
-    streams::Partition { factor: id.factor, number: id.number }
+    streams::Partition { group: id.group, number: id.number }
 }
 
 async fn until_confirmed(stream: &Stream) {

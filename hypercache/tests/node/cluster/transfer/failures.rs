@@ -161,17 +161,15 @@ fn an_image_keeps_its_moment_while_the_reader_waits() {
     fill_bulk(&node, KEYS);
     // With HTTP/1.0 the body is not chunked.
     let mut socket = std::net::TcpStream::connect(node.http).unwrap();
-    socket.write_all(b"GET /api/admin/partition?replication_factor=1&number=0 HTTP/1.0\r\n\r\n").unwrap();
+    socket.write_all(b"GET /api/admin/partition?group=1&number=0 HTTP/1.0\r\n\r\n").unwrap();
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         let mut byte = [0];
         socket.read_exact(&mut byte).unwrap();
         head.extend(byte);
     }
-    let second = node.curl(
-        "/api/admin/partition?replication_factor=1&number=0",
-        &["-o", "/dev/null", "-w", "%{http_code}"],
-    );
+    let second =
+        node.curl("/api/admin/partition?group=1&number=0", &["-o", "/dev/null", "-w", "%{http_code}"]);
     assert_eq!(second, "409", "the first capture must still be in progress");
     let deletions: Vec<String> = (0..KEYS).step_by(10).map(|number| format!("DEL bulk:{number}")).collect();
     data::run(&mut client, &deletions);
@@ -233,7 +231,7 @@ fn only_an_unrestricted_user_can_back_up_and_restore_also_over_tls() {
     assert!(succeeds(place, &format!("backup {admin}")).contains("1 keys"));
     succeeds(place, &format!("restore {admin} --replace"));
     for (method, path) in
-        [("GET", "partition?replication_factor=1&number=0"), ("POST", "restore"), ("POST", "restore/keys")]
+        [("GET", "partition?group=1&number=0"), ("POST", "restore"), ("POST", "restore/keys")]
     {
         let response = node.curl(&format!("/api/admin/{path}"), &["-X", method, "-u", "app:secret"]);
         assert!(response.contains("NOPERM"), "{path}: {response}");

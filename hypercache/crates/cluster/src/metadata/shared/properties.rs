@@ -17,7 +17,7 @@ fn formed() -> ClusterMetadata {
     let mut agreement = ClusterMetadata::default();
     let change = Change::Form {
         members: vec![member(1, 1)],
-        placements: [(1, vec![vec![NodeId(1)]])].into(),
+        placements: [(hypercache_config::PlacementGroup::sharded(1), vec![vec![NodeId(1)]])].into(),
         common: Common { partitions: 1, stores: Vec::new() },
     };
     agreement.apply(&Proposal { token: 0, change }).unwrap();
