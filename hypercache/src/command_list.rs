@@ -49,6 +49,7 @@ pub const ALL: &[&[Spec]] = &[
     admin::config::COMMANDS,
     admin::info::COMMANDS,
     admin::lolwut::COMMANDS,
+    admin::sentinel::COMMANDS,
     admin::server::COMMANDS,
     families::set::COMMANDS,
     families::set_algebra::COMMANDS,

@@ -19,6 +19,7 @@ mod memory_watch;
 pub mod mending;
 mod persistence;
 mod replication;
+mod sentinel;
 mod sweep;
 pub mod transfer;
 
@@ -277,6 +278,7 @@ impl Opened {
         if let Some(cluster) = &cluster {
             founding::offer(&state, cluster);
             tokio::spawn(agreed_stores::follow(Arc::clone(&state), Arc::clone(cluster)));
+            tokio::spawn(sentinel::run(Arc::clone(&state), Arc::clone(cluster.view())));
             if let Some(replication) = &parts.replication {
                 tokio::spawn(replication::begin(Arc::clone(replication), Arc::clone(cluster)));
             }

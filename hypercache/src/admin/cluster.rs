@@ -275,7 +275,7 @@ fn slots(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome 
 }
 
 /// The name by which clients know a node: 40 hexadecimal digits, and never all zeros, which stands for no node.
-fn id(node: NodeId) -> String {
+pub(super) fn id(node: NodeId) -> String {
     format!("{:040x}", 1_u128 << 64 | u128::from(node.0))
 }
 

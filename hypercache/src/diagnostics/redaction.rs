@@ -34,6 +34,7 @@ fn secrets(command: &Command, args: Args<'_>) -> Secrets {
         "AUTH" => Secrets::From(1),
         "ACL|SETUSER" | "ACL|DELUSER" | "ACL|GETUSER" => Secrets::From(2),
         "CONFIG|SET" => Secrets::At(parameter_values(args)),
+        "SENTINEL|SET" | "SENTINEL|CONFIG" => Secrets::From(3),
         "HELLO" | "MIGRATE" => Secrets::At(credentials(args)),
         _ => Secrets::None,
     }

@@ -7,6 +7,7 @@ mod members;
 mod recovery;
 mod redis_rs;
 mod replicated;
+mod sentinel;
 mod store_wide;
 mod tls;
 mod traces;

@@ -1,0 +1,138 @@
+#!/usr/bin/env python3
+"""Runs the Sentinel clients of four libraries concurrently against one unsharded cluster, and kills its nodes.
+
+Each writer gets a key and the nodes' addresses, and uses its library's default settings. It adds 0, 1, 2 and so on to a
+set. After each acknowledged write, it prints the number and the name of the node that it is connected to.
+"""
+
+import argparse
+import contextlib
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+import time
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parents[3] / "scripts" / "lib"))
+
+from local_cluster import Cluster, Loopback  # noqa: E402
+from resp_client import Connection  # noqa: E402
+
+WRITES_PER_PHASE = 20
+TIMEOUT = 60
+
+
+def commands(libraries):
+    java = libraries / "java" / "target"
+    return {
+        "redis-py": [libraries / "venv" / "bin" / "python", HERE / "writer.py"],
+        "ioredis": ["node", HERE / "writer.js"],
+        "go-redis": [libraries / "sentinel-go"],
+        "lettuce": ["java", "-cp", f"{java}/classes:{java}/libraries/*", "compat.SentinelWriter"],
+    }
+
+
+class Writer:
+    """One library's client process. Its name is also its key."""
+
+    def __init__(self, name, command, addresses, directory, environment):
+        self.name, self.output = name, directory / f"{name}.out"
+        with self.output.open("w") as output:
+            self.process = subprocess.Popen([*command, name, *addresses], stdout=output, env=environment)
+
+    def acknowledged(self):
+        """The pairs of number and node name so far, without a line that is still incomplete."""
+        return [line.split() for line in self.output.read_text().split("\n")[:-1]]
+
+    def stop(self):
+        self.process.kill()
+        self.process.wait()
+
+
+def wait_for(description, condition):
+    deadline = time.monotonic() + TIMEOUT
+    while not (result := condition()):
+        if time.monotonic() > deadline:
+            sys.exit(f"timed out waiting until {description}")
+        time.sleep(0.05)
+    return result
+
+
+def leader_among(nodes):
+    """The leader according to the cluster status, which is independent of the replies under test."""
+    status = nodes[0].door.ask("/api/cluster")
+    return status and next((node for node in nodes if node.name == status["partitions"][0]["leader"]), None)
+
+
+def wait_for_writes(writers, is_expected, description):
+    """Waits until each writer has made new writes through a node whose name passes `is_expected`."""
+    starts = [len(writer.acknowledged()) for writer in writers]
+    for writer, start in zip(writers, starts, strict=True):
+
+        def has_written(writer=writer, start=start):
+            assert writer.process.poll() is None, f"{writer.name} has exited"
+            return sum(is_expected(node) for _, node in writer.acknowledged()[start:]) >= WRITES_PER_PHASE
+
+        wait_for(f"{writer.name} writes {description}", has_written)
+    print(f"all clients write {description}", flush=True)
+
+
+def kill_and_follow(cluster, victim, writers):
+    """Kills a node, and returns the leader once all writers are connected straight to it."""
+    victim.kill()
+    survivors = [node for node in cluster.nodes if node is not victim]
+    leader = wait_for("a survivor leads", lambda: leader_among(survivors))
+    wait_for_writes(writers, leader.name.__eq__, f"at the leader {leader.name} after the loss of {victim.name}")
+    return leader
+
+
+def run(cluster, start_writers):
+    cluster.wait_until_whole()
+    first = leader_among(cluster.nodes)
+    # The leader is also the first Sentinel in the list, so the clients lose both together.
+    writers = start_writers([first.resp, *(node.resp for node in cluster.nodes if node is not first)])
+    wait_for_writes(writers, first.name.__eq__, f"at the leader {first.name}")
+    second = kill_and_follow(cluster, first, writers)
+
+    # The first node takes the leadership back. Clients that stay on the second are served by forwarding.
+    first.start()
+    wait_for("the preferred node leads again", lambda: leader_among([second, first]) is first)
+    cluster.wait_until_whole()
+    wait_for_writes(writers, lambda _: True, "after a leadership transfer")
+    leader = kill_and_follow(cluster, second, writers)
+
+    for writer in writers:
+        writer.stop()
+        acknowledged = {number for number, _ in writer.acknowledged()}
+        with Connection(leader.resp) as connection:
+            stored = {member.decode() for member in connection.ask("SMEMBERS", writer.name)}
+        assert acknowledged <= stored, f"{writer.name} lost the writes {sorted(acknowledged - stored, key=int)}"
+        failed = max(map(int, acknowledged)) + 1 - len(acknowledged)
+        print(f"{writer.name}: {len(acknowledged)} writes acknowledged, none lost, {failed} returned an error")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary", help="the hypercache program")
+    parser.add_argument("libraries", type=pathlib.Path, help="the directory in which compat.sh installs the libraries")
+    arguments = parser.parse_args()
+    environment = {**os.environ, "NODE_PATH": str(arguments.libraries / "node" / "node_modules")}
+    with contextlib.ExitStack() as stack:
+        directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hypercache-sentinel.")))
+
+        def start_writers(addresses):
+            writers = []
+            for name, command in commands(arguments.libraries).items():
+                writers.append(Writer(name, command, addresses, directory, environment))
+                stack.callback(writers[-1].stop)
+            return writers
+
+        persistence, settings = {"mode": "aof+snapshot"}, {"sharded": False, "replication_factor": 3}
+        cluster = Cluster(arguments.binary, directory, Loopback(3), persistence, cluster=settings)
+        run(stack.enter_context(cluster), start_writers)
+
+
+if __name__ == "__main__":
+    main()
