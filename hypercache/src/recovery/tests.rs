@@ -403,7 +403,8 @@ fn a_log_that_was_taken_away_is_missed() {
 
 #[test]
 fn where_copies_are_is_true_only_of_what_was_there_then() {
-    let place = Place { group: crate::config::PlacementGroup::sharded(2), partition: 7, era: u64::MAX, entry: 12 };
+    let place =
+        Place { group: crate::config::PlacementGroup::sharded(2), partition: 7, era: u64::MAX, entry: 12 };
     let disk = FaultyDisk::default();
     let mut world = World::start(&disk, DataFolder::default()).unwrap();
     world.fill(&DATA);

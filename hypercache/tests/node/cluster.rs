@@ -12,6 +12,7 @@ mod store_wide;
 mod tls;
 mod traces;
 mod transfer;
+mod unsharded;
 mod users;
 
 use std::net::UdpSocket;

@@ -77,7 +77,10 @@ impl Group {
 
     fn partition_of(&self, key: &str) -> PartitionId {
         let number = partition_of(slot_of(key.as_bytes()), 4);
-        PartitionId { group: crate::config::PlacementGroup::sharded(self).group: crate::config::PlacementGroup::sharded(factor), number: number.try_into().unwrap() }
+        PartitionId {
+            group: crate::config::PlacementGroup::sharded(self.factor),
+            number: number.try_into().unwrap(),
+        }
     }
 
     pub(super) fn is_led_by(&self, key: &str, node: NodeId) -> bool {
