@@ -11,7 +11,7 @@ use crate::command_list;
 use crate::resp::Args;
 use crate::value::equality::same_bytes;
 
-/// Longest command name that is looked up; no command is longer.
+/// The longest name that is found by hashing. The few longer ones are found by a linear search.
 const NAME_BYTES_MAX: usize = 31;
 
 /// A command or subcommand with its number.
@@ -135,10 +135,7 @@ impl Table {
         let id = u16::try_from(self.commands.len()).expect("there are fewer than 65,536 commands");
         let name = container
             .map_or_else(|| spec.name.to_owned(), |container| format!("{}|{}", container.name, spec.name));
-        assert!(
-            name.len() <= NAME_BYTES_MAX && name == name.to_ascii_uppercase(),
-            "{name}: long or not in upper case"
-        );
+        assert!(name == name.to_ascii_uppercase(), "{name} is not in upper case");
         let twin = upper(&[name.as_bytes()]).and_then(|name| self.ids.insert(name, id));
         assert!(twin.is_none(), "{name} stands in the table twice");
         let is_alone = spec.other_store.is_none() && spec.roams.is_none();
@@ -188,7 +185,15 @@ impl Table {
     }
 
     fn named(&self, parts: &[&[u8]]) -> Option<&Command> {
-        self.ids.get(&upper(parts)?).map(|id| &self.commands[usize::from(*id)])
+        let Some(name) = upper(parts) else { return self.with_long_name(parts) };
+        self.ids.get(&name).map(|id| &self.commands[usize::from(*id)])
+    }
+
+    #[cold]
+    fn with_long_name(&self, parts: &[&[u8]]) -> Option<&Command> {
+        let length: usize = parts.iter().map(|part| part.len()).sum();
+        let name = || parts.iter().copied().flatten().map(u8::to_ascii_uppercase);
+        self.commands.iter().find(|command| command.name.len() == length && command.name.bytes().eq(name()))
     }
 }
 
@@ -237,6 +242,8 @@ mod tests {
         assert_eq!(resolved(&["client", "list"]), "CLIENT|LIST");
         assert_eq!(resolved(&["client", "nonsense"]), "CLIENT");
         assert_eq!(resolved(&["client"]), "CLIENT");
+        assert_eq!(resolved(&["sentinel", "get-master-addr-by-name"]), "SENTINEL|GET-MASTER-ADDR-BY-NAME");
+        assert_eq!(resolved(&["sentinel", "get-master-addr-by-nome"]), "SENTINEL");
         for unknown in ["", "nonsense", "GET\0", "_OTHER", "CLIENT|LIST", &"x".repeat(500)] {
             assert_eq!(resolved(&[unknown]), "_OTHER", "{unknown}");
         }
