@@ -36,7 +36,7 @@ pub const NOT_CAUGHT_UP: ReplyError = ReplyError::new(
 );
 
 /// Commands, or their containers, that neither reveal nor change data.
-const DIAGNOSTICS: [&str; 17] = [
+const DIAGNOSTICS: [&str; 18] = [
     "CLIENT|GETNAME",
     "CLIENT|ID",
     "CLIENT|SETINFO",
@@ -53,6 +53,7 @@ const DIAGNOSTICS: [&str; 17] = [
     "PING",
     "QUIT",
     "ROLE",
+    "SENTINEL",
     "TIME",
 ];
 

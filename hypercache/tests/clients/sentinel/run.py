@@ -25,12 +25,12 @@ TIMEOUT = 60
 
 
 def commands(libraries):
-    java = libraries / "java" / "target"
+    class_path = f"{libraries}/java/target/classes:{libraries}/java/target/libraries/*"
     return {
         "redis-py": [libraries / "venv" / "bin" / "python", HERE / "writer.py"],
         "ioredis": ["node", HERE / "writer.js"],
         "go-redis": [libraries / "sentinel-go"],
-        "lettuce": ["java", "-cp", f"{java}/classes:{java}/libraries/*", "compat.SentinelWriter"],
+        "lettuce": ["java", "-XX:TieredStopAtLevel=1", "-cp", class_path, "compat.SentinelWriter"],
     }
 
 
