@@ -39,6 +39,7 @@ use crate::admin::NodeState;
 use crate::admin::Statistics;
 use crate::admin::certificates;
 use crate::admin::client;
+use crate::admin::config::shared::SharedSettings;
 use crate::admin::io_threads::IoThreads;
 use crate::client::Clients;
 use crate::client::pause::Pause;
@@ -229,12 +230,14 @@ impl Opened {
         let (resp_address, http_address) = (config.network.resp_addr, config.network.http_addr);
         let (stopping, stopping_seen) = watch::channel(false);
         let (stop, asked_to_stop) = mpsc::channel(1);
+        let stored = membership::stored::read(&config)?;
         if membership.is_none() {
             membership = cluster::join(&mut config, &directory, &tls)?;
         }
         let signals = (stop, stopping_seen);
         let cluster_port = membership.as_mut().and_then(|membership| membership.port.take());
         let parts = Parts::assemble(config, config_file, telemetry, seed, signals, tls, membership.as_ref())?;
+        membership::stored::adopt(&parts.state, stored.as_ref(), manifest.as_ref())?;
         descriptors::limit_connections(&parts.state, descriptors);
         memory_watch::tell_limit(&parts.state);
         let network = &parts.state.config.network;
@@ -244,7 +247,7 @@ impl Opened {
             .with_cluster_port(listeners::cluster_port(cluster_port, network))
             .with_unix_socket(unix);
         let door = Door::new(http.first, Arc::clone(&parts.http)).with_sockets(http.others);
-        if persistence::is_needed(&parts.state.config, manifest.as_ref()) {
+        if persistence::must_load(&parts.state, manifest.as_ref()) {
             // Before the first client: what is on disk is not there yet, and nothing is kept of what changes.
             parts.state.durability.loading.begin(unix_millis() / 1000, 0);
         }
@@ -459,6 +462,7 @@ impl Parts {
             stop,
             router,
             statistics: Statistics::default(),
+            shared_settings: SharedSettings::default(),
             diagnostics: Arc::new(Diagnostics::new(config.telemetry.slow_command)),
             cluster: membership.and_then(|membership| membership.cluster.clone()),
             config,

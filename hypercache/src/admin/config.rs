@@ -1,9 +1,12 @@
 //! `CONFIG`: reads and changes parameters at runtime, under their Redis names.
 
+mod databases;
 mod diagnostics;
 pub mod eviction;
 mod parameters;
 mod persistence;
+pub mod scope;
+pub mod shared;
 mod tls;
 mod unsupported;
 pub(super) mod values;
@@ -16,6 +19,7 @@ use crate::admin::certificates;
 use crate::admin::shared_state;
 use crate::admin::shared_state::Editor;
 use crate::admin::statistics::Counts;
+use crate::cluster::metadata::shared::settings::Values;
 use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::error;
@@ -68,24 +72,28 @@ const CONFIG: &[Spec] = &[
         "",
         "O(1)",
     ),
-    Spec::node(
-        "SET",
-        -4,
-        &Handler::new(set).with_cluster_edit_if(|args| password(args).is_some(), set_parameters),
-    )
-    .with(Flags::ADMIN.and(Flags::NOSCRIPT))
-    .doc(
-        "2.0.0",
-        "Sets configuration parameters at runtime.",
-        "parameter value [parameter value ...]",
-        "O(N) where N is the number of parameters",
-    ),
+    Spec::node("SET", -4, &Handler::new(set).with_cluster_edit_if(is_cluster_wide, set_parameters))
+        .with(Flags::ADMIN.and(Flags::NOSCRIPT))
+        .doc(
+            "2.0.0",
+            "Sets configuration parameters at runtime.",
+            "parameter value [parameter value ...]",
+            "O(N) where N is the number of parameters",
+        ),
+    Spec::node("UNSET", -3, &Handler::new(unset).with_cluster_edit(unset_parameters))
+        .with(Flags::ADMIN.and(Flags::NOSCRIPT))
+        .doc(
+            "7.2.0",
+            "Returns cluster-wide parameters to their configured values.",
+            "parameter [parameter ...]",
+            "O(N) where N is the number of parameters",
+        ),
 ];
 
 /// Prefix of the views of our own configuration, as the node started with it.
 const OWN_PREFIX: &str = "hypercache.";
 
-/// The one parameter that a cluster shares.
+/// The parameter that changes the default user.
 const PASSWORD: &str = "requirepass";
 
 const NO_FILE: ReplyError = ReplyError::err("The server is running without a config file");
@@ -251,6 +259,20 @@ impl Refused {
         Self { parameter: None, reason: "unknown parameter".to_owned(), reply: ReplyError::text(reply) }
     }
 
+    fn not_cluster_wide(name: &[u8]) -> Self {
+        let (shown, reason) = (String::from_utf8_lossy(name), "not a cluster-wide parameter");
+        let reply = format!("CONFIG UNSET failed (possibly related to argument '{shown}') - {reason}");
+        Self { parameter: None, reason: reason.to_owned(), reply: ReplyError::text(reply) }
+    }
+
+    /// Logs the refusal and returns its reply.
+    fn logged(self, editor: &Editor) -> ReplyError {
+        let name = self.parameter.as_deref().unwrap_or_default();
+        ConfigChangeRefused { name, message: &self.reason, user: &editor.user, client: editor.address }
+            .emit();
+        self.reply
+    }
+
     fn value(name: &str, reason: impl Into<String>) -> Self {
         let reason = reason.into();
         let reply = format!("CONFIG SET failed (possibly related to argument '{name}') - {reason}");
@@ -258,15 +280,19 @@ impl Refused {
     }
 }
 
-/// The password that a `CONFIG SET` sets, if any.
-fn password(args: Args<'_>) -> Option<&[u8]> {
-    let name = (2..args.len()).step_by(2).find(|at| args[*at].eq_ignore_ascii_case(PASSWORD.as_bytes()))?;
-    args.get(name + 1)
+/// A parameter's name and its new value.
+type Pair<'a> = (&'a [u8], &'a [u8]);
+
+/// Whether a `CONFIG SET` names a parameter that a cluster shares.
+fn is_cluster_wide(args: Args<'_>) -> bool {
+    let mut names = (2..args.len()).step_by(2).map(|at| &args[at]);
+    names.any(|name| name.eq_ignore_ascii_case(PASSWORD.as_bytes()) || scope::find(name).is_some())
 }
 
 /// In a cluster, commits the password instead of setting it on this node.
-fn share_password(changes: &mut [Change<'_>], args: Args<'_>, node: &NodeState) -> Result<(), Refused> {
-    let Some(password) = password(args).filter(|_| shared_state::cluster_of(node).is_some()) else {
+fn share_password(changes: &mut [Change<'_>], pairs: &[Pair<'_>], node: &NodeState) -> Result<(), Refused> {
+    let password = pairs.iter().find(|(name, _)| name.eq_ignore_ascii_case(PASSWORD.as_bytes()));
+    let Some((_, password)) = password.filter(|_| shared_state::cluster_of(node).is_some()) else {
         return Ok(());
     };
     shared_state::users::set(node, DEFAULT_USER, &[b"resetpass", &password_rule(password)]).map_err(
@@ -284,7 +310,6 @@ fn set(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
     Ok(Flow::Continue)
 }
 
-/// Applies all of the changes or none.
 fn set_parameters(
     args: Args<'_>,
     editor: &Editor,
@@ -294,17 +319,60 @@ fn set_parameters(
     if !args.len().is_multiple_of(2) {
         return Err(error::SYNTAX);
     }
-    let (user, client) = (editor.user.as_str(), editor.address);
-    let prepared = prepare(args.from(2), node).and_then(|mut changes| {
-        let encryption = encrypt(&changes, node)?;
-        share_password(&mut changes, args, node)?;
-        Ok((keep(changes, node)?, encryption))
+    let pairs: Vec<Pair<'_>> = (2..args.len()).step_by(2).map(|at| (&args[at], &args[at + 1])).collect();
+    let shared = pairs.iter().filter_map(|(name, value)| {
+        Some((scope::find(name)?.name.to_owned(), Some(String::from_utf8_lossy(value).into_owned())))
     });
-    let (changes, encryption) = prepared.map_err(|refused| {
-        let name = refused.parameter.as_deref().unwrap_or_default();
-        ConfigChangeRefused { name, message: &refused.reason, user, client }.emit();
-        refused.reply
-    })?;
+    change(&pairs, shared.collect(), editor, node).map_err(|refused| refused.logged(editor))?;
+    reply.ok();
+    Ok(())
+}
+
+/// `CONFIG UNSET`.
+fn unset(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    unset_parameters(args, &Editor::of(cx.session), cx.node, reply)?;
+    Ok(Flow::Continue)
+}
+
+fn unset_parameters(
+    args: Args<'_>,
+    editor: &Editor,
+    node: &NodeState,
+    reply: &mut ReplyWriter,
+) -> Result<(), ReplyError> {
+    let (mut pairs, mut shared) = (Vec::new(), Values::new());
+    for name in args.from(2).iter() {
+        let parameter = scope::find(name).ok_or_else(|| Refused::not_cluster_wide(name).logged(editor))?;
+        let configured = node.shared_settings.configured(parameter);
+        // A store's rules are the same on all nodes, so they get the value from this node's configuration.
+        let is_rule = !matches!(parameter.target, scope::Target::Setting(_));
+        if shared.insert(parameter.name.to_owned(), is_rule.then(|| configured.to_owned())).is_none() {
+            pairs.push((parameter.name.as_bytes(), configured.as_bytes()));
+        }
+    }
+    change(&pairs, shared, editor, node).map_err(|refused| refused.logged(editor))?;
+    reply.ok();
+    Ok(())
+}
+
+/// Applies all of the changes or none. `shared` has those that a cluster applies on all nodes.
+fn change(pairs: &[Pair<'_>], shared: Values, editor: &Editor, node: &NodeState) -> Result<(), Refused> {
+    let (user, client) = (editor.user.as_str(), editor.address);
+    let mut changes = prepare(pairs, node)?;
+    let encryption = encrypt(&changes, node)?;
+    let request =
+        shared::Request::new(node, shared).map_err(|(name, reason)| Refused::value(&name, reason))?;
+    share_password(&mut changes, pairs, node)?;
+    let submitted = request.map(|request| request.submit(editor.in_transaction));
+    if let Some(submitted) = &submitted {
+        for change in &mut changes {
+            if scope::find(change.known.name().as_bytes()).is_some_and(|it| !submitted.is_left_to_caller(it))
+            {
+                change.step = Step::Apply(Box::new(|| ()));
+            }
+        }
+    }
+    let changes = keep(changes, node)?;
     if let Some(encryption) = encryption {
         certificates::report(&encryption);
         node.tls.replace(encryption);
@@ -319,15 +387,16 @@ fn set_parameters(
             ConfigChanged { name: known.name(), old: &old, new: &new, user, client }.emit();
         }
     }
-    reply.ok();
+    if let Some(submitted) = submitted {
+        submitted.finish();
+    }
     Ok(())
 }
 
 /// Checks all pairs, first their names, then their values, and changes nothing.
-fn prepare<'a>(pairs: Args<'_>, node: &'a NodeState) -> Result<Vec<Change<'a>>, Refused> {
+fn prepare<'a>(pairs: &[Pair<'_>], node: &'a NodeState) -> Result<Vec<Change<'a>>, Refused> {
     let mut wanted: Vec<(Known, &[u8])> = Vec::new();
-    for pair in 0..pairs.len() / 2 {
-        let (name, value) = (&pairs[2 * pair], &pairs[2 * pair + 1]);
+    for &(name, value) in pairs {
         let known = Known::find(name, node).ok_or_else(|| Refused::unknown(name))?;
         if known.is_fixed() && known.value(node).as_bytes() != value {
             return Err(Refused::value(known.name(), IMMUTABLE));

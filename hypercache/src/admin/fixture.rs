@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 use crate::accounting::Accounting;
 use crate::admin::NodeState;
 use crate::admin::Statistics;
+use crate::admin::config::shared::SharedSettings;
 use crate::admin::io_threads::IoThreads;
 use crate::client::Client;
 use crate::client::Clients;
@@ -162,6 +163,7 @@ impl Fixture {
             scripting: Arc::new(Scripting::new(Arc::clone(&registry), 0).expect("Lua states can be made")),
             router: None,
             statistics: Statistics::default(),
+            shared_settings: SharedSettings::default(),
             diagnostics: Arc::new(Diagnostics::new(config.telemetry.slow_command)),
             config,
         });

@@ -1,21 +1,32 @@
 //! `INFO`.
 
 mod commands;
+mod keyspace;
 mod measurements;
 mod node;
 mod persistence;
 
+pub use keyspace::CensusResponder;
 pub use measurements::Memory;
 
 use std::cell::LazyCell;
 use std::fmt::Write;
+use std::sync::Arc;
+use std::time::Instant;
 
 use crate::admin::Context;
 use crate::admin::Handler;
 use crate::admin::NodeState;
 use crate::admin::Outcome;
+use crate::admin::info::keyspace::Survey;
 use crate::admin::statistics::Counts;
 use crate::client::Session;
+use crate::client::Slot;
+use crate::client::parked::Answer;
+use crate::client::parked::Parked;
+use crate::client::parked::Waiting;
+use crate::client::pending_commit::PendingCommit;
+use crate::command::Execution;
 use crate::command::Flow;
 use crate::command::spec::Flags;
 use crate::command::spec::Spec;
@@ -28,6 +39,8 @@ pub const COMMANDS: &[Spec] = &[Spec::node("INFO", -1, &Handler::new(info))
     .dangerous()
     .doc("1.0.0", "Returns information and statistics about the server.", "[section [section ...]]", "O(1)")];
 
+/// The section that may need other nodes.
+const KEYSPACE: &str = "Keyspace";
 /// Room for the default sections.
 const PAGE_BYTES: usize = 8 << 10;
 
@@ -108,14 +121,39 @@ const SECTIONS: [Section; 14] = [
     section("Errorstats", true, commands::error_stats),
     section("Latencystats", false, commands::latency_stats),
     section("Cluster", true, node::cluster),
-    section("Keyspace", true, node::keyspace),
+    section(KEYSPACE, true, keyspace::local),
     section("Stores", true, node::stores),
 ];
 
 /// `INFO`: the sections that are named, in any case and order; the default ones where none is. Unknown names are none.
 /// Clients that know clusters find one at the cluster port; for all others a node is as good as a single one.
 fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (session, node) = (&*cx.session, cx.node);
+    let began = Instant::now();
+    let (mut text, survey) = render(cx.session, cx.node, args);
+    match survey {
+        None => {}
+        Some((at, survey)) if !cx.session.may_wait() || cx.session.in_transaction || cx.session.in_script => {
+            text.insert_str(at, &survey.wait());
+        }
+        Some((at, survey)) => {
+            let (parked, took) = (Arc::new(Parked::new(cx.call, None)), began.elapsed());
+            cx.session.park(Waiting::new(Arc::clone(&parked), None, Slot::EMPTY));
+            let mut reply = ReplyWriter::new(cx.session.protocol());
+            survey.start(move |lines| {
+                text.insert_str(at, &lines);
+                reply.verbatim("txt", &text);
+                let (result, due) = (Ok(Execution::default()), PendingCommit::default());
+                parked.answer_if(|| Some(Answer::Ran { reply: reply.take(), result, took, due }));
+            });
+            return Ok(Flow::Wait);
+        }
+    }
+    reply.verbatim("txt", &text);
+    Ok(Flow::Continue)
+}
+
+/// The text, and if the `Keyspace` section needs other nodes, the offset at which its lines belong.
+fn render(session: &Session, node: &NodeState, args: Args<'_>) -> (String, Option<(usize, Survey)>) {
     let named = args.from(1);
     let asked = |name: &str| named.iter().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
     let all = asked("all") || asked("everything");
@@ -128,14 +166,17 @@ fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     let facts =
         Facts { node, session, in_cluster: session.redirected, counts: LazyCell::new(Box::new(counts)) };
     let mut page = Page { text: String::with_capacity(PAGE_BYTES) };
+    let mut survey = None;
     for section in &SECTIONS {
         if all || (default && section.default) || asked(section.title) {
             page.section(section.title);
-            (section.write)(&facts, &mut page);
+            match (section.title == KEYSPACE).then(|| Survey::plan(node, session)).flatten() {
+                Some(planned) => survey = Some((page.text.len(), planned)),
+                None => (section.write)(&facts, &mut page),
+            }
         }
     }
-    reply.verbatim("txt", &page.text);
-    Ok(Flow::Continue)
+    (page.text, survey)
 }
 
 #[cfg(test)]

@@ -74,6 +74,8 @@ pub struct Editor {
     id: u64,
     /// Whether it uses the cluster port.
     is_cluster_client: bool,
+    /// Whether the command runs inside `EXEC`, which holds shard locks.
+    pub in_transaction: bool,
 }
 
 impl Editor {
@@ -85,6 +87,7 @@ impl Editor {
             address: session.client.address,
             id: session.client.id,
             is_cluster_client: session.redirected,
+            in_transaction: session.in_transaction,
         }
     }
 }

@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 
 use crate::accounting::Accounting;
 use crate::admin::Statistics;
+use crate::admin::config::shared::SharedSettings;
 use crate::admin::io_threads::IoThreads;
 use crate::admin::statistics::Counts;
 use crate::background::Courtesy;
@@ -60,6 +61,8 @@ pub struct NodeState {
     pub io_threads: Arc<IoThreads>,
     /// Limits that may change while the node runs.
     pub settings: Arc<Settings>,
+    /// The settings that `CONFIG SET` changes on all nodes of a cluster.
+    pub shared_settings: SharedSettings,
     /// Holds commands back.
     pub pause: Arc<Pause>,
     /// How connections are encrypted.

@@ -87,6 +87,10 @@ fn apply(
         rules.rules.extend(wanted.changes_from(before.unwrap_or(&present)));
         if rules != present {
             let rules = rules.store().map_err(failed)?;
+            let persists = rules.persistence.mode != config::PersistenceMode::Disabled;
+            if persists && state.config.persistence.enabled && state.durability.storage().is_none() {
+                state.open_storage(None).map_err(|error| failed(error.to_string()))?;
+            }
             let altered = registry.alter(index.to_string().as_bytes(), |store| *store = rules);
             altered.map_err(|refusal| failed(refusal.to_string()))?;
             StoreFollowed { store: &wanted.name, change: "altered" }.emit();

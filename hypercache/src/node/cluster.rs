@@ -47,6 +47,7 @@ pub fn join(config: &mut Config, data_dir: &Path, tls: &Arc<Tls>) -> Result<Opti
     let (endpoints, gossip_endpoint) = reached(config);
     let setup = Setup {
         common: Common::of(config),
+        can_persist: config.persistence.enabled,
         config: config.cluster.clone(),
         name: config.node.id.clone(),
         version: VERSION,

@@ -57,6 +57,17 @@ pub enum NodeError {
          that backup"
     )]
     Member(PathBuf),
+    /// It is a cluster member, and its configuration has another number of partitions than the cluster.
+    #[error(
+        "cluster.partitions is {configured} on this node but {agreed} in the cluster, and cannot be changed; set it \
+         to {agreed}"
+    )]
+    Partitions {
+        /// The number in the configuration.
+        configured: usize,
+        /// The number that the cluster was founded with.
+        agreed: usize,
+    },
     /// It cannot encrypt as it is to.
     #[error(transparent)]
     Tls(#[from] TlsError),

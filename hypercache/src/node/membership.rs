@@ -1,12 +1,15 @@
 //! What makes a node one of a cluster.
 
+mod differences;
 pub mod shared_state;
+pub mod stored;
 
 use std::sync::Arc;
 
 use tokio::net::TcpListener;
 
 use crate::admin::NodeState;
+use crate::admin::info::CensusResponder;
 use crate::cluster::Cluster;
 use crate::cluster::Peers;
 use crate::cluster::View;
@@ -43,7 +46,7 @@ impl Membership {
     }
 }
 
-/// Answers other nodes, where there are any, and starts to follow the cluster's users and libraries.
+/// Answers other nodes, where there are any, and starts to follow the cluster's users, libraries and settings.
 pub fn forward_handler(
     state: &Arc<NodeState>,
     dispatch: &Dispatch,
@@ -51,6 +54,7 @@ pub fn forward_handler(
     let Some(router) = &state.router else { return Ok(None) };
     if let Some(cluster) = &state.cluster {
         shared_state::start(state, cluster);
+        cluster.answer(Kind::Census, Arc::new(CensusResponder(Arc::clone(&state.registry))));
     }
     let authenticator = Arc::clone(&state.authenticator);
     let checked = Forwarded::new(Holding(dispatch.clone()), Arc::clone(&authenticator));

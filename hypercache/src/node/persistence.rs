@@ -45,13 +45,19 @@ pub fn is_needed(config: &Config, manifest: Option<&Manifest>) -> bool {
     manifest.is_some() || config.stores.iter().any(keeps)
 }
 
+/// As `is_needed`, by the stores that the node has. Those of a cluster member may differ from its configuration.
+pub fn must_load(state: &NodeState, manifest: Option<&Manifest>) -> bool {
+    manifest.is_some()
+        || state.registry.all().any(|store| store.persistence_mode() != PersistenceMode::Disabled)
+}
+
 /// Brings back all that is on disk, and begins to keep what is to be kept; meanwhile clients are told that data is loaded. Nothing is done
 /// where no store keeps anything and none did.
 ///
 /// # Errors
 /// There is data that cannot be brought back.
 pub fn recover(state: &NodeState, manifest: Option<Manifest>) -> Result<(), RecoveryError> {
-    if !is_needed(&state.config, manifest.as_ref()) {
+    if !must_load(state, manifest.as_ref()) {
         return Ok(());
     }
     state.open_storage(manifest)

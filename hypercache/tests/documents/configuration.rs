@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::process::Command;
 
+use hypercache::admin::config::scope;
+use hypercache::admin::config::scope::Target;
 use hypercache::config::Config;
 use hypercache::config::environment;
 
@@ -143,10 +145,41 @@ fn flags(page: &mut String) {
     page.push_str("```\n");
 }
 
+/// Which parameters of `CONFIG SET` are cluster-wide.
+fn scopes(page: &mut String) {
+    page.push_str(
+        "\n### Scope of each parameter\n\n| Cluster-wide parameter | Overrides |\n| --- | --- |\n\
+         | `requirepass` | `security.requirepass`; see [Users in a cluster](security.md#users-in-a-cluster). It needs a \
+         quorum, and `CONFIG UNSET` does not accept it. |\n",
+    );
+    let mut unkeyed = Vec::new();
+    for parameter in scope::CLUSTER_WIDE {
+        let names = [parameter.name].into_iter().chain(parameter.alias).map(|name| format!("`{name}`"));
+        let overridden = match parameter.target {
+            Target::Setting(Some(key)) => format!("`{key}`"),
+            Target::Eviction => "The store setting `eviction` of all numbered databases".to_owned(),
+            Target::Persistence => "The store setting `persistence` of all numbered databases".to_owned(),
+            Target::Setting(None) => {
+                unkeyed.extend(names);
+                continue;
+            }
+        };
+        writeln!(page, "| {} | {overridden} |", names.collect::<Vec<_>>().join(", ")).unwrap();
+    }
+    writeln!(page, "| {} | The built-in default |\n", unkeyed.join(", ")).unwrap();
+    let per_node: Vec<String> = scope::per_node().iter().map(|name| format!("`{name}`")).collect();
+    let paragraph = format!(
+        "These parameters change only on the node that receives the command, until it restarts: {}.",
+        per_node.join(", ")
+    );
+    writeln!(page, "{}", wrapped(&paragraph)).unwrap();
+}
+
 fn page() -> String {
     let keys = keys();
     let reference = reference(&keys);
     let mut page = INTRODUCTION.to_owned();
+    scopes(&mut page);
     for top in keys.iter().filter(|key| !key.contains('.')) {
         section(&mut page, top, &keys, &reference);
     }

@@ -8,6 +8,7 @@ mod recovery;
 mod redis_rs;
 mod replicated;
 mod sentinel;
+mod settings;
 mod store_wide;
 mod tls;
 mod traces;

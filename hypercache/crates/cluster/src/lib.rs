@@ -26,6 +26,7 @@ pub mod secret;
 #[cfg(test)]
 mod simulation;
 pub mod stores;
+mod tasks;
 #[cfg(test)]
 mod tests;
 pub mod view;
@@ -36,7 +37,6 @@ pub use map::NodeId;
 pub use peers::Peers;
 pub use view::View;
 
-use std::collections::BTreeSet;
 use std::io;
 use std::net::TcpListener;
 use std::net::UdpSocket;
@@ -101,8 +101,6 @@ use crate::wire::Wire;
 /// Threads that serve other nodes.
 const THREADS: usize = 2;
 
-/// What a node that stops in order may take for its last answers.
-const LAST_WORDS: Duration = Duration::from_millis(100);
 /// How long a node that stops waits until the others know what it has not begun.
 const FAREWELL: Duration = Duration::from_secs(1);
 /// How long the first lease waits for the feature level to rise after a restart.
@@ -128,6 +126,8 @@ pub struct Setup {
     pub config: config::Cluster,
     /// What all nodes must have in common.
     pub common: Common,
+    /// Whether it may persist stores (`persistence.enabled`).
+    pub can_persist: bool,
     /// The node's name.
     pub name: String,
     /// Version of the program.
@@ -180,6 +180,8 @@ struct Shared {
     /// Whether the node had kept everything, once it has loaded its data.
     returned: watch::Sender<Option<bool>>,
     lease: Arc<Holder>,
+    /// See `Cluster::hold_lease`.
+    is_lease_held: watch::Sender<bool>,
     /// Up to which version of the agreement the stores are as agreed.
     followed: watch::Sender<u64>,
 }
@@ -482,9 +484,10 @@ impl Shared {
             is_ready: Arc::default(),
             returned: watch::Sender::new(None),
             lease: Arc::new(lease),
+            is_lease_held: watch::Sender::new(false),
             followed: watch::Sender::new(0),
         });
-        shared.serve(common.clone(), was_member);
+        shared.serve(common.clone(), setup.can_persist, was_member);
         tokio::spawn(grantor.run());
         let own = Announcement {
             id: identity.node(),
@@ -511,10 +514,11 @@ impl Shared {
     }
 
     /// Answers the requests that need the node's state, and starts to ask for leases.
-    fn serve(self: &Arc<Self>, common: Common, was_member: bool) {
+    fn serve(self: &Arc<Self>, common: Common, can_persist: bool, was_member: bool) {
         let guest = JoinHandler {
             identity: Arc::clone(&self.identity),
             common,
+            can_persist,
             founder: Arc::clone(&self.founder),
             is_ready: Arc::clone(&self.is_ready),
             meta: Arc::clone(&self.meta),
@@ -526,6 +530,7 @@ impl Shared {
             if was_member && !shared.identity.is_upgraded() {
                 shared.await_upgrade().await;
             }
+            shared.await_stores().await;
             Arc::clone(&shared.lease).run(shared.returned.subscribe()).await;
         });
     }
@@ -548,21 +553,8 @@ impl Shared {
             is_ready: Arc::clone(&self.is_ready),
             memory: Memory::default(),
         };
-        tokio::spawn(give_up_on_the_lost(self.meta.agreed(), self.wire.clone()));
+        tokio::spawn(tasks::give_up_on_the_lost(self.meta.agreed(), self.wire.clone()));
         tokio::spawn(controller.run());
-    }
-}
-
-/// Lets nobody wait for nodes that are down: where the network has lost them their connections do not end for seconds.
-async fn give_up_on_the_lost(mut agreed: watch::Receiver<Arc<ClusterMetadata>>, wire: Wire) {
-    let mut down = BTreeSet::new();
-    while agreed.changed().await.is_ok() {
-        let now = agreed.borrow_and_update().map.down();
-        if now.difference(&down).next().is_some() {
-            tokio::time::sleep(LAST_WORDS).await;
-        }
-        now.difference(&down).for_each(|node| wire.give_up_on(*node));
-        down = now;
     }
 }
 

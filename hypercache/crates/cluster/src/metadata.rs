@@ -186,6 +186,7 @@ impl ClusterMetadata {
             Change::EditShared { kind, revision, step } => {
                 self.shared.apply((*kind, *revision), step, &self.map)?
             }
+            Change::Configure(edit) => self.configure(edit)?,
         }
         Ok(())
     }

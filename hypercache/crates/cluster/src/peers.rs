@@ -45,6 +45,8 @@ pub enum Kind {
     Lease = 5,
     /// Whether a node's stores are as agreed.
     Follow = 6,
+    /// The number of keys that a node holds, for `INFO`. Needs feature level 3.
+    Census = 7,
     /// What has changed in a partition, for who has a copy.
     Replicate = 16,
     /// A copy of a partition.
@@ -55,13 +57,14 @@ pub enum Kind {
 
 impl Kind {
     /// Every one.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Meta,
         Self::Forward,
         Self::Publish,
         Self::Join,
         Self::Lease,
         Self::Follow,
+        Self::Census,
         Self::Replicate,
         Self::Copy,
         Self::Backup,
@@ -81,6 +84,7 @@ impl Kind {
             Self::Join => "join",
             Self::Lease => "lease",
             Self::Follow => "follow",
+            Self::Census => "census",
             Self::Replicate => "replicate",
             Self::Copy => "copy",
             Self::Backup => "backup",
@@ -90,7 +94,7 @@ impl Kind {
     /// The way that its requests take.
     pub fn lane(self) -> Lane {
         match self {
-            Self::Meta | Self::Join | Self::Lease | Self::Follow => Lane::Control,
+            Self::Meta | Self::Join | Self::Lease | Self::Follow | Self::Census => Lane::Control,
             Self::Forward | Self::Publish => Lane::Data,
             Self::Replicate => Lane::Replication,
             Self::Copy | Self::Backup => Lane::Bulk,

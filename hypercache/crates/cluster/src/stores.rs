@@ -79,32 +79,36 @@ impl Common {
         Self { partitions: config.cluster.partitions, stores: config.stores.iter().map(Rules::of).collect() }
     }
 
-    /// Whether a node with this can be in a cluster that began with `theirs` and has the stores `present` now: a rule may be as
-    /// it was then or as it is now.
+    /// Whether a node with this configuration can join a cluster that was founded on `theirs`. It adopts the cluster's stores.
     ///
     /// # Errors
-    /// In words: the first thing that differs, by its name.
-    pub fn fits(&self, theirs: &Self, present: &[Rules]) -> Result<(), String> {
-        if self.partitions != theirs.partitions {
-            return Err(format!(
-                "cluster.partitions is {} on this node but {} in the cluster",
-                self.partitions, theirs.partitions
-            ));
+    /// The number of partitions differs.
+    pub fn can_join(&self, theirs: &Self) -> Result<(), String> {
+        if self.partitions == theirs.partitions {
+            return Ok(());
         }
+        Err(format!(
+            "cluster.partitions is {} on this node but {} in the cluster",
+            self.partitions, theirs.partitions
+        ))
+    }
+
+    /// Whether two nodes can found a cluster together. Nothing is agreed yet, so their stores must be the same.
+    ///
+    /// # Errors
+    /// The first difference.
+    pub fn fits(&self, theirs: &Self) -> Result<(), String> {
+        self.can_join(theirs)?;
         let names =
             |stores: &[Rules]| stores.iter().map(|store| store.name.as_str()).collect::<Vec<_>>().join(", ");
         let (mine, known) = (names(&self.stores), names(&theirs.stores));
         if mine != known {
             return Err(format!("the configured stores are {mine} on this node but {known} in the cluster"));
         }
-        for (mine, then) in self.stores.iter().zip(&theirs.stores) {
-            let now = present.iter().find(|store| store.name == mine.name);
-            for (key, here) in mine.changes_from(then) {
-                if now.is_some_and(|now| now.rules.get(&key) == Some(&here)) {
-                    continue;
-                }
+        for (mine, other) in self.stores.iter().zip(&theirs.stores) {
+            if let Some((key, here)) = mine.changes_from(other).pop_first() {
                 let absent = if key == SHARDED { "true" } else { "unknown" };
-                let there = now.unwrap_or(then).rules.get(&key).map_or(absent, String::as_str);
+                let there = other.rules.get(&key).map_or(absent, String::as_str);
                 return Err(format!(
                     "{key} of store {} is {here} on this node but {there} in the cluster",
                     mine.name
@@ -143,11 +147,7 @@ mod tests {
     fn a_difference_is_told_by_its_name() {
         let common = |stores: &[Rules]| Common { partitions: 16, stores: stores.to_vec() };
         let theirs = common(&[store("default", 0), store("pages", 1 << 20)]);
-        let present = [store("default", 0), store("pages", 2 << 20), store("made", 0)];
-        for fits in [1 << 20, 2 << 20] {
-            let mine = common(&[store("default", 0), store("pages", fits)]);
-            assert_eq!(mine.fits(&theirs, &present), Ok(()));
-        }
+        assert_eq!(theirs.fits(&theirs), Ok(()));
         for (mine, reason) in [
             (
                 Common { partitions: 32, ..theirs.clone() },
@@ -159,10 +159,11 @@ mod tests {
             ),
             (
                 common(&[store("default", 0), store("pages", 3 << 20)]),
-                "max_memory of store pages is 3MB on this node but 2MB in the cluster",
+                "max_memory of store pages is 3MB on this node but 1MB in the cluster",
             ),
         ] {
-            let told = mine.fits(&theirs, &present).unwrap_err();
+            assert_eq!(mine.can_join(&theirs).is_ok(), mine.partitions == theirs.partitions);
+            let told = mine.fits(&theirs).unwrap_err();
             assert!(told.starts_with(reason), "{told}");
         }
     }

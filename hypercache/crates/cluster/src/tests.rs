@@ -63,6 +63,7 @@ impl Plan {
                 ..config::Cluster::default()
             },
             common: Common { partitions: 16, stores: stores.collect() },
+            can_persist: true,
             name: name.to_owned(),
             version: "1",
             generation: std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64,

@@ -59,10 +59,15 @@ pub fn policy(node: &NodeState) -> String {
     node.registry.get(0).map_or(Eviction::None, |store| store.eviction()).redis_name().to_owned()
 }
 
-fn set_policy<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, String> {
+/// Parses Redis's name of a policy.
+pub(super) fn parse_policy(value: &str) -> Result<Eviction, String> {
     let name = word(value, &POLICIES.map(|(name, _)| name))?;
     let found = POLICIES.iter().find(|(known, _)| *known == name);
-    let (_, rule) = *found.expect("a word is one of these words");
+    Ok(found.expect("a word is one of these words").1)
+}
+
+fn set_policy<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, String> {
+    let rule = parse_policy(value)?;
     if node.registry.get(0).is_some_and(|store| store.eviction() == Eviction::Session) {
         return Err("the default store uses session eviction; change it with STORE ALTER".to_owned());
     }

@@ -97,6 +97,11 @@ pub fn all() -> impl Iterator<Item = &'static Parameter> {
     PARAMETERS.iter().chain(others.into_iter().flatten())
 }
 
+/// The parameter with exactly this name.
+pub fn find(name: &str) -> Option<&'static Parameter> {
+    all().find(|parameter| parameter.name == name)
+}
+
 /// Those that have no table of their own.
 pub const PARAMETERS: &[Parameter] = &[
     settable(

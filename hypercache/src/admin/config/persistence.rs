@@ -27,6 +27,8 @@ const DEFAULT_STORE: usize = 0;
 /// The interval that the word `everysec` promises.
 const EVERY_SECOND: Duration = Duration::from_secs(1);
 
+/// Why a node cannot enable persistence.
+pub const DISABLED: &str = "persistence is disabled on this node (persistence.enabled is false)";
 const NO_LOG: &str = "persistence is not active yet; set appendonly first";
 
 /// They, by name.
@@ -176,7 +178,7 @@ pub fn change(node: &NodeState, changes: &[&Kept]) -> Result<(), String> {
     }
     if modes.iter().any(|mode| *mode != PersistenceMode::Disabled) {
         if !node.config.persistence.enabled {
-            return Err("persistence is disabled on this node (persistence.enabled is false)".to_owned());
+            return Err(DISABLED.to_owned());
         }
         // Whoever opens it waits until all is loaded.
         if node.durability.loading.is_active() {

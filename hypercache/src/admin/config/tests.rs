@@ -226,7 +226,7 @@ fn rewrite_and_help() {
     assert_eq!(fixture.raw("CONFIG REWRITE"), "-ERR The server is running without a config file\r\n");
     let help = fixture.raw("CONFIG HELP");
     assert!(
-        help.starts_with("*11\r\n+CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n"),
+        help.starts_with("*13\r\n+CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n"),
         "{help}"
     );
     assert!(help.contains("+SET parameter value [parameter value ...]\r\n"));

@@ -116,18 +116,6 @@ pub fn cluster(facts: &Facts<'_>, page: &mut Page) {
     page.line("cluster_enabled", u8::from(facts.in_cluster));
 }
 
-/// `# Keyspace`: stores by index, those without keys left out.
-pub fn keyspace(facts: &Facts<'_>, page: &mut Page) {
-    for store in facts.node.visible_stores(facts.session) {
-        let census = facts.node.registry.own_census(store);
-        if census.keys > 0 {
-            let value =
-                format_args!("keys={},expires={},avg_ttl=0", census.keys, census.expiring).to_string();
-            page.line(&format!("db{}", store.index()), value);
-        }
-    }
-}
-
 /// `# Stores`
 pub fn stores(facts: &Facts<'_>, page: &mut Page) {
     for store in facts.node.visible_stores(facts.session) {

@@ -35,6 +35,7 @@ impl NodeState {
         // A configuration that was checked has no other letters.
         let events = Selection::parse(self.config.cache.keyspace_events.as_bytes());
         self.registry.interests().select(events.unwrap_or_default());
+        self.shared_settings.note_configured(self);
     }
 }
 

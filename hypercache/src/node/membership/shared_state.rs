@@ -1,4 +1,4 @@
-//! Keeps a node's users and function libraries as the cluster metadata has them.
+//! Keeps a node's users, function libraries and settings as the cluster metadata has them.
 
 mod libraries;
 mod users;
@@ -9,6 +9,7 @@ use std::time::Duration;
 use std::time::Instant;
 
 use crate::admin::NodeState;
+use crate::admin::config::shared;
 use crate::admin::shared_state::PROPOSAL_TIMEOUT;
 use crate::admin::shared_state::adoption::Adoption;
 use crate::admin::shared_state::progress;
@@ -20,6 +21,7 @@ use crate::cluster::metadata::Refused;
 use crate::cluster::metadata::shared::Kind;
 use crate::cluster::metadata::shared::Table;
 use crate::cluster::raft::ProposeError;
+use crate::node::membership::differences;
 use crate::persistence::disk::RealDisk;
 use crate::persistence::manifest;
 use crate::telemetry::Event;
@@ -52,6 +54,7 @@ trait Replica: Send + Sync + 'static {
 pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
     let users = users::Users::open(state);
     let (state, cluster) = (Arc::clone(state), Arc::clone(cluster));
+    tokio::spawn(shared::commit_pending(Arc::clone(&state), Arc::clone(&cluster)));
     tokio::spawn(async move {
         while !has_found_cluster(&cluster) {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -61,12 +64,31 @@ pub fn start(state: &Arc<NodeState>, cluster: &Arc<Cluster>) {
         tokio::spawn(Follower::new(&state, &cluster, users).run());
         // The view has a map only after the node has loaded its data, and with that its libraries.
         cluster.view().newer_than(0).await;
+        tokio::spawn(warn_of_differences(Arc::clone(&state), Arc::clone(&cluster)));
         Follower::new(&state, &cluster, libraries::Libraries).run().await;
     });
 }
 
-/// Waits until the node has applied the users and libraries of `agreement`, but not for long.
-pub async fn applied(state: &NodeState, agreement: &ClusterMetadata) {
+/// Compares the configuration with the cluster's settings, once the node has applied them.
+async fn warn_of_differences(state: Arc<NodeState>, cluster: Arc<Cluster>) {
+    let metadata = Arc::clone(&cluster.agreed().borrow());
+    while !state.shared_settings.has_applied(metadata.version) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    differences::warn(&state, &metadata);
+}
+
+/// Applies the settings of `agreement`, and waits until the node has applied its users and libraries, but not for long. The
+/// node's stores must match it.
+pub async fn applied(state: &Arc<NodeState>, agreement: &Arc<ClusterMetadata>) {
+    let (node, metadata) = (Arc::clone(state), Arc::clone(agreement));
+    // The panic hook has logged a panic.
+    drop(
+        tokio::task::spawn_blocking(move || node.telemetry.scope(|| shared::follow(&node, &metadata))).await,
+    );
+    if let Some(cluster) = state.cluster.as_ref().filter(|it| agreement.map.members.contains_key(&it.me())) {
+        cluster.hold_lease(false);
+    }
     for kind in [Kind::Users, Kind::Libraries] {
         let (mut progress, wanted) =
             (progress(state, kind).subscribe(), agreement.shared.table(kind).revision);

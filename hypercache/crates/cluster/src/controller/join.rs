@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
+use hypercache_config::PersistenceMode;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -30,7 +31,7 @@ pub(super) enum Invitation {
         pledge: Pledge,
         /// What all must have in common.
         common: Common,
-        /// The stores that there are by now.
+        /// The stores of the cluster; none while it is forming.
         stores: Vec<Rules>,
         /// Whether the cluster is forming from inventories, so that the node's keys become part of it.
         #[serde(default)]
@@ -61,6 +62,8 @@ pub struct JoinHandler {
     pub identity: Arc<Identity>,
     /// What it brings.
     pub common: Common,
+    /// Whether it may persist stores.
+    pub can_persist: bool,
     /// The data that it had before it became a member.
     pub founder: Arc<Founder>,
     /// Whether that data is loaded.
@@ -78,7 +81,7 @@ impl JoinHandler {
                     // This reaches a former voter that has been replaced and therefore gets no Raft messages.
                     self.meta.note_epoch(epoch);
                 }
-                self.common.fits(&common, &stores)?;
+                self.check_configuration(&common, &stores)?;
                 if known.is_none() {
                     self.secure_keys(pledge, from, keeps_data).await?;
                 }
@@ -91,7 +94,7 @@ impl JoinHandler {
                 self.identity.release(pledge)?;
             }
             Invitation::Survey { common, digests_at } => {
-                self.common.fits(&common, &[])?;
+                self.common.fits(&common)?;
                 self.require_loaded()?;
                 let inventory = self.founder.inventory(digests_at).await?;
                 return serde_json::to_vec(&inventory).map(Bytes::from).map_err(|error| error.to_string());
@@ -100,6 +103,24 @@ impl JoinHandler {
             Invitation::Conflict(message) => self.founder.note_conflict(&message),
         }
         Ok(Bytes::new())
+    }
+
+    /// Fails if this node cannot work with the cluster's settings. Founders must have the same ones.
+    fn check_configuration(&self, common: &Common, stores: &[Rules]) -> Result<(), String> {
+        if stores.is_empty() {
+            return self.common.fits(common);
+        }
+        self.common.can_join(common)?;
+        let is_persistent = |rules: &&Rules| {
+            rules.store().is_ok_and(|store| store.persistence.mode != PersistenceMode::Disabled)
+        };
+        match stores.iter().find(is_persistent).filter(|_| !self.can_persist) {
+            Some(store) => Err(format!(
+                "persistence.enabled is false on this node, but store {} is persistent in the cluster",
+                store.name
+            )),
+            None => Ok(()),
+        }
     }
 
     /// Fails if joining could discard keys that the cluster does not know.

@@ -164,6 +164,8 @@ pub enum Change {
         /// The edit, or a part of it.
         step: shared::Step,
     },
+    /// Changes settings on all nodes. Needs `shared::settings::LEVEL`.
+    Configure(shared::settings::Edit),
     /// Every member supports the features of this level.
     RaiseFeatureLevel {
         /// The level.
@@ -206,6 +208,7 @@ impl fmt::Display for Proposal {
             Change::AlterStore { .. } => "alter store",
             Change::DropStore { .. } => "drop store",
             Change::EditShared { .. } => "edit shared state",
+            Change::Configure(_) => "configure",
             Change::RaiseFeatureLevel { .. } => "raise feature level",
             Change::CreateDatabase { .. } => "create database",
             Change::SwapDatabases { .. } => "swap databases",

@@ -1,12 +1,13 @@
-//! ACL users and function libraries in the cluster metadata.
+//! ACL users, function libraries and `settings` in the cluster metadata.
 //!
-//! Each is a table of opaque definitions. The proposing node parses ACL rules and runs Lua, and proposes the result together
+//! Users and libraries are each a table of opaque definitions. The proposing node parses ACL rules and runs Lua, and proposes the result together
 //! with the revision that it started from. So applying an entry does not depend on the build, and of two concurrent edits one
 //! is refused and computed again.
 
 mod definition;
 #[cfg(test)]
 mod properties;
+pub mod settings;
 
 pub use definition::Definition;
 
@@ -61,13 +62,16 @@ impl Kind {
     }
 }
 
-/// Both tables. Clones share them, because the metadata is cloned on every change.
+/// Both tables and the settings. Clones share the tables, because the metadata is cloned on every change.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Shared {
     #[serde(serialize_with = "serialize_table", deserialize_with = "deserialize_table")]
     users: Arc<Table>,
     #[serde(serialize_with = "serialize_table", deserialize_with = "deserialize_table")]
     libraries: Arc<Table>,
+    /// The cluster-wide settings of `CONFIG SET`.
+    #[serde(default, skip_serializing_if = "settings::Settings::is_empty")]
+    pub settings: settings::Settings,
 }
 
 fn serialize_table<S: Serializer>(table: &Arc<Table>, serializer: S) -> Result<S::Ok, S::Error> {

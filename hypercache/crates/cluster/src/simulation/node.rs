@@ -116,6 +116,7 @@ impl Place {
                 partitions: self.partitions,
                 stores: self.factors.iter().copied().map(store).collect(),
             },
+            can_persist: true,
             name: name(self.number),
             version: "1",
             generation: self.clock,

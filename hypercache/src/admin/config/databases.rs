@@ -1,0 +1,112 @@
+//! The cluster-wide parameters that are rules of the numbered databases: the eviction policy and persistence.
+
+use crate::admin::NodeState;
+use crate::admin::config::eviction;
+use crate::admin::config::parameters;
+use crate::admin::config::persistence;
+use crate::admin::config::scope;
+use crate::admin::config::scope::Target;
+use crate::cluster::metadata::ClusterMetadata;
+use crate::cluster::metadata::shared::settings::Rewrites;
+use crate::cluster::metadata::shared::settings::Settings;
+use crate::cluster::metadata::shared::settings::Values;
+use crate::cluster::stores::Rules;
+use crate::config;
+use crate::config::Eviction;
+use crate::config::Persistence;
+use crate::config::PersistenceMode;
+
+/// The parameters that can be set while persistence is disabled, and apply once it is enabled.
+const DORMANT: [&str; 2] = ["appendfsync", "rdbcompression"];
+
+/// How `values` change the agreed rules.
+///
+/// # Errors
+/// The parameter and the reason, if a database would get invalid rules.
+pub fn rewrites(
+    node: &NodeState,
+    metadata: &ClusterMetadata,
+    values: &Values,
+) -> Result<Rewrites, (String, String)> {
+    let changes: Vec<(&str, &str, &str)> = values
+        .iter()
+        .filter_map(|(name, value)| {
+            let key = match scope::find(name.as_bytes())?.target {
+                Target::Setting(_) => return None,
+                Target::Eviction => "eviction",
+                Target::Persistence => "persistence",
+            };
+            Some((key, name.as_str(), value.as_deref()?))
+        })
+        .collect();
+    let mut rewrites = Rewrites::new();
+    let Some((_, first, _)) = changes.first() else { return Ok(rewrites) };
+    let failed = |reason: String| ((*first).to_owned(), reason);
+    let is_database = |(index, store): &(&usize, &Rules)| config::database::is_numbered(**index, &store.name);
+    for (_, before) in metadata.stores.iter().filter(is_database) {
+        let mut store = before.store().map_err(failed)?;
+        store.persistence = effective(node, &metadata.shared.settings, store.persistence);
+        for (key, name, value) in &changes {
+            if *key == "persistence" {
+                change_persistence(&mut store.persistence, name, value).map_err(failed)?;
+            } else if store.eviction != Eviction::Session {
+                store.eviction = eviction::parse_policy(value).map_err(failed)?;
+            }
+        }
+        config::check_store(&store).map_err(failed)?;
+        let after = Rules::of(&store);
+        for (key, name, _) in &changes {
+            let (Some(old), Some(new)) = (before.rules.get(*key), after.rules.get(*key)) else { continue };
+            let persists = *key == "persistence" && store.persistence.mode != PersistenceMode::Disabled;
+            if persists && old != new && !node.config.persistence.enabled {
+                return Err(((*name).to_owned(), persistence::DISABLED.to_owned()));
+            }
+            rewrites.entry((*key).to_owned()).or_default().insert(old.clone(), new.clone());
+        }
+    }
+    Ok(rewrites)
+}
+
+/// Gives this node's databases the agreed value of a rule, which ends any change that was made on this node only.
+///
+/// # Errors
+/// The disk refuses the change.
+pub fn reset(node: &NodeState, metadata: &ClusterMetadata, target: Target) -> Result<(), String> {
+    for store in node.registry.databases() {
+        let Some(agreed) = metadata.stores.get(&store.index()) else { continue };
+        let agreed = agreed.store()?;
+        let altered = node.registry.alter(store.index().to_string().as_bytes(), |local| {
+            if target == Target::Eviction {
+                local.eviction = agreed.eviction;
+            } else {
+                local.persistence = effective(node, &metadata.shared.settings, agreed.persistence);
+            }
+        });
+        altered.map_err(|refusal| refusal.to_string())?;
+    }
+    node.registry.eviction().wake();
+    Ok(())
+}
+
+/// Completes an agreed rule. The rule `disabled` has no details, so they come from the configuration and the settings.
+fn effective(node: &NodeState, settings: &Settings, agreed: Persistence) -> Persistence {
+    let Some(default) = node.config.stores.first().filter(|_| agreed.mode == PersistenceMode::Disabled)
+    else {
+        return agreed;
+    };
+    let mut persistence = Persistence { mode: agreed.mode, ..default.persistence.clone() };
+    for name in DORMANT {
+        if let Some(value) = settings.entries.get(name).and_then(|entry| entry.value.as_ref()) {
+            // The proposing node has validated the value.
+            drop(change_persistence(&mut persistence, name, value));
+        }
+    }
+    persistence
+}
+
+fn change_persistence(persistence: &mut Persistence, name: &str, value: &str) -> Result<(), String> {
+    if let Some(parameters::Change::Keep(parse)) = parameters::find(name).map(|parameter| parameter.change) {
+        parse(value)?(persistence);
+    }
+    Ok(())
+}

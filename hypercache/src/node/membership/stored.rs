@@ -1,0 +1,157 @@
+//! Starts a member with the stores and settings of its stored cluster metadata, instead of those of its configuration.
+//!
+//! The WAL records replication positions by placement group, and the manifest records stores by index. Both must be read with
+//! the layout that the cluster agreed on, whatever the configuration says by now.
+
+use std::collections::BTreeMap;
+
+use crate::admin::NodeState;
+use crate::admin::config::shared;
+use crate::cluster::ClusterError;
+use crate::cluster::identity;
+use crate::cluster::metadata::ClusterMetadata;
+use crate::cluster::raft;
+use crate::cluster::stores::Rules;
+use crate::config;
+use crate::config::Config;
+use crate::config::PersistenceMode;
+use crate::node::NodeError;
+use crate::persistence::Manifest;
+use crate::persistence::disk::RealDisk;
+use crate::persistence::manifest::Kept;
+use crate::recovery::RecoveryError;
+
+/// Reads the metadata in the data directory of a member. Raft must not be running yet.
+///
+/// # Errors
+/// A file cannot be read, or the configuration has another number of partitions.
+pub fn read(config: &Config) -> Result<Option<ClusterMetadata>, NodeError> {
+    if !config.cluster.enabled {
+        return Ok(None);
+    }
+    let directory = config.node.data_dir.join(identity::DIRECTORY);
+    // Without its identity, the node discards the metadata and may join another cluster.
+    if !identity::is_member(&RealDisk, &directory).map_err(ClusterError::from)? {
+        return Ok(None);
+    }
+    let stored = raft::stored::agreement(&RealDisk, &directory).map_err(ClusterError::from)?;
+    match stored {
+        Some(metadata) if metadata.founded_on.partitions != config.cluster.partitions => {
+            Err(NodeError::Partitions {
+                configured: config.cluster.partitions,
+                agreed: metadata.founded_on.partitions,
+            })
+        }
+        stored => Ok(stored),
+    }
+}
+
+/// Replaces the configured stores and settings. Must be called before the node loads its data or accepts clients.
+///
+/// # Errors
+/// This build cannot create one of the stores.
+pub fn adopt(
+    state: &NodeState,
+    stored: Option<&ClusterMetadata>,
+    manifest: Option<&Manifest>,
+) -> Result<(), NodeError> {
+    let Some(cluster) = &state.cluster else { return Ok(()) };
+    if !stored.is_some_and(|metadata| metadata.map.members.contains_key(&cluster.me())) {
+        // `shared_state::applied` releases it, once the node has the cluster's stores.
+        cluster.hold_lease(true);
+    }
+    let Some(metadata) = stored else { return Ok(()) };
+    let persisted = manifest.map(|manifest| manifest.stores.as_slice()).unwrap_or_default();
+    let stores = initial_stores(&state.config, metadata, persisted);
+    let failed = |store: String, reason: String| RecoveryError::Store { store, reason };
+    for store in state.registry.all().skip(1) {
+        let (index, name) = (store.index(), store.name());
+        if stores.get(&index).is_none_or(|rules| rules.name != name) {
+            let unname = |_: &_| state.telemetry.meters().name_store(index, None);
+            let removed = state.registry.remove(index.to_string().as_bytes(), unname);
+            removed.map_err(|refusal| failed(name, refusal.to_string()))?;
+        }
+    }
+    for (index, rules) in stores {
+        install(state, index, metadata.number_of(index), &rules)
+            .map_err(|reason| failed(rules.name.clone(), reason))?;
+    }
+    shared::start_from(state, metadata);
+    Ok(())
+}
+
+/// The agreed stores that are configured or persisted, by index. The others are created once the node follows the metadata.
+///
+/// If the manifest disagrees about an index, the node stopped before it had applied a change. Recovery then restores the
+/// manifest's store, and the change is applied afterwards. It also restores the shadow stores of a migration.
+fn initial_stores(config: &Config, metadata: &ClusterMetadata, persisted: &[Kept]) -> BTreeMap<usize, Rules> {
+    let initial = |(&index, agreed): (&usize, &Rules)| {
+        let kept = persisted.iter().find(|kept| kept.name == agreed.name);
+        let is_known = kept.is_some() || config.stores.iter().any(|store| store.name == agreed.name);
+        let disagrees =
+            |kept: &Kept| kept.index.is_some_and(|at| (at == index) != (kept.name == agreed.name));
+        if index != 0 && (!is_known || agreed.name.starts_with('~') || persisted.iter().any(disagrees)) {
+            return None;
+        }
+        let mut rules = agreed.clone();
+        // A placement belongs to a store ID. The data on disk has another ID until the node has applied a migration's switch.
+        if let Some(kept) =
+            kept.filter(|kept| kept.shared_as.unwrap_or(index as u64) != metadata.number_of(index))
+        {
+            for key in ["replication_factor", "sharded"] {
+                rules.rules.remove(key);
+                rules.rules.extend(kept.rules.get(key).map(|value| (key.to_owned(), value.clone())));
+            }
+        }
+        Some((index, rules))
+    };
+    metadata.stores.iter().filter_map(initial).collect()
+}
+
+/// Creates the store at `index`, or changes the empty one that is there.
+fn install(state: &NodeState, index: usize, number: u64, agreed: &Rules) -> Result<(), String> {
+    let (registry, mut rules) = (&state.registry, agreed.store()?);
+    if !state.config.persistence.enabled {
+        rules.persistence.mode = PersistenceMode::Disabled;
+    }
+    // `SWAPDB` moves the numbers of numbered databases, so those come from the manifest.
+    let number = Some(number).filter(|_| !config::database::is_numbered(index, &rules.name));
+    let Some(store) = registry.get(index) else {
+        let name = |index, name: &str| state.telemetry.meters().name_store(index, Some(name));
+        return registry.create_at(Some(index), number, rules, name).map(drop).map_err(|it| it.to_string());
+    };
+    store.share_as(number);
+    if Rules::of(&store.rules()) != Rules::of(&rules) {
+        let altered = registry.alter(index.to_string().as_bytes(), |store| *store = rules);
+        altered.map_err(|refusal| refusal.to_string())?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_manifest_wins_where_the_node_has_not_applied_the_stored_metadata() {
+        let store = |name: &str, replication_factor| config::Store {
+            replication_factor,
+            sharded: replication_factor == 2,
+            ..config::Store::named(name.to_owned())
+        };
+        let mut metadata = ClusterMetadata::default();
+        let agreed = ["default", "migrated", "replacement", "persisted", "volatile"];
+        metadata.stores = agreed.iter().map(|name| Rules::of(&store(name, 3))).enumerate().collect();
+        let mut manifest = Manifest::new(1, 1);
+        for (index, name) in ["default", "migrated", "dropped", "persisted"].into_iter().enumerate() {
+            let number = manifest.add(name, Rules::of(&store(name, 2)).rules);
+            let kept = manifest.kept_mut(number).unwrap();
+            (kept.index, kept.shared_as) = (Some(index), (name == "migrated").then_some(70));
+        }
+        let mut config = Config::default();
+        config.stores.push(store("replacement", 1));
+        let stores = initial_stores(&config, &metadata, &manifest.stores);
+        let found: Vec<_> = stores.iter().map(|(index, it)| (*index, it.copies(), it.is_sharded())).collect();
+        assert_eq!(found, [(0, 3, false), (1, 2, true), (3, 3, false)]);
+    }
+}
