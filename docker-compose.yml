@@ -42,7 +42,8 @@ x-node-environment: &node-environment
   HYPERCACHE_PROTECTED_MODE: "no"
   HYPERCACHE_RESP_ADDR: 0.0.0.0:8080
   HYPERCACHE_HTTP_ADDR: 0.0.0.0:9080
-  # Below mem_limit, to leave room for buffers and other overhead (docs/sizing.md).
+  # Below mem_limit, to leave room for buffers and other overhead (docs/sizing.md). Every node holds
+  # all data, so this is also the capacity of the cluster.
   HYPERCACHE_MAX_MEMORY: 320MB
   # Persistence is off by default. The short interval makes snapshots visible on the dashboard.
   HYPERCACHE_PERSISTENCE: aof+snapshot
@@ -50,8 +51,11 @@ x-node-environment: &node-environment
   # The three nodes form a cluster automatically.
   HYPERCACHE_CLUSTER_ENABLED: "true"
   HYPERCACHE_CLUSTER_SEEDS: node-1:7946,node-2:7946,node-3:7946
-  # Each key is stored on two nodes, so the cluster survives the loss of one.
-  HYPERCACHE_REPLICATION_FACTOR: "2"
+  # The numbered databases have one leader, so applications can treat the cluster as one Redis.
+  # The loadgen service adds a sharded store, tour-sharded.
+  HYPERCACHE_CLUSTER_SHARDED: "false"
+  # Every node holds every key, and the cluster survives the loss of one node.
+  HYPERCACHE_REPLICATION_FACTOR: "3"
   # The default secret is public; the gossip and RPC ports are not published.
   HYPERCACHE_CLUSTER_SECRET: ${HYPERCACHE_CLUSTER_SECRET:-the secret of the demo}
   HYPERCACHE_CLUSTER_ADDR: 0.0.0.0:8180

@@ -12,12 +12,13 @@ Usage: build-and-run.sh run node-1|node-2|node-3
 Builds the server with cargo and runs nodes in the background, without Docker.
 
   run NODE   run one standalone node (node-1 uses configs/node1-config.yaml, and so on)
-  cluster    run all three nodes as a cluster with a replication factor of 2
+  cluster    run all three nodes as a cluster, unsharded and with a replication factor of 3
   stop       stop the nodes that this script started
   status     show which nodes are running
 
 Nodes that are already running are not restarted. Data survives a restart; set
-HYPERCACHE_PERSISTENCE=disabled to hold it in memory only.
+HYPERCACHE_PERSISTENCE=disabled to hold it in memory only. HYPERCACHE_CLUSTER_SHARDED=true and
+HYPERCACHE_REPLICATION_FACTOR give a new cluster another layout; an existing one keeps its own.
 
   Ports   RESP 8080, 8081, 8082; HTTP 9080, 9081, 9082
   Data    data/<node>/; process IDs in data/run/
@@ -136,7 +137,9 @@ run_cluster() {
   local node
   build
   for node in node-1 node-2 node-3; do
-    launch "$node" clustered HYPERCACHE_CLUSTER_ENABLED=true HYPERCACHE_REPLICATION_FACTOR=2 \
+    launch "$node" clustered HYPERCACHE_CLUSTER_ENABLED=true \
+      HYPERCACHE_CLUSTER_SHARDED="${HYPERCACHE_CLUSTER_SHARDED:-false}" \
+      HYPERCACHE_REPLICATION_FACTOR="${HYPERCACHE_REPLICATION_FACTOR:-3}" \
       HYPERCACHE_CLUSTER_SEEDS=127.0.0.1:7946,127.0.0.1:7947,127.0.0.1:7948
   done
   for node in node-1 node-2 node-3; do await_ready "$node"; done

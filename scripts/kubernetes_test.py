@@ -121,6 +121,8 @@ def check(pods):
             connection.ask("AUTH", SECRETS["password"])
         first.ask("SET", "greeting", "hello")
         assert second.ask("GET", "greeting") == b"hello"
+        second.ask("MSETNX", *(word for number in range(20) for word in (f"key:{number}", "unsharded")))
+        assert first.ask("GET", "key:19") == b"unsharded"
 
 
 def inside(binary):

@@ -141,6 +141,11 @@ if [ "$failed" -gt 0 ]; then
   exit 1
 fi
 
+# The keys are in many hash slots, so this would get CROSSSLOT on a sharded store.
+transaction() { # redis-cli command ...
+  { echo MULTI; seq 20 | sed 's/.*/SET smoke:multi:& &/'; echo 'ECHO committed'; echo EXEC; } | "$@"
+}
+
 step "RESP and HTTP"
 for node in node-1 node-2 node-3; do
   resp=$(host_port "$node" 8080) http=$(host_port "$node" 9080)
@@ -148,6 +153,7 @@ for node in node-1 node-2 node-3; do
   expect "$node answers PING" PONG "${cli[@]}" PING
   expect "$node accepts SET" OK "${cli[@]}" SET smoke:resp "from-$node"
   expect "$node answers GET" "from-$node" "${cli[@]}" GET smoke:resp
+  expect "$node runs a transaction across hash slots in database 1" committed transaction "${cli[@]}" -n 1
   expect "$node rejects an unknown command" ERR "${cli[@]}" NOSUCHCOMMAND
   expect "$node accepts SET with a TTL" OK "${cli[@]}" SET smoke:short x PX 50
   expect "$node accepts PUT" 20 curl -sS -o /dev/null -w '%{http_code}' -X PUT --data-binary "http-$node" "http://$http/api/cache/smoke:http"
@@ -177,6 +183,13 @@ distrusted() { ! curl -fsS -o /dev/null "https://$http/health" 2>/dev/null; }
 succeeds "curl does not trust node-1 without the CA certificate" distrusted
 step "load: the tour scenario"
 succeeds "tour" load --scenario tour --rate 2000 --duration 30s --connections 12
+layout() {
+  curl -fsS "http://$(host_port node-1 9080)/api/cluster" | python3 -c '
+import json, sys
+names = {one["name"] for one in json.load(sys.stdin)["partitions"]}
+sys.exit(0 if {"3/db", "3/0", "3/15"} <= names else f"partitions: {sorted(names)}")'
+}
+succeeds "the numbered databases are unsharded, and the tour has added a sharded store" layout
 
 step "dashboards and rules against Prometheus"
 succeeds "every panel has data" scripts/ci/check_dashboards.py --wait 30 "http://$(host_port prometheus 9090)"

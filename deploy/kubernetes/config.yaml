@@ -5,7 +5,8 @@ network:
   http_addr: 0.0.0.0:9080
 
 cache:
-  # Keep this below the container's memory limit; see docs/sizing.md.
+  # Keep this below the container's memory limit; see docs/sizing.md. With three nodes, each holds
+  # all data, so this is also the capacity of the cluster.
   max_memory: 1GB
 
 persistence:
@@ -15,7 +16,9 @@ cluster:
   enabled: true
   seeds: [hypercache-0.hypercache-nodes:7946, hypercache-1.hypercache-nodes:7946, hypercache-2.hypercache-nodes:7946]
   expect: 3
-  replication_factor: 2
+  # The numbered databases have one leader, so applications can treat the cluster as one Redis.
+  sharded: false
+  replication_factor: 3
   cluster_addr: 0.0.0.0:8180
   gossip_addr: 0.0.0.0:7946
   rpc_addr: 0.0.0.0:7966

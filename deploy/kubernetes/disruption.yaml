@@ -1,4 +1,4 @@
-# With three nodes and a replication factor of 2, one node may be unavailable.
+# With three nodes and a replication factor of 3, one node may be unavailable.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

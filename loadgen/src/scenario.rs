@@ -42,7 +42,7 @@ pub const ALL: &[(&str, &str)] = &[
     (
         "tour",
         "a sequence of phases that exercises the dashboards, some in their own stores: misses, evictions, \
-         sessions, expiry, errors, rejected writes, queues, scripts, pub/sub, HTTP",
+         sessions, expiry, errors, rejected writes, a sharded store, queues, scripts, pub/sub, HTTP",
     ),
 ];
 
@@ -325,6 +325,9 @@ const PRESSURE: &[&str] = &["MAXMEMORY", "16mb", "EVICTION", "lru"];
 /// Rules of a store whose keys live and go by session.
 const SESSIONS: &[&str] = &["MAXMEMORY", "8mb", "EVICTION", "session"];
 
+/// Settings of a store that is sharded even where the cluster's default is unsharded.
+const SHARDED: &[&str] = &["SHARDED", "YES"];
+
 fn tour() -> Vec<Draft> {
     let mut reads = Draft::new("reads", "get=90,mget=4,exists=3,set=3");
     reads.snapshot = true;
@@ -341,6 +344,8 @@ fn tour() -> Vec<Draft> {
     let mut refusals = Draft::new("refusals", "set=90,get=10").keys("row:#", 1_000).values("256KB").bare();
     refusals = refusals.within("tour-full", &["MAXMEMORY", "1mb"]);
     refusals.refusal = Some("OOM");
+    // In a cluster, MGET and MSET are split across the leaders.
+    let sharded = Draft::new("sharded", "get=65,set=25,mget=6,mset=4").keys("key:#", 2_000);
     let messages = "blpop=20,rpush=18,publish=40,eval=22";
     let messages = Draft::new("messages", messages).keys("job:#", 8).choice(KeyChoice::Uniform).bare();
     let mut http = Draft::new("http", "get=70,set=28,del=2").over_http("get=70,set=28,del=2").misses(0.1);
@@ -354,6 +359,7 @@ fn tour() -> Vec<Draft> {
         expiry.part("expiry", 10, 1.0),
         errors().part("errors", 10, 0.5),
         refusals.part("refusals", 20, 0.02),
+        sharded.within("tour-sharded", SHARDED).part("sharded", 15, 1.0),
         slow.part("slow-and-large", 15, 0.05),
         hot_key().part("hot-key", 10, 2.0),
         rate_limit().part("counters", 10, 1.0),

@@ -87,7 +87,7 @@ fn every_phase_of_the_tour_runs_twice() {
     assert_eq!(ended.code, 0, "{}", ended.stderr);
     let report = ended.report.unwrap();
     let phases = report["phases"].as_array().unwrap();
-    assert_eq!(phases.len(), 12);
+    assert_eq!(phases.len(), 13);
     for phase in phases {
         assert!(phase["requests"].as_u64().unwrap() > 0, "{}", phase["name"]);
     }
