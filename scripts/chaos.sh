@@ -6,7 +6,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 usage() {
   cat <<'HELP'
 Usage: chaos.sh [--smoke] [--copies LIST] [--fsync LIST] [--faults LIST] [--nodes N]
-                [--fault-seconds N] [--seconds N] [--seed N] [--keep DIRECTORY]
+                [--fault-seconds N] [--seconds N] [--seed N] [--keep DIRECTORY] [--unsharded]
                 [--restarts N|all] [--sequence SEQUENCE] [--help]
 
 Starts a local cluster for each replication factor and fsync policy, and injects one fault after
@@ -16,6 +16,8 @@ another while clients read and write through all nodes. Prints one row per fault
   counters    an acknowledged increment counts once, an unanswered one at most once
   lists       every pushed element is present once and in order
   locks       a lock has at most one holder at a time
+  transfers   transactions and scripts move money between the accounts of an unsharded store. The
+              total never changes, and an acknowledged transfer is applied exactly once.
   outage      the longest time for which a key could not be written. The limit is 2 s at
               replication factor 3 and 4 s at factor 2, if a replica and a quorum survive.
               Otherwise it is the duration of the fault plus 10 s.
@@ -36,6 +38,7 @@ restart sequences run, unless --faults is given.
   --seed N            random seed for the fault order, the affected nodes and the requests
                       (default: the current time; the seed is printed)
   --keep DIRECTORY    where to save the files of a cluster that failed a check
+  --unsharded         run the other checks on an unsharded store too, and no restart sequences
   --restarts N|all    run only restart sequences: N random ones (default: 30), or all
   --sequence SEQUENCE run only this restart sequence, written as in the output; can be repeated
 
@@ -78,7 +81,7 @@ options=() faults=true restarts=true
 for argument in "$@"; do
   case ${argument%%=*} in
     --restarts | --sequence) faults=false ;;
-    --faults) restarts=false ;;
+    --faults | --unsharded) restarts=false ;;
   esac
   case $argument in
     --help | -h) usage; exit 0 ;;
@@ -86,7 +89,7 @@ for argument in "$@"; do
     *) options+=("$argument") ;;
   esac
 done
-$faults || $restarts || { echo "chaos.sh: --faults cannot be combined with --restarts or --sequence" >&2; exit 2; }
+$faults || $restarts || { echo "chaos.sh: --faults and --unsharded cannot be combined with --restarts or --sequence" >&2; exit 2; }
 command -v python3 >/dev/null 2>&1 || { echo "error: python3 is not installed" >&2; exit 1; }
 # shellcheck source=scripts/lib/debug-build.sh
 . scripts/lib/debug-build.sh

@@ -5,17 +5,19 @@ release=a467455
 
 usage() {
   cat <<HELP
-Usage: rolling-upgrade.sh [--old PROGRAM] [--help]
+Usage: rolling-upgrade.sh [--old PROGRAM] [--build-only] [--help]
 
 Starts three local nodes of the last release (commit $release) with replication factor 2, and
 upgrades them one at a time under write load. One node is rolled back and upgraded again before the
 last one. Then all nodes are killed and restarted.
 
 After each step, the script checks every acknowledged write, a user from an ACL file and a function
-library. It also checks that the feature level rises after the last upgrade, and not before.
+library. It also checks that the feature level rises after the last upgrade, and not before, that
+the partitions keep their replicas, and that only the upgraded cluster can create an unsharded store.
 
   --old PROGRAM   a hypercache binary of the release. By default, the script builds one from Git
                   and caches it in target/released. It is skipped if the clone lacks that commit.
+  --build-only    build the release if it is not cached, and run no test
 
 Environment:
   BINARY   the hypercache binary to upgrade to (default: a debug build)
@@ -24,10 +26,11 @@ Requires python3, and cargo unless both binaries are given. Exits with status 1 
 HELP
 }
 
-old=''
+old='' build_only=false
 while [ $# -gt 0 ]; do
   case $1 in
     --help | -h) usage; exit 0 ;;
+    --build-only) build_only=true ;;
     --old=*) old=$(realpath --canonicalize-existing "${1#*=}") ;;
     --old)
       [ $# -gt 1 ] || { echo "rolling-upgrade.sh: --old needs a value (see --help)" >&2; exit 2; }
@@ -69,6 +72,7 @@ if [ -z "$old" ]; then
     build_release "$target" "$(dirname "$old")"
   fi
 fi
+! $build_only || exit 0
 # The load generator is not needed, so BINARY alone avoids a build.
 LOADGEN=unused
 # shellcheck source=scripts/lib/debug-build.sh

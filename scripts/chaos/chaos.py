@@ -19,6 +19,7 @@ from chaos_faults import FAULTS, Trouble, deal, leaves_nobody, possible, seeded
 from local_cluster import Cluster, Loopback, Routed
 from node_disk import NodeDisk
 from resp_client import Connection, Refused
+from transfers import KINDS as TRANSFER_KINDS, Transfers
 
 FSYNC = ("always", "periodic", "never")
 # Small, so that segments and snapshots come and go all the time.
@@ -31,7 +32,7 @@ BACK_WITHIN = 10
 QUIET = 1
 # What keys are there for.
 KINDS = ("registers", "counters", "lists", "locks")
-COLUMNS = "{:<10}{:<10}{:<13}{:>9}{:>9}{:>9}  {:<11}{:<10}{:<7}{:<7}{:>9}{:>9}  {}"
+COLUMNS = "{:<10}{:<10}{:<13}{:>9}{:>9}{:>9}  {:<11}{:<10}{:<7}{:<7}{:<11}{:>7}{:>9}  {}"
 
 
 class Load:
@@ -72,7 +73,7 @@ class Run:
         self.planned, self.injected = set(), set()
 
     def all(self):
-        print(COLUMNS.format("factor", "fsync", "fault", "answered", "rejected", "unknown", *KINDS, "outage", "limit", ""), flush=True)
+        print(COLUMNS.format("factor", "fsync", "fault", "answered", "rejected", "unknown", *KINDS, "transfers", "outage", "limit", ""), flush=True)
         kinds = list(itertools.product(self.chosen.copies, self.chosen.fsync))
         if self.chosen.smoke:
             # Each number of copies, and each way to keep data, once.
@@ -91,23 +92,26 @@ class Run:
         # Where nodes have no network of their own, mounts would not end with this program.
         disks = [NodeDisk(folder / f"node-{index + 1}/data") for index in range(self.chosen.nodes)] if self.network.can_part else []
         persistence = {"mode": "aof+snapshot", "fsync": fsync, **RULES}
-        store = {"replication_factor": copies}
+        store = {"replication_factor": copies, "sharded": not self.chosen.unsharded}
+        accounts = {"name": "accounts", "replication_factor": copies, "sharded": False}
         faults = [name for name in possible(self.network, disks, copies, fsync) if name in self.chosen.faults]
         if self.chosen.smoke:
             faults = deal(faults, self.network, disks, kinds, self.chosen.seed)[copies, fsync]
         self.planned.update(faults)
         seeded(self.chosen.seed, copies, fsync).shuffle(faults)
-        with Cluster(self.chosen.node, folder, self.network, persistence, store) as cluster:
+        with Cluster(self.chosen.node, folder, self.network, persistence, store, other_stores=[accounts]) as cluster:
             try:
                 cluster.wait_until_whole()
+                transfers = Transfers([node.resp for node in cluster.nodes], accounts["name"], self.chosen.seed)
+                transfers.open_accounts()
                 keys = []
                 for name in faults:
                     if time.monotonic() > end:
                         break
-                    keys += self.fault(cluster, disks, (copies, fsync), name)
+                    keys += self.fault(cluster, disks, (copies, fsync), name, transfers)
                     self.injected.add(name)
                 if copies > 1:
-                    self.copies_agree(cluster, copies, fsync, keys)
+                    self.copies_agree(cluster, copies, fsync, keys, transfers)
                 if wrong := cluster.wrong_copies():
                     self.tell_broken(*wrong[:2])
             except (TimeoutError, subprocess.TimeoutExpired, RuntimeError) as error:
@@ -115,20 +119,26 @@ class Run:
         if self.broken:
             self.keep(folder)
 
-    def fault(self, cluster, disks, kind, name):
+    def fault(self, cluster, disks, kind, name, transfers):
         """Makes a fault while clients ask; the keys that they have used."""
         chance = seeded(self.chosen.seed, *kind, name)
         load = Load(self.chosen.loadgen, cluster, cluster.folder, chance.randrange(1 << 32))
+        before = transfers.acknowledged.copy()
         try:
-            time.sleep(1)
-            began = time.time()
-            getattr(Trouble(cluster, disks, chance, self.chosen.fault_seconds), name)()
-            over = time.time()
-            cluster.wait_until_whole()
-            time.sleep(1)
+            with transfers:
+                time.sleep(1)
+                began = time.time()
+                getattr(Trouble(cluster, disks, chance, self.chosen.fault_seconds), name)()
+                over = time.time()
+                cluster.wait_until_whole()
+                time.sleep(1)
             judgement = load.end()
         finally:
             load.kill()
+        acknowledged = transfers.acknowledged - before
+        judgement["transfers"] = acknowledged.total()
+        judgement["faults"]["transfers"] = transfers.check(cluster.nodes[0].resp)
+        judgement["faults"]["transfers"] += [f"no {one} was acknowledged" for one in TRANSFER_KINDS if not acknowledged[one]]
         waits = leaves_nobody(name, kind[0], len(cluster.nodes))
         allowed = over - began + BACK_WITHIN if waits else GOES_ON_WITHIN[kind[0]]
         self.row(*kind, name, judgement, silence(judgement, began), max(allowed, QUIET))
@@ -137,6 +147,7 @@ class Run:
     def row(self, copies, fsync, name, judgement, silent, allowed):
         faults = judgement["faults"]
         kept = {kind: "ok" if not faults[kind] else f"{len(faults[kind])} FAILED" for kind in KINDS}
+        kept["transfers"] = f"{len(faults['transfers'])} FAILED" if faults["transfers"] else f"{judgement['transfers']} ok"
         is_good, is_late = not any(faults.values()) and judgement["answered"] > 0, silent > allowed
         outcome = "FAILED" if not is_good else "LATE" if is_late else "ok"
         print(COLUMNS.format(copies, fsync, name, judgement["answered"], judgement["refused"], judgement["unknown"], *kept.values(),
@@ -152,7 +163,7 @@ class Run:
         for line in lines:
             print(f"  {line}", flush=True)
 
-    def copies_agree(self, cluster, copies, fsync, keys):
+    def copies_agree(self, cluster, copies, fsync, keys, transfers):
         """Reads all keys while each node in turn is away: whoever answers for it has to have the same."""
         told = contents(cluster.nodes[0], keys)
         for node, other in zip(cluster.nodes, [*cluster.nodes[1:], cluster.nodes[0]]):
@@ -162,9 +173,11 @@ class Run:
                 key, value = differing[0]
                 example = f"{key} changed from {told[key]} to {value}"
                 self.tell_broken(f"{len(differing)} keys differ while {node.name} is down: {example[:400]}")
+            if failures := transfers.check(other.resp):
+                self.tell_broken(f"while {node.name} is down: {failures[0]}")
             node.start()
             cluster.wait_until_whole()
-        print(f"{copies:<10}{fsync:<10}{len(keys)} keys were read again while each node in turn was down", flush=True)
+        print(f"{copies:<10}{fsync:<10}{len(keys)} keys and the accounts were read again while each node in turn was down", flush=True)
 
     def keep(self, folder):
         kept = pathlib.Path(tempfile.mkdtemp(prefix="hypercache-chaos.", dir=self.chosen.keep))
@@ -202,6 +215,7 @@ def options():
     parser.add_argument("--seconds", type=float, default=3600)
     parser.add_argument("--seed", type=int, default=int(time.time()))
     parser.add_argument("--smoke", action="store_true")
+    parser.add_argument("--unsharded", action="store_true")
     parser.add_argument("--keep", default=tempfile.gettempdir())
     parser.add_argument("--apart-in", help=argparse.SUPPRESS)
     chosen = parser.parse_args()

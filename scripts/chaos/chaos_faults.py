@@ -20,6 +20,11 @@ class Trouble:
         self.cluster, self.disks, self.chance, self.seconds = cluster, disks, chance, seconds
         self.nodes = cluster.nodes
 
+    def victim(self):
+        """The index of a random node. The leader of an unsharded store is the most likely, because its failure matters most."""
+        index, leader = self.chance.randrange(len(self.nodes)), self.cluster.unsharded_leader()
+        return self.nodes.index(leader) if self.chance.random() < 0.5 and leader in self.nodes else index
+
     def pause(self):
         time.sleep(self.seconds)
 
@@ -32,7 +37,7 @@ class Trouble:
 
     def killed(self):
         """a node is killed and starts again"""
-        self.ends(self.chance.choice(self.nodes))
+        self.ends(self.nodes[self.victim()])
 
     def head_killed(self):
         """the node is killed that leads what all agree on"""
@@ -44,14 +49,14 @@ class Trouble:
 
     def frozen(self):
         """a node stands still and goes on"""
-        node = self.chance.choice(self.nodes)
+        node = self.nodes[self.victim()]
         node.signal(signal.SIGSTOP)
         self.pause()
         node.signal(signal.SIGCONT)
 
     def power_lost(self):
         """the machine of a node stops at once, and starts again: what was not synced is lost"""
-        self.lose_power(self.chance.randrange(len(self.nodes)))
+        self.lose_power(self.victim())
 
     def all_power_lost(self):
         """the same with all at the same time"""
@@ -69,13 +74,13 @@ class Trouble:
 
     def drained(self):
         """a node hands over all that it has, and takes its share again"""
-        node = self.chance.choice(self.nodes)
+        node = self.nodes[self.victim()]
         self.tell(node, "leave")
         self.tell(node, "join")
 
     def drained_killed(self):
         """a node is killed while it hands over what it has, and goes on with that"""
-        node = self.chance.choice(self.nodes)
+        node = self.nodes[self.victim()]
         self.tell(node, "drain")
         time.sleep(self.chance.random())
         self.ends(node)
@@ -131,7 +136,7 @@ class Trouble:
 
     def others(self):
         """The index of a node, and those of all others."""
-        one = self.chance.randrange(len(self.nodes))
+        one = self.victim()
         return one, [index for index in range(len(self.nodes)) if index != one]
 
     def alone(self):
@@ -173,7 +178,7 @@ class Trouble:
 
     def hampered(self, delay, loss):
         try:
-            self.cluster.network.slow_down(self.chance.randrange(len(self.nodes)), delay, loss)
+            self.cluster.network.slow_down(self.victim(), delay, loss)
             self.pause()
         finally:
             self.cluster.network.heal()

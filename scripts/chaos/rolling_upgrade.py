@@ -14,6 +14,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from local_cluster import Cluster, Loopback, Node
 from resp_client import Connection, Refused
+from transfers import KINDS, Transfers
 from write_load import WriteLoad, read_versions
 
 USERS = "user app on >app-secret ~app:* +@all\n"
@@ -23,6 +24,8 @@ WRITES_PER_STEP = 500
 # Enough keys for every node to lead some.
 PROBE_KEYS = [f"app:{number}" for number in range(24)]
 TIMEOUT_SECONDS = 120
+UNSHARDED_STORE = "accounts"
+TRANSFERS_PER_STEP = 20
 
 
 class CheckFailed(RuntimeError):
@@ -78,6 +81,47 @@ def check_users_and_functions(node: Node) -> None:
     raise CheckFailed(f"{node.name} lets the user app read a key outside its pattern")
 
 
+def placement(node: Node) -> dict[tuple[int, int, int], list[str]]:
+    """The replicas of each partition, by replication factor and slot range. Leaders move during a restart."""
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while (state := node.door.ask("/api/cluster", timeout=10)) is None or state["misplaced"]:
+        if time.monotonic() > deadline:
+            raise CheckFailed("the partitions did not stop moving")
+        time.sleep(0.05)
+    return {
+        (one["replication_factor"], one["first_slot"], one["last_slot"]): sorted(one["replicas"])
+        for one in state["partitions"]
+    }
+
+
+def create_unsharded_store(node: Node) -> None:
+    with Connection(node.resp) as connection:
+        connection.ask("STORE", "CREATE", UNSHARDED_STORE, "SHARDED", "NO", "REPLICAS", "3")
+
+
+def check_unsharded_store_is_refused(node: Node) -> None:
+    try:
+        create_unsharded_store(node)
+    except Refused as error:
+        print(f"ok  no unsharded store before the last upgrade: {error}", flush=True)
+        return
+    raise CheckFailed("an unsharded store was created while a node of the release was a member")
+
+
+def check_transfers(cluster: Cluster, transfers: Transfers, step: str) -> None:
+    """Runs transactions and scripts across hash slots, and audits the accounts through every node."""
+    before, deadline = transfers.acknowledged.copy(), time.monotonic() + TIMEOUT_SECONDS
+    with transfers:
+        while any(transfers.acknowledged[kind] < before[kind] + TRANSFERS_PER_STEP for kind in KINDS):
+            if time.monotonic() > deadline:
+                raise CheckFailed(f"too few transfers were acknowledged: {dict(transfers.acknowledged)}")
+            time.sleep(0.01)
+    for node in cluster.nodes:
+        if failures := transfers.check(node.resp):
+            raise CheckFailed(failures[0])
+    print(f"ok  {step}: {transfers.acknowledged.total()} acknowledged transfers, none lost", flush=True)
+
+
 def check(cluster: Cluster, node: Node, load: WriteLoad, step: str) -> None:
     check_keys(node, load)
     for member in cluster.nodes:
@@ -102,16 +146,27 @@ def upgrade(cluster: Cluster, old: str, new: str) -> None:
     cluster.wait_until_whole(TIMEOUT_SECONDS)
     with Connection(first.resp) as connection:
         connection.ask("FUNCTION", "LOAD", LIBRARY)
+    original = placement(first)
+    transfers = Transfers([node.resp for node in cluster.nodes], UNSHARDED_STORE, seed=1)
     with WriteLoad([node.resp for node in cluster.nodes]) as load:
         load.wait_for(WRITES_PER_STEP)
         for node, binary in [(first, new), (second, new), (second, old), (second, new), (last, new)]:
             if any(map(feature_level, cluster.nodes)):
                 raise CheckFailed("the feature level rose before the last node was upgraded")
+            if node is last:
+                check_unsharded_store_is_refused(first)
             restart(cluster, node, binary, load)
             check(cluster, node, load, f"{node.name} {'upgraded' if binary == new else 'rolled back'}")
         level = wait_for_feature_level(cluster)
         load.wait_for(WRITES_PER_STEP)
         check(cluster, first, load, f"feature level {level}")
+        if (current := placement(first)) != original:
+            raise CheckFailed(f"the placement changed from {original} to {current}")
+        print(f"ok  all {len(original)} partitions have kept their replicas", flush=True)
+        create_unsharded_store(first)
+        transfers.open_accounts()
+        cluster.wait_until_whole(TIMEOUT_SECONDS)
+        check_transfers(cluster, transfers, "new unsharded store")
         for node in cluster.nodes:
             node.process.kill()
     for node in cluster.nodes:
@@ -119,6 +174,7 @@ def upgrade(cluster: Cluster, old: str, new: str) -> None:
         node.start()
     cluster.wait_until_whole(TIMEOUT_SECONDS)
     check(cluster, last, load, "all nodes killed and restarted")
+    check_transfers(cluster, transfers, "unsharded store after the restart")
 
 
 def main() -> int:

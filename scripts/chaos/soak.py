@@ -108,7 +108,7 @@ class Soak:
         load = Load(self.chosen.loadgen, cluster, cluster.folder, chance.randrange(1 << 32))
         try:
             time.sleep(0.5)
-            trouble = Trouble(cluster, chance, self.chosen.fault_seconds)
+            trouble = Trouble(cluster, [], chance, self.chosen.fault_seconds)
             if fault in THEN:
                 trouble.nodes = cluster.nodes[1:]
             getattr(trouble, fault)()

@@ -114,14 +114,14 @@ class Node:
         self.resp, self.door, self.process = self.at["resp"], Door(f"http://{self.at['http']}"), None
         self.folder.mkdir(parents=True, exist_ok=True)
 
-    def configure(self, seeds, expect, persistence, store, cluster):
+    def configure(self, seeds, expect, persistence, store, cluster, other_stores=()):
         own = {"enabled": True, "seeds": seeds, "expect": expect, "secret": SECRET, **cluster}
         doors = {f"{door}_addr": self.at[door] for door in ("cluster", "gossip", "rpc")}
         config = {
             "node": {"id": self.name},
             "network": {"resp_addr": self.resp, "http_addr": self.at["http"]},
             "persistence": persistence,
-            "stores": [{"name": "default", **store}],
+            "stores": [{"name": "default", **store}, *other_stores],
             # Where each node has a network, clients come from another one.
             "security": {"protected_mode": False},
             "cluster": {**own, **doors},
@@ -153,11 +153,11 @@ class Node:
 class Cluster:
     """Nodes that stand together, with their files in `folder`."""
 
-    def __init__(self, binary, folder, network, persistence, store=None, cluster=None):
+    def __init__(self, binary, folder, network, persistence, store=None, cluster=None, other_stores=()):
         self.binary, self.network, self.folder = binary, network, pathlib.Path(folder)
         self.nodes = [self.node(index) for index in range(network.nodes)]
         seeds = [node.at["gossip"] for node in self.nodes]
-        self.rules = (seeds, len(self.nodes), persistence, store or {}, cluster or {})
+        self.rules = (seeds, len(self.nodes), persistence, store or {}, cluster or {}, other_stores)
         for node in self.nodes:
             node.configure(*self.rules)
 
@@ -217,6 +217,13 @@ class Cluster:
         """Names of the nodes that do not count as down."""
         state = self.nodes[0].door.ask("/api/cluster") or {"nodes": []}
         return [member["name"] for member in state["nodes"] if member["standing"] != "down"]
+
+    def unsharded_leader(self):
+        """The node that leads the first unsharded partition; `None` if there is none."""
+        for partition in (self.nodes[0].door.ask("/api/cluster") or {"partitions": []})["partitions"]:
+            if not partition["name"].split("/")[1].isdigit():
+                return next((node for node in self.nodes if node.name == partition["leader"]), None)
+        return None
 
     def head(self):
         """The node that leads what all agree on; the first, if none says so."""
