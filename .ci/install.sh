@@ -23,6 +23,7 @@ need valgrind valgrind
 need chromium chromium
 need javac default-jdk-headless
 need mvn maven
+need sidekiq ruby-sidekiq
 need systemd-analyze systemd
 need mkfs.ext4 e2fsprogs
 python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)

@@ -8,7 +8,7 @@ usage() {
 Usage: compat.sh [--help] [SUITE ...]
 
 Runs real client libraries, applications and tools against local nodes: one without a password, one
-with a password and TLS, and two three-node clusters. The suites are in hypercache/tests/clients.
+with a password and TLS, and three-node clusters. The suites are in hypercache/tests/clients.
 Their libraries are installed in target/compat. The redis crate is covered by cargo test.
 
 Suites (default: all):
@@ -16,7 +16,10 @@ Suites (default: all):
   go             go-redis
   java           Jedis and Lettuce
   applications   BullMQ, Celery, RQ, rate limiters, locks and web sessions
-  django         django-redis on database 1 of a default node and of a default cluster
+  sidekiq        Sidekiq
+  unsharded      the two suites above on an unsharded cluster, through a node that is not the leader
+  failover       BullMQ on such a cluster while its leader is killed; prints the outage
+  django         django-redis on database 1 of a node, a sharded cluster and an unsharded cluster
   cli            redis-cli, redis-benchmark and curl
   cluster        the cluster clients of redis-py, ioredis, node-redis and redis-cli, and curl
   console        the web console in Chromium
@@ -26,7 +29,8 @@ Each suite runs once. A suite whose runtime is missing is reported as skipped. I
 fails instead.
 
 Requires cargo and openssl. The suites require python3 (with venv), Node.js 20 or later with npm,
-Go 1.26 or later, JDK 17 or later with mvn, redis-cli, redis-benchmark, redis-server, curl and chromium.
+Go 1.26 or later, JDK 17 or later with mvn, Ruby with Sidekiq 6.4, redis-cli, redis-benchmark,
+redis-server, curl and chromium.
 
 Environment:
   COMPAT_PICTURES   directory in which the console suite saves screenshots
@@ -37,11 +41,12 @@ wanted=()
 for argument in "$@"; do
   case $argument in
     redis-py | ioredis | node-redis | go | java | applications | django | cli | cluster | console | migration) wanted+=("$argument") ;;
+    sidekiq | unsharded | failover) wanted+=("$argument") ;;
     --help | -h) usage; exit 0 ;;
     *) echo "compat.sh: unknown argument $argument (see --help)" >&2; exit 2 ;;
   esac
 done
-[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java applications django cli cluster console migration)
+[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java applications sidekiq unsharded failover django cli cluster console migration)
 
 source scripts/ci/client-libraries.sh
 clients=$root/hypercache/tests/clients
@@ -90,6 +95,30 @@ start_cluster() { # prefix of the nodes' names, configuration file
   export COMPAT_CLUSTER COMPAT_NODES COMPAT_NODES_HTTP
 }
 
+# Starts a cluster with the layout of docker-compose.yml, for the calling suite only. Sets `leader_pid` to the process that leads
+# the numbered databases, and `follower` to the client address of another node.
+start_unsharded_cluster() {
+  local leader nodes first=${#processes[@]}
+  echo 'cluster: {sharded: false, replication_factor: 3}' >"$folder/unsharded.yaml"
+  start_cluster unsharded "$folder/unsharded.yaml"
+  leader=$(PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$root/scripts/lib python3 - <<'READ'
+import os, time
+from cluster_state import Door, wait_until_whole
+
+doors = [Door(f"http://{address}") for address in os.environ["COMPAT_NODES_HTTP"].split(",")]
+deadline = time.monotonic() + 60
+wait_until_whole(doors, 60)
+while (state := doors[0].ask("/api/cluster", timeout=30))["misplaced"]:
+    assert time.monotonic() < deadline, "the leader is still moving"
+    time.sleep(0.05)
+(partition,) = state["partitions"]
+print(partition["leader"].removeprefix("unsharded-"))
+READ
+  )
+  IFS=, read -r -a nodes <<<"$COMPAT_NODES"
+  leader_pid=${processes[first + leader - 1]} follower=${nodes[leader % 3]}
+}
+
 prepare_redis_py() { install_python "$clients/python/requirements.txt" "$home/venv"; }
 run_redis_py() { (cd "$clients/python" && PYTHONDONTWRITEBYTECODE=1 "$home/venv/bin/python" -m pytest); }
 
@@ -116,6 +145,27 @@ run_applications() {
   (cd "$clients/applications/python" && PYTHONDONTWRITEBYTECODE=1 "$home/applications-python/bin/python" -m pytest)
 }
 
+prepare_sidekiq() { :; }
+run_sidekiq() { ruby "$clients/applications/ruby/sidekiq_test.rb"; }
+
+prepare_unsharded() { prepare_applications; }
+run_unsharded() {
+  processes=()
+  own_folder unsharded
+  start_unsharded_cluster
+  export COMPAT_RESP=$follower
+  run_applications
+  run_sidekiq
+}
+
+prepare_failover() { install_node "$clients/applications/node" "$home/applications-node"; }
+run_failover() {
+  processes=()
+  own_folder failover
+  start_unsharded_cluster
+  COMPAT_RESP=$follower COMPAT_LEADER_PID=$leader_pid run_node "$home/applications-node" "$clients/applications/node/failover.test.js"
+}
+
 prepare_django() { install_python "$clients/django/requirements.txt" "$home/django"; }
 # It has its own nodes, with no configured stores. They stop with the suite's subshell.
 run_django() {
@@ -124,6 +174,8 @@ run_django() {
   echo '{}' >"$folder/node.yaml"
   start_node default
   export COMPAT_RESP=$resp
+  start_unsharded_cluster
+  export COMPAT_UNSHARDED=$follower
   start_cluster default-cluster "$folder/node.yaml"
   (cd "$clients/django" && PYTHONDONTWRITEBYTECODE=1 "$home/django/bin/python" -m pytest -c ../applications/python/pytest.ini --rootdir .)
 }
@@ -155,7 +207,13 @@ absent() { # suite: what it lacks
     ioredis | node-redis) lack_of node ;;
     go) missing go python3 ;;
     java) lack_of java ;;
-    applications)
+    sidekiq) lack_of ruby ;;
+    unsharded)
+      lack=$(absent applications)
+      [ -n "$lack" ] || lack=$(absent sidekiq)
+      echo "$lack"
+      ;;
+    applications | failover)
       lack=$(absent redis-py)
       [ -n "$lack" ] || lack=$(absent ioredis)
       echo "$lack"

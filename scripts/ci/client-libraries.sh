@@ -29,6 +29,7 @@ lack_of() { # runtime: what keeps it from being used here
         lack="node is $(node --version), but the libraries need 20 or later"
       fi
       ;;
+    ruby) lack=$(missing ruby sidekiq) ;;
     go) lack=$(missing go) ;;
     java) lack=$(missing javac java mvn) ;;
   esac
@@ -88,6 +89,8 @@ suite() { # name
   set -e
   if [ "$code" -eq 0 ]; then
     closing+=("$title: $name: passed in $((SECONDS - began)) s")
+    # A suite reports a figure in a line that starts with "measured: ".
+    mapfile -t -O "${#closing[@]}" closing < <(sed -n "s/^measured: /$title: $name: /p" "$log")
     return
   fi
   cat "$log"

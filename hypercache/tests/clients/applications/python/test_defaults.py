@@ -1,0 +1,39 @@
+"""Default usage that spans hash slots: an RQ worker that blocks on several queues, and redis-py's pipeline()."""
+
+import subprocess
+import sys
+import time
+
+import rq
+
+import jobs
+
+QUEUES = ("high", "default", "low")
+
+
+def wait_until(condition):
+    deadline = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < deadline, "timed out"
+        time.sleep(0.05)
+
+
+def test_an_rq_worker_process_serves_several_queues(client, url):
+    worker = subprocess.Popen([sys.executable, "-m", "rq.cli", "worker", "--url", url, *QUEUES])
+    try:
+        wait_until(lambda: [one.get_state() for one in rq.Worker.all(connection=client)] == ["idle"])
+        enqueued = [rq.Queue(name, connection=client).enqueue(jobs.multiply, name, 2) for name in QUEUES]
+        wait_until(lambda: all(job.is_finished for job in enqueued))
+        assert [job.return_value() for job in enqueued] == [name * 2 for name in QUEUES]
+        worker.terminate()
+        assert worker.wait(60) == 0
+    finally:
+        worker.kill()
+        worker.wait()
+
+
+def test_the_default_pipeline_is_one_transaction(client):
+    pipeline = client.pipeline()
+    for number in range(50):
+        pipeline.set(f"key:{number}", number)
+    assert pipeline.dbsize().execute() == [True] * 50 + [50]
