@@ -56,4 +56,13 @@ expect "eslint rejects Node.js names in the console" 1 "*'process' is not define
 expect "a nested skip is listed once" 0 $'*== skipped checks\n- a: b\n\nPASSED*' checks 'bash -c "echo skipped: a: b"; skip a b'
 expect "a failed check runs once" 3 $'ran\n\n== skipped checks\nnone\n\nFAILED*' checks 'within 1m sh -c "echo ran; exit 3"'
 expect "a check that hangs fails" 124 '*did not finish*FAILED*' checks 'within 0.1s sleep 60'
+expect "a step reports its duration" 0 $'*== a (at *\ntook * s: a\n*== b (at *\ntook * s: b\n*' checks 'step a; step b'
+expect "a background check runs concurrently" 0 $'*\n- a: b\n\nPASSED*' \
+  checks 'in_background a 1m sh -c "until [ -e go ]; do sleep 0.05; done; echo skipped: a: b"; touch go; await_background'
+expect "a failed background check fails the run" 3 '*ran*a failed with status 3*FAILED*' \
+  checks 'in_background a 1m sh -c "echo ran; exit 3"; in_background b 1m true; await_background'
+expect "a background check that hangs fails" 124 '*did not finish*FAILED*' checks 'in_background a 0.1s sleep 60; await_background'
+expect "a failed step fails the run" 3 '*FAILED*' \
+  checks 'in_background a 10m flock held sh -c "touch started; sleep 600"; until [ -e started ]; do sleep 0.05; done; exit 3'
+expect "a failed step stops the background checks" 0 '' flock --wait 60 held true
 expect "a missing program fails CI" 1 '*is not installed*FAILED*' checks 'CI=true; have no-such-program a || true'

@@ -4,7 +4,17 @@
 # A program reports a skipped check by printing a line that starts with "skipped: ". The outermost script that has called
 # list_skips_at_exit repeats those lines when it exits.
 
-step() { printf '\n== %s (at %s s)\n' "$*" "$SECONDS"; }
+# Prints the duration of the previous step, and starts the next.
+step_name='' step_start=0
+step() { # name
+  end_step
+  step_name=$* step_start=$SECONDS
+  printf '\n== %s (at %s s)\n' "$*" "$SECONDS"
+}
+end_step() {
+  [ -z "$step_name" ] || echo "took $((SECONDS - step_start)) s: $step_name"
+  step_name=''
+}
 
 skip() { # check, reason
   echo "skipped: $1: $2"
@@ -30,7 +40,53 @@ within() { # time limit, command ...
   return "$code"
 }
 
+# Starts a check that runs beside the following steps. It must share no port or file with them, and must not rebuild their
+# binaries. await_background prints its output. If the script exits before that, the check is stopped.
+background_pids=() background_names=() background_logs=()
+in_background() { # name, time limit, command ...
+  local log
+  log=$(mktemp "${TMPDIR:-/tmp}/hypercache-background.XXXXXX")
+  # timeout gives the check its own process group, and forwards signals to all of it.
+  # shellcheck disable=SC2016 # the inner shell expands it
+  timeout --kill-after=30s "$2" bash -c '"${@:2}"; code=$?; echo "took $SECONDS s: $1 (in the background)"; exit "$code"' \
+    - "$1" "${@:3}" </dev/null >"$log" 2>&1 &
+  background_pids+=($!) background_names+=("$1") background_logs+=("$log")
+}
+
+# Waits for all background checks, and fails if any has failed.
+await_background() {
+  local index code status=0
+  for index in "${!background_pids[@]}"; do
+    step "waiting for: ${background_names[index]}"
+    code=0
+    wait "${background_pids[index]}" || code=$?
+    unset 'background_pids[index]'
+    cat "${background_logs[index]}"
+    rm -f "${background_logs[index]}"
+    case $code in
+      0) continue ;;
+      124) echo "error: ${background_names[index]} did not finish within its time limit" >&2 ;;
+      *) echo "error: ${background_names[index]} failed with status $code" >&2 ;;
+    esac
+    status=$code
+  done
+  background_names=() background_logs=()
+  return "$status"
+}
+
+# shellcheck disable=SC2317 # the trap calls it
+end_checks() {
+  local index
+  for index in "${!background_pids[@]}"; do
+    kill "${background_pids[index]}" 2>/dev/null || true
+    wait "${background_pids[index]}" || true
+    rm -f "${background_logs[index]}"
+  done
+  end_step
+}
+
 list_skips_at_exit() {
+  trap end_checks EXIT
   [ -z "${CHECKS_LOG:-}" ] || return 0
   CHECKS_LOG=$(mktemp "${TMPDIR:-/tmp}/hypercache-checks.XXXXXX")
   export CHECKS_LOG
@@ -50,6 +106,7 @@ print_and_flush() { # line
 # shellcheck disable=SC2317 # the trap calls it
 list_skips() {
   local code=$? skipped
+  end_checks
   print_and_flush "== skipped checks"
   skipped=$(sed -n 's/^skipped: /- /p' "$CHECKS_LOG" | awk '!seen[$0]++')
   echo "${skipped:-none}"

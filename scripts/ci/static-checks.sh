@@ -1,0 +1,69 @@
+#!/usr/bin/env bash
+# The checks of scripts/test.sh that start no node and do not depend on timing, so that they can run in the background.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+
+case ${1:-} in
+  "") ;;
+  --help | -h) echo "Usage: static-checks.sh    Checks rustdoc, dependencies, lints and configuration files."; exit 0 ;;
+  *) echo "static-checks.sh: unknown argument $1 (see --help)" >&2; exit 2 ;;
+esac
+source scripts/ci/checks.sh
+list_skips_at_exit
+
+step "rustdoc"
+RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --locked --quiet
+
+step "recipes for contributors"
+if have python3 "recipes for contributors"; then
+  python3 scripts/ci/recipes_test.py
+fi
+
+step "dependencies: licences, bans, sources and advisories"
+if have cargo-deny "dependencies"; then
+  # Duplicate versions are warnings only, and their report is long.
+  cargo deny --locked check --allow duplicate licenses bans sources
+  if timeout 2m cargo deny fetch db >/dev/null 2>&1; then
+    cargo deny --locked check advisories
+  else
+    skip "security advisories of dependencies" "the RustSec database cannot be fetched"
+  fi
+fi
+
+step "shell, Python and JavaScript lints"
+if have shellcheck "shell lints"; then
+  git ls-files '*.sh' '.ci/run' | xargs shellcheck --external-sources
+fi
+scripts/lint.sh
+if have python3 "tests of the linters" && have npm "tests of the linters"; then
+  scripts/ci/checks-test.sh
+fi
+
+step "dashboards, alert rules and component configuration"
+if have python3 "tests of the Python scripts"; then
+  python3 scripts/check_dashboards_test.py
+  python3 scripts/check_log_fields_test.py
+  python3 scripts/redis_suite_report_test.py
+fi
+if have python3 "tests of the transfer workload" && have redis-server "tests of the transfer workload"; then
+  python3 scripts/chaos/transfers_test.py
+fi
+if have python3 "dashboard types" && have npm "dashboard types"; then
+  within 10m python3 scripts/dashboard_types_test.py
+fi
+if have promtool "Prometheus rules"; then
+  promtool check config --syntax-only prometheus/prometheus.yml
+  promtool check rules prometheus/rules/*.yml
+  promtool test rules prometheus/tests/*.yml
+fi
+if have amtool "Alertmanager configuration"; then
+  amtool check-config prometheus/alertmanager.yml >/dev/null
+fi
+if docker compose version >/dev/null 2>&1; then
+  docker compose config --quiet
+  docker compose --file docker-compose.logging.yml config --quiet
+  docker compose --profile load config --quiet
+  python3 scripts/ci/compose_test.py
+else
+  skip "compose files" "docker compose is not installed"
+fi
