@@ -19,6 +19,7 @@ Suites (default: all):
   sidekiq        Sidekiq
   unsharded      the two suites above on an unsharded cluster, through a node that is not the leader
   failover       BullMQ on such a cluster while its leader is killed; prints the outage
+  sentinel       the Sentinel clients of redis-py, ioredis, go-redis and Lettuce, with a killed leader
   django         django-redis on database 1 of a node, a sharded cluster and an unsharded cluster
   cli            redis-cli, redis-benchmark and curl
   cluster        the cluster clients of redis-py, ioredis, node-redis and redis-cli, and curl
@@ -41,12 +42,12 @@ wanted=()
 for argument in "$@"; do
   case $argument in
     redis-py | ioredis | node-redis | go | java | applications | django | cli | cluster | console | migration) wanted+=("$argument") ;;
-    sidekiq | unsharded | failover) wanted+=("$argument") ;;
+    sidekiq | unsharded | failover | sentinel) wanted+=("$argument") ;;
     --help | -h) usage; exit 0 ;;
     *) echo "compat.sh: unknown argument $argument (see --help)" >&2; exit 2 ;;
   esac
 done
-[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java applications sidekiq unsharded failover django cli cluster console migration)
+[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java applications sidekiq unsharded failover sentinel django cli cluster console migration)
 
 source scripts/ci/client-libraries.sh
 clients=$root/hypercache/tests/clients
@@ -166,6 +167,14 @@ run_failover() {
   COMPAT_RESP=$follower COMPAT_LEADER_PID=$leader_pid run_node "$home/applications-node" "$clients/applications/node/failover.test.js"
 }
 
+prepare_sentinel() {
+  prepare_redis_py
+  prepare_ioredis
+  prepare_java
+  (cd "$clients/go" && go_here build -mod=readonly -o "$home/sentinel-go" ./sentinel)
+}
+run_sentinel() { PYTHONDONTWRITEBYTECODE=1 "$clients/sentinel/run.py" "$node" "$home"; }
+
 prepare_django() { install_python "$clients/django/requirements.txt" "$home/django"; }
 # It has its own nodes, with no configured stores. They stop with the suite's subshell.
 run_django() {
@@ -201,7 +210,7 @@ run_migration() { "$clients/migration.py"; }
 
 # shellcheck disable=SC2317 # run_suites calls it
 absent() { # suite: what it lacks
-  local lack
+  local lack runtime
   case $1 in
     redis-py | django) lack_of python ;;
     ioredis | node-redis) lack_of node ;;
@@ -216,6 +225,13 @@ absent() { # suite: what it lacks
     applications | failover)
       lack=$(absent redis-py)
       [ -n "$lack" ] || lack=$(absent ioredis)
+      echo "$lack"
+      ;;
+    sentinel)
+      for runtime in python node go java; do
+        lack=$(lack_of "$runtime")
+        [ -z "$lack" ] || break
+      done
       echo "$lack"
       ;;
     migration) missing python3 redis-server ;;

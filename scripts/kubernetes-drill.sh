@@ -147,10 +147,21 @@ ask() { k exec client -- loadgen "$@"; }
 # Keys that nobody writes again.
 kept=(--scenario=steady --key-pattern='kept:#' --keys=3000 --key-dist=sequential --miss-ratio=0 --ttl=none --preload=false
   --requests=3000 --rate=max --connections=1 --pipeline=10 --max-errors=0)
+# The default store is unsharded. The sharded one gives a fourth node partitions to take over and to hand back.
+stores=(default sharded)
+create_sharded_store() {
+  local replies
+  # shellcheck disable=SC2016 # the shell in the pod expands it
+  replies=$(k exec client -- timeout 30 bash -c 'exec 3<>/dev/tcp/hypercache/8080 &&
+    printf "AUTH %s\r\nSTORE CREATE sharded SHARDED YES\r\nQUIT\r\n" "$LOADGEN_PASSWORD" >&3 && cat <&3')
+  [[ $replies == *$'\n:1\r'* ]] || { echo "$replies"; return 1; }
+}
 all_are_there() { # node
-  local report
-  report=$(ask --target="$1.hypercache-nodes:8080" "${kept[@]}" --mix=get=1) || { echo "$report"; return 1; }
-  [[ $report == *"hit ratio 100.00 %"* ]] || { echo "$report"; return 1; }
+  local report store
+  for store in "${stores[@]}"; do
+    report=$(ask --target="$1.hypercache-nodes:8080" --store="$store" "${kept[@]}" --mix=get=1) || { echo "$report"; return 1; }
+    [[ $report == *"hit ratio 100.00 %"* ]] || { echo "$store: $report"; return 1; }
+  done
 }
 
 # Whether no request was refused, and none had to wait in vain. A connection ends with its pod: where clients send the request again
@@ -218,7 +229,11 @@ accepts_connections() { k exec client -- timeout 3 bash -c "exec 3<>/dev/tcp/$1/
 for host in hypercache hypercache-{0,1,2}.hypercache-nodes; do
   succeeds "$host accepts connections" comes_true accepts_connections "$host"
 done
-succeeds "the service accepts writes" ask --target=hypercache:8080 "${kept[@]}" --mix=set=1
+succeeds "a sharded store is created" create_sharded_store
+succeeds "the cluster is healthy" becomes_whole
+for store in "${stores[@]}"; do
+  succeeds "the service accepts writes to the $store store" ask --target=hypercache:8080 --store="$store" "${kept[@]}" --mix=set=1
+done
 for node in hypercache-{0,1,2}; do
   succeeds "$node serves all keys" all_are_there "$node"
 done
@@ -269,17 +284,22 @@ fewer() {
 replicas=3
 under_load 1 "the fourth node is drained, stopped and removed" fewer
 
-step "a node is killed"
-restarts() { k get pod hypercache-1 --output 'jsonpath={.status.containerStatuses[0].restartCount}'; }
+step "the leader of the numbered databases is killed"
+leader=$(k exec hypercache-0 -- hypercache cluster status --json "${password[@]}" | awk -F '"' '
+  $2 == "name" { name = $4 }
+  $2 == "leader" { leader = $4 }
+  /^    }/ && name == "3/db" { print leader; name = "" }')
+[ -n "$leader" ] || { echo "FAIL  the partition 3/db has no leader"; exit 1; }
+restarts() { k get pod "$leader" --output 'jsonpath={.status.containerStatuses[0].restartCount}'; }
 has_restarted() { [ "$(restarts)" -gt "$1" ]; }
 killed() {
   local before
   before=$(restarts)
   # shellcheck disable=SC2016 # the shell in the pod expands it
-  k exec hypercache-1 -- bash -c 'for process in /proc/[0-9]*; do
+  k exec "$leader" -- bash -c 'for process in /proc/[0-9]*; do
     [ "$(cat "$process/comm" 2>/dev/null)" != hypercache ] || kill -KILL "${process#/proc/}"
   done'
-  comes_true has_restarted "$before" && k wait --for condition=Ready pod/hypercache-1 --timeout "${limit}s"
+  comes_true has_restarted "$before" && k wait --for condition=Ready "pod/$leader" --timeout "${limit}s"
 }
 under_load any "the node restarted" killed
 

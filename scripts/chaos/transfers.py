@@ -86,8 +86,9 @@ class Transfers:
                 with Connection(address, TIMEOUT_SECONDS) as connection:
                     connection.ask("SELECT", self.store)
                     while not self._stop.wait(PAUSE_SECONDS):
-                        self._transfer(connection, self._random.choice(KINDS))
-                        self._audit(connection)
+                        for kind in KINDS:
+                            self._transfer(connection, kind)
+                            self._audit(connection)
             except (OSError, Refused):
                 # Faults cause errors. The transfer may have run or not, and the audit allows for both.
                 continue
