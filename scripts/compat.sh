@@ -155,8 +155,8 @@ run_unsharded() {
   own_folder unsharded
   start_unsharded_cluster
   export COMPAT_RESP=$follower
-  run_applications
   run_sidekiq
+  run_applications
 }
 
 prepare_failover() { install_node "$clients/applications/node" "$home/applications-node"; }

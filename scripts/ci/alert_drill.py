@@ -199,7 +199,7 @@ def together(*names):
     """Settings for nodes of these names, by which they find each other and form one cluster."""
     gossip = [f"127.0.0.1:{free_port(socket.SOCK_DGRAM)}" for _ in names]
     common = {"cluster_enabled": "true", "cluster_expect": len(names), "cluster_seeds": ",".join(gossip)}
-    own = {"cluster_addr": "127.0.0.1:0", "rpc_addr": "127.0.0.1:0", "replication_factor": 3, "cluster_sharded": "false"}
+    own = {"cluster_addr": "127.0.0.1:0", "rpc_addr": "127.0.0.1:0", "replication_factor": 2}
     return {name: {**common, **own, "gossip_addr": address} for name, address in zip(names, gossip)}
 
 
