@@ -195,7 +195,7 @@ pub struct Waiting {
     pub deadline: Option<Instant>,
     /// `engine::blocking::Place`, while it is queued for keys.
     place: Slot,
-    /// `Arc<routing::Router>`, which forwards the request if this node stops leading its keys before it has run.
+    /// `routing::routed::AfterWait`, if routing has something to do when the wait ends.
     pub router: Slot,
 }
 

@@ -8,6 +8,7 @@ use crate::command::context::Place;
 use crate::command::context::Places;
 use crate::command::spec::Flags;
 use crate::command::spec::Keys;
+use crate::command::spec::Route;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
 use crate::store::Registry;
@@ -47,7 +48,17 @@ pub fn places(
     Some((named_places(registry, store, queued, watched), writes))
 }
 
-/// The places of the watched keys, and of the keys that the queued data commands and scripts name.
+/// A place that represents the partition of an unsharded store, for a command that may name no key. None for a sharded store.
+pub fn unsharded_place(registry: &Registry, store: usize) -> Option<Place> {
+    registry.get(store).filter(|store| !store.group().is_sharded()).map(|_| Place {
+        store,
+        shard: 0,
+        hash: 0,
+    })
+}
+
+/// The places of the watched keys, and of the keys that the queued data commands and scripts name. A script or a store-wide
+/// command adds its `unsharded_place`.
 #[inline]
 pub fn named_places(
     registry: &Registry,
@@ -64,6 +75,11 @@ pub fn named_places(
         }
         if !matches!(command.spec.run, Run::Data(_) | Run::Script(_)) {
             continue;
+        }
+        if matches!(command.spec.run, Run::Script(script) if script.is_call())
+            || matches!(command.spec.answered_by(), Route::Holders(_) | Route::Scan)
+        {
+            places.extend(unsharded_place(registry, store));
         }
         let keys = command.spec.keys.positions(args).filter_map(|at| args.get(at));
         places.extend(keys.filter_map(|key| Place::of(registry, store, key)));

@@ -9,30 +9,18 @@ use std::sync::atomic::Ordering::Relaxed;
 use hashbrown::HashMap;
 use hashbrown::HashSet;
 use parking_lot::RwLock;
-use tokio::sync::mpsc;
 
 use crate::client::Client;
 use crate::client::Session;
 use crate::client::topics::TOPICS;
 use crate::client::topics::Topic;
+use crate::pubsub::relay::Relay;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
-use crate::telemetry::catalogue;
 use crate::value::glob;
 
 type Subscribers = HashMap<u64, Arc<Client>>;
 type Names = HashMap<Box<[u8]>, Subscribers>;
-
-/// A message that subscribers of other nodes are to hear as well.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Published {
-    /// Whether the channel is one of a shard.
-    pub topic: Topic,
-    /// The channel.
-    pub channel: Box<[u8]>,
-    /// The message.
-    pub payload: Box<[u8]>,
-}
 
 /// Knows who has subscribed to what.
 #[derive(Debug, Default)]
@@ -46,7 +34,7 @@ pub struct Broker {
     /// Names that one client may subscribe to; 0: no limit.
     subscriptions_max: AtomicUsize,
     /// Takes what other nodes of a cluster are to hear.
-    relay: OnceLock<mpsc::Sender<Published>>,
+    relay: OnceLock<Arc<dyn Relay>>,
 }
 
 /// What a client has subscribed to; given up when dropped.
@@ -147,10 +135,7 @@ impl Broker {
     /// Publishes here, and has other nodes do so where there are any; how many receive it here.
     pub fn announce(&self, topic: Topic, channel: &[u8], payload: &[u8]) -> usize {
         if let Some(relay) = self.relay.get() {
-            let message = Published { topic, channel: channel.into(), payload: payload.into() };
-            if relay.try_send(message).is_err() {
-                catalogue::CLUSTER_MESSAGES_DROPPED.of(&[]).increment(1);
-            }
+            relay.publish(topic, channel, payload);
         }
         match topic {
             Topic::Shard => self.publish_to_shard(channel, payload),
@@ -158,9 +143,9 @@ impl Broker {
         }
     }
 
-    /// Hands over from now on what other nodes are to hear; whether nobody had it before.
-    pub fn relay_to(&self, relay: mpsc::Sender<Published>) -> bool {
-        self.relay.set(relay).is_ok()
+    /// Sends announced messages to the other nodes from now on. Only the first call counts.
+    pub fn relay_to(&self, relay: Arc<dyn Relay>) {
+        self.relay.get_or_init(|| relay);
     }
 
     fn count(&self, receivers: usize) -> usize {

@@ -2,6 +2,7 @@
 
 pub mod broker;
 pub mod notifications;
+pub mod relay;
 pub mod tracking;
 
 pub use broker::Broker;

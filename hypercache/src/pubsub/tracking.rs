@@ -3,6 +3,8 @@
 //! What is read is remembered, and what has changed is told, while the shard of the key is locked. So whoever has a value
 //! in its cache is told of the first change after it was read, whenever that comes. Keys are told by name alone: those of
 //! the same name in several stores are taken for each other, as in Redis.
+//!
+//! In a cluster, a leader also reports reads and changes to the nodes whose clients track (`routing::tracking`).
 
 pub mod message;
 pub mod table;
@@ -10,6 +12,7 @@ pub mod table;
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::OnceLock;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -19,6 +22,8 @@ use parking_lot::Mutex;
 use crate::client::Client;
 use crate::client::Clients;
 use crate::client::tracking_mode::Mode;
+use crate::pubsub::relay::KeyEvent;
+use crate::pubsub::relay::Relay;
 use crate::pubsub::tracking::message::Invalid;
 use crate::pubsub::tracking::table::Readers;
 use crate::pubsub::tracking::table::Table;
@@ -44,6 +49,7 @@ pub struct Tracking {
     /// As many as `State::prefixes` has.
     prefixes: AtomicUsize,
     state: Mutex<State>,
+    relay: OnceLock<Arc<dyn Relay>>,
 }
 
 #[derive(Debug, Default)]
@@ -89,6 +95,23 @@ impl Tracking {
             keys_max: AtomicUsize::new(KEYS_MAX),
             prefixes: AtomicUsize::new(0),
             state: Mutex::default(),
+            relay: OnceLock::new(),
+        }
+    }
+
+    /// Reports events to the other nodes from now on. Only the first call counts.
+    pub fn relay_to(&self, relay: Arc<dyn Relay>) {
+        self.relay.get_or_init(|| relay);
+    }
+
+    /// The relay, if another node has tracking clients.
+    fn relay(&self) -> Option<&Arc<dyn Relay>> {
+        self.relay.get().filter(|relay| relay.has_trackers())
+    }
+
+    fn report(&self, event: KeyEvent<'_>) {
+        if let Some(relay) = self.relay() {
+            relay.report(event);
         }
     }
 
@@ -145,10 +168,25 @@ impl Tracking {
 
     /// Remembers that a client has read these keys, whose shards are still locked.
     pub fn remember<'k>(&self, client: &Client, keys: impl Iterator<Item = &'k [u8]>) {
+        if self.state.lock().trackers.contains_key(&client.id) {
+            return self.remember_for(client.id, keys);
+        }
+        // The client of a forwarded command redirects to the id that it has on its own node.
+        if let Some(mode) = client.tracking.mode() {
+            let keys: Vec<&[u8]> = keys.collect();
+            self.report(KeyEvent::Read { client: client.id, tracker: mode.redirect, keys: &keys });
+        }
+    }
+
+    /// Remembers that the client of this node with this id has read these keys.
+    pub fn remember_for<'k>(&self, client: u64, keys: impl Iterator<Item = &'k [u8]>) {
         let keys_max = self.keys_max.load(Relaxed);
         let mut state = self.state.lock();
+        if !state.trackers.contains_key(&client) {
+            return;
+        }
         for key in keys {
-            state.table.add(key, client.id);
+            state.table.add(key, client);
             if keys_max != 0 && state.table.keys() > keys_max {
                 self.forget_one(&mut state);
             }
@@ -158,6 +196,12 @@ impl Tracking {
     /// Tells who has read a key that it no longer holds. The key's shard is still locked; `by` is the client whose
     /// command is under way, 0: none.
     pub fn invalidate(&self, key: &[u8], by: u64) {
+        self.report(KeyEvent::Changed { key, by });
+        self.invalidate_here(key, by);
+    }
+
+    /// As `invalidate`, for the clients of this node only.
+    pub fn invalidate_here(&self, key: &[u8], by: u64) {
         let mut state = self.state.lock();
         let readers = state.table.remove(key);
         self.tell(&state, &readers, key, by);
@@ -175,6 +219,12 @@ impl Tracking {
 
     /// Tells everybody that nothing holds any more.
     pub fn invalidate_all(&self) {
+        self.report(KeyEvent::Flushed);
+        self.invalidate_all_here();
+    }
+
+    /// As `invalidate_all`, for the clients of this node only.
+    pub fn invalidate_all_here(&self) {
         let mut state = self.state.lock();
         let forgotten = std::mem::take(&mut state.table);
         for tracker in state.trackers.values() {
@@ -189,11 +239,20 @@ impl Tracking {
     /// Whether somebody wants to hear of changes by prefix. Read under a shard's lock, it knows of all who have read a key
     /// of it since.
     pub fn broadcasts(&self) -> bool {
-        self.prefixes.load(Relaxed) > 0
+        self.prefixes.load(Relaxed) > 0 || self.relay().is_some()
     }
 
     /// Tells those in broadcast mode what has changed: one message for each of their prefixes.
     pub fn broadcast(&self, changes: &[Change]) {
+        self.report(KeyEvent::Committed(changes));
+        self.broadcast_here(changes);
+    }
+
+    /// As `broadcast`, for the clients of this node only.
+    pub fn broadcast_here(&self, changes: &[Change]) {
+        if self.prefixes.load(Relaxed) == 0 {
+            return;
+        }
         // Of a key that has changed several times the last one counts.
         let last: BTreeMap<&[u8], u64> = changes.iter().map(|(key, by)| (&**key, *by)).collect();
         let state = self.state.lock();

@@ -13,6 +13,7 @@ use crate::command::context::Place;
 use crate::command::context::Places;
 use crate::command::context::Stamp;
 use crate::command::context::ahead;
+use crate::command::spec::Keys;
 use crate::command::spec::Run;
 use crate::command::table::Recent;
 use crate::engine::Disposal;
@@ -71,6 +72,12 @@ struct Step {
     command: &'static Command,
     with: Circumstances,
     args: OwnedArgs,
+}
+
+impl Step {
+    fn is_flush(&self) -> bool {
+        self.command.spec.keys == Keys::None && self.command.name == "FLUSHDB"
+    }
 }
 
 /// Entries whose turn is to come. What they change is brought into the processor's caches side by side, as for the requests of a pipeline.
@@ -169,6 +176,14 @@ impl<'a> Apply<'a> {
         }
         if places.is_empty() {
             return self.entry_without_keys(&steps, at);
+        }
+        // A transaction or a script may empty an unsharded store between its other writes.
+        for step in steps.iter().filter(|step| step.is_flush()) {
+            places.extend(self.registry.shards_of(at.0).map(|shard| Place {
+                store: step.store,
+                shard,
+                hash: 0,
+            }));
         }
         let mut locks = self.lock(&places);
         let is_swapped = |step: &Step| {
@@ -286,6 +301,13 @@ impl<'a> Apply<'a> {
         };
         // The time of a copy is its leader's.
         locks.set_time(with.now);
+        if step.is_flush() && !store.group().is_sharded() {
+            let shards = locks.shards_of(store.index());
+            let taken = shards.map(|shard| shard.take(store.keyspace().empty_shard())).collect();
+            self.disposal.discard(Garbage::of_shards(taken));
+            keep(self.registry, store, with, args, &mut locks);
+            return Ok(locks);
+        }
         if store.keyspace().by_session() {
             // A session lives on by reads, of which no entry tells; its end is an entry of its own. So it is alive.
             for key in command.spec.keys.positions(args).map(|at| &args[at]) {

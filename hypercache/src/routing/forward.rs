@@ -4,6 +4,7 @@
 //! leader runs them. A client that watches keys or blocks there has a `remote_session`, which the leader holds in
 //! `hosted_sessions`.
 
+mod answer;
 pub(super) mod command;
 pub(super) mod failure;
 pub mod handler;
@@ -11,5 +12,6 @@ mod hosted_sessions;
 pub(super) mod links;
 mod origin;
 pub mod outbox;
+mod ownership;
 pub mod protocol;
 pub mod remote_session;

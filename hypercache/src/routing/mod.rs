@@ -14,10 +14,13 @@ mod redirect;
 pub mod relay;
 pub mod routed;
 mod scan;
+pub mod scripts;
 mod store_wide;
 #[cfg(test)]
 mod tests;
+mod tracking;
 mod transactions;
+mod unsharded;
 
 pub use forward::failure::LOST;
 pub use forward::handler::ForwardHandler;
@@ -42,10 +45,14 @@ use crate::cluster::peers::Answer;
 use crate::cluster::peers::CallError;
 use crate::cluster::peers::Request;
 use crate::cluster::peers::Respond;
+use crate::pubsub::tracking::Tracking;
 use crate::routing::forward::links::Links;
 use crate::routing::forward::remote_session::RemoteSessions;
 use crate::routing::leaderless::Outage;
 use crate::routing::plan::Planner;
+use crate::routing::relay::Relay;
+use crate::routing::scripts::ScriptSources;
+use crate::routing::tracking::TrackingClients;
 use crate::store::Registry;
 
 /// Knows who has which keys, and asks them.
@@ -61,6 +68,12 @@ pub struct Router {
     outage: Outage,
     /// When this process first had a map of its cluster.
     joined: OnceLock<Instant>,
+    relay: OnceLock<Arc<Relay>>,
+    tracking: OnceLock<Arc<Tracking>>,
+    tracking_clients: Arc<TrackingClients>,
+    scripts: ScriptSources,
+    /// Has one more reference for each client that is blocked on another node.
+    blocked: Arc<()>,
 }
 
 impl Router {
@@ -75,7 +88,17 @@ impl Router {
             remote_sessions: RemoteSessions::default(),
             outage: Outage::default(),
             joined: OnceLock::new(),
+            relay: OnceLock::new(),
+            tracking: OnceLock::new(),
+            tracking_clients: Arc::default(),
+            scripts: ScriptSources::default(),
+            blocked: Arc::default(),
         }
+    }
+
+    /// Connects this node's client-side caching to the other nodes. Call it before `ForwardHandler::start`.
+    pub fn set_tracking(&self, tracking: Arc<Tracking>) {
+        self.tracking.get_or_init(|| tracking);
     }
 
     /// What this node knows of the cluster.
@@ -86,6 +109,16 @@ impl Router {
     /// A map, to be asked about the stores of this node.
     pub fn planner<'a>(&'a self, map: &'a ClusterMap) -> Planner<'a> {
         Planner { map, me: self.view.me(), registry: &self.registry }
+    }
+
+    /// The number of this node's clients whose blocking command has been forwarded.
+    pub fn clients_blocked_elsewhere(&self) -> usize {
+        Arc::strong_count(&self.blocked) - 1
+    }
+
+    /// Whether a store is unsharded.
+    pub fn is_unsharded(&self, store: usize) -> bool {
+        self.registry.get(store).is_some_and(|store| !store.group().is_sharded())
     }
 
     /// Asks a node, which may be this one.

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::client::transaction::Queued;
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
 use crate::cluster::map::Partition;
@@ -18,11 +17,12 @@ use crate::command::spec::Merge;
 use crate::command::spec::NodeCommand;
 use crate::command::spec::Route;
 use crate::command::spec::Run;
-use crate::command::spec::SessionCommand;
 use crate::keyspace::table::POSITION_MAX;
 use crate::resp::Args;
 use crate::resp::OwnedArgs;
 use crate::routing::store_wide::is_store_wide;
+use crate::routing::unsharded::prefers_leader;
+use crate::routing::unsharded::uses_store;
 use crate::store::Registry;
 use crate::store::Store;
 
@@ -133,6 +133,11 @@ impl Planner<'_> {
 
     /// Who has the keys of a command.
     pub fn owners(&self, command: &Command, args: Args<'_>, store: usize) -> Owners {
+        if let Some(group) = self.unsharded(store)
+            && uses_store(command)
+        {
+            return Owners::One(self.leader(group));
+        }
         let positions = command.spec.keys.positions(args);
         let owners = positions.fold(Owners::NoKeys, |owners, at| owners.and(self.owner(store, &args[at])));
         // A store that cannot be found is told of where the command runs.
@@ -170,24 +175,23 @@ impl Planner<'_> {
         })
     }
 
-    /// Who has the keys of all commands of a transaction, whose client has selected a store.
-    pub fn owners_of_all(&self, queued: &[Queued], mut store: usize) -> Owners {
-        let mut owners = Owners::NoKeys;
-        for Queued { command, args } in queued {
-            let args = args.view();
-            if matches!(command.spec.run, Run::Session(SessionCommand::Select)) {
-                store = args
-                    .get(1)
-                    .and_then(|name| self.registry.find(name))
-                    .map_or(store, |found| found.index());
-            }
+    /// The node that runs a transaction, whose client has selected `store` and whose watched keys have these `owners`.
+    pub fn owners_of_all<'r>(
+        &self,
+        requests: impl Iterator<Item = (&'static Command, Args<'r>)>,
+        store: usize,
+        mut owners: Owners,
+    ) -> Owners {
+        let mut preferred = None;
+        for (command, args, store) in self.with_stores(requests, store) {
             match self.owners(command, args, store) {
+                Owners::NoKeys if prefers_leader(command) => preferred = preferred.or(self.unsharded(store)),
                 Owners::NoKeys => {}
                 Owners::One(owner) => owners = owners.and(owner),
                 Owners::Several => return Owners::Several,
             }
         }
-        owners
+        preferred.filter(|_| owners == Owners::NoKeys).map_or(owners, |group| Owners::One(self.leader(group)))
     }
 
     /// Who answers a command, which may be a part of another one.
@@ -198,7 +202,7 @@ impl Planner<'_> {
         let (spec, args) = (call.command.spec, call.args);
         match spec.answered_by() {
             Route::Here => Ok(Plan::Here),
-            Route::Keys if spec.roams_with(args) => Err(ROAMS),
+            Route::Keys if spec.roams_with(args) && self.unsharded(store).is_none() => Err(ROAMS),
             Route::Keys => match self.owners(call.command, args, store) {
                 Owners::Several if self.lacks_leader(call.command, args, store) => Err(NOT_SERVED),
                 Owners::Several => Err(CROSS_SLOT),
@@ -220,6 +224,9 @@ impl Planner<'_> {
                 Ok(self.all(nodes, merge))
             }
             Route::Members(merge) => {
+                if let Some(plan) = self.plan_on_leader(call, store) {
+                    return Ok(plan);
+                }
                 let members = self.map.members.values().filter(|member| member.standing != Standing::Down);
                 Ok(self.all(members.map(|member| member.id).collect(), merge))
             }
@@ -281,7 +288,7 @@ impl Planner<'_> {
         Plan::Ask(parts_for(nodes), Join::Merge(merge))
     }
 
-    fn is_alone(&self) -> bool {
+    pub(super) fn is_alone(&self) -> bool {
         self.map.members.len() < 2
     }
 
@@ -314,7 +321,12 @@ impl Planner<'_> {
     ///
     /// # Errors
     /// All nodes have to be asked for it, or keys that it may form itself belong to any of them.
-    pub fn check_inner(&self, command: &Command, args: Args<'_>) -> Result<(), ReplyError> {
+    pub fn check_inner(&self, command: &Command, args: Args<'_>, store: usize) -> Result<(), ReplyError> {
+        if let Some(group) = self.unsharded(store)
+            && self.runs_within(command, group)?
+        {
+            return Ok(());
+        }
         match command.spec.answered_by() {
             _ if self.is_alone() || is_publish(command) => Ok(()),
             Route::Here | Route::EachKey(_) => Ok(()),
@@ -326,6 +338,14 @@ impl Planner<'_> {
             ))),
         }
     }
+}
+
+/// Adds how to avoid it to a `CROSSSLOT` error on a store, or to an `EXECABORT` that it has caused.
+pub fn with_cross_slot_advice(error: ReplyError, store: Option<&Store>) -> ReplyError {
+    let Some(store) = store.filter(|_| error.text.ends_with(&*CROSS_SLOT.text)) else { return error };
+    let (text, name) = (error.text, store.name());
+    let text = format!("{text}; give the keys the same {{hash tag}}, or run STORE ALTER {name} SHARDED NO");
+    ReplyError { prefix: error.prefix, text: text.into() }
 }
 
 /// One part for each of these nodes, which runs the whole command.

@@ -17,7 +17,7 @@ impl Router {
     /// which alone clients learn about.
     ///
     /// # Errors
-    /// The keys belong to several slots, or to another node.
+    /// The keys belong to several slots of a sharded store, or to another node.
     pub(super) fn redirect(
         &self,
         map: &ClusterMap,
@@ -35,7 +35,7 @@ impl Router {
         }
         let mut slots = spec.keys.positions(call.args).map(|at| found.keyspace().slot_of(&call.args[at]));
         let slot = slots.next()?;
-        let result = if slots.any(|other| other != slot) {
+        let result = if group.is_sharded() && slots.any(|other| other != slot) {
             Err(CROSS_SLOT)
         } else {
             self.served(map, call, (group, slot))

@@ -1,79 +1,250 @@
-//! Messages that are published inside of transactions and scripts, and events about keys: subscribers of all nodes hear them.
+//! Sends Pub/Sub messages, keyspace notifications and client-side caching events to the other nodes.
 //!
-//! Nobody waits for that, so what piles up beyond a limit is dropped and counted, as it would be for a subscriber that does not read.
+//! Each node has its own queue with one request in flight, so messages keep their order and a slow node delays only its own
+//! subscribers. A full queue drops messages, as a subscriber that does not read would lose them. If that costs a node a
+//! caching event, its subscription ends and it flushes its clients' caches (`routing::tracking`).
 
+mod receive;
+
+pub use receive::receive;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::Weak;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
+use std::time::Instant;
 
 use bytes::Bytes;
-use tokio::sync::mpsc;
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
 
 use crate::client::topics::Topic;
 use crate::cluster::NodeId;
-use crate::cluster::map::Member;
-use crate::cluster::map::Standing;
+use crate::cluster::View;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
-use crate::command::spec::NodeCommand;
-use crate::command::spec::Run;
-use crate::command::table::table;
-use crate::pubsub::Broker;
-use crate::pubsub::broker::Published;
-use crate::resp::request::Limits;
-use crate::resp::request::Parser;
+use crate::pubsub::relay;
+use crate::pubsub::relay::KeyEvent;
 use crate::routing::Router;
 use crate::routing::forward::protocol;
+use crate::routing::forward::protocol::own_client_id;
+use crate::store::Registry;
+use crate::telemetry::catalogue;
 
-/// Messages that may wait to be passed on.
-const WAITING_MAX: usize = 16_384;
-/// Messages that are passed on together.
-const TOGETHER_MAX: usize = 1024;
-/// After so long nobody waits for a node to have taken messages in.
-const DEADLINE: Duration = Duration::from_secs(2);
+/// The name of a forwarded request that has its receiver relay the `PUBLISH` or `SPUBLISH` in its arguments.
+pub const RELAY: &[u8] = b"RELAY";
 
-/// Has a broker hand over what other nodes are to hear; none where it does so already.
-pub fn connect(broker: &Broker) -> Option<mpsc::Receiver<Published>> {
-    let (sender, receiver) = mpsc::channel(WAITING_MAX);
-    broker.relay_to(sender).then_some(receiver)
+/// A queue of this size takes no more messages.
+const QUEUE_BYTES_MAX: usize = 32 << 20;
+/// Keys in one caching event, which keeps it within the limit on arguments.
+const KEYS_PER_EVENT: usize = 4096;
+/// How long a node may take to accept messages.
+pub(super) const DEADLINE: Duration = Duration::from_secs(2);
+/// A subscription to caching events ends if it is not renewed for this long.
+const SUBSCRIPTION_TTL: Duration = Duration::from_secs(10);
+
+/// The queues to the other nodes.
+#[derive(Debug)]
+pub struct Relay {
+    this: Weak<Self>,
+    router: Weak<Router>,
+    view: Arc<View>,
+    registry: Arc<Registry>,
+    runtime: Handle,
+    queues: Mutex<BTreeMap<NodeId, Queue>>,
+    /// The number of queues with a subscription.
+    subscriptions: AtomicUsize,
+    queued: AtomicU64,
 }
 
-/// Passes messages on to the other nodes, in their order.
-pub async fn pass_on(mut messages: mpsc::Receiver<Published>, router: Weak<Router>) {
-    let mut together = Vec::new();
-    while messages.recv_many(&mut together, TOGETHER_MAX).await > 0 {
-        let Some(router) = router.upgrade() else { return };
-        let mut body = Vec::new();
-        for Published { topic, channel, payload } in together.drain(..) {
-            let name: &[u8] = if topic == Topic::Shard { b"SPUBLISH" } else { b"PUBLISH" };
-            protocol::push(&mut body, [name, &channel, &payload].into_iter());
+#[derive(Debug, Default)]
+struct Queue {
+    next: Option<Batch>,
+    /// The answer to the newest batch. None while nothing is queued or in flight.
+    newest: Option<watch::Receiver<Bytes>>,
+    /// The id of the node's subscription to caching events, and when it was renewed.
+    subscription: Option<(u64, Instant)>,
+}
+
+#[derive(Debug, Default)]
+struct Batch {
+    body: Vec<u8>,
+    messages: usize,
+    answer: watch::Sender<Bytes>,
+}
+
+/// A message on its way to one node.
+#[derive(Debug)]
+pub struct Receipt {
+    answer: watch::Receiver<Bytes>,
+    position: usize,
+}
+
+impl Receipt {
+    /// Waits for the node's answer, and returns how many subscribers it delivered to. Zero if it did not answer.
+    pub async fn receivers(mut self) -> usize {
+        while self.answer.changed().await.is_ok() {}
+        let answer = self.answer.borrow();
+        let count = answer.get(4 * self.position..).and_then(|rest| rest.first_chunk());
+        count.map_or(0, |count| u32::from_le_bytes(*count) as usize)
+    }
+}
+
+impl Relay {
+    /// A relay whose requests are sent from `runtime`.
+    pub fn new(router: &Arc<Router>, runtime: Handle) -> Arc<Self> {
+        Arc::new_cyclic(|this| Self {
+            this: Weak::clone(this),
+            router: Arc::downgrade(router),
+            view: Arc::clone(&router.view),
+            registry: Arc::clone(&router.registry),
+            runtime,
+            queues: Mutex::default(),
+            subscriptions: AtomicUsize::new(0),
+            queued: AtomicU64::new(0),
+        })
+    }
+
+    /// The number of messages queued since the start.
+    pub fn queued(&self) -> u64 {
+        self.queued.load(Relaxed)
+    }
+
+    /// Queues a message for every other node that is up, and passes each receipt to `sent`.
+    pub fn send_to_all(&self, message: &[&[u8]], mut sent: impl FnMut(Receipt)) {
+        let (map, me) = (self.view.map(), self.view.me());
+        let mut queues = self.queues.lock();
+        for node in map.members.keys().copied().filter(|node| Some(*node) != me && map.is_there(*node)) {
+            match self.push(node, queues.entry(node).or_default(), message) {
+                Some(receipt) => sent(receipt),
+                None => catalogue::CLUSTER_MESSAGES_DROPPED.of(&[]).increment(1),
+            }
         }
-        let (body, me) = (Bytes::from(body), router.view().me());
-        let is_other = |member: &&Member| Some(member.id) != me && member.standing != Standing::Down;
-        let others: Vec<NodeId> =
-            router.view().map().members.values().filter(is_other).map(|member| member.id).collect();
-        let told = others.into_iter().map(|node| {
-            let request =
-                Request { kind: Kind::Publish, body: body.clone(), deadline: DEADLINE, trace: None };
-            router.ask(node, request)
+    }
+
+    /// Waits until a node has answered all messages that are queued for it now.
+    pub async fn delivered_to(&self, node: NodeId) {
+        let newest = self.queues.lock().get(&node).and_then(|queue| queue.newest.clone());
+        if let Some(answer) = newest {
+            Receipt { answer, position: 0 }.receivers().await;
+        }
+    }
+
+    /// Starts or renews a node's subscription to caching events, and returns its id. The id stays the same for as long as
+    /// the node has missed no event.
+    pub fn subscribe(&self, node: NodeId) -> u64 {
+        let mut queues = self.queues.lock();
+        let queue = queues.entry(node).or_default();
+        let id = queue.subscription.map(|(id, _)| id).unwrap_or_else(|| {
+            self.subscriptions.fetch_add(1, SeqCst);
+            self.registry.interests().add_tracker();
+            rand::random()
         });
-        let told = told.collect();
-        drop(super::together(told).await);
+        queue.subscription = Some((id, Instant::now()));
+        id
+    }
+
+    /// Ends the subscriptions that have not been renewed.
+    pub fn sweep(&self) {
+        for queue in self.queues.lock().values_mut() {
+            if queue.subscription.is_some_and(|(_, renewed)| renewed.elapsed() > SUBSCRIPTION_TTL) {
+                self.unsubscribe(queue);
+            }
+        }
+    }
+
+    fn unsubscribe(&self, queue: &mut Queue) {
+        if queue.subscription.take().is_some() {
+            self.subscriptions.fetch_sub(1, SeqCst);
+            self.registry.interests().remove_tracker();
+        }
+    }
+
+    /// Returns none if the queue is full.
+    fn push(&self, node: NodeId, queue: &mut Queue, message: &[&[u8]]) -> Option<Receipt> {
+        let batch = queue.next.get_or_insert_default();
+        if batch.body.len() >= QUEUE_BYTES_MAX {
+            return None;
+        }
+        protocol::push(&mut batch.body, message.iter().copied());
+        let receipt = Receipt { answer: batch.answer.subscribe(), position: batch.messages };
+        batch.messages += 1;
+        self.queued.fetch_add(1, Relaxed);
+        if receipt.position == 0
+            && queue.newest.replace(receipt.answer.clone()).is_none()
+            && let Some(relay) = self.this.upgrade()
+        {
+            self.runtime.spawn(relay.drain(node));
+        }
+        Some(receipt)
+    }
+
+    async fn drain(self: Arc<Self>, node: NodeId) {
+        while let Some(Batch { body, answer, .. }) = self.take_batch(node) {
+            let Some(router) = self.router.upgrade() else { continue };
+            let request = Request { kind: Kind::Publish, body: body.into(), deadline: DEADLINE, trace: None };
+            match router.ask(node, request).await {
+                Ok(counts) => drop(answer.send_replace(counts)),
+                Err(_) => self.unsubscribe(self.queues.lock().entry(node).or_default()),
+            }
+        }
+    }
+
+    fn take_batch(&self, node: NodeId) -> Option<Batch> {
+        let mut queues = self.queues.lock();
+        let queue = queues.get_mut(&node)?;
+        if queue.next.is_none() {
+            queue.newest = None;
+        }
+        queue.next.take()
     }
 }
 
-/// Takes messages in from another node.
-///
-/// # Errors
-/// Something in it is no message. What stands before it has been published.
-pub fn receive(body: &[u8], limits: &Limits, broker: &Broker) -> Result<(), String> {
-    let mut parser = Parser::default();
-    while parser.advance(body, limits).map_err(|error| error.to_string())? {
-        let args = parser.args(body);
-        match (table().resolve(args).spec.run, args.len()) {
-            (Run::Node(NodeCommand::Publish), 3) => broker.publish(&args[1], &args[2]),
-            (Run::Node(NodeCommand::SPublish), 3) => broker.publish_to_shard(&args[1], &args[2]),
-            _ => return Err("the relayed command is not PUBLISH or SPUBLISH".to_owned()),
-        };
+impl relay::Relay for Relay {
+    fn publish(&self, topic: Topic, channel: &[u8], payload: &[u8]) {
+        let name: &[u8] = if topic == Topic::Shard { b"SPUBLISH" } else { b"PUBLISH" };
+        self.send_to_all(&[name, channel, payload], drop);
     }
-    Ok(())
+
+    fn has_trackers(&self) -> bool {
+        self.subscriptions.load(SeqCst) > 0
+    }
+
+    fn report(&self, event: KeyEvent<'_>) {
+        let mut queues = self.queues.lock();
+        for (node, queue) in queues.iter_mut().filter(|(_, queue)| queue.subscription.is_some()) {
+            let mut is_complete = true;
+            encode(event, *node, |message| is_complete &= self.push(*node, queue, message).is_some());
+            if !is_complete {
+                self.unsubscribe(queue);
+            }
+        }
+    }
+}
+
+/// Passes the messages that report an event to `node` to `send`. Client ids become those of that node, or 0.
+fn encode(event: KeyEvent<'_>, node: NodeId, mut send: impl FnMut(&[&[u8]])) {
+    let id_there = |client: u64| own_client_id(node, client).unwrap_or(0).to_le_bytes();
+    match event {
+        KeyEvent::Read { client, .. } if own_client_id(node, client).is_none() => {}
+        KeyEvent::Read { tracker, keys, .. } => {
+            let tracker = tracker.to_le_bytes();
+            let head: [&[u8]; 2] = [receive::READ, &tracker];
+            keys.chunks(KEYS_PER_EVENT).for_each(|keys| send(&[&head[..], keys].concat()));
+        }
+        KeyEvent::Changed { key, by } => send(&[receive::CHANGED, &id_there(by), key]),
+        KeyEvent::Committed(changes) => {
+            for changes in changes.chunks(KEYS_PER_EVENT) {
+                let ids: Vec<[u8; 8]> = changes.iter().map(|(_, by)| id_there(*by)).collect();
+                let pairs = changes.iter().zip(&ids).flat_map(|((key, _), by)| [&by[..], &key[..]]);
+                send(&std::iter::once(receive::COMMITTED).chain(pairs).collect::<Vec<_>>());
+            }
+        }
+        KeyEvent::Flushed => send(&[receive::FLUSHED]),
+    }
 }

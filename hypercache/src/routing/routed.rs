@@ -1,6 +1,7 @@
 //! The executor that knows where in a cluster a command is answered. On a node that stands for itself it is one branch.
 
 use std::sync::Arc;
+use std::sync::OnceLock;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -37,6 +38,7 @@ use crate::routing::RemoteSession;
 use crate::routing::Router;
 use crate::routing::blocking;
 use crate::routing::forward::command::ForwardedCommand;
+use crate::routing::forward::failure::is_outcome_unknown;
 use crate::routing::merge;
 use crate::routing::plan::Anchor;
 use crate::routing::plan::DOWN;
@@ -44,15 +46,23 @@ use crate::routing::plan::Join;
 use crate::routing::plan::Owners;
 use crate::routing::plan::Part;
 use crate::routing::plan::Plan;
+use crate::routing::plan::with_cross_slot_advice;
+use crate::routing::relay::RELAY;
 use crate::routing::store_wide::is_store_wide;
 use crate::routing::transactions::exec;
 use crate::routing::transactions::watch;
+use crate::routing::unsharded::common_group;
+use crate::store::Registry;
+use crate::store::Selected;
 use crate::telemetry::catalogue;
 
-const NO_TRACKING: ReplyError = ReplyError::err(
-    "client-side caching is not supported on this port, which forwards commands to other nodes; use the \
-     cluster port",
-);
+/// What happens when the wait of a session ends; the type in `Waiting::router`.
+enum AfterWait {
+    /// A command that has not run is forwarded.
+    Resend(Arc<Router>),
+    /// The connection selects the store in which its forwarded transaction ended, which is set once that has run.
+    Select(Arc<OnceLock<Selected>>),
+}
 
 /// To be run again: when the others have answered, or elsewhere.
 pub(super) fn held() -> Execution {
@@ -82,7 +92,12 @@ impl<E: Executor> Executor for Routed<E> {
     ) -> Result<Execution, ReplyError> {
         match &self.router {
             None => self.inner.execute(call, session, reply),
-            Some(router) => self.route(router, call, session, reply),
+            Some(router) => self.route(router, call, session, reply).map_err(|error| {
+                with_cross_slot_advice(
+                    error,
+                    router.registry.get(session.store).filter(|_| !session.redirected),
+                )
+            }),
         }
     }
 }
@@ -110,7 +125,16 @@ impl<E: Executor> Routed<E> {
             Err(refusal) if router.expects_leader(&map, &refusal) => return Ok(router.hold(&map, session)),
             plan => plan?,
         };
-        let (mut parts, join) = match plan {
+        if matches!(call.command.spec.run, Run::Script(_)) && router.is_unsharded(session.store) {
+            if !matches!(plan, Plan::Here) {
+                router.scripts.record(call.command, call.args);
+            } else if let Some(held) =
+                router.await_scripts(router.scripts.missing(call.command, call.args).collect(), session)
+            {
+                return Ok(held);
+            }
+        }
+        let (parts, join) = match plan {
             Plan::Here if session.outbox.get::<Outbox>().is_some_and(|outbox| !outbox.may_overtake(call)) => {
                 return Ok(held());
             }
@@ -127,7 +151,20 @@ impl<E: Executor> Routed<E> {
             },
             Plan::Ask(parts, join) => (parts, join),
         };
-        let waits = session.may_wait() && may_wait(call, &parts);
+        self.forward(router, (map, parts, join), call, session, reply)
+    }
+
+    /// Runs this node's parts of a command, and has the others forwarded.
+    fn forward(
+        &self,
+        router: &Arc<Router>,
+        (map, mut parts, join): (Guard<Arc<ClusterMap>>, Vec<Part>, Join),
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        // `CLIENT CACHING` applies to one command, and a forwarded batch has one setting for all.
+        let waits = session.may_wait() && (may_wait(call, &parts) || session.client.tracking.caching());
         let leadership = is_store_wide(call.command).then(|| map.leadership());
         if session
             .outbox
@@ -144,7 +181,8 @@ impl<E: Executor> Routed<E> {
         }
         let (me, mut effects) = (router.view().me(), Effects::default());
         let sent_on = join == Join::One;
-        for part in parts.iter_mut().filter(|part| !sent_on && part.to.is_some() && part.to == me) {
+        let runs_here = |part: &&mut Part| !sent_on && part.to.is_some() && part.to == me && !is_relay(part);
+        for part in parts.iter_mut().filter(runs_here) {
             let is_as_planned = || leadership.is_none_or(|leadership| router.leads_as_planned(leadership));
             if !is_as_planned() {
                 continue;
@@ -173,8 +211,9 @@ impl<E: Executor> Routed<E> {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         let map = router.view().map();
-        match router.admit_queued(&map, call, session) {
-            Ok(()) => self.inner.execute(call, session, reply),
+        match router.admit_queued(&map, call, session).and_then(|()| router.prepare_tracking(call, session)) {
+            Ok(Some(held)) => Ok(held),
+            Ok(None) => self.inner.execute(call, session, reply),
             Err(refusal) if router.expects_leader(&map, &refusal) => Ok(router.hold(&map, session)),
             Err(refusal) => {
                 session.spoil_transaction();
@@ -231,11 +270,10 @@ impl<E: Executor> Routed<E> {
                 }
             }
             SessionCommand::Unwatch => session.remote.clear(),
-            SessionCommand::ClientTracking
-                if !session.redirected
-                    && call.args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"on")) =>
-            {
-                return Err(NO_TRACKING);
+            SessionCommand::ClientTracking => {
+                if let Some(held) = router.prepare_tracking(call, session)? {
+                    return Ok(held);
+                }
             }
             _ => {}
         }
@@ -256,6 +294,7 @@ impl Router {
         {
             return Ok(Plan::Here);
         }
+        self.planner(map).check_other_store(call, session.store)?;
         if session.redirected
             && let Some(answered) = self.redirect(map, call, session.store)
         {
@@ -280,19 +319,31 @@ impl Router {
         {
             return answered;
         }
-        self.planner(map).check_inner(call.command, call.args)
+        let planner = self.planner(map);
+        planner.check_inner(call.command, call.args, session.store).or_else(|_| {
+            // `EXEC` checks each command again, in the store that it really runs in.
+            let queued = session.transaction.iter().flat_map(|transaction| &transaction.queued);
+            let store = queued
+                .fold(session.store, |store, it| planner.store_after(it.command, it.args.view(), store));
+            planner.check_inner(call.command, call.args, store)
+        })
     }
 
-    /// Whether a script that runs here may call a command.
+    /// Whether a script that runs here may call a command in `store`. The script began in the store `home`.
     ///
     /// # Errors
-    /// It concerns keys of other nodes.
-    pub fn admit_from_script(&self, call: &Call<'_>, store: usize) -> Result<(), ReplyError> {
+    /// It concerns keys of other nodes, or of another placement group.
+    pub fn admit_from_script(&self, call: &Call<'_>, store: usize, home: usize) -> Result<(), ReplyError> {
         const NOT_LOCAL: ReplyError =
             ReplyError::err("Script attempted to access a non local key in a cluster node");
         let map = self.view.map();
         let planner = self.planner(&map);
-        planner.check_inner(call.command, call.args)?;
+        planner.check_inner(call.command, call.args, store)?;
+        let groups = planner.groups_of(call.command, call.args, store).into_iter().flatten();
+        if common_group(planner.group(home).into_iter().chain(groups))?.is_some() {
+            // The script has pinned the partition.
+            return Ok(());
+        }
         match planner.owners(call.command, call.args, store) {
             Owners::NoKeys => Ok(()),
             Owners::One(owner) if owner.is_some() && owner == planner.me => Ok(()),
@@ -308,6 +359,11 @@ fn may_wait(call: &Call<'_>, parts: &[Part]) -> bool {
     spec.flags.has(Flags::BLOCKING)
         || matches!(spec.run, Run::Script(_)) && parts.len() > 1
         || matches!(spec.run, Run::Node(NodeCommand::Wait | NodeCommand::WaitAof))
+}
+
+/// Whether a part is one that only the forward handler understands.
+fn is_relay(part: &Part) -> bool {
+    part.requests.first().is_some_and(|request| request.view().get(0) == Some(RELAY))
 }
 
 /// Adds a command to those that are forwarded at the end of the batch.
@@ -336,15 +392,22 @@ fn allow_resend(router: &Arc<Router>, call: &Call<'_>, session: &mut Session) {
     if session.may_send_on(call)
         && let Some(mut waiting) = session.unpark()
     {
-        waiting.router = Slot::new(Arc::clone(router));
+        waiting.router = Slot::new(AfterWait::Resend(Arc::clone(router)));
         session.park(waiting);
     }
 }
 
-/// Forwards a blocked command or a queued script that has not run, because this node stopped leading its keys. Returns
-/// whether the session waits again; if not, `ended` has the reply.
+/// Completes the routing of a command whose wait has ended. It forwards a blocked command or a queued script that has not
+/// run, because this node stopped leading its keys. Returns whether the session waits again; if not, `ended` has the reply.
 pub fn resend(ended: &Waiting, session: &mut Session) -> bool {
-    let Some(router) = ended.router.get::<Arc<Router>>() else { return false };
+    let router = match ended.router.get::<AfterWait>() {
+        Some(AfterWait::Resend(router)) => router,
+        Some(AfterWait::Select(selected)) => {
+            selected.get().into_iter().for_each(|store| session.select(*store));
+            return false;
+        }
+        None => return false,
+    };
     let call = ended.parked.call();
     if !ended.parked.error().is_some_and(|error| blocking::can_resend(&call, &error)) {
         return false;
@@ -353,6 +416,12 @@ pub fn resend(ended: &Waiting, session: &mut Session) -> bool {
     part.requests.extend(blocking::with_remaining_timeout(call.command, call.args, call.received.elapsed()));
     wait(router, &call, session, vec![part], Join::One);
     true
+}
+
+/// Whether a connection is closed instead of getting this error. On an unsharded store, a command with an unknown outcome
+/// ends its connection, as the crash of a single server would. Client libraries recover from that, but not from an error reply.
+pub fn closes_connection(error: &ReplyError, session: &Session, registry: &Registry) -> bool {
+    is_outcome_unknown(error) && registry.get(session.store).is_some_and(|store| !store.group().is_sharded())
 }
 
 /// Lets the client wait until others have answered.
@@ -367,6 +436,8 @@ fn wait(
     // Without a leader, the remote session moves to the one that is elected.
     let node = parts.first().and_then(|part| part.to).or(router.view().me());
     let Some(node) = node.filter(|_| call.command.spec.flags.has(Flags::BLOCKING)) else {
+        let is_wait = matches!(call.command.spec.run, Run::Node(NodeCommand::Wait | NodeCommand::WaitAof));
+        let outbox = if is_wait { outbox.patiently() } else { outbox };
         return park(call, session, outbox, ForwardedCommand::new(call, parts, join), None);
     };
     let outbox = outbox.with_visit(RemoteSession::new(router, node), true).patiently();
@@ -374,17 +445,39 @@ fn wait(
         "BLMOVE" | "BRPOPLPUSH" => Unserved::Null,
         _ => Unserved::NullArray,
     };
-    park(call, session, outbox, ForwardedCommand::new(call, parts, join), Some(unserved))
+    let blocked = Arc::clone(&router.blocked);
+    park_with(
+        call,
+        session,
+        outbox,
+        ForwardedCommand::new(call, parts, join),
+        (Some((unserved, blocked)), None),
+    )
 }
 
-/// Lets the client wait for a reply that others give; `unserved` is what it is where nothing has come.
+/// Lets the client wait for a reply that others give. If that is the reply of a transaction that has run, the connection then
+/// selects the store `selects`.
 pub(super) fn park(
+    call: &Call<'_>,
+    session: &mut Session,
+    outbox: Outbox,
+    forwarded: ForwardedCommand,
+    selects: Option<Selected>,
+) -> Execution {
+    park_with(call, session, outbox, forwarded, (None, selects))
+}
+
+/// As `park`; a blocking command has its reply to a timeout, and a reference to `Router::blocked`.
+fn park_with(
     call: &Call<'_>,
     session: &mut Session,
     mut outbox: Outbox,
     forwarded: ForwardedCommand,
-    unserved: Option<Unserved>,
+    (blocking, selects): (Option<(Unserved, Arc<()>)>, Option<Selected>),
 ) -> Execution {
+    let (unserved, blocked) = blocking.unzip();
+    let selection = selects.map(|store| (store, Arc::new(OnceLock::new())));
+    let after = selection.as_ref().map(|(_, selected)| AfterWait::Select(Arc::clone(selected)));
     let parked = Arc::new(Parked::new(call, unserved));
     let waited_for = Arc::clone(&parked);
     outbox.push(forwarded);
@@ -392,11 +485,16 @@ pub(super) fn park(
         let began = Instant::now();
         tokio::select! {
             delivered = outbox.deliver() => {
+                drop(blocked);
                 // How long it waited for something is its client's wish.
                 let took = if unserved.is_some() { Duration::ZERO } else { began.elapsed() };
                 waited_for.answer_if(|| {
                     let delivered = delivered.into_iter().next()?;
                     let result = delivered.result();
+                    let has_run = |reply: &Vec<u8>| reply.starts_with(b"*") && !reply.starts_with(b"*-");
+                    if let Some((store, selected)) = selection.filter(|_| delivered.reply.as_ref().is_ok_and(has_run)) {
+                        selected.get_or_init(|| store);
+                    }
                     Some(Answer::Ran { reply: delivered.reply.unwrap_or_default(), result, took, due: PendingCommit::default() })
                 });
             }
@@ -405,6 +503,8 @@ pub(super) fn park(
         }
     });
     session.called = true;
-    session.park(Waiting::new(parked, None, Slot::EMPTY));
+    let mut waiting = Waiting::new(parked, None, Slot::EMPTY);
+    waiting.router = after.map_or(Slot::EMPTY, Slot::new);
+    session.park(waiting);
     Execution { flow: Flow::Wait, ..Execution::default() }
 }

@@ -1,4 +1,4 @@
-//! `WATCH` and `EXEC` in a cluster: a transaction runs on the node that leads all its keys.
+//! `WATCH` and `EXEC` in a cluster: a transaction runs on the node that leads all its keys, or its unsharded store.
 
 use std::sync::Arc;
 
@@ -7,11 +7,14 @@ use crate::client::Slot;
 use crate::client::transaction::Queued;
 use crate::client::watch::WatchList;
 use crate::command::Call;
+use crate::command::Command;
 use crate::command::Execution;
 use crate::command::ReplyError;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
+use crate::config::PlacementGroup;
 use crate::engine::transaction;
+use crate::resp::Args;
 use crate::resp::OwnedArgs;
 use crate::resp::ReplyWriter;
 use crate::routing::Outbox;
@@ -27,6 +30,8 @@ use crate::routing::plan::Owners;
 use crate::routing::plan::Part;
 use crate::routing::plan::Planner;
 use crate::routing::routed::park;
+use crate::routing::unsharded::common_group;
+use crate::store::Store;
 
 /// `EXEC` where another node has the keys, or will have them; none where this one runs it.
 pub fn exec(
@@ -47,25 +52,40 @@ pub fn exec(
         reply.null_array();
         return Ok(Some(Execution::default()));
     }
-    let mut owners = planner.owners_of_all(&transaction.queued, session.store);
+    let is_unsharded = match check_stores(&planner, &transaction.queued, session) {
+        Ok(is_unsharded) => is_unsharded,
+        Err(error) => {
+            session.end_transaction();
+            return Err(transaction::aborted(&error));
+        }
+    };
+    let mut owners = Owners::NoKeys;
     if let Some(visit) = session.remote.get::<RemoteSession>() {
         owners = owners.and(visit.node(&map));
     }
     if watches_here(session) {
         owners = owners.and(planner.me);
     }
+    let owners = planner.owners_of_all(requests(&transaction.queued), session.store, owners);
     let may_serve = router.view().may_serve_at(call.received);
-    let lacks_leader =
-        |queued: &Queued| planner.lacks_leader(queued.command, queued.args.view(), session.store);
+    let lacks_leader = || {
+        let mut requests = planner.with_stores(requests(&transaction.queued), session.store);
+        requests.any(|(command, args, store)| planner.lacks_leader(command, args, store))
+    };
+    let movable = || movable(&transaction.queued, is_unsharded);
     let placed = match owners {
         Owners::NoKeys => return Ok(None),
-        Owners::One(Some(node)) if Some(node) != planner.me => movable(&transaction.queued).map(|()| node),
-        Owners::One(Some(_)) if may_serve && !is_moving && session.remote.is_none() => return Ok(None),
+        Owners::One(Some(node)) if Some(node) != planner.me => movable().map(|()| node),
+        Owners::One(Some(_)) if may_serve && !is_moving && session.remote.is_none() => {
+            let requests = requests(&transaction.queued).filter(|_| is_unsharded);
+            let missing = requests.flat_map(|(command, args)| router.scripts.missing(command, args));
+            return Ok(router.await_scripts(missing.collect(), session));
+        }
         Owners::One(Some(_)) if !may_serve && !router.expects_lease() => Err(DOWN),
         // A forwarded transaction would not see the keys that are watched here.
         Owners::One(Some(_)) if watches_here(session) => return Ok(Some(router.hold(&map, session))),
-        Owners::One(Some(node)) => movable(&transaction.queued).map(|()| node),
-        Owners::Several if !transaction.queued.iter().any(lacks_leader) => Err(CROSS_SLOT),
+        Owners::One(Some(node)) => movable().map(|()| node),
+        Owners::Several if !lacks_leader() => Err(CROSS_SLOT),
         Owners::One(None) | Owners::Several => Err(NOT_SERVED),
     };
     if placed.as_ref().is_err_and(|refusal| router.expects_leader(&map, refusal)) {
@@ -75,6 +95,12 @@ pub fn exec(
     session.end_transaction();
     let node = placed.map_err(|error| transaction::aborted(&error))?;
     let queued = queued.map(|transaction| transaction.queued).unwrap_or_default();
+    if is_unsharded {
+        requests(&queued).for_each(|(command, args)| router.scripts.record(command, args));
+    }
+    let last = requests(&queued)
+        .fold(session.store, |store, (command, args)| planner.store_after(command, args, store));
+    let selects = planner.registry.get(last).filter(|_| last != session.store).map(Store::selected);
     let mut part = Part::new(Some(node), if visit.is_some() { Anchor::Node } else { Anchor::Keys });
     part.requests.push(OwnedArgs::new(["MULTI"]));
     part.requests.extend(queued.into_iter().map(|queued| queued.args));
@@ -84,7 +110,33 @@ pub fn exec(
         Some(visit) => outbox.with_visit(*visit, false),
         None => outbox,
     };
-    Ok(Some(park(call, session, outbox, ForwardedCommand::new(call, vec![part], Join::One), None)))
+    Ok(Some(park(call, session, outbox, ForwardedCommand::new(call, vec![part], Join::One), selects)))
+}
+
+fn requests(queued: &[Queued]) -> impl Iterator<Item = (&'static Command, Args<'_>)> + Clone {
+    queued.iter().map(|queued| (queued.command, queued.args.view()))
+}
+
+/// The placement groups of the keys that a session watches.
+fn watched_groups(planner: &Planner<'_>, session: &Session) -> impl Iterator<Item = PlacementGroup> {
+    let here = session.watched.iter().flat_map(WatchList::keys).filter_map(|(store, _)| planner.group(store));
+    let remote = session.remote.get::<RemoteSession>().into_iter().flat_map(|visit| &visit.watched);
+    here.chain(remote.map(|(group, _)| *group))
+}
+
+/// Checks that a transaction's commands can run in their stores, and those stores can be used together. Returns whether they
+/// are unsharded.
+fn check_stores(planner: &Planner<'_>, queued: &[Queued], session: &Session) -> Result<bool, ReplyError> {
+    let requests = || planner.with_stores(requests(queued), session.store);
+    let mut selected = requests().filter(|(.., store)| *store != session.store);
+    selected.try_for_each(|(command, args, store)| planner.check_inner(command, args, store))?;
+    let used =
+        requests().flat_map(|(command, args, store)| planner.groups_of(command, args, store)).flatten();
+    let mut groups = watched_groups(planner, session).chain(used).peekable();
+    if groups.peek().is_none() {
+        return Ok(requests().any(|(.., store)| planner.unsharded(store).is_some()));
+    }
+    common_group(groups).map(|group| group.is_some())
 }
 
 /// `WATCH` where another node has the keys; none where this one watches them.
@@ -96,6 +148,7 @@ pub fn watch(
 ) -> Result<Option<Execution>, ReplyError> {
     let map = Arc::clone(&router.view().map());
     let planner = router.planner(&map);
+    common_group(watched_groups(&planner, session).chain(planner.group(session.store)))?;
     let redirected = session.redirected.then(|| router.redirect(&map, call, session.store)).flatten();
     let placed = match (redirected, planner.owners(call.command, call.args, session.store)) {
         (Some(Err(refusal)), _) => Err(refusal),
@@ -154,10 +207,12 @@ fn watches_here(session: &Session) -> bool {
 }
 
 /// Whether another node may run what was queued: not where it would change the connection.
-fn movable(queued: &[Queued]) -> Result<(), ReplyError> {
-    let stays = queued.iter().find(|queued| {
-        use SessionCommand::{Echo, Ping, Unwatch};
-        matches!(queued.command.spec.run, Run::Session(command) if !matches!(command, Echo | Ping | Unwatch))
+fn movable(queued: &[Queued], is_unsharded: bool) -> Result<(), ReplyError> {
+    let stays = queued.iter().find(|queued| match queued.command.spec.run {
+        Run::Session(SessionCommand::Echo | SessionCommand::Ping | SessionCommand::Unwatch) => false,
+        // The leader of a sharded store may run an older build, which does not follow a `SELECT`.
+        Run::Session(SessionCommand::Select) => !is_unsharded,
+        run => matches!(run, Run::Session(_)),
     });
     stays.map_or(Ok(()), |queued| {
         let name = &queued.command.name;

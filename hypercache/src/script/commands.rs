@@ -72,6 +72,22 @@ pub struct World {
     functions: Functions,
 }
 
+impl World {
+    /// The number of cached scripts.
+    pub fn script_count(&self) -> usize {
+        self.scripts.count()
+    }
+
+    /// Compiles the script with this digest from `source`, unless it is cached. A source with an error stays unknown.
+    pub fn load_script_if_missing(&mut self, digest: &[u8], source: impl FnOnce() -> Option<Arc<[u8]>>) {
+        if self.scripts.find(digest).is_none()
+            && let Some(source) = source()
+        {
+            drop(self.scripts.load(&source));
+        }
+    }
+}
+
 // SAFETY: what is not `Send` in it are the two Lua states, the handles to their values and what our functions in them share, by counts that are not atomic. All of these handles lie in
 // it or in those states, or on the stack of a call that has borrowed it: none leaves `script`, and none is kept in a static. So they change threads all at once.
 // Lua itself keeps nothing by thread.

@@ -268,7 +268,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Has the messages sent that wait for the client, if it may hear them now.
     fn take_mail(&mut self, client: &Client) {
-        if self.session.may_hear() && client.mailbox.waiting_bytes() > 0 {
+        // An invalidation must not overtake the reply to a forwarded read.
+        if self.session.may_hear() && client.mailbox.waiting_bytes() > 0 && self.gathering.is_none() {
             let take = || client.mailbox.take();
             let waiting = self.session.waiting();
             let mail = waiting.map_or_else(|| Some(take()), |waiting| waiting.parked.while_waiting(take));
@@ -333,6 +334,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         if let Some(waiting) = self.session.unpark() {
             if routed::resend(&waiting, &mut self.session) {
                 return Progress::Waiting;
+            }
+            if waiting
+                .parked
+                .error()
+                .is_some_and(|error| routed::closes_connection(&error, &self.session, &self.shared.registry))
+            {
+                return Progress::End(Ending::NotReplicated);
             }
             let buffers = Rc::clone(&self.buffers);
             let reply = &mut *buffers.reply.borrow_mut();

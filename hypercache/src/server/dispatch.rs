@@ -46,8 +46,11 @@ pub struct Dispatch {
 }
 
 impl Dispatch {
-    /// A dispatcher that runs scripts on the calling thread.
+    /// A dispatcher that runs scripts on the calling thread. It connects the node's client-side caching to its router.
     pub fn new(engine: Engine, node: Arc<NodeState>) -> Self {
+        if let Some(router) = &node.router {
+            router.set_tracking(Arc::clone(node.notifier.tracking()));
+        }
         Self { engine: Arc::new(engine), node, scripts: None }
     }
 }

@@ -36,9 +36,11 @@ use crate::command::spec::Run;
 use crate::command::spec::ScriptCommand;
 use crate::command::table::table;
 use crate::engine::Reach;
+use crate::engine::transaction;
 use crate::resp::Args;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
+use crate::routing::scripts;
 use crate::script;
 use crate::script::Fault;
 use crate::script::Host;
@@ -209,6 +211,7 @@ impl Dispatch {
             dispatch: self,
             call: *call,
             session,
+            home: selected.index,
             locks: Some(locks),
             rules: Rules { read_only: true, ..Rules::default() },
             full: false,
@@ -219,7 +222,19 @@ impl Dispatch {
             has_acted: false,
             lost_lead: false,
         };
+        self.load_shared_scripts(call, world);
+        let cached = world.script_count();
         let outcome = self.node.scripting.run(world, command, call.args, &mut actor, reply);
+        if let Some(router) = &self.node.router {
+            if world.script_count() > cached {
+                router.scripts().record(call.command, call.args);
+            } else if command == ScriptCommand::ScriptFlush && outcome.is_ok() {
+                router.scripts().clear();
+                if actor.session.in_transaction {
+                    router.forget_scripts_elsewhere();
+                }
+            }
+        }
         let Actor { locks, effects, written, session, flow, lost_lead, .. } = actor;
         let mut locks = locks.expect("they come back from each command");
         let outcome = if flow == Flow::Hold { Ok(()) } else { outcome };
@@ -235,11 +250,23 @@ impl Dispatch {
     }
 }
 
+impl Dispatch {
+    /// Compiles the scripts that a command names by digest, if this node has only their sources (`routing::scripts`).
+    fn load_shared_scripts(&self, call: &Call<'_>, world: &mut World) {
+        let Some(router) = &self.node.router else { return };
+        for digest in scripts::digests(call.command, call.args) {
+            world.load_script_if_missing(&digest, || router.scripts().get(&digest));
+        }
+    }
+}
+
 /// A script at work for a client.
 struct Actor<'a, 's, 'c> {
     dispatch: &'a Dispatch,
     call: Call<'c>,
     session: &'s mut Session,
+    /// The store that was selected when it began.
+    home: usize,
     /// Gone only while a command has them.
     locks: Option<Locks<'a>>,
     rules: Rules,
@@ -276,7 +303,12 @@ impl Stage for Actor<'_, '_, '_> {
         let mut epoch = registry.epoch();
         loop {
             let places = keys.iter().filter_map(|key| Place::of(registry, self.session.store, key));
-            let locks = engine.lock(places.collect(), !rules.read_only)?;
+            let mut places: Places = places.collect();
+            if places.is_empty() && registry.streams().is_some() {
+                // A leadership transfer waits only for a script that holds a lock.
+                places.extend(transaction::unsharded_place(registry, self.session.store));
+            }
+            let locks = engine.lock(places, !rules.read_only)?;
             let now = registry.epoch();
             if now == epoch {
                 let locks = self.locks.insert(locks.found_in(epoch));
@@ -379,7 +411,9 @@ impl<'a> Actor<'a, '_, '_> {
             });
         }
         if let Some(router) = &self.dispatch.node.router {
-            router.admit_from_script(call, self.session.store).map_err(|error| error.to_string())?;
+            router
+                .admit_from_script(call, self.session.store, self.home)
+                .map_err(|error| error.to_string())?;
         }
         let writes = spec.flags.has(Flags::WRITE) || spec.flags.has(Flags::MAY_REPLICATE);
         if self.rules.read_only && writes {

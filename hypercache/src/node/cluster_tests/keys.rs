@@ -107,7 +107,8 @@ async fn what_cannot_be_split_needs_one_node() {
     let cluster = Cluster::start().await;
     let mut line = cluster.connect(0).await;
     let (far, too, other) = (key_of(1, "s", 0), key_of(1, "s", 1), key_of(2, "s", 0));
-    let crossed = "-CROSSSLOT Keys in request don't hash to the same slot";
+    let crossed = "-CROSSSLOT Keys in request don't hash to the same slot; give the keys the same \
+                   {hash tag}, or run STORE ALTER default SHARDED NO";
     line.check(&[
         (&format!("SADD {far} 1 2 3"), ":3"),
         (&format!("SADD {too} 2 3 4"), ":3"),

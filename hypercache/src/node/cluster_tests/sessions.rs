@@ -20,8 +20,8 @@ async fn a_transaction_runs_where_its_keys_are() {
     line.check(&[(&format!("WATCH {far}"), "+OK"), ("UNWATCH", "+OK")]).await;
     other.check(&[(&format!("SET {far} 3"), "+OK")]).await;
     line.check(&[("MULTI", "+OK"), (&get, "+QUEUED"), ("EXEC", "*1 :15")]).await;
-    let crossed =
-        "-EXECABORT Transaction discarded because of: CROSSSLOT Keys in request don't hash to the same slot";
+    let crossed = "-EXECABORT Transaction discarded because of: CROSSSLOT Keys in request don't hash to the same slot; \
+         give the keys the same {hash tag}, or run STORE ALTER default SHARDED NO";
     line.check(&[
         ("MULTI", "+OK"),
         (&get, "+QUEUED"),

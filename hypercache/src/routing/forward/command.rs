@@ -148,9 +148,10 @@ impl ForwardedCommand {
     }
 
     /// Whether a node may be left out: it is asked for what its own clients have to do with the command.
-    fn may_miss(&self) -> bool {
+    fn may_miss(&self, part: &Part) -> bool {
         let missable = [Merge::Any, Merge::Distinct, Merge::Success, Merge::Sum, Merge::Tally];
-        matches!(self.command.spec.answered_by(), Route::Members(merge) if missable.contains(&merge))
+        part.anchor == Anchor::Node
+            && matches!(self.command.spec.answered_by(), Route::Members(merge) if missable.contains(&merge))
     }
 
     fn is_exec(&self) -> bool {
@@ -179,7 +180,7 @@ impl ForwardedCommand {
     pub(in crate::routing) fn fail(&mut self, at: usize, failure: Failure) {
         self.last_error = None;
         let error = match failure {
-            Failure::NotRun | Failure::Unknown(_) if self.may_miss() => {
+            Failure::NotRun | Failure::Unknown(_) if self.may_miss(&self.parts[at]) => {
                 self.parts[at].reply = Some(Bytes::new());
                 return;
             }
@@ -255,15 +256,10 @@ impl ForwardedCommand {
             Anchor::Keys => {
                 let requests =
                     self.requests(&part).iter().map(|args| (table().resolve(args.view()), args.view()));
-                let lacks_leader =
-                    requests.clone().any(|(command, args)| planner.lacks_leader(command, args, store));
-                let owners = requests.fold(Owners::NoKeys, |owners, (command, args)| {
-                    match planner.owners(command, args, store) {
-                        Owners::NoKeys => owners,
-                        Owners::One(owner) => owners.and(owner),
-                        Owners::Several => Owners::Several,
-                    }
-                });
+                let lacks_leader = planner
+                    .with_stores(requests.clone(), store)
+                    .any(|(command, args, store)| planner.lacks_leader(command, args, store));
+                let owners = planner.owners_of_all(requests, store, Owners::NoKeys);
                 match owners {
                     Owners::NoKeys => {}
                     Owners::One(owner) => part.to = owner,

@@ -15,6 +15,11 @@ const NOT_STARTED: [&str; 3] =
 /// How refusals begin that mean "executed, but not acknowledged". Older builds use the last one.
 const UNACKNOWLEDGED: [&str; 2] = [handler::UNACKNOWLEDGED, "what was changed may be lost"];
 
+/// Whether an error says that a forwarded command may or may not have been executed.
+pub fn is_outcome_unknown(error: &ReplyError) -> bool {
+    *error == LOST || UNACKNOWLEDGED.iter().any(|prefix| error.text.starts_with(prefix))
+}
+
 /// Why a forwarded command has no reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Failure {

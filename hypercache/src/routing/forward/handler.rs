@@ -23,7 +23,7 @@ use crate::client::parked;
 use crate::client::pause;
 use crate::client::pause::Pause;
 use crate::client::settings::Settings;
-use crate::cluster::ClusterMap;
+use crate::client::tracking_mode::Mode;
 use crate::cluster::NodeId;
 use crate::cluster::View;
 use crate::cluster::host::Host;
@@ -42,11 +42,9 @@ use crate::command::error::NOT_LED;
 use crate::command::families::database::unused_databases;
 use crate::command::spec::Flags;
 use crate::command::spec::NodeCommand;
-use crate::command::spec::Route;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
 use crate::command::table::Recent;
-use crate::command::table::table;
 use crate::config::Fsync;
 use crate::config::database;
 use crate::durability::Durability;
@@ -57,31 +55,34 @@ use crate::pubsub::Broker;
 use crate::recovery::loading::LOADING;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
-use crate::resp::request::Limits;
 use crate::resp::request::Parser;
 use crate::routing::Router;
 use crate::routing::blocking;
+use crate::routing::forward::answer::BatchAnswer;
 use crate::routing::forward::hosted_sessions::Found;
 use crate::routing::forward::hosted_sessions::HostedSessions;
 use crate::routing::forward::origin::Forwarder;
 use crate::routing::forward::origin::Leases;
+use crate::routing::forward::ownership::Ownership;
 use crate::routing::forward::protocol::BatchHeader;
 use crate::routing::forward::protocol::ForwardRequest;
 use crate::routing::forward::protocol::Outcome;
+use crate::routing::forward::protocol::UNKNOWN_REQUEST;
+use crate::routing::forward::protocol::forwarded_client_id;
 use crate::routing::forward::remote_session::STAY_INTERVAL;
 use crate::routing::forward::remote_session::process_of;
-use crate::routing::plan::Owners;
 use crate::routing::relay;
+use crate::routing::relay::RELAY;
+use crate::routing::relay::Relay;
 use crate::routing::routed::held;
 use crate::routing::store_wide::is_store_wide;
+use crate::routing::tracking::follow_leaders;
 use crate::telemetry::Sent;
 use crate::telemetry::Telemetry;
 use crate::telemetry::TraceContext;
 
 /// Stack of a thread that runs requests, in bytes: a transaction may have a script, whose data may be nested thousands of levels deep.
 const STACK_BYTES: usize = 32 << 20;
-/// The bits of a client's number that are its own; those before them are its node's, so that no two clients have the same.
-const CLIENT_BITS: u32 = 31;
 
 /// How a node refuses requests that it does not even begin.
 ///
@@ -138,6 +139,7 @@ impl<E: Executor> Executor for Holding<E> {
 pub struct ForwardHandler {
     router: Arc<Router>,
     means: Dependencies,
+    relay: Arc<Relay>,
     hosted: HostedSessions,
     leases: Leases,
     /// Those that have no answer yet.
@@ -159,10 +161,16 @@ impl ForwardHandler {
             |number| std::thread::Builder::new().name(format!("desk-{number}")).stack_size(STACK_BYTES);
         let hosts = (0..threads.max(1)).map(thread).map(Host::start).collect::<io::Result<Vec<_>>>()?;
         let handle = hosts[0].runtime().clone();
-        let messages = relay::connect(&means.broker);
+        let relay = Arc::clone(router.relay.get_or_init(|| Relay::new(&router, handle.clone())));
+        means.broker.relay_to(Arc::clone(&relay) as _);
+        if let Some(tracking) = router.tracking.get() {
+            tracking.relay_to(Arc::clone(&relay) as _);
+        }
+        handle.spawn(follow_leaders(Arc::clone(&router.tracking_clients), Arc::downgrade(&router)));
         let handler = Arc::new(Self {
             router,
             means,
+            relay,
             hosted: HostedSessions::default(),
             leases: Leases::default(),
             unanswered: TaskTracker::new(),
@@ -174,9 +182,6 @@ impl ForwardHandler {
         handler.router.handler.get_or_init(|| Arc::downgrade(&handler));
         handle.spawn(keep_visits(Arc::downgrade(&handler)));
         handle.spawn(report_leases(Arc::clone(handler.router.view()), Arc::downgrade(&handler.router)));
-        if let Some(messages) = messages {
-            handle.spawn(relay::pass_on(messages, Arc::downgrade(&handler.router)));
-        }
         Ok(handler)
     }
 
@@ -215,14 +220,16 @@ impl ForwardHandler {
         let limits = self.means.settings.request_limits(true);
         let body = &request.body[..];
         if request.kind == Kind::Publish {
-            return relay::receive(body, &limits, &self.means.broker).map(|()| Bytes::new());
+            return relay::receive(body, &limits, &self.means.broker, &self.router);
         }
         let is_one = parser.advance(body, &limits).map_err(|error| error.to_string())?;
         let subject = if is_one { ForwardRequest::read(parser.args(body)) } else { None };
-        match subject.ok_or("unknown type of forwarded request")? {
+        match subject.ok_or(UNKNOWN_REQUEST)? {
             ForwardRequest::Run(head) => {
                 self.run((from, withdrawn), &head, &mut parser, body, request.trace).await
             }
+            ForwardRequest::Track => Ok(Bytes::copy_from_slice(&self.relay.subscribe(from).to_le_bytes())),
+            ForwardRequest::Scripts(digests) => Ok(self.router.scripts.export(&digests)),
             ForwardRequest::Lease { process, left } => {
                 self.leases.renew((from, process), left);
                 Ok(Bytes::new())
@@ -259,20 +266,30 @@ impl ForwardHandler {
         // A node that is still starting may not have loaded the store yet.
         let store =
             registry.find_by_name(&head.store).ok_or(if may_serve { NO_STORE } else { STOPPED })?.selected();
-        let mut elsewhere = head.together && !self.has_all(&map, store.index, body, &limits, may_serve)?;
-        let visit = (from, head.visit);
+        let ownership = Ownership { planner: self.router.planner(&map), may_serve };
+        let mut elsewhere = head.together && !ownership.has_all(store.index, body, &limits)?;
         let mut session = self.find_session(from, head, withdrawn);
         if let Some(session) = &mut session {
             session.select(store);
             session.set_trace(trace);
+            session
+                .client
+                .tracking
+                .set(head.tracks.then(|| Mode { redirect: head.client, ..Mode::default() }));
         }
-        let (mut answer, mut reply, mut position) = (Vec::new(), ReplyWriter::new(head.protocol), 0);
-        let (mut recent, mut lookahead) = (Recent::default(), Lookahead::default());
+        let (mut answer, mut reply, mut position) =
+            (BatchAnswer::default(), ReplyWriter::new(head.protocol), 0);
+        let (mut recent, mut lookahead, relayed) =
+            (Recent::default(), Lookahead::default(), self.relay.queued());
         while parser.advance(body, &limits).map_err(|error| error.to_string())? {
             let args = parser.args(body);
             let command = recent.resolve(args);
             lookahead.step(command, (parser, body), &self.router.registry, store.index);
-            if command.spec.flags.has(Flags::NAMES_DATABASE) {
+            if matches!(command.spec.run, Run::Unknown) && !elsewhere && args.get(0) == Some(RELAY) {
+                answer.relay(&self.relay, args.from(1));
+                continue;
+            }
+            if command.spec.flags.has(Flags::NAMES_DATABASE) && !elsewhere {
                 catch_up(|| unused_databases(command, args, registry).next().is_none()).await;
             }
             reply.truncate(0);
@@ -282,7 +299,7 @@ impl ForwardHandler {
                     || self.router.leads_as_planned(head.leadership)
             };
             let mut has_run =
-                !elsewhere && self.has(&map, store.index, (command, args), may_serve) && is_as_planned();
+                !elsewhere && (head.together || ownership.has(command, args, store.index)) && is_as_planned();
             match &mut session {
                 _ if !has_run => {}
                 Some(session) => {
@@ -293,11 +310,29 @@ impl ForwardHandler {
                 }
                 None => forgotten(command, &mut reply),
             }
-            let outcome = if has_run { Outcome::Ran(reply.bytes()) } else { Outcome::Elsewhere(map.version) };
-            outcome.write(&mut answer);
+            // All commands on an unsharded store keep their order, with or without keys.
+            elsewhere |= !has_run && ownership.planner.unsharded(store.index).is_some();
+            answer.push(&if has_run { Outcome::Ran(reply.bytes()) } else { Outcome::Elsewhere(map.version) });
             position += 1;
         }
-        let Some(mut session) = session else { return Ok(answer.into()) };
+        let has_relayed = self.relay.queued() != relayed;
+        if let Some(session) = session {
+            self.end_batch((from, head.visit), session, position).await?;
+        }
+        // As on one node, the notifications and invalidations that a command causes are posted before its client has the reply.
+        if has_relayed {
+            self.relay.delivered_to(from).await;
+        }
+        Ok(answer.finish().await)
+    }
+
+    /// Waits until the writes of a batch of `size` commands are acknowledged, and stores its remote session, if it has one.
+    async fn end_batch(
+        &self,
+        visit: (NodeId, u64),
+        mut session: Box<Session>,
+        size: u32,
+    ) -> Result<(), String> {
         // A command that fails may have changed something all the same.
         let mut sent = Sent::default();
         if let Some(due) = session.take_pending_commit() {
@@ -305,57 +340,12 @@ impl ForwardHandler {
             sent.waited = committed.map_err(|failure| format!("{UNACKNOWLEDGED}: {failure}"))?;
             self.means.telemetry.meters().waited(sent.waited);
         }
-        session.end_batch(position);
+        session.end_batch(size);
         session.tell_kept(&self.means.telemetry, sent);
-        if head.visit != 0 {
+        if visit.1 != 0 {
             self.hosted.put_back(visit, session);
         }
-        Ok(answer.into())
-    }
-
-    /// Whether the keys of a request belong to this node.
-    fn has(
-        &self,
-        map: &ClusterMap,
-        store: usize,
-        (command, args): (&Command, Args<'_>),
-        may_serve: bool,
-    ) -> bool {
-        let planner = self.router.planner(map);
-        match command.spec.answered_by() {
-            Route::Keys | Route::EachKey(_) if !may_serve => false,
-            // The engine checks this for data commands. A `WATCH` that is accepted too early would abort its `EXEC`.
-            _ if matches!(command.spec.run, Run::Session(SessionCommand::Watch))
-                && !planner.has_taken_over(command, args, store) =>
-            {
-                false
-            }
-            Route::Keys | Route::EachKey(_) => match planner.owners(command, args, store) {
-                Owners::NoKeys => true,
-                Owners::One(owner) => owner.is_some() && owner == planner.me,
-                Owners::Several => false,
-            },
-            Route::Here | Route::Holders(_) | Route::Members(_) | Route::Scan => true,
-        }
-    }
-
-    /// Whether the keys of all requests of a letter belong to this node.
-    fn has_all(
-        &self,
-        map: &ClusterMap,
-        store: usize,
-        body: &[u8],
-        limits: &Limits,
-        may_serve: bool,
-    ) -> Result<bool, String> {
-        let mut parser = Parser::default();
-        let mut has_all = true;
-        while parser.advance(body, limits).map_err(|error| error.to_string())? {
-            // The first one, which tells what the letter is about, is no command and has no keys.
-            let args = parser.args(body);
-            has_all &= self.has(map, store, (table().resolve(args), args), may_serve);
-        }
-        Ok(has_all)
+        Ok(())
     }
 
     /// The session that a batch runs in. None if it belongs to a remote session that has ended.
@@ -365,7 +355,8 @@ impl ForwardHandler {
         head: &BatchHeader,
         withdrawn: &CancellationToken,
     ) -> Option<Box<Session>> {
-        let (client, view) = (client(from, head), self.router.view());
+        let view = self.router.view();
+        let client = client(from, view.me(), head);
         if head.begins {
             let process = process_of(head.visit).filter(|_| Some(from) != view.me());
             let lease = process.map(|process| self.leases.renew((from, process), head.lease));
@@ -406,6 +397,12 @@ impl ForwardHandler {
             && self.means.pause.holds(writes)
         {
             self.means.pause.released(writes).await;
+        }
+        if matches!(command.spec.run, Run::Script(_)) {
+            let missing: Vec<_> = self.router.scripts.missing(command, args).collect();
+            if !missing.is_empty() && self.router.is_unsharded(session.store) {
+                Box::pin(self.router.fetch_scripts(missing)).await;
+            }
         }
         if command.spec.flags.has(Flags::BLOCKING)
             && session.transaction.is_none()
@@ -480,9 +477,8 @@ impl ForwardHandler {
 }
 
 /// A client of another node, as it is known here. It is not among those who are connected.
-fn client(from: NodeId, head: &BatchHeader) -> Arc<Client> {
-    let own = head.client & ((1 << CLIENT_BITS) - 1);
-    let id = u64::from(from.0.max(1)) << CLIENT_BITS | own;
+fn client(from: NodeId, me: Option<NodeId>, head: &BatchHeader) -> Arc<Client> {
+    let id = if Some(from) == me { head.client } else { forwarded_client_id(from, head.client) };
     let client = Client::new(id, head.address, head.address);
     if !head.name.is_empty() {
         client.set_name(Some(head.name.as_str().into()));
@@ -507,6 +503,7 @@ async fn keep_visits(handler: Weak<ForwardHandler>) {
         interval.tick().await;
         let Some(handler) = handler.upgrade() else { return };
         handler.hosted.sweep(Instant::now());
+        handler.relay.sweep();
         let router = Arc::clone(&handler.router);
         drop(handler);
         router.confirm_visits().await;

@@ -11,10 +11,19 @@ use bytes::Bytes;
 
 use crate::client::Session;
 use crate::client::session::Frontend;
+use crate::cluster::NodeId;
+use crate::cluster::peers::Kind;
+use crate::cluster::peers::Request;
 use crate::resp::Args;
 use crate::resp::Protocol;
+use crate::routing::scripts::Digest;
 use crate::store::Registry;
 use crate::value::number;
+
+/// How a node refuses a type of request that it does not know. Peers compare this text.
+pub const UNKNOWN_REQUEST: &str = "unknown type of forwarded request";
+/// The low bits of a forwarded client's id, which are from its own node. The others identify that node.
+const CLIENT_BITS: u32 = 31;
 
 const HTTP: i64 = 1;
 const RESP3: i64 = 1 << 1;
@@ -22,6 +31,8 @@ const NO_TOUCH: i64 = 1 << 2;
 const UNRESTRICTED: i64 = 1 << 3;
 const TOGETHER: i64 = 1 << 4;
 const BEGINS: i64 = 1 << 5;
+/// Builds without it ignore this bit.
+const TRACKS: i64 = 1 << 6;
 /// Where `BatchHeader::leadership` lies among the flags. Builds without it ignore these bits.
 const LEADERSHIP_SHIFT: u32 = 16;
 /// Where `BatchHeader::lease` lies among the flags, in milliseconds. Builds without it ignore these bits.
@@ -50,6 +61,8 @@ pub struct BatchHeader {
     pub protocol: Protocol,
     /// Its reads leave no trace in the access order.
     pub no_touch: bool,
+    /// The keys that it reads are remembered for client-side caching.
+    pub tracks: bool,
     /// All requests are run by one node, or none.
     pub together: bool,
     /// The visit that they are a part of; 0: none.
@@ -71,6 +84,10 @@ pub enum ForwardRequest {
     Stay(Vec<u64>),
     /// A visit that is over.
     Leave(u64),
+    /// Starts or renews the sender's subscription to client-side caching events. The answer is the subscription's id.
+    Track,
+    /// Asks for the sources of scripts. The answer has an `Outcome::Ran` for each source that the receiver knows.
+    Scripts(Vec<Digest>),
     /// The sender's lease. It is written as `STAY 0 process milliseconds`, which has no effect on older builds.
     Lease {
         /// The sender's process; see `visit::process_of`.
@@ -94,6 +111,7 @@ impl BatchHeader {
             door: if session.may_wait() { Frontend::Resp } else { Frontend::Http },
             protocol: session.protocol(),
             no_touch: client.no_touch(),
+            tracks: client.tracking.remembers(),
             together: false,
             visit: 0,
             begins: false,
@@ -110,6 +128,7 @@ impl BatchHeader {
             | when(self.unrestricted, UNRESTRICTED)
             | when(self.together, TOGETHER)
             | when(self.begins, BEGINS)
+            | when(self.tracks, TRACKS)
             | i64::from(self.leadership) << LEADERSHIP_SHIFT
             | (lease_millis(self.lease) << LEASE_SHIFT) as i64
     }
@@ -131,12 +150,23 @@ impl BatchHeader {
             door: if flags & HTTP == 0 { Frontend::Resp } else { Frontend::Http },
             protocol: if flags & RESP3 == 0 { Protocol::Resp2 } else { Protocol::Resp3 },
             no_touch: flags & NO_TOUCH != 0,
+            tracks: flags & TRACKS != 0,
             together: flags & TOGETHER != 0,
             begins: flags & BEGINS != 0,
             leadership: (flags >> LEADERSHIP_SHIFT) as u32,
             lease: Duration::from_millis((flags >> LEASE_SHIFT) as u64 & LEASE_MILLIS_MAX),
         })
     }
+}
+
+/// The id under which a leader runs the commands of a client of node `from`. It is unique in the cluster.
+pub fn forwarded_client_id(from: NodeId, own: u64) -> u64 {
+    u64::from(from.0.max(1)) << CLIENT_BITS | own & ((1 << CLIENT_BITS) - 1)
+}
+
+/// The inverse of `forwarded_client_id`. None if the client is not one of node `from`.
+pub fn own_client_id(from: NodeId, forwarded: u64) -> Option<u64> {
+    (forwarded >> CLIENT_BITS == u64::from(from.0.max(1))).then_some(forwarded & ((1 << CLIENT_BITS) - 1))
 }
 
 fn lease_millis(left: Duration) -> u64 {
@@ -148,6 +178,13 @@ fn unsigned(digits: &[u8]) -> Option<u64> {
 }
 
 impl ForwardRequest {
+    /// The request for one that no commands follow.
+    pub fn alone(&self, deadline: Duration) -> Request {
+        let mut body = Vec::new();
+        self.write(&mut body);
+        Request { kind: Kind::Forward, body: body.into(), deadline, trace: None }
+    }
+
     /// Begins a letter.
     pub fn write(&self, letter: &mut Vec<u8>) {
         match self {
@@ -170,6 +207,8 @@ impl ForwardRequest {
                 let parts = std::iter::once(&b"STAY"[..]).chain(numbers.iter().map(String::as_bytes));
                 push(letter, parts.collect::<Vec<_>>().into_iter());
             }
+            Self::Track => push(letter, [&b"TRACK"[..]].into_iter()),
+            Self::Scripts(digests) => push(letter, [&b"SCRIPTS"[..], digests.as_flattened()].into_iter()),
             Self::Lease { process, left } => Self::Stay(vec![0, *process, lease_millis(*left)]).write(letter),
             Self::Leave(visit) => push(letter, [b"LEAVE", visit.to_string().as_bytes()].into_iter()),
         }
@@ -188,6 +227,8 @@ impl ForwardRequest {
                     _ => Self::Stay(numbers),
                 })
             }
+            b"TRACK" => Some(Self::Track),
+            b"SCRIPTS" => Some(Self::Scripts(args.get(1)?.as_chunks().0.to_vec())),
             b"LEAVE" => args.get(1).and_then(unsigned).map(Self::Leave),
             _ => None,
         }
@@ -273,7 +314,7 @@ mod tests {
     }
 
     fn head() -> impl Strategy<Value = BatchHeader> {
-        let flags = any::<[bool; 6]>();
+        let flags = any::<[bool; 7]>();
         let number = 0..i64::MAX as u64;
         (
             (number.clone(), number),
@@ -299,6 +340,7 @@ mod tests {
                     no_touch: flags[3],
                     together: flags[4],
                     begins: flags[5],
+                    tracks: flags[6],
                     leadership,
                     lease: Duration::from_millis(client % (LEASE_MILLIS_MAX + 1)),
                 }
@@ -310,7 +352,8 @@ mod tests {
         fn what_is_written_is_read(head in head(), remote_sessions in prop::collection::vec(1..i64::MAX as u64, 0..9)) {
             let leave = remote_sessions.first().copied().unwrap_or(7);
             let lease = ForwardRequest::Lease { process: leave, left: head.lease };
-            for subject in [lease, ForwardRequest::Run(head), ForwardRequest::Stay(remote_sessions), ForwardRequest::Leave(leave)] {
+            let scripts = ForwardRequest::Scripts(vec![[b'a'; 40]; remote_sessions.len()]);
+            for subject in [lease, scripts, ForwardRequest::Track, ForwardRequest::Run(head), ForwardRequest::Stay(remote_sessions), ForwardRequest::Leave(leave)] {
                 let mut letter = Vec::new();
                 subject.write(&mut letter);
                 prop_assert_eq!(read(&letter), Some(subject));

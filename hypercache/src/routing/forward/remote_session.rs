@@ -11,7 +11,6 @@ use parking_lot::Mutex;
 
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
-use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
 use crate::config::PlacementGroup;
 use crate::routing::Router;
@@ -130,7 +129,5 @@ impl Router {
 }
 
 fn about(subject: &ForwardRequest) -> Request {
-    let mut letter = Vec::new();
-    subject.write(&mut letter);
-    Request { kind: Kind::Forward, body: letter.into(), deadline: STAY_INTERVAL, trace: None }
+    subject.alone(STAY_INTERVAL)
 }

@@ -14,9 +14,11 @@ use tokio::io::AsyncWrite;
 use crate::resp::ReplyWriter;
 use crate::routing::Outbox;
 use crate::routing::forward::outbox::Delivered;
+use crate::routing::routed::closes_connection;
 use crate::server::connection::Connection;
 use crate::server::connection::Progress;
 use crate::server::connection::REPLY_BYTES_KEPT;
+use crate::server::connection::ending::Ending;
 use crate::telemetry::TraceContext;
 
 /// A batch that waits for other nodes.
@@ -50,8 +52,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Waits for the other nodes and sends all replies. May be given up and begun again.
     pub(super) async fn gather(&mut self) -> Progress {
         let Some(gathering) = &mut self.gathering else { return Progress::Run };
-        let delivered = gathering.answers.as_mut().await;
-        let Some(gathering) = self.gathering.take() else { return Progress::Run };
+        let mut delivered = gathering.answers.as_mut().await;
+        let Some(mut gathering) = self.gathering.take() else { return Progress::Run };
+        let closes = |one: &Delivered| {
+            one.reply
+                .as_ref()
+                .is_err_and(|error| closes_connection(error, &self.session, &self.shared.registry))
+        };
+        if let Some(at) = delivered.iter().position(closes) {
+            // The replies before it are still sent.
+            gathering.written.truncate(delivered[at].place().0);
+            gathering.after = Progress::End(Ending::NotReplicated);
+            delivered.truncate(at);
+        }
         self.put_in_order(&gathering, &delivered);
         poll_fn(|cx| {
             self.send(cx);

@@ -1,0 +1,163 @@
+//! Client-side caching for keys that other nodes lead.
+//!
+//! A client's own node holds its tracking state. While the node has such clients it subscribes to every leader, which then
+//! relays their reads and all changes in the order in which they happened (`routing::relay`). If an event may have been missed,
+//! because a leader changed or a subscription broke, the node sends its clients the message that flushes their caches.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::Weak;
+use std::time::Duration;
+use std::time::Instant;
+
+use bytes::Bytes;
+use hashbrown::HashMap;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::client::Client;
+use crate::client::Session;
+use crate::cluster::ClusterMap;
+use crate::cluster::NodeId;
+use crate::cluster::peers::CallError;
+use crate::command::Call;
+use crate::command::Execution;
+use crate::command::ReplyError;
+use crate::command::spec::Run;
+use crate::command::spec::SessionCommand;
+use crate::routing::Router;
+use crate::routing::forward::protocol::ForwardRequest;
+use crate::routing::forward::protocol::UNKNOWN_REQUEST;
+use crate::routing::relay::DEADLINE;
+use crate::routing::together;
+
+/// The time between two renewals of the subscriptions.
+const RENEWAL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long the subscriptions outlast the last `CLIENT TRACKING ON`, if no client tracks any more.
+const LINGER: Duration = Duration::from_secs(10);
+
+const OUTDATED: ReplyError = ReplyError::err(
+    "client-side caching is not supported on this port until every node is upgraded; use the cluster port",
+);
+
+/// The tracking clients of the ordinary port.
+#[derive(Debug, Default)]
+pub struct TrackingClients {
+    state: Mutex<State>,
+    joined: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    clients: HashMap<u64, Weak<Client>>,
+    last_joined: Option<Instant>,
+    status: Status,
+}
+
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Status {
+    #[default]
+    Unsubscribed,
+    Subscribed,
+    /// A leader runs a build that has no subscriptions.
+    Unsupported,
+}
+
+/// No event was missed between two equal, complete values.
+#[derive(Debug, PartialEq, Eq)]
+struct Coverage {
+    leadership: u32,
+    /// This node leads partitions but has no lease, so it may have been replaced without knowing it.
+    is_isolated: bool,
+    /// The id of the subscription at each other leader.
+    subscriptions: BTreeMap<NodeId, Result<Bytes, CallError>>,
+}
+
+impl TrackingClients {
+    fn join(&self, client: &Arc<Client>) -> Status {
+        let mut state = self.state.lock();
+        state.clients.insert(client.id, Arc::downgrade(client));
+        state.last_joined = Some(Instant::now());
+        self.joined.notify_one();
+        state.status
+    }
+
+    /// Whether a client tracks or is about to. If not, the next one has to wait for new subscriptions.
+    fn need_events(&self) -> bool {
+        let mut state = self.state.lock();
+        let is_recent = state.last_joined.is_some_and(|joined| joined.elapsed() < LINGER);
+        // A transaction may hold the `CLIENT TRACKING ON`.
+        let tracks =
+            |client: Arc<Client>| client.transaction().0.is_some() || client.tracking.mode().is_some();
+        state.clients.retain(|_, client| client.upgrade().is_some_and(|client| is_recent || tracks(client)));
+        if !is_recent && state.clients.is_empty() {
+            state.status = Status::Unsubscribed;
+            return false;
+        }
+        true
+    }
+}
+
+impl Router {
+    /// Holds a `CLIENT TRACKING ON` until this node receives the leaders' events. Returns none if the command can go on.
+    ///
+    /// # Errors
+    /// A leader runs an older build.
+    pub(super) fn prepare_tracking(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+    ) -> Result<Option<Execution>, ReplyError> {
+        let starts = matches!(call.command.spec.run, Run::Session(SessionCommand::ClientTracking))
+            && call.args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"on"));
+        if !starts || session.redirected {
+            return Ok(None);
+        }
+        match self.tracking_clients.join(&session.client) {
+            Status::Unsubscribed => Ok(Some(self.hold(&self.view.map(), session))),
+            Status::Subscribed => Ok(None),
+            Status::Unsupported => Err(OUTDATED),
+        }
+    }
+
+    async fn renew_subscriptions(&self, map: &ClusterMap) -> Coverage {
+        let mut leaders: BTreeSet<NodeId> =
+            map.used_partitions().filter_map(|partition| partition.leader).collect();
+        let leads = self.view.me().is_some_and(|me| leaders.remove(&me));
+        let calls = leaders.iter().map(|node| self.peers.call(*node, ForwardRequest::Track.alone(DEADLINE)));
+        let answers = together(calls.collect()).await;
+        Coverage {
+            leadership: map.leadership(),
+            is_isolated: leads && !self.view.may_serve_at(Instant::now()),
+            subscriptions: leaders.into_iter().zip(answers).collect(),
+        }
+    }
+}
+
+/// Maintains the subscriptions while the node has tracking clients. It is idle otherwise.
+pub async fn follow_leaders(clients: Arc<TrackingClients>, router: Weak<Router>) {
+    loop {
+        clients.joined.notified().await;
+        let mut previous: Option<Coverage> = None;
+        while clients.need_events() {
+            let Some(router) = router.upgrade() else { return };
+            let (view, map) = (Arc::clone(&router.view), Arc::clone(&router.view.map()));
+            let coverage = router.renew_subscriptions(&map).await;
+            let failures: Vec<_> =
+                coverage.subscriptions.values().filter_map(|id| id.as_ref().err()).collect();
+            if previous.is_some_and(|previous| previous != coverage || !failures.is_empty())
+                && let Some(tracking) = router.tracking.get()
+            {
+                tracking.invalidate_all_here();
+            }
+            let is_outdated = failures
+                .iter()
+                .any(|error| matches!(error, CallError::Refused(text) if text == UNKNOWN_REQUEST));
+            clients.state.lock().status = if is_outdated { Status::Unsupported } else { Status::Subscribed };
+            previous = Some(coverage);
+            drop(router);
+            drop(tokio::time::timeout(RENEWAL_INTERVAL, view.newer_than(map.version)).await);
+        }
+    }
+}
