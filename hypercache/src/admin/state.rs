@@ -156,8 +156,13 @@ impl NodeState {
         self.registry.all().filter(|store| self.authenticator.may_see(session.user.as_ref(), store)).collect()
     }
 
-    /// How many clients wait for keys or replicas.
+    /// As `blocked_here`, plus this node's clients that are blocked on another node.
     pub fn blocked_clients(&self) -> usize {
+        self.blocked_here() + self.router.as_ref().map_or(0, |router| router.clients_blocked_elsewhere())
+    }
+
+    /// How many clients wait for keys or replicas.
+    pub fn blocked_here(&self) -> usize {
         let waits = |client: &Arc<Client>| client.parked().is_some_and(|parked| parked.waits_for_replicas());
         self.waiters.len() + self.clients.in_any_order().iter().filter(|client| waits(client)).count()
     }

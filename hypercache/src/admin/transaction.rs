@@ -17,9 +17,11 @@ use crate::command::spec::Group;
 use crate::command::spec::Keys;
 use crate::command::spec::SessionCommand;
 use crate::command::spec::Spec;
+use crate::config::Eviction;
 use crate::engine::Engine;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
+use crate::store::Registry;
 use crate::telemetry::Event;
 use crate::telemetry::events::connection::LimitReached;
 
@@ -90,6 +92,9 @@ pub fn queue(
         full("too many commands in one transaction")
     } else if bytes + Transaction::measure(call.args) > bytes_max {
         full("too many bytes in one transaction")
+    } else if evicts_elsewhere(engine.registry(), session.store) {
+        // Only the leader can evict, so it checks the memory limit when it gets the transaction.
+        Ok(None)
     } else {
         engine.room(call, session)
     };
@@ -103,6 +108,13 @@ pub fn queue(
     note(session);
     reply.simple("QUEUED");
     Ok(Execution { queued: true, effects, ..Execution::default() })
+}
+
+/// Whether a store may evict keys, but is unsharded and led by another node.
+fn evicts_elsewhere(registry: &Registry, store: usize) -> bool {
+    registry.get(store).is_some_and(|store| {
+        !store.group().is_sharded() && store.eviction() != Eviction::None && !registry.leads(store, 0)
+    })
 }
 
 /// `MULTI`.

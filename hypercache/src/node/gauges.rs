@@ -60,7 +60,7 @@ fn set(state: &NodeState, http: &HttpState) {
     catalogue::CONNECTIONS.of(&["http"]).set(http.load.open.load(Relaxed) as f64);
     catalogue::IO_THREADS_ACTIVE.of(&[]).set(state.io_threads.active() as f64);
     catalogue::CONNECTIONS_MOVED.of(&[]).absolute(state.io_threads.moved_connections());
-    catalogue::CLIENTS_BLOCKED.of(&[]).set(state.blocked_clients() as f64);
+    catalogue::CLIENTS_BLOCKED.of(&[]).set(state.blocked_here() as f64);
     for (kind, topic) in [("channel", Topic::Channel), ("pattern", Topic::Pattern), ("shard", Topic::Shard)] {
         catalogue::PUBSUB_CHANNELS.of(&[kind]).set(state.broker.count_active(topic) as f64);
     }

@@ -2,10 +2,13 @@
 
 use bytes::Bytes;
 
+use crate::command::ReplyError;
+use crate::engine::transaction;
 use crate::resp::Args;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::routing::forward::protocol::Outcome;
+use crate::routing::merge;
 use crate::routing::relay::Receipt;
 use crate::routing::relay::Relay;
 
@@ -15,6 +18,8 @@ pub struct BatchAnswer {
     outcomes: Vec<u8>,
     /// The relayed messages, each with the offset in `outcomes` where its reply belongs. A pipeline of them waits only once.
     relayed: Vec<(usize, Vec<Receipt>)>,
+    /// Why the first command of a transaction was not queued.
+    refusal: Option<ReplyError>,
 }
 
 impl BatchAnswer {
@@ -22,6 +27,21 @@ impl BatchAnswer {
     #[inline]
     pub fn push(&mut self, outcome: &Outcome<&[u8]>) {
         outcome.write(&mut self.outcomes);
+    }
+
+    /// Takes the reply to each request of a transaction. The client sees only that of `EXEC`, so if a command was not queued,
+    /// this puts the reason into the `EXECABORT`.
+    pub fn explain_abort(&mut self, reply: &mut ReplyWriter) {
+        let Some(error) = merge::error_of(reply.bytes()) else { return };
+        match &self.refusal {
+            Some(refusal) if error.prefix == "EXECABORT" => {
+                let aborted = transaction::aborted(refusal);
+                reply.truncate(0);
+                reply.error(aborted.prefix, &aborted.text);
+            }
+            Some(_) => {}
+            None => self.refusal = Some(error),
+        }
     }
 
     /// Relays a `PUBLISH` or `SPUBLISH`. Its reply is the number of receivers on the other nodes.

@@ -23,7 +23,6 @@ use crate::client::parked;
 use crate::client::pause;
 use crate::client::pause::Pause;
 use crate::client::settings::Settings;
-use crate::client::tracking_mode::Mode;
 use crate::cluster::NodeId;
 use crate::cluster::View;
 use crate::cluster::host::Host;
@@ -272,10 +271,7 @@ impl ForwardHandler {
         if let Some(session) = &mut session {
             session.select(store);
             session.set_trace(trace);
-            session
-                .client
-                .tracking
-                .set(head.tracks.then(|| Mode { redirect: head.client, ..Mode::default() }));
+            session.client.tracking.set(head.tracking_mode());
         }
         let (mut answer, mut reply, mut position) =
             (BatchAnswer::default(), ReplyWriter::new(head.protocol), 0);
@@ -309,6 +305,9 @@ impl ForwardHandler {
                     elsewhere = !has_run;
                 }
                 None => forgotten(command, &mut reply),
+            }
+            if head.together {
+                answer.explain_abort(&mut reply);
             }
             // All commands on an unsharded store keep their order, with or without keys.
             elsewhere |= !has_run && ownership.planner.unsharded(store.index).is_some();

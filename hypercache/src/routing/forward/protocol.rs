@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use crate::client::Session;
 use crate::client::session::Frontend;
+use crate::client::tracking_mode::Mode;
 use crate::cluster::NodeId;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
@@ -118,6 +119,11 @@ impl BatchHeader {
             leadership: 0,
             lease: Duration::ZERO,
         }
+    }
+
+    /// The tracking mode of the client on the leader, which reports its reads under the id that it has on its own node.
+    pub fn tracking_mode(&self) -> Option<Mode> {
+        self.tracks.then(|| Mode { redirect: self.client, ..Mode::default() })
     }
 
     fn flags(&self) -> i64 {
