@@ -5,7 +5,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 usage() {
   cat <<'HELP'
-Usage: redis-suite.sh [--help] [FILE ...]
+Usage: redis-suite.sh [--help] [--cluster] [FILE ...]
 
 Runs files of the Redis project's test suite, such as unit/type/hash, in external-server mode, each
 against a new node. The default is every file that applies to a single node.
@@ -13,6 +13,11 @@ against a new node. The default is every file that applies to a single node.
 Results go to target/redis-suite/report.json and the suite's output to target/redis-suite/logs. They
 are compared with docs/compatibility.md. The script fails if a test fails that the page does not
 list, or if a listed test passes.
+
+Options:
+  --cluster       run each file against a new cluster of three nodes with unsharded databases, through
+                  a node that is not their leader. docs/cluster-clients.md lists the further failures.
+                  The default is the files that the page names.
 
 Environment:
   REDIS_SOURCE    the suite: a directory, a tarball or REPOSITORY@TAG (default: download the release)
@@ -26,15 +31,18 @@ Requires cargo, tclsh, python3, timeout, redis-cli and redis-benchmark; git or c
 HELP
 }
 
-files=()
+files=() cluster=''
 for argument in "$@"; do
   case $argument in
     --help | -h) usage; exit 0 ;;
+    --cluster) cluster=1 ;;
     -*) echo "redis-suite.sh: unknown argument $argument (see --help)" >&2; exit 2 ;;
     *) argument=${argument#tests/}; files+=("${argument%.tcl}") ;;
   esac
 done
-if [ ${#files[@]} -eq 0 ]; then
+if [ ${#files[@]} -eq 0 ] && [ -n "$cluster" ]; then
+  files=(unit/{bitfield,bitops,geo,keyspace,multi,pubsub,scan,scripting,sort,tracking} unit/type/{hash,incr,list,list-2,set,stream,string,zset})
+elif [ ${#files[@]} -eq 0 ]; then
   files=(
     unit/type/{string,incr,list,list-2,list-3,set,hash,zset,stream,stream-cgroups}
     unit/{acl,acl-v2,expire,scan,keyspace,multi,pubsub,pubsubshard,scripting,functions,bitops,bitfield,geo,hyperloglog,sort,dump}
@@ -55,7 +63,12 @@ logs=$home/logs
 report=$root/scripts/ci/redis_suite_report.py
 page=$root/docs/compatibility.md
 folder=$(mktemp -d "${TMPDIR:-/tmp}/hypercache-redis-suite.XXXXXX")
-process='' suite=''
+process='' suite='' members=()
+if [ -n "$cluster" ]; then
+  [ "${UPDATE_DOCS:-}" != 1 ] || { echo "redis-suite.sh: UPDATE_DOCS applies only without --cluster" >&2; rmdir "$folder"; exit 2; }
+  page=$folder/compatibility.md+cluster-clients.md
+  cat "$root"/docs/{compatibility,cluster-clients}.md >"$page"
+fi
 
 stop() { # process
   [ -n "$1" ] || return 0
@@ -63,8 +76,14 @@ stop() { # process
   wait "$1" 2>/dev/null || true
 }
 stop_node() {
-  stop "$process"
-  process=''
+  local member
+  # A graceful stop would first transfer the partitions.
+  for member in "${members[@]}"; do
+    kill -KILL "$member" 2>/dev/null || true
+    wait "$member" 2>/dev/null || true
+  done
+  [ -n "$cluster" ] || stop "$process"
+  process='' members=()
 }
 # shellcheck disable=SC2317 # the trap calls it
 finish() {
@@ -111,6 +130,12 @@ take_suite() {
     "$folder/suite/tests/unit/maxmemory.tcl"
   # Every process of the suite sources this file.
   echo "expr {srand($seed)}" >>"$folder/suite/tests/support/util.tcl"
+  if [ -n "$cluster" ]; then
+    # DEBUG applies to the connected node, but it is the leader that expires keys.
+    sed -i 's/\br debug set-active-expire\b/debug_on_leader set-active-expire/I' "$folder"/suite/tests/unit/{,type/}*.tcl
+    # shellcheck disable=SC2016 # Tcl expands these
+    echo 'proc debug_on_leader args {exec redis-cli -p $::env(LEADER_PORT) debug {*}$args}' >>"$folder/suite/tests/support/util.tcl"
+  fi
   # Some tests run these programs from the folder of their own build.
   ln -sf "$(command -v redis-cli)" "$(command -v redis-benchmark)" "$folder/suite/src/"
 }
@@ -121,6 +146,8 @@ write_configuration() {
   {
     echo 'network: {io_threads: 1}'
     echo 'security: {enable_debug_command: "yes"}'
+    # A stall of a loaded machine must not cause a failover.
+    [ -z "$cluster" ] || echo 'cluster: {election_timeout: 5s}'
     echo 'stores:'
     printf '  - name: %s\n' default db{1..15}
     echo 'telemetry: {log: {stdout: false, level: warn, command_log: "off"}, tracing: {mode: "off"}}'
@@ -138,11 +165,43 @@ start_node() {
   process=$!
   await_node "$node" "$process" "$told" "the node"
 }
+
+# Starts three nodes. `resp` and `process` are then those of one that does not lead the databases.
+start_cluster() {
+  local gossip index leader
+  started=$((started + 1))
+  read -ra gossip < <(python3 -c '
+import socket
+sockets = [socket.socket(type=socket.SOCK_DGRAM) for _ in range(3)]
+print(*("%s:%d" % (it.bind(("127.0.0.1", 0)) or it.getsockname()) for it in sockets))')
+  echo "the secret of the suite's cluster" >"$folder/secret"
+  for index in 0 1 2; do
+    "$node" --config "$folder/node.yaml" --node-id "node-$index" --resp-addr 127.0.0.1:0 --http-addr 127.0.0.1:0 \
+      --cluster-enabled true --sharded false --replication-factor 3 --cluster-expect 3 --cluster-secret-file "$folder/secret" \
+      --cluster-addr 127.0.0.1:0 --rpc-addr 127.0.0.1:0 --gossip-addr "${gossip[index]}" --cluster-seeds "$(IFS=,; echo "${gossip[*]}")" \
+      --data-dir "$folder/node-$started-$index/data" --log-dir "$folder/node-$started-$index/logs" \
+      >/dev/null 2>"$logs/node-$started-$index.stderr" &
+    members+=($!)
+  done
+  local addresses=()
+  for index in 0 1 2; do
+    await_node "$node" "${members[index]}" "$logs/node-$started-$index.stderr" "node $index of the cluster"
+    addresses+=("$resp")
+  done
+  leader=$(redis-cli -p "${resp##*:}" sentinel get-master-addr-by-name mymaster | paste -sd:)
+  case $leader in
+    "${addresses[0]}") index=1 ;;
+    "${addresses[1]}" | "${addresses[2]}") index=0 ;;
+    *) echo "error: the cluster names no leader of the databases: $leader" >&2; exit 1 ;;
+  esac
+  export LEADER_PORT=${leader##*:}
+  resp=${addresses[index]} process=${members[index]}
+}
 alive() { [ -n "$process" ] && kill -0 "$process" 2>/dev/null && [ "$(timeout 5 redis-cli -p "${resp##*:}" ping)" = PONG ]; }
 
 run_file() { # name
   local name=$1 log=$logs/${1//\//_}.log code=0 outcome options=()
-  start_node
+  if [ -n "$cluster" ]; then start_cluster; else start_node; fi
   python3 "$report" left-out --page "$page" --version "$version" --file "$name" >"$folder/left-out"
   # Names of encodings are those of 7.2, which has one more for lists and for sets than 7.0.
   [[ $version != 7.0.* ]] || options+=(--ignore-encoding)

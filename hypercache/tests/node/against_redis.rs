@@ -1,9 +1,9 @@
 //! The same commands to a real Redis and to a node: the same replies, byte for byte where order means something.
 
 mod dump;
-mod events;
+pub mod events;
 mod files;
-mod scripts;
+pub mod scripts;
 mod streams;
 
 use std::process::Child;
@@ -143,12 +143,15 @@ struct Pair {
     redis: Client,
     node: Client,
     connected: Instant,
+    is_clustered: bool,
+    in_transaction: bool,
 }
 
 impl Pair {
     fn connect(redis: &Redis, node: &TestNode, hello: &str) -> Self {
-        let mut pair =
-            Self { redis: Client::connect(redis.address), node: node.client(), connected: Instant::now() };
+        let (redis, mut node) = (Client::connect(redis.address), node.client());
+        let is_clustered = matches!(node.run("CLUSTER MYID"), Frame::Bulk(_));
+        let mut pair = Self { redis, node, connected: Instant::now(), is_clustered, in_transaction: false };
         for client in [&mut pair.redis, &mut pair.node] {
             client.run(hello);
             client.run("FLUSHALL");
@@ -158,6 +161,13 @@ impl Pair {
 
     /// Both replies to a command.
     fn ask(&mut self, parts: &[Vec<u8>]) -> [Frame; 2] {
+        match &parts[0][..] {
+            b"MULTI" if parts.len() == 1 => self.in_transaction = true,
+            b"EXEC" | b"DISCARD" => self.in_transaction = false,
+            // A cluster refuses this, as docs/cluster-clients.md says, so neither server gets it.
+            b"SWAPDB" if self.in_transaction && self.is_clustered => return [Frame::Null, Frame::Null],
+            _ => {}
+        }
         let bytes = wire(parts);
         self.redis.send(&bytes);
         self.node.send(&bytes);
@@ -167,6 +177,13 @@ impl Pair {
         // A TTL counts down in real time. The two can differ only by the time since it was set, rounded to seconds.
         if let ("TTL", [Frame::Integer(wanted @ 1..), Frame::Integer(got @ 1..)]) = (name.as_str(), &replies)
             && u128::from(wanted.abs_diff(*got)) <= (self.connected.elapsed().as_millis() + 500) / 1000
+        {
+            return [Frame::Integer(*wanted), Frame::Integer(*wanted)];
+        }
+        // Redis measures idle time with a clock that ticks once per second.
+        if let [Frame::Integer(wanted @ 0..), Frame::Integer(got @ 0..)] = &replies
+            && parts.get(1).is_some_and(|word| word == b"IDLETIME")
+            && wanted.abs_diff(*got) <= self.connected.elapsed().as_secs() + 1
         {
             return [Frame::Integer(*wanted), Frame::Integer(*wanted)];
         }
@@ -211,15 +228,26 @@ fn words(line: &str) -> Vec<Vec<u8>> {
     words
 }
 
+/// A standalone node with two databases.
+fn standalone() -> TestNode {
+    TestNode::configured("stores: [{ name: default }, { name: other }]\n")
+}
+
 #[test]
 fn every_family_answers_as_redis_does() {
+    compare_families(&standalone(), &[]);
+}
+
+/// Compares the replies to all lines of the scripts, except those that begin with one of `skipped`.
+pub fn compare_families(node: &TestNode, skipped: &[&str]) {
     let redis = Redis::start();
-    let node = TestNode::configured("stores: [{ name: default }, { name: other }]\n");
     let mut faults = Vec::new();
     for hello in ["HELLO 2", "HELLO 3"] {
         for (group, script) in SCRIPTS {
-            let mut pair = Pair::connect(&redis, &node, hello);
-            for line in script.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            let mut pair = Pair::connect(&redis, node, hello);
+            let is_skipped =
+                |line: &str| line.starts_with('#') || skipped.iter().any(|it| line.starts_with(it));
+            for line in script.lines().filter(|line| !line.is_empty() && !is_skipped(line)) {
                 let [wanted, got] = pair.ask(&words(line));
                 if wanted != got {
                     faults.push(format!(
@@ -310,16 +338,19 @@ fn filled(shape: &str, random: &mut StdRng) -> Vec<Vec<u8>> {
 
 #[test]
 fn long_random_conversations_go_alike() {
+    compare_conversations(&standalone(), CONVERSATION);
+}
+
+pub fn compare_conversations(node: &TestNode, commands: usize) {
     let redis = Redis::start();
-    let node = TestNode::configured("stores: [{ name: default }, { name: other }]\n");
     // The same one each time, so that a failure is that of a change; others are tried by hand.
     let seed = std::env::var("TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut random = StdRng::seed_from_u64(seed);
     let shapes: Vec<&str> = SHAPES.lines().filter(|line| !line.starts_with('#')).collect();
     for hello in ["HELLO 2", "HELLO 3"] {
-        let mut pair = Pair::connect(&redis, &node, hello);
+        let mut pair = Pair::connect(&redis, node, hello);
         let mut said = Vec::new();
-        for _ in 0..CONVERSATION {
+        for _ in 0..commands {
             let parts = filled(shapes[random.random_range(0..shapes.len())], &mut random);
             said.push(parts.iter().map(|part| part.escape_ascii().to_string()).collect::<Vec<_>>().join(" "));
             let [wanted, got] = pair.ask(&parts);

@@ -12,6 +12,7 @@ use crate::against_redis::Redis;
 use crate::against_redis::SCRIPTS;
 use crate::against_redis::SHAPES;
 use crate::against_redis::filled;
+use crate::against_redis::standalone;
 use crate::against_redis::words;
 use crate::client::Client;
 use crate::client::text;
@@ -74,17 +75,20 @@ fn comparable(line: &str) -> bool {
 
 #[test]
 fn every_family_tells_what_redis_tells() {
+    compare_families(&standalone());
+}
+
+pub fn compare_families(node: &TestNode) {
     let redis = Redis::start();
-    let node = TestNode::configured("stores: [{ name: default }, { name: other }]\n");
     let mut faults = Vec::new();
-    let mut listeners = Listeners::connect(&redis, &node);
+    let mut listeners = Listeners::connect(&redis, node);
     let mut heard = 0;
     for (group, script) in SCRIPTS {
         // Those are about the connection itself, or what the node is set to.
         if matches!(group, Group::PubSub | Group::Connection | Group::Server | Group::Transactions) {
             continue;
         }
-        let mut pair = Pair::connect(&redis, &node, "HELLO 3");
+        let mut pair = Pair::connect(&redis, node, "HELLO 3");
         listeners.events();
         for line in script.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             pair.ask(&words(line));
@@ -101,16 +105,19 @@ fn every_family_tells_what_redis_tells() {
 
 #[test]
 fn long_random_conversations_tell_alike() {
+    compare_conversations(&standalone(), CONVERSATION);
+}
+
+pub fn compare_conversations(node: &TestNode, commands: usize) {
     let redis = Redis::start();
-    let node = TestNode::configured("stores: [{ name: default }, { name: other }]\n");
     let seed = std::env::var("TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut random = StdRng::seed_from_u64(seed);
     let shapes: Vec<&str> =
         SHAPES.lines().filter(|line| !line.starts_with('#') && comparable(line)).collect();
-    let mut pair = Pair::connect(&redis, &node, "HELLO 3");
-    let mut listeners = Listeners::connect(&redis, &node);
+    let mut pair = Pair::connect(&redis, node, "HELLO 3");
+    let mut listeners = Listeners::connect(&redis, node);
     let mut said: Vec<String> = Vec::new();
-    for _ in 0..CONVERSATION {
+    for _ in 0..commands {
         let parts = filled(shapes[random.random_range(0..shapes.len())], &mut random);
         said.push(parts.iter().map(|part| part.escape_ascii().to_string()).collect::<Vec<_>>().join(" "));
         pair.ask(&parts);

@@ -18,8 +18,11 @@ fn answer(client: &mut Client, script: &str) -> Frame {
 
 #[test]
 fn scripts_do_and_return_what_they_do_there() {
+    compare_scripts(&super::standalone());
+}
+
+pub fn compare_scripts(node: &TestNode) {
     let redis = Redis::start();
-    let node = TestNode::configured("stores:\n  - name: default\n  - name: second\n");
     let (mut there, mut here) = (Client::connect(redis.address), node.client());
     let mut faults = Vec::new();
     for protocol in ["2", "3"] {

@@ -32,6 +32,12 @@ impl Cluster {
         Self::with_layout(persistence, &["--replication-factor", "3", "--sharded", "false"])
     }
 
+    /// As `unsharded`, without persistence. A node that a loaded machine stalls for seconds is not marked down.
+    pub fn unsharded_with_stable_leaders() -> Self {
+        const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/cluster/stable_leaders.yaml");
+        Self::with_layout("disabled", &["--replication-factor", "3", "--sharded", "false", "--config", FILE])
+    }
+
     fn with_layout(persistence: &'static str, layout: &'static [&'static str]) -> Self {
         let directories = [folder(), folder(), folder()];
         let mut cluster = Self { plan: Plan::new(3), directories, persistence, layout, nodes: Vec::new() };

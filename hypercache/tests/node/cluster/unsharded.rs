@@ -1,5 +1,8 @@
 //! The placement and recovery of unsharded stores.
 
+mod against_redis;
+mod one_server;
+
 use std::collections::BTreeSet;
 use std::process::Command;
 

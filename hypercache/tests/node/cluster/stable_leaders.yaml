@@ -1,0 +1,2 @@
+cluster:
+  election_timeout: 5s

@@ -1,0 +1,25 @@
+//! The differential tests, through a node that does not lead the databases of an unsharded cluster.
+
+use crate::against_redis::compare_conversations;
+use crate::against_redis::compare_families;
+use crate::against_redis::events;
+use crate::against_redis::scripts;
+use crate::cluster::replicated::Cluster;
+
+/// The beginnings of the commands whose replies describe the cluster or count replicas.
+const ABOUT_THE_CLUSTER: &[&str] = &["CLUSTER ", "READONLY", "READWRITE", "WAIT "];
+/// The length of a random conversation.
+const COMMANDS: usize = 600;
+
+#[test]
+fn a_node_that_is_not_the_leader_answers_as_redis_does() {
+    let cluster = Cluster::unsharded_with_stable_leaders();
+    let leader = cluster.leader_of("default", 0);
+    let node = &cluster.nodes[(leader + 1) % 3];
+    compare_families(node, ABOUT_THE_CLUSTER);
+    scripts::compare_scripts(node);
+    compare_conversations(node, COMMANDS);
+    events::compare_families(node);
+    events::compare_conversations(node, COMMANDS);
+    assert_eq!(cluster.leader_of("default", 0), leader);
+}
