@@ -62,7 +62,7 @@ it('loses no acknowledged job when the leader is killed', { timeout: 300_000 }, 
   const outage = Math.max(...times.slice(1).map((time, index) => time - times[index])) / 1000;
 
   await eventually('an empty queue', async () => (await queue.getJobCountByTypes('waiting', 'active')) === 0);
-  // If the reply to a job's completion is lost, BullMQ marks the job as failed although it has run.
+  // If a job's completion gets an error, BullMQ marks the job as failed although it has run.
   const failed = await queue.getFailed(0, -1);
   const recorded = new Set([...(await queue.getCompleted(0, -1)), ...failed].map((job) => job.name));
   assert.deepEqual(acknowledged.filter((name) => !processed.has(name)), [], 'jobs that never ran');
