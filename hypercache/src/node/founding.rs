@@ -45,7 +45,12 @@ pub fn check_standalone(config: &Config, manifest: Option<&Manifest>) -> Result<
 
 /// Offers the loaded data to a cluster that may form, and stops the node if joining would discard it.
 pub fn offer(state: &NodeState, cluster: &Cluster) {
+    let is_configured = |(index, configured): (usize, &config::Store)| {
+        let store = state.registry.get(index);
+        store.is_some_and(|store| store.name() == configured.name && store.group() == configured.group(index))
+    };
     cluster.founder().offer(Arc::new(Stores {
+        has_configured_layout: state.config.stores.iter().enumerate().all(is_configured),
         registry: Arc::clone(&state.registry),
         durability: Arc::clone(&state.durability),
         configured: state.config.stores.len(),
@@ -65,6 +70,8 @@ struct Stores {
     durability: Arc<Durability>,
     /// The number of stores in the configuration. They have the lowest indexes.
     configured: usize,
+    /// False if the node has started with the stores of an earlier cluster, and they differ from the configuration.
+    has_configured_layout: bool,
     default_factor: u8,
     default_sharded: bool,
 }
@@ -126,6 +133,9 @@ impl Dataset for Stores {
     }
 
     fn prepare(&self) -> Result<(), String> {
+        if !self.has_configured_layout {
+            return Err("it has the stores of its previous cluster; restart it to found a new one".to_owned());
+        }
         for store in self.registry.all() {
             // A store restored from another cluster has that cluster's ID. In a new cluster, the ID is the index.
             if store.number_given().is_some() {

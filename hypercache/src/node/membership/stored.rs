@@ -21,7 +21,9 @@ use crate::persistence::disk::RealDisk;
 use crate::persistence::manifest::Kept;
 use crate::recovery::RecoveryError;
 
-/// Reads the metadata in the data directory of a member. Raft must not be running yet.
+/// Reads the metadata in the data directory. Raft must not be running yet.
+///
+/// It also counts if the node is about to discard it and rejoin with a new ID, because the data still has its layout.
 ///
 /// # Errors
 /// A file cannot be read, or the configuration has another number of partitions.
@@ -30,10 +32,6 @@ pub fn read(config: &Config) -> Result<Option<ClusterMetadata>, NodeError> {
         return Ok(None);
     }
     let directory = config.node.data_dir.join(identity::DIRECTORY);
-    // Without its identity, the node discards the metadata and may join another cluster.
-    if !identity::is_member(&RealDisk, &directory).map_err(ClusterError::from)? {
-        return Ok(None);
-    }
     let stored = raft::stored::agreement(&RealDisk, &directory).map_err(ClusterError::from)?;
     match stored {
         Some(metadata) if metadata.founded_on.partitions != config.cluster.partitions => {

@@ -68,8 +68,9 @@ impl Nodes {
             partition["in_sync"].as_array().unwrap().len() == partition["replication_factor"]
         };
         for node in &self.running {
-            wait_for("every replica is in sync", || {
-                is_well(node).filter(|status| status["partitions"].as_array().unwrap().iter().all(is_in_sync))
+            wait_for("every replica is in sync and in its place", || {
+                let status = is_well(node).filter(|status| status["misplaced"] == 0)?;
+                status["partitions"].as_array().unwrap().iter().all(is_in_sync).then_some(())
             });
         }
     }
@@ -152,18 +153,21 @@ fn a_changed_configuration_keeps_keys_and_placement_and_names_the_commands() {
         "STORE CREATE more SHARDED YES REPLICAS 2 PERSISTENCE aof+snapshot FSYNC always",
     ];
     nodes.yaml = UNSHARDED;
-    for (restarted, is_wiped) in [(&[0][..], false), (&[0, 1, 2], false), (&[2], true)] {
+    let identity = nodes.directories[1].path().join("data/cluster/identity.json");
+    for (restarted, gets_new_id) in [(&[0][..], false), (&[0, 1, 2], false), (&[1], true), (&[2], true)] {
         nodes.kill(restarted);
-        if is_wiped {
-            nodes.directories[2] = folder();
+        match restarted {
+            [1] => std::fs::remove_file(&identity).unwrap(),
+            [2] => nodes.directories[2] = folder(),
+            _ => {}
         }
         nodes.start(restarted);
         for node in restarted.iter().map(|index| &nodes.running[*index]) {
             assert_eq!(advice(node, commands.len()), commands.map(str::to_owned).into());
             let (partitions, replicas) = placement(node);
             assert_eq!(partitions, before.0);
-            // A wiped node has a new ID, which gives it another place on the hash ring.
-            assert!(is_wiped || replicas == before.1, "{replicas:?}");
+            // A new ID gives a node another place on the hash ring.
+            assert!(gets_new_id || replicas == before.1, "{replicas:?}");
             STORES.iter().for_each(|store| assert_filled(&mut node.client(), store));
         }
     }
