@@ -86,9 +86,12 @@ pub async fn applied(state: &Arc<NodeState>, agreement: &Arc<ClusterMetadata>) {
     drop(
         tokio::task::spawn_blocking(move || node.telemetry.scope(|| shared::follow(&node, &metadata))).await,
     );
-    if let Some(cluster) = state.cluster.as_ref().filter(|it| agreement.map.members.contains_key(&it.me())) {
-        cluster.hold_lease(false);
-    }
+    // Before its admission, a node has no lease and cannot apply libraries.
+    let Some(cluster) = state.cluster.as_ref().filter(|it| agreement.map.members.contains_key(&it.me()))
+    else {
+        return;
+    };
+    cluster.hold_lease(false);
     for kind in [Kind::Users, Kind::Libraries] {
         let (mut progress, wanted) =
             (progress(state, kind).subscribe(), agreement.shared.table(kind).revision);

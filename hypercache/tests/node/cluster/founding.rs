@@ -94,7 +94,7 @@ fn founders_with_the_same_keys_serve_each_key_once() {
     assert_eq!(expected, same);
     fleet.start(0..2);
     fleet.wait_until_served();
-    assert_eq!(status(fleet.node(0))["feature_level"], 2);
+    assert_eq!(status(fleet.node(0))["feature_level"], hypercache::cluster::features::SUPPORTED);
     wait_for("the duplicates are dropped", || (fleet.node(0).client().text("DBSIZE") == "6").then_some(()));
     fleet.assert_contents(&expected);
 }
