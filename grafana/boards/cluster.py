@@ -119,6 +119,14 @@ BOARD = board(
             },
         ),
     ],
+    [
+        graph(
+            "Store migration",
+            "Keys of the stores whose sharding or replication factor is changing.",
+            {"{{state}}": "max by (state) (" + select("hypercache_cluster_migration_keys") + ")"},
+            empty="Not clustered",
+        ),
+    ],
     "Replication",
     [
         graph(
@@ -234,7 +242,8 @@ BOARD = board(
     [
         graph(
             "Load imbalance (max / average)",
-            "1 means that the load is even. Adding nodes does not fix an imbalance caused by hot or large keys.",
+            "1 means that the load is even. An unsharded store loads only its leader. Adding nodes does not fix that, "
+            "or an imbalance caused by hot or large keys.",
             {name: skew(one) for name, one in LOAD.items()},
             smallest=None,
             links=[to("effectiveness")],

@@ -12,6 +12,7 @@ pub mod diagnostics;
 pub mod durability;
 pub mod engine;
 pub mod http;
+pub mod migration;
 pub mod node;
 pub mod pubsub;
 pub mod recovery;

@@ -33,6 +33,7 @@ const OPTIONAL: &[(&str, &[&str])] = &[
             "event peer-fails",
             "event peer-refuses",
             "event replication-copy-failed",
+            "event store-migration-delayed",
             "metric hypercache_cluster_messages_dropped_total",
         ],
     ),

@@ -2,6 +2,7 @@
 
 pub mod clustered;
 pub mod local;
+mod placement;
 
 use std::time::Duration;
 
@@ -58,11 +59,11 @@ const STORE: &[Spec] = &[
     change("ALTER", -5, &Handler::new(|cx, args, reply| apply(Operation::Alter, cx, args, reply))).doc(
         "7.2.0",
         "Atomically changes the settings of a store, specified by index or name, while it stays \
-         online.",
+         online. In a cluster, REPLICAS and SHARDED start a migration that continues in the background.",
         "store [MAXMEMORY size] [EVICTION policy] [TTL duration] [FILTER <ON | OFF | rate>] [HISTORY \
-         size] [JOURNAL entries] [PERSISTENCE mode] [FSYNC <ALWAYS | PERIODIC | NEVER>] \
-         [FSYNCINTERVAL duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] [COMPRESSION <NONE \
-         | LZ4 | ZSTD>]",
+         size] [JOURNAL entries] [REPLICAS replication-factor] [SHARDED <YES | NO>] [RATE \
+         bytes-per-second] [PERSISTENCE mode] [FSYNC <ALWAYS | PERIODIC | NEVER>] [FSYNCINTERVAL \
+         duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] [COMPRESSION <NONE | LZ4 | ZSTD>]",
         "O(1); O(N) where N is the number of shards if the key layout changes",
     ),
     change("CREATE", -3, &Handler::new(|cx, args, reply| apply(Operation::Create, cx, args, reply))).doc(
@@ -101,9 +102,6 @@ const STORE: &[Spec] = &[
 
 /// Longest part of a name or a value that an event shows; valid names are shorter.
 const SHOWN_CHARS_MAX: usize = 128;
-
-const KEEPS_COPIES: ReplyError =
-    ReplyError::err("replication_factor: cannot be changed; drop the store and create it again");
 
 /// Options about how a store is kept, with their keys in the configuration.
 const PERSISTENCE: [(&str, &str); 6] = [
@@ -182,8 +180,11 @@ fn create(
 
 /// The store that a request to make one describes.
 fn new_store(args: Args<'_>, node: &NodeState) -> Result<config::Store, ReplyError> {
-    let change = rules(args)?;
+    let (change, None) = rules(args)? else { return Err(error::SYNTAX) };
     let name = std::str::from_utf8(&args[2]).map_err(|_| ReplyError::err("name: must be valid UTF-8"))?;
+    if config::shadow::owner(name).is_some() {
+        return Err(ReplyError::err("name: a name that starts with ~ is reserved for migrations"));
+    }
     let folder = &node.config.persistence;
     let mut store = node.config.new_store(name.to_owned());
     change.check_persistence(&store, folder.enabled).map_err(ReplyError::text)?;
@@ -200,17 +201,25 @@ fn alter(
     node: &NodeState,
     reply: &mut ReplyWriter,
 ) -> Result<(), ReplyError> {
-    let change = altered_rules(args)?;
+    let (change, _) = rules(args)?;
+    if change.replication_factor.is_some_and(|factor| factor > 1) {
+        return Err(ReplyError::text(format!("replication_factor: {}", config::ALONE)));
+    }
     if let Some(store) = node.registry.find(&args[2]) {
         let enabled = node.config.persistence.enabled;
         change.check_persistence(&store.rules(), enabled).map_err(ReplyError::text)?;
     }
-    let Altered { before, after, .. } =
+    let Altered { index, before, after } =
         node.registry.alter(&args[2], |store| change.apply(store)).map_err(refusal)?;
-    let (old, new): (Vec<_>, Vec<_>) = before
-        .rules()
-        .into_iter()
-        .zip(after.rules())
+    if let Some(sharded) = change.sharded.filter(|_| config::database::is_numbered(index, &after.name)) {
+        node.registry.alter_databases(|store| store.sharded = sharded).map_err(refusal)?;
+    }
+    let settings = |store: &config::Store| {
+        let rules = store.rules().into_iter().filter(|(key, _)| *key != "sharded");
+        rules.chain([("sharded", store.sharded.to_string())])
+    };
+    let (old, new): (Vec<_>, Vec<_>) = settings(&before)
+        .zip(settings(&after))
         .filter(|(old, new)| old != new)
         .map(|((key, old), (_, new))| (format!("{key}: {old}"), format!("{key}: {new}")))
         .unzip();
@@ -272,19 +281,9 @@ pub fn refusal(refusal: Refusal) -> ReplyError {
     }
 }
 
-/// The rules that follow the name of a store that there is.
-fn altered_rules(args: Args<'_>) -> Result<StoreChange, ReplyError> {
-    let change = rules(args)?;
-    if change.replication_factor.is_some() || change.sharded.is_some() {
-        Err(KEEPS_COPIES)
-    } else {
-        Ok(change)
-    }
-}
-
-/// The rules that follow the name.
-fn rules(args: Args<'_>) -> Result<StoreChange, ReplyError> {
-    let mut change = StoreChange::default();
+/// The rules that follow the name, and the rate limit of a migration.
+fn rules(args: Args<'_>) -> Result<(StoreChange, Option<u64>), ReplyError> {
+    let (mut change, mut rate) = (StoreChange::default(), None);
     let options = args.from(3);
     if !options.len().is_multiple_of(2) {
         return Err(error::SYNTAX);
@@ -292,10 +291,17 @@ fn rules(args: Args<'_>) -> Result<StoreChange, ReplyError> {
     for pair in 0..options.len() / 2 {
         let (option, value) = (&options[2 * pair], &options[2 * pair + 1]);
         let value = std::str::from_utf8(value).map_err(|_| error::SYNTAX)?;
+        if option.eq_ignore_ascii_case(b"RATE") && rate.is_none() {
+            rate = Some(placement::rate(value)?);
+            continue;
+        }
         let one = rule(option, value).ok_or(error::SYNTAX)?.map_err(ReplyError::text)?;
         change.and(one).map_err(|key| ReplyError::text(format!("{key} is specified more than once")))?;
     }
-    Ok(change)
+    if rate.is_some() && change.replication_factor.is_none() && change.sharded.is_none() {
+        return Err(ReplyError::err("RATE applies only to a change of REPLICAS or SHARDED"));
+    }
+    Ok((change, rate))
 }
 
 /// What an option says, in the words of the configuration; none for an unknown one.

@@ -82,15 +82,19 @@ impl Source {
         if usize::from(partition.number) >= partition.group.partitions(registry.partitions()) {
             return Err(ImageError::failed("there is no such partition"));
         }
+        let epoch = registry.epoch();
         let shards = registry.shards_of(partition);
         let is_included = |store: &&Store| self.view.is_none() || store.group() == partition.group;
         let places: Places = registry
-            .all()
+            .named()
             .filter(is_included)
             .flat_map(|store| shards.clone().map(|shard| Place { store: store.index(), shard, hash: 0 }))
             .collect();
         let mut locks =
             Locks::of_places(registry, places.clone()).map_err(|error| ImageError::failed(error.text))?;
+        if registry.has_frozen_store() || registry.epoch() != epoch {
+            return Err(ImageError::failed("a store is being created, dropped or migrated"));
+        }
         if !self.leads(partition) {
             return Err(ImageError::failed("the partition's leader is changing"));
         }

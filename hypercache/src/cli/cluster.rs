@@ -271,8 +271,30 @@ fn table(answer: &Value) -> String {
     for row in std::iter::once(&heads).chain(&nodes) {
         line(row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  ")).collect());
     }
-    recover::unavailable(answer).into_iter().for_each(line);
+    recover::unavailable(answer).into_iter().chain(migrations(answer)).for_each(line);
     page
+}
+
+/// One line for each migration, and one for the last that was cancelled.
+fn migrations(answer: &Value) -> Vec<String> {
+    let placement = |placement: &Value| {
+        let sharding = if placement["sharded"] == true { "sharded" } else { "unsharded" };
+        format!("{sharding} with replication factor {}", text(&placement["replication_factor"]))
+    };
+    let describe = |migration: &Value| {
+        let stores: Vec<String> = migration["stores"].as_array().into_iter().flatten().map(text).collect();
+        let [state, copied, keys, copied_ranges, ranges] =
+            ["state", "copied_keys", "keys", "copied_ranges", "ranges"].map(|field| text(&migration[field]));
+        let (stores, target) = (stores.join(", "), placement(&migration["to"]));
+        format!(
+            "migrating {stores} to {target}: {state}, {copied} of {keys} keys, {copied_ranges} of {ranges} slot ranges"
+        )
+    };
+    let cancelled = Some(&answer["cancelled_migration"]).filter(|cancelled| !cancelled.is_null());
+    let cancelled = cancelled.map(|it| {
+        format!("the last migration of {} was cancelled: {}", text(&it["store"]), text(&it["reason"]))
+    });
+    answer["migrations"].as_array().into_iter().flatten().map(describe).chain(cancelled).collect()
 }
 
 fn row(node: &Value) -> [String; 6] {

@@ -36,6 +36,12 @@ pub fn suits_copies(command: &Command, client: &Client) -> bool {
         && !client.tracking.remembers()
 }
 
+/// Whether a command may touch a frozen store, given that the node has one.
+#[cold]
+fn reaches_frozen_store(call: &Call<'_>, store: &Store) -> bool {
+    store.is_frozen() || call.command.spec.other_store.is_some() || call.command.name == "FLUSHALL"
+}
+
 impl Engine {
     /// Whether this node leads what a command touches, whose shards are locked, and enough others have copies of what it may change.
     /// What the map says may have changed since it was asked.
@@ -46,6 +52,10 @@ impl Engine {
         caller: &Caller<'_>,
         locks: &Locks<'_>,
     ) -> Result<(), ReplyError> {
+        // A freeze waits for the locks of a transaction or script that is pinned, so that may finish.
+        if self.registry.has_frozen_store() && caller.pinned.is_empty() && reaches_frozen_store(call, store) {
+            return Err(error::NOT_LED);
+        }
         let writes = call.command.spec.flags.has(Flags::WRITE);
         let check = |store: &Store, shard: usize| {
             let partition = self.registry.section(store, shard).partition;
@@ -75,7 +85,7 @@ impl Engine {
         caller: &Caller<'_>,
         locks: &mut Locks<'_>,
     ) -> bool {
-        if !caller.reads_copies || !suits_copies(call.command, caller.client) {
+        if !caller.reads_copies || !suits_copies(call.command, caller.client) || store.is_frozen() {
             return false;
         }
         let now = unix_millis();
@@ -109,12 +119,19 @@ impl Engine {
         session: &mut Session,
     ) -> Result<(), ReplyError> {
         let Some(streams) = self.registry.streams() else { return Ok(()) };
+        let mut shards = shards.peekable();
+        let is_frozen = || self.registry.get(session.store).is_some_and(Store::is_frozen);
+        if shards.peek().is_none() && session.pinned.is_empty() && is_frozen() {
+            // A script without keys would be stopped at its first command.
+            return Err(error::NOT_LED);
+        }
         for (store, shard) in shards.filter_map(|(store, shard)| Some((self.registry.get(store)?, shard))) {
             let partition = self.registry.section(store, shard).partition;
             if session.pinned.contains(&partition) {
                 continue;
             }
-            if !streams.leads(partition) {
+            // Once it is pinned, the session can select any store.
+            if !streams.leads(partition) || session.pinned.is_empty() && self.registry.has_frozen_store() {
                 session.pinned.clear();
                 return Err(error::NOT_LED);
             }
@@ -130,6 +147,9 @@ impl Engine {
         locks: &Locks<'_>,
         session: &mut Session,
     ) -> bool {
+        if locks.is_empty() {
+            return true;
+        }
         if self.registry.streams().is_none() || !locks.are_whole() {
             return self.pin(locks.places(), session).is_ok();
         }

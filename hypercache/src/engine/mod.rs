@@ -12,6 +12,7 @@ pub mod observed;
 mod released_paths;
 pub mod replay;
 mod room;
+mod shadow;
 mod traffic;
 pub mod transaction;
 pub mod version;

@@ -1,5 +1,7 @@
 //! `/api/cluster`: the nodes that stand together, and who answers for which keys.
 
+use std::collections::BTreeSet;
+
 use axum::Json;
 use serde_json::Value;
 use serde_json::json;
@@ -8,6 +10,9 @@ use crate::cluster::NodeId;
 use crate::cluster::Status;
 use crate::cluster::map::Endpoints;
 use crate::cluster::map::Partition;
+use crate::cluster::metadata::ClusterMetadata;
+use crate::cluster::metadata::migration::Migration;
+use crate::cluster::metadata::migration::Stage;
 use crate::cluster::placement;
 use crate::config::PlacementGroup;
 use crate::http::place;
@@ -66,6 +71,8 @@ fn described(node: &str, status: &Status) -> Value {
         "misplaced": placement::misplaced(map),
         "nodes": nodes,
         "partitions": partitions(status),
+        "migrations": migrations(&status.agreement),
+        "cancelled_migration": status.agreement.cancelled_migration,
         "sighted": status.sighted.values().map(|node| node.name.as_str()).collect::<Value>(),
     })
 }
@@ -76,7 +83,11 @@ fn partitions(status: &Status) -> Value {
     let name = |node| map.members.get(&node).map(|member| member.name.as_str());
     let of_group = |(group, partitions): (&PlacementGroup, &Vec<Partition>)| {
         let slots = usize::from(SLOTS) / partitions.len().max(1);
-        let stores = status.agreement.stores.iter().filter(|(index, rules)| rules.group(**index) == *group);
+        let stores = status
+            .agreement
+            .stores
+            .iter()
+            .filter(|(index, rules)| !rules.is_shadow() && rules.group(**index) == *group);
         let described = partitions.iter().enumerate().map(|(index, partition)| {
             // While there is a leader, it is about to drop the nodes that are down or have restarted.
             let is_in_sync = |node: &NodeId| partition.leader.is_none() || partition.is_current(*node) && map.is_there(*node);
@@ -97,6 +108,28 @@ fn partitions(status: &Status) -> Value {
         described.collect::<Vec<Value>>()
     };
     map.placements.iter().filter(|(group, _)| !map.unused.contains(group)).flat_map(of_group).collect()
+}
+
+/// The stores that are moving to another placement group.
+fn migrations(metadata: &ClusterMetadata) -> Value {
+    let placement = |group: PlacementGroup| json!({ "replication_factor": group.factor(), "sharded": group.is_sharded() });
+    let describe = |migration: &Migration| {
+        let indexes =
+            migration.shadows.keys().filter_map(|id| metadata.index_of(*id)).collect::<BTreeSet<_>>();
+        let (copied, keys) = migration.keys();
+        json!({
+            "stores": indexes.iter().map(|index| metadata.stores[index].name.as_str()).collect::<Value>(),
+            "from": placement(migration.source),
+            "to": placement(migration.target),
+            "state": if migration.is_frozen { "frozen" } else { "copying" },
+            "copied_keys": copied,
+            "keys": keys,
+            "copied_ranges": migration.ranges_at(Stage::CaughtUp),
+            "ranges": metadata.founded_on.partitions,
+            "rate": migration.rate,
+        })
+    };
+    metadata.migrations.values().map(describe).collect()
 }
 
 fn addresses(endpoints: &Endpoints) -> Value {

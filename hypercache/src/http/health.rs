@@ -28,7 +28,7 @@ pub async fn health(State(state): State<Arc<HttpState>>) -> Response {
     let fault = cluster.as_ref().and_then(|status| status.fault);
     let full: Vec<_> = state
         .registry
-        .all()
+        .named()
         .filter(|store| state.registry.limit_reached(store).is_some())
         .map(|store| store.name())
         .collect();
@@ -39,7 +39,7 @@ pub async fn health(State(state): State<Arc<HttpState>>) -> Response {
         "version": VERSION,
         "redis_version": COMPATIBLE_REDIS_VERSION,
         "uptime_seconds": state.started.elapsed().as_secs(),
-        "stores": state.registry.all().map(|store| store.name()).collect::<Vec<_>>(),
+        "stores": state.registry.named().map(|store| store.name()).collect::<Vec<_>>(),
         "checks": { "ready": ready, "stores_at_their_limit": full },
         "cluster": cluster.map(|status| json!({
             "state": cluster::state_word(&status),

@@ -135,7 +135,7 @@ impl Place {
             }
         };
         self.state.registry.find(&named).ok_or_else(|| {
-            let names: Vec<_> = self.state.registry.all().map(|store| store.name()).collect();
+            let names: Vec<_> = self.state.registry.named().map(|store| store.name()).collect();
             Problem::new(
                 StatusCode::NOT_FOUND,
                 "NO_SUCH_STORE",

@@ -72,7 +72,7 @@ pub async fn alter(
     }
     if change == StoreChange::default() {
         return Err(Problem::bad_request(
-            "specify at least one of max_memory, eviction, default_ttl, cuckoo_filter, miss_history, key_journal and persistence",
+            "specify at least one of max_memory, eviction, default_ttl, cuckoo_filter, miss_history, key_journal, persistence, replication_factor and sharded",
         ));
     }
     run(&place, "ALTER", store.name().as_bytes(), &change).await?;

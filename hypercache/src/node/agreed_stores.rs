@@ -1,6 +1,8 @@
 //! Keeps the stores of a node as the cluster metadata lists them.
 
+mod migrations;
 mod swaps;
+mod switches;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +27,7 @@ type Failure = (String, String);
 
 /// Applies each change to the metadata for as long as the node runs. The node's data must be loaded.
 pub async fn follow(state: Arc<NodeState>, cluster: Arc<Cluster>) {
+    migrations::start(&state, &cluster);
     // A store without a WAL may have lost acknowledged writes.
     cluster.ready(state.registry.all().all(|store| store.promise().is_some()));
     let mut agreed = cluster.agreed();
@@ -67,6 +70,9 @@ fn apply(
     mut previous: Option<&ClusterMetadata>,
 ) -> Result<(), Failure> {
     let registry = &state.registry;
+    if !agreement.map.migrated.is_empty() {
+        switches::apply(state, agreement)?;
+    }
     if agreement.has_swapped && swaps::apply(state, agreement)? == swaps::Settings::Changed {
         previous = None;
     }
@@ -82,6 +88,9 @@ fn apply(
             create(state, agreement, *index, agreement.number_of(*index))?;
             continue;
         };
+        if store.is_shadow() {
+            continue;
+        }
         let (present, before) = (Rules::of(&store.rules()), previous.and_then(|it| it.stores.get(index)));
         let mut rules = present.clone();
         rules.rules.extend(wanted.changes_from(before.unwrap_or(&present)));
@@ -107,10 +116,16 @@ fn create(state: &NodeState, agreement: &ClusterMetadata, index: usize, number: 
     if config::database::is_numbered(index, &rules.name)
         && let (Some(local), Some(agreed)) = (state.registry.get(0), agreement.stores.get(&0))
     {
+        let group = rules.group(index);
         rules.rules.extend(Rules::of(&local.rules()).changes_from(agreed));
+        rules.place_in(group);
     }
     let failed = |message: String| (rules.name.clone(), message);
-    let created = local::make(state, rules.store().map_err(failed)?, Some((index, number)));
+    let mut store = rules.store().map_err(failed)?;
+    if rules.is_shadow() {
+        switches::adapt_shadow(state, agreement, number, &mut store);
+    }
+    let created = local::make(state, store, Some((index, number)));
     created.map_err(|refusal| failed(refusal.to_string()))?;
     StoreFollowed { store: &rules.name, change: "made" }.emit();
     Ok(())

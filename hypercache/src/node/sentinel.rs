@@ -39,7 +39,7 @@ pub async fn run(state: Arc<NodeState>, view: Arc<View>) {
         let version = view.map().version;
         let Some(topology) = Topology::of_cluster(&state) else { return };
         if topology.is_current {
-            for (channel, message) in update(&mut known, topology.masters(&state, state.registry.all())) {
+            for (channel, message) in update(&mut known, topology.masters(&state, state.registry.named())) {
                 // Not relayed: every node publishes the same events to its own subscribers.
                 state.broker.publish(channel.as_bytes(), message.as_bytes());
             }

@@ -230,6 +230,10 @@ impl Recorder for Storage {
         self.exchange_stores(left, right).map_err(|error| error.to_string())
     }
 
+    fn replace(&self, store: &Store, shadow: &Store, rules: &config::Store) -> Result<(), String> {
+        self.replace_store(store, shadow, rules).map_err(|error| error.to_string())
+    }
+
     fn adopt(&self, store: &Store, rules: &config::Store) -> Result<(), String> {
         self.adopt_store(store, rules).map_err(|error| error.to_string())
     }

@@ -59,6 +59,27 @@ impl Storage {
         Ok(())
     }
 
+    /// Gives a store the files of its shadow store, and forgets its own.
+    pub(super) fn replace_store(
+        &self,
+        store: &Store,
+        shadow: &Store,
+        rules: &config::Store,
+    ) -> io::Result<()> {
+        self.change_manifest(|manifest| {
+            manifest.stores.retain(|kept| kept.number != store.kept_as());
+            if let Some(kept) = manifest.kept_mut(shadow.kept_as()) {
+                (kept.name, kept.rules, kept.index) =
+                    (rules.name.clone(), rules_of(rules), Some(store.index()));
+                kept.shared_as = Some(shadow.shared_as());
+            }
+        })?;
+        store.keep_as(shadow.kept_as());
+        shadow.keep_as(0);
+        self.mark_unsaved(store);
+        Ok(())
+    }
+
     /// Notes that two stores show each other's keys from now on. Each keeps its name and its rules.
     pub(super) fn exchange_stores(&self, left: &Store, right: &Store) -> io::Result<()> {
         let numbers = (left.kept_as(), right.kept_as());

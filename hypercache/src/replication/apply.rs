@@ -149,6 +149,7 @@ impl<'a> Apply<'a> {
     /// # Errors
     /// One of them cannot be made.
     pub fn entry(&mut self, entry: &[u8], at: (Partition, Position)) -> Result<(), ApplyError> {
+        let epoch = self.registry.epoch();
         let (mut steps, mut missing): (SmallVec<[Step; 1]>, _) = (SmallVec::new(), None);
         let read =
             self.requests.read(entry, |request| match locate(self.registry, request.circumstances.store) {
@@ -174,7 +175,8 @@ impl<'a> Apply<'a> {
                 Reach::Store | Reach::Anywhere => {}
             }
         }
-        if places.is_empty() {
+        // A store that has just left its index gives no places, although the entry has keys.
+        if places.is_empty() && self.registry.epoch() == epoch {
             return self.entry_without_keys(&steps, at);
         }
         // A transaction or a script may empty an unsharded store between its other writes.
@@ -189,7 +191,7 @@ impl<'a> Apply<'a> {
         let is_swapped = |step: &Step| {
             self.registry.get(step.store).is_some_and(|store| store.shared_as() != step.with.store)
         };
-        if steps.iter().any(is_swapped) {
+        if self.registry.epoch() != epoch || steps.iter().any(is_swapped) {
             drop(locks);
             return self.entry(entry, at);
         }

@@ -129,12 +129,17 @@ impl FullSync<'_> {
     /// Captures all shards of the partition at one moment.
     fn begin(&self) -> Result<(Captured, Mark), FullSyncError> {
         let (registry, partition) = (self.replication.registry(), self.stream.partition);
+        let epoch = registry.epoch();
         let stores = registry.all().filter(|store| store.group() == partition.group);
         let places = stores.flat_map(|store| {
             registry.shards_of(partition).map(|shard| Place { store: store.index(), shard, hash: 0 })
         });
         let places: Places = places.collect();
         let mut locks = Locks::of_places(registry, places).map_err(|_| FullSyncError::Busy)?;
+        if registry.epoch() != epoch {
+            // A migration may have moved keys of the partition to a store that is not locked.
+            return Err(FullSyncError::Busy);
+        }
         let mut captured = Captured::new();
         for (number, (store, shard)) in (0..).zip(locks.places().collect::<Vec<_>>()) {
             captured.push((registry.get(store).ok_or(FullSyncError::Gone)?.shared_as(), shard));

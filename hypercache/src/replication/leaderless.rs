@@ -136,6 +136,10 @@ impl Replication {
         let elected =
             wanted.recovery.elections.last().filter(|election| election.generation == wanted.generation);
         let Some(mut outcome) = elected.map(|election| election.outcome) else { return };
+        if self.view().map().unused.contains(&stream.partition.group) {
+            // Its stores were dropped or have migrated, so it had nothing to lose.
+            return;
+        }
         let mark = self.positions.mark(stream.partition);
         let has_lost_volatile_stores = mark.unlogged
             && !mark.resumable

@@ -127,8 +127,8 @@ pub struct Planner<'a> {
 impl Planner<'_> {
     /// Who has a key of a store. Of a store that there is not this node tells so.
     pub fn owner(&self, store: usize, key: &[u8]) -> Option<NodeId> {
-        let Some(store) = self.registry.get(store) else { return self.me };
-        self.map.partition(store.group(), store.keyspace().slot_of(key))?.leader
+        let Some((store, group)) = self.registry.get(store).zip(self.group(store)) else { return self.me };
+        self.map.partition(group, store.keyspace().slot_of(key))?.leader
     }
 
     /// Who has the keys of a command.
@@ -263,7 +263,7 @@ impl Planner<'_> {
 
     /// The partitions of a store, unless there are none yet. Of a store that there is not this node tells so.
     pub fn partitions(&self, store: usize) -> Option<&[Partition]> {
-        let group = self.registry.get(store).or(self.registry.get(0))?.group();
+        let group = self.group(store).or(self.group(0))?;
         self.map.placements.get(&group).map(Vec::as_slice).filter(|partitions| !partitions.is_empty())
     }
 

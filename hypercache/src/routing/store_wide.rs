@@ -5,6 +5,7 @@
 //! after it ran. Otherwise the command is planned again, which is safe because running it twice does no harm. It is
 //! forwarded alone, so that a second run cannot overtake the client's next command.
 
+use crate::cluster::metadata::migration::Migrated;
 use crate::command::Command;
 use crate::command::spec::Route;
 use crate::command::spec::Run;
@@ -22,7 +23,11 @@ impl Router {
     pub(super) fn leads_as_planned(&self, leadership: u32) -> bool {
         let (map, me) = (self.view.map(), self.view.me());
         let serves = |partition| self.registry.streams().is_none_or(|streams| streams.leads(partition));
+        let is_switched = |(index, migrated): (&usize, &Migrated)| {
+            self.registry.get(*index).is_none_or(|store| migrated.serves() == Some(store.shared_as()))
+        };
         map.leadership() == leadership
+            && map.migrated.iter().all(is_switched)
             && map.placements.iter().all(|(&group, partitions)| {
                 let mut own = (0..).zip(partitions).filter(|(_, partition)| partition.leader == me);
                 own.all(|(number, _)| serves(Partition { group, number }))

@@ -182,9 +182,10 @@ pub fn watch(
         return Ok(None);
     }
     let visit = session.remote.get_or_insert_with(|| RemoteSession::new(router, node));
-    if let Some(store) = planner.registry.get(session.store) {
+    if let Some((store, group)) = planner.registry.get(session.store).zip(planner.group(session.store)) {
         let keys = call.args.from(1).iter();
-        visit.watched.extend(keys.map(|key| (store.group(), store.keyspace().slot_of(key))));
+        visit.watched.extend(keys.map(|key| (group, store.keyspace().slot_of(key))));
+        visit.stores.insert((session.store, group));
     }
     let number = visit.number;
     let outbox = Outbox::new(router, map, session).during(number, begins);

@@ -68,9 +68,12 @@ pub fn common_group(
 }
 
 impl Planner<'_> {
-    /// The placement group of a store, if the store exists.
+    /// The placement group of a store, if the store exists. The map has it for a migrated store, which this node may not have
+    /// switched yet.
+    #[inline]
     pub fn group(&self, store: usize) -> Option<PlacementGroup> {
-        self.registry.get(store).map(|store| store.group())
+        let own = self.registry.get(store)?.group();
+        Some(self.map.migrated.get(&store).map_or(own, |migrated| migrated.group))
     }
 
     /// The placement group of a store, if the store is unsharded.
@@ -128,7 +131,9 @@ impl Planner<'_> {
     /// # Errors
     /// It is a `FLUSHALL`, and not all stores are in this group.
     pub(super) fn runs_within(&self, command: &Command, group: PlacementGroup) -> Result<bool, ReplyError> {
-        if command.name == "FLUSHALL" && self.registry.all().any(|store| store.group() != group) {
+        if command.name == "FLUSHALL"
+            && self.registry.named().any(|store| self.group(store.index()) != Some(group))
+        {
             return Err(FLUSHALL_ACROSS_GROUPS);
         }
         Ok(uses_store(command) || prefers_leader(command))

@@ -299,7 +299,8 @@ impl Authenticator {
 
     /// Whether a user may see the keys and figures of a store.
     pub fn may_see(&self, user: Option<&Arc<Identity>>, store: &Store) -> bool {
-        self.users.of(user).account.selectors().iter().any(|selector| selector.allows_store(store))
+        !store.is_shadow()
+            && self.users.of(user).account.selectors().iter().any(|selector| selector.allows_store(store))
     }
 
     /// Whether a user may see the keys and figures of every store.

@@ -42,12 +42,13 @@ const MODULES: &[(&str, &str)] = &[
     ("durability", "COMMON persistence client engine replication recovery"),
     ("accounting", "COMMON allocator client pubsub durability"),
     ("backup", "COMMON persistence cluster client durability"),
+    ("migration", "COMMON rdb persistence cluster client engine durability"),
     ("routing", "COMMON cluster client pubsub engine recovery durability"),
     ("security", "COMMON client engine recovery"),
     (
         "admin",
         "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine recovery \
-         durability accounting routing security",
+         durability accounting migration routing security",
     ),
     ("command_list", "command admin"),
     (
@@ -62,7 +63,7 @@ const MODULES: &[(&str, &str)] = &[
     (
         "node",
         "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine replication \
-         recovery durability accounting backup routing security admin server http",
+         recovery durability accounting backup migration routing security admin server http",
     ),
 ];
 

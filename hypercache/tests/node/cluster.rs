@@ -4,6 +4,7 @@ mod databases;
 mod failover;
 mod founding;
 mod members;
+mod migration;
 mod recovery;
 mod redis_rs;
 mod replicated;

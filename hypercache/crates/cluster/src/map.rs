@@ -14,6 +14,7 @@ use hypercache_data::keyspace::slot::SLOTS;
 use serde::Deserialize;
 use serde::Serialize;
 
+use crate::metadata::migration::Migrated;
 use crate::recovery::Recovery;
 
 /// The number of a node. It draws one by chance when its data folder is new, and a node that has lost its folder is another one:
@@ -155,6 +156,9 @@ pub struct ClusterMap {
     /// The groups that have no store. They stay in the map, because their generations must never start again.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unused: BTreeSet<PlacementGroup>,
+    /// The stores that are migrating to another placement group or have done so, by index.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub migrated: BTreeMap<usize, Migrated>,
 }
 
 impl ClusterMap {
@@ -225,7 +229,9 @@ impl ClusterMap {
     /// Identifies who leads which partition: it changes whenever a leader does. Never 0.
     pub fn leadership(&self) -> u32 {
         let generations = self.placements.values().flatten().map(|partition| partition.generation);
-        generations.fold(0, u32::wrapping_add).max(1)
+        // A migration gives a store other leaders, and a higher id.
+        let migrated = self.migrated.values().map(|store| store.id as u32);
+        generations.chain(migrated).fold(0, u32::wrapping_add).max(1)
     }
 
     /// Partitions that nobody answers for.

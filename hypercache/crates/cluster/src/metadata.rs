@@ -5,6 +5,8 @@ mod databases;
 mod failover;
 mod leadership;
 mod members;
+pub mod migration;
+mod migration_steps;
 #[cfg(test)]
 mod model;
 #[cfg(test)]
@@ -37,6 +39,8 @@ use crate::features::Level;
 use crate::map::Member;
 use crate::map::Partition;
 use crate::map::Standing;
+use crate::metadata::migration::Cancelled;
+use crate::metadata::migration::Migration;
 use crate::stores::Common;
 use crate::stores::Rules;
 
@@ -66,6 +70,12 @@ pub struct ClusterMetadata {
     /// ACL users and function libraries.
     #[serde(default)]
     pub shared: shared::Shared,
+    /// The stores that are moving to another placement group, by migration id.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub migrations: BTreeMap<u64, Migration>,
+    /// The last migration that was cancelled, until the next one starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cancelled_migration: Option<Cancelled>,
     /// The term of who grants leases.
     pub term: u64,
     /// For each partition the version of the map with which it has changed last, or one of its replicas was started anew.
@@ -82,6 +92,7 @@ impl ClusterMetadata {
         }
         let before = self.map.clone();
         let outcome = self.change(&proposal.change).map(|()| {
+            self.advance_migrations();
             self.note_unused_groups();
             self.version += 1;
             self.version
@@ -139,16 +150,10 @@ impl ClusterMetadata {
                 self.member(*node)?.standing = standing.ok_or(Refused::Superseded)?;
                 self.settle();
             }
-            Change::Govern { term } => {
-                if *term < self.term {
-                    return Err(Refused::Superseded);
-                }
-                self.term = *term;
-            }
-            Change::Down { nodes, term } => {
-                if *term != self.term {
-                    return Err(Refused::Superseded);
-                }
+            Change::Govern { term } if *term < self.term => return Err(Refused::Superseded),
+            Change::Govern { term } => self.term = *term,
+            Change::Down { term, .. } if *term != self.term => return Err(Refused::Superseded),
+            Change::Down { nodes, .. } => {
                 for node in nodes {
                     self.member(*node)?.standing = Standing::Down;
                 }
@@ -178,10 +183,14 @@ impl ClusterMetadata {
             Change::CreateDatabase { index } => self.create_database(*index)?,
             Change::SwapDatabases { left, right } => self.swap_databases(*left, *right)?,
             Change::MakeStore(rules) => self.make_store(rules)?,
-            Change::AlterStore { name, rules } => {
-                let (_, store) = self.store_mut(name).ok_or(Refused::NoStore)?;
-                store.rules.extend(rules.clone());
+            Change::AlterStore { name, rules } => self.alter_store(name, rules)?,
+            Change::Migrate { name, factor, is_sharded, rate, rules } => {
+                self.migrate(name, (*factor, *is_sharded), *rate)?;
+                self.alter_store(name, rules)?;
             }
+            Change::MigrationProgress { id, round, ranges } => self.note_progress((*id, *round), ranges)?,
+            Change::Unfreeze { id, round } => self.unfreeze((*id, *round))?,
+            Change::CancelMigration { id, reason } => self.cancel_migration(*id, reason)?,
             Change::DropStore { name } => self.drop_store(name)?,
             Change::EditShared { kind, revision, step } => {
                 self.shared.apply((*kind, *revision), step, &self.map)?
@@ -250,6 +259,12 @@ impl ClusterMetadata {
         }
         self.stores.insert(free, rules.clone());
         self.numbers.insert(free, self.next_number());
+        Ok(())
+    }
+
+    fn alter_store(&mut self, name: &str, rules: &BTreeMap<String, String>) -> Result<(), Refused> {
+        let (_, store) = self.store_mut(name).ok_or(Refused::NoStore)?;
+        store.rules.extend(rules.clone());
         Ok(())
     }
 

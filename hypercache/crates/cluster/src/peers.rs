@@ -53,11 +53,13 @@ pub enum Kind {
     Copy = 17,
     /// A partition image or a node's limits, for a backup or a restore. Needs feature level 2.
     Backup = 18,
+    /// Keys for a shadow store, or a node's memory usage. Needs `features::PLACEMENT_GROUPS`.
+    Migrate = 19,
 }
 
 impl Kind {
     /// Every one.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Meta,
         Self::Forward,
         Self::Publish,
@@ -68,6 +70,7 @@ impl Kind {
         Self::Replicate,
         Self::Copy,
         Self::Backup,
+        Self::Migrate,
     ];
 
     /// The one of a number.
@@ -88,6 +91,7 @@ impl Kind {
             Self::Replicate => "replicate",
             Self::Copy => "copy",
             Self::Backup => "backup",
+            Self::Migrate => "migrate",
         }
     }
 
@@ -97,7 +101,7 @@ impl Kind {
             Self::Meta | Self::Join | Self::Lease | Self::Follow | Self::Census => Lane::Control,
             Self::Forward | Self::Publish => Lane::Data,
             Self::Replicate => Lane::Replication,
-            Self::Copy | Self::Backup => Lane::Bulk,
+            Self::Copy | Self::Backup | Self::Migrate => Lane::Bulk,
         }
     }
 }

@@ -1,6 +1,8 @@
 //! The map as a node knows it now: every request reads it, and it is replaced whenever the cluster has agreed on another.
 
+use std::fmt;
 use std::sync::Arc;
+use std::sync::OnceLock;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Acquire;
@@ -26,12 +28,22 @@ fn now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
+/// What must know a map before any request can.
+struct Observer(Box<dyn Fn(&ClusterMap) + Send + Sync>);
+
+impl fmt::Debug for Observer {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("Observer")
+    }
+}
+
 /// What a node knows of its cluster.
 #[derive(Debug)]
 pub struct View {
     me: AtomicU32,
     map: ArcSwap<ClusterMap>,
     changed: Notify,
+    observer: OnceLock<Observer>,
     began: Instant,
     /// Nanoseconds after `began` from which on, and up to which, the node may answer for its keys.
     since: AtomicU64,
@@ -46,6 +58,7 @@ impl Default for View {
             me: AtomicU32::new(NOBODY),
             map: ArcSwap::default(),
             changed: Notify::new(),
+            observer: OnceLock::new(),
             began: now(),
             since: AtomicU64::new(0),
             until: AtomicU64::new(FOREVER),
@@ -114,8 +127,16 @@ impl View {
         self.map.load()
     }
 
+    /// Calls `observer` with each later map, before `map` returns it. Only the first call counts.
+    pub fn before_each_map(&self, observer: impl Fn(&ClusterMap) + Send + Sync + 'static) {
+        self.observer.get_or_init(|| Observer(Box::new(observer)));
+    }
+
     /// Puts a map in the place of an older one.
     pub fn show(&self, map: ClusterMap) {
+        if let Some(Observer(observer)) = self.observer.get().filter(|_| self.map().version < map.version) {
+            observer(&map);
+        }
         let map = Arc::new(map);
         self.map.rcu(|known| if known.version < map.version { Arc::clone(&map) } else { Arc::clone(known) });
         self.changed.notify_waiters();

@@ -17,6 +17,7 @@ mod placement_group;
 mod read;
 mod render;
 mod resolve;
+pub mod shadow;
 mod store_change;
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::REPLICATION_FACTORS;
 use crate::Store;
 use crate::database;
+use crate::shadow;
 
 /// The lowest id of an unsharded group.
 const FIRST_UNSHARDED: u8 = 8;
@@ -41,7 +42,11 @@ impl PlacementGroup {
         if is_sharded {
             return Self::sharded(factor);
         }
-        let is_numbered = database::is_numbered(index, name);
+        // A shadow store is in the group that its owner will have.
+        let (index, is_numbered) = match shadow::owner(name) {
+            Some(owner) => (owner, owner == 0),
+            None => (index, database::is_numbered(index, name)),
+        };
         let owner = if is_numbered { DATABASES } else { 1 + ((index - 1) % NAMED_OWNERS) as u8 };
         let code = REPLICATION_FACTORS.iter().position(|known| *known == factor).unwrap_or(0) as u8;
         Self(FIRST_UNSHARDED + owner * FACTORS + code)

@@ -435,7 +435,13 @@ fn store_rules(store: &Store, usual: &Store, path: &str, findings: &mut Findings
 /// Whether a store made while the node runs keeps the rules; what is wrong with it, if anything is.
 pub fn check_store(store: &Store) -> Result<(), String> {
     let mut findings = Findings::default();
-    store_rules(store, &Store::named(String::new()), "", &mut findings);
+    let name = if crate::shadow::owner(&store.name).is_some() { DEFAULT_STORE } else { &store.name };
+    store_rules(
+        &Store { name: name.to_owned(), ..store.clone() },
+        &Store::named(String::new()),
+        "",
+        &mut findings,
+    );
     findings.faults.first().map_or(Ok(()), |fault| Err(fault.to_string()))
 }
 

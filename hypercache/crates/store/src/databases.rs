@@ -28,7 +28,7 @@ impl Registry {
 
     /// One more than the highest index that `SELECT` accepts.
     pub fn database_count(&self) -> usize {
-        self.all().last().map_or(1, |last| last.index() + 1).max(self.databases)
+        self.named().last().map_or(1, |last| last.index() + 1).max(self.databases)
     }
 
     /// The index that `argument` gives, if it is a valid database number and no store has that index yet.

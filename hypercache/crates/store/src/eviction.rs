@@ -132,7 +132,7 @@ impl Store {
 
     /// Whether it lets keys go at all.
     pub fn evicts(&self) -> bool {
-        self.eviction() != config::Eviction::None
+        self.eviction() != config::Eviction::None && !self.is_shadow()
     }
 
     /// Whether anything in it may give way as it is now.

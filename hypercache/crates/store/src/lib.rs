@@ -10,6 +10,7 @@ pub mod events;
 pub mod eviction;
 pub mod filters;
 pub mod lifecycle;
+mod migration;
 pub mod names;
 pub mod prediction;
 pub mod pressure;
@@ -27,6 +28,7 @@ pub use script_gate::ScriptGate;
 
 use std::sync::Arc;
 use std::sync::OnceLock;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::AtomicU64;
@@ -73,6 +75,9 @@ pub struct Store {
     kept_as: AtomicU64,
     /// The number by which other nodes know it, or `BY_INDEX`.
     shared_as: AtomicU64,
+    /// The only id that commands may run on in this slot; see `Registry::restrict`.
+    serves: AtomicU64,
+    is_shadow: AtomicBool,
     evictions: Evictions,
     keyspace: OnceLock<Keyspace>,
     traffic: Traffic,
@@ -112,6 +117,8 @@ impl Store {
             promise: recorder::Told::default(),
             kept_as: AtomicU64::new(0),
             shared_as: AtomicU64::new(BY_INDEX),
+            serves: AtomicU64::new(migration::ANY_STORE),
+            is_shadow: AtomicBool::new(false),
             evictions: Evictions::default(),
             keyspace: OnceLock::new(),
             traffic: Traffic::default(),
@@ -270,6 +277,7 @@ impl Store {
         self.limit_bytes.store(rules.max_memory, Relaxed);
         self.default_ttl_ms.store(millis, Relaxed);
         self.group.store(rules.group(self.index).id(), Relaxed);
+        self.is_shadow.store(config::shadow::owner(&rules.name).is_some(), Relaxed);
         self.promise.set(&rules.persistence);
         let policy = Eviction::WORDS.iter().position(|(_, policy)| *policy == rules.eviction);
         self.eviction.store(policy.and_then(|at| u8::try_from(at).ok()).unwrap_or(0), Relaxed);

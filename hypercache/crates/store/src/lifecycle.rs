@@ -135,7 +135,7 @@ impl Registry {
         change: impl FnOnce(&mut config::Store),
     ) -> Result<Altered, Refusal> {
         let _changing = self.changing.lock();
-        let store = self.find(index_or_name).ok_or(Refusal::Unknown)?;
+        let store = self.find_any(index_or_name).ok_or(Refusal::Unknown)?;
         let before = store.rules();
         let mut after = config::Store::clone(&before);
         change(&mut after);
@@ -172,7 +172,7 @@ impl Registry {
     /// locked.
     pub fn remove(&self, index_or_name: &[u8], told: impl FnOnce(&Store)) -> Result<Dropped, Refusal> {
         let _changing = self.changing.lock();
-        let store = self.find(index_or_name).ok_or(Refusal::Unknown)?;
+        let store = self.find_any(index_or_name).ok_or(Refusal::Unknown)?;
         if store.index() == 0 {
             return Err(Refusal::Default);
         }
@@ -197,10 +197,20 @@ impl Registry {
 
     /// Locks all shards of a store; other locks are not held.
     fn lock_all<'a>(&self, keyspace: &'a Keyspace) -> Result<Vec<LockedShard<'a>>, Refusal> {
+        self.lock_keyspaces(&[keyspace])
+    }
+
+    /// As `lock_all`, for several stores in ascending order.
+    pub(super) fn lock_keyspaces<'a>(
+        &self,
+        keyspaces: &[&'a Keyspace],
+    ) -> Result<Vec<LockedShard<'a>>, Refusal> {
         let gate = self.script_gate();
         'again: loop {
-            let mut held = Vec::with_capacity(keyspace.shards());
-            for shard in 0..keyspace.shards() {
+            let mut held = Vec::with_capacity(keyspaces.len() * self.shards);
+            for (keyspace, shard) in
+                keyspaces.iter().flat_map(|it| (0..it.shards()).map(move |shard| (*it, shard)))
+            {
                 match gate.lock(keyspace, shard, !held.is_empty()) {
                     Ok(locked) => held.push(locked),
                     Err(Denied::Busy(overdue)) => return Err(Refusal::Busy(overdue)),

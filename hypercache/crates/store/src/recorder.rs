@@ -48,6 +48,10 @@ pub trait Recorder: Debug + Send + Sync {
     /// that cannot be noted: then they must not.
     fn exchange(&self, left: &Store, right: &Store) -> Result<(), String>;
 
+    /// Records on disk, atomically, that `store` has the files of `shadow` and these rules, and that `shadow` no longer exists.
+    /// All their shards are locked.
+    fn replace(&self, store: &Store, shadow: &Store, rules: &config::Store) -> Result<(), String>;
+
     /// Notes on disk a store that is about to be made, or to have other rules. An error, in words, where that cannot be noted.
     fn adopt(&self, store: &Store, rules: &config::Store) -> Result<(), String>;
 

@@ -36,7 +36,7 @@ const _: () = assert!(STORES_MAX <= u64::BITS as usize);
 /// All stores of a node, and the slots for those that may come.
 #[derive(Debug)]
 pub struct Registry {
-    slots: Box<[Store]>,
+    pub(super) slots: Box<[Store]>,
     /// One bit for each slot that has a store.
     live: AtomicU64,
     /// Grows before a store is made, dropped, or has its keys laid out anew; see `epoch`.
@@ -44,7 +44,9 @@ pub struct Registry {
     /// Held by whoever changes which stores there are, or their rules.
     pub(super) changing: Mutex<()>,
     /// Held while two stores exchange their numbers; see `shared`.
-    renumbering: Mutex<()>,
+    pub(super) renumbering: Mutex<()>,
+    /// One bit for each slot that a migration has restricted.
+    pub(super) restricted: AtomicU64,
     /// Indexes below this become numbered databases on first use.
     pub(super) databases: usize,
     pub(super) shards: usize,
@@ -96,6 +98,7 @@ impl Registry {
             epoch: AtomicU64::new(0),
             changing: Mutex::new(()),
             renumbering: Mutex::new(()),
+            restricted: AtomicU64::new(0),
             databases: cache.databases,
             shards: cache.shards.max(partitions),
             sampled: cache.miss_ratio_curves,
@@ -239,8 +242,18 @@ impl Registry {
         self.slots.get(index).filter(|store| store.keyspace_if_made().is_some())
     }
 
-    /// The store that an index or a name tells.
+    /// The stores that clients can name, which are all but the shadow stores.
+    pub fn named(&self) -> impl Iterator<Item = &Store> + Clone {
+        self.all().filter(|store| !store.is_shadow())
+    }
+
+    /// The store that a client means by an index or a name.
     pub fn find(&self, index_or_name: &[u8]) -> Option<&Store> {
+        self.find_any(index_or_name).filter(|store| !store.is_shadow())
+    }
+
+    /// As `find`, including the shadow stores.
+    pub(super) fn find_any(&self, index_or_name: &[u8]) -> Option<&Store> {
         match number::decimal(index_or_name) {
             Some(index) => self.get(usize::try_from(index).ok()?),
             None => self.all().find(|store| store.rules.load().name.as_bytes() == index_or_name),

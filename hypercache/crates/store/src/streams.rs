@@ -141,7 +141,9 @@ impl Registry {
     /// copy.
     #[inline]
     pub fn leads(&self, store: &Store, shard: usize) -> bool {
-        self.streams().is_none_or(|streams| streams.leads(self.section(store, shard).partition))
+        // A shadow store is like a replica: only its source decides which keys it has.
+        self.streams()
+            .is_none_or(|streams| !store.is_shadow() && streams.leads(self.section(store, shard).partition))
     }
 
     /// Sizes of what this node leads of a store; takes no lock.

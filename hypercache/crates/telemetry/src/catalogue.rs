@@ -409,6 +409,9 @@ catalogue! {
     GaugeDef CLUSTER_REPLICAS ["state"] Facade "hypercache_cluster_replicas";
     "Partition replicas across the cluster, leaders included; state is in_sync, or missing (out of sync or on a node that is down)."
 
+    GaugeDef CLUSTER_MIGRATION_KEYS ["state"] Facade "hypercache_cluster_migration_keys";
+    "Keys of the stores that are migrating to another placement group: copied or remaining. Both are 0 without a migration."
+
     GaugeDef CLUSTER_MAP_VERSION [] Facade "hypercache_cluster_map_version";
     "Version of the cluster map on this node; it differs between nodes only while a change propagates."
 

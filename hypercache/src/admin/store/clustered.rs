@@ -8,6 +8,7 @@ use std::time::Instant;
 use crate::admin::NodeState;
 use crate::admin::store;
 use crate::admin::store::Operation;
+use crate::admin::store::placement::Placement;
 use crate::client::Session;
 use crate::client::Slot;
 use crate::client::parked::Answer;
@@ -37,7 +38,7 @@ use crate::telemetry::events::store::StoreCreated;
 use crate::telemetry::events::store::StoreDropped;
 
 /// How long the nodes may take to agree.
-const TIME: Duration = Duration::from_secs(5);
+pub(super) const TIME: Duration = Duration::from_secs(5);
 /// The time between two checks whether every partition has a leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -49,6 +50,8 @@ const KEPT_BY_SESSION: ReplyError = ReplyError::err(
 /// A change that a client has asked for.
 struct Asked {
     change: Change,
+    /// What `STORE ALTER` asks of the placement, in addition to `change`.
+    placement: Option<Placement>,
     store: String,
     old: String,
     new: String,
@@ -142,6 +145,7 @@ fn asked(
 ) -> Result<Asked, ReplyError> {
     let mut asked = Asked {
         change: Change::DropStore { name: String::new() },
+        placement: None,
         store: String::new(),
         old: String::new(),
         new: String::new(),
@@ -168,7 +172,8 @@ fn asked(
         asked.change = Change::DropStore { name: before.name.clone() };
         return Ok(asked);
     }
-    let change = store::altered_rules(args)?;
+    let (mut change, rate) = store::rules(args)?;
+    asked.placement = Placement::take(&mut change, rate);
     change.check_persistence(&before, node.config.persistence.enabled).map_err(ReplyError::text)?;
     let mut after = config::Store::clone(&before);
     change.apply(&mut after);
@@ -194,7 +199,21 @@ fn answer(
 ) -> Result<(), ReplyError> {
     let Asked { store, old, new, keys, bytes, user, client, client_id, .. } = asked;
     let (client, client_id) = (*client, *client_id);
-    cluster.change(asked.change.clone(), TIME).map_err(refusal)?;
+    let (mut old, mut new) = (old.clone(), new.clone());
+    if let (Some(placement), Change::AlterStore { rules, .. }) = (&asked.placement, &asked.change) {
+        let groups = placement.apply((cluster, registry), store, rules)?;
+        for (text, group) in [&mut old, &mut new].into_iter().zip(groups) {
+            let separator = if text.is_empty() { "" } else { ", " };
+            *text = format!(
+                "{text}{separator}replication_factor: {}, sharded: {}",
+                group.factor(),
+                group.is_sharded()
+            );
+        }
+    } else {
+        cluster.change(asked.change.clone(), TIME).map_err(refusal)?;
+    }
+    let (old, new) = (&old, &new);
     match &asked.change {
         Change::MakeStore(_) => {
             StoreCreated { store, new, user, client, client_id }.emit();
@@ -211,6 +230,8 @@ fn answer(
                     changes.for_each(|change| change.apply(local));
                 });
                 altered.map_err(store::refusal)?;
+            }
+            if !new.is_empty() {
                 StoreAltered { store, old, new, user, client, client_id }.emit();
             }
             reply.ok();

@@ -1,8 +1,9 @@
-//! Creates or drops a store on this node, and updates its metrics, blocked clients and tracking clients.
+//! Creates, switches or drops a store on this node, and updates its metrics, blocked clients and tracking clients.
 
 use std::sync::Arc;
 
 use crate::admin::NodeState;
+use crate::clock::unix_millis;
 use crate::command::context::Garbage;
 use crate::command::error;
 use crate::config;
@@ -40,12 +41,40 @@ pub fn remove(
     let end = |store: &Store| {
         node.telemetry.meters().name_store(store.index(), None);
         node.waiters.refuse_all_of(store.index(), &error::NO_STORE);
-        if node.registry.interests().now().tracks() {
-            let all = Notices { emptied: true, ..Notices::default() };
-            node.notifier.tell(all, client_id, &mut Vec::new());
+        if !store.is_shadow() {
+            invalidate_caches(node, client_id);
         }
     };
     let Dropped { rules, census, shards, .. } = node.registry.remove(index_or_name, end)?;
     node.disposal.discard(Garbage::of_shards(shards));
     Ok((rules, census))
+}
+
+/// Switches the store at `index` to the keys and the placement of a shadow store. Its blocked clients are sent to the new leader.
+///
+/// # Errors
+/// One of the stores is gone, a script holds them for too long, or the manifest cannot be written.
+pub fn switch(node: &NodeState, index: usize, shadow: usize) -> Result<(), Refusal> {
+    let registry = &node.registry;
+    if let Some((store, other)) = registry.get(index).zip(registry.get(shadow))
+        && !store.can_adopt_files_of(other)
+    {
+        // Persistence was turned on or off during the migration.
+        registry
+            .alter(other.name().as_bytes(), |rules| rules.persistence = store.rules().persistence.clone())?;
+    }
+    let old = registry.switch_to_shadow((index, shadow), unix_millis(), || {
+        node.telemetry.meters().name_store(shadow, None);
+        node.waiters.refuse_where(|(store, _)| store == index);
+        invalidate_caches(node, 0);
+    })?;
+    node.disposal.discard(Garbage::of_shards(old));
+    Ok(())
+}
+
+fn invalidate_caches(node: &NodeState, client_id: u64) {
+    if node.registry.interests().now().tracks() {
+        let all = Notices { emptied: true, ..Notices::default() };
+        node.notifier.tell(all, client_id, &mut Vec::new());
+    }
 }

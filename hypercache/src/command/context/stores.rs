@@ -6,6 +6,7 @@ use crate::command::error;
 use crate::keyspace::departure::Departure;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::slot;
+use crate::store::Store;
 use crate::store::streams::WHOLE_STORE;
 
 const BY_SESSION: ReplyError =
@@ -45,6 +46,11 @@ impl Context<'_> {
     ) -> Result<Vec<Shard>, ReplyError> {
         self.lock_stores(stores.clone())?;
         self.check_selected()?;
+        // A migration may have frozen a store while the command waited for these locks.
+        let is_frozen = |index| self.registry.get(index).is_some_and(Store::is_frozen);
+        if !self.locks.whole && !self.replays() && stores.clone().any(is_frozen) {
+            return Err(error::NOT_LED);
+        }
         let bits = self.registry.wal_partition_bits();
         let part = partition.filter(|number| *number != WHOLE_STORE);
         if part.is_some_and(|number| u32::from(number) >> bits != 0) {

@@ -55,6 +55,10 @@ impl Recorder for Memory {
         Ok(())
     }
 
+    fn replace(&self, _: &Store, _: &Store, _: &config::Store) -> Result<(), String> {
+        Err("these tests have no shadow stores".to_owned())
+    }
+
     fn adopt(&self, _: &Store, _: &config::Store) -> Result<(), String> {
         Ok(())
     }

@@ -41,7 +41,7 @@ pub async fn inventory(
     let state = &place.state;
     let (mut stores, mut keys) = (Vec::new(), BTreeMap::new());
     for index in state.registry.indexes() {
-        let Some(store) = state.registry.get(index) else { continue };
+        let Some(store) = state.registry.get(index).filter(|store| !store.is_shadow()) else { continue };
         let mut info = StoreInfo::of(store.shared_as(), index, &store.rules());
         if state.cluster.is_none() {
             // The data directory may come from a cluster.

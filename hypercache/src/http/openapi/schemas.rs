@@ -88,13 +88,6 @@ fn new_store() -> Value {
     let mut rules = store_rules();
     rules["properties"]["name"] =
         json!({ "type": "string", "description": "1 to 64 letters, digits, `-` or `_`, not all digits" });
-    rules["properties"]["replication_factor"] = json!({
-        "type": "integer",
-        "enum": REPLICATION_FACTORS,
-        "description": "Number of nodes that hold each key; values above 1 apply only to a cluster",
-    });
-    rules["properties"]["sharded"] =
-        json!({ "type": "boolean", "description": "If false, one node of a cluster leads all keys" });
     rules["required"] = json!(["name"]);
     rules
 }
@@ -104,6 +97,12 @@ fn store_rules() -> Value {
     let policies: Vec<&str> = Eviction::WORDS.iter().map(|(word, _)| *word).collect();
     let properties = json!({
         "max_memory": { "type": ["string", "integer"], "description": "Memory limit, such as 512MB or a number of bytes; 0 means no per-store limit" },
+        "replication_factor": {
+            "type": "integer",
+            "enum": REPLICATION_FACTORS,
+            "description": "Number of nodes that hold each key; values above 1 apply only to a cluster",
+        },
+        "sharded": { "type": "boolean", "description": "If false, one node of a cluster leads all keys" },
         "eviction": { "type": "string", "enum": policies },
         "default_ttl": { "type": ["string", "integer"], "description": "Default TTL, such as 1h or 300s; 0 means none" },
         "cuckoo_filter": {

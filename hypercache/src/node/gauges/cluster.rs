@@ -31,6 +31,11 @@ pub fn set(state: &NodeState) {
     for (state, count) in [("in_sync", replicas - missing), ("missing", missing)] {
         catalogue::CLUSTER_REPLICAS.of(&[state]).set(count as f64);
     }
+    let migrations = status.agreement.migrations.values().map(|migration| migration.keys());
+    let (copied, keys) = migrations.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
+    for (state, count) in [("copied", copied), ("remaining", keys.saturating_sub(copied))] {
+        catalogue::CLUSTER_MIGRATION_KEYS.of(&[state]).set(count as f64);
+    }
     catalogue::CLUSTER_MAP_VERSION.of(&[]).set(map.version as f64);
     catalogue::CLUSTER_LEADS.of(&[]).set(f64::from(u8::from(status.view.leader == Some(status.me))));
     catalogue::CLUSTER_TERM.of(&[]).set(status.view.term as f64);

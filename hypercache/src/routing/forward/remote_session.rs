@@ -65,6 +65,8 @@ pub struct RemoteSession {
     pub number: u64,
     /// The placement group and hash slot of each watched key.
     pub watched: BTreeSet<(PlacementGroup, u16)>,
+    /// The index and the placement group of each store that has a watched key.
+    pub stores: BTreeSet<(usize, PlacementGroup)>,
 }
 
 impl RemoteSession {
@@ -79,7 +81,7 @@ impl RemoteSession {
     pub fn lost(router: &Arc<Router>) -> Self {
         let count = router.remote_sessions.last.fetch_add(1, Relaxed) & ((1 << COUNTER_BITS) - 1);
         let number = router.remote_sessions.process << COUNTER_BITS | count;
-        Self { router: Arc::clone(router), number, watched: BTreeSet::new() }
+        Self { router: Arc::clone(router), number, watched: BTreeSet::new(), stores: BTreeSet::new() }
     }
 
     /// The node that has the session. None if it is lost, or that node no longer leads a watched key.
@@ -88,7 +90,10 @@ impl RemoteSession {
         let leads = |&(group, slot): &(PlacementGroup, u16)| {
             map.partition(group, slot).is_some_and(|partition| partition.leader == Some(node))
         };
-        self.watched.iter().all(leads).then_some(node)
+        let stays = |(index, group): &(usize, PlacementGroup)| {
+            map.migrated.get(index).is_none_or(|it| it.group == *group)
+        };
+        (self.watched.iter().all(leads) && self.stores.iter().all(stays)).then_some(node)
     }
 }
 

@@ -12,6 +12,8 @@ use super::standing;
 use crate::process::TestNode;
 use crate::telemetry_support::wait_for;
 
+const STABLE_LEADERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/cluster/stable_leaders.yaml");
+
 /// Three nodes with replicas.
 pub struct Cluster {
     plan: Plan,
@@ -34,8 +36,15 @@ impl Cluster {
 
     /// As `unsharded`, without persistence. A node that a loaded machine stalls for seconds is not marked down.
     pub fn unsharded_with_stable_leaders() -> Self {
-        const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/cluster/stable_leaders.yaml");
-        Self::with_layout("disabled", &["--replication-factor", "3", "--sharded", "false", "--config", FILE])
+        Self::with_layout(
+            "disabled",
+            &["--replication-factor", "3", "--sharded", "false", "--config", STABLE_LEADERS],
+        )
+    }
+
+    /// The same for a sharded cluster with replication factor 2.
+    pub fn sharded_with_stable_leaders() -> Self {
+        Self::with_layout("disabled", &["--replication-factor", "2", "--config", STABLE_LEADERS])
     }
 
     fn with_layout(persistence: &'static str, layout: &'static [&'static str]) -> Self {

@@ -15,6 +15,7 @@ use crate::features::Level;
 use crate::map::Member;
 use crate::map::PartitionId;
 use crate::map::Standing;
+use crate::metadata::migration::Progress;
 use crate::metadata::shared;
 use crate::recovery::Report;
 use crate::stores::Common;
@@ -150,6 +151,43 @@ pub enum Change {
         /// Those that change.
         rules: BTreeMap<String, String>,
     },
+    /// Starts to move a store, or all numbered databases, to another placement group. The present placement cancels a migration.
+    /// This change and the next three need `features::PLACEMENT_GROUPS`.
+    Migrate {
+        /// The name of the store.
+        name: String,
+        /// The new replication factor.
+        factor: u8,
+        /// Whether it is to be sharded.
+        is_sharded: bool,
+        /// The rate limit of each source leader, in bytes per second.
+        rate: u64,
+        /// Other rules of this store that change immediately.
+        rules: BTreeMap<String, String>,
+    },
+    /// A source leader reports on slot ranges of a migration.
+    MigrationProgress {
+        /// The migration.
+        id: u64,
+        /// Its round; refused in any other.
+        round: u32,
+        /// The reports.
+        ranges: Vec<(u16, Progress)>,
+    },
+    /// Lifts a freeze that has lasted too long. The migration continues.
+    Unfreeze {
+        /// The migration.
+        id: u64,
+        /// Its round; refused in any other.
+        round: u32,
+    },
+    /// Ends a migration without a switch.
+    CancelMigration {
+        /// The migration.
+        id: u64,
+        /// The reason, for the operator.
+        reason: String,
+    },
     /// A store is dropped with all its keys.
     DropStore {
         /// Its name.
@@ -206,6 +244,10 @@ impl fmt::Display for Proposal {
             Change::HandOver { .. } => "hand over",
             Change::MakeStore(_) => "make store",
             Change::AlterStore { .. } => "alter store",
+            Change::Migrate { .. } => "migrate",
+            Change::MigrationProgress { .. } => "migration progress",
+            Change::Unfreeze { .. } => "unfreeze",
+            Change::CancelMigration { .. } => "cancel migration",
             Change::DropStore { .. } => "drop store",
             Change::EditShared { .. } => "edit shared state",
             Change::Configure(_) => "configure",
@@ -278,6 +320,11 @@ pub enum Refused {
     /// There are as many stores as there may be.
     #[error("the cluster has reached its limit of {STORES_MAX} stores")]
     StoresFull,
+    /// A migration has too few free indexes for its shadow stores.
+    #[error(
+        "a migration needs a free store index for each store that moves, and the cluster has at most {STORES_MAX}"
+    )]
+    NoShadowSlot,
     /// The ACL users or the function libraries would be too large.
     #[error("the change exceeds the cluster's size limit of {mebibytes} MiB")]
     TooLarge {

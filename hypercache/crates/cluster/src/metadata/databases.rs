@@ -18,8 +18,15 @@ impl ClusterMetadata {
         }
         let name = database::free_name(index, |name| self.stores.values().any(|store| store.name == name));
         let default = self.stores.get(&0).ok_or(Refused::NoStore)?;
+        let migration = self.migration_of(0).map(|(id, _)| id);
+        if migration.is_some() && self.stores.len() + 2 > STORES_MAX {
+            return Err(Refused::NoShadowSlot);
+        }
         self.stores.insert(index, Rules { name, rules: default.rules.clone() });
         self.numbers.insert(index, self.next_number());
+        if let Some(migration) = migration {
+            self.add_shadow(migration, index);
+        }
         Ok(())
     }
 

@@ -144,6 +144,11 @@ impl Sessions {
         self.index.insert(Session { hash: session, members, touched: now, ttl: 0, deadline: 0, noted: 0 });
     }
 
+    /// The hashes of a session's keys.
+    pub fn keys(&self, session: u64) -> Vec<u64> {
+        self.index.get(session).map(|found| found.members.hashes()).unwrap_or_default()
+    }
+
     /// How long a session lives; none: there is no such session.
     pub fn lifetime(&self, session: u64) -> Option<Lifetime> {
         self.index.get(session).map(|found| Lifetime {

@@ -2,6 +2,7 @@
 
 mod big_keys;
 mod capturing;
+mod changes;
 mod evict;
 pub mod filtering;
 mod noted;
@@ -24,6 +25,7 @@ use crate::keyspace::miss_ratio::Touches;
 use crate::keyspace::seen::Seen;
 use crate::keyspace::sessions::Sessions;
 use crate::keyspace::setup::Setup;
+use crate::keyspace::shard::changes::Changes;
 use crate::keyspace::shard::filtering::Filtering;
 use crate::keyspace::shard::noted::Noted;
 use crate::keyspace::table::Position;
@@ -127,6 +129,8 @@ pub struct Shard {
     entry_bytes: usize,
     /// Somebody who wants its keys as they were at one moment.
     capture: Option<Box<Capture>>,
+    /// The keys that a migration has to copy again.
+    changes: Option<Box<Changes>>,
 }
 
 impl Shard {
@@ -148,6 +152,7 @@ impl Shard {
             entry_bytes: 0,
             clock: 0,
             capture: None,
+            changes: None,
         }
     }
 

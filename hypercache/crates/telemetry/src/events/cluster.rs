@@ -226,8 +226,44 @@ events! {
     StoreFollowed<'a> {
         /// The store.
         store: &'a str as "hypercache.store",
-        /// made, altered, swapped or dropped.
+        /// made, altered, swapped, migrated or dropped.
         change: &'static str as "hypercache.change",
+    };
+
+    /// A store has started to move to another placement group. Every node logs it.
+    INFO Node ["database"] ["start"] success "store.migration_started" "store migration started"
+    MigrationStarted<'a> {
+        /// The store; for the numbered databases, the first of them.
+        store: &'a str as "hypercache.store",
+        /// The replication factor and sharding that it will have.
+        placement: &'a str as "hypercache.config.new",
+    };
+
+    /// A store is now served by its new placement group. Every node logs it.
+    INFO Node ["database"] ["end"] success "store.migration_finished" "store migration finished"
+    MigrationFinished<'a> {
+        /// The store; for the numbered databases, the first of them.
+        store: &'a str as "hypercache.store",
+        /// Its replication factor and sharding.
+        placement: &'a str as "hypercache.config.new",
+    };
+
+    /// A migration has ended, and the store keeps its placement and its keys. Every node logs it.
+    WARN Node ["database"] ["end"] failure "store.migration_cancelled" "store migration cancelled"
+    MigrationCancelled<'a> {
+        /// The store; for the numbered databases, the first of them.
+        store: &'a str as "hypercache.store",
+        /// The reason.
+        message: &'a str as "error.message",
+    };
+
+    /// Keys could not be copied for some seconds, or a freeze was lifted. The migration continues.
+    WARN Node ["database"] ["error"] failure "store.migration_delayed" "store migration delayed; retrying"
+    MigrationDelayed<'a> {
+        /// The store; for the numbered databases, the first of them.
+        store: &'a str as "hypercache.store",
+        /// The reason.
+        message: &'a str as "error.message",
     };
 
     /// A store is not here what the cluster has agreed on. It is tried again.

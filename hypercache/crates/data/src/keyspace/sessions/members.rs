@@ -81,7 +81,6 @@ impl Members {
         }
     }
 
-    #[cfg(test)]
     pub(super) fn hashes(&self) -> Vec<u64> {
         match self {
             Self::Few(hashes) => hashes.to_vec(),

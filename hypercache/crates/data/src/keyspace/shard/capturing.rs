@@ -69,6 +69,9 @@ impl Shard {
         if self.capture.is_some() {
             self.hand_over(hash);
         }
+        if self.changes.is_some() {
+            self.track(hash);
+        }
     }
 
     /// To be called before a session is given another time to live, or ends.

@@ -146,8 +146,12 @@ impl Shard {
 
     fn retime_session(&mut self, session: u64, deadline: Option<UnixMillis>, now: UnixMillis) {
         self.about_to_retime(session);
-        if let Some(sessions) = &mut self.sessions {
-            sessions.set_deadline(session, deadline, now);
+        let Some(sessions) = &mut self.sessions else { return };
+        let ttl = |sessions: &Sessions| sessions.lifetime(session).map(|lifetime| lifetime.ttl);
+        let tracked = self.changes.is_some().then(|| ttl(sessions));
+        sessions.set_deadline(session, deadline, now);
+        if tracked.is_some_and(|before| before != ttl(sessions)) {
+            self.track_session(session);
         }
     }
 

@@ -1,0 +1,230 @@
+//! Moves stores to another placement group.
+//!
+//! A migration starts with a shadow store in the target group for each store. It freezes the stores when every slot range has
+//! caught up, and switches them when every range is drained. A report is discarded when either of its leaders changes, because a
+//! new source leader has not tracked the changes, and a new target leader may have lost keys.
+
+#[cfg(test)]
+mod properties;
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use hypercache_config::PlacementGroup;
+use hypercache_config::STORES_MAX;
+use hypercache_config::database;
+use hypercache_config::shadow;
+
+use crate::features;
+use crate::metadata::ClusterMetadata;
+use crate::metadata::Refused;
+use crate::metadata::migration::Cancelled;
+use crate::metadata::migration::Migrated;
+use crate::metadata::migration::Migration;
+use crate::metadata::migration::Progress;
+use crate::metadata::migration::Stage;
+use crate::stores::Rules;
+
+impl ClusterMetadata {
+    /// The index of the store with this id.
+    pub fn index_of(&self, id: u64) -> Option<usize> {
+        self.stores.keys().copied().find(|index| self.number_of(*index) == id)
+    }
+
+    /// The indexes of the stores that migrate together with the one at `index`: itself, or all numbered databases of its group.
+    pub fn companions(&self, index: usize) -> Vec<usize> {
+        let Some(store) = self.stores.get(&index) else { return Vec::new() };
+        if !database::is_numbered(index, &store.name) {
+            return vec![index];
+        }
+        let databases = self.stores.iter().filter(|(at, other)| {
+            database::is_numbered(**at, &other.name) && other.group(**at) == store.group(index)
+        });
+        databases.map(|(at, _)| *at).collect()
+    }
+
+    /// The migration of the store at `index`, with its id.
+    pub fn migration_of(&self, index: usize) -> Option<(u64, &Migration)> {
+        let mut migrations = self.migrations.iter().map(|(id, migration)| (*id, migration));
+        migrations.find(|(_, migration)| migration.shadows.contains_key(&self.number_of(index)))
+    }
+
+    /// Starts a migration, in place of any other of this store. One with the same target only gets the new rate, and the
+    /// store's present placement as the target cancels it.
+    pub(super) fn migrate(
+        &mut self,
+        name: &str,
+        (factor, is_sharded): (u8, bool),
+        rate: u64,
+    ) -> Result<(), Refused> {
+        if self.feature_level < features::PLACEMENT_GROUPS {
+            return Err(Refused::Outdated);
+        }
+        let (index, store) = self.store_mut(name).ok_or(Refused::NoStore)?;
+        let (source, target) = (store.group(index), PlacementGroup::of(index, name, factor, is_sharded));
+        let running =
+            self.migration_of(index).map(|(id, running)| (id, running.target, running.shadows.len()));
+        if let Some((id, running, _)) = running
+            && running == target
+        {
+            self.migrations.entry(id).and_modify(|migration| migration.rate = rate);
+            return Ok(());
+        }
+        let companions = self.companions(index);
+        if target != source {
+            if usize::from(factor) > self.map.members.len() {
+                return Err(Refused::TooFewNodes { factor, nodes: self.map.members.len() });
+            }
+            let reused = running.map_or(0, |(.., shadows)| shadows);
+            if self.stores.len() - reused + companions.len() > STORES_MAX {
+                return Err(Refused::NoShadowSlot);
+            }
+            if !self.map.placements.contains_key(&target) {
+                return Err(Refused::NotLaid(target));
+            }
+        }
+        if let Some((id, ..)) = running {
+            self.cancel_migration(id, "STORE ALTER asked for another placement")?;
+        }
+        if target == source {
+            return Ok(());
+        }
+        let (id, store) = (self.next_number(), self.stores[&companions[0]].name.clone());
+        let (shadows, ranges) = (BTreeMap::new(), BTreeMap::new());
+        let migration =
+            Migration { store, source, target, shadows, rate, round: 0, is_frozen: false, ranges };
+        self.migrations.insert(id, migration);
+        self.cancelled_migration = None;
+        companions.into_iter().for_each(|index| self.add_shadow(id, index));
+        Ok(())
+    }
+
+    /// Gives the store at `index` a shadow store at the highest free index. The caller has checked that there is one.
+    pub(super) fn add_shadow(&mut self, migration: u64, index: usize) {
+        let free = (0..STORES_MAX).rev().find(|index| !self.stores.contains_key(index));
+        // An id is derived from the version, so each further id in one entry needs another version.
+        self.version += 1;
+        let (source, id) = (self.number_of(index), self.next_number());
+        let (Some(free), Some(store), Some(migration)) =
+            (free, self.stores.get(&index), self.migrations.get_mut(&migration))
+        else {
+            return;
+        };
+        let owner = if database::is_numbered(index, &store.name) { 0 } else { index };
+        let mut rules = Rules { name: shadow::name(owner, id), rules: store.rules.clone() };
+        rules.place_in(migration.target);
+        migration.shadows.insert(source, id);
+        migration.next_round();
+        self.stores.insert(free, rules);
+        self.numbers.insert(free, id);
+    }
+
+    /// Records the reports of a source leader, except those that are outdated.
+    pub(super) fn note_progress(
+        &mut self,
+        (id, round): (u64, u32),
+        ranges: &[(u16, Progress)],
+    ) -> Result<(), Refused> {
+        let migration =
+            self.migrations.get_mut(&id).filter(|it| it.round == round).ok_or(Refused::Superseded)?;
+        for (range, progress) in ranges {
+            let is_current = migration.generations(&self.map, *range) == Some(progress.generations);
+            let is_possible = migration.is_frozen || progress.stage != Stage::Drained;
+            if is_current && is_possible && usize::from(*range) < self.founded_on.partitions {
+                migration.ranges.insert(*range, *progress);
+            }
+        }
+        Ok(())
+    }
+
+    /// Lifts the freeze of a round.
+    pub(super) fn unfreeze(&mut self, (id, round): (u64, u32)) -> Result<(), Refused> {
+        let migration = self.migrations.get_mut(&id).filter(|it| it.round == round && it.is_frozen);
+        migration.ok_or(Refused::Superseded)?.next_round();
+        Ok(())
+    }
+
+    /// Ends a migration and drops its shadow stores.
+    pub(super) fn cancel_migration(&mut self, id: u64, reason: &str) -> Result<(), Refused> {
+        let migration = self.migrations.remove(&id).ok_or(Refused::Superseded)?;
+        for shadow in migration.shadows.values() {
+            self.remove_shadow(*shadow);
+        }
+        self.cancelled_migration = Some(Cancelled { store: migration.store, reason: reason.to_owned() });
+        Ok(())
+    }
+
+    /// Takes the steps that the last change allows or requires.
+    pub(super) fn advance_migrations(&mut self) {
+        let mut indexes: BTreeSet<usize> = self.map.migrated.keys().copied().collect();
+        for (id, mut migration) in std::mem::take(&mut self.migrations) {
+            migration.shadows.retain(|source, shadow| {
+                let index = self.index_of(*source);
+                if index.is_none() {
+                    self.remove_shadow(*shadow);
+                }
+                indexes.extend(index);
+                index.is_some()
+            });
+            self.discard_outdated_reports(&mut migration);
+            let has_reached = |stage| migration.ranges_at(stage) == self.founded_on.partitions;
+            if migration.shadows.is_empty() || migration.is_frozen && has_reached(Stage::Drained) {
+                self.switch(&migration);
+                continue;
+            }
+            migration.is_frozen |= has_reached(Stage::CaughtUp) && self.is_replicated(migration.target);
+            self.migrations.insert(id, migration);
+        }
+        let migrated = indexes.into_iter().filter_map(|index| {
+            let group = self.stores.get(&index)?.group(index);
+            let is_frozen = self.migration_of(index).is_some_and(|(_, migration)| migration.is_frozen);
+            Some((index, Migrated { id: self.number_of(index), group, is_frozen }))
+        });
+        self.map.migrated = migrated.collect();
+    }
+
+    fn discard_outdated_reports(&self, migration: &mut Migration) {
+        let mut ranges = std::mem::take(&mut migration.ranges);
+        let reported = ranges.len();
+        ranges
+            .retain(|range, progress| migration.generations(&self.map, *range) == Some(progress.generations));
+        migration.ranges = ranges;
+        if migration.is_frozen && migration.ranges.len() < reported {
+            migration.next_round();
+        }
+    }
+
+    /// Whether every partition of a group accepts writes, and all of its replicas that are up are in sync.
+    fn is_replicated(&self, group: PlacementGroup) -> bool {
+        self.map.partitions().filter(|(id, _)| id.group == group).all(|(id, partition)| {
+            let up = || partition.replicas.iter().filter(|node| self.map.is_there(**node));
+            up().all(|node| partition.is_current(*node)) && !id.is_short(up().count())
+        })
+    }
+
+    /// Gives each store the id and the placement of its shadow store. The old ids cease to exist.
+    fn switch(&mut self, migration: &Migration) {
+        for (source, shadow) in &migration.shadows {
+            self.remove_shadow(*shadow);
+            if let Some(index) = self.index_of(*source) {
+                self.numbers.insert(index, *shadow);
+                self.stores.entry(index).and_modify(|store| store.place_in(migration.target));
+            }
+        }
+    }
+
+    fn remove_shadow(&mut self, id: u64) {
+        if let Some(index) = self.index_of(id) {
+            self.stores.remove(&index);
+            self.numbers.remove(&index);
+        }
+    }
+}
+
+impl Migration {
+    /// Lifts the freeze, if there is one, and asks for new reports.
+    fn next_round(&mut self) {
+        (self.round, self.is_frozen) = (self.round + 1, false);
+        self.ranges.values_mut().for_each(|progress| progress.stage = Stage::Copying);
+    }
+}

@@ -1,0 +1,88 @@
+//! Creates shadow stores, and switches each migrated store to the id that the cluster metadata has for it.
+//!
+//! As for a swap, the metadata records only the result. A node that has missed the migration switches to an empty store, which
+//! replication then fills.
+
+use std::time::Duration;
+
+use crate::admin::NodeState;
+use crate::admin::store::local;
+use crate::cluster::metadata::ClusterMetadata;
+use crate::cluster::stores::Rules;
+use crate::config;
+use crate::config::Fsync;
+use crate::config::PersistenceMode;
+use crate::node::agreed_stores;
+use crate::node::agreed_stores::Failure;
+use crate::store::Store;
+use crate::telemetry::Event;
+use crate::telemetry::events::cluster::StoreFollowed;
+
+/// The id of a store that exists only to be switched. The metadata never assigns it.
+const PLACEHOLDER: u64 = config::STORES_MAX as u64;
+
+/// Switches every store that this node has under an id from before a migration. Swaps are left to `swaps`.
+pub fn apply(state: &NodeState, agreement: &ClusterMetadata) -> Result<(), Failure> {
+    let registry = &state.registry;
+    let is_obsolete = |store: &Store| agreement.index_of(store.shared_as()).is_none();
+    agreed_stores::drop_stores(state, |store| store.is_shadow() && is_obsolete(store))?;
+    // The shadow stores go first, because they may occupy indexes that other stores need.
+    let mut indexes: Vec<usize> = agreement.map.migrated.keys().copied().collect();
+    indexes.sort_by_key(|index| registry.shared(agreement.number_of(*index)).is_none());
+    for index in indexes {
+        let (Some(wanted), id) = (agreement.stores.get(&index), agreement.number_of(index)) else { continue };
+        let (holder, present) = (registry.shared(id), registry.get(index));
+        if holder.is_some_and(|holder| !holder.is_shadow())
+            || present.is_some_and(|store| !is_obsolete(store))
+        {
+            continue;
+        }
+        let failed = |message: String| (wanted.name.clone(), message);
+        let by_session = wanted.store().map_err(failed)?.eviction == config::Eviction::Session;
+        let is_same =
+            |store: &Store| store.name() == wanted.name && store.keyspace().by_session() == by_session;
+        if !present.is_some_and(is_same) {
+            if holder.is_none() {
+                continue;
+            }
+            agreed_stores::drop_stores(state, |store| store.index() == index)?;
+            agreed_stores::create(state, agreement, index, PLACEHOLDER)?;
+        }
+        let shadow = match holder {
+            Some(shadow) => shadow.index(),
+            None => create_empty(state, (index, id), wanted).map_err(failed)?,
+        };
+        local::switch(state, index, shadow).map_err(|refusal| failed(refusal.to_string()))?;
+        StoreFollowed { store: &wanted.name, change: "migrated" }.emit();
+    }
+    Ok(())
+}
+
+/// Creates a shadow store with this id for the store at `index`, and returns its index.
+fn create_empty(state: &NodeState, (index, id): (usize, u64), wanted: &Rules) -> Result<usize, String> {
+    let owner = if config::database::is_numbered(index, &wanted.name) { 0 } else { index };
+    let mut rules = config::Store { name: config::shadow::name(owner, id), ..wanted.store()? };
+    if let Some(store) = state.registry.get(index) {
+        rules.persistence = store.rules().persistence.clone();
+    }
+    let free =
+        state.registry.highest_vacancy().ok_or("no index is free for a temporary store; drop a store")?;
+    local::make(state, rules, Some((free, id))).map_err(|refusal| refusal.to_string())
+}
+
+/// Adapts the settings of the shadow store with this id, which the metadata has copied from its source.
+///
+/// The source's limit and default TTL have been applied to the keys already. The shadow of a persistent store syncs each write,
+/// because the source's files are deleted at the switch.
+pub fn adapt_shadow(state: &NodeState, agreement: &ClusterMetadata, id: u64, rules: &mut config::Store) {
+    let mut pairs = agreement.migrations.values().flat_map(|migration| &migration.shadows);
+    let source =
+        pairs.find(|(_, shadow)| **shadow == id).and_then(|(source, _)| state.registry.shared(*source));
+    if let Some(source) = source {
+        rules.persistence = source.rules().persistence.clone();
+    }
+    (rules.max_memory, rules.default_ttl) = (0, Duration::ZERO);
+    if rules.persistence.mode != PersistenceMode::Disabled {
+        (rules.persistence.mode, rules.persistence.fsync) = (PersistenceMode::AofOnly, Fsync::Always);
+    }
+}
