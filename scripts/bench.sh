@@ -33,6 +33,9 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
   flames        a CPU flame graph of one command (default: GET), written to flames.svg. 10 s;
                 requires perf and inferno (cargo install inferno)
   cluster       throughput, latency and failover against Redis Cluster. 5 min; requires redis-server
+  replicated    an unsharded store at replication factor 2 against a Valkey primary with one replica,
+                with and without WAIT, and the CPU use of three idle nodes. 4 min; requires
+                valkey-server and valkey-benchmark 9
   layouts       the cost of replicas, partitions and forwarding on three nodes. --stalls measures
                 latency during large deletes. 3 min
 
@@ -90,6 +93,10 @@ case $what in
     shift
     smoke=(--rounds 1 --requests 20000 --seconds 1 --node-timeout 3000)
     ;;
+  replicated)
+    shift
+    smoke=(--rounds 1 --requests 20000 --idle 2)
+    ;;
   --help | -h) usage; exit 0 ;;
   *) echo "bench.sh: name a benchmark (see --help)" >&2; exit 2 ;;
 esac
@@ -123,7 +130,7 @@ case $what in
   speed | scale | processors | latency | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/dist/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/dist/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$target/dist/loadgen" --bare "$target/dist/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
-  families | telemetry) program=${what}_bench.py ;;
+  families | replicated | telemetry) program=${what}_bench.py ;;
   instructions) program=instruction_counts.py ;;
   flames) program=flame_graph.py ;;
 esac
