@@ -16,6 +16,7 @@ use crate::command::ReplyError;
 use crate::config::Fsync;
 use crate::config::PersistenceMode;
 use crate::engine::commit::wait_for_wal;
+use crate::engine::commit::write_wal;
 use crate::persistence::Log;
 use crate::persistence::Manifest;
 use crate::persistence::log::LogFailure;
@@ -197,11 +198,22 @@ impl Durability {
     /// Nobody knows whether it is, or will be.
     pub async fn committed(&self, due: &PendingCommit) -> Result<Waited, Uncertain> {
         let (mut waited, began) = (Waited::default(), Instant::now());
-        if let Some((sequence, fsync)) = due.logged {
-            self.logged(sequence, fsync).await.map_err(Uncertain::Log)?;
+        let replication = self.replication.get().filter(|_| !due.replicated.is_empty());
+        if let Some(replication) = replication {
+            // The other ready tasks of this thread run first, so that one message and one WAL write serve them all.
+            tokio::task::yield_now().await;
+            due.replicated.iter().for_each(|awaited| replication.flush(*awaited));
+        }
+        if let Some((wal, (sequence, fsync))) = self.log().zip(due.logged) {
+            let logged = if replication.is_some() && fsync != Fsync::Always {
+                write_wal(wal, sequence)
+            } else {
+                wait_for_wal(wal, sequence, fsync).await
+            };
+            logged.map_err(Uncertain::Log)?;
             waited.log_ns = nanoseconds(began.elapsed());
         }
-        if let Some(replication) = self.replication.get().filter(|_| !due.replicated.is_empty()) {
+        if let Some(replication) = replication {
             for awaited in &due.replicated {
                 replication.confirmed(*awaited).await.map_err(|_| Uncertain::Replicas)?;
             }

@@ -64,6 +64,13 @@ pub async fn wait_for_wal(wal: &Arc<Log>, sequence: Sequence, fsync: Fsync) -> R
     if wal.written() < sequence {
         tokio::task::yield_now().await;
     }
-    // The first task to resume writes what all of them have appended.
+    write_wal(wal, sequence)
+}
+
+/// Writes the WAL up to `sequence` without syncing it. The first of several tasks writes what all of them have appended.
+///
+/// # Errors
+/// As `wait_for_wal`.
+pub fn write_wal(wal: &Log, sequence: Sequence) -> Result<(), LogFailure> {
     if wal.written() < sequence { wal.write(wal.appended()) } else { Ok(()) }
 }

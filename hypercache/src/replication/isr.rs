@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Acquire;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -81,7 +80,7 @@ impl RoleManager {
             }
             return;
         }
-        let retires = replication.retires.load(Acquire);
+        let retires = replication.retires.is_cancelled();
         if (retires || Instant::now() >= self.may_hand_over)
             && let Some(to) = heir(stream, wanted, map, (me, retires))
         {

@@ -19,6 +19,7 @@ pub mod positions;
 mod receiver;
 mod roles;
 mod sender;
+pub mod signal;
 pub mod status;
 pub mod stream;
 pub mod verify;
@@ -45,8 +46,8 @@ use metrics::Counter;
 use parking_lot::Mutex;
 use tokio::runtime;
 use tokio::runtime::Runtime;
-use tokio::sync::Notify;
 use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
 
 use crate::client::pending_commit::PendingCommit;
 use crate::cluster::NodeId;
@@ -71,6 +72,7 @@ use crate::replication::isr::MetadataClient;
 use crate::replication::message::Message;
 use crate::replication::positions::Place;
 use crate::replication::positions::Positions;
+use crate::replication::signal::SenderSignal;
 use crate::replication::stream::Over;
 use crate::replication::stream::Stream;
 use crate::store::Registry;
@@ -136,8 +138,8 @@ pub struct Replication {
     has_loaded: AtomicBool,
     has_begun: AtomicBool,
     /// The node is about to stop: others are to lead what it leads.
-    retires: AtomicBool,
-    couriers: Mutex<BTreeMap<NodeId, Arc<Notify>>>,
+    retires: CancellationToken,
+    couriers: Mutex<BTreeMap<NodeId, Arc<SenderSignal>>>,
     /// Who works on what a node sends, by node and kind.
     followers: Mutex<BTreeMap<(NodeId, u8), Arc<Following>>>,
     runtime: Mutex<Option<Runtime>>,
@@ -181,7 +183,7 @@ impl Replication {
             streams: [const { OnceLock::new() }; PlacementGroup::COUNT],
             has_loaded: AtomicBool::new(false),
             has_begun: AtomicBool::new(false),
-            retires: AtomicBool::new(false),
+            retires: CancellationToken::new(),
             couriers: Mutex::default(),
             followers: Mutex::default(),
             handle: runtime.handle().clone(),
@@ -218,7 +220,7 @@ impl Replication {
 
     /// Hands over all that others can lead, while requests are still answered; waits for that no longer than `FAREWELL`.
     pub async fn retire_all(&self) {
-        self.retires.store(true, Release);
+        self.retires.cancel();
         let until = Instant::now() + FAREWELL;
         let has_heir = |stream: &Stream| {
             stream.leads() && stream.state().followers.values().any(|follower| follower.required)
@@ -363,14 +365,21 @@ impl Replication {
     }
 
     /// What wakes the courier to a node.
-    fn sender(self: &Arc<Self>, to: NodeId) -> Arc<Notify> {
+    fn sender(self: &Arc<Self>, to: NodeId) -> Arc<SenderSignal> {
         let mut couriers = self.couriers.lock();
         let bell = couriers.entry(to).or_insert_with(|| {
-            let bell = Arc::<Notify>::default();
+            let bell = Arc::<SenderSignal>::default();
             self.handle.spawn(sender::run(Arc::downgrade(self), to, Arc::clone(&bell)));
             bell
         });
         Arc::clone(bell)
+    }
+
+    /// Has an entry sent to the replicas now.
+    pub fn flush(&self, awaited: Awaited) {
+        if let Some(stream) = self.stream(awaited.partition) {
+            stream.flush(awaited.index);
+        }
     }
 
     /// Waits until all who are required have an entry.
@@ -488,6 +497,10 @@ impl Streams for Replication {
             promise,
         });
         self.submit(&mut [entry], wal);
+        // No reply waits for a key that a background thread removes.
+        if let Some(stream) = self.stream(at.partition) {
+            stream.flush(stream.last());
+        }
     }
 
     fn unconfirmed(&self, at: Section) -> Option<Awaited> {

@@ -35,6 +35,8 @@ use crate::telemetry::nanoseconds;
 
 /// Time between two looks at who follows.
 const LOOK: Duration = Duration::from_millis(50);
+/// The same for an idle partition. It is well below the time that a replica has to acknowledge the next write.
+const IDLE_CHECK: Duration = Duration::from_millis(250);
 /// How long a node that is to lead waits for what others have.
 const ASKING: Duration = Duration::from_millis(400);
 
@@ -91,9 +93,12 @@ pub async fn run(replication: Weak<Replication>, partition: Partition) {
             office.compare(&replication);
         }
         let (view, leads) = (Arc::clone(replication.view()), matches!(office.duty, Role::Leads(_)));
+        let (is_idle, retires) = (leads && office.is_idle(&replication, &map), replication.retires.clone());
         drop(replication);
         let changed = view.newer_than(map.version);
-        if leads {
+        if is_idle {
+            drop(tokio::time::timeout(IDLE_CHECK, retires.run_until_cancelled(changed)).await);
+        } else if leads {
             drop(tokio::time::timeout(LOOK, changed).await);
         } else {
             changed.await;
@@ -102,6 +107,17 @@ pub async fn run(replication: Weak<Replication>, partition: Partition) {
 }
 
 impl RoleManager {
+    /// Whether this leader has nothing to propose before the next write or the next map.
+    fn is_idle(&self, replication: &Replication, map: &ClusterMap) -> bool {
+        let is_in_place = |wanted: &map::Partition| {
+            wanted.replicas.first() == wanted.leader.as_ref()
+                && wanted.replicas.iter().all(|node| wanted.is_current(*node))
+        };
+        !replication.retires.is_cancelled()
+            && map.get(id(self.partition)).is_some_and(is_in_place)
+            && replication.stream(self.partition).is_some_and(Stream::is_settled)
+    }
+
     /// Does what follows from a map.
     async fn follow(&mut self, replication: &Arc<Replication>, map: &ClusterMap) {
         let (Some(me), Some(stream)) = (replication.view().me(), replication.stream(self.partition)) else {
@@ -193,6 +209,7 @@ impl RoleManager {
         {
             self.compares_at = Instant::now() + verify::PAUSE;
             self.comparison.step(replication, stream);
+            stream.flush(stream.last());
         }
     }
 

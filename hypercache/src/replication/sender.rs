@@ -1,6 +1,6 @@
 //! Sends one node the entries of the partitions that this node leads.
 //!
-//! Entries that accumulate while an answer is outstanding go out in one message, so the message rate adapts to the replica. A
+//! Entries that are flushed while an answer is outstanding go out in one message, so the message rate adapts to the replica. A
 //! replica at another position gets the missing entries from the backlog, or a full sync.
 
 use std::pin::Pin;
@@ -14,7 +14,6 @@ use futures_util::future::Future;
 use futures_util::stream::FuturesUnordered;
 use futures_util::stream::StreamExt;
 use hashbrown::HashMap;
-use tokio::sync::Notify;
 
 use crate::cluster::NodeId;
 use crate::cluster::peers::CallError;
@@ -28,6 +27,7 @@ use crate::replication::message;
 use crate::replication::message::Message;
 use crate::replication::message::Portion;
 use crate::replication::message::ReplicaState;
+use crate::replication::signal::SenderSignal;
 use crate::replication::stream::Stream;
 use crate::store::streams::Partition;
 use crate::telemetry::Operation;
@@ -42,7 +42,7 @@ const UNDER_WAY_MAX: usize = 4;
 const MUCH: u64 = 512;
 /// How long a message may take.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// Time between two looks where nothing happens.
+/// Time between two checks whether a pause has ended.
 const LOOK: Duration = Duration::from_millis(50);
 /// Time until a node is asked again that could take nothing, that did not answer, or whose copy has failed.
 const PAUSES: [Duration; 3] =
@@ -103,7 +103,7 @@ struct ReplicaSender {
 }
 
 /// Works for as long as the node does.
-pub async fn run(replication: Weak<Replication>, to: NodeId, bell: Arc<Notify>) {
+pub async fn run(replication: Weak<Replication>, to: NodeId, signal: Arc<SenderSignal>) {
     let (messages, copies) = (FuturesUnordered::new(), FuturesUnordered::new());
     let mut sender = ReplicaSender { to, cursors: HashMap::new(), messages, copies, trace: None };
     let mut look = tokio::time::interval(LOOK);
@@ -112,8 +112,13 @@ pub async fn run(replication: Weak<Replication>, to: NodeId, bell: Arc<Notify>) 
         {
             let Some(replication) = replication.upgrade() else { return };
             sender.begin_copy(&replication);
+            signal.set_idle(true);
             while sender.may_send(&replication) && sender.send(&replication) {}
+            if !sender.messages.is_empty() {
+                signal.set_idle(false);
+            }
         }
+        let is_pausing = sender.cursors.values().any(|cursor| matches!(cursor.stage, Stage::Rests(_)));
         tokio::select! {
             biased;
             Some(sent) = sender.messages.next() => {
@@ -124,8 +129,8 @@ pub async fn run(replication: Weak<Replication>, to: NodeId, bell: Arc<Notify>) 
                 let Some(replication) = replication.upgrade() else { return };
                 sender.go_on(&replication, copied);
             }
-            () = bell.notified() => {}
-            _ = look.tick() => {}
+            () = signal.woken() => {}
+            _ = look.tick(), if is_pausing => {}
         }
     }
 }
@@ -198,7 +203,7 @@ impl ReplicaSender {
         let sent = match cursor.stage {
             Stage::Unknown => None,
             // Most have nothing new, and are told so without a lock.
-            Stage::Sent(sent) if stream.last() > sent || stream.is_asked_anew(seen) => Some(sent),
+            Stage::Sent(sent) if stream.flushed() > sent || stream.is_asked_anew(seen) => Some(sent),
             Stage::Sent(_) | Stage::Asked | Stage::Lost | Stage::Copied | Stage::Rests(_) => return None,
         };
         let state = stream.state();

@@ -23,6 +23,7 @@ use tokio::sync::Notify;
 use crate::cluster::NodeId;
 use crate::replication::backlog::Backlog;
 use crate::replication::backlog::Position;
+use crate::replication::signal::SenderSignal;
 use crate::store::streams::Awaited;
 use crate::store::streams::Partition;
 use crate::telemetry::TraceContext;
@@ -41,6 +42,8 @@ const TRACED_MAX: usize = 16;
 const CHUNK_BYTES: usize = 8 << 10;
 /// Longer ones have their own, so that little of a chunk stays empty.
 const SHARING_BYTES_MAX: usize = CHUNK_BYTES / 8;
+/// A stream flushes itself after this many entries, so that replicas work in parallel with a long batch.
+const FLUSH_ENTRIES: u64 = 256;
 
 /// The node leads no more, and nobody knows what became of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,8 +62,8 @@ pub struct Follower {
     pub since: Instant,
     /// It has other data, or is too far behind, and gets a copy.
     pub is_lost: bool,
-    /// Wakes who sends to it.
-    pub bell: Arc<Notify>,
+    /// Wakes its sender.
+    signal: Arc<SenderSignal>,
 }
 
 /// What is not read without a lock.
@@ -82,6 +85,22 @@ pub struct State {
     /// not and is confirmed by those in sync.
     pub inherited: u64,
     terms: VecDeque<(u64, u64)>,
+    /// Room for the next short entries.
+    chunk: BytesMut,
+}
+
+/// Copies a long entry. Callers do this before they lock the state.
+fn copy_if_long(entry: &[u8]) -> Option<Bytes> {
+    (entry.len() > SHARING_BYTES_MAX).then(|| Bytes::copy_from_slice(entry))
+}
+
+/// Copies a short entry into a chunk that it shares with its neighbours.
+fn copy_into(chunk: &mut BytesMut, entry: &[u8]) -> Bytes {
+    if chunk.capacity() < entry.len() {
+        *chunk = BytesMut::with_capacity(CHUNK_BYTES);
+    }
+    chunk.extend_from_slice(entry);
+    chunk.split().freeze()
 }
 
 impl State {
@@ -105,6 +124,8 @@ pub struct Stream {
     /// Grows each time that it begins to take in entries.
     term: AtomicU64,
     last: AtomicU64,
+    /// The last entry at the latest flush. Changes only while `state` is locked.
+    flushed: AtomicU64,
     confirmed: AtomicU64,
     /// Too few nodes have all: nothing is confirmed.
     is_short: AtomicBool,
@@ -113,8 +134,6 @@ pub struct Stream {
     /// The last entry that changed each shard.
     changed: Box<[AtomicU64]>,
     state: Mutex<State>,
-    /// Room for the next short entries.
-    chunk: Mutex<BytesMut>,
     advanced: Notify,
 }
 
@@ -128,12 +147,12 @@ impl Stream {
             is_open: AtomicBool::new(false),
             term: AtomicU64::new(0),
             last: AtomicU64::new(0),
+            flushed: AtomicU64::new(0),
             confirmed: AtomicU64::new(0),
             is_short: AtomicBool::new(false),
             seen: AtomicU64::new(0),
             changed: std::iter::repeat_with(AtomicU64::default).take(shards).collect(),
             state: Mutex::default(),
-            chunk: Mutex::default(),
             advanced: Notify::new(),
         }
     }
@@ -173,6 +192,11 @@ impl Stream {
         self.last.load(Acquire)
     }
 
+    /// The last entry that is due to be sent. Later ones wait for the next flush, or go along with earlier ones.
+    pub fn flushed(&self) -> u64 {
+        self.flushed.load(Acquire)
+    }
+
     /// The number of the last entry that all who are required have.
     pub fn confirmed(&self) -> u64 {
         self.confirmed.load(Acquire)
@@ -189,6 +213,7 @@ impl Stream {
         let last = state.backlog.last().index;
         state.inherited = last;
         self.last.store(last, Release);
+        self.flushed.store(last, Release);
         self.confirmed.store(0, Release);
         self.changed.iter().for_each(|changed| changed.store(last, Relaxed));
         self.term.fetch_add(1, Release);
@@ -211,26 +236,16 @@ impl Stream {
         self.advanced.notify_waiters();
     }
 
-    /// A copy of an entry for the backlog.
-    fn copy_of(&self, entry: &[u8]) -> Bytes {
-        if entry.len() > SHARING_BYTES_MAX {
-            return Bytes::copy_from_slice(entry);
-        }
-        let mut chunk = self.chunk.lock();
-        if chunk.capacity() < entry.len() {
-            *chunk = BytesMut::with_capacity(CHUNK_BYTES);
-        }
-        chunk.extend_from_slice(entry);
-        chunk.split().freeze()
-    }
-
     /// Takes in what was done to these shards, which are locked. Returns the entry's position, unless the stream is closed.
+    ///
+    /// The entry is sent at the next `flush`, so that all the writes of an I/O thread's round share one message.
     pub fn push(&self, record: &[u8], shards: impl IntoIterator<Item = u32>) -> Option<Position> {
-        let entry = self.copy_of(record);
+        let long = copy_if_long(record);
         let mut state = self.state.lock();
         if !self.is_open() {
             return None;
         }
+        let entry = long.unwrap_or_else(|| copy_into(&mut state.chunk, record));
         let index = state.backlog.push(entry);
         if let Some(trace) = TraceContext::current() {
             state.traced.truncate(TRACED_MAX - 1);
@@ -240,33 +255,72 @@ impl Stream {
         for changed in shards.into_iter().filter_map(|shard| self.changed.get(shard as usize)) {
             changed.store(index, Release);
         }
-        self.advance(&mut state);
-        state.followers.values().for_each(|follower| follower.bell.notify_one());
-        Some(state.backlog.last())
+        let mut is_awaited = false;
+        for follower in state.followers.values_mut() {
+            is_awaited |= follower.required;
+            if follower.has + 1 == index && !follower.is_lost {
+                follower.since = Instant::now();
+            }
+        }
+        let position = state.backlog.last();
+        if !is_awaited {
+            // No reply waits, so none will flush the entry for a replica that is catching up.
+            if self.advance(&mut state) {
+                self.advanced.notify_waiters();
+            }
+            self.flush_with(state, SenderSignal::wake_if_idle);
+        } else {
+            state.backlog.trim(BACKLOG_BYTES_MAX, u64::MAX);
+            if index.is_multiple_of(FLUSH_ENTRIES) {
+                self.flush_with(state, SenderSignal::wake);
+            }
+        }
+        Some(position)
+    }
+
+    /// Has all entries sent, unless an earlier flush has covered the one at `index`.
+    pub fn flush(&self, index: u64) {
+        if self.flushed() < index {
+            self.flush_with(self.state.lock(), SenderSignal::wake_if_idle);
+        }
+    }
+
+    /// Unlocks the state first: a woken sender may preempt this thread, and needs the lock.
+    fn flush_with(&self, state: MutexGuard<'_, State>, wake: fn(&SenderSignal)) {
+        self.flushed.store(state.backlog.last().index, Release);
+        let signals: SmallVec<[_; 4]> =
+            state.followers.values().map(|follower| Arc::clone(&follower.signal)).collect();
+        drop(state);
+        signals.iter().for_each(|signal| wake(signal));
     }
 
     /// Says who follows: each node with whether replies wait for it and what wakes who sends to it.
-    pub fn set_followers(&self, wanted: &[(NodeId, bool, Arc<Notify>)], is_short: bool) {
+    ///
+    /// Also flushes the stream. The leader calls this periodically, which sends the entries that no reply waits for.
+    pub fn set_followers(&self, wanted: &[(NodeId, bool, Arc<SenderSignal>)], is_short: bool) {
         let mut state = self.state.lock();
         if !self.is_open() {
             return;
         }
         state.followers.retain(|node, _| wanted.iter().any(|(wanted, ..)| wanted == node));
-        for (node, required, bell) in wanted {
+        for (node, required, signal) in wanted {
             let new = || Follower {
                 has: 0,
                 seen: 0,
                 required: *required,
                 since: Instant::now(),
                 is_lost: false,
-                bell: Arc::clone(bell),
+                signal: Arc::clone(signal),
             };
             state.followers.entry(*node).or_insert_with(new).required = *required;
-            bell.notify_one();
         }
         self.is_short.store(is_short, Relaxed);
         self.note_seen(&state);
-        self.advance(&mut state);
+        let has_advanced = self.advance(&mut state);
+        self.flush_with(state, SenderSignal::wake);
+        if has_advanced {
+            self.advanced.notify_waiters();
+        }
     }
 
     /// Notes that a node has all up to an entry, as it has answered to what was sent in this term by this version of the map.
@@ -285,7 +339,21 @@ impl Stream {
             follower.is_lost = false;
         }
         self.note_seen(&state);
-        self.advance(&mut state);
+        let has_advanced = self.advance(&mut state);
+        drop(state);
+        if has_advanced {
+            self.advanced.notify_waiters();
+        }
+    }
+
+    /// Whether every replica is in sync and has acknowledged every entry.
+    pub fn is_settled(&self) -> bool {
+        let state = self.state.lock();
+        let last = state.backlog.last().index;
+        state
+            .followers
+            .values()
+            .all(|follower| follower.required && !follower.is_lost && follower.has >= last)
     }
 
     /// Notes that a node has no more than this entry. After a restart it may have less than it had confirmed.
@@ -329,28 +397,33 @@ impl Stream {
         self.seen.store(seen, Relaxed);
     }
 
-    /// Finds out anew up to where all who are required have everything.
-    pub fn advance(&self, state: &mut State) {
+    /// Finds out anew up to where all who are required have everything. Returns whether that has moved; the caller
+    /// then wakes the waiting replies.
+    fn advance(&self, state: &mut State) -> bool {
         let last = state.backlog.last().index;
         let required = state.followers.values().filter(|follower| follower.required);
         let mut reached = required.map(|follower| follower.has).min().unwrap_or(last).min(last);
         if self.is_short() {
             reached = reached.min(state.inherited);
         }
-        if reached > self.confirmed() {
+        let has_advanced = reached > self.confirmed();
+        if has_advanced {
             self.confirmed.store(reached, Release);
-            self.advanced.notify_waiters();
         }
         let copies = state.copies.values().copied().min().unwrap_or(u64::MAX);
         state.backlog.trim(BACKLOG_BYTES, self.confirmed().min(copies));
         state.backlog.trim(BACKLOG_BYTES_MAX, u64::MAX);
+        has_advanced
     }
 
     /// Adds what its leader has sent, and was done here as well.
     pub fn follow(&self, era: u64, entries: &[Bytes]) -> Position {
         // Each is a part of the buffer that it was read into, and would keep that whole for as long as it is here itself.
-        let entries: SmallVec<[Bytes; 8]> = entries.iter().map(|entry| self.copy_of(entry)).collect();
+        let mut chunk = std::mem::take(&mut self.state.lock().chunk);
+        let copy = |entry: &Bytes| copy_if_long(entry).unwrap_or_else(|| copy_into(&mut chunk, entry));
+        let entries: SmallVec<[Bytes; 8]> = entries.iter().map(copy).collect();
         let mut state = self.state.lock();
+        state.chunk = chunk;
         state.backlog.extend(era, entries);
         state.backlog.trim(BACKLOG_BYTES, u64::MAX);
         state.backlog.last()
@@ -408,6 +481,10 @@ impl Stream {
     /// # Errors
     /// The term has ended before.
     pub async fn until_confirmed(&self, term: u64, index: u64) -> Result<(), Over> {
+        if let Some(result) = self.is_confirmed(term, index) {
+            return result;
+        }
+        self.flush(index);
         loop {
             let mut advanced = std::pin::pin!(self.advanced.notified());
             // Before the look, so that nothing in between is missed.
@@ -437,70 +514,4 @@ impl Stream {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const PARTITION: Partition = Partition { group: crate::config::PlacementGroup::sharded(2), number: 3 };
-
-    fn open() -> (Stream, Arc<Notify>) {
-        let stream = Stream::new(PARTITION, 2, true);
-        stream.open(1, 7);
-        (stream, Arc::new(Notify::new()))
-    }
-
-    #[tokio::test]
-    async fn replies_wait_for_those_who_are_required() {
-        let (stream, bell) = open();
-        let follower = |node, required| (NodeId(node), required, Arc::clone(&bell));
-        stream.set_followers(&[follower(1, true), follower(2, true), follower(3, false)], false);
-        assert_eq!((stream.unconfirmed(0), stream.all_unconfirmed()), (None, None));
-        stream.push(b"a", [0]);
-        stream.push(b"b", [1]);
-        let awaited = stream.unconfirmed(0).unwrap();
-        assert_eq!((awaited.term, awaited.index), (1, 1));
-        stream.confirm(NodeId(1), 1, 2, 0);
-        stream.confirm(NodeId(3), 1, 2, 0);
-        assert!(stream.unconfirmed(0).is_some(), "one of two is not enough");
-        stream.confirm(NodeId(2), 1, 1, 0);
-        assert_eq!((stream.unconfirmed(0), stream.unconfirmed(1).unwrap().index), (None, 2));
-        stream.until_confirmed(1, 1).await.unwrap();
-        stream.set_followers(&[follower(1, true), follower(2, false)], false);
-        stream.until_confirmed(1, 2).await.unwrap();
-        stream.set_followers(&[], true);
-        stream.push(b"c", [1]);
-        assert_eq!(stream.confirmed(), 2, "too few have it, whoever that is");
-    }
-
-    #[test]
-    fn an_entry_keeps_nothing_else_of_what_came_with_it() {
-        let stream = Stream::new(PARTITION, 2, true);
-        let mut frame = Bytes::from(vec![1; 16 << 10]);
-        let entry = frame.split_to(10);
-        assert!(!frame.is_unique());
-        stream.follow(5, &[entry]);
-        assert!(frame.is_unique());
-    }
-
-    #[tokio::test]
-    async fn what_not_all_have_when_a_term_ends_is_not_acknowledged() {
-        let (stream, bell) = open();
-        stream.set_followers(&[(NodeId(1), true, bell)], false);
-        stream.push(b"a", [0]);
-        stream.push(b"b", [0]);
-        stream.confirm(NodeId(1), 1, 1, 0);
-        let stream = Arc::new(stream);
-        let waiting = tokio::spawn({
-            let stream = Arc::clone(&stream);
-            async move { stream.until_confirmed(1, 2).await }
-        });
-        tokio::task::yield_now().await;
-        stream.close();
-        assert_eq!(waiting.await.unwrap(), Err(Over));
-        assert_eq!(stream.until_confirmed(1, 1).await, Ok(()));
-        stream.push(b"c", [0]);
-        stream.open(2, 8);
-        assert_eq!((stream.last(), stream.term()), (2, 2));
-        assert_eq!(stream.until_confirmed(1, 2).await, Err(Over), "however many have it by now");
-        assert_eq!(stream.unconfirmed(1).unwrap().index, 2, "who leads anew does not know who has what");
-    }
-}
+mod tests;

@@ -1,0 +1,105 @@
+use futures_util::FutureExt;
+
+use super::*;
+
+const PARTITION: Partition = Partition { group: crate::config::PlacementGroup::sharded(2), number: 3 };
+
+fn open() -> (Stream, Arc<SenderSignal>) {
+    let stream = Stream::new(PARTITION, 2, true);
+    stream.open(1, 7);
+    (stream, Arc::default())
+}
+
+#[tokio::test]
+async fn replies_wait_for_those_who_are_required() {
+    let (stream, signal) = open();
+    let follower = |node, required| (NodeId(node), required, Arc::clone(&signal));
+    stream.set_followers(&[follower(1, true), follower(2, true), follower(3, false)], false);
+    assert_eq!((stream.unconfirmed(0), stream.all_unconfirmed()), (None, None));
+    stream.push(b"a", [0]);
+    stream.push(b"b", [1]);
+    let awaited = stream.unconfirmed(0).unwrap();
+    assert_eq!((awaited.term, awaited.index), (1, 1));
+    stream.confirm(NodeId(1), 1, 2, 0);
+    stream.confirm(NodeId(3), 1, 2, 0);
+    assert!(stream.unconfirmed(0).is_some(), "one of two is not enough");
+    stream.confirm(NodeId(2), 1, 1, 0);
+    assert_eq!((stream.unconfirmed(0), stream.unconfirmed(1).unwrap().index), (None, 2));
+    stream.until_confirmed(1, 1).await.unwrap();
+    stream.set_followers(&[follower(1, true), follower(2, false)], false);
+    stream.until_confirmed(1, 2).await.unwrap();
+    stream.set_followers(&[], true);
+    stream.push(b"c", [1]);
+    assert_eq!(stream.confirmed(), 2, "too few have it, whoever that is");
+}
+
+#[test]
+fn an_entry_keeps_nothing_else_of_what_came_with_it() {
+    let stream = Stream::new(PARTITION, 2, true);
+    let mut frame = Bytes::from(vec![1; 16 << 10]);
+    let entry = frame.split_to(10);
+    assert!(!frame.is_unique());
+    stream.follow(5, &[entry]);
+    assert!(frame.is_unique());
+}
+
+#[tokio::test]
+async fn what_not_all_have_when_a_term_ends_is_not_acknowledged() {
+    let (stream, signal) = open();
+    stream.set_followers(&[(NodeId(1), true, signal)], false);
+    stream.push(b"a", [0]);
+    stream.push(b"b", [0]);
+    stream.confirm(NodeId(1), 1, 1, 0);
+    let stream = Arc::new(stream);
+    let waiting = tokio::spawn({
+        let stream = Arc::clone(&stream);
+        async move { stream.until_confirmed(1, 2).await }
+    });
+    tokio::task::yield_now().await;
+    stream.close();
+    assert_eq!(waiting.await.unwrap(), Err(Over));
+    assert_eq!(stream.until_confirmed(1, 1).await, Ok(()));
+    stream.push(b"c", [0]);
+    stream.open(2, 8);
+    assert_eq!((stream.last(), stream.term()), (2, 2));
+    assert_eq!(stream.until_confirmed(1, 2).await, Err(Over), "however many have it by now");
+    assert_eq!(stream.unconfirmed(1).unwrap().index, 2, "who leads anew does not know who has what");
+}
+
+fn is_woken(signal: &SenderSignal) -> bool {
+    signal.woken().now_or_never().is_some()
+}
+
+#[test]
+fn entries_wait_for_a_flush_and_only_an_idle_sender_is_woken() {
+    let (stream, signal) = open();
+    stream.set_followers(&[(NodeId(1), true, Arc::clone(&signal))], false);
+    assert!(is_woken(&signal));
+    signal.set_idle(true);
+    stream.push(b"a", [0]);
+    stream.push(b"b", [1]);
+    assert_eq!((stream.flushed(), is_woken(&signal)), (0, false));
+    assert_eq!(stream.until_confirmed(1, 1).now_or_never(), None);
+    assert_eq!((stream.flushed(), is_woken(&signal)), (2, true), "a waiting reply flushes all entries");
+    stream.push(b"c", [0]);
+    stream.flush(3);
+    assert_eq!((stream.flushed(), is_woken(&signal)), (3, false), "the sender is busy");
+    for _ in 3..FLUSH_ENTRIES {
+        stream.push(b"d", [0]);
+    }
+    assert_eq!((stream.flushed(), is_woken(&signal)), (FLUSH_ENTRIES, true));
+    stream.push(b"e", [0]);
+    stream.set_followers(&[(NodeId(1), true, Arc::clone(&signal))], false);
+    assert_eq!(stream.flushed(), stream.last(), "an entry that no reply waits for is sent too");
+}
+
+#[test]
+fn a_replica_that_no_reply_waits_for_is_sent_each_entry() {
+    let (stream, signal) = open();
+    stream.set_followers(&[(NodeId(1), false, Arc::clone(&signal))], false);
+    assert!(is_woken(&signal));
+    signal.set_idle(true);
+    stream.push(b"a", [0]);
+    assert_eq!((stream.confirmed(), stream.flushed(), is_woken(&signal)), (1, 1, true));
+    assert!(!stream.is_settled());
+}
