@@ -19,6 +19,9 @@ const COPY_BEGINS: u8 = 3;
 const COPY_GOES_ON: u8 = 4;
 const COPY_ENDS: u8 = 5;
 
+/// The most entries that room is reserved for before they have been read.
+const RESERVED_ENTRIES_MAX: usize = 1024;
+
 /// What came is nothing that a node sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("malformed replication message")]
@@ -281,7 +284,7 @@ fn take_portion(bytes: &mut Bytes) -> Result<Portion, MalformedMessage> {
 
 fn take_run(bytes: &mut Bytes) -> Result<Run, MalformedMessage> {
     let (after, era, count) = (take_position(bytes)?, number_64(bytes)?, number_32(bytes)?);
-    let mut entries = Vec::new();
+    let mut entries = Vec::with_capacity((count as usize).min(RESERVED_ENTRIES_MAX));
     for _ in 0..count {
         let length = number_32(bytes)? as usize;
         if bytes.len() < length {

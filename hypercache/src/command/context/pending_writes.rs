@@ -1,6 +1,7 @@
 //! Writes that wait for `engine::commit` to submit them to the WAL and the replicas.
 
 use std::cell::Cell;
+use std::thread::LocalKey;
 
 use smallvec::SmallVec;
 
@@ -17,6 +18,7 @@ const SPARE_BYTES_MAX: usize = 64 * 1024;
 
 thread_local! {
     static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+    static SPARE_ENTRY: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
 /// The writes made under one set of locks, which form one WAL record.
@@ -67,19 +69,22 @@ impl<'a> PendingWrites<'a> {
         work.streams = Some(streams);
         let known = work.passing.iter().position(|passing| passing.partition == partition);
         let at = known.unwrap_or_else(|| {
-            work.passing.push(Entry { partition, record: Vec::new(), shards: SmallVec::new(), is_unlogged });
+            work.passing.push(Entry {
+                partition,
+                record: SPARE_ENTRY.take(),
+                shards: SmallVec::new(),
+                is_unlogged,
+            });
             work.passing.len() - 1
         });
         let passing = &mut work.passing[at];
         passing.is_unlogged |= is_unlogged;
         write(&mut passing.record);
-        passing.shards.extend(
-            shards
-                .iter()
-                .copied()
-                .filter(|shard| !passing.shards.contains(shard))
-                .collect::<SmallVec<[u32; 4]>>(),
-        );
+        for shard in shards {
+            if !passing.shards.contains(shard) {
+                passing.shards.push(*shard);
+            }
+        }
     }
 
     /// Lets `write` add to the WAL record, if there is one. Returns whether there is.
@@ -97,12 +102,12 @@ impl<'a> PendingWrites<'a> {
     /// Appends the writes to the replication streams and the WAL. Returns the record's sequence and durability policy.
     #[inline]
     pub fn submit(&mut self) -> Option<(Sequence, Promise)> {
-        self.0.take().and_then(|work| work.hand_over())
+        self.0.take().and_then(|mut work| work.hand_over())
     }
 }
 
 impl Work<'_> {
-    fn hand_over(mut self) -> Option<(Sequence, Promise)> {
+    fn hand_over(&mut self) -> Option<(Sequence, Promise)> {
         let (record, store) = (&mut self.record, self.store);
         let wal = self.recorder.zip(self.promise);
         let wal = wal.map(|(recorder, promise)| WalRecord { recorder, record, store, promise });
@@ -110,12 +115,21 @@ impl Work<'_> {
             Some(streams) => streams.commit(&mut self.passing, wal),
             None => wal.map(WalRecord::append),
         };
-        let (sequence, promise) = (sequence?, self.promise?);
-        self.record.clear();
-        if self.record.capacity() <= SPARE_BYTES_MAX {
-            SPARE.set(self.record);
+        if let Some(entry) = self.passing.first_mut() {
+            recycle(&SPARE_ENTRY, &mut entry.record);
         }
+        let (sequence, promise) = (sequence?, self.promise?);
+        recycle(&SPARE, &mut self.record);
         Some((sequence, promise))
+    }
+}
+
+/// Saves a buffer for this thread's next write, unless it is large.
+#[inline]
+fn recycle(spare: &'static LocalKey<Cell<Vec<u8>>>, buffer: &mut Vec<u8>) {
+    buffer.clear();
+    if buffer.capacity() <= SPARE_BYTES_MAX {
+        spare.set(std::mem::take(buffer));
     }
 }
 

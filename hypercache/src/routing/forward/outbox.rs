@@ -39,6 +39,11 @@ pub use crate::routing::forward::command::Delivered;
 /// Requests that are written down before they are sent, and their bytes: what comes after them waits.
 const ERRANDS_MAX: usize = 4096;
 const BYTES_MAX: usize = 1 << 20;
+/// Commands that a new outbox has room for.
+const COMMANDS_RESERVED: usize = 16;
+/// Bytes that are reserved in a forwarded batch for its header, and for the framing of each command.
+const HEADER_BYTES: usize = 192;
+const FRAMING_BYTES: usize = 32;
 /// How long a request that surely has not run is tried again, while others take over or the map is late.
 pub const PATIENCE: Duration = Duration::from_secs(3);
 /// Pause before it is tried again, unless there is a newer map before.
@@ -84,7 +89,7 @@ impl Outbox {
             head: BatchHeader::of(session, &router.registry),
             store: session.store,
             trace: session.trace().cloned(),
-            commands: Vec::new(),
+            commands: Vec::with_capacity(COMMANDS_RESERVED),
             bytes: 0,
             has_own: false,
             visit: None,
@@ -230,9 +235,10 @@ impl Outbox {
             for (at, part) in forwarded.parts.iter().enumerate().filter(|(_, part)| part.reply.is_none()) {
                 let Some(to) = part.to else { continue };
                 let letter = letters.entry(to).or_insert_with(|| {
-                    let mut body = Vec::new();
+                    let count = self.commands.len();
+                    let mut body = Vec::with_capacity(HEADER_BYTES + count * FRAMING_BYTES + self.bytes);
                     ForwardRequest::Run(self.head.clone()).write(&mut body);
-                    ForwardedBatch { body, parts: Vec::new() }
+                    ForwardedBatch { body, parts: Vec::with_capacity(count) }
                 });
                 let requests = forwarded.requests(part);
                 requests.iter().for_each(|args| protocol::push(&mut letter.body, args.view().iter()));

@@ -16,9 +16,13 @@ pub fn written(mut number: usize) -> ([u8; WIDTH_MAX], usize) {
 }
 
 /// Appends `number`.
-pub fn push(bytes: &mut Vec<u8>, number: usize) {
-    let (written, width) = written(number);
-    bytes.extend_from_slice(&written[..width]);
+#[inline]
+pub fn push(bytes: &mut Vec<u8>, mut number: usize) {
+    while number >= 0x80 {
+        bytes.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    bytes.push(number as u8);
 }
 
 /// Bytes that `push` appends for `number`.
