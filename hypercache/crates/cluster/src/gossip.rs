@@ -163,7 +163,7 @@ impl Gossip {
                 }
             };
             self.handle.with_chitchat(note).await;
-            tokio::time::sleep(ROUND / 2).await;
+            tokio::time::sleep(ROUND).await;
         }
     }
 

@@ -235,6 +235,21 @@ impl RaftGroup {
         }
     }
 
+    /// Waits until the Raft leader, as this node sees it, may be another one than `known`.
+    pub async fn leader_may_differ_from(&self, known: Option<NodeId>) {
+        let mut server = self.running.load().raft.server_metrics();
+        while server.borrow_watched().current_leader.map(node_id) == known {
+            if server.changed().await.is_err() {
+                // Raft has stopped, and may be restarted.
+                return tokio::time::sleep(PAUSE).await;
+            }
+        }
+        // `view` reads another channel, which may be updated a moment later.
+        if self.view().leader == known {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    }
+
     /// Whether the group was formed, as far as this node knows.
     pub async fn has_formed(&self) -> bool {
         let raft = self.running.load().raft.clone();

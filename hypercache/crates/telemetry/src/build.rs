@@ -312,6 +312,8 @@ fn subscriber(
     let (filter, handle) = reload::Layer::new(parse_filter(level)?);
     // Who came in and what was changed is told at any level.
     let audit = filter_fn(|metadata| metadata.target() == Stream::Audit.target());
+    // Without the hints on both filters, the libraries' debug and trace spans would be created and then discarded.
+    let audit = audit.with_max_level_hint(Level::INFO);
     let subscriber =
         tracing_subscriber::registry().with(spans.map(operations)).with(log.with_filter(filter.or(audit)));
     let set_filter: SetFilter = Box::new(move |text| {
@@ -337,9 +339,12 @@ where
         .with_target(false)
         .with_level(false)
         .with_tracked_inactivity(false)
-        .with_filter(filter_fn(|metadata| {
-            metadata.target().starts_with("hypercache") && *metadata.level() <= Level::INFO
-        }))
+        .with_filter(
+            filter_fn(|metadata| {
+                metadata.target().starts_with("hypercache") && *metadata.level() <= Level::INFO
+            })
+            .with_max_level_hint(Level::INFO),
+        )
 }
 
 fn parse_filter(text: &str) -> Result<EnvFilter, TelemetryError> {

@@ -28,6 +28,8 @@ use crate::raft::RaftGroup;
 const LOOK: Duration = Duration::from_millis(50);
 /// A look that comes so long after the last one is late.
 const LATE: Duration = Duration::from_millis(200);
+/// The longest time between two checks on a node that is not the Raft leader. An election ends the wait.
+const FOLLOWER_CHECK: Duration = Duration::from_secs(1);
 /// How long a change may take.
 const CHANGE_TIME: Duration = Duration::from_secs(5);
 
@@ -132,7 +134,13 @@ impl Grantor {
                 self.be_patient(now);
             }
             let view = self.meta.view();
-            if view.leader != Some(self.me) || !self.governs(&view).await {
+            if view.leader != Some(self.me) {
+                drop(
+                    tokio::time::timeout(FOLLOWER_CHECK, self.meta.leader_may_differ_from(view.leader)).await,
+                );
+                continue;
+            }
+            if !self.governs(&view).await {
                 continue;
             }
             let agreement = Arc::clone(&self.meta.agreed().borrow());

@@ -9,6 +9,7 @@ use std::time::Duration;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::DataLost;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio::time::timeout;
@@ -36,7 +37,7 @@ const RETURN_TIME: Duration = Duration::from_secs(5);
 const UPGRADE_TIME: Duration = Duration::from_millis(1500);
 /// Nanoseconds until who was refused asks again.
 const REFUSED: u64 = 50_000_000;
-/// Time between two looks whether there is another leader to ask.
+/// The shortest time between two requests to one leader, and the time between two checks for a leader at startup.
 const LOOK: Duration = Duration::from_millis(20);
 
 /// Keeps a copy of the map that costs nothing to read.
@@ -63,6 +64,8 @@ pub struct Holder {
     view: Arc<View>,
     /// Nanoseconds until it has to ask again: whoever grants leases may have another configuration.
     again_after: AtomicU64,
+    /// Notified when a request has ended, and has set `again_after`.
+    answered: Notify,
     /// When it ends, as far as it was granted.
     end: Mutex<Option<Instant>>,
     /// Whether it was given back.
@@ -82,7 +85,8 @@ impl Holder {
     ) -> Self {
         let (again_after, end, is_over) =
             (AtomicU64::new(u64::MAX), Mutex::default(), AtomicBool::new(false));
-        Self { me, process, was_member, terms, peers, meta, view, again_after, end, is_over }
+        let answered = Notify::new();
+        Self { me, process, was_member, terms, peers, meta, view, again_after, answered, end, is_over }
     }
 
     /// Begins once the node has loaded its data: `ready` then tells whether all of it was there.
@@ -96,7 +100,8 @@ impl Holder {
         }
         tokio::spawn(follow(self.meta.agreed(), Arc::clone(&self.view)));
         let mut asked: Option<(NodeId, Instant)> = None;
-        let renewal = || self.terms.renewal.min(Duration::from_nanos(self.again_after.load(Relaxed)));
+        let renewal =
+            || self.terms.renewal.min(Duration::from_nanos(self.again_after.load(Relaxed))).max(LOOK);
         while !self.is_over.load(Relaxed) {
             let leader = self.meta.view().leader;
             let is_due = |(whom, at): (NodeId, Instant)| leader != Some(whom) || at.elapsed() >= renewal();
@@ -105,7 +110,13 @@ impl Holder {
                 // An answer that is late must not hold up the next request.
                 tokio::spawn(Arc::clone(&self).renew(leader));
             }
-            tokio::time::sleep(LOOK).await;
+            let since = asked.filter(|_| leader.is_some()).map_or_else(Instant::now, |(_, at)| at);
+            tokio::select! {
+                biased;
+                () = self.answered.notified() => {}
+                () = self.meta.leader_may_differ_from(leader) => {}
+                () = tokio::time::sleep_until(since + renewal()) => {}
+            }
         }
     }
 
@@ -148,6 +159,7 @@ impl Holder {
         let asked = self.ask(leader, false).await;
         // Once the cluster has agreed that the node is back it has to ask soon.
         self.again_after.store(asked.as_ref().map_or(REFUSED, |grant| grant.nanos / 4), Relaxed);
+        self.answered.notify_one();
         let Ok(grant) = asked else { return };
         let until = sent + Duration::from_nanos(grant.nanos);
         let has_map = self.view.newer_than(grant.map.saturating_sub(1));

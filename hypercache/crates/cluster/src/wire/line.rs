@@ -18,8 +18,7 @@ use tokio::runtime;
 use tokio::sync::Notify;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-use tokio::time::Interval;
-use tokio::time::MissedTickBehavior;
+use tokio::time::Sleep;
 
 use crate::NodeId;
 use crate::peers::Answer;
@@ -37,7 +36,7 @@ use crate::wire::tally::Tally;
 pub const WAITING_MAX: usize = 65_536;
 /// With more bytes waiting to be written the other node does not keep up, and has no more put upon it.
 const QUEUED_BYTES_MAX: usize = 64 << 20;
-/// How often is looked for requests whose time is over.
+/// The shortest time between two checks for overdue requests.
 const LOOK: Duration = Duration::from_millis(50);
 /// After so long without a word the other node is asked for a sign of life,
 const QUIET: Duration = Duration::from_secs(1);
@@ -70,6 +69,8 @@ struct State {
     queued_to: u64,
     given_to: u64,
     pending: Pending,
+    /// No pending request has an earlier deadline.
+    earliest_deadline: Option<Instant>,
     /// It cannot be reached at present.
     is_down: bool,
     /// The connection is to end: whatever has not arrived by it is not to arrive later. What is asked from then on waits for the next one.
@@ -107,10 +108,14 @@ impl Line {
             let deadline = now + request.deadline;
             let waiter = Waiter { answer, kind: request.kind, since: now, deadline, at: state.queued_to };
             let number = state.pending.add(waiter);
+            let is_earliest = state.earliest_deadline.is_none_or(|earliest| deadline < earliest);
+            if is_earliest {
+                state.earliest_deadline = Some(deadline);
+            }
             let before = state.queued.len();
             frame::put_request(&mut state.queued, number, request);
             state.queued_to += (state.queued.len() - before) as u64;
-            if before == 0 {
+            if before == 0 || is_earliest {
                 drop(state);
                 self.writer.wake();
             }
@@ -130,8 +135,6 @@ impl Line {
 
     /// Exchanges frames over a connection until that ends; why it did.
     pub(super) async fn exchange(&self, stream: FramedStream) -> Ended {
-        let mut look = tokio::time::interval(LOOK);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let begins_at = {
             let mut state = self.state.lock();
             state.is_given_up = false;
@@ -140,7 +143,8 @@ impl Line {
         let mut exchange = Exchange {
             line: self,
             stream,
-            look,
+            timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
+            checked: Instant::now(),
             quiet_since: Instant::now(),
             pings: 0,
             begins_at,
@@ -265,7 +269,10 @@ pub(super) struct Ended {
 struct Exchange<'a> {
     line: &'a Line,
     stream: FramedStream,
-    look: Interval,
+    /// Fires when a request may be overdue, or the other node may have been quiet for too long.
+    timer: Pin<Box<Sleep>>,
+    /// When it last fired.
+    checked: Instant,
     /// When the other node last said something, or was asked for a sign of life.
     quiet_since: Instant,
     /// How often it was asked since it has said something.
@@ -333,6 +340,7 @@ impl Exchange<'_> {
         for (number, waiter) in &overdue {
             self.line.take_back(&mut state, *number, waiter.at);
         }
+        state.earliest_deadline = state.pending.earliest_deadline();
         let ended: Vec<_> =
             overdue.into_iter().map(|(_, waiter)| (state.error(self.line.to, waiter.at), waiter)).collect();
         drop(state);
@@ -344,10 +352,22 @@ impl Exchange<'_> {
         self.line.writer.register(context.waker());
         // First what has come: that is not overdue, however long it has lain there.
         self.transfer(context)?;
-        while self.look.poll_tick(context).is_ready() {
+        let due = self.next_check();
+        if due < self.timer.deadline() {
+            self.timer.as_mut().reset(due);
+        }
+        while self.timer.as_mut().poll(context).is_ready() {
             self.look_after()?;
+            self.checked = Instant::now();
+            let due = self.next_check();
+            self.timer.as_mut().reset(due);
         }
         Ok(())
+    }
+
+    fn next_check(&self) -> Instant {
+        let (ping, deadline) = (self.quiet_since + QUIET, self.line.state.lock().earliest_deadline);
+        deadline.map_or(ping, |deadline| deadline.min(ping)).max(self.checked + LOOK)
     }
 
     /// Writes and reads as far as the connection lets it.

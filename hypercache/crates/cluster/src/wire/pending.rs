@@ -42,6 +42,11 @@ impl Pending {
         self.slots.len() - self.free.len()
     }
 
+    /// The first deadline of those that wait.
+    pub fn earliest_deadline(&self) -> Option<Instant> {
+        self.slots.iter().filter_map(|slot| Some(slot.waiter.as_ref()?.deadline)).min()
+    }
+
     /// Adds one; its number.
     pub fn add(&mut self, waiter: Waiter) -> u64 {
         let index = self.free.pop().unwrap_or_else(|| {
