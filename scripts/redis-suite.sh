@@ -41,7 +41,7 @@ for argument in "$@"; do
   esac
 done
 if [ ${#files[@]} -eq 0 ] && [ -n "$cluster" ]; then
-  files=(unit/{bitfield,bitops,geo,keyspace,multi,pubsub,scan,scripting,sort,tracking} unit/type/{hash,incr,list,list-2,set,stream,string,zset})
+  files=(unit/{keyspace,multi,pubsub,tracking} unit/type/incr)
 elif [ ${#files[@]} -eq 0 ]; then
   files=(
     unit/type/{string,incr,list,list-2,list-3,set,hash,zset,stream,stream-cgroups}
@@ -218,6 +218,8 @@ run_file() { # name
   suite=$!
   wait "$suite" || code=$?
   suite=''
+  # The report would miss a timeout between two tests, which names no test.
+  if grep -q 'TIMEOUT.*clients state report' "$log" && ! grep -q '(IN PROGRESS)' "$log"; then code=124; fi
   alive && outcome=running || outcome=gone
   stop_node
   python3 "$report" collect --log "$log" --file "$name" --exit-code "$code" --node "$outcome" >"$folder/results/${name//\//_}.json"

@@ -29,6 +29,7 @@ use crate::command::spec::SessionCommand;
 use crate::routing::Router;
 use crate::routing::forward::protocol::ForwardRequest;
 use crate::routing::forward::protocol::UNKNOWN_REQUEST;
+use crate::routing::forward::protocol::UNKNOWN_REQUEST_OLD;
 use crate::routing::relay::DEADLINE;
 use crate::routing::together;
 
@@ -153,7 +154,7 @@ pub async fn follow_leaders(clients: Arc<TrackingClients>, router: Weak<Router>)
             }
             let is_outdated = failures
                 .iter()
-                .any(|error| matches!(error, CallError::Refused(text) if text == UNKNOWN_REQUEST));
+                .any(|error| matches!(error, CallError::Refused(text) if text == UNKNOWN_REQUEST || text == UNKNOWN_REQUEST_OLD));
             clients.state.lock().status = if is_outdated { Status::Unsupported } else { Status::Subscribed };
             previous = Some(coverage);
             drop(router);

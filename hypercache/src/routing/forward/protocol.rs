@@ -23,6 +23,8 @@ use crate::value::number;
 
 /// How a node refuses a type of request that it does not know. Peers compare this text.
 pub const UNKNOWN_REQUEST: &str = "unknown type of forwarded request";
+/// The same in older builds.
+pub const UNKNOWN_REQUEST_OLD: &str = "this is no letter that is known here";
 /// The low bits of a forwarded client's id, which are from its own node. The others identify that node.
 const CLIENT_BITS: u32 = 31;
 
