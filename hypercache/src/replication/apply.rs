@@ -23,6 +23,7 @@ use crate::keyspace::capture::Captured;
 use crate::keyspace::entry::Entry;
 use crate::persistence::record;
 use crate::persistence::record::Circumstances;
+use crate::persistence::record::Request;
 use crate::persistence::record::Requests;
 use crate::persistence::snapshot::parcel;
 use crate::replication::Dependencies;
@@ -67,14 +68,14 @@ pub enum ApplyError {
 }
 
 /// A request of an entry, to be run under locks that all of them share.
-struct Step {
+struct Step<'e> {
     store: usize,
     command: &'static Command,
     with: Circumstances,
-    args: OwnedArgs,
+    args: Args<'e>,
 }
 
-impl Step {
+impl Step<'_> {
     fn is_flush(&self) -> bool {
         self.command.spec.keys == Keys::None && self.command.name == "FLUSHDB"
     }
@@ -149,35 +150,69 @@ impl<'a> Apply<'a> {
     /// # Errors
     /// One of them cannot be made.
     pub fn entry(&mut self, entry: &[u8], at: (Partition, Position)) -> Result<(), ApplyError> {
-        let epoch = self.registry.epoch();
-        let (mut steps, mut missing): (SmallVec<[Step; 1]>, _) = (SmallVec::new(), None);
+        let mut requests = std::mem::take(&mut self.requests);
+        let applied = loop {
+            let epoch = self.registry.epoch();
+            let attempt = match requests.only(entry) {
+                Some(request) => {
+                    self.resolve(request).and_then(|step| self.try_steps(step.as_slice(), at, epoch))
+                }
+                None => self.try_requests(&mut requests, entry, at, epoch),
+            };
+            if attempt != Ok(false) {
+                break attempt.map(drop);
+            }
+        };
+        self.requests = requests;
+        applied
+    }
+
+    /// Finds the store and the command of a request. None if the store was dropped.
+    fn resolve<'e>(&mut self, request: Request<'e>) -> Result<Option<Step<'e>>, ApplyError> {
+        let Request { circumstances: with, args } = request;
+        let store = locate(self.registry, with.store)?;
+        Ok(store.map(|store| Step { store: store.index(), command: self.recent.resolve(args), with, args }))
+    }
+
+    /// As `try_steps`, for an entry with any number of requests.
+    fn try_requests(
+        &mut self,
+        requests: &mut Requests,
+        entry: &[u8],
+        at: (Partition, Position),
+        epoch: u64,
+    ) -> Result<bool, ApplyError> {
+        let mut owned = Vec::new();
         let read =
-            self.requests.read(entry, |request| match locate(self.registry, request.circumstances.store) {
-                Ok(Some(store)) => steps.push(Step {
-                    store: store.index(),
-                    command: self.recent.resolve(request.args),
-                    with: request.circumstances,
-                    args: request.args.to_owned(),
-                }),
-                Ok(None) => {}
-                Err(error) => missing = Some(error),
-            });
+            requests.read(entry, |request| owned.push((request.circumstances, request.args.to_owned())));
         read.map_err(ReplayError::from)?;
-        if let Some(missing) = missing {
-            return Err(missing);
+        let mut steps = Vec::with_capacity(owned.len());
+        for (circumstances, args) in &owned {
+            steps.extend(self.resolve(Request { circumstances: *circumstances, args: args.view() })?);
         }
+        self.try_steps(&steps, at, epoch)
+    }
+
+    /// Applies the requests of an entry. Returns false, having changed nothing, if a store has moved since they were
+    /// resolved in this `epoch` of the registry.
+    fn try_steps(
+        &mut self,
+        steps: &[Step<'_>],
+        at: (Partition, Position),
+        epoch: u64,
+    ) -> Result<bool, ApplyError> {
         let mut places = Places::new();
-        for step in &steps {
+        for step in steps {
             let command = step.command;
             let refused = |reason| ReplayError::Refused { command: command.name.clone(), reason };
-            match Reach::of(self.registry, command, step.args.view(), step.store).map_err(refused)? {
+            match Reach::of(self.registry, command, step.args, step.store).map_err(refused)? {
                 Reach::Keys(keys) => places.extend(keys),
                 Reach::Store | Reach::Anywhere => {}
             }
         }
         // A store that has just left its index gives no places, although the entry has keys.
         if places.is_empty() && self.registry.epoch() == epoch {
-            return self.entry_without_keys(&steps, at);
+            return self.entry_without_keys(steps, at).map(|()| true);
         }
         // A transaction or a script may empty an unsharded store between its other writes.
         for step in steps.iter().filter(|step| step.is_flush()) {
@@ -188,19 +223,18 @@ impl<'a> Apply<'a> {
             }));
         }
         let mut locks = self.lock(&places);
-        let is_swapped = |step: &Step| {
+        let is_swapped = |step: &Step<'_>| {
             self.registry.get(step.store).is_some_and(|store| store.shared_as() != step.with.store)
         };
         if self.registry.epoch() != epoch || steps.iter().any(is_swapped) {
-            drop(locks);
-            return self.entry(entry, at);
+            return Ok(false);
         }
-        for step in &steps {
+        for step in steps {
             locks = self.step(step, locks)?;
         }
         let mut slot = self.positions.lock(at.0);
         if let Some(slot) = &mut slot {
-            let is_unlogged = self.is_unlogged(&steps);
+            let is_unlogged = self.is_unlogged(steps);
             slot.mark.resumable = true;
             if !locks.writes.extend_record(|record| slot.add_to(record, at.1, is_unlogged)) {
                 slot.skip(self.registry, at.1, is_unlogged);
@@ -209,14 +243,18 @@ impl<'a> Apply<'a> {
         if let Some((sequence, promise)) = locks.writes.submit() {
             self.due.add_logged(sequence, promise.fsync);
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Applies an entry that names no keys: it compares stores with the leader's, or empties their part of a partition.
-    fn entry_without_keys(&mut self, steps: &[Step], at: (Partition, Position)) -> Result<(), ApplyError> {
+    fn entry_without_keys(
+        &mut self,
+        steps: &[Step<'_>],
+        at: (Partition, Position),
+    ) -> Result<(), ApplyError> {
         let mut has_emptied = false;
         for step in steps {
-            let (args, with) = (step.args.view(), step.with);
+            let (args, with) = (step.args, step.with);
             if verify::is_comparison(args) {
                 self.compare(with.store, args, with.now)?;
                 continue;
@@ -239,7 +277,7 @@ impl<'a> Apply<'a> {
     }
 
     /// Whether one of these requests is for a store without a WAL.
-    fn is_unlogged(&self, steps: &[Step]) -> bool {
+    fn is_unlogged(&self, steps: &[Step<'_>]) -> bool {
         steps.iter().any(|step| self.registry.get(step.store).is_some_and(|store| store.promise().is_none()))
     }
 
@@ -288,15 +326,19 @@ impl<'a> Apply<'a> {
     /// Locks shards, however long a script holds them.
     fn lock(&self, places: &Places) -> Locks<'a> {
         loop {
-            match Locks::of_places(self.registry, places.clone()) {
+            let locked = match places[..] {
+                [only] => Locks::of_place(self.registry, only),
+                _ => Locks::of_places(self.registry, places.clone()),
+            };
+            match locked {
                 Ok(locks) => return locks,
                 Err(_) => std::thread::sleep(PAUSE),
             }
         }
     }
 
-    fn step(&mut self, step: &Step, mut locks: Locks<'a>) -> Result<Locks<'a>, ApplyError> {
-        let (command, args, with) = (step.command, step.args.view(), step.with);
+    fn step(&mut self, step: &Step<'_>, mut locks: Locks<'a>) -> Result<Locks<'a>, ApplyError> {
+        let (command, args, with) = (step.command, step.args, step.with);
         let store = self.registry.get(step.store).ok_or(ApplyError::NoStore(with.store))?;
         let Run::Data(handler) = command.spec.run else {
             return Err(unknown(args));

@@ -123,6 +123,14 @@ impl Requests {
         self.read_with_notes(record, &mut take, |_| {})
     }
 
+    /// The request of a record that holds nothing else, as most do. For any other record, use `read`.
+    pub fn only<'a>(&'a mut self, record: &'a [u8]) -> Option<Request<'a>> {
+        let (circumstances, end) = parse(record, 0, &mut self.spans).ok()?;
+        let args = Args::new(record, &self.spans);
+        let is_note = circumstances.store == 0 && args[0].first() == Some(&NOTE);
+        (end == record.len() && !is_note).then_some(Request { circumstances, args })
+    }
+
     /// As `read`, and passes each note to `note`.
     ///
     /// # Errors
@@ -248,6 +256,21 @@ mod tests {
         ((number.clone(), any::<u64>(), number.clone(), number), args).prop_map(
             |((store, now, seed, default_ttl), args)| (Circumstances { store, now, seed, default_ttl }, args),
         )
+    }
+
+    proptest! {
+        #[test]
+        fn only_returns_the_request_of_a_record_with_one(requests in prop::collection::vec(request(), 1..3)) {
+            let record = encode(&requests);
+            let mut reader = Requests::default();
+            let found = reader.only(&record);
+            let found = found.map(|one| (one.circumstances, one.args.iter().map(<[u8]>::to_vec).collect()));
+            prop_assert_eq!(found, decode(&record).unwrap().pop().filter(|_| requests.len() == 1));
+            prop_assert!(reader.only(&record[..record.len() - 1]).is_none());
+            let mut note = Vec::new();
+            push_note(&mut note, 0, b"position");
+            prop_assert!(reader.only(&note).is_none());
+        }
     }
 
     #[test]
