@@ -148,7 +148,7 @@ impl<'a> Runner<'a> {
         let (began, mut outcome) = (Instant::now(), Ok(()));
         for delivered in outbox.deliver().await {
             self.session.called = true;
-            let (result, bytes) = (delivered.result(), delivered.reply.as_ref().map_or(0, Vec::len));
+            let (result, bytes) = (delivered.result(), delivered.reply.as_deref().map_or(0, <[u8]>::len));
             self.state.executor.completed(
                 &delivered.call(),
                 &mut self.session,
@@ -185,7 +185,7 @@ impl<'a> Runner<'a> {
             delivered.ok_or_else(|| Problem::internal("a forwarded command returned no reply"))?;
         self.session.called = true;
         let (result, took) = (delivered.result(), began.elapsed());
-        let reply_bytes = delivered.reply.as_ref().map_or(0, Vec::len);
+        let reply_bytes = delivered.reply.as_deref().map_or(0, <[u8]>::len);
         self.state.executor.completed(&delivered.call(), &mut self.session, &result, took, reply_bytes);
         reply.raw(&delivered.reply?);
         Ok(())

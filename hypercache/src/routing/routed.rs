@@ -491,11 +491,11 @@ fn park_with(
                 waited_for.answer_if(|| {
                     let delivered = delivered.into_iter().next()?;
                     let result = delivered.result();
-                    let has_run = |reply: &Vec<u8>| reply.starts_with(b"*") && !reply.starts_with(b"*-");
+                    let has_run = |reply: &Bytes| reply.starts_with(b"*") && !reply.starts_with(b"*-");
                     if let Some((store, selected)) = selection.filter(|_| delivered.reply.as_ref().is_ok_and(has_run)) {
                         selected.get_or_init(|| store);
                     }
-                    Some(Answer::Ran { reply: delivered.reply.unwrap_or_default(), result, took, due: PendingCommit::default() })
+                    Some(Answer::Ran { reply: delivered.reply.unwrap_or_default().into(), result, took, due: PendingCommit::default() })
                 });
             }
             // Its client has gone, or somebody has ended its wait.

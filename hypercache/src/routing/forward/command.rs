@@ -93,6 +93,12 @@ impl ForwardedCommand {
 
     /// Its reply, all its parts being answered.
     pub fn finish(self, protocol: Protocol) -> Delivered {
+        if let (Join::One, None, [Part { reply: Some(reply), .. }]) =
+            (self.join, &self.pages, &self.parts[..])
+            && reply.first().is_some_and(|first| *first != b'-')
+        {
+            return Delivered { reply: Ok(reply.clone()), forwarded: self };
+        }
         let mut reply = ReplyWriter::new(protocol);
         let joined = match &self.pages {
             Some(pages) => {
@@ -101,7 +107,7 @@ impl ForwardedCommand {
             }
             None => merge::join(&self.parts, self.join, &mut reply),
         };
-        Delivered { reply: joined.map(|()| reply.take()), forwarded: self }
+        Delivered { reply: joined.map(|()| reply.take().into()), forwarded: self }
     }
 
     /// Whether nobody has to be asked any more.
@@ -308,7 +314,7 @@ impl ForwardedCommand {
 pub struct Delivered {
     forwarded: ForwardedCommand,
     /// Its reply, or what it is answered with instead.
-    pub reply: Result<Vec<u8>, ReplyError>,
+    pub reply: Result<Bytes, ReplyError>,
 }
 
 impl Delivered {
