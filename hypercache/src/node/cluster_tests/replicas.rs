@@ -85,7 +85,9 @@ impl Group {
         })
         .await;
         let folder = tempfile::tempdir().unwrap();
-        let stores = config(&folder).stores.iter().map(Rules::of).collect();
+        let mut stores = config(&folder).stores;
+        stores.iter_mut().for_each(|store| store.replication_factor = factor);
+        let stores = stores.iter().map(Rules::of).collect();
         let views = cluster.views.clone();
         let table = Arc::new(Table { views, ..Table::default() });
         let replicas = |partition: usize| {
