@@ -26,7 +26,7 @@ pub(super) struct Disks {
     replicas: BTreeMap<(PartitionId, NodeId), Report>,
     /// The number of the last acknowledged write that some disk still has.
     acknowledged: BTreeMap<PartitionId, u64>,
-    /// The generation of the last election in which the operator accepted a loss.
+    /// The generation of the last election that gave up writes.
     accepted: BTreeMap<PartitionId, u32>,
     /// The id of each node whose process takes part in replication, by its number.
     running: BTreeMap<usize, NodeId>,
@@ -95,11 +95,19 @@ impl Disks {
     }
 
     /// Gives up the writes whose loss the operator accepted. A node that was down at the time may still have some.
-    pub(super) fn note_election(&mut self, partition: PartitionId, election: &Election) {
+    ///
+    /// A restore of all replicas gives up the writes that none of them has. A former replica may still have those.
+    pub(super) fn note_election(&mut self, partition: PartitionId, election: &Election, replicas: &[NodeId]) {
+        let on_replicas = replicas.iter().map(|node| self.report(partition, *node).rank.index);
+        let kept = match election.outcome {
+            Outcome::Accepted => election.rank.index,
+            Outcome::Restored => on_replicas.fold(election.rank.index, u64::max),
+            _ => return,
+        };
         let last = self.accepted.entry(partition).or_default();
-        if election.outcome == Outcome::Accepted && *last < election.generation {
+        if *last < election.generation {
             *last = election.generation;
-            self.acknowledged.entry(partition).and_modify(|index| *index = election.rank.index.min(*index));
+            self.acknowledged.entry(partition).and_modify(|index| *index = kept.min(*index));
         }
     }
 

@@ -89,7 +89,9 @@ impl Ledger {
             return self.broke(reason);
         }
         for (id, partition) in agreement.map.partitions() {
-            partition.recovery.elections.iter().for_each(|election| self.disks.note_election(id, election));
+            for election in &partition.recovery.elections {
+                self.disks.note_election(id, election, &partition.replicas);
+            }
         }
         let has = |name: &String| now.1.values().any(|store| store.name == *name);
         let expected = self.made.iter().filter(|(_, since)| **since <= agreement.version);
