@@ -253,9 +253,13 @@ mod tests {
     fn request() -> impl Strategy<Value = Owned> {
         let number = prop_oneof![Just(0), any::<u64>(), 0..300_u64];
         let args = prop::collection::vec(prop::collection::vec(any::<u8>(), 0..200), 1..5);
-        ((number.clone(), any::<u64>(), number.clone(), number), args).prop_map(
-            |((store, now, seed, default_ttl), args)| (Circumstances { store, now, seed, default_ttl }, args),
-        )
+        ((number.clone(), any::<u64>(), number.clone(), number), args)
+            .prop_map(|((store, now, seed, default_ttl), args)| {
+                (Circumstances { store, now, seed, default_ttl }, args)
+            })
+            .prop_filter("a note is not a request", |(with, args)| {
+                with.store != 0 || args[0].first() != Some(&NOTE)
+            })
     }
 
     proptest! {
