@@ -177,7 +177,7 @@ print(*("%s:%d" % (it.bind(("127.0.0.1", 0)) or it.getsockname()) for it in sock
   echo "the secret of the suite's cluster" >"$folder/secret"
   for index in 0 1 2; do
     "$node" --config "$folder/node.yaml" --node-id "node-$index" --resp-addr 127.0.0.1:0 --http-addr 127.0.0.1:0 \
-      --cluster-enabled true --sharded false --replication-factor 3 --cluster-expect 3 --cluster-secret-file "$folder/secret" \
+      --cluster-enabled true --cluster-sharded false --replication-factor 3 --cluster-expect 3 --cluster-secret-file "$folder/secret" \
       --cluster-addr 127.0.0.1:0 --rpc-addr 127.0.0.1:0 --gossip-addr "${gossip[index]}" --cluster-seeds "$(IFS=,; echo "${gossip[*]}")" \
       --data-dir "$folder/node-$started-$index/data" --log-dir "$folder/node-$started-$index/logs" \
       >/dev/null 2>"$logs/node-$started-$index.stderr" &

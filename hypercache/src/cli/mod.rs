@@ -279,7 +279,7 @@ struct NodeFlags {
     replication_factor: Option<String>,
     /// Whether stores in a cluster are sharded by default; false gives each store one leader [default: true]
     #[arg(long, value_name = "BOOL")]
-    sharded: Option<String>,
+    cluster_sharded: Option<String>,
     /// Address for cluster-aware Redis clients [default: 127.0.0.1:8180]
     #[arg(long, value_name = "HOST:PORT")]
     cluster_addr: Option<String>,
@@ -369,7 +369,7 @@ impl NodeFlags {
             ("--cluster-seeds", "cluster.seeds", self.cluster_seeds),
             ("--cluster-expect", "cluster.expect", self.cluster_expect),
             ("--replication-factor", "cluster.replication_factor", self.replication_factor),
-            ("--sharded", "cluster.sharded", self.sharded),
+            ("--cluster-sharded", "cluster.sharded", self.cluster_sharded),
             ("--cluster-addr", "cluster.cluster_addr", self.cluster_addr),
             ("--gossip-addr", "cluster.gossip_addr", self.gossip_addr),
             ("--rpc-addr", "cluster.rpc_addr", self.rpc_addr),
@@ -442,7 +442,7 @@ mod tests {
             .filter(|flag| *flag != "config")
             .map(|flag| format!("--{flag}"))
             .collect();
-        assert_eq!(flags.len(), 41);
+        assert_eq!(flags.len(), 42);
         for flag in flags {
             let Ok(Invocation::Run(overrides)) = parse(&[&flag, "\u{1}"]) else { panic!("{flag}") };
             match Config::load(&overrides, std::iter::empty()) {

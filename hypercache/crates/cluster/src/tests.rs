@@ -45,6 +45,7 @@ struct Plan {
     expect: usize,
     secret: &'static str,
     stores: Vec<&'static str>,
+    partitions: usize,
 }
 
 impl Plan {
@@ -62,7 +63,7 @@ impl Plan {
                 election_timeout: Duration::from_millis(1000),
                 ..config::Cluster::default()
             },
-            common: Common { partitions: 16, stores: stores.collect() },
+            common: Common { partitions: self.partitions, stores: stores.collect() },
             can_persist: true,
             name: name.to_owned(),
             version: "1",
@@ -116,7 +117,7 @@ fn nodes_form_a_cluster_lose_one_and_get_it_back() {
     let sockets: Vec<Sockets> = (0..3).map(|_| Sockets::bind()).collect();
     let ports: Vec<[u16; 2]> = sockets.iter().map(Sockets::ports).collect();
     let seeds = ports.iter().map(|[_, gossip]| format!("127.0.0.1:{gossip}")).collect();
-    let plan = Plan { seeds, expect: 3, secret: SECRET, stores: vec!["default"] };
+    let plan = Plan { seeds, expect: 3, secret: SECRET, stores: vec!["default"], partitions: 16 };
     let disks: Vec<FaultyDisk> = (0..3).map(|_| FaultyDisk::default()).collect();
     let names = ["node-1", "node-2", "node-3"];
     let mut nodes: Vec<Arc<Cluster>> = Vec::new();
@@ -183,20 +184,25 @@ fn nodes_form_a_cluster_lose_one_and_get_it_back() {
 }
 
 #[test]
-fn a_newcomer_is_let_in_unless_it_is_a_stranger_or_has_other_stores() {
+fn a_newcomer_is_let_in_unless_it_is_a_stranger_or_has_other_partitions() {
     let sockets = Sockets::bind();
     let seeds = vec![format!("127.0.0.1:{}", sockets.ports()[1])];
-    let plan = Plan { seeds, expect: 1, secret: SECRET, stores: vec!["default"] };
+    let plan = Plan { seeds, expect: 1, secret: SECRET, stores: vec!["default"], partitions: 16 };
     let first = plan.start("node-1", sockets, &FaultyDisk::default());
     wait_for("one forms a cluster by itself", || first.status().fault.is_none().then_some(()));
 
-    let stranger =
-        Plan { seeds: plan.seeds.clone(), expect: 2, secret: "another secret of tests", stores: vec![] };
+    let stranger = Plan {
+        seeds: plan.seeds.clone(),
+        expect: 2,
+        secret: "another secret of tests",
+        stores: vec![],
+        partitions: 16,
+    };
     let stranger = stranger.start("node-9", Sockets::bind(), &FaultyDisk::default());
     wait_for("its datagrams are dropped", || (first.datagrams()[2] > 0).then_some(()));
 
     let other =
-        Plan { seeds: plan.seeds.clone(), expect: 2, secret: SECRET, stores: vec!["default", "pages"] };
+        Plan { seeds: plan.seeds.clone(), expect: 2, secret: SECRET, stores: vec!["default"], partitions: 8 };
     let other = other.start("node-8", Sockets::bind(), &FaultyDisk::default());
     wait_for("they see each other", || (other.status().sighted.len() == 2).then_some(()));
 
@@ -219,6 +225,12 @@ fn a_newcomer_is_let_in_unless_it_is_a_stranger_or_has_other_stores() {
 
 impl Plan {
     fn clone_with_expect(&self, expect: usize) -> Self {
-        Self { seeds: self.seeds.clone(), expect, secret: self.secret, stores: self.stores.clone() }
+        Self {
+            seeds: self.seeds.clone(),
+            expect,
+            secret: self.secret,
+            stores: self.stores.clone(),
+            partitions: 16,
+        }
     }
 }

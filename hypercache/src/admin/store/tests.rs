@@ -30,7 +30,7 @@ fn stores_are_made_told_changed_and_dropped() {
     is(
         &mut fixture,
         "STORE INFO cache",
-        "*48\r\n$4\r\nname\r\n$5\r\ncache\r\n$5\r\nindex\r\n:2\r\n$4\r\nkeys\r\n:1\r\n$13\r\nexpiring-keys\r\n:0\r\n\
+        "*50\r\n$4\r\nname\r\n$5\r\ncache\r\n$5\r\nindex\r\n:2\r\n$4\r\nkeys\r\n:1\r\n$13\r\nexpiring-keys\r\n:0\r\n\
          $12\r\nmemory-bytes\r\n:BYTES\r\n$10\r\nmax-memory\r\n:104857600\r\n$8\r\neviction\r\n$4\r\nnone\r\n\
          $14\r\ndefault-ttl-ms\r\n:0\r\n$11\r\nfilter-rate\r\n$-1\r\n\
          $18\r\nmiss-history-bytes\r\n:262144\r\n$11\r\nkey-journal\r\n:500\r\n\
@@ -39,7 +39,7 @@ fn stores_are_made_told_changed_and_dropped() {
          $18\r\nreplication-factor\r\n:1\r\n$8\r\nsessions\r\n$-1\r\n\
          $12\r\nexpired-keys\r\n:0\r\n$12\r\nevicted-keys\r\n:0\r\n$4\r\nhits\r\n:2\r\n$6\r\nmisses\r\n:0\r\n\
          $16\r\nmisses-by-reason\r\n*8\r\n$10\r\nnever_seen\r\n:0\r\n$7\r\ndeleted\r\n:0\r\n$7\r\nexpired\r\n:0\r\n\
-         $7\r\nevicted\r\n:0"
+         $7\r\nevicted\r\n:0\r\n$7\r\nsharded\r\n$3\r\nyes"
             .replace("BYTES", &bytes)
             .as_str(),
     );
@@ -141,7 +141,7 @@ fn who_has_selected_a_dropped_store_is_told_so() {
     is("SWAPDB 1 b", "+OK");
     is("SELECT 1", "+OK");
     is("GET k", "$1");
-    is("STORE INFO 1", "*48\r\n$4\r\nname\r\n$8\r\nsessions");
+    is("STORE INFO 1", "*50\r\n$4\r\nname\r\n$8\r\nsessions");
     is("STORE DROP 1", "+OK");
     is("FLUSHALL", NO_STORE);
     is("SELECT 0", "+OK");

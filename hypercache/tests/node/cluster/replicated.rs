@@ -31,14 +31,14 @@ impl Cluster {
 
     /// Unsharded, with replication factor 3.
     pub fn unsharded(persistence: &'static str) -> Self {
-        Self::with_layout(persistence, &["--replication-factor", "3", "--sharded", "false"])
+        Self::with_layout(persistence, &["--replication-factor", "3", "--cluster-sharded", "false"])
     }
 
     /// As `unsharded`, without persistence. A node that a loaded machine stalls for seconds is not marked down.
     pub fn unsharded_with_stable_leaders() -> Self {
         Self::with_layout(
             "disabled",
-            &["--replication-factor", "3", "--sharded", "false", "--config", STABLE_LEADERS],
+            &["--replication-factor", "3", "--cluster-sharded", "false", "--config", STABLE_LEADERS],
         )
     }
 

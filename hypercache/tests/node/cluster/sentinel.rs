@@ -221,7 +221,7 @@ fn clients_are_sent_to_the_leader_and_never_to_a_stale_one() {
     let plan = Plan::new(3);
     let start = |index| {
         plan.start_with(index, &folder(), |command| {
-            command.args(["--replication-factor", "3", "--sharded", "false"]);
+            command.args(["--replication-factor", "3", "--cluster-sharded", "false"]);
         })
     };
     let mut nodes = vec![start(0)];
