@@ -386,8 +386,8 @@ fn what_nodes_do_wrong_is_found() {
         "has another version",
         "lacks acknowledged writes",
     ]) {
-        let told = (1..10).find_map(|seed| run_alone(seed, Some(flaw)).err());
-        let told = told.unwrap_or_else(|| panic!("{flaw:?} is not found"));
-        assert!(told.contains(found), "{flaw:?}: {told}");
+        // With some seeds, an assertion in openraft fails before the simulation's own check can.
+        let mut failures = (1..10).filter_map(|seed| run_alone(seed, Some(flaw)).err());
+        assert!(failures.any(|output| output.contains(found)), "no seed reports {flaw:?} as {found:?}");
     }
 }
