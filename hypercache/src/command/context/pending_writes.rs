@@ -1,7 +1,6 @@
 //! Writes that wait for `engine::commit` to submit them to the WAL and the replicas.
 
 use std::cell::Cell;
-use std::thread::LocalKey;
 
 use smallvec::SmallVec;
 
@@ -116,17 +115,17 @@ impl Work<'_> {
             None => wal.map(WalRecord::append),
         };
         if let Some(entry) = self.passing.first_mut() {
-            recycle(&SPARE_ENTRY, &mut entry.record);
+            SPARE_ENTRY.with(|spare| recycle(spare, &mut entry.record));
         }
         let (sequence, promise) = (sequence?, self.promise?);
-        recycle(&SPARE, &mut self.record);
+        SPARE.with(|spare| recycle(spare, &mut self.record));
         Some((sequence, promise))
     }
 }
 
 /// Saves a buffer for this thread's next write, unless it is large.
 #[inline]
-fn recycle(spare: &'static LocalKey<Cell<Vec<u8>>>, buffer: &mut Vec<u8>) {
+fn recycle(spare: &Cell<Vec<u8>>, buffer: &mut Vec<u8>) {
     buffer.clear();
     if buffer.capacity() <= SPARE_BYTES_MAX {
         spare.set(std::mem::take(buffer));
