@@ -90,8 +90,12 @@ fn a_partition_without_a_leader_fails_the_backup_and_keeps_the_previous_archive(
     let backup = format!("backup all.hcb --wait 1s {}", url(&nodes[0]));
     assert!(succeeds(work.path(), &backup).contains("6000 keys"));
     let previous = std::fs::read(work.path().join("all.hcb")).unwrap();
-    nodes[2].signal(Signal::KILL);
-    nodes[2].ended();
+    // With four partitions, one of the three nodes may lead none.
+    let partitions = crate::cluster::status(&nodes[0])["partitions"].take();
+    let leads = |name: &str| partitions.as_array().unwrap().iter().any(|it| it["leader"] == name);
+    let victim = &mut nodes[if leads("node-3") { 2 } else { 1 }];
+    victim.signal(Signal::KILL);
+    victim.ended();
     fails(work.path(), &backup, "has no leader");
     assert_eq!(files(work.path()), ["all.hcb"]);
     assert!(std::fs::read(work.path().join("all.hcb")).unwrap() == previous);
