@@ -27,6 +27,7 @@ const COUNTED: &[&str] = &[
     "hypercache_gossip_phi",
     "hypercache_cluster_partitions",
     "hypercache_cluster_map_version",
+    "hypercache_cluster_migration_keys",
     "hypercache_cluster_is_raft_leader",
     "hypercache_cluster_term",
     "hypercache_cluster_replicas",
