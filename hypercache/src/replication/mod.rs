@@ -241,7 +241,7 @@ impl Replication {
         self.followers.lock().clear();
     }
 
-    /// Makes the streams of groups that are new to the map, and has somebody look after each.
+    /// Creates the streams of groups that are new to the map, and starts a role task for each.
     fn make_streams(self: &Arc<Self>, map: &map::ClusterMap) {
         for (&group, partitions) in &map.placements {
             let slot = &self.streams[usize::from(group.id())];

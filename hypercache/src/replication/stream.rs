@@ -397,7 +397,7 @@ impl Stream {
         self.seen.store(seen, Relaxed);
     }
 
-    /// Finds out anew up to where all who are required have everything. Returns whether that has moved; the caller
+    /// Recomputes the last entry that all required replicas have. Returns whether it has advanced; the caller
     /// then wakes the waiting replies.
     fn advance(&self, state: &mut State) -> bool {
         let last = state.backlog.last().index;
