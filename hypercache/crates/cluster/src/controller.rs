@@ -45,6 +45,10 @@ use crate::wire::Wire;
 
 /// Time between two looks.
 const LOOK: Duration = Duration::from_millis(200);
+/// After this long without a change to the members or the metadata, the controller waits for one.
+const IDLE_AFTER: Duration = Duration::from_secs(5);
+/// The longest such wait.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two attempts at what was refused.
 const AGAIN: Duration = Duration::from_secs(2);
 /// How long another node may take to promise something.
@@ -100,13 +104,17 @@ impl Controller {
     /// Looks after the cluster for as long as the node runs.
     pub async fn run(mut self) {
         let mut sighted = self.gossip.sighted();
-        let agreed = self.meta.agreed();
+        let mut agreed = self.meta.agreed();
+        let mut changed_at = Instant::now();
         let mut look = tokio::time::interval(LOOK);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             look.tick().await;
+            if sighted.borrow().has_changed() || agreed.borrow().has_changed() {
+                changed_at = Instant::now();
+            }
             let now = Arc::clone(&sighted.borrow_and_update());
-            let agreement = Arc::clone(&agreed.borrow());
+            let agreement = Arc::clone(&agreed.borrow_and_update());
             self.learn(&now, &agreement);
             let has_formed = self.meta.has_formed().await;
             let view = self.meta.view();
@@ -124,6 +132,16 @@ impl Controller {
             let is_ready = self.is_ready.load(Relaxed);
             let now = (pledge, has_formed, is_ready);
             self.gossip.announce(|own| (own.pledge, own.has_formed, own.is_ready) = now).await;
+            if !has_formed || !is_ready || changed_at.elapsed() < IDLE_AFTER {
+                continue;
+            }
+            tokio::select! {
+                biased;
+                _ = sighted.changed() => changed_at = Instant::now(),
+                _ = agreed.changed() => changed_at = Instant::now(),
+                () = self.meta.leader_may_differ_from(view.leader) => changed_at = Instant::now(),
+                () = tokio::time::sleep(IDLE_INTERVAL) => {}
+            }
         }
     }
 

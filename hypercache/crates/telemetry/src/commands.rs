@@ -18,9 +18,11 @@ use crossbeam_channel::Sender;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::SeqCst;
 use std::thread::Thread;
 use std::time::Duration;
 use std::time::SystemTime;
@@ -172,11 +174,19 @@ pub(super) struct Inbox {
     own: Arc<OwnMeters>,
     /// The telemetry thread, to be woken when the queue fills faster than it looks.
     thread: Mutex<Option<Thread>>,
+    /// Whether that thread has stopped polling, so that the next record must wake it.
+    is_asleep: AtomicBool,
 }
 
 impl Inbox {
     pub(super) fn new(sender: Sender<Record>, own: Arc<OwnMeters>) -> Self {
-        Self { sender, waiting: AtomicUsize::new(0), own, thread: Mutex::new(None) }
+        Self {
+            sender,
+            waiting: AtomicUsize::new(0),
+            own,
+            thread: Mutex::new(None),
+            is_asleep: AtomicBool::new(false),
+        }
     }
 
     pub(super) fn attach(&self, thread: Thread) {
@@ -194,10 +204,19 @@ impl Inbox {
             self.own.records_dropped.increment(size as u64);
             return;
         }
-        // The thread looks by itself twenty times a second; it is woken only under load.
-        if before < WAKING_RECORDS && before + size >= WAKING_RECORDS {
+        // While records arrive, the thread polls twenty times per second and is woken only under load.
+        if before < WAKING_RECORDS && (before + size >= WAKING_RECORDS || self.is_asleep.load(SeqCst)) {
             self.wake();
         }
+    }
+
+    /// Parks the telemetry thread until the next record arrives, for at most `timeout`.
+    pub(super) fn sleep(&self, timeout: std::time::Duration) {
+        self.is_asleep.store(true, SeqCst);
+        if self.sender.is_empty() {
+            std::thread::park_timeout(timeout);
+        }
+        self.is_asleep.store(false, Relaxed);
     }
 
     /// Notes that so many records have left the queue.
