@@ -71,7 +71,9 @@ pub fn join(parts: &[Part], join: Join, reply: &mut ReplyWriter) -> Result<(), R
         reply.raw(success);
         return Ok(());
     }
-    if let Some(error) = replies.iter().find_map(|reply| error_of(reply)) {
+    // For `SCRIPT KILL`, the node that runs the script has the error that matters.
+    let errors = replies.iter().filter_map(|reply| error_of(reply));
+    if let Some(error) = errors.min_by_key(|error| error.prefix == "NOTBUSY") {
         return Err(error);
     }
     let merge = match join {

@@ -6,6 +6,7 @@
 //! the other nodes have answered.
 
 mod blocking;
+mod busy;
 pub mod forward;
 mod leaderless;
 pub mod merge;
@@ -46,6 +47,7 @@ use crate::cluster::peers::CallError;
 use crate::cluster::peers::Request;
 use crate::cluster::peers::Respond;
 use crate::pubsub::tracking::Tracking;
+use crate::routing::busy::BusyNodes;
 use crate::routing::forward::links::Links;
 use crate::routing::forward::remote_session::RemoteSessions;
 use crate::routing::leaderless::Outage;
@@ -72,6 +74,7 @@ pub struct Router {
     tracking: OnceLock<Arc<Tracking>>,
     tracking_clients: Arc<TrackingClients>,
     scripts: ScriptSources,
+    busy: BusyNodes,
     /// Has one more reference for each client that is blocked on another node.
     blocked: Arc<()>,
 }
@@ -92,6 +95,7 @@ impl Router {
             tracking: OnceLock::new(),
             tracking_clients: Arc::default(),
             scripts: ScriptSources::default(),
+            busy: BusyNodes::default(),
             blocked: Arc::default(),
         }
     }

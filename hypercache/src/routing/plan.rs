@@ -201,7 +201,7 @@ impl Planner<'_> {
     pub fn plan(&self, call: &Call<'_>, store: usize) -> Result<Plan, ReplyError> {
         let (spec, args) = (call.command.spec, call.args);
         match spec.answered_by() {
-            Route::Here => Ok(Plan::Here),
+            Route::Here => Ok(self.plan_on_leader(call, store).unwrap_or(Plan::Here)),
             Route::Keys if spec.roams_with(args) && self.unsharded(store).is_none() => Err(ROAMS),
             Route::Keys => match self.owners(call.command, args, store) {
                 Owners::Several if self.lacks_leader(call.command, args, store) => Err(NOT_SERVED),

@@ -210,6 +210,7 @@ impl<E: Executor> Routed<E> {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
+        router.check_leader_not_busy(call, session).inspect_err(|_| session.spoil_transaction())?;
         let map = router.view().map();
         match router.admit_queued(&map, call, session).and_then(|()| router.prepare_tracking(call, session)) {
             Ok(Some(held)) => Ok(held),
@@ -268,6 +269,10 @@ impl<E: Executor> Routed<E> {
                 if let Some(execution) = watch(router, call, session, reply)? {
                     return Ok(execution);
                 }
+            }
+            // After forwarded commands of the same batch, it is answered when their script has ended.
+            SessionCommand::Ping if session.outbox.is_none() => {
+                router.check_leader_not_busy(call, session)?
             }
             SessionCommand::Unwatch => session.remote.clear(),
             SessionCommand::ClientTracking => {

@@ -9,7 +9,6 @@ use crate::command::Command;
 use crate::command::ReplyError;
 use crate::command::spec::Merge;
 use crate::command::spec::NodeCommand;
-use crate::command::spec::Route;
 use crate::command::spec::Run;
 use crate::command::spec::ScriptCommand;
 use crate::command::spec::SessionCommand;
@@ -139,12 +138,14 @@ impl Planner<'_> {
         Ok(uses_store(command) || prefers_leader(command))
     }
 
-    /// The plan for a command that would go to every node, if the leader of the selected store runs it instead.
+    /// The plan for a command without keys, if the leader of the selected store runs it.
     pub(super) fn plan_on_leader(&self, call: &Call<'_>, store: usize) -> Option<Plan> {
-        debug_assert!(matches!(call.command.spec.answered_by(), Route::Members(_)));
         let leader = self.leader(self.unsharded(store)?)?;
         let is_here = Some(leader) == self.me;
-        if matches!(call.command.spec.run, Run::Script(ScriptCommand::ScriptExists)) {
+        if matches!(
+            call.command.spec.run,
+            Run::Script(ScriptCommand::ScriptExists | ScriptCommand::FunctionStats)
+        ) {
             return Some(if is_here {
                 Plan::Here
             } else {

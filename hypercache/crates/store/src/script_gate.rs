@@ -5,6 +5,7 @@
 //! for a lock while holding others gives those up and waits until the script has what it wants. A script that has run
 //! for too long is waited for by nobody: waiting for a lock then ends with the news that the node is busy.
 
+use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::AcqRel;
@@ -54,6 +55,15 @@ pub struct ScriptGate {
     passed: Mutex<()>,
     changed: Condvar,
     deferred: Mutex<Deferred>,
+    observer: OnceLock<Observer>,
+}
+
+struct Observer(Box<dyn Fn() + Send + Sync>);
+
+impl std::fmt::Debug for Observer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Observer")
+    }
 }
 
 /// Work that waits until a script has ended.
@@ -92,7 +102,16 @@ impl ScriptGate {
             Some(Overdue::Script) => 1,
             Some(Overdue::Function) => 2,
         };
-        self.overdue.store(code, Release);
+        if self.overdue.swap(code, AcqRel) != code
+            && let Some(Observer(changed)) = self.observer.get()
+        {
+            changed();
+        }
+    }
+
+    /// Calls `changed` on the script's thread after each change of `overdue`. Only the first observer is kept.
+    pub fn observe(&self, changed: impl Fn() + Send + Sync + 'static) {
+        self.observer.get_or_init(|| Observer(Box::new(changed)));
     }
 
     /// Locks a shard. `holding`: whoever asks holds others, and so must give way to a script.

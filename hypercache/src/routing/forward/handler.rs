@@ -165,6 +165,7 @@ impl ForwardHandler {
         if let Some(tracking) = router.tracking.get() {
             tracking.relay_to(Arc::clone(&relay) as _);
         }
+        router.share_busy_state();
         handle.spawn(follow_leaders(Arc::clone(&router.tracking_clients), Arc::downgrade(&router)));
         let handler = Arc::new(Self {
             router,
@@ -505,6 +506,7 @@ async fn keep_visits(handler: Weak<ForwardHandler>) {
         handler.relay.sweep();
         let router = Arc::clone(&handler.router);
         drop(handler);
+        router.renew_busy_state();
         router.confirm_visits().await;
     }
 }

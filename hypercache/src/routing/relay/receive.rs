@@ -12,6 +12,7 @@ use crate::resp::Args;
 use crate::resp::request::Limits;
 use crate::resp::request::Parser;
 use crate::routing::Router;
+use crate::routing::busy::BUSY;
 use crate::routing::scripts::FORGET_SCRIPTS;
 
 /// `READ client key ...`
@@ -38,6 +39,9 @@ pub fn receive(body: &[u8], limits: &Limits, broker: &Broker, router: &Router) -
             broker.publish_to_shard(&args[1], &args[2])
         } else if args.get(0) == Some(FORGET_SCRIPTS) {
             router.scripts.clear();
+            0
+        } else if args.get(0) == Some(BUSY) {
+            router.busy.apply(args).ok_or("malformed BUSY message")?;
             0
         } else {
             let applied = router.tracking.get().and_then(|tracking| apply(args, tracking));

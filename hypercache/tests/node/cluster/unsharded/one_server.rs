@@ -1,5 +1,6 @@
 //! Through any node, an unsharded store behaves like a standalone one.
 
+mod busy;
 mod tracking;
 
 use hypercache::resp::frame::Frame;

@@ -1,0 +1,43 @@
+//! A script that exceeds its time limit has the same effects through every node.
+
+use super::check;
+use super::check_error;
+use super::pipeline;
+use super::show;
+use crate::client::wire;
+use crate::cluster::replicated::Cluster;
+use crate::telemetry_support::wait_for;
+
+#[test]
+fn every_node_reports_the_busy_leader() {
+    let mut cluster = Cluster::unsharded_with_stable_leaders();
+    let leader = cluster.leader_of("default", 0);
+    let mut clients: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();
+    let mut caller = cluster.nodes[(leader + 1) % 3].client();
+    let load =
+        "FUNCTION LOAD `#!lua name=spin\nredis.register_function('spin', function() while true do end end)`";
+    check(&mut caller, &[("CONFIG SET busy-reply-threshold 10", "OK"), (load, "spin")]);
+
+    caller.send(wire(&["FCALL", "spin", "0"]));
+    for client in &mut clients {
+        wait_for("PING gets BUSY", || client.text("PING").starts_with("BUSY").then_some(()));
+        assert!(pipeline(client, "MULTI; INCR n; DISCARD")[1].starts_with("BUSY"));
+        assert!(pipeline(client, "FUNCTION STATS")[0].starts_with("[running_script [name spin"));
+        check_error(client, "SCRIPT KILL", "You can only call FUNCTION KILL");
+    }
+    check(&mut clients[(leader + 2) % 3], &[("FUNCTION KILL", "OK")]);
+    assert!(show(&caller.reply()).contains("killed"));
+    check(&mut caller, &[("PING", "PONG"), ("MULTI; INCR n; EXEC", "[1]")]);
+    for client in &mut clients {
+        wait_for("PING works again", || (client.text("PING") == "PONG").then_some(()));
+    }
+
+    caller.send(wire(&["EVAL", "redis.call('INCR', 'n') while true do end", "0"]));
+    for client in &mut clients {
+        wait_for("PING gets BUSY", || client.text("PING").starts_with("BUSY").then_some(()));
+        check_error(client, "SCRIPT KILL", "UNKILLABLE");
+    }
+    cluster.kill(leader);
+    let survivor = &mut clients[(leader + 2) % 3];
+    wait_for("PING works after the failover", || (survivor.text("PING") == "PONG").then_some(()));
+}
