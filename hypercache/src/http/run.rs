@@ -30,7 +30,7 @@ use crate::store::Store;
 use crate::telemetry::BatchSample;
 use crate::telemetry::Sent;
 use crate::telemetry::TraceContext;
-use crate::telemetry::Waited;
+use crate::telemetry::nanoseconds;
 
 /// Who asks, and in which trace.
 #[derive(Debug, Clone)]
@@ -53,8 +53,6 @@ pub struct Runner<'a> {
     session: Session,
     received: Instant,
     commands: u32,
-    /// What replies have waited for.
-    waited: Waited,
     /// Bytes that replies may still have.
     reply_bytes_left: usize,
 }
@@ -69,14 +67,7 @@ impl<'a> Runner<'a> {
         session.set_trace(Some(caller.trace.clone()));
         let received = Instant::now();
         session.begin_batch(received);
-        Self {
-            state,
-            session,
-            received,
-            commands: 0,
-            waited: Waited::default(),
-            reply_bytes_left: usize::MAX,
-        }
+        Self { state, session, received, commands: 0, reply_bytes_left: usize::MAX }
     }
 
     /// Takes replies of so many bytes together from here on; one that is too long is a problem, its command having run.
@@ -111,7 +102,9 @@ impl<'a> Runner<'a> {
         reply.limit(self.reply_bytes_left);
         let mut outcome = self.execute(command, &args, &mut reply);
         while let (Ok(Flow::Hold), Some(hold)) = (&outcome, &mut self.session.hold) {
+            let began = Instant::now();
             hold.released().await;
+            self.session.defer().waited.hold_ns += nanoseconds(began.elapsed());
             outcome = self.execute(command, &args, &mut reply);
         }
         let mut outcome = outcome.map(|_| ());
@@ -145,18 +138,10 @@ impl<'a> Runner<'a> {
     /// Sends the commands that wait to be forwarded.
     async fn deliver_all(&mut self) -> Result<(), Problem> {
         let Some(outbox) = self.session.outbox.take::<Outbox>() else { return Ok(()) };
-        let (began, mut outcome) = (Instant::now(), Ok(()));
+        let mut outcome = Ok(());
         for delivered in outbox.deliver().await {
-            self.session.called = true;
-            let (result, bytes) = (delivered.result(), delivered.reply.as_deref().map_or(0, <[u8]>::len));
-            self.state.executor.completed(
-                &delivered.call(),
-                &mut self.session,
-                &result,
-                began.elapsed(),
-                bytes,
-            );
-            outcome = outcome.and(result.map(drop));
+            delivered.measure(&*self.state.executor, &mut self.session);
+            outcome = outcome.and(delivered.reply.map(drop));
         }
         // `ERR` also reports a leader that did not respond, after which the pipeline can be repeated.
         outcome.map_err(|error| match error.prefix {
@@ -165,28 +150,27 @@ impl<'a> Runner<'a> {
         })
     }
 
-    /// Waits until the writes so far are persisted and replicated.
+    /// Waits until the writes so far are persisted and replicated, and reports their commands.
     async fn commit(&mut self) -> Result<(), Problem> {
-        if let Some(due) = self.session.take_pending_commit() {
-            let committed = self.state.durability.committed(&due).await;
-            let waited = committed.map_err(|failure| Problem::not_kept(&failure))?;
-            self.state.telemetry.meters().waited(waited);
-            self.waited.log_ns += waited.log_ns;
-            self.waited.copies_ns += waited.copies_ns;
-        }
-        Ok(())
+        let committed = match self.session.take_pending_commit() {
+            Some(due) => {
+                self.state
+                    .durability
+                    .commit_batch(&due, &mut self.session, self.state.telemetry.meters())
+                    .await
+            }
+            None => Ok(()),
+        };
+        self.state.executor.settle(&mut self.session);
+        committed.map_err(|failure| Problem::not_kept(&failure))
     }
 
     /// Waits for the reply that other nodes give to the command.
     async fn gather(&mut self, outbox: Outbox, reply: &mut ReplyWriter) -> Result<(), Problem> {
-        let began = Instant::now();
         let delivered = outbox.deliver().await.pop();
         let delivered =
             delivered.ok_or_else(|| Problem::internal("a forwarded command returned no reply"))?;
-        self.session.called = true;
-        let (result, took) = (delivered.result(), began.elapsed());
-        let reply_bytes = delivered.reply.as_deref().map_or(0, <[u8]>::len);
-        self.state.executor.completed(&delivered.call(), &mut self.session, &result, took, reply_bytes);
+        delivered.measure(&*self.state.executor, &mut self.session);
         reply.raw(&delivered.reply?);
         Ok(())
     }
@@ -210,13 +194,16 @@ impl<'a> Runner<'a> {
         args: &OwnedArgs,
         reply: &mut ReplyWriter,
     ) -> Result<Flow, Problem> {
+        let call = Call { command, args: args.view(), received: self.received, position: self.commands };
+        // The waits of earlier commands are not part of this one's execution.
+        self.session.laps.resume();
         // What has begun is done whole.
         if self.commands == 0
             && let Some(refusal) = self.state.load.overload.refusal(command)
         {
+            self.state.executor.refused(&call, &mut self.session, &refusal);
             return Err(refusal.into());
         }
-        let call = Call { command, args: args.view(), received: self.received, position: self.commands };
         self.commands += 1;
         let flow = self.state.executor.execute(&call, &mut self.session, reply)?.flow;
         self.commands -= u32::from(flow == Flow::Hold);
@@ -240,8 +227,9 @@ impl<'a> Runner<'a> {
 impl Drop for Runner<'_> {
     fn drop(&mut self) {
         let telemetry = &self.state.telemetry;
+        self.state.executor.settle(&mut self.session);
         self.session.end_batch(self.commands);
-        self.session.tell_kept(telemetry, Sent { waited: self.waited, flush_ns: 0 });
+        self.session.tell_kept(telemetry, Sent::default());
         // Bytes are counted where they pass, at the socket.
         let proto = self.session.proto();
         telemetry.meters().batch(BatchSample { proto, commands: self.commands, bytes_in: 0, bytes_out: 0 });

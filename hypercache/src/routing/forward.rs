@@ -15,3 +15,4 @@ pub mod outbox;
 mod ownership;
 pub mod protocol;
 pub mod remote_session;
+mod report;

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::time::Duration;
-use std::time::Instant;
 
 use arc_swap::Guard;
 use bytes::Bytes;
@@ -15,6 +14,7 @@ use crate::client::parked::Parked;
 use crate::client::parked::Waiting;
 use crate::client::pending_commit::PendingCommit;
 use crate::client::session::ReplyMode;
+use crate::client::timing::Stopwatch;
 use crate::cluster::ClusterMap;
 use crate::command::Call;
 use crate::command::Execution;
@@ -180,6 +180,7 @@ impl<E: Executor> Routed<E> {
             catalogue::CLUSTER_SPLITS.of(&[]).increment(1);
         }
         let (me, mut effects) = (router.view().me(), Effects::default());
+        let mut execution_ns = 0;
         let sent_on = join == Join::One;
         let runs_here = |part: &&mut Part| !sent_on && part.to.is_some() && part.to == me && !is_relay(part);
         for part in parts.iter_mut().filter(runs_here) {
@@ -187,12 +188,15 @@ impl<E: Executor> Routed<E> {
             if !is_as_planned() {
                 continue;
             }
+            let began = Stopwatch::start();
             let (written, done) = self.run_part(call, part, session, reply);
+            execution_ns += began.elapsed_ns();
             part.reply = written.filter(|_| is_as_planned());
             effects.add(done);
         }
         let mut forwarded = ForwardedCommand::new(call, parts, join);
         forwarded.effects = effects;
+        forwarded.remote.execution_ns = execution_ns;
         if forwarded.is_settled() {
             let delivered = forwarded.finish(reply.protocol());
             reply.raw(&delivered.reply?);
@@ -487,15 +491,13 @@ fn park_with(
     let waited_for = Arc::clone(&parked);
     outbox.push(forwarded);
     tokio::spawn(async move {
-        let began = Instant::now();
         tokio::select! {
             delivered = outbox.deliver() => {
                 drop(blocked);
-                // How long it waited for something is its client's wish.
-                let took = if unserved.is_some() { Duration::ZERO } else { began.elapsed() };
                 waited_for.answer_if(|| {
-                    let delivered = delivered.into_iter().next()?;
-                    let result = delivered.result();
+                    let mut delivered = delivered.into_iter().next()?;
+                    waited_for.remote.get_or_init(|| delivered.take_remote());
+                    let (result, took) = (delivered.result(), Duration::ZERO);
                     let has_run = |reply: &Bytes| reply.starts_with(b"*") && !reply.starts_with(b"*-");
                     if let Some((store, selected)) = selection.filter(|_| delivered.reply.as_ref().is_ok_and(has_run)) {
                         selected.get_or_init(|| store);

@@ -8,6 +8,7 @@ use crate::admin;
 use crate::admin::NodeState;
 use crate::admin::transaction::queue;
 use crate::client::Session;
+use crate::client::deferred::Nested;
 use crate::client::session::Origin;
 use crate::client::timing::Stopwatch;
 use crate::client::transaction::Transaction;
@@ -24,9 +25,9 @@ use crate::command::spec::Keys;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
 use crate::config::DebugCommand;
-use crate::diagnostics::Measured;
 use crate::engine::Engine;
 use crate::engine::Executor;
+use crate::engine::observed::Recorder;
 use crate::engine::transaction;
 use crate::engine::transaction::aborted;
 use crate::recovery::loading::LOADING;
@@ -34,7 +35,6 @@ use crate::resp::ReplyWriter;
 use crate::security::acl::log::Scene;
 use crate::server::scripting::Job;
 use crate::store::Selected;
-use crate::telemetry::CommandSample;
 
 /// Answers for sessions and the node, hands data commands to the engine, and has scripts run.
 #[derive(Clone)]
@@ -334,27 +334,20 @@ impl Dispatch {
         })
     }
 
-    /// A command inside `EXEC` is measured under its own name, its execution alone.
+    /// Reports a command inside `EXEC` or a script under its own name.
     pub(super) fn measure(
         &self,
         call: &Call<'_>,
-        session: &Session,
+        session: &mut Session,
         (began, reply_bytes): (Stopwatch, usize),
         outcome: &Result<Execution, ReplyError>,
     ) {
-        let took = began.elapsed_ns();
-        self.node.diagnostics.executed(call, session, Measured { execution_ns: took, reply_bytes });
-        let meters = self.node.telemetry.meters();
-        meters.command(CommandSample {
-            command: call.command.id,
-            store: session.store as u16,
-            failed: outcome.is_err(),
-            service_ns: took,
-            execution_ns: took,
-        });
-        if let Err(error) = outcome {
-            meters.error(call.command.id, error.prefix);
-        }
+        let (store, error) = (session.store as u16, outcome.as_ref().err().cloned());
+        let nested = Nested { store, execution_ns: began.elapsed_ns(), reply_bytes, error };
+        let recorder = Recorder { telemetry: &self.node.telemetry, diagnostics: &self.node.diagnostics };
+        // Whether a transaction waits is known only when it commits.
+        session.defers |= !session.in_script && self.node.durability.can_delay();
+        recorder.nested(call, session, nested);
     }
 }
 

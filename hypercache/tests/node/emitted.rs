@@ -84,6 +84,7 @@ fn wal_rotation_and_failed_snapshots_and_backups_are_logged() {
     assert_eq!(client.text("PING"), "PONG", "a failed SAVE sends one reply");
     wait_for_events(&node, &["backup-failed", "snapshot-failed"]);
     wait_for_counter(&node, "hypercache_snapshot_failures_total");
+    wait_for_counter(&node, r#"hypercache_errors_total{error_type="ERR",fault="server"}"#);
 }
 
 fn cluster_status(node: &TestNode) -> Value {

@@ -5,6 +5,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use crate::client::text;
+use crate::counting::Metrics;
 use crate::process::TestNode;
 use crate::telemetry_support::wait_for;
 
@@ -138,7 +139,8 @@ fn a_store_in_the_place_of_another_begins_at_nothing() {
         let page = node.curl("/metrics", &[]);
         let names = ["evicted_keys_total", "store_predicted_hit_ratio", "store_hot_keys_ratio"];
         let told = |name: &&str| lines(&page, "old").iter().any(|line| line.contains(*name));
-        names.iter().all(told).then_some(page)
+        let has_evicted = Metrics::of(&node).sum("evicted_keys_total", &["old"]) > 0.0;
+        (has_evicted && names.iter().all(told)).then_some(page)
     });
     assert!(lines(&page, "").is_empty(), "{:?}", lines(&page, ""));
     let evicted = |page: &str| -> String {

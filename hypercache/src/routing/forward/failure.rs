@@ -59,6 +59,24 @@ mod tests {
     use crate::cluster::peers::Kind;
     use crate::cluster::peers::Request;
     use crate::cluster::wire::conversation::Responders;
+    use crate::command::error;
+    use crate::durability::Uncertain;
+    use crate::engine::observed::fault::is_server_side;
+    use crate::engine::transaction::aborted;
+    use crate::routing::forward::protocol::UNKNOWN_REQUEST;
+    use crate::routing::merge;
+
+    #[test]
+    fn forwarding_failures_are_server_side_also_inside_execabort() {
+        let refused = UNACKNOWLEDGED.into_iter().chain([UNKNOWN_REQUEST]).map(ReplyError::err);
+        let relayed = merge::error_of(&merge::written(&error::NO_REPLICAS));
+        for error in refused.chain(relayed).chain([LOST, merge::UNREADABLE, Uncertain::Replicas.error()]) {
+            assert!(is_server_side(&error) && is_server_side(&aborted(&error)), "{error}");
+        }
+        for error in [error::NOT_AN_INTEGER, error::NO_STORE, ReplyError::new("", "OOMPH")] {
+            assert!(!is_server_side(&error) && !is_server_side(&aborted(&error)), "{error}");
+        }
+    }
 
     #[tokio::test]
     async fn a_node_that_is_still_starting_has_run_nothing() {
