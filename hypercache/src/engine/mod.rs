@@ -28,6 +28,7 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::client::caller::Caller;
+use crate::client::deferred::Remote;
 use crate::command::Command;
 use crate::command::Context;
 use crate::command::Execution;
@@ -79,6 +80,26 @@ pub trait Executor: Send + Sync {
         _reply_bytes: usize,
     ) {
     }
+
+    /// As `completed`, for a request that other nodes have answered.
+    fn forwarded(
+        &self,
+        _call: &Call<'_>,
+        _session: &mut Session,
+        _result: &Result<Execution, ReplyError>,
+        _remote: &Remote,
+        _reply_bytes: usize,
+    ) {
+    }
+
+    /// Takes note of a request that was refused without `execute`, to shed load.
+    fn refused(&self, call: &Call<'_>, session: &mut Session, refusal: &ReplyError) {
+        session.called = false;
+        self.completed(call, session, &Err(refusal.clone()), Duration::ZERO, 0);
+    }
+
+    /// Reports the session's deferred commands. Call it when their replies are about to be sent or discarded.
+    fn settle(&self, _session: &mut Session) {}
 }
 
 /// What a data command touches.

@@ -2,6 +2,7 @@
 
 mod cluster;
 pub mod persistence;
+mod zeros;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -56,6 +57,7 @@ fn set(state: &NodeState, http: &HttpState) {
     memory(state);
     persistence::set(state);
     cluster::set(state);
+    zeros::create(state);
     catalogue::CONNECTIONS.of(&["resp"]).set(state.clients.len() as f64);
     catalogue::CONNECTIONS.of(&["http"]).set(http.load.open.load(Relaxed) as f64);
     catalogue::IO_THREADS_ACTIVE.of(&[]).set(state.io_threads.active() as f64);

@@ -1,5 +1,6 @@
 //! Nodes that form a cluster, as processes of their own.
 
+mod counting;
 mod databases;
 mod failover;
 mod founding;

@@ -19,11 +19,32 @@ use std::fmt::Write;
 catalogue! {
     HistogramDef COMMAND_DURATION ["command", "store", "outcome"] Meters
     "hypercache_command_duration_seconds" buckets &LATENCY_SECONDS;
-    "Server-side command latency: from the start of the command's batch until its reply is in the output buffer, including queueing."
+    "Latency by command, at the node that received it, including queueing, forwarding, and WAL and replication waits; a series appears when its command is first used."
+
+    HistogramDef CLIENT_LATENCY ["store", "outcome"] Meters "hypercache_client_latency_seconds" buckets &LATENCY_SECONDS;
+    "Latency of all client commands: hypercache_command_duration_seconds summed over commands, and present from the store's creation."
+
+    CounterDef COMMANDS ["command"] Meters "hypercache_commands_total";
+    "Client commands, counted once at the node that received them."
+
+    CounterDef COMMAND_PHASES ["phase"] Meters "hypercache_command_phase_seconds_total";
+    "Total latency of client commands; phase is queue, hold, execution, forward, wal or replication."
+
+    CounterDef ERRORS ["error_type", "fault"] Meters "hypercache_errors_total";
+    "Failed client commands by error code; fault is client, or server for failures that count against availability."
+
+    CounterDef SCRIPT_COMMANDS [] Meters "hypercache_script_commands_total";
+    "Commands called by scripts and functions that ran on this node."
+
+    CounterDef PEER_COMMANDS ["store"] Meters "hypercache_peer_commands_total";
+    "Forwarded commands, or parts of split commands, that this node executed."
+
+    HistogramDef PEER_EXECUTION ["outcome"] Meters "hypercache_peer_command_execution_seconds" buckets &LATENCY_SECONDS;
+    "Execution time of the forwarded commands that this node executed."
 
     HistogramDef COMMAND_EXECUTION ["command", "store", "outcome"] Meters
     "hypercache_command_execution_seconds" buckets &LATENCY_SECONDS;
-    "Command execution time, excluding queueing behind earlier commands."
+    "Command execution time, excluding queueing and waits; for a forwarded command, as reported by the leader."
 
     CounterDef COMMAND_ERRORS ["command", "error_type"] Meters "hypercache_command_errors_total";
     "Commands that returned an error, by error code."
@@ -365,6 +386,9 @@ catalogue! {
     HistogramDef HTTP_REQUEST_DURATION ["http_request_method", "http_route", "http_response_status_code"] Facade
     "http_server_request_duration_seconds" buckets &LATENCY_SECONDS;
     "HTTP request latency; status 499 means that the client disconnected first."
+
+    CounterDef HTTP_RESPONSES ["class"] Facade "hypercache_http_responses_total";
+    "HTTP responses; class is 2xx, 3xx, 4xx, 5xx, or 499 if the client disconnected first."
 
     GaugeDef MEMORY_USED [] Facade "hypercache_memory_used_bytes";
     "Memory used by the keys and values of all stores."
