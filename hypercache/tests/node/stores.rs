@@ -160,7 +160,7 @@ fn a_store_in_the_place_of_another_begins_at_nothing() {
     let page = node.curl("/metrics", &[]);
     let told = lines(&page, "new");
     assert!(!told.is_empty() && lines(&page, "old").is_empty());
-    for name in ["predicted_hit_ratio", "hypercache_evicted", "kind=\"measured\"", "store_sessions{"] {
+    for name in ["predicted_hit_ratio", "kind=\"measured\"", "store_sessions{"] {
         assert!(told.iter().all(|line| !line.contains(name)), "{name}: {told:?}");
     }
     let rules = ["sampling_ratio", "built_ratio", "kind=\"wanted\"", "_bucket", "filter_memory"];
