@@ -29,6 +29,7 @@ use hypercache_data::prefetch;
 pub use hypercache_data::rdb;
 pub use hypercache_data::value;
 pub use hypercache_persistence as persistence;
+pub use hypercache_protocol::budget;
 pub use hypercache_protocol::resp;
 pub use hypercache_store as store;
 pub use hypercache_system::allocator;

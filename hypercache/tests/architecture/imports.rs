@@ -26,13 +26,13 @@ const DATA_MODULES: &[(&str, &str)] =
     &[("prefetch", ""), ("value", ""), ("rdb", "value"), ("keyspace", "prefetch value")];
 
 /// What `COMMON` stands for in `MODULES`.
-const COMMON: &str = "clock command config keyspace resp store telemetry value";
+const COMMON: &str = "budget clock command config keyspace resp store telemetry value";
 
 /// The modules of the `hypercache` crate, lowest first, and what each may import.
 const MODULES: &[(&str, &str)] = &[
     ("clock", "keyspace"),
-    ("command", "keyspace rdb resp store value"),
-    ("script", "command keyspace rdb resp store telemetry value"),
+    ("command", "budget keyspace rdb resp store value"),
+    ("script", "budget command keyspace rdb resp store telemetry value"),
     ("client", "COMMON persistence"),
     ("pubsub", "COMMON client"),
     ("diagnostics", "COMMON client"),
