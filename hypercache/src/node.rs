@@ -217,6 +217,7 @@ impl Opened {
             io_threads: config.network.io_threads,
         }
         .emit();
+        config.derive_max_memory();
         let descriptors = descriptors::raise_limit();
         let tls = Arc::new(Tls::load(config.security.tls.clone())?);
         certificates::report(&tls.now());

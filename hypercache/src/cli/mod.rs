@@ -255,7 +255,8 @@ struct NodeFlags {
     /// Number of numbered databases, 1 to 64 [default: 16]
     #[arg(long, value_name = "COUNT")]
     databases: Option<String>,
-    /// Memory limit for the data of all stores, such as 2GB; 0 means no limit [default: 0]
+    /// Memory limit for the data of all stores, such as 2GB; auto derives it from the cgroup limit, if there
+    /// is one; 0 means no limit [default: auto]
     #[arg(long, value_name = "SIZE")]
     max_memory: Option<String>,
     /// Memory limit for the process, such as 4GB; auto uses the cgroup limit or the machine's memory; 0 means

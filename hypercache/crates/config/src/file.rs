@@ -117,7 +117,7 @@ section! {
         shards: usize,
         expiry_interval: HumanDuration,
         cleanup_interval: HumanDuration,
-        max_memory: Size,
+        max_memory: MemoryLimit,
         eviction_policy: Eviction,
         default_ttl: HumanDuration,
         keyspace_events: String,

@@ -217,6 +217,8 @@ pub struct Cache {
     pub expiry_interval: Duration,
     /// Bytes of data all stores together may hold; 0: no limit.
     pub max_memory: u64,
+    /// Whether `max_memory` is `auto`. It is then 0 until `Config::derive_max_memory`.
+    pub derives_max_memory: bool,
     /// Eviction policy of stores that do not set their own.
     pub eviction_policy: Eviction,
     /// Default TTL of stores that do not set their own; zero: none.
@@ -539,6 +541,7 @@ impl Default for Config {
                 shards: 64,
                 expiry_interval: Duration::from_millis(100),
                 max_memory: 0,
+                derives_max_memory: true,
                 eviction_policy: Eviction::None,
                 default_ttl: Duration::ZERO,
                 keyspace_events: String::new(),

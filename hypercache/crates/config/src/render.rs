@@ -83,7 +83,7 @@ impl Config {
         page.key(2, "databases", self.cache.databases);
         page.key(2, "shards", self.cache.shards);
         page.key(2, "expiry_interval", time(self.cache.expiry_interval));
-        page.key(2, "max_memory", Size(self.cache.max_memory));
+        page.key(2, "max_memory", self.cache.configured_max_memory());
         page.key(2, "eviction_policy", quoted(self.cache.eviction_policy.word()));
         page.key(2, "default_ttl", time(self.cache.default_ttl));
         page.key(2, "keyspace_events", quoted(&self.cache.keyspace_events));

@@ -129,7 +129,9 @@ fn cache(config: &mut Config, said: CacheSection) {
     set(&mut config.cache.databases, said.databases);
     set(&mut config.cache.shards, said.shards);
     set_time(&mut config.cache.expiry_interval, said.expiry_interval);
-    set(&mut config.cache.max_memory, said.max_memory.map(|Size(bytes)| bytes));
+    if let Some(super::MemoryLimit::Bytes(bytes)) = said.max_memory {
+        (config.cache.max_memory, config.cache.derives_max_memory) = (bytes, false);
+    }
     set(&mut config.cache.eviction_policy, said.eviction_policy);
     set_time(&mut config.cache.default_ttl, said.default_ttl);
     set(&mut config.cache.keyspace_events, said.keyspace_events);
