@@ -47,6 +47,8 @@ pub enum Kind {
     Follow = 6,
     /// The number of keys that a node holds, for `INFO`. Needs feature level 3.
     Census = 7,
+    /// A node's memory report, or a reservation for a large write. Needs `features::MEMORY_LIMITS`.
+    Memory = 55,
     /// What has changed in a partition, for who has a copy.
     Replicate = 16,
     /// A copy of a partition.
@@ -59,7 +61,7 @@ pub enum Kind {
 
 impl Kind {
     /// Every one.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Meta,
         Self::Forward,
         Self::Publish,
@@ -67,6 +69,7 @@ impl Kind {
         Self::Lease,
         Self::Follow,
         Self::Census,
+        Self::Memory,
         Self::Replicate,
         Self::Copy,
         Self::Backup,
@@ -88,6 +91,7 @@ impl Kind {
             Self::Lease => "lease",
             Self::Follow => "follow",
             Self::Census => "census",
+            Self::Memory => "memory",
             Self::Replicate => "replicate",
             Self::Copy => "copy",
             Self::Backup => "backup",
@@ -98,7 +102,9 @@ impl Kind {
     /// The way that its requests take.
     pub fn lane(self) -> Lane {
         match self {
-            Self::Meta | Self::Join | Self::Lease | Self::Follow | Self::Census => Lane::Control,
+            Self::Meta | Self::Join | Self::Lease | Self::Follow | Self::Census | Self::Memory => {
+                Lane::Control
+            }
             Self::Forward | Self::Publish => Lane::Data,
             Self::Replicate => Lane::Replication,
             Self::Copy | Self::Backup | Self::Migrate => Lane::Bulk,

@@ -134,7 +134,7 @@ catalogue! {
     "Duration of one eviction pass, before a write or in the background; sampled at high eviction rates."
 
     CounterDef WRITES_REFUSED ["store", "reason"] Facade "hypercache_writes_refused_total";
-    "Writes rejected with OOM; reason is store_limit, node_limit or memory_pressure."
+    "Writes rejected with OOM; reason is store_limit, node_limit, replica_limit or memory_pressure."
 
     CounterDef CLUSTER_LETTERS ["peer", "outcome"] Facade
     "hypercache_cluster_forwarded_batches_total" was "hypercache_cluster_letters_total";
@@ -393,6 +393,9 @@ catalogue! {
     GaugeDef MEMORY_USED [] Facade "hypercache_memory_used_bytes";
     "Memory used by the keys and values of all stores."
 
+    GaugeDef MEMORY_REPLICA [] Facade "hypercache_memory_replica_bytes";
+    "Memory used by the keys and values of partitions that other nodes lead."
+
     GaugeDef MEMORY_LIMIT [] Facade "hypercache_memory_limit_bytes";
     "Memory limit for all stores together (maxmemory); 0 means no limit."
 
@@ -431,7 +434,16 @@ catalogue! {
     "Partitions by leader; holder is this_node, another, or nobody for partitions with no leader."
 
     GaugeDef CLUSTER_REPLICAS ["state"] Facade "hypercache_cluster_replicas";
-    "Partition replicas across the cluster, leaders included; state is in_sync, or missing (out of sync or on a node that is down)."
+    "Partition replicas across the cluster, leaders included; state is in_sync, or missing (out of sync, on a node that is down, or not placed)."
+
+    GaugeDef CLUSTER_MEMORY_CAPACITY [] Facade "hypercache_cluster_memory_capacity_bytes";
+    "Data that this node can hold, replicas included; 0 means no limit."
+
+    GaugeDef CLUSTER_MEMORY_MISSING [] Facade "hypercache_cluster_memory_missing_bytes";
+    "Memory that the cluster lacks to give every partition its replicas on the nodes that are up."
+
+    GaugeDef CLUSTER_FAILOVER_MEMORY_MISSING [] Facade "hypercache_cluster_failover_memory_missing_bytes";
+    "Memory that the cluster would lack if one more node failed, at worst; 0 means that the data would fit."
 
     GaugeDef CLUSTER_MIGRATION_KEYS ["state"] Facade "hypercache_cluster_migration_keys";
     "Keys of the stores that are migrating to another placement group: copied or remaining. Both are 0 without a migration."

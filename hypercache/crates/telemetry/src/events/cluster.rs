@@ -60,6 +60,13 @@ events! {
         node: &'a str as "hypercache.cluster.node",
     };
 
+    /// Replicas fit on no node.
+    WARN Node ["configuration"] ["denied"] failure "cluster.memory_missing" "partitions stay under-replicated because their replicas do not fit in memory"
+    MemoryMissing {
+        /// The memory that is missing.
+        bytes: u64 as "hypercache.bytes",
+    };
+
     /// A node wants to come in and cannot.
     WARN Node ["configuration"] ["denied"] failure "cluster.node_not_admitted" "node's request to join the cluster was rejected"
     NodeNotAdmitted<'a> {
