@@ -47,12 +47,13 @@ fn set(state: &NodeState, http: &HttpState) {
         }
         traffic::set_gauges(store);
         // A series that is there at 0 makes the first one visible as an increase.
-        for reason in ["store_limit", "node_limit", "memory_pressure"] {
+        for reason in ["store_limit", "node_limit", "replica_limit", "memory_pressure"] {
             catalogue::WRITES_REFUSED.of(&[&name, reason]).increment(0);
         }
         set_filter(&name, store.keyspace().filter_standing());
     }
     catalogue::MEMORY_USED.of(&[]).set(state.registry.used_bytes() as f64);
+    catalogue::MEMORY_REPLICA.of(&[]).set(state.registry.replica_bytes() as f64);
     catalogue::MEMORY_LIMIT.of(&[]).set(state.registry.limit_bytes() as f64);
     memory(state);
     persistence::set(state);

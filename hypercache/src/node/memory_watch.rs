@@ -127,6 +127,9 @@ impl Watch {
         let passed = now.saturating_sub(self.looked).as_millis();
         self.looked += Duration::from_millis(u64::try_from(passed).unwrap_or(u64::MAX));
         pressure.note(reading, data_bytes, self.ladder.level(), u64::try_from(passed).unwrap_or(u64::MAX));
+        if change.is_some() || self.ladder.level() >= Level::High {
+            self.state.registry.note_memory_change();
+        }
         if let Some(change) = change {
             tell(change, reading, data_bytes, limit);
         }

@@ -5,6 +5,7 @@ mod databases;
 mod failover;
 mod founding;
 mod members;
+mod memory;
 mod migration;
 mod recovery;
 mod redis_rs;

@@ -240,6 +240,8 @@ fn the_areas_come_to_what_the_allocator_has_given_out() {
         "tracking",
         "pubsub",
         "replication",
+        "sync_buffers",
+        "wal_buffers",
         "telemetry",
         "thread_caches",
         "program",

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::DataLost;
 use hypercache_telemetry::events::cluster::LeaderChanged;
+use hypercache_telemetry::events::cluster::MemoryMissing;
 use hypercache_telemetry::events::cluster::NodeAdmitted;
 use hypercache_telemetry::events::cluster::NodeNotAdmitted;
 use tokio::time::Instant;
@@ -23,6 +24,7 @@ use tokio::time::MissedTickBehavior;
 
 use crate::NodeId;
 use crate::Peers;
+use crate::View;
 use crate::controller::join::Invitation;
 use crate::features;
 use crate::founding;
@@ -80,6 +82,8 @@ pub struct Controller {
     pub meta: Arc<RaftGroup>,
     /// Whether this node can serve clients.
     pub is_ready: Arc<AtomicBool>,
+    /// Holds the nodes' memory reports.
+    pub view: Arc<View>,
     /// What it remembers from one look to the next.
     pub memory: Memory,
 }
@@ -96,6 +100,8 @@ pub struct Memory {
     leader: Option<NodeId>,
     /// Nodes that count as down, and since when this one knows.
     down: BTreeMap<NodeId, Instant>,
+    /// Whether replicas lacked memory in the last round.
+    lacks_memory: bool,
     /// Nodes that were not let in: why, and when that was last tried.
     refusals: BTreeMap<NodeId, (String, Instant)>,
 }
@@ -223,7 +229,14 @@ impl Controller {
         }
         let is_gone = |(_, since): &(&NodeId, &Instant)| since.elapsed() >= GONE_AFTER;
         let gone = self.memory.down.iter().filter(is_gone).map(|(node, _)| *node).collect();
-        for change in placement::next(map, &gone) {
+        let reports =
+            self.view.reports().read(map).filter(|_| agreement.feature_level >= features::MEMORY_LIMITS);
+        let plan = placement::next(map, &gone, reports.as_ref());
+        if plan.missing_bytes > 0 && !self.memory.lacks_memory {
+            MemoryMissing { bytes: plan.missing_bytes }.emit();
+        }
+        self.memory.lacks_memory = plan.missing_bytes > 0;
+        for change in plan.changes {
             // A partition that has changed meanwhile is looked at again.
             drop(self.meta.propose(change, CHANGE_TIME).await);
         }

@@ -112,6 +112,9 @@ pub trait Streams: Debug + Send + Sync {
     /// As `commit`, for a key that has expired or was evicted.
     fn commit_departure(&self, at: Section, store: &Store, key: &[u8], now: UnixMillis);
 
+    /// See `Registry::note_memory_change`.
+    fn note_memory_change(&self) {}
+
     /// What a reply waits for that tells of a shard as it is now; none: others have all of it.
     fn unconfirmed(&self, at: Section) -> Option<Awaited>;
 
