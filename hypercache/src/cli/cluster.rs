@@ -196,7 +196,15 @@ impl Connection {
             if told.replace(left) != Some(left) {
                 println!("{left} partitions to move");
             }
-            if left == 0 {
+            // Moves that are still under way can free the memory.
+            if let (Some(missing @ 1..), Some(0)) =
+                (answer["memory_missing_bytes"].as_u64(), answer["misplaced"].as_u64())
+            {
+                return Err(format!(
+                    "some replicas do not fit: the cluster needs {missing} more bytes of memory"
+                ));
+            }
+            if left == 0 && answer["memory_missing_bytes"].as_u64().unwrap_or(0) == 0 {
                 return Ok(());
             }
             if began.elapsed() >= patience {

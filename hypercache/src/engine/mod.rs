@@ -11,6 +11,7 @@ pub(crate) mod leadership;
 pub mod observed;
 mod released_paths;
 pub mod replay;
+mod replica_room;
 mod room;
 mod shadow;
 mod traffic;
