@@ -198,7 +198,9 @@ def deploy(environment: Environment, layout: Layout) -> Iterator[Deployment]:
             nodes.append(LimitedNode(environment, directory / name, cgroup, layout))
             stack.callback(shutil.rmtree, directory / name / "data", ignore_errors=True)
             stack.callback(nodes[-1].kill)
-        placement = {"replication_factor": layout.factor, "sharded": layout.sharded}
+        # The nodes share a machine, and a stall that PING may have should not cause a failover.
+        election = f"{round(environment.ping_timeout * 400)}ms"
+        placement = {"replication_factor": layout.factor, "sharded": layout.sharded, "election_timeout": election}
         for node in nodes:
             node.configure([other.at["gossip"] for other in nodes], len(nodes), {}, {}, placement)
             node.start()

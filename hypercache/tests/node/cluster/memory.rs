@@ -36,7 +36,7 @@ impl Nodes {
             Self { plan: Plan::new(3), directories: [folder(), folder(), folder()], running: Vec::new() };
         for (index, limit) in limits.into_iter().enumerate() {
             let yaml = format!(
-                "cluster: {{replication_factor: {factor}, sharded: true}}\ncache: {{max_memory: {limit}, eviction_policy: {policy}}}"
+                "cluster: {{replication_factor: {factor}, sharded: true, election_timeout: 2s}}\ncache: {{max_memory: {limit}, eviction_policy: {policy}}}"
             );
             std::fs::write(nodes.directories[index].path().join("node.yaml"), yaml).unwrap();
             nodes.running.push(nodes.start_node(index, &["--persistence", "aof_only"]));
