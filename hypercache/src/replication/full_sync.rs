@@ -99,7 +99,7 @@ pub fn send(replication: &Replication, partition: Partition, term: u64, to: Node
         Err(FullSyncError::Waits | FullSyncError::Busy) => drop(running),
         _ => running.finish(&sent, |_| "copy_failed"),
     }
-    let (name, node) = (stream.name(), to.to_string());
+    let (name, node) = (stream.name(), to.name());
     match &sent {
         Ok(_) => {
             let duration_ns = nanoseconds(copying.began.elapsed());

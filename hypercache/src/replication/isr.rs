@@ -169,7 +169,7 @@ impl RoleManager {
             stream.close();
             self.duty = Role::Follows;
             let duration_ns = nanoseconds(began.elapsed());
-            PartitionHandedOver { partition: &stream.name(), node: &to.to_string(), duration_ns }.emit();
+            PartitionHandedOver { partition: &stream.name(), node: &to.name(), duration_ns }.emit();
         } else {
             stream.set_leads(true);
             self.may_hand_over = Instant::now() + LATER;

@@ -142,7 +142,7 @@ impl Receiver<'_> {
 
     /// This copy is wrong: what its leader has done cannot be done here, or it differs. Until another one has come it counts as none.
     fn distrust(&self, stream: &Stream, error: &ApplyError) {
-        let (name, message, node) = (stream.name(), error.to_string(), self.from.to_string());
+        let (name, message, node) = (stream.name(), error.to_string(), self.from.name());
         match error {
             ApplyError::Differs(_) => CopyDiffers { partition: &name, node: &node, message: &message }.emit(),
             _ => EntryRefused { partition: &name, node: &node, message: &message }.emit(),
@@ -231,7 +231,7 @@ impl Receiver<'_> {
             rewound: false,
         };
         self.apply.set_mark(partition, mark);
-        CopyTaken { partition: &stream.name(), node: &self.from.to_string() }.emit();
+        CopyTaken { partition: &stream.name(), node: &self.from.name() }.emit();
         ReplicaState::Has(last)
     }
 }

@@ -133,4 +133,14 @@ fn cluster_routing_and_a_new_node_are_reported() {
         lines.find(|line| line["event.action"] == "cluster-node-admitted")
     });
     wait_for_events(&first, &["peer-connected"]);
+    let lines = || [&first, &second, &third].into_iter().flat_map(|node| node.lines("node"));
+    wait_for("a partition has moved", || {
+        lines().find(|line| line["event.action"] == "replication-handed-over")
+    });
+    for line in lines() {
+        let peer = line["hypercache.cluster.node"].as_str();
+        if peer.is_some() || line["hypercache.cluster.node_number"].is_u64() {
+            assert!(matches!(peer, Some("node-1" | "node-2" | "node-3" | "nobody")), "{line}");
+        }
+    }
 }

@@ -124,7 +124,7 @@ impl Controller {
             self.learn(&now, &agreement);
             let has_formed = self.meta.has_formed().await;
             let view = self.meta.view();
-            self.tell_leader(view.leader, view.term, &now);
+            self.tell_leader(view.leader, view.term);
             if agreement.feature_level >= founding::LEVEL && !self.identity.is_upgraded() {
                 // A failure is retried in the next round.
                 drop(self.meta.upgrade_files().await);
@@ -157,16 +157,18 @@ impl Controller {
 
     /// Notes where nodes are reached: by what they say themselves, or else by what was agreed on.
     fn learn(&self, sighted: &Sighted, agreement: &ClusterMetadata) {
+        agreement.map.members.values().for_each(|member| member.id.record_name(&member.name));
+        sighted.values().for_each(|node| node.id.record_name(&node.name));
         let agreed = agreement.map.members.values().map(|member| (member.id, &member.endpoints.rpc));
         let unseen = agreed.filter(|(node, _)| !sighted.contains_key(node));
         let seen = sighted.values().map(|node| (node.id, &node.endpoints.rpc));
         unseen.chain(seen).for_each(|(node, endpoint)| self.wire.learn(node, endpoint.clone()));
     }
 
-    fn tell_leader(&mut self, leader: Option<NodeId>, term: u64, sighted: &Sighted) {
+    fn tell_leader(&mut self, leader: Option<NodeId>, term: u64) {
         if leader != self.memory.leader {
-            let name = leader.and_then(|leader| sighted.get(&leader)).map(|leader| leader.name.as_str());
-            LeaderChanged { node: name.unwrap_or("nobody"), term }.emit();
+            let name = leader.map(NodeId::name);
+            LeaderChanged { node: name.as_deref().unwrap_or("nobody"), term }.emit();
             self.memory.leader = leader;
         }
     }

@@ -15,6 +15,7 @@ pub mod identity;
 pub mod lease;
 pub mod map;
 pub mod metadata;
+mod names;
 pub mod network;
 pub mod news;
 pub mod peers;

@@ -165,7 +165,7 @@ impl ClusterMap {
     /// What the configuration calls a node; its number where the map does not have it.
     pub fn name_of(&self, node: NodeId) -> Cow<'_, str> {
         let member = self.members.get(&node);
-        member.map_or_else(|| node.to_string().into(), |member| member.name.as_str().into())
+        member.map_or_else(|| node.name().into(), |member| member.name.as_str().into())
     }
 
     /// Who has a slot of a placement group.

@@ -19,10 +19,10 @@ use crate::NodeId;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum CallError {
     /// The request has not reached the other node: it may be sent again, or to another one.
-    #[error("node {0} is unreachable")]
+    #[error("node {} is unreachable", .0.name())]
     Unreachable(NodeId),
     /// The request was sent, and nobody knows what became of it.
-    #[error("node {0} did not respond")]
+    #[error("node {} did not respond", .0.name())]
     Lost(NodeId),
     /// The other node will not do it.
     #[error("{0}")]
