@@ -339,7 +339,7 @@ struct NodeFlags {
     /// Which commands are logged: adaptive, all or off [default: adaptive]
     #[arg(long, value_name = "MODE")]
     command_log: Option<String>,
-    /// OTLP/gRPC endpoint for spans, such as http://localhost:4317 [default: none]
+    /// OTLP endpoint (gRPC or HTTP), such as http://localhost:4317 [default: none]
     #[arg(long, value_name = "URL")]
     otlp_endpoint: Option<String>,
     /// Which commands are traced: adaptive, all, parent or off [default: adaptive]

@@ -181,6 +181,18 @@ impl Config {
         page.key(4, "queue", tracing.queue);
         page.key(4, "batch", tracing.batch);
         page.key(4, "flush_interval", time(tracing.flush_interval));
+        let otlp = &self.telemetry.otlp;
+        page.section(2, "otlp");
+        page.key(4, "endpoint", quoted(otlp.endpoint.as_deref().unwrap_or("")));
+        page.key(4, "protocol", otlp.protocol.word());
+        page.key(4, "traces_protocol", otlp.traces_protocol.word());
+        page.key(4, "metrics", otlp.metrics);
+        page.key(4, "metrics_endpoint", quoted(otlp.metrics_endpoint.as_deref().unwrap_or("")));
+        page.key(4, "metrics_protocol", otlp.metrics_protocol.word());
+        page.key(4, "metrics_interval", time(otlp.metrics_interval));
+        page.key(4, "logs", otlp.logs);
+        page.key(4, "logs_endpoint", quoted(otlp.logs_endpoint.as_deref().unwrap_or("")));
+        page.key(4, "logs_protocol", otlp.logs_protocol.word());
         page.key(2, "slow_command", time(self.telemetry.slow_command));
         let logs = &self.telemetry.command_logs;
         page.section(2, "command_logs");

@@ -509,7 +509,10 @@ catalogue! {
     "Spans created, by sampling reason; result is exported or dropped."
 
     CounterDef SPANS_DROPPED ["stage"] Facade "hypercache_telemetry_spans_dropped_total";
-    "Spans dropped; stage is queue_full, export_failed or shutdown."
+    "Spans dropped; stage is queue_full, export_failed, rejected or shutdown."
+
+    CounterDef OTLP_ITEMS ["signal", "result"] Facade "hypercache_telemetry_otlp_items_total";
+    "Spans, metric data points and log records for OTLP export; result is exported, rejected or dropped."
 
     GaugeDef SAMPLING_RATIO [] Facade "hypercache_telemetry_sampling_ratio";
     "Current trace sampling ratio for commands that are not slow, failed or traced by the client."
