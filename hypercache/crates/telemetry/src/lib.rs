@@ -87,6 +87,7 @@ use tracing::Dispatch;
 use crate::commands::Inbox;
 use crate::events::telemetry::LogLevelChanged;
 use crate::exemplars::Exemplars;
+use crate::export::Exports;
 use crate::export::SpanQueue;
 use crate::own::OwnMeters;
 use crate::page::Page;
@@ -251,7 +252,7 @@ pub struct TelemetryGuard {
     telemetry: Telemetry,
     stop: Arc<AtomicBool>,
     worker_done: Receiver<()>,
-    spans_done: Option<Receiver<()>>,
+    exports: Exports,
     finished: bool,
 }
 
@@ -267,15 +268,12 @@ impl TelemetryGuard {
         }
         let until = Instant::now() + within;
         // A receiver that does not answer must not take the log's time.
-        let spans_until = Instant::now() + within / 2;
+        let export_until = Instant::now() + within / 2;
         self.stop.store(true, Relaxed);
         self.telemetry.inner.inbox.wake();
         // Nothing is left to do with one that does not end in time.
         self.worker_done.recv_deadline(until).ok();
-        if let (Some(spans), Some(done)) = (&self.telemetry.inner.spans, &self.spans_done) {
-            spans.stop(spans_until);
-            done.recv_deadline(until).ok();
-        }
+        self.exports.stop(&self.telemetry.inner.writer, export_until, until);
         self.telemetry.inner.writer.flush(until);
     }
 }
