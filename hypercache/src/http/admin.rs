@@ -30,6 +30,7 @@ use crate::telemetry::Event;
 use crate::telemetry::events::persistence::BackupFailed;
 use crate::telemetry::events::persistence::BackupMade;
 use crate::telemetry::nanoseconds;
+use crate::telemetry::operation::BACKUP_CREATE;
 
 /// How to enable snapshots and the WAL.
 const ENABLE: &str = "set persistence.mode (HYPERCACHE_PERSISTENCE) to aof+snapshot";
@@ -80,14 +81,17 @@ pub async fn backup(
     let user = caller.user.as_ref().map_or("", |user| user.name());
     let (client, client_id) = (caller.address, caller.client_id);
     let Backup { name, folder, record, files, bytes } = made.map_err(|error| {
-        BackupFailed { message: &error.to_string(), user, client, client_id }.emit();
+        let message = &*error.to_string();
+        let log = || BackupFailed { message, user, client, client_id }.emit();
+        place.state.telemetry.failed(&BACKUP_CREATE, Some(began.elapsed()), ("backup_failed", message), log);
         refused(error)
     })?;
     // Whoever takes it away need not know where the node was started.
     let folder = std::path::absolute(&folder).unwrap_or(folder);
     let folder = folder.to_string_lossy();
     let duration_ns = nanoseconds(began.elapsed());
-    BackupMade { folder: &folder, record, bytes, user, client, client_id, duration_ns }.emit();
+    let log = || BackupMade { folder: &folder, record, bytes, user, client, client_id, duration_ns }.emit();
+    place.state.telemetry.succeeded_with(&BACKUP_CREATE, began.elapsed(), log);
     let is_omitted = |store: &&Store| store.kept_as() == 0 && store.census().keys > 0;
     let omitted: Vec<String> = place.state.registry.all().filter(is_omitted).map(Store::name).collect();
     Ok(Json(json!({
