@@ -27,6 +27,7 @@ mod lifecycle;
 mod limits;
 mod memory;
 mod observe;
+mod otlp;
 mod persistence;
 mod process;
 mod protocol;
