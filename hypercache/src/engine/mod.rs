@@ -372,10 +372,7 @@ impl Engine {
         };
         let (store, seed, mark) = (context.store(), context.stamp().seed, reply.len());
         let mut outcome = handler(context, call.args, reply);
-        if traffic::is_due() {
-            cold_path();
-            traffic::note(store, call, reply.len().saturating_sub(mark));
-        }
+        traffic::observe(store, call, reply.len().saturating_sub(mark));
         if reply.take_cut() && outcome.is_ok() {
             cold_path();
             outcome = Err(error::REPLY_TOO_LONG);

@@ -134,6 +134,7 @@ fn a_store_in_the_place_of_another_begins_at_nothing() {
         (!client.text("STORE INFO old").contains("Bulk(b\"expired-keys\"), Integer(0)")).then_some(())
     });
     assert!(client.text(&gone).contains("evicted"));
+    (0..1000).for_each(|_| drop(client.run("TYPE k998")));
     assert!(client.text("HOTKEYS TOP STORE old").contains("Bulk(b\"key\")"));
     let page = wait_for("all gauges are there", || {
         let page = node.curl("/metrics", &[]);
