@@ -21,6 +21,7 @@ pub mod routing;
 pub mod script;
 pub mod security;
 pub mod server;
+pub mod survey;
 
 pub use hypercache_cluster as cluster;
 pub use hypercache_config as config;

@@ -13,6 +13,7 @@ mod filters;
 mod founding;
 pub mod gauges;
 mod housekeeping;
+mod key_hash;
 mod listeners;
 mod membership;
 mod memory_watch;
@@ -20,6 +21,7 @@ pub mod mending;
 mod persistence;
 mod replication;
 mod sentinel;
+mod surveys;
 mod sweep;
 pub mod transfer;
 
@@ -475,6 +477,7 @@ impl Parts {
         let http = Arc::new(http_state(&state, &executor, &stopping));
         let shared = Arc::new(Shared::of(&state, executor, stopping));
         gauges::set_at_each_scrape(&state, &http);
+        surveys::start(&state, &http);
         Ok(Self { state, shared, http, handler, replication })
     }
 }

@@ -166,14 +166,6 @@ pub fn cluster(task: &Task) -> ExitCode {
 }
 
 impl Connection {
-    /// The same for another node, at this HTTP address.
-    pub fn to(&self, address: &str) -> Self {
-        let endpoint = Endpoint::anonymous(self.url.as_deref(), "", &self.auth.tls);
-        let is_encrypted = endpoint.is_ok_and(|endpoint| endpoint.url.starts_with("https:"));
-        let scheme = if is_encrypted { "https" } else { "http" };
-        Self { url: Some(format!("{scheme}://{address}")), ..self.clone() }
-    }
-
     /// Waits until each partition is where it belongs, or a node answers for none; tells how many are left whenever that changes.
     ///
     /// # Errors

@@ -170,7 +170,7 @@ enum Command {
     /// Inspect and manage a cluster
     #[command(subcommand)]
     Cluster(cluster::Task),
-    /// Monitor a node: traffic, latency, memory, hit ratio, hot keys, slow commands and cluster status
+    /// Monitor a cluster or a node: traffic, latency, memory, hit ratio, hot keys, slow commands and cluster status
     #[command(after_help = top::EXAMPLES)]
     Top(top::TopArgs),
     /// Print a shell completion script

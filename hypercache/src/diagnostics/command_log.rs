@@ -32,7 +32,7 @@ const LARGE_BYTES_DEFAULT: u64 = 1 << 20;
 const OFF: u64 = u64::MAX;
 
 /// What a log is about.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum LogKind {
     /// Commands whose execution and waits took long; measured in microseconds.
     Slow,

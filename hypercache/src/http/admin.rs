@@ -11,21 +11,27 @@ use std::time::Instant;
 use axum::Json;
 use axum::http::HeaderMap;
 use axum::http::StatusCode;
+use serde::Deserialize;
+use serde::Serialize;
 use serde_json::Value;
 use serde_json::json;
 
+use crate::http::HttpState;
 use crate::http::place;
 use crate::http::place::AskedQuery;
 use crate::http::place::NoQuery;
 use crate::http::place::Place;
 use crate::http::place::StoreQuery;
 use crate::http::problem::Problem;
+use crate::http::survey;
+use crate::http::survey::NodeQuery;
 use crate::recovery::Backup;
 use crate::recovery::Reason;
 use crate::recovery::SnapshotError;
 use crate::recovery::Storage;
 use crate::recovery::loading::LOADING;
 use crate::store::Store;
+use crate::survey::Query;
 use crate::telemetry::Event;
 use crate::telemetry::events::persistence::BackupFailed;
 use crate::telemetry::events::persistence::BackupMade;
@@ -105,11 +111,28 @@ pub async fn backup(
 }
 
 /// How what is on disk stands.
-pub async fn statistics(place: Place, asked: AskedQuery<NoQuery>) -> Result<Json<Value>, Problem> {
-    let NoQuery {} = place::query(asked)?;
+pub async fn statistics(place: Place, asked: AskedQuery<NodeQuery>) -> Result<Json<Value>, Problem> {
+    let NodeQuery { node } = place::query(asked)?;
     place.permit("INFO")?;
+    if let Some(node) = node {
+        return survey::ask_one(&place.state, PersistenceStats, &node).await.map(Json);
+    }
     let state = Arc::clone(&place.state);
     apart(move || standing::all(&state)).await.map(Json)
+}
+
+/// Reads the status of a node's WAL, snapshots and disk.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct PersistenceStats;
+
+impl Query for PersistenceStats {
+    const NAME: &'static str = "persistence-stats";
+    type Source = HttpState;
+    type Reply = Value;
+
+    fn answer(&self, state: &HttpState) -> Result<Self::Reply, String> {
+        Ok(standing::all(state))
+    }
 }
 
 /// What is on disk, for a request that changes something there.

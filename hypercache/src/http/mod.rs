@@ -40,6 +40,7 @@ pub mod slow_log;
 pub mod stats;
 mod stores;
 pub mod strings;
+pub mod survey;
 pub mod trace;
 pub mod ttl;
 pub mod value;

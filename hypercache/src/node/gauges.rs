@@ -38,6 +38,7 @@ fn set(state: &NodeState, http: &HttpState) {
         let own = state.registry.own_census(store);
         catalogue::STORE_KEYS.of(&[&name, "all"]).set(own.keys as f64);
         catalogue::STORE_KEYS.of(&[&name, "expiring"]).set(own.expiring as f64);
+        catalogue::STORE_KEYS.of(&[&name, "replica"]).set(census.keys.saturating_sub(own.keys) as f64);
         let sessions = store.keyspace().by_session().then_some(census.sessions as f64);
         catalogue::STORE_SESSIONS.of(&[&name]).set(sessions.unwrap_or(ABSENT));
         catalogue::STORE_MEMORY.of(&[&name]).set(census.total_bytes() as f64);

@@ -99,6 +99,9 @@ impl Executor for Dispatch {
         session.called = true;
         let store = session.store;
         let outcome = match call.command.spec.run {
+            Run::Data(_) if admin::top_keys::applies(call, session, &self.node) => {
+                admin::top_keys::run(call, session, &self.node, reply)
+            }
             Run::Data(_) => {
                 let outcome = self.engine.execute(call, session, reply);
                 self.note_read(session);

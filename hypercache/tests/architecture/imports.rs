@@ -36,6 +36,7 @@ const MODULES: &[(&str, &str)] = &[
     ("client", "COMMON persistence"),
     ("pubsub", "COMMON client"),
     ("diagnostics", "COMMON client"),
+    ("survey", "COMMON cluster"),
     ("engine", "COMMON background persistence client pubsub diagnostics"),
     ("replication", "COMMON persistence cluster client engine"),
     ("recovery", "COMMON persistence cluster engine replication"),
@@ -48,7 +49,7 @@ const MODULES: &[(&str, &str)] = &[
     (
         "admin",
         "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine recovery \
-         durability accounting migration routing security",
+         durability accounting migration routing security survey",
     ),
     ("command_list", "command admin"),
     (
@@ -57,13 +58,14 @@ const MODULES: &[(&str, &str)] = &[
     ),
     (
         "http",
-        "COMMON tls persistence cluster client diagnostics engine recovery durability accounting backup routing security",
+        "COMMON tls persistence cluster client diagnostics engine recovery durability accounting backup routing security \
+         survey",
     ),
     ("cli", "command config tls persistence cluster rdb resp value"),
     (
         "node",
         "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine replication \
-         recovery durability accounting backup migration routing security admin server http",
+         recovery durability accounting backup migration routing security survey admin server http",
     ),
 ];
 

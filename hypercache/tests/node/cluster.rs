@@ -18,6 +18,7 @@ mod traces;
 mod transfer;
 mod unsharded;
 mod users;
+mod views;
 
 use std::net::UdpSocket;
 use std::path::Path;

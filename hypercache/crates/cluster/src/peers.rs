@@ -49,6 +49,10 @@ pub enum Kind {
     Census = 7,
     /// A node's memory report, or a reservation for a large write. Needs `features::MEMORY_LIMITS`.
     Memory = 55,
+    /// A node's statistics or diagnostics. Needs `features::CLUSTER_TELEMETRY`.
+    Survey = 45,
+    /// The secret with which keys are hashed in logs and spans. Needs `features::CLUSTER_TELEMETRY`.
+    KeyHash = 46,
     /// What has changed in a partition, for who has a copy.
     Replicate = 16,
     /// A copy of a partition.
@@ -61,7 +65,7 @@ pub enum Kind {
 
 impl Kind {
     /// Every one.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 14] = [
         Self::Meta,
         Self::Forward,
         Self::Publish,
@@ -74,6 +78,8 @@ impl Kind {
         Self::Copy,
         Self::Backup,
         Self::Migrate,
+        Self::Survey,
+        Self::KeyHash,
     ];
 
     /// The one of a number.
@@ -92,6 +98,8 @@ impl Kind {
             Self::Follow => "follow",
             Self::Census => "census",
             Self::Memory => "memory",
+            Self::Survey => "survey",
+            Self::KeyHash => "key_hash",
             Self::Replicate => "replicate",
             Self::Copy => "copy",
             Self::Backup => "backup",
@@ -102,12 +110,16 @@ impl Kind {
     /// The way that its requests take.
     pub fn lane(self) -> Lane {
         match self {
-            Self::Meta | Self::Join | Self::Lease | Self::Follow | Self::Census | Self::Memory => {
-                Lane::Control
-            }
+            Self::Meta
+            | Self::Join
+            | Self::Lease
+            | Self::Follow
+            | Self::Census
+            | Self::Memory
+            | Self::KeyHash => Lane::Control,
             Self::Forward | Self::Publish => Lane::Data,
             Self::Replicate => Lane::Replication,
-            Self::Copy | Self::Backup | Self::Migrate => Lane::Bulk,
+            Self::Copy | Self::Backup | Self::Migrate | Self::Survey => Lane::Bulk,
         }
     }
 }

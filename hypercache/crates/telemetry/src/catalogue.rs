@@ -59,7 +59,7 @@ catalogue! {
     "Cache misses by reason: deleted, expired, evicted, or never_seen when the store has no record of the key."
 
     GaugeDef STORE_KEYS ["store", "kind"] Facade "hypercache_store_keys";
-    "Keys in a store, excluding replicas; kind is all, or expiring for keys with a TTL."
+    "Keys in a store; kind is all (the keys that this node leads), expiring (those with a TTL) or replica (keys that other nodes lead)."
 
     GaugeDef STORE_MEMORY ["store"] Facade "hypercache_store_memory_bytes";
     "Memory used by a store's keys and values, including replicas."

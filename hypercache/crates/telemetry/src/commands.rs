@@ -289,6 +289,11 @@ impl CommandTelemetry {
         self.lines.held_bytes()
     }
 
+    /// Sets the secret with which keys are hashed.
+    pub fn set_key_hash_secret(&self, secret: [u64; 2]) {
+        self.redaction.set_secret(secret);
+    }
+
     /// What a record may have of a key.
     pub fn shown_key(&self, key: Option<&[u8]>) -> ShownKey {
         self.redaction.key(key)
