@@ -18,6 +18,7 @@ const SERVER_TEXTS: &[&str] = &[
     "unknown type of forwarded request",
     "the remote session ",
     "malformed reply from another node",
+    "no reply from ",
     "the script thread has stopped",
     "the script was aborted by an internal error",
     "Error trying to load the AOF files",
