@@ -24,6 +24,7 @@ fn a_trace_given_over_resp_is_found_in_log_and_span() {
     let collector = Collector::start();
     let node = TestNode::start_with(|command| {
         command.env("OTEL_EXPORTER_OTLP_ENDPOINT", collector.endpoint());
+        command.env("HYPERCACHE_SLOW_COMMAND", "1m");
     });
     let mut client = node.client();
     let traceparent = format!("00-{TRACE}-{PARENT}-01");
