@@ -16,6 +16,7 @@ mod housekeeping;
 mod key_hash;
 mod listeners;
 mod membership;
+mod memory_budget;
 mod memory_watch;
 pub mod mending;
 mod persistence;
@@ -242,6 +243,7 @@ impl Opened {
         let parts = Parts::assemble(config, config_file, telemetry, seed, signals, tls, membership.as_ref())?;
         membership::stored::adopt(&parts.state, stored.as_ref(), manifest.as_ref())?;
         descriptors::limit_connections(&parts.state, descriptors);
+        memory_budget::limit(parts.state.registry.pressure().limit().bytes);
         memory_watch::tell_limit(&parts.state);
         let network = &parts.state.config.network;
         let listener = Listener::new(resp.first, network, Arc::clone(&parts.shared))

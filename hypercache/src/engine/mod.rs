@@ -12,6 +12,7 @@ pub mod observed;
 mod released_paths;
 pub mod replay;
 mod replica_room;
+pub mod reserve;
 mod room;
 mod shadow;
 mod traffic;
@@ -353,6 +354,7 @@ impl Engine {
             {
                 return Err(error);
             }
+            self.reserve_across_partitions(call, store, locks)?;
         }
         Ok(store)
     }
@@ -371,11 +373,14 @@ impl Engine {
             unreachable!("{}: only data commands come down here", call.command.name);
         };
         let (store, seed, mark) = (context.store(), context.stamp().seed, reply.len());
+        // A write must not lose its reply after it has changed data, so its handler guards the reply itself.
+        reply.guard(!call.command.spec.flags.has(Flags::WRITE));
+        context.apply_budget();
         let mut outcome = handler(context, call.args, reply);
         traffic::observe(store, call, reply.len().saturating_sub(mark));
-        if reply.take_cut() && outcome.is_ok() {
+        if let Err(cut) = reply.end_guard(mark) {
             cold_path();
-            outcome = Err(error::REPLY_TOO_LONG);
+            outcome = outcome.and(Err(cut.into()));
         }
         if context.effects().changes > 0 {
             self.record(context, (call, store), seed);
@@ -501,6 +506,7 @@ impl Executor for Engine {
         let caller = session.caller();
         let hashes = self.take_hashes(context.locks());
         self.admit(call, &caller, context.locks())?;
+        self.reserve_request(call, store, context.locks())?;
         let flushing = empties_stores(call.command).then(|| operation::STORE_FLUSH.start());
         context.begin();
         introduce(&mut context, (call, hashes), &caller, manner);

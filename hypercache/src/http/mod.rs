@@ -26,6 +26,7 @@ pub mod item;
 pub mod keys;
 pub mod lists;
 mod members;
+mod memory;
 pub mod metrics;
 pub mod mrc;
 pub mod openapi;

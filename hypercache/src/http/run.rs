@@ -17,6 +17,7 @@ use crate::command::Flow;
 use crate::command::error;
 use crate::command::table::table;
 use crate::http::HttpState;
+use crate::http::memory::ResponseMemory;
 use crate::http::problem::Problem;
 use crate::resp::OwnedArgs;
 use crate::resp::Protocol;
@@ -55,6 +56,7 @@ pub struct Runner<'a> {
     commands: u32,
     /// Bytes that replies may still have.
     reply_bytes_left: usize,
+    memory: ResponseMemory,
 }
 
 impl<'a> Runner<'a> {
@@ -67,7 +69,14 @@ impl<'a> Runner<'a> {
         session.set_trace(Some(caller.trace.clone()));
         let received = Instant::now();
         session.begin_batch(received);
-        Self { state, session, received, commands: 0, reply_bytes_left: usize::MAX }
+        Self {
+            state,
+            session,
+            received,
+            commands: 0,
+            reply_bytes_left: usize::MAX,
+            memory: ResponseMemory::default(),
+        }
     }
 
     /// Takes replies of so many bytes together from here on; one that is too long is a problem, its command having run.
@@ -100,6 +109,7 @@ impl<'a> Runner<'a> {
         }
         let mut reply = ReplyWriter::new(Protocol::Resp3);
         reply.limit(self.reply_bytes_left);
+        self.memory.prepare(command, &mut reply)?;
         let mut outcome = self.execute(command, &args, &mut reply);
         while let (Ok(Flow::Hold), Some(hold)) = (&outcome, &mut self.session.hold) {
             let began = Instant::now();
@@ -114,6 +124,7 @@ impl<'a> Runner<'a> {
         // A command that fails may have changed something all the same.
         self.commit().await?;
         outcome?;
+        self.memory.add(command, &mut reply)?;
         self.read(&reply)
     }
 

@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use crate::admin::NodeState;
 use crate::allocator;
+use crate::budget::BUDGET;
 use crate::store::pressure::Change;
 use crate::store::pressure::Ladder;
 use crate::store::pressure::Level;
@@ -110,6 +111,7 @@ impl Watch {
     }
 
     fn look(&mut self) {
+        BUDGET.expire();
         let limit = self.state.registry.pressure().limit().bytes;
         let Some(mut usage) = self.usage(limit) else { return };
         if limit != 0 && self.wants_purge(&usage, limit) {

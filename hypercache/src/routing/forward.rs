@@ -10,6 +10,7 @@ pub(super) mod failure;
 pub mod handler;
 mod hosted_sessions;
 pub(super) mod links;
+pub mod memory;
 mod origin;
 pub mod outbox;
 mod ownership;

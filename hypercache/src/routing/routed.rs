@@ -39,6 +39,7 @@ use crate::routing::Router;
 use crate::routing::blocking;
 use crate::routing::forward::command::ForwardedCommand;
 use crate::routing::forward::failure::is_outcome_unknown;
+use crate::routing::forward::memory;
 use crate::routing::merge;
 use crate::routing::plan::Anchor;
 use crate::routing::plan::DOWN;
@@ -118,7 +119,10 @@ impl<E: Executor> Routed<E> {
             return self.about_session(router, command, call, session, reply);
         }
         let map = match session.outbox.get::<Outbox>() {
-            Some(outbox) => Guard::from_inner(Arc::clone(outbox.map())),
+            Some(outbox) => {
+                reply.expect_copies(memory::COPIES);
+                Guard::from_inner(Arc::clone(outbox.map()))
+            }
             None => router.view().map(),
         };
         let plan = match router.plan(&map, call, session) {
@@ -173,6 +177,7 @@ impl<E: Executor> Routed<E> {
         {
             return Ok(held());
         }
+        memory::check_request(call.args)?;
         if waits {
             return Ok(wait(router, call, session, parts, join));
         }
@@ -237,6 +242,7 @@ impl<E: Executor> Routed<E> {
     ) -> (Option<Bytes>, Effects) {
         let args = part.requests.first().map_or(call.args, OwnedArgs::view);
         let mut own = ReplyWriter::new(reply.protocol());
+        own.expect_copies(memory::COPIES);
         match self.inner.execute(&Call { args, ..*call }, session, &mut own) {
             Ok(execution) => (Some(own.take().into()), execution.effects),
             Err(error) if error == NOT_LED => (None, Effects::default()),

@@ -4,6 +4,7 @@ mod conversation;
 mod ending;
 mod gathering;
 mod measuring;
+mod oversized;
 mod receiving;
 mod sending;
 #[cfg(test)]
@@ -300,7 +301,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Goes one step on: reads, or runs what is there.
     async fn step(&mut self, progress: Progress) -> io::Result<Progress> {
         Ok(match progress {
-            Progress::Read if self.pending.is_empty() => self.read().await,
+            Progress::Read if self.pending.is_empty() && !self.parser.is_discarding() => self.read().await,
             Progress::Read => self.read_more().await?,
             Progress::Run => poll_fn(|cx| Poll::Ready(self.run_pending(cx, 0))).await,
             Progress::Paused { writes } => {
@@ -325,10 +326,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     async fn wait(&mut self) -> io::Result<Progress> {
         let room = self.shared.settings.max_query_buffer();
         while let Some(waiting) = self.session.waiting() {
+            let has_room = self.pending.len() < room && oversized::may_buffer(self.pending.len());
             tokio::select! {
                 biased;
                 () = waiting.over() => break,
-                read = self.stream.read_buf(&mut self.pending), if self.pending.len() < room => {
+                read = self.stream.read_buf(&mut self.pending), if has_room => {
                     if read? == 0 {
                         return Ok(Progress::End(Ending::Client));
                     }

@@ -7,6 +7,7 @@ use std::sync::mpsc;
 use crate::admin;
 use crate::admin::NodeState;
 use crate::admin::transaction::queue;
+use crate::budget::Reservation;
 use crate::client::Session;
 use crate::client::deferred::Nested;
 use crate::client::session::Origin;
@@ -218,6 +219,19 @@ impl Dispatch {
         admin::run(call, session, &self.node, reply)
     }
 
+    /// Runs an admin command in a transaction, whose replies add up.
+    fn answer_queued(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        let mark = reply.len();
+        reply.guard(true);
+        let outcome = self.answer(call, session, reply);
+        reply.end_guard(mark).map_err(ReplyError::from).and(outcome)
+    }
+
     /// `EXEC`: runs what was queued, all under locks that are taken once.
     #[inline(never)]
     fn exec(
@@ -235,7 +249,7 @@ impl Dispatch {
         if transaction.spoiled {
             return Err(SPOILED);
         }
-        let made_room = self.room_for_all(&transaction, call, session)?;
+        let (made_room, _reserved) = self.room_for_all(&transaction, call, session)?;
         let registry = self.engine.registry();
         // Before any lock of a shard, in the order in which the thread for scripts takes them.
         let runs_scripts =
@@ -275,8 +289,7 @@ impl Dispatch {
                 locks = back;
                 outcome
             } else {
-                let outcome = self.answer(&inner, session, reply);
-                if reply.take_cut() { outcome.and(Err(error::REPLY_TOO_LONG)) } else { outcome }
+                self.answer_queued(&inner, session, reply)
             };
             self.measure(&inner, session, (began, reply.len().saturating_sub(mark)), &outcome);
             self.show(&inner, store, || session.origin());
@@ -328,13 +341,15 @@ impl Dispatch {
         transaction: &Transaction,
         call: &Call<'_>,
         session: &Session,
-    ) -> Result<Effects, ReplyError> {
-        transaction.queued.iter().try_fold(Effects::default(), |mut made_room, queued| {
+    ) -> Result<(Effects, Reservation<'static>), ReplyError> {
+        let made_room = transaction.queued.iter().try_fold(Effects::default(), |mut made_room, queued| {
             let inner = Call { command: queued.command, args: queued.args.view(), ..*call };
             let room = self.engine.room(&inner, session).map_err(|error| aborted(&error))?;
             made_room.add(room.unwrap_or_default());
-            Ok(made_room)
-        })
+            Ok::<_, ReplyError>(made_room)
+        })?;
+        let reserved = self.engine.reserve_transaction(transaction, session.store);
+        Ok((made_room, reserved.map_err(|error| aborted(&error))?))
     }
 
     /// Reports a command inside `EXEC` or a script under its own name.

@@ -10,6 +10,7 @@ mod migration;
 mod recovery;
 mod redis_rs;
 mod replicated;
+mod reservations;
 mod sentinel;
 mod settings;
 mod store_wide;

@@ -34,6 +34,7 @@ mod protocol;
 mod pubsub;
 mod released;
 mod repair;
+mod reservations;
 mod scripts;
 mod sessions;
 mod stores;

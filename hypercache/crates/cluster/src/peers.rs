@@ -189,6 +189,11 @@ pub trait Respond: Send + Sync {
     fn home(&self, _from: NodeId, _kind: Kind) -> Option<Handle> {
         None
     }
+
+    /// Whether there is memory for a request that is still arriving. If not, it is refused with `wire::TOO_LARGE`.
+    fn can_receive(&self, _kind: Kind, _bytes: usize) -> bool {
+        true
+    }
 }
 
 /// A handler that passes its own `Arc` to the tasks it spawns. Other crates implement this trait because the
@@ -199,6 +204,11 @@ pub trait RespondShared: Send + Sync {
 
     /// See [`Respond::home`].
     fn home(&self, from: NodeId, kind: Kind) -> Option<Handle>;
+
+    /// See [`Respond::can_receive`].
+    fn can_receive(&self, _kind: Kind, _bytes: usize) -> bool {
+        true
+    }
 }
 
 impl<T: RespondShared> Respond for Arc<T> {
@@ -208,5 +218,9 @@ impl<T: RespondShared> Respond for Arc<T> {
 
     fn home(&self, from: NodeId, kind: Kind) -> Option<Handle> {
         T::home(self, from, kind)
+    }
+
+    fn can_receive(&self, kind: Kind, bytes: usize) -> bool {
+        T::can_receive(self, kind, bytes)
     }
 }

@@ -69,6 +69,8 @@ const CONNECTIONS_MAX: usize = 4096;
 pub const OWN_LINES_MAX: usize = 16;
 /// Why a node cannot be called of which neither the agreement nor gossip has told yet.
 const UNHEARD_OF: &str = "the node's address is not known yet";
+/// How a node refuses a request that it has no memory to receive. Peers compare this text.
+pub const TOO_LARGE: &str = "the node has no memory to receive the request";
 
 /// This node, for those that it talks to.
 #[derive(Debug)]

@@ -11,6 +11,7 @@ use crate::command::error;
 use crate::command::families::bit::BAD_OFFSET;
 use crate::command::families::bit::bit_offset;
 use crate::command::families::bit::bytes_with;
+use crate::command::families::bit::growth;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Keys;
@@ -202,6 +203,7 @@ fn bitfield(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
         answer(&answers, reply);
         return Ok(());
     }
+    let _reserved = cx.memory().data(&args[1], growth(cx.peek_string(&args[1])?, last))?;
     let (grown, answers) = cx.change_string(&args[1], |string| {
         let before = string.len();
         let bytes = bytes_with(string, last);

@@ -45,6 +45,11 @@ impl BatchAnswer {
         outcome.write(&mut self.outcomes);
     }
 
+    /// The size of the outcomes so far.
+    pub fn bytes(&self) -> usize {
+        self.outcomes.len()
+    }
+
     /// Takes the reply to each request of a transaction. The client sees only that of `EXEC`, so if a command was not queued,
     /// this puts the reason into the `EXECABORT`.
     pub fn explain_abort(&mut self, reply: &mut ReplyWriter) {

@@ -184,7 +184,7 @@ impl ForwardedCommand {
     }
 
     /// Whether a part can run a second time without the client noticing.
-    fn is_repeatable(&self, part: &Part) -> bool {
+    pub(in crate::routing) fn is_repeatable(&self, part: &Part) -> bool {
         self.requests(part).iter().all(|args| {
             let command = table().resolve(args.view());
             let flags = command.spec.flags;

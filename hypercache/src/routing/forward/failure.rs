@@ -1,7 +1,9 @@
 //! What a failed forward says about whether its commands ran.
 
 use crate::cluster::peers::CallError;
+use crate::cluster::wire::TOO_LARGE;
 use crate::command::ReplyError;
+use crate::command::error::NO_MEMORY;
 use crate::routing::forward::handler;
 
 /// The reply to a write whose leader did not respond.
@@ -43,6 +45,7 @@ impl From<&CallError> for Failure {
         let starts_with_any = |prefixes: &[&str]| prefixes.iter().any(|prefix| text.starts_with(prefix));
         match () {
             () if starts_with_any(&NOT_STARTED) => Self::NotRun,
+            () if text == TOO_LARGE => Self::Final(NO_MEMORY),
             () if text == handler::NO_STORE => Self::NoStore,
             () if starts_with_any(&UNACKNOWLEDGED) => Self::Unknown(ReplyError::text(text.clone())),
             () => Self::Final(ReplyError::text(text.clone())),

@@ -61,6 +61,7 @@ use crate::routing::blocking;
 use crate::routing::forward::answer::BatchAnswer;
 use crate::routing::forward::hosted_sessions::Found;
 use crate::routing::forward::hosted_sessions::HostedSessions;
+use crate::routing::forward::memory;
 use crate::routing::forward::origin::Forwarder;
 use crate::routing::forward::origin::Leases;
 use crate::routing::forward::ownership::Ownership;
@@ -291,7 +292,7 @@ impl ForwardHandler {
             if command.spec.flags.has(Flags::NAMES_DATABASE) && !elsewhere {
                 catch_up(|| unused_databases(command, args, registry).next().is_none()).await;
             }
-            reply.truncate(0);
+            memory::begin_reply(&mut reply, head, command, answer.bytes());
             let is_as_planned = || {
                 head.leadership == 0
                     || !is_store_wide(command)
@@ -560,6 +561,10 @@ impl RespondShared for ForwardHandler {
                 None => Err(STOPPED.to_owned()),
             }
         })
+    }
+
+    fn can_receive(&self, kind: Kind, bytes: usize) -> bool {
+        kind != Kind::Forward || memory::can_receive(bytes)
     }
 
     fn home(&self, _: NodeId, _: Kind) -> Option<Handle> {

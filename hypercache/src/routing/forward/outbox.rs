@@ -22,6 +22,7 @@ use crate::routing::RemoteSession;
 use crate::routing::Router;
 use crate::routing::forward::command::ForwardedCommand;
 use crate::routing::forward::failure::Failure;
+use crate::routing::forward::memory;
 use crate::routing::forward::protocol;
 use crate::routing::forward::protocol::BatchHeader;
 use crate::routing::forward::protocol::ForwardRequest;
@@ -265,10 +266,16 @@ impl Outbox {
         mut answer: Result<Bytes, CallError>,
     ) -> Option<BatchReport> {
         let take = |answer: &mut Bytes| Some((CommandReport::take(answer), Outcome::take(answer)?));
+        let is_too_large = answer.as_ref().is_ok_and(|answer| !memory::can_deliver(answer));
         for (number, at, requests) in parts {
             let forwarded = &mut self.commands[*number];
             let failure = match &mut answer {
                 Ok(answer) => match (0..*requests).fold(None, |_, _| take(answer)) {
+                    Some((_, Outcome::Ran(_)))
+                        if is_too_large && forwarded.is_repeatable(&forwarded.parts[*at]) =>
+                    {
+                        Failure::Final(error::NO_MEMORY)
+                    }
                     Some((report, Outcome::Ran(reply))) => {
                         forwarded.answer(*at, reply, report);
                         continue;

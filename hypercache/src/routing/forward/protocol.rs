@@ -18,6 +18,7 @@ use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
 use crate::resp::Args;
 use crate::resp::Protocol;
+use crate::routing::forward::memory::AnswerLimit;
 use crate::routing::scripts::Digest;
 use crate::store::Registry;
 use crate::value::number;
@@ -65,6 +66,8 @@ pub struct BatchHeader {
     pub door: Frontend,
     /// What it speaks.
     pub protocol: Protocol,
+    /// The largest answer that the sender can hold.
+    pub answer_limit: AnswerLimit,
     /// Its reads leave no trace in the access order.
     pub no_touch: bool,
     /// The keys that it reads are remembered for client-side caching.
@@ -118,6 +121,7 @@ impl BatchHeader {
             store: registry.selected(session.selected()).map(|store| store.name()).unwrap_or_default(),
             door: if session.may_wait() { Frontend::Resp } else { Frontend::Http },
             protocol: session.protocol(),
+            answer_limit: AnswerLimit::current(),
             no_touch: client.no_touch(),
             tracks: client.tracking.remembers(),
             reports: true,
@@ -138,6 +142,7 @@ impl BatchHeader {
         let when = |is: bool, flag: i64| if is { flag } else { 0 };
         when(self.door == Frontend::Http, HTTP)
             | when(self.protocol == Protocol::Resp3, RESP3)
+            | self.answer_limit.flags()
             | when(self.no_touch, NO_TOUCH)
             | when(self.unrestricted, UNRESTRICTED)
             | when(self.together, TOGETHER)
@@ -164,6 +169,7 @@ impl BatchHeader {
             unrestricted: flags & UNRESTRICTED != 0,
             door: if flags & HTTP == 0 { Frontend::Resp } else { Frontend::Http },
             protocol: if flags & RESP3 == 0 { Protocol::Resp2 } else { Protocol::Resp3 },
+            answer_limit: AnswerLimit::from_flags(flags),
             no_touch: flags & NO_TOUCH != 0,
             tracks: flags & TRACKS != 0,
             reports: flags & REPORTS != 0,
@@ -340,6 +346,7 @@ mod tests {
         )
             .prop_map(|((client, visit), (port, v6, leadership), (name, user, store), flags)| {
                 BatchHeader {
+                    answer_limit: AnswerLimit::current(),
                     client,
                     visit,
                     address: if v6 {

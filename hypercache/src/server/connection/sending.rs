@@ -24,12 +24,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// for others to have their turn.
     pub(super) fn send(&mut self, cx: &mut Context<'_>) {
         let buffers = Rc::clone(&self.buffers);
-        let reply = buffers.reply.borrow();
+        let mut reply = buffers.reply.borrow_mut();
         if let Some(due) = self.session.take_pending_commit() {
             self.awaited.get_or_insert_default().add(due);
         }
         if self.session.defers {
             self.settle();
+        }
+        if let Some(replies) = reply.hand_over() {
+            return self.send_large(replies);
         }
         // As in Redis, a reply counts before it is sent: one beyond the limit never is.
         if reply.is_empty() || !self.session.client.may_wait(reply.len()) {

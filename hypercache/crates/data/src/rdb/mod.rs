@@ -8,6 +8,7 @@ pub mod crc64;
 mod exact;
 pub mod file;
 mod filter;
+pub mod footprint;
 mod format;
 mod kind;
 mod listpack;

@@ -1,5 +1,6 @@
 //! One link of a filter: bits, of which each item sets some.
 
+use crate::value::filter_form::resident_zeros;
 use std::f64::consts::LN_2;
 
 use xxhash_rust::xxh3::xxh3_128;
@@ -95,7 +96,7 @@ impl Link {
     /// A link for so many items, whose bits are still to come.
     pub fn with_items(shape: Shape, items: u64) -> Self {
         let bytes = usize::try_from(shape.bytes()).expect("the caller knows that it is small enough");
-        Self { data: vec![0; bytes], shape, items }
+        Self { data: resident_zeros(bytes), shape, items }
     }
 
     /// How large it is.

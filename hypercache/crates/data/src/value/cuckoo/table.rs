@@ -3,6 +3,7 @@
 use crate::value::cuckoo::fingerprint::Print;
 use crate::value::cuckoo::fingerprint::Width;
 use crate::value::cuckoo::fingerprint::distance;
+use crate::value::filter_form::resident_zeros;
 
 /// A table. Its number of buckets is a power of two.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,7 +36,11 @@ impl Table {
     /// An empty table; the caller has checked how many bytes it takes.
     pub fn new(shape: Shape) -> Self {
         let bytes = shape.bytes().and_then(|bytes| usize::try_from(bytes).ok());
-        Self { data: vec![0; bytes.expect("the caller knows that it is small enough")], shape, used: 0 }
+        Self {
+            data: resident_zeros(bytes.expect("the caller knows that it is small enough")),
+            shape,
+            used: 0,
+        }
     }
 
     /// How large it is.
