@@ -20,9 +20,12 @@ use crate::telemetry_support::wait_for;
 pub const MB: usize = 1 << 20;
 pub const LIMIT: &str = "160MB";
 
+/// Load shedding is off, so that a slow machine does not reply `BUSY`.
 fn limited() -> TestNode {
     TestNode::start_with(|command| {
-        command.args(["--memory-limit", LIMIT, "--persistence", "disabled"]);
+        let file = command.get_current_dir().unwrap().join("node.yaml");
+        std::fs::write(&file, "network: { max_queue_delay: 0 }").unwrap();
+        command.args(["--memory-limit", LIMIT, "--persistence", "disabled", "--config"]).arg(file);
     })
 }
 
