@@ -47,7 +47,7 @@ pub fn draw(view: &View, area: Rect, buffer: &mut Buffer) {
     draw_instruments(view, instruments, buffer);
     let lines = |entries: usize| Constraint::Length(if entries == 0 { 0 } else { entries.min(6) as u16 + 2 });
     let stores = view.readings.last().map_or(0, |stats| stats.stores.len());
-    let [tables, stores] = Layout::vertical([Constraint::Fill(1), lines(stores)]).areas(tables);
+    let [tables, stores] = Layout::vertical([Constraint::Fill(1), lines(stores)]).spacing(1).areas(tables);
     let [left, right] = Layout::horizontal([Constraint::Fill(1); 2]).spacing(2).areas(tables);
     let [commands, slow] =
         Layout::vertical([Constraint::Fill(2), Constraint::Fill(1)]).spacing(1).areas(left);

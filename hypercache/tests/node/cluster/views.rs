@@ -96,7 +96,8 @@ fn a_key_on_another_node_shows_in_every_view() {
     assert_eq!(get(&nodes[0], "/api/hotkeys?node=node-3")["keys"], json!([]));
     assert_eq!(get(&nodes[0], "/api/hotkeys?node=other")["status"], 404);
     let command = ["-H", "content-type: application/json", "-d", r#"["HOTKEYS", "TOP"]"#];
-    assert!(nodes[0].curl("/api/command", &command).contains(&key));
+    let response = nodes[0].curl("/api/command", &command);
+    assert!(response.contains(&key), "{response}");
     for (query, hits) in [("scope=cluster", 2000), ("node=node-2", 2000), ("node=node-3", 0)] {
         assert_eq!(get(&nodes[0], &format!("/stats?{query}"))["cache"]["hits"], hits, "{query}");
     }
