@@ -87,7 +87,7 @@ impl Scan<'_> {
     }
 
     fn string(&mut self, ratio: usize) -> Result<(), Malformed> {
-        let mut ahead = self.reader.clone();
+        let mut ahead = self.reader.ahead();
         let length = if let Length::Special(kind::COMPRESSED) = ahead.length_or_special()? {
             let (compressed, length) = (string_length(ahead.length()?)?, string_length(ahead.length()?)?);
             ahead.bytes(compressed)?;

@@ -11,6 +11,7 @@ pub mod link;
 use crate::value::bloom::link::Hashes;
 use crate::value::bloom::link::Link;
 use crate::value::bloom::link::Shape;
+use crate::value::shareable::Merge;
 use crate::value::string;
 
 /// Links of a filter.
@@ -101,6 +102,16 @@ impl Bloom {
     /// How it was made.
     pub fn settings(&self) -> Settings {
         self.settings
+    }
+
+    /// See `Value::freeze`.
+    pub(super) fn share(&mut self) -> Self {
+        Self { links: self.links.iter_mut().map(Link::share).collect(), ..*self }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        self.links.iter_mut().map(|link| link.merge(budget)).fold(Merge::Done, Merge::max)
     }
 
     /// Its links, the oldest first.

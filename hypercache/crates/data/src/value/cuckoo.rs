@@ -17,6 +17,7 @@ pub mod table;
 use crate::value::cuckoo::fingerprint::Print;
 use crate::value::cuckoo::table::Shape;
 use crate::value::cuckoo::table::Table;
+use crate::value::shareable::Merge;
 use crate::value::string;
 
 /// Tables of a filter; RedisBloom's `cf-max-expansions`.
@@ -99,6 +100,16 @@ impl Cuckoo {
     /// How it was made.
     pub fn settings(&self) -> Settings {
         self.settings
+    }
+
+    /// See `Value::freeze`.
+    pub(super) fn share(&mut self) -> Self {
+        Self { tables: self.tables.iter_mut().map(Table::share).collect(), ..*self }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        self.tables.iter_mut().map(|table| table.merge(budget)).fold(Merge::Done, Merge::max)
     }
 
     /// Its tables, the oldest first.
