@@ -12,6 +12,7 @@ mod locating;
 mod locks;
 pub mod memory;
 mod past;
+mod patch;
 mod pending_writes;
 mod recorded;
 mod session;

@@ -84,6 +84,10 @@ impl MetadataClient for Group {
         self.0.agreed().borrow().feature_level >= features::RECOVERY
     }
 
+    fn accepts_parts(&self) -> bool {
+        self.0.agreed().borrow().feature_level >= features::MEMORY_LIMITS
+    }
+
     fn persistence(&self, group: PlacementGroup) -> Vec<bool> {
         let agreement = Arc::clone(&self.0.agreed().borrow());
         let is_persistent = |rules: &Rules| {

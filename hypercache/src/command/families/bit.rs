@@ -104,8 +104,12 @@ fn setbit(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
         reply.integer(bit.into());
         return Ok(());
     }
+    let byte = (offset / 8) as usize;
+    let growth = cx.bytes_to_patch(&args[1], byte + 1, growth);
     let _reserved = cx.memory().data(&args[1], growth)?;
-    let old = cx.change_string(&args[1], |string| bits::set(bytes_with(string, offset), offset, bit))?;
+    let old = cx.patch_string(&args[1], Some(byte..byte + 1), |string| {
+        bits::set(bytes_with(string, offset), offset, bit)
+    })?;
     cx.notify(EventClass::String, "setbit", &args[1]);
     reply.integer(old.into());
     Ok(())

@@ -1,5 +1,7 @@
 //! Commands that turn a value into bytes and back.
 
+mod part;
+
 use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::ReplyError;
@@ -94,6 +96,9 @@ fn restore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
         return Err(BUSY_KEY);
     }
     let ttl = u64::try_from(integer(&args[2])?).map_err(|_| NO_TTL)?;
+    if crate::rdb::part::is_part(&args[3]) {
+        return part::restore(cx, key, &args[3], ttl, &options).map(|()| reply.ok());
+    }
     let limits = cx.limits();
     // The engine has reserved as much as the request itself takes.
     let _reserved = cx.memory().data(key, footprint::of_payload(&args[3]).saturating_sub(args[3].len()))?;

@@ -84,8 +84,9 @@ fn append(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
             Ok(StrRef::Growing(joined))
         })?;
     } else {
+        let growth = cx.bytes_to_patch(key, old + more.len(), growth);
         let _reserved = cx.memory().data(key, growth)?;
-        cx.change_string(key, |string| string.make_room(old + more.len()).extend_from_slice(more))?;
+        cx.patch_string(key, None, |string| string.make_room(old + more.len()).extend_from_slice(more))?;
     }
     cx.notify(EventClass::String, "append", key);
     reply.count(old + more.len());
@@ -113,8 +114,9 @@ fn setrange(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     }
     fits(offset, part.len())?;
     let growth = old.bytes_to_change(offset + part.len());
+    let growth = cx.bytes_to_patch(key, offset + part.len(), growth);
     let _reserved = cx.memory().data(key, growth)?;
-    let len = cx.change_string(key, |string| {
+    let len = cx.patch_string(key, Some(offset..offset + part.len()), |string| {
         let bytes = string.make_room(offset + part.len());
         bytes.resize(bytes.len().max(offset + part.len()), 0);
         bytes[offset..offset + part.len()].copy_from_slice(part);

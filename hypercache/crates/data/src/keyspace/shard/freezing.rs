@@ -63,6 +63,15 @@ impl Shard {
         StringViews(frozen.filter_map(|frozen| frozen.string.upgrade()).collect())
     }
 
+    /// As `StrRef::bytes_to_change`, for a change through `string_views`. None if the key holds no string.
+    pub fn bytes_to_patch(&mut self, key: HashedKey<'_>, len: usize) -> Option<usize> {
+        let views = self.string_views(key.hash);
+        self.rearrange(key, |value| {
+            let string = value.as_str_mut()?;
+            Some(views.patch(string, std::iter::empty(), |string| string.view().bytes_to_change(len)))
+        })?
+    }
+
     /// Changes a value's representation, which does not count as a write or an access.
     fn rearrange<R>(&mut self, key: HashedKey<'_>, change: impl FnOnce(&mut Value) -> R) -> Option<R> {
         let entry = self.table.find_mut(key.hash, key.bytes)?;

@@ -1,9 +1,9 @@
 //! One table of a filter: buckets of slots, each free or with a fingerprint.
 
-use crate::value::filter_form::resident_zeros;
 use crate::value::cuckoo::fingerprint::Print;
 use crate::value::cuckoo::fingerprint::Width;
 use crate::value::cuckoo::fingerprint::distance;
+use crate::value::filter_form::resident_zeros;
 use crate::value::shareable::Merge;
 use crate::value::shareable::bytes::ByteArray;
 
