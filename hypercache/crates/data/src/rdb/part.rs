@@ -68,6 +68,9 @@ const GROUP: u8 = 5;
 /// The size in the parts that follow a hash's last field. They set TTLs, so fields may expire between them.
 const ANY_SIZE: u64 = u64::MAX;
 
+/// More than `Splitter` puts in a part. It bounds the memory for decoding one.
+const ITEMS_MAX: usize = 1 << 16;
+
 const CORRUPT: Malformed = Malformed("corrupt part of a value");
 
 /// Whether a payload claims to be a part.
@@ -112,10 +115,13 @@ impl<'a> Part<'a> {
     /// It is corrupt.
     pub fn read(payload: &'a [u8]) -> Result<Self, Refused> {
         let content = payload::opened(payload).ok_or(Refused::VersionOrChecksum)?;
-        let mut reader = Reader::new(content.strip_prefix(&[MARK]).ok_or(CORRUPT)?);
+        let mut reader = Reader::uncompressed(content.strip_prefix(&[MARK]).ok_or(CORRUPT)?);
         let mut part = Self { kind: reader.byte()?.into(), size: reader.length()?, ..Self::default() };
         while reader.remaining() > 0 {
             part.read_item(&mut reader)?;
+            if part.items.len() > ITEMS_MAX {
+                return Err(CORRUPT.into());
+            }
         }
         Ok(part)
     }

@@ -23,6 +23,7 @@ pub struct Reader<'a> {
     rest: &'a [u8],
     source: Option<&'a mut dyn Read>,
     error: Option<io::Error>,
+    allows_lzf: bool,
 }
 
 impl fmt::Debug for Reader<'_> {
@@ -43,7 +44,12 @@ pub(super) enum Length {
 impl<'a> Reader<'a> {
     /// Reads these bytes from the first on.
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, source: None, error: None }
+        Self { rest: bytes, source: None, error: None, allows_lzf: true }
+    }
+
+    /// As `new`, but refuses compressed strings, which could need far more memory than their input.
+    pub(super) fn uncompressed(bytes: &'a [u8]) -> Self {
+        Self { allows_lzf: false, ..Self::new(bytes) }
     }
 
     /// Lets `read` decode from a buffered source. Only the bytes that it uses are consumed.
@@ -51,7 +57,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// The source failed. If it only ends early, `read` gets a `Malformed` error, as with a slice.
     pub fn stream<T>(source: &'a mut dyn Read, read: impl FnOnce(&mut Self) -> T) -> io::Result<T> {
-        let mut reader = Self { rest: &[], source: Some(source), error: None };
+        let mut reader = Self { rest: &[], source: Some(source), error: None, allows_lzf: true };
         let result = read(&mut reader);
         reader.error.map_or(Ok(result), Err)
     }
@@ -172,7 +178,7 @@ impl<'a> Reader<'a> {
             Length::Special(kind::INTEGER_8) => integer(self.array().map(i8::from_le_bytes)?.into()),
             Length::Special(kind::INTEGER_16) => integer(self.array().map(i16::from_le_bytes)?.into()),
             Length::Special(kind::INTEGER_32) => integer(self.array().map(i32::from_le_bytes)?.into()),
-            Length::Special(kind::COMPRESSED) => {
+            Length::Special(kind::COMPRESSED) if self.allows_lzf => {
                 let (compressed, length) = (string_length(self.length()?)?, string_length(self.length()?)?);
                 self.decompress(compressed, length).map(Cow::Owned)
             }

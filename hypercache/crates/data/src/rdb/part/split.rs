@@ -59,8 +59,11 @@ impl Splitter {
             ValueRef::Cuckoo(filter) => writer.string(&filter.header()),
             _ => {}
         })?;
-        for count in 1.. {
+        let before = self.size;
+        for items in 1_usize.. {
             self.has_ended = self.write_item(value, &mut writer).is_none();
+            // One node of a list has many elements.
+            let count = if value.as_list().is_some() { (self.size - before) as usize } else { items };
             if self.has_ended || writer.written().len() + count * ELEMENT_COST >= self.part_bytes {
                 break;
             }
