@@ -16,9 +16,9 @@ TWICE, ONCE = (gauge(PREDICTED, "store", where=f'size="{size}"', of="avg") for s
 
 
 def until_gone(left, metric, sign=""):
-    """Seconds until nothing is left, as things went for six hours. `NEVER` where it does not shrink, or for less than an hour: a start would be
+    """Seconds until nothing is left, as things went for six hours. `NEVER` where it does not shrink. Empty in the first hour: a start would be
     taken for growth."""
-    return or_else(NEVER, f"min({left} / (({sign}{GROWTH % metric} > 0) and {metric} offset 1h))")
+    return or_else(NEVER, f"min({left} / (({sign}{GROWTH % metric} > 0) and {metric} offset 1h))", f"{left} and {metric} offset 1h")
 
 
 BOARD = board(
@@ -28,7 +28,7 @@ BOARD = board(
     [
         stat(
             "Time until memory is full",
-            "Extrapolated from the last six hours, for the node that fills first.",
+            "Extrapolated from the last six hours, for the node that fills first. Requires maxmemory and an hour of data.",
             until_gone(f"(({LIMIT} > 0) - {USED})", USED),
             unit="s",
             decimals=0,
@@ -38,7 +38,7 @@ BOARD = board(
         ),
         stat(
             "Time until disk is full",
-            "Extrapolated from the last six hours, for the node that fills first.",
+            "Extrapolated from the last six hours, for the node that fills first. Requires an hour of data.",
             until_gone(DISK, DISK, "-"),
             unit="s",
             decimals=0,
@@ -49,7 +49,7 @@ BOARD = board(
         stat(
             "Hit ratio gain at 2× memory",
             "Predicted from the miss-ratio curve, for the store that would gain most.",
-            or_else(0, f"max({TWICE} - {ONCE})"),
+            f"max({TWICE} - {ONCE})",
             unit="percentunit",
             decimals=1,
             colours=steps("green", (0.02, "orange"), (0.1, "red")),
@@ -58,7 +58,7 @@ BOARD = board(
         stat(
             "Max store memory usage",
             "Among stores with their own limit. The last write and replicas of other nodes' partitions can push it above 100%.",
-            or_else(0, f"max({ratio(select('hypercache_store_memory_bytes'), select('hypercache_store_limit_bytes'))})"),
+            f"max({ratio(select('hypercache_store_memory_bytes'), select('hypercache_store_limit_bytes'))})",
             unit="percentunit",
             decimals=0,
             colours=steps("green", (0.9, "orange")),
@@ -67,7 +67,7 @@ BOARD = board(
         stat(
             "Max connection usage",
             "Connections as a share of maxclients, on the node closest to its limit.",
-            or_else(0, gauge("node:hypercache_connections:ratio", of="max")),
+            gauge("node:hypercache_connections:ratio", of="max"),
             unit="percentunit",
             decimals=0,
             colours=steps("green", (0.6, "orange"), (0.8, "red")),

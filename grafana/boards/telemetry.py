@@ -3,7 +3,7 @@
 from board import board
 from links import LOG_OF_NODE, to
 from panels import beside, durations, graph, log_lines, stat, steps
-from promql import gauge, or_else, quantile, rate, ratio, select
+from promql import gauge, quantile, rate, ratio, select
 
 DROPPED = gauge("node:hypercache_telemetry_dropped:rate1m")
 EXPORT = "hypercache_telemetry_export_duration_seconds"
@@ -16,7 +16,7 @@ BOARD = board(
         stat(
             "Dropped spans and log lines",
             "Per second.",
-            or_else(0, DROPPED),
+            DROPPED,
             unit="cps",
             colours=steps("green", (0.001, "red")),
             links=[LOG_OF_NODE],
@@ -37,7 +37,7 @@ BOARD = board(
         stat(
             "/metrics render time (p99)",
             "Time a node takes to build the response.",
-            or_else(0, quantile(0.99, "hypercache_telemetry_render_duration_seconds")),
+            quantile(0.99, "hypercache_telemetry_render_duration_seconds"),
             unit="s",
         ),
         stat(
