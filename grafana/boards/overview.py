@@ -6,7 +6,7 @@ from links import FAILED_TRACES, LOG_OF_NODE, SLOW_TRACES, to
 from panels import durations, graph, log_lines, stat, steps, timeline, trace_table
 from promql import gauge, quantile, rate, ratio, select, share
 
-DURATION = "hypercache_command_duration_seconds"
+DURATION = "hypercache_client_latency_seconds"
 KEPT = '1 - max(cluster:hypercache_slo_bad_commands:ratio_rate1h{slo="%s"})'
 FIRING = 'max by (alertname, node, store) (ALERTS{alertstate="firing",severity%s"page"})'
 FULLEST = ratio(select("hypercache_memory_used_bytes"), select("hypercache_memory_limit_bytes"))
@@ -48,7 +48,7 @@ BOARD = board(
             colours=steps("red", (0.856, "orange"), (0.99, "green")),
             links=[to("performance"), SLOW_TRACES],
         ),
-        stat("Throughput", "Commands per second, over RESP and HTTP.", rate(DURATION + "_count"), unit="ops", links=[to("performance")]),
+        stat("Throughput", "Client commands per second, over RESP and HTTP.", rate(DURATION + "_count"), unit="ops", links=[to("performance")]),
         stat(
             "Hit ratio",
             "Key lookups that found the key.",
@@ -90,7 +90,7 @@ BOARD = board(
         graph(
             "Errors by error code",
             "Error replies per second. The Errors dashboard separates server-side failures from client errors.",
-            {"{{error_type}}": rate("hypercache_command_errors_total", "error_type") + " > 0"},
+            {"{{error_type}}": rate("hypercache_errors_total", "error_type") + " > 0"},
             unit="ops",
             height=7,
             empty="None",
@@ -100,7 +100,7 @@ BOARD = board(
     [
         graph(
             "Throughput by node",
-            "Commands per second.",
+            "Client commands per second, at the node that received them.",
             {"{{node}}": rate(DURATION + "_count", "node")},
             unit="ops",
             height=7,

@@ -47,7 +47,7 @@ BOARD = board(
             unit="bytes",
         ),
     ],
-    "Traces",
+    "Traces and OTLP export",
     [
         graph(
             "Exported spans",
@@ -58,12 +58,19 @@ BOARD = board(
         ),
         graph(
             "Dropped spans",
-            "queue_full means that the trace backend is too slow. export_failed means that it is unreachable or rejected "
-            "the spans.",
+            "queue_full means that the trace backend is too slow. export_failed means that it is unreachable or refused "
+            "a whole export. rejected means that it accepted only part of one.",
             {
                 "{{stage}}": rate("hypercache_telemetry_spans_dropped_total", "stage"),
                 "records: {{reason}}": rate("hypercache_telemetry_records_dropped_total", "reason"),
             },
+            unit="cps",
+            links=[LOG_OF_NODE],
+        ),
+        graph(
+            "OTLP exports by signal",
+            "Spans, metric data points and log records per second: exported, rejected by the receiver, or dropped.",
+            {"{{signal}} {{result}}": rate("hypercache_telemetry_otlp_items_total", "signal", "result")},
             unit="cps",
             links=[LOG_OF_NODE],
         ),
