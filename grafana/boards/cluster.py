@@ -194,7 +194,10 @@ BOARD = board(
         graph(
             "Commands executed for other nodes",
             "Forwarded commands, and parts of split commands, per second. They are not part of this node's throughput.",
-            {"{{node}} {{outcome}}": rate(PEER_EXECUTION + "_count", "node", "outcome")},
+            {
+                "{{node}} {{store}}": rate("hypercache_peer_commands_total", "node", "store"),
+                "{{node}} failed, all stores": rate(PEER_EXECUTION + "_count", "node", where='outcome="error"'),
+            },
             unit="ops",
         ),
         durations(
