@@ -351,7 +351,9 @@ fn tour() -> Vec<Draft> {
     let mut reads = Draft::new("reads", "get=90,mget=4,exists=3,set=3");
     reads.snapshot = true;
     // They are still there when somebody looks at what the filter tells.
-    let pages = page_cache().keys("page:#", 2_000).ttl("5m..10m").within("tour-pages", PAGES);
+    let mut pages = page_cache().keys("page:#", 2_000).ttl("5m..10m").within("tour-pages", PAGES);
+    // Enough writes to fill the store even in a shortened tour.
+    pages.mix = constant("get=68,setex=30,mget=2");
     let sessions = web_sessions().keys("session:{#}:data", 10_000).ttl("1s..5s");
     let expiry = Draft::new("expiry", "set=40,get=55,ttl=5").keys("brief:#", 20_000).ttl("500ms..1500ms");
     let mut slow = Draft::new("slow-and-large", "get=50,set=10,mget=30,scan=10,slow=5")
