@@ -41,19 +41,22 @@ class Prometheus:
         rules = (rule for group in self.get("rules")["groups"] for rule in group["rules"])
         return next(rule["query"] for rule in rules if rule["name"] == name and rule.get("labels", {}) == labels)
 
-    def wait_for(self, query: str, series: int = 1) -> Vector:
+    def wait_for(self, query: str) -> float:
         deadline = time.monotonic() + TIMEOUT
         while time.monotonic() < deadline:
             with contextlib.suppress(OSError):
-                if len(found := self.vector(query)) == series:
+                if (found := self.value(query)) is not None:
                     return found
             time.sleep(0.1)
-        raise SystemExit(f"FAIL  Prometheus did not return {series} series within {TIMEOUT} s: {query}")
+        raise SystemExit(f"FAIL  Prometheus returned no result within {TIMEOUT} s: {query}")
 
     def next_scrapes(self) -> dict[str, float]:
         """Waits for a new scrape of each node in `nodes`, and returns their timestamps."""
-        query = f'timestamp(hypercache_build_info{{node=~"{"|".join(self.nodes)}"}}) > {time.time()}'
-        return {labels["node"]: at for labels, at in self.wait_for(query, len(self.nodes))}
+        now = time.time()
+        # One node at a time: on a busy machine scrapes time out, and rarely succeed for all nodes together.
+        return {
+            node: self.wait_for(f'timestamp(hypercache_build_info{{node="{node}"}}) > {now}') for node in self.nodes
+        }
 
 
 @contextlib.contextmanager
