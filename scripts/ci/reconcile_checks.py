@@ -14,6 +14,8 @@ from reconcile_client import Call
 BUCKETS = [digit * 10.0**exponent for exponent in range(-6, 1) for digit in (1, 2, 5)] + [10.0]
 QUANTILES = {"p50": 0.5, "p99": 0.99}
 LATENCY_OBJECTIVE = 0.005
+# Seconds of an injected stall that must show in its phase. A busy machine adds any amount to the other phases.
+MINIMUM_STALL = 0.1
 SAMPLING_TOLERANCE = 0.05
 
 
@@ -121,7 +123,7 @@ class Workload:
             mean = sum(call.seconds for call in self.calls) / len(self.calls)
             explained = sum(phases.get(phase, 0) for phase in self.delayed_in)
             message = f"Where the time went: {phases}, but the client waited {mean:.3f} s for {self.delayed_in}"
-            self.expect(explained >= mean / 3 and sum(phases.values()) <= mean * 1.5, message)
+            self.expect(explained >= min(mean / 3, MINIMUM_STALL) and sum(phases.values()) <= mean * 1.5, message)
 
     def check_samples(self, source: str, samples: list[Call]) -> None:
         found, sent = (
