@@ -22,6 +22,7 @@ STALLS = (0.13, 0.13, 0.6, 0.13, 0.13)
 GAP = 0.05
 # About half fit in a store. More than 50 evicting commands per second would be sampled, too coarsely for 5%.
 LARGE_WRITES = 64
+BACKLOG = 'max(hypercache_telemetry_queue_length{signal="command"})'
 MIXED_ERRORS = {"ERR": 10, "WRONGTYPE": 10}
 SLOW_SCRIPT = "local sum = 0 for i = 1, 5000000 do sum = sum + i % 7 end return redis.call('GET', KEYS[1])"
 Stall = Callable[[], contextlib.AbstractContextManager[None]]
@@ -50,10 +51,13 @@ def large_writes(client: Client) -> list[Call]:
     return [call(client, "SET", f"large:{number}", "x" * 16384) for number in range(LARGE_WRITES)]
 
 
-def pipelined_reads(client: RespClient) -> list[Call]:
+def pipelined_reads(client: RespClient, prometheus: local_prometheus.Prometheus) -> list[Call]:
     """Sends at most 1,000 commands per second, which is above the sampling budget."""
     calls = []
     for number in range(500):
+        if number % 25 == 0:
+            # The telemetry thread has a low priority, so its queue could overflow on a busy machine.
+            prometheus.wait_for(f"{BACKLOG} < 500")
         client.send("GET", f"key:{number}", times=20)
         time.sleep(0.02)
         calls += [client.receive() for _ in range(20)]
@@ -137,7 +141,7 @@ class Reconciliation:
         self.checkpoint()
         script = partial(call, client, "EVAL", SLOW_SCRIPT, "1")
         self.measure("slow scripts", lambda: [script(key) for key in "abc"], ("execution",)).check_counts({}, 0)
-        self.measure("sampled pipelines", partial(pipelined_reads, client)).check_counts({}, 0)
+        self.measure("sampled pipelines", partial(pipelined_reads, client, self.prometheus)).check_counts({}, 0)
 
     def failed_snapshot(self) -> None:
         tile = panel("system-overview", "Disk status")
@@ -175,6 +179,7 @@ class Reconciliation:
         self.measure("the leader dies before it responds", send, ("forward",)).check_counts({"ERR": 3}, 3)
 
     def all_down(self) -> None:
+        self.prometheus.wait_for(f"{BACKLOG} == 0")
         # A clean shutdown flushes the logs and the spans.
         for server in self.nodes.servers.values():
             server.process.terminate()

@@ -48,6 +48,9 @@ class HttpClient:
         self.connection, self.store = http.client.HTTPConnection(address, timeout=60), store
 
     def send(self, *words: str) -> None:
+        # The node closes idle HTTP connections, so each request gets a new one.
+        self.connection.close()
+        self.connection.connect()
         self.command, self.started = words[0], time.monotonic()
         if self.command == "SET":
             self.connection.request("PUT", f"/api/cache/{words[1]}?store={self.store}", words[2])
