@@ -129,7 +129,11 @@ class Workload:
             self.strings[value] = MIB
             if not accepts(connection, b"RPUSH", references, *[value.removeprefix(b"{sort}")] * REFERENCES):
                 return
-            if accepts(connection, b"SORT_RO", references, b"BY", b"nosort", b"GET", b"{sort}*"):
+            command = [b"SORT_RO", references, b"BY", b"nosort", b"GET", b"{sort}*"]
+            if self.deployment.layout.nodes > 1 and self.deployment.layout.sharded:
+                # A sharded store denies SORT patterns. This has the same reply.
+                command = [b"MGET", *[value] * REFERENCES]
+            if accepts(connection, *command):
                 # The reply is small if one of the keys was evicted first.
                 require(ask(connection, b"EXISTS", value, references) != b"2", "a 5 GB reply was accepted")
             ask(connection, b"DEL", references)
