@@ -159,7 +159,9 @@ class Workload:
         ]
         self.check_samples("log lines", logged)
         self.check_samples("spans", traced)
-        failed = {span["trace"] for span in spans if "error.type" in span}
+        # Background operations have their own traces, and may fail at any time.
+        forwarding = [span for span in spans if span["name"] in ("cluster.letter", "cluster.execute")]
+        failed = {span["trace"] for span in [*commands.values(), *forwarding] if "error.type" in span}
         self.equal("failed traces", len(failed), sum(bool(call.error) for call in self.calls))
         waits = [span for span in spans if span["name"].endswith(".wait") and span["parent"] in commands]
         longer = Counter(span["name"] for span in waits if span["seconds"] > commands[span["parent"]]["seconds"])
