@@ -174,7 +174,7 @@ fn clients_that_hold_much_give_way_first() {
     let node = limited("96MB");
     let mut hoarder = node.client();
     // A tenth of the limit is left to clients at high; this is a request that never ends.
-    hoarder.send(b"*3\r\n$3\r\nSET\r\n$1\r\nh\r\n$33554432\r\n");
+    hoarder.send(b"*3\r\n$3\r\nSET\r\n$1\r\nh\r\n$15000000\r\n");
     hoarder.send(vec![b'x'; 14 << 20]);
     let mut client = node.client();
     wait_for("it is held", || {
