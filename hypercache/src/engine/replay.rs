@@ -139,6 +139,8 @@ pub fn run(
         Reach::Anywhere => Ok(Locks::none(registry)),
     }
     .map_err(refused)?;
+    // Keys are in other shards after a restart, so a shard may already have seen a record with a later time.
+    locks.set_time(with.now);
     if store.keyspace().by_session() {
         // A session lives on by reads, of which no record tells; its end is a record of its own. So it is alive.
         for key in command.spec.keys.positions(args).map(|at| &args[at]) {

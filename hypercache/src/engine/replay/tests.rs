@@ -287,3 +287,20 @@ fn a_standalone_node_replays_the_partition_flushes_of_a_cluster_node() {
     assert_eq!(left, keys.into_iter().filter(is_kept).collect());
     assert!((400..500).contains(&left.len()));
 }
+
+#[test]
+fn a_ttl_is_replayed_from_the_time_of_its_own_record() {
+    let registry = Registry::new(&stores(Eviction::Lru), &Config::default().cache, HashSeed(1));
+    // More keys than shards, with decreasing times, so a shard sees a later time first.
+    let times = 1_000_000..1_000_200;
+    for now in times.clone().rev() {
+        let args = OwnedArgs::new(["SET", &now.to_string(), "v", "PX", "5000"]);
+        let circumstances = crate::persistence::record::Circumstances { now, ..Default::default() };
+        let request = Request { circumstances, args: args.view() };
+        run(&registry, 1, &request, &mut ReplyWriter::new(Protocol::Resp2)).unwrap();
+    }
+    let entries = image(registry.get(1).unwrap(), 0).entries;
+    let mut found: Vec<_> = entries.into_iter().map(|(key, _, deadline)| (key, deadline)).collect();
+    found.sort();
+    assert_eq!(found, times.map(|now| (now.to_string().into_bytes(), Some(now + 5000))).collect::<Vec<_>>());
+}
