@@ -82,12 +82,14 @@ fn a_command_is_counted_once_by_the_node_that_received_it() {
 
 /// Runs `write`, which creates a key, while a replica is stalled.
 fn with_stalled_replica([leader, _, replica]: [&TestNode; 3], write: impl FnOnce() + Send) {
-    let keys = || Metrics::of(leader).sum("store_keys", &["default", "all"]);
+    // A scrape could take so long that the replica leaves the in-sync set.
+    let mut client = leader.client();
+    let mut keys = || client.text("INFO keyspace");
     let before = keys();
     replica.signal(Signal::STOP);
     std::thread::scope(|scope| {
         scope.spawn(write);
-        wait_for("the leader has executed the write", || (keys() > before).then_some(()));
+        wait_for("the leader has executed the write", || (keys() != before).then_some(()));
         std::thread::sleep(2 * STALL);
         replica.signal(Signal::CONT);
     });
