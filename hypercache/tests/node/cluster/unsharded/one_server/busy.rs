@@ -38,6 +38,7 @@ fn every_node_reports_the_busy_leader() {
         check_error(client, "SCRIPT KILL", "UNKILLABLE");
     }
     cluster.kill(leader);
-    let survivor = &mut clients[(leader + 2) % 3];
+    // A node closes its connections if the election leaves it without a lease for long.
+    let mut survivor = cluster.nodes[(leader + 2) % 3].client();
     wait_for("PING works after the failover", || (survivor.text("PING") == "PONG").then_some(()));
 }
