@@ -7,10 +7,12 @@ from promql import buckets, gauge, quantile, rate, top
 
 DURATION = "hypercache_command_duration_seconds"
 EXECUTION = "hypercache_command_execution_seconds"
-COMMANDS = "hypercache_commands_total"
-PHASES = rate("hypercache_command_phase_seconds_total", "phase")
 HTTP = "http_server_request_duration_seconds"
 OF_COMMAND = 'command=~"$command"'
+
+
+def mean(histogram):
+    return f"{rate(histogram + '_sum', where=OF_COMMAND)} / ({rate(histogram + '_count', where=OF_COMMAND)} > 0)"
 
 
 def quantiles(histogram, *by, **rest):
@@ -23,7 +25,7 @@ BOARD = board(
     "hc-performance",
     "Performance",
     "Latency, throughput, and where commands spend their time.",
-    "Command latency (including forwarding, fsync and replication)",
+    "Command latency (server-side)",
     [
         heatmap(
             "Latency distribution",
@@ -40,10 +42,9 @@ BOARD = board(
             links=[SLOW_TRACES],
         ),
         graph(
-            "Where the time went",
-            "Mean latency by phase, for all commands and stores. queue: behind earlier commands. hold: waiting for a leader or "
-            "a new database. forward: to and from the leader. wal: WAL write and fsync. replication: replica acknowledgements.",
-            {"{{phase}}": f"{PHASES} / on() group_left() ({rate(COMMANDS)} > 0)"},
+            "Execution and queue time",
+            "Mean per command. Queue time is spent behind earlier commands from the same client or behind a running script.",
+            {"execution": mean(EXECUTION), "queue": f"clamp_min({mean(DURATION)} - {mean(EXECUTION)}, 0)"},
             unit="s",
             stacked=True,
             height=9,
@@ -58,20 +59,14 @@ BOARD = board(
             links=[SLOW_TRACES],
         ),
         durations(
-            "Execution time by command (p99)",
-            "The ten slowest commands, without queueing, forwarding, fsync and replication.",
-            {"{{command}}": top(quantile(0.99, EXECUTION, "command", where=OF_COMMAND))},
-            links=[SLOW_TRACES],
-        ),
-        durations(
             "Latency by store (p99)",
-            "Latency of the selected commands, including all waits.",
+            "Server-side latency of the selected commands.",
             {"{{store}}": quantile(0.99, DURATION, "store", where=OF_COMMAND)},
             links=[to("effectiveness", "store")],
         ),
         durations(
             "Latency by node (p99)",
-            "Latency of the selected commands, including all waits.",
+            "Server-side latency of the selected commands.",
             {"{{node}}": quantile(0.99, DURATION, "node", where=OF_COMMAND)},
             links=[to("cluster", "node")],
         ),
@@ -80,11 +75,8 @@ BOARD = board(
     [
         graph(
             "Throughput by command",
-            "The ten most frequent client commands, in all stores. Commands that scripts call are counted separately.",
-            {
-                "{{command}}": top(rate(COMMANDS, "command", where=OF_COMMAND) + " > 0"),
-                "called by scripts": rate("hypercache_script_commands_total"),
-            },
+            "The ten most frequent commands.",
+            {"{{command}}": top(rate(DURATION + "_count", "command", where=OF_COMMAND))},
             unit="ops",
         ),
         graph(
@@ -107,10 +99,9 @@ BOARD = board(
         durations(
             "Wait time by cause (p99)",
             "Only commands that waited are counted. Lock: another command held the data. WAL: the write had to be persisted "
-            "first. Forward: the round trip to the leader, including its waits. Replication: replicas had to acknowledge it. Socket write: sending the replies.",
+            "first. Replication: replicas had to acknowledge it. Socket write: sending the replies.",
             {
                 "lock": quantile(0.99, "hypercache_lock_wait_seconds"),
-                "forward": quantile(0.99, "hypercache_cluster_forward_duration_seconds"),
                 "WAL": quantile(0.99, "hypercache_wal_wait_seconds"),
                 "replication": quantile(0.99, "hypercache_replication_wait_seconds"),
                 "socket write ({{proto}})": quantile(0.99, "hypercache_reply_flush_seconds", "proto"),
@@ -200,7 +191,7 @@ BOARD = board(
         graph(
             "Slow commands",
             "Commands per second over the telemetry.slow_command threshold (10 ms by default). They get a trace and a log line.",
-            {"{{command}}": rate("hypercache_slow_commands_total", "command", where=OF_COMMAND) + " > 0"},
+            {"{{command}}": rate("hypercache_slow_commands_total", "command", where=OF_COMMAND)},
             unit="ops",
             empty="None",
             width=8,

@@ -22,8 +22,6 @@ const OPTIONAL: &[(&str, &[&str])] = &[
             "event log-sync-slow",
             "metric hypercache_log_failures_total",
             "metric hypercache_log_syncs_delayed_total",
-            "operation log.remove",
-            "operation log.write",
         ],
     ),
     (

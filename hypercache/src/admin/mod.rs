@@ -35,8 +35,6 @@ pub mod slow_log;
 mod state;
 pub mod statistics;
 pub mod store;
-mod survey;
-pub mod top_keys;
 pub mod transaction;
 
 pub use handler::Context;

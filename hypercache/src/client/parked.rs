@@ -1,7 +1,6 @@
 //! Requests whose reply comes later: their connection waits, everybody else goes on.
 
 use std::sync::Arc;
-use std::sync::OnceLock;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -9,7 +8,6 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::client::Slot;
-use crate::client::deferred::Remote;
 use crate::client::pending_commit::PendingCommit;
 use crate::command::Call;
 use crate::command::Command;
@@ -71,8 +69,6 @@ pub struct Parked {
     pub position: u32,
     /// What it answers when it is not served; none: it has to be.
     pub unserved: Option<Unserved>,
-    /// Set before the answer, if the request was forwarded.
-    pub remote: OnceLock<Remote>,
     state: Mutex<State>,
     answered: Notify,
 }
@@ -86,7 +82,6 @@ impl Parked {
             received: call.received,
             position: call.position,
             unserved,
-            remote: OnceLock::new(),
             state: Mutex::new(State::Waiting),
             answered: Notify::new(),
         }

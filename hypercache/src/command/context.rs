@@ -10,9 +10,7 @@ mod everything;
 mod filter;
 mod locating;
 mod locks;
-pub mod memory;
 mod past;
-mod patch;
 mod pending_writes;
 mod recorded;
 mod session;
@@ -73,8 +71,6 @@ pub struct Context<'a> {
     touches: bool,
     may_wait: bool,
     in_script: bool,
-    /// Whether the memory budget may refuse the command.
-    budgeted: bool,
     author: Option<Author>,
     shows_authors: bool,
     effects: Effects,
@@ -121,7 +117,6 @@ impl<'a> Context<'a> {
             touches: true,
             may_wait: false,
             in_script: false,
-            budgeted: false,
             author: None,
             shows_authors: false,
             effects: Effects::default(),

@@ -11,8 +11,6 @@ use parking_lot::Mutex;
 use rand::RngExt;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use serde::Deserialize;
-use serde::Serialize;
 
 use crate::command::Call;
 use crate::diagnostics::Measured;
@@ -25,7 +23,7 @@ const COUNTERS_PER_KEY: usize = 10;
 const KEY_BYTES_MAX: usize = 4096;
 
 /// What a session is to do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Wanted {
     /// Whether time is counted by key.
     pub cpu: bool,
@@ -40,7 +38,7 @@ pub struct Wanted {
 }
 
 /// Processor time that the process has used.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct CpuTime {
     /// In user mode, in milliseconds.
     pub user_ms: u64,
@@ -52,12 +50,10 @@ pub struct CpuTime {
 pub type Counted = (Box<[u8]>, u64);
 
 /// What a session has found.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
     /// Whether it goes on.
     pub active: bool,
-    /// The most keys in each list.
-    pub keys: usize,
     /// See `Wanted`.
     pub sample: u32,
     /// Microseconds of all commands with keys.
@@ -216,7 +212,6 @@ impl Collection {
         };
         Report {
             active,
-            keys: self.wanted.keys,
             sample: self.wanted.sample,
             all_us: self.all_ns / 1000,
             all_bytes: self.all_bytes,

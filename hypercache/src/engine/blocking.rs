@@ -414,10 +414,7 @@ impl Engine {
             let result = match ran {
                 Ok((_, Some(_))) => return None,
                 Ok((done, None)) => Ok(done),
-                Err(error) => {
-                    reply.truncate(0);
-                    Err(error)
-                }
+                Err(error) => Err(error),
             };
             Some(Answer::Ran { reply: reply.take(), result, took: began.elapsed(), due })
         })

@@ -4,7 +4,6 @@ mod admin;
 mod backup;
 mod filters;
 mod lately;
-mod nodes;
 mod schemas;
 mod stores;
 
@@ -105,7 +104,7 @@ fn paths() -> Value {
             },
         },
         "/stats": {
-            "get": nodes::statistics(),
+            "get": simple("Get node statistics; counters are cumulative since startup"),
         },
     });
     let others = stores::paths(&string(&[])).into_iter();

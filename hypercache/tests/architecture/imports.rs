@@ -26,17 +26,16 @@ const DATA_MODULES: &[(&str, &str)] =
     &[("prefetch", ""), ("value", ""), ("rdb", "value"), ("keyspace", "prefetch value")];
 
 /// What `COMMON` stands for in `MODULES`.
-const COMMON: &str = "budget clock command config keyspace resp store telemetry value";
+const COMMON: &str = "clock command config keyspace resp store telemetry value";
 
 /// The modules of the `hypercache` crate, lowest first, and what each may import.
 const MODULES: &[(&str, &str)] = &[
     ("clock", "keyspace"),
-    ("command", "budget keyspace rdb resp store value"),
-    ("script", "budget command keyspace rdb resp store telemetry value"),
+    ("command", "keyspace rdb resp store value"),
+    ("script", "command keyspace rdb resp store telemetry value"),
     ("client", "COMMON persistence"),
     ("pubsub", "COMMON client"),
     ("diagnostics", "COMMON client"),
-    ("survey", "COMMON cluster"),
     ("engine", "COMMON background persistence client pubsub diagnostics"),
     ("replication", "COMMON persistence cluster client engine"),
     ("recovery", "COMMON persistence cluster engine replication"),
@@ -49,7 +48,7 @@ const MODULES: &[(&str, &str)] = &[
     (
         "admin",
         "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine recovery \
-         durability accounting migration routing security survey",
+         durability accounting migration routing security",
     ),
     ("command_list", "command admin"),
     (
@@ -58,14 +57,13 @@ const MODULES: &[(&str, &str)] = &[
     ),
     (
         "http",
-        "COMMON tls persistence cluster client diagnostics engine recovery durability accounting backup routing security \
-         survey",
+        "COMMON tls persistence cluster client diagnostics engine recovery durability accounting backup routing security",
     ),
     ("cli", "command config tls persistence cluster rdb resp value"),
     (
         "node",
         "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine replication \
-         recovery durability accounting backup migration routing security survey admin server http",
+         recovery durability accounting backup migration routing security admin server http",
     ),
 ];
 

@@ -3,7 +3,6 @@
 use crate::client::Client;
 use crate::client::text;
 use crate::client::wire;
-use crate::counting::Metrics;
 use crate::process::TestNode;
 use crate::telemetry_support::wait_for;
 
@@ -47,11 +46,13 @@ fn writes_go_on_at_the_limit_and_everybody_hears_what_went() {
     assert_eq!(writer.text("EXISTS key:0"), "0");
     assert_eq!(watcher.text("EXEC"), "(nil)", "the key that was watched is gone");
     let metrics = wait_for("evictions are told", || {
-        Some(Metrics::of(&node)).filter(|it| it.sum("evicted_keys_total", &["default", "allkeys-lru"]) > 0.0)
+        let page = node.curl("/metrics", &[]);
+        page.contains("hypercache_evicted_keys_total{store=\"default\",policy=\"allkeys-lru\"}")
+            .then_some(page)
     });
     for metric in ["evicted_age_seconds", "evicted_idle_seconds", "evicted_hits", "eviction_duration_seconds"]
     {
-        assert!(metrics.sum(&format!("{metric}_count"), &[]) > 0.0, "{metric}");
+        assert!(metrics.contains(&format!("hypercache_{metric}_bucket")), "{metric}");
     }
 }
 

@@ -20,7 +20,6 @@ use super::notice::Notice;
 use super::notice::Place;
 use super::notice::Places;
 use super::notice::hint;
-use super::otlp::Protocol;
 use super::units::DURATION_EXPECTED;
 use super::units::HumanDuration;
 use super::units::SIZE_EXPECTED;
@@ -302,7 +301,6 @@ read_as_word!(
     KeyRedaction,
     PersistenceMode,
     Recovery,
-    Protocol,
     RequireTls,
     TracingMode
 );

@@ -2,7 +2,6 @@
 
 use crate::catalogue;
 use crate::line::Stream;
-use hypercache_config::otlp::Signal;
 use metrics::Counter;
 use metrics::Gauge;
 use metrics::Histogram;
@@ -47,13 +46,12 @@ impl Reason {
     }
 }
 
-/// Where OTLP items get lost.
+/// Where spans get lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
     QueueFull,
     ExportFailed,
     Shutdown,
-    Rejected,
 }
 
 /// Where log lines go.
@@ -61,7 +59,6 @@ pub(super) enum Stage {
 pub(super) enum Sink {
     File,
     Stdout,
-    Otlp,
 }
 
 impl Sink {
@@ -69,7 +66,6 @@ impl Sink {
         match self {
             Self::File => "file",
             Self::Stdout => "stdout",
-            Self::Otlp => "otlp",
         }
     }
 }
@@ -88,9 +84,7 @@ pub(super) struct OwnMeters {
     lines_dropped: [[[Counter; 2]; 2]; 3],
     lines_suppressed: [Counter; 3],
     spans: [[Counter; 2]; 7],
-    spans_dropped: [Counter; 4],
-    /// By signal: exported, rejected, dropped.
-    items: [[Counter; 3]; 3],
+    spans_dropped: [Counter; 3],
     pub(super) records_dropped: Counter,
     pub(super) sampling_ratio: Gauge,
     pub(super) command_queue: Gauge,
@@ -124,12 +118,8 @@ impl OwnMeters {
             spans: Reason::ALL.map(|reason| {
                 ["exported", "dropped"].map(|result| catalogue::SPANS.of(&[reason.label(), result]))
             }),
-            spans_dropped: ["queue_full", "export_failed", "shutdown", "rejected"]
+            spans_dropped: ["queue_full", "export_failed", "shutdown"]
                 .map(|stage| catalogue::SPANS_DROPPED.of(&[stage])),
-            items: Signal::ALL.map(|signal| {
-                ["exported", "rejected", "dropped"]
-                    .map(|result| catalogue::OTLP_ITEMS.of(&[signal.name(), result]))
-            }),
             records_dropped: catalogue::RECORDS_DROPPED.of(&["queue_full"]),
             sampling_ratio: catalogue::SAMPLING_RATIO.of(&[]),
             command_queue: catalogue::QUEUE_LENGTH.of(&["command"]),
@@ -159,26 +149,12 @@ impl OwnMeters {
 
     /// Lines were lost on their way.
     pub(super) fn lines_dropped(&self, stream: Stream, sink: Sink, loss: Loss, lines: u64) {
-        if sink == Sink::Otlp {
-            return self.items_lost(Signal::Logs, Stage::QueueFull, lines);
-        }
         self.lines_dropped[stream as usize][sink as usize][loss as usize].increment(lines);
     }
 
     /// A repeated line was folded.
     pub(super) fn line_suppressed(&self, stream: Stream) {
         self.lines_suppressed[stream as usize].increment(1);
-    }
-
-    /// The receiver accepted spans, data points or log records.
-    pub(super) fn items_exported(&self, signal: Signal, items: u64) {
-        self.items[signal as usize][0].increment(items);
-    }
-
-    /// Spans, data points or log records were rejected or dropped.
-    pub(super) fn items_lost(&self, signal: Signal, stage: Stage, items: u64) {
-        let [_, rejected, dropped] = &self.items[signal as usize];
-        if stage == Stage::Rejected { rejected } else { dropped }.increment(items);
     }
 
     /// A span reached the receiver.

@@ -241,12 +241,6 @@ pub(super) fn write_string(reply: &mut ReplyWriter, string: Option<StrRef<'_>>) 
     }
 }
 
-/// Replies with the value of a key that the command is about to change.
-fn write_old(cx: &mut Context<'_>, key: &[u8], reply: &mut ReplyWriter) -> Outcome {
-    let (memory, old) = (cx.memory(), cx.read_string(key)?);
-    memory.reply(reply, |reply| write_string(reply, old))
-}
-
 fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     write_string(reply, cx.read_string(&args[1])?);
     Ok(())
@@ -267,7 +261,7 @@ fn getpttl(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
 }
 
 fn getdel(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    write_old(cx, &args[1], reply)?;
+    write_string(reply, cx.read_string(&args[1])?);
     if cx.remove(&args[1]) {
         cx.notify(EventClass::Generic, "del", &args[1]);
     }
@@ -287,8 +281,7 @@ fn getex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         return Ok(());
     }
     let deadline = expiry.deadline(cx, "getex")?;
-    let (memory, value) = (cx.memory(), cx.peek_string(key)?);
-    memory.reply(reply, |reply| write_string(reply, value))?;
+    write_string(reply, cx.peek_string(key)?);
     match deadline {
         Some(deadline) if deadline <= cx.now() => {
             cx.remove(key);
@@ -308,7 +301,7 @@ fn getex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
 }
 
 fn getset(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    write_old(cx, &args[1], reply)?;
+    write_string(reply, cx.read_string(&args[1])?);
     write(cx, &args[1], StrRef::new(&args[2]), None);
     Ok(())
 }
@@ -366,7 +359,7 @@ fn set(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
     let options = SetOptions::parse(args)?;
     let deadline = options.expiry.deadline(cx, "set")?;
     if options.get {
-        write_old(cx, key, reply)?;
+        write_string(reply, cx.read_string(key)?);
     }
     let found = cx.peek(key);
     let writes = options.condition.holds(found)?;

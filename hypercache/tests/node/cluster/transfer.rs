@@ -3,7 +3,6 @@
 mod against_redis;
 mod data;
 mod failures;
-mod large;
 mod offline;
 
 use std::path::Path;

@@ -5,7 +5,6 @@ mod capturing;
 mod changes;
 mod evict;
 pub mod filtering;
-mod freezing;
 mod noted;
 pub mod relocating;
 mod sampling;
@@ -132,7 +131,6 @@ pub struct Shard {
     capture: Option<Box<Capture>>,
     /// The keys that a migration has to copy again.
     changes: Option<Box<Changes>>,
-    frozen: Vec<freezing::FrozenKey>,
 }
 
 impl Shard {
@@ -155,7 +153,6 @@ impl Shard {
             clock: 0,
             capture: None,
             changes: None,
-            frozen: Vec::new(),
         }
     }
 

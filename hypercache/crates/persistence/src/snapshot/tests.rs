@@ -37,7 +37,6 @@ use crate::snapshot::take::TakeError;
 mod crash;
 mod damage;
 mod golden;
-mod large;
 mod live;
 mod round;
 

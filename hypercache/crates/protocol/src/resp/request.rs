@@ -4,7 +4,6 @@
 //! Errors carry Redis's own texts.
 
 mod ahead;
-mod discard;
 mod foreign;
 
 use std::ops::Range;
@@ -99,8 +98,6 @@ pub struct Parser {
     from_inline: bool,
     /// Set while the arguments of a finished command may still be asked for.
     finished: Option<usize>,
-    /// While a refused request is discarded, the bytes that are left of its current argument.
-    discarding: Option<usize>,
 }
 
 impl Parser {

@@ -1,4 +1,4 @@
-//! An `Export*ServiceRequest` of items that are already encoded. All three signals use the same field numbers.
+//! An `ExportTraceServiceRequest` of spans that are encoded already (opentelemetry-proto, `trace_service.proto` and `trace.proto`).
 //!
 //! To convert and encode a whole batch keeps a processor for milliseconds, and a client whose thread wants the same one waits as long. On the wire
 //! a message within another is the same as its bytes: so each span is encoded when it is made, and a batch is only copied.
@@ -23,48 +23,46 @@ use tonic::codec::Codec;
 use tonic_prost::ProstDecoder;
 use tonic_prost::ProstEncoder;
 
-use crate::export::response::Response;
-
-/// Items of one resource and one scope.
+/// Spans of one resource and one scope.
 #[derive(Clone, Message)]
 pub(super) struct Request {
     #[prost(message, required, tag = "1")]
-    resource_items: ResourceItems,
+    resource_spans: ResourceSpans,
 }
 
 #[derive(Clone, Message)]
-struct ResourceItems {
+struct ResourceSpans {
     #[prost(message, required, tag = "1")]
     resource: Resource,
     #[prost(message, required, tag = "2")]
-    scope_items: ScopeItems,
+    scope_spans: ScopeSpans,
 }
 
 /// Is only ever written, and offers the processor to others meanwhile.
 #[derive(Debug, Clone, Default)]
-struct ScopeItems {
+struct ScopeSpans {
     scope: InstrumentationScope,
-    items: Arc<Vec<Vec<u8>>>,
+    spans: Arc<Vec<Vec<u8>>>,
 }
 
-impl ScopeItems {
+impl ScopeSpans {
     const SCOPE_TAG: u32 = 1;
-    const ITEMS_TAG: u32 = 2;
+    const SPANS_TAG: u32 = 2;
 }
 
-impl Message for ScopeItems {
+impl Message for ScopeSpans {
     fn encode_raw(&self, written: &mut impl BufMut) {
         encoding::message::encode(Self::SCOPE_TAG, &self.scope, written);
         let mut courtesy = Courtesy::begin();
-        for item in self.items.iter() {
-            encoding::bytes::encode(Self::ITEMS_TAG, item, written);
+        for span in self.spans.iter() {
+            encoding::bytes::encode(Self::SPANS_TAG, span, written);
             courtesy.step();
         }
     }
 
     fn encoded_len(&self) -> usize {
         encoding::message::encoded_len(Self::SCOPE_TAG, &self.scope)
-            + encoding::bytes::encoded_len_repeated(Self::ITEMS_TAG, &self.items)
+            + encoding::bytes::encoded_len_repeated(Self::SPANS_TAG, &self.spans)
     }
 
     fn merge_field(
@@ -87,9 +85,9 @@ pub(super) struct SizedCodec(pub(super) usize);
 
 impl Codec for SizedCodec {
     type Encode = Request;
-    type Decode = Response;
+    type Decode = ();
     type Encoder = ProstEncoder<Request>;
-    type Decoder = ProstDecoder<Response>;
+    type Decoder = ProstDecoder<()>;
 
     fn encoder(&mut self) -> Self::Encoder {
         let bytes = self.0 + tonic::codec::HEADER_SIZE;
@@ -102,21 +100,21 @@ impl Codec for SizedCodec {
 }
 
 impl Request {
-    /// One without items.
+    /// One without spans.
     pub(super) fn new(
         resource: &opentelemetry_sdk::Resource,
         scope: &opentelemetry::InstrumentationScope,
     ) -> Self {
         let attributes = ResourceAttributesWithSchema::from(resource).attributes.0;
-        let scope_items = ScopeItems { scope: (scope, None).into(), items: Arc::default() };
+        let scope_spans = ScopeSpans { scope: (scope, None).into(), spans: Arc::default() };
         let resource = Resource { attributes, ..Resource::default() };
-        Self { resource_items: ResourceItems { resource, scope_items } }
+        Self { resource_spans: ResourceSpans { resource, scope_spans } }
     }
 
-    /// The same with these items.
-    pub(super) fn with(&self, items: &Arc<Vec<Vec<u8>>>) -> Self {
+    /// The same with these spans, each from [`encode`].
+    pub(super) fn with(&self, spans: &Arc<Vec<Vec<u8>>>) -> Self {
         let mut request = self.clone();
-        request.resource_items.scope_items.items = Arc::clone(items);
+        request.resource_spans.scope_spans.spans = Arc::clone(spans);
         request
     }
 }

@@ -3,7 +3,6 @@
 use crate::keyspace::capture::Capture;
 use crate::keyspace::capture::Captured;
 use crate::keyspace::capture::Keeper;
-use crate::keyspace::capture::LARGE_BYTES;
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::sessions::Lifetime;
@@ -32,7 +31,7 @@ impl Shard {
     /// where this capture is not here.
     pub fn capture_on(&mut self, id: u64, count: usize) -> Option<bool> {
         self.capture.as_ref().filter(|capture| capture.id == id)?;
-        Some(self.merge_frozen() || self.walk(count))
+        Some(self.walk(count))
     }
 
     /// Gives a capture up, if it is here.
@@ -90,11 +89,8 @@ impl Shard {
         let Some(mut capture) = self.capture.take().filter(|capture| !capture.keeper.is_over()) else {
             return;
         };
-        if capture.reached.is_some_and(|reached| self.table.rank(hash) >= reached)
-            && capture.settled.insert(hash)
-        {
+        if self.table.rank(hash) >= capture.reached && capture.settled.insert(hash) {
             self.table.visit_hash(hash, |entry| self.keep(&mut capture, hash, entry));
-            self.keep_large(&mut capture);
         }
         self.capture = Some(capture);
     }
@@ -105,7 +101,7 @@ impl Shard {
             return false;
         };
         let (mut entries, mut bytes) = (0, 0);
-        let mut next = capture.reached;
+        let mut next = Some(capture.reached);
         while let Some(from) = next
             && entries < count
             && bytes < STEP_BYTES
@@ -119,13 +115,11 @@ impl Shard {
                 entries < count && bytes < STEP_BYTES
             });
         }
-        // After a large value, one more step merges the changes that were made while it was encoded.
-        if next.is_none() && capture.large.is_empty() {
+        let Some(reached) = next else {
             capture.keeper.finish();
             return false;
-        }
-        self.keep_large(&mut capture);
-        capture.reached = next;
+        };
+        capture.reached = reached;
         self.capture = Some(capture);
         true
     }
@@ -136,20 +130,7 @@ impl Shard {
             let before = capture.lifetimes.get(&session).copied();
             before.or_else(|| sessions.lifetime(session)).unwrap_or_default()
         });
-        let captured = Captured { entry, lifetime, frequency: self.frequency(hash) };
-        if entry.footprint() < LARGE_BYTES {
-            capture.keeper.keep(captured);
-        } else {
-            capture.large.push((hash, captured.header()));
-        }
-    }
-
-    fn keep_large(&mut self, capture: &mut Capture) {
-        for (hash, header) in capture.large.drain(..) {
-            capture
-                .keeper
-                .keep_large(self.freeze(hash, header).expect("the key was found under the same lock"));
-        }
+        capture.keeper.keep(Captured { entry, lifetime, frequency: self.frequency(hash) });
     }
 
     /// Drops it some dozens of entries at a time, and calls `between` after each such step.
