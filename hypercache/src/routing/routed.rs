@@ -254,6 +254,12 @@ impl<E: Executor> Routed<E> {
         }
         match command {
             SessionCommand::Exec => {
+                if session.transaction.is_some()
+                    && let Err(busy) = router.check_leader_not_busy(call, session)
+                {
+                    session.end_transaction();
+                    return Err(transaction::aborted(&busy));
+                }
                 if let Some(execution) = exec(router, call, session, false, reply)? {
                     return Ok(execution);
                 }

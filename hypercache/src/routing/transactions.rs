@@ -41,12 +41,6 @@ pub fn exec(
     is_moving: bool,
     reply: &mut ReplyWriter,
 ) -> Result<Option<Execution>, ReplyError> {
-    if session.transaction.is_some()
-        && let Err(busy) = router.check_leader_not_busy(call, session)
-    {
-        session.end_transaction();
-        return Err(transaction::aborted(&busy));
-    }
     let Some(transaction) = session.transaction.as_ref().filter(|transaction| !transaction.spoiled) else {
         return Ok(None);
     };
