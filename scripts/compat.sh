@@ -257,8 +257,8 @@ scripts/certs.sh --folder "$folder/certs" guarded >/dev/null
 start_node guarded HYPERCACHE_REQUIREPASS="$COMPAT_PASSWORD" \
   HYPERCACHE_TLS_CERT_FILE="$folder/certs/guarded.crt" HYPERCACHE_TLS_KEY_FILE="$folder/certs/guarded.key"
 export COMPAT_GUARDED_RESP=$resp COMPAT_GUARDED_HTTP=$http
-# The tests in Go use it, too, if it is there.
-if [[ " ${wanted[*]} " =~ \ (cluster|go)\  ]] && [ -z "$(missing python3)" ]; then
+# The Go and console suites use it too.
+if [[ " ${wanted[*]} " =~ \ (cluster|go|console)\  ]] && [ -z "$(missing python3)" ]; then
   start_cluster cluster "$folder/node.yaml"
 fi
 

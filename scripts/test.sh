@@ -73,6 +73,9 @@ within 20m scripts/examples.sh
 if have python3 "alert drill" && have prometheus "alert drill"; then
   in_background "dashboards and alerts against running nodes" 20m scripts/alert-drill.sh
 fi
+if have python3 "telemetry reconciliation" && have prometheus "telemetry reconciliation"; then
+  in_background "telemetry against a client's measurements" 15m scripts/telemetry-test.sh
+fi
 
 step "commands in the documentation"
 if have python3 "documented commands" && have redis-cli "documented commands" && have redis-server "documented commands"; then

@@ -16,6 +16,17 @@ ALERTS = {
     "tagKeys": "severity",
     "step": "10s",
 }
+INCIDENTS = {
+    "name": "Demo incidents",
+    "datasource": PROMETHEUS,
+    "enable": True,
+    "iconColor": "purple",
+    "expr": "max by (phase, description) (loadgen_incident)",
+    "titleFormat": "Deliberate incident: {{phase}}",
+    "textFormat": "{{description}}",
+    "tagKeys": "phase",
+    "step": "5s",
+}
 BUILT_IN = {
     "builtIn": 1,
     "datasource": {"type": "grafana", "uid": "-- Grafana --"},
@@ -78,7 +89,7 @@ def source(name, kind):
     }
 
 
-NODE = variable("node", "hypercache_build_info")
+NODE = variable("node", 'up{job="hypercache"}')
 STORE = variable("store", 'hypercache_store_keys{node=~"$node"}')
 
 
@@ -113,7 +124,7 @@ def board(uid, title, question, *lines, variables=()):
         "weekStart": "",
         "liveNow": False,
         "links": [OTHERS],
-        "annotations": {"list": [BUILT_IN, ALERTS]},
+        "annotations": {"list": [BUILT_IN, ALERTS, INCIDENTS]},
         "templating": {"list": [NODE, STORE, *variables, *(source(name, kind) for name, kind in SOURCES.items())]},
         "panels": panels,
     }

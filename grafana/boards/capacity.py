@@ -9,6 +9,11 @@ USED = select("hypercache_memory_used_bytes")
 LIMIT = select("hypercache_memory_limit_bytes")
 GROWTH = "deriv(%s[6h])"
 DISK = select("hypercache_disk_free_bytes")
+AREAS = "hypercache_memory_area_bytes"
+DATA = gauge(AREAS, where='area=~"data|tables"')
+REPLICAS = "hypercache_memory_replica_bytes"
+# Every node reports the figure of the whole cluster.
+FAILOVER_MISSING = gauge("hypercache_cluster_failover_memory_missing_bytes", of="max")
 DAY = 86400
 NEVER = 10**10
 PREDICTED = "hypercache_store_predicted_hit_ratio"
@@ -16,9 +21,9 @@ TWICE, ONCE = (gauge(PREDICTED, "store", where=f'size="{size}"', of="avg") for s
 
 
 def until_gone(left, metric, sign=""):
-    """Seconds until nothing is left, as things went for six hours. `NEVER` where it does not shrink, or for less than an hour: a start would be
+    """Seconds until nothing is left, as things went for six hours. `NEVER` where it does not shrink. Empty in the first hour: a start would be
     taken for growth."""
-    return or_else(NEVER, f"min({left} / (({sign}{GROWTH % metric} > 0) and {metric} offset 1h))")
+    return or_else(NEVER, f"min({left} / (({sign}{GROWTH % metric} > 0) and {metric} offset 1h))", f"{left} and {metric} offset 1h")
 
 
 BOARD = board(
@@ -28,7 +33,7 @@ BOARD = board(
     [
         stat(
             "Time until memory is full",
-            "Extrapolated from the last six hours, for the node that fills first.",
+            "Extrapolated from the last six hours, for the node that fills first. Requires maxmemory and an hour of data.",
             until_gone(f"(({LIMIT} > 0) - {USED})", USED),
             unit="s",
             decimals=0,
@@ -38,7 +43,7 @@ BOARD = board(
         ),
         stat(
             "Time until disk is full",
-            "Extrapolated from the last six hours, for the node that fills first.",
+            "Extrapolated from the last six hours, for the node that fills first. Requires an hour of data.",
             until_gone(DISK, DISK, "-"),
             unit="s",
             decimals=0,
@@ -49,7 +54,7 @@ BOARD = board(
         stat(
             "Hit ratio gain at 2× memory",
             "Predicted from the miss-ratio curve, for the store that would gain most.",
-            or_else(0, f"max({TWICE} - {ONCE})"),
+            f"max({TWICE} - {ONCE})",
             unit="percentunit",
             decimals=1,
             colours=steps("green", (0.02, "orange"), (0.1, "red")),
@@ -58,7 +63,7 @@ BOARD = board(
         stat(
             "Max store memory usage",
             "Among stores with their own limit. The last write and replicas of other nodes' partitions can push it above 100%.",
-            or_else(0, f"max({ratio(select('hypercache_store_memory_bytes'), select('hypercache_store_limit_bytes'))})"),
+            f"max({ratio(select('hypercache_store_memory_bytes'), select('hypercache_store_limit_bytes'))})",
             unit="percentunit",
             decimals=0,
             colours=steps("green", (0.9, "orange")),
@@ -67,11 +72,46 @@ BOARD = board(
         stat(
             "Max connection usage",
             "Connections as a share of maxclients, on the node closest to its limit.",
-            or_else(0, gauge("node:hypercache_connections:ratio", of="max")),
+            gauge("node:hypercache_connections:ratio", of="max"),
             unit="percentunit",
             decimals=0,
             colours=steps("green", (0.6, "orange"), (0.8, "red")),
             links=[to("errors")],
+        ),
+    ],
+    "Replicas and failover",
+    [
+        stat(
+            "Would the data fit if one node failed?",
+            "Whether the other nodes have memory for all replicas after the worst single failure. Evictable keys always fit. "
+            "Standalone nodes do not report this.",
+            f"{FAILOVER_MISSING} > bool 0",
+            unit="none",
+            lit=True,
+            words={0: "YES", 1: "NO"},
+            colours=steps("green", (1, "red")),
+            width=6,
+            height=9,
+            links=[to("cluster")],
+        ),
+        graph(
+            "Memory missing for replicas",
+            "Additional memory that the cluster needs to give every partition its replicas.",
+            {"now": gauge("hypercache_cluster_memory_missing_bytes", of="max"), "if one node failed": FAILOVER_MISSING},
+            unit="bytes",
+            empty="Not clustered",
+        ),
+        graph(
+            "Data, replicas and capacity by node",
+            "All data on each node, the part that other nodes lead, and the most that the node can hold.",
+            {
+                "{{node}}": gauge("hypercache_memory_used_bytes", "node"),
+                "{{node}} replicas": gauge(REPLICAS, "node"),
+                "{{node}} limit": gauge("hypercache_cluster_memory_capacity_bytes", "node") + " > 0",
+            },
+            unit="bytes",
+            overrides=[limit()],
+            links=[to("cluster", "node")],
         ),
     ],
     "Data memory",
@@ -124,10 +164,10 @@ BOARD = board(
         ),
         graph(
             "Average bytes per key",
-            "Including the value and per-key overhead.",
+            "Including the value and per-key overhead. Replicas count in both the memory and the keys.",
             {
                 "{{store}}": ratio(
-                    gauge("hypercache_store_memory_bytes", "store"), gauge("hypercache_store_keys", "store", where='kind="all"')
+                    gauge("hypercache_store_memory_bytes", "store"), gauge("hypercache_store_keys", "store", where='kind=~"all|replica"')
                 )
             },
             unit="bytes",
@@ -149,8 +189,13 @@ BOARD = board(
     [
         graph(
             "Memory by subsystem",
-            "Unexplained is allocated memory that is not attributed to any subsystem.",
-            {"{{area}}": gauge("hypercache_memory_area_bytes", "area")},
+            "Leader and replica data include their hash tables. replication is the replication backlogs. unexplained is "
+            "allocated memory that is not attributed to any subsystem.",
+            {
+                "leader data": f"clamp_min({DATA} - {gauge(REPLICAS)}, 0)",
+                "replica data": gauge(REPLICAS),
+                "{{area}}": gauge(AREAS, "area", where='area!~"data|tables"'),
+            },
             unit="bytes",
             stacked=True,
         ),

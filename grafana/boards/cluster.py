@@ -5,7 +5,8 @@ from links import LOG_OF_NODE, to
 from panels import durations, figures, graph, limit, log_lines, service_map, stat, steps, timeline
 from promql import gauge, quantile, rate, select, total
 
-DURATION = "hypercache_command_duration_seconds"
+DURATION = "hypercache_client_latency_seconds"
+PEER_EXECUTION = "hypercache_peer_command_execution_seconds"
 UPTIME = f"time() - {select('process_start_time_seconds')}"
 
 CALLS = total(
@@ -96,7 +97,7 @@ BOARD = board(
     [
         graph(
             "Replicas in sync and missing",
-            "A missing replica is out of sync or on a node that is down.",
+            "A missing replica is out of sync, is on a node that is down, or fits on no node.",
             {"{{state}}": "max by (state) (" + select("hypercache_cluster_replicas") + ")"},
             empty="Not clustered",
         ),
@@ -188,6 +189,28 @@ BOARD = board(
             links=[LOG_OF_NODE],
         ),
     ],
+    "Work for other nodes",
+    [
+        graph(
+            "Commands executed for other nodes",
+            "Forwarded commands, and parts of split commands, per second. They are not part of this node's throughput.",
+            {
+                "{{node}} {{store}}": rate("hypercache_peer_commands_total", "node", "store"),
+                "{{node}} failed, all stores": rate(PEER_EXECUTION + "_count", "node", where='outcome="error"'),
+            },
+            unit="ops",
+        ),
+        durations(
+            "Execution time for other nodes (p99)",
+            "Without the network, fsync and replication.",
+            {"{{node}}": quantile(0.99, PEER_EXECUTION, "node")},
+        ),
+        graph(
+            "Time spent for other nodes",
+            "Seconds of execution per second. 1 equals one busy thread.",
+            {"{{node}}": rate(PEER_EXECUTION + "_sum", "node")},
+        ),
+    ],
     "Traffic between nodes",
     [
         graph(
@@ -248,10 +271,10 @@ BOARD = board(
             smallest=None,
             links=[to("effectiveness")],
         ),
-        graph("Throughput by node", "Commands per second.", {"{{node}}": LOAD["commands"]}, unit="ops", links=[to("performance", "node")]),
+        graph("Throughput by node", "Commands received from clients per second.", {"{{node}}": LOAD["commands"]}, unit="ops", links=[to("performance", "node")]),
         durations(
             "Command latency by node (p99)",
-            "Server-side latency.",
+            "At the node that received the command, including all waits.",
             {"{{node}}": quantile(0.99, DURATION, "node")},
             links=[to("performance", "node")],
         ),

@@ -5,7 +5,7 @@ from links import FAILED_TRACES, LOG_OF_NODE, to
 from panels import beside, graph, limit, log_graph, log_lines, log_table, stat, steps, trace_table
 from promql import gauge, more, or_else, quantile, rate, select, share
 
-COUNT = "hypercache_command_duration_seconds_count"
+COUNT = "hypercache_client_latency_seconds_count"
 ERRORS = "hypercache_command_errors_total"
 BURN = "max by (slo) (cluster:hypercache_slo_bad_commands:ratio_rate%s) / on (slo) slo:hypercache_budget:ratio"
 FAILED = "level:ERROR AND event.dataset:hypercache.command AND service.node.name:${node:lucene}"
@@ -46,8 +46,8 @@ BOARD = board(
     [
         graph(
             "Errors by error code",
-            "ERR and WRONGTYPE are client errors. OOM, MISCONF, LOADING and BUSY are server-side errors.",
-            {"{{error_type}}": rate(ERRORS, "error_type") + " > 0"},
+            "Server-side failures count against the availability SLO, whatever their code. Client errors do not.",
+            {"{{error_type}} ({{fault}})": rate("hypercache_errors_total", "error_type", "fault") + " > 0"},
             unit="ops",
             empty="None",
             links=[FAILED_TRACES, to("logs")],
@@ -160,6 +160,7 @@ BOARD = board(
             "HTTP errors",
             "Responses with status 5xx, and status 499 where the client disconnected first.",
             {
+                "all {{class}}": rate("hypercache_http_responses_total", "class", where='class=~"499|5xx"'),
                 "{{http_route}} {{http_response_status_code}}": rate(
                     "http_server_request_duration_seconds_count",
                     "http_route",
@@ -182,6 +183,13 @@ BOARD = board(
             unit="ops",
             empty="None",
             links=[to("performance", "node"), to("capacity")],
+        ),
+        graph(
+            "Refused memory reservations",
+            "Requests, writes, replies and scripts refused per second because they would exceed the process memory limit.",
+            {"{{node}} {{purpose}}": rate("hypercache_memory_reservations_refused_total", "node", "purpose")},
+            unit="ops",
+            links=[to("capacity", "node"), LOG_OF_NODE],
         ),
         graph(
             "Panics",

@@ -1,11 +1,12 @@
 """For whoever is called at night."""
 
 from board import board
+from disk_status import disk_status
 from links import FAILED_TRACES, LOG_OF_NODE, SLOW_TRACES, to
 from panels import durations, graph, log_lines, stat, steps, timeline, trace_table
-from promql import gauge, or_else, quantile, rate, ratio, select, share
+from promql import gauge, quantile, rate, ratio, select, share
 
-DURATION = "hypercache_command_duration_seconds"
+DURATION = "hypercache_client_latency_seconds"
 KEPT = '1 - max(cluster:hypercache_slo_bad_commands:ratio_rate1h{slo="%s"})'
 FIRING = 'max by (alertname, node, store) (ALERTS{alertstate="firing",severity%s"page"})'
 FULLEST = ratio(select("hypercache_memory_used_bytes"), select("hypercache_memory_limit_bytes"))
@@ -32,7 +33,7 @@ BOARD = board(
         stat(
             "Availability (1h)",
             "Commands in the last hour that did not fail with a server-side error, across the cluster. The SLO is 99.9%.",
-            or_else(1, KEPT % "availability"),
+            KEPT % "availability",
             unit="percentunit",
             decimals=2,
             colours=steps("red", (0.9856, "orange"), (0.999, "green")),
@@ -41,41 +42,31 @@ BOARD = board(
         stat(
             "Latency ≤ 5 ms (1h)",
             "Commands in the last hour that completed within 5 ms, across the cluster. The SLO is 99%.",
-            or_else(1, KEPT % "latency"),
+            KEPT % "latency",
             unit="percentunit",
             decimals=2,
             colours=steps("red", (0.856, "orange"), (0.99, "green")),
             links=[to("performance"), SLOW_TRACES],
         ),
-        stat("Throughput", "Commands per second, over RESP and HTTP.", rate(DURATION + "_count"), unit="ops", links=[to("performance")]),
+        stat("Throughput", "Client commands per second, over RESP and HTTP.", rate(DURATION + "_count"), unit="ops", links=[to("performance")]),
         stat(
             "Hit ratio",
             "Key lookups that found the key.",
             share("hypercache_store_lookups_total", 'result="hit"'),
             unit="percentunit",
             decimals=1,
-            empty="–",
             links=[to("effectiveness")],
         ),
         stat(
             "Max memory usage",
-            "Data size as a share of maxmemory, on the fullest node. 100% is normal for a cache with an eviction policy.",
-            or_else(0, f"max({FULLEST})"),
+            "Data size as a share of maxmemory, on the fullest node that has a limit. 100% is normal for a cache with an eviction policy.",
+            f"max({FULLEST})",
             unit="percentunit",
             colours=steps("green", (0.9, "orange")),
             decimals=0,
             links=[to("capacity")],
         ),
-        stat(
-            "WAL status",
-            "Whether every node can write its write-ahead log (WAL). A node that cannot rejects writes.",
-            or_else(0, gauge("hypercache_wal_state", where='state!="whole"', of="max")),
-            unit="none",
-            lit=True,
-            colours=steps("green", (1, "red")),
-            words={0: "HEALTHY", 1: "FAILING"},
-            links=[to("persistence")],
-        ),
+        disk_status(to("persistence")),
     ],
     [
         timeline(
@@ -91,15 +82,15 @@ BOARD = board(
         ),
         durations(
             "Command latency",
-            "Server-side latency, from reading a command until its reply is ready.",
+            "From reading a command until its reply can be sent, including forwarding, fsync and replica acknowledgement.",
             {name: quantile(part, DURATION) for name, part in (("p50", 0.5), ("p99", 0.99), ("p99.9", 0.999))},
             height=7,
             links=[to("performance"), SLOW_TRACES],
         ),
         graph(
             "Errors by error code",
-            "Error replies per second. ERR and WRONGTYPE are client errors.",
-            {"{{error_type}}": rate("hypercache_command_errors_total", "error_type") + " > 0"},
+            "Error replies per second. The Errors dashboard separates server-side failures from client errors.",
+            {"{{error_type}}": rate("hypercache_errors_total", "error_type") + " > 0"},
             unit="ops",
             height=7,
             empty="None",
@@ -109,7 +100,7 @@ BOARD = board(
     [
         graph(
             "Throughput by node",
-            "Commands per second.",
+            "Client commands per second, at the node that received them.",
             {"{{node}}": rate(DURATION + "_count", "node")},
             unit="ops",
             height=7,

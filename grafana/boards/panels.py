@@ -2,6 +2,8 @@
 
 import string
 
+from promql import select, while_up
+
 # Chosen at the top of a dashboard, so that it can be imported where data sources have other names.
 PROMETHEUS = {"type": "prometheus", "uid": "${metrics}"}
 TEMPO = {"type": "tempo", "uid": "${traces}"}
@@ -16,6 +18,9 @@ def steps(*colours):
 
 
 GREEN = steps("green")
+GREY = "#808080"
+# For values that are neither good nor bad.
+NEUTRAL = steps("blue")
 # A hint to Tempo, which otherwise tells the first that it finds.
 NEWEST = " with (most_recent=true)"
 # How far an axis goes at least, by unit: else one of nothing but zeros goes to 100, or to 10,000 %.
@@ -74,23 +79,27 @@ def words_for(values):
     return [{"type": "value", "options": {str(value): {"text": text, "index": index}}} for index, (value, text) in texts]
 
 
-def stat(title, about, query, unit="short", colours=GREEN, words=None, legend=None, lit=False, decimals=None, height=4, **rest):
+def stat(title, about, query, unit="short", colours=NEUTRAL, words=None, legend=None, lit=False, decimals=None, height=4, **rest):
     """One number, or one for each series with its `legend`. `lit`: a state, told by the colour behind it."""
     defaults = {"unit": unit, "thresholds": colours, "mappings": words_for(words or {}), "color": {"mode": "thresholds"}}
+    # Grafana shows a missing value in the colour of the lowest threshold, which is often green.
+    missing = {"text": rest.pop("empty", "No data"), "color": GREY, "index": len(defaults["mappings"])}
+    defaults["mappings"].append({"type": "special", "options": {"match": "null+nan", "result": missing}})
+    if query != select("up"):
+        query = while_up(query)
     if decimals is not None:
         defaults["decimals"] = decimals
     options = {
         "colorMode": "background" if lit else "value",
-        # Where there is no room below it, the course would lie behind the number.
-        "graphMode": "area" if height > 6 and not lit else "none",
+        "graphMode": "none",
         "justifyMode": "auto",
         "orientation": "auto",
         "textMode": "value_and_name" if legend else "auto",
         "wideLayout": True,
         "reduceOptions": {"calcs": ["lastNotNull"], "fields": "", "values": False},
     }
-    # The value of now, so that a node which is gone has none; without a course nobody needs the others.
-    now = {} if options["graphMode"] == "area" else {"range": False, "instant": True}
+    # A range query would keep showing the last value of a node that is down.
+    now = {"range": False, "instant": True}
     return panel("stat", title, about, queries({legend: query}, **now), defaults, options, height=height, **rest)
 
 

@@ -7,12 +7,10 @@ from promql import buckets, gauge, quantile, rate, top
 
 DURATION = "hypercache_command_duration_seconds"
 EXECUTION = "hypercache_command_execution_seconds"
+COMMANDS = "hypercache_commands_total"
+PHASES = rate("hypercache_command_phase_seconds_total", "phase")
 HTTP = "http_server_request_duration_seconds"
 OF_COMMAND = 'command=~"$command"'
-
-
-def mean(histogram):
-    return f"{rate(histogram + '_sum', where=OF_COMMAND)} / ({rate(histogram + '_count', where=OF_COMMAND)} > 0)"
 
 
 def quantiles(histogram, *by, **rest):
@@ -25,7 +23,7 @@ BOARD = board(
     "hc-performance",
     "Performance",
     "Latency, throughput, and where commands spend their time.",
-    "Command latency (server-side)",
+    "Command latency (including forwarding, fsync and replication)",
     [
         heatmap(
             "Latency distribution",
@@ -42,9 +40,10 @@ BOARD = board(
             links=[SLOW_TRACES],
         ),
         graph(
-            "Execution and queue time",
-            "Mean per command. Queue time is spent behind earlier commands from the same client or behind a running script.",
-            {"execution": mean(EXECUTION), "queue": f"clamp_min({mean(DURATION)} - {mean(EXECUTION)}, 0)"},
+            "Where the time went",
+            "Mean latency by phase, for all commands and stores. queue: behind earlier commands. hold: waiting for a leader or "
+            "a new database. forward: to and from the leader. wal: WAL write and fsync. replication: replica acknowledgements.",
+            {"{{phase}}": f"{PHASES} / on() group_left() ({rate(COMMANDS)} > 0)"},
             unit="s",
             stacked=True,
             height=9,
@@ -59,14 +58,20 @@ BOARD = board(
             links=[SLOW_TRACES],
         ),
         durations(
+            "Execution time by command (p99)",
+            "The ten slowest commands, without queueing, forwarding, fsync and replication.",
+            {"{{command}}": top(quantile(0.99, EXECUTION, "command", where=OF_COMMAND))},
+            links=[SLOW_TRACES],
+        ),
+        durations(
             "Latency by store (p99)",
-            "Server-side latency of the selected commands.",
+            "Latency of the selected commands, including all waits.",
             {"{{store}}": quantile(0.99, DURATION, "store", where=OF_COMMAND)},
             links=[to("effectiveness", "store")],
         ),
         durations(
             "Latency by node (p99)",
-            "Server-side latency of the selected commands.",
+            "Latency of the selected commands, including all waits.",
             {"{{node}}": quantile(0.99, DURATION, "node", where=OF_COMMAND)},
             links=[to("cluster", "node")],
         ),
@@ -75,8 +80,11 @@ BOARD = board(
     [
         graph(
             "Throughput by command",
-            "The ten most frequent commands.",
-            {"{{command}}": top(rate(DURATION + "_count", "command", where=OF_COMMAND))},
+            "The ten most frequent client commands, in all stores. Commands that scripts call are counted separately.",
+            {
+                "{{command}}": top(rate(COMMANDS, "command", where=OF_COMMAND) + " > 0"),
+                "called by scripts": rate("hypercache_script_commands_total"),
+            },
             unit="ops",
         ),
         graph(
@@ -99,9 +107,10 @@ BOARD = board(
         durations(
             "Wait time by cause (p99)",
             "Only commands that waited are counted. Lock: another command held the data. WAL: the write had to be persisted "
-            "first. Replication: replicas had to acknowledge it. Socket write: sending the replies.",
+            "first. Forward: the round trip to the leader, including its waits. Replication: replicas had to acknowledge it. Socket write: sending the replies.",
             {
                 "lock": quantile(0.99, "hypercache_lock_wait_seconds"),
+                "forward": quantile(0.99, "hypercache_cluster_forward_duration_seconds"),
                 "WAL": quantile(0.99, "hypercache_wal_wait_seconds"),
                 "replication": quantile(0.99, "hypercache_replication_wait_seconds"),
                 "socket write ({{proto}})": quantile(0.99, "hypercache_reply_flush_seconds", "proto"),
@@ -191,7 +200,7 @@ BOARD = board(
         graph(
             "Slow commands",
             "Commands per second over the telemetry.slow_command threshold (10 ms by default). They get a trace and a log line.",
-            {"{{command}}": rate("hypercache_slow_commands_total", "command", where=OF_COMMAND)},
+            {"{{command}}": rate("hypercache_slow_commands_total", "command", where=OF_COMMAND) + " > 0"},
             unit="ops",
             empty="None",
             width=8,

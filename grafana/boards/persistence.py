@@ -1,6 +1,7 @@
 """What is on disk, what is on its way there, and what a start would find."""
 
 from board import board
+from disk_status import disk_status
 from links import LOG_OF_NODE, to
 from panels import beside, figures, graph, heatmap, limit, log_lines, stat, steps
 from promql import buckets, gauge, more, or_else, quantile, rate, select
@@ -30,21 +31,11 @@ BOARD = board(
     "WAL and snapshot health, data at risk in a crash, and recovery at startup.",
     "Data at risk",
     [
-        stat(
-            "WAL status",
-            "Whether every node can write its write-ahead log (WAL). A node that cannot rejects writes with MISCONF; see "
-            "LogFailing in docs/runbooks.md.",
-            or_else(0, gauge("hypercache_wal_state", where='state!="whole"', of="max")),
-            unit="none",
-            lit=True,
-            colours=steps("green", (1, "red")),
-            words={0: "HEALTHY", 1: "REJECTING WRITES"},
-            links=[to("errors")],
-        ),
+        disk_status(to("errors")),
         stat(
             "Oldest unsynced write",
             "Age of the oldest write that a machine crash would lose.",
-            or_else(0, f"max({WAITING})"),
+            or_else(0, f"max({WAITING})", select("hypercache_wal_fsync_interval_seconds")),
             unit="s",
             colours=steps("green", (5, "orange"), (30, "red")),
         ),
@@ -57,7 +48,7 @@ BOARD = board(
         stat(
             "Oldest snapshot age",
             "Among stores that have changed since their last snapshot.",
-            or_else(0, f"max((time() - {LAST}) and {CHANGED})"),
+            or_else(0, f"max((time() - {LAST}) and {CHANGED})", LAST),
             unit="s",
         ),
         stat(
@@ -72,7 +63,7 @@ BOARD = board(
         stat(
             "Disk errors",
             "WAL and snapshot failures in the selected time range.",
-            f"({FAILURES[0]} or on() vector(0)) + ({FAILURES[1]} or on() vector(0))",
+            f"{FAILURES[0]} + {FAILURES[1]} or {FAILURES[0]} or {FAILURES[1]}",
             colours=steps("green", (1, "red")),
             links=[to("errors")],
         ),

@@ -4,7 +4,7 @@ import re
 
 # The metrics that are told by store; all others are of the whole node.
 BY_STORE = re.compile(
-    r"^hypercache_(command_(duration|execution)_seconds|store_(?!changes)|filter_|evicted_|writes_refused_|snapshot_"
+    r"^hypercache_(client_latency_|peer_commands_|command_(duration|execution)_seconds|store_(?!changes)|filter_|evicted_|writes_refused_|snapshot_"
     r"|expired_|expiry_lag_)"
 )
 
@@ -67,6 +67,11 @@ def ratio(gauge_of_part, gauge_of_whole):
     return f"{gauge_of_part} / ({gauge_of_whole} > 0)"
 
 
-def or_else(value, expression):
-    """For single numbers: nothing happened, and that is a number, too."""
-    return f"({expression}) or on() vector({value})"
+def or_else(value, expression, given):
+    """`value` if the expression is empty although the query `given` has data."""
+    return f"({expression}) or on() {value} * group({given})"
+
+
+def while_up(expression):
+    """Empty while no selected node is up. Rates and recorded averages would otherwise outlive their nodes."""
+    return f"({expression}) and on() ({select('up')} == 1)"

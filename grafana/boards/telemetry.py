@@ -3,7 +3,7 @@
 from board import board
 from links import LOG_OF_NODE, to
 from panels import beside, durations, graph, log_lines, stat, steps
-from promql import gauge, or_else, quantile, rate, ratio, select
+from promql import gauge, quantile, rate, ratio, select
 
 DROPPED = gauge("node:hypercache_telemetry_dropped:rate1m")
 EXPORT = "hypercache_telemetry_export_duration_seconds"
@@ -16,7 +16,7 @@ BOARD = board(
         stat(
             "Dropped spans and log lines",
             "Per second.",
-            or_else(0, DROPPED),
+            DROPPED,
             unit="cps",
             colours=steps("green", (0.001, "red")),
             links=[LOG_OF_NODE],
@@ -37,7 +37,7 @@ BOARD = board(
         stat(
             "/metrics render time (p99)",
             "Time a node takes to build the response.",
-            or_else(0, quantile(0.99, "hypercache_telemetry_render_duration_seconds")),
+            quantile(0.99, "hypercache_telemetry_render_duration_seconds"),
             unit="s",
         ),
         stat(
@@ -47,7 +47,7 @@ BOARD = board(
             unit="bytes",
         ),
     ],
-    "Traces",
+    "Traces and OTLP export",
     [
         graph(
             "Exported spans",
@@ -58,12 +58,19 @@ BOARD = board(
         ),
         graph(
             "Dropped spans",
-            "queue_full means that the trace backend is too slow. export_failed means that it is unreachable or rejected "
-            "the spans.",
+            "queue_full means that the trace backend is too slow. export_failed means that it is unreachable or refused "
+            "a whole export. rejected means that it accepted only part of one.",
             {
                 "{{stage}}": rate("hypercache_telemetry_spans_dropped_total", "stage"),
                 "records: {{reason}}": rate("hypercache_telemetry_records_dropped_total", "reason"),
             },
+            unit="cps",
+            links=[LOG_OF_NODE],
+        ),
+        graph(
+            "OTLP exports by signal",
+            "Spans, metric data points and log records per second: exported, rejected by the receiver, or dropped.",
+            {"{{signal}} {{result}}": rate("hypercache_telemetry_otlp_items_total", "signal", "result")},
             unit="cps",
             links=[LOG_OF_NODE],
         ),

@@ -36,8 +36,12 @@ pub enum Area {
     Tracking,
     /// Names that somebody has subscribed to.
     Pubsub,
-    /// Changes that are kept until replicas have them.
+    /// The replication backlogs of leaders and replicas.
     Replication,
+    /// Replication and full sync messages in flight.
+    SyncBuffers,
+    /// The WAL's write buffers.
+    WalBuffers,
     /// Queues, and the sums of each thread.
     Telemetry,
     /// What threads have freed and keep for what they ask for next.
@@ -48,7 +52,7 @@ pub enum Area {
 
 impl Area {
     /// All areas, in the order they are told in.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 12] = [
         Self::Data,
         Self::Tables,
         Self::Clients,
@@ -56,6 +60,8 @@ impl Area {
         Self::Tracking,
         Self::Pubsub,
         Self::Replication,
+        Self::SyncBuffers,
+        Self::WalBuffers,
         Self::Telemetry,
         Self::ThreadCaches,
         Self::Program,
@@ -71,6 +77,8 @@ impl Area {
             Self::Tracking => "tracking",
             Self::Pubsub => "pubsub",
             Self::Replication => "replication",
+            Self::SyncBuffers => "sync_buffers",
+            Self::WalBuffers => "wal_buffers",
             Self::Telemetry => "telemetry",
             Self::ThreadCaches => "thread_caches",
             Self::Program => "program",
@@ -225,8 +233,12 @@ impl Accounting {
             Area::Tracking => self.notifier.tracking().held_bytes() as u64,
             Area::Pubsub => self.broker.held_bytes() as u64,
             Area::Replication => {
-                self.durability.replication().map_or(0, |replication| replication.entries().1 as u64)
+                self.durability.replication().map_or(0, |replication| replication.backlog_bytes() as u64)
             }
+            Area::SyncBuffers => {
+                self.durability.replication().map_or(0, |replication| replication.buffers().bytes() as u64)
+            }
+            Area::WalBuffers => self.durability.log().map_or(0, |wal| wal.buffer_bytes()),
             Area::Telemetry => self.telemetry.held_bytes() as u64,
             Area::ThreadCaches => 0,
             Area::Program => self.program.get().copied().unwrap_or(0),
@@ -258,7 +270,7 @@ mod tests {
 
     #[test]
     fn what_no_area_explains_is_told_and_never_below_nothing() {
-        let areas = |allocated| Areas { bytes: [10, 2, 0, 0, 0, 0, 0, 0, 0, 8], allocated };
+        let areas = |allocated| Areas { bytes: [10, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 8], allocated };
         assert_eq!((areas(Some(25)).explained(), areas(Some(25)).unexplained()), (20, 5));
         assert_eq!((areas(Some(15)).unexplained(), areas(None).unexplained()), (0, 0));
         let told: Vec<_> = areas(Some(25)).by_word().filter(|(_, bytes)| *bytes > 0).collect();

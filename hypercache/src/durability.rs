@@ -29,6 +29,7 @@ use crate::replication::LocalStorage;
 use crate::replication::Replication;
 use crate::store::Registry;
 use crate::store::Store;
+use crate::telemetry::Meters;
 use crate::telemetry::Waited;
 use crate::telemetry::nanoseconds;
 
@@ -46,6 +47,13 @@ pub enum Uncertain {
     /// The node did not lead the keys for long enough to hear that others have it.
     #[error("the partition leader has changed")]
     Replicas,
+}
+
+impl Uncertain {
+    /// The error that the affected commands are counted as. The client of a forwarded write gets the same one.
+    pub fn error(&self) -> ReplyError {
+        ReplyError::text(format!("the write may be lost: {self}"))
+    }
 }
 
 /// What of the data a node that stops puts on disk beside the log.
@@ -190,6 +198,36 @@ impl Durability {
     /// Who knows what other nodes have; none: this one stands for itself.
     pub fn replication(&self) -> Option<&Arc<Replication>> {
         self.replication.get()
+    }
+
+    /// Whether replies on this node ever wait for the WAL or for other nodes.
+    pub fn can_delay(&self) -> bool {
+        self.log().is_some() || self.replication().is_some()
+    }
+
+    /// As `committed`, and adds the wait or its failure to the session's deferred commands.
+    ///
+    /// # Errors
+    /// As `committed`.
+    pub async fn commit_batch(
+        &self,
+        due: &PendingCommit,
+        session: &mut Session,
+        meters: &Meters,
+    ) -> Result<(), Uncertain> {
+        let (deferred, began) = (session.defer(), Instant::now());
+        deferred.is_delayed = true;
+        let committed = self.committed(due).await;
+        let waited = match &committed {
+            Ok(waited) => *waited,
+            Err(Uncertain::Log(_)) => Waited { log_ns: nanoseconds(began.elapsed()), ..Waited::default() },
+            Err(Uncertain::Replicas) => {
+                Waited { copies_ns: nanoseconds(began.elapsed()), ..Waited::default() }
+            }
+        };
+        meters.waited(waited);
+        deferred.waited.extend(waited);
+        committed.map(drop).inspect_err(|failure| deferred.fail_from(0, &failure.error()))
     }
 
     /// Waits until all is as safe as was promised; for how long.

@@ -21,6 +21,7 @@ pub mod routing;
 pub mod script;
 pub mod security;
 pub mod server;
+pub mod survey;
 
 pub use hypercache_cluster as cluster;
 pub use hypercache_config as config;
@@ -29,6 +30,7 @@ use hypercache_data::prefetch;
 pub use hypercache_data::rdb;
 pub use hypercache_data::value;
 pub use hypercache_persistence as persistence;
+pub use hypercache_protocol::budget;
 pub use hypercache_protocol::resp;
 pub use hypercache_store as store;
 pub use hypercache_system::allocator;

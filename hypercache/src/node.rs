@@ -13,13 +13,16 @@ mod filters;
 mod founding;
 pub mod gauges;
 mod housekeeping;
+mod key_hash;
 mod listeners;
 mod membership;
+mod memory_budget;
 mod memory_watch;
 pub mod mending;
 mod persistence;
 mod replication;
 mod sentinel;
+mod surveys;
 mod sweep;
 pub mod transfer;
 
@@ -217,6 +220,7 @@ impl Opened {
             io_threads: config.network.io_threads,
         }
         .emit();
+        config.derive_max_memory();
         let descriptors = descriptors::raise_limit();
         let tls = Arc::new(Tls::load(config.security.tls.clone())?);
         certificates::report(&tls.now());
@@ -239,6 +243,7 @@ impl Opened {
         let parts = Parts::assemble(config, config_file, telemetry, seed, signals, tls, membership.as_ref())?;
         membership::stored::adopt(&parts.state, stored.as_ref(), manifest.as_ref())?;
         descriptors::limit_connections(&parts.state, descriptors);
+        memory_budget::limit(parts.state.registry.pressure().limit().bytes);
         memory_watch::tell_limit(&parts.state);
         let network = &parts.state.config.network;
         let listener = Listener::new(resp.first, network, Arc::clone(&parts.shared))
@@ -474,6 +479,7 @@ impl Parts {
         let http = Arc::new(http_state(&state, &executor, &stopping));
         let shared = Arc::new(Shared::of(&state, executor, stopping));
         gauges::set_at_each_scrape(&state, &http);
+        surveys::start(&state, &http);
         Ok(Self { state, shared, http, handler, replication })
     }
 }

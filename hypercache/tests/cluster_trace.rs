@@ -92,7 +92,7 @@ async fn spans_of_a_forwarded_command(collector: &Collector) -> Vec<Span> {
     telemetry_support::wait_for("the spans of both nodes", || {
         let own: Vec<_> = collector.spans().into_iter().filter(|span| span.trace_id == trace_id).collect();
         let count = |name: &str| own.iter().filter(|span| span.name == name).count();
-        (count("SET") == 2 && count("PIPELINE") == 1 && count("cluster.letter") == 1).then_some(own)
+        (["SET", "cluster.execute", "PIPELINE", "cluster.letter"].map(count) == [1; 4]).then_some(own)
     })
 }
 
@@ -105,7 +105,8 @@ fn spans_lead_from_the_client_over_the_letter_to_the_other_node() {
     let letter = spans.iter().find(|span| span.name == "cluster.letter").expect("a letter was sent");
     let pipeline = spans.iter().find(|span| span.name == "PIPELINE").expect("requests came together");
     assert_eq!(&pipeline.parent_span_id[..], &client[..]);
-    let commands: Vec<_> = spans.iter().filter(|span| span.name == "SET").collect();
+    let commands: Vec<_> =
+        spans.iter().filter(|span| matches!(&*span.name, "SET" | "cluster.execute")).collect();
     assert_eq!((commands.len(), &letter.parent_span_id[..]), (2, &client[..]));
     let below = |above: &Span| commands.iter().find(|span| span.parent_span_id == above.span_id);
     let (asked, run) = (below(pipeline).expect("the client's"), below(letter).expect("the other node's"));

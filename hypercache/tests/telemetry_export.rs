@@ -8,6 +8,7 @@ use hypercache::config::TracingMode;
 use hypercache::telemetry::CommandError;
 use hypercache::telemetry::CommandSample;
 use hypercache::telemetry::Event;
+use hypercache::telemetry::Fault;
 use hypercache::telemetry::HttpOutcome;
 use hypercache::telemetry::Peer;
 use hypercache::telemetry::Proto;
@@ -61,7 +62,8 @@ fn a_command_becomes_a_span_with_its_true_times_and_its_callers_parent() {
     command.execution_ns = 1_500_000;
     command.key = node.telemetry.commands().shown_key(Some(b"sess:42"));
     command.parent = Some(parent.into());
-    let error = CommandError { kind: "WRONGTYPE".into(), message: "no 'secret' here".into() };
+    let error =
+        CommandError { kind: "WRONGTYPE".into(), message: "no 'secret' here".into(), fault: Fault::Client };
     command.error = Some(error.into());
     node.telemetry.commands().offer(vec![command], Sent::default());
 
@@ -352,7 +354,9 @@ fn every_line_has_the_fields_and_types_it_should() {
         command.peer = Peer { name, ..Peer::clone(&command.peer) }.into();
         command.hit = Some(false);
         command.miss_reason = Some("evicted");
-        command.error = failed.then(|| CommandError { kind: "ERR".into(), message: "bad 'x'".into() }.into());
+        command.error = failed.then(|| {
+            CommandError { kind: "ERR".into(), message: "bad 'x'".into(), fault: Fault::Client }.into()
+        });
         commands.offer(vec![command], Sent::default());
     }
     node.telemetry.http().begin(None, None).finish(HttpOutcome {
@@ -419,7 +423,7 @@ fn the_page_passes_promtool_and_no_family_is_torn() {
     for (command, failed) in [(0, false), (1, true)] {
         meters.command(CommandSample { command, store: 0, failed, service_ns: 1500, execution_ns: 900 });
     }
-    meters.error(1, "WRONGTYPE");
+    meters.error(1, "WRONGTYPE", Fault::Client);
     node.telemetry.on_scrape(Box::new(|| catalogue::STORE_KEYS.of(&["default", "all"]).set(7.0)));
     node.telemetry.scope(|| operation::EXPIRY_CYCLE.start().succeed());
     node.telemetry.render();

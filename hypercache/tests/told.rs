@@ -22,6 +22,8 @@ const OPTIONAL: &[(&str, &[&str])] = &[
             "event log-sync-slow",
             "metric hypercache_log_failures_total",
             "metric hypercache_log_syncs_delayed_total",
+            "operation log.remove",
+            "operation log.write",
         ],
     ),
     (

@@ -55,6 +55,10 @@ fn run(arguments: &[&str]) -> (Option<i32>, String, String) {
 #[test]
 fn one_page_tells_what_the_node_is_doing() {
     let node = start();
+    // Enough accesses to lift the key above the noise floor, however slow the machine is.
+    let mut stream = TcpStream::connect(&node.resp).unwrap();
+    stream.write_all(&b"SET user:1 1\r\n".repeat(1000)).unwrap();
+    stream.read_exact(&mut [0; 5000]).unwrap();
     let over = Arc::new(AtomicBool::new(false));
     let (address, ended) = (node.resp.clone(), Arc::clone(&over));
     let client = thread::spawn(move || {

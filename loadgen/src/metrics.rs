@@ -31,7 +31,8 @@ pub async fn serve(addr: SocketAddr, board: Arc<Board>) -> std::io::Result<Socke
 }
 
 async fn page(State(board): State<Arc<Board>>) -> impl IntoResponse {
-    let text = render(&board.lifetime(), board.in_flight(), board.target_rate.load(Ordering::Relaxed));
+    let mut text = render(&board.lifetime(), board.in_flight(), board.target_rate.load(Ordering::Relaxed));
+    write_incident(&mut text, &board).expect("writing to a String cannot fail");
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text)
 }
 
@@ -104,6 +105,15 @@ fn write_page(
     let name = "loadgen_in_flight";
     describe(page, name, "gauge", "Requests in flight.")?;
     writeln!(page, "{name} {in_flight}")
+}
+
+fn write_incident(page: &mut String, board: &Board) -> Result<(), std::fmt::Error> {
+    let name = "loadgen_incident";
+    describe(page, name, "gauge", "1 while a phase causes a problem deliberately; absent otherwise.")?;
+    if let Some((phase, description)) = &*board.incident.lock() {
+        writeln!(page, "{name}{{phase=\"{phase}\",description=\"{description}\"}} 1")?;
+    }
+    Ok(())
 }
 
 fn describe(page: &mut String, name: &str, kind: &str, help: &str) -> Result<(), std::fmt::Error> {

@@ -87,6 +87,10 @@ pub struct Phase {
     pub pipeline: usize,
     /// Whether every key is written first.
     pub preload: bool,
+    /// Maximum pipeline depth of the preload.
+    pub preload_pipeline: usize,
+    /// The problem that the phase causes deliberately.
+    pub incident: Option<&'static str>,
     /// A store of its own, if it has one.
     pub store: Option<OwnStore>,
     /// Whether servers are asked for a snapshot before it.
@@ -289,15 +293,7 @@ fn request_flags(args: &RunArgs) -> Vec<(&'static str, bool)> {
 
 fn phase(draft: Draft, args: &RunArgs, total: Duration, notes: &mut Vec<String>) -> Result<Phase, String> {
     let door = if args.protocol == ProtocolArg::Http { Door::Http } else { draft.door };
-    let stop = match (args.requests, args.duration) {
-        (Some(requests), _) => Stop::Requests(requests),
-        (None, Some(Length::Forever)) => Stop::Never,
-        // The given time is shared among the phases as the scenario shares its own.
-        (None, Some(Length::For(time))) => {
-            Stop::After(time.mul_f64(draft.duration.as_secs_f64() / total.as_secs_f64()))
-        }
-        (None, None) => Stop::After(draft.duration),
-    };
+    let stop = stop(&draft, args, total);
     let pace = pace(&draft, args, stop)?;
     let mix = mix(&draft, args, door, notes)?;
     let (count, choice) = (args.keys.unwrap_or(draft.keys), args.key_dist.unwrap_or(draft.key_dist));
@@ -354,11 +350,26 @@ fn phase(draft: Draft, args: &RunArgs, total: Duration, notes: &mut Vec<String>)
         connections,
         pipeline: if door == Door::Http { 1 } else { pipeline },
         preload: args.preload.unwrap_or(draft.preload),
+        preload_pipeline: draft.preload_pipeline,
+        incident: draft.incident,
         store: draft.store,
         snapshot: draft.snapshot,
         traced: args.traced.unwrap_or(draft.traced),
         subscribers: args.subscribers.map_or(draft.subscribers, usize::from),
     })
+}
+
+/// When the phase ends.
+fn stop(draft: &Draft, args: &RunArgs, total: Duration) -> Stop {
+    match (args.requests, args.duration) {
+        (Some(requests), _) => Stop::Requests(requests),
+        (None, Some(Length::Forever)) => Stop::Never,
+        // The given time is shared among the phases as the scenario shares its own.
+        (None, Some(Length::For(time))) => {
+            Stop::After(time.mul_f64(draft.duration.as_secs_f64() / total.as_secs_f64()))
+        }
+        (None, None) => Stop::After(draft.duration),
+    }
 }
 
 /// How fast requests are sent.

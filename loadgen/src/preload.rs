@@ -20,9 +20,6 @@ use crate::request::Generator;
 use crate::request::TEXT_KEY;
 use crate::request::Workload;
 
-/// Most keys written at once.
-const GROUP_MAX: usize = 256;
-
 /// Most bytes written at once, unless a single value is longer.
 const GROUP_BYTES: usize = 4 * 1024 * 1024;
 
@@ -63,7 +60,7 @@ async fn fill(
     let mut workload = Workload::clone(&phase.workload);
     workload.mix = "set".parse().expect("the operation exists");
     workload.keys.choice = KeyChoice::Sequential;
-    let group = (GROUP_BYTES / workload.values.size().max().max(1)).clamp(1, GROUP_MAX);
+    let group = (GROUP_BYTES / workload.values.size().max().max(1)).clamp(1, phase.preload_pipeline);
     let mut left = workload.keys.count;
     let mut generator = Generator::filling(Arc::new(workload), seed, 0, 1);
     let mut exchange = Exchange::default();

@@ -142,6 +142,7 @@ async fn run_phase(
     interrupted: &watch::Receiver<bool>,
 ) -> Ended {
     let phase = &job.phase;
+    *board.incident.lock() = phase.incident.map(|description| (phase.name.clone(), description));
     let (signal, heard) = watch::channel(Signal::Prepare);
     let (telling, mut events) = mpsc::unbounded_channel();
     let threads = threads.min(phase.connections);
@@ -182,6 +183,7 @@ async fn run_phase(
     }
     signal.send_replace(Signal::Stop);
     drop(subscribers);
+    *board.incident.lock() = None;
     // The threads end by themselves now; waiting for them must not hold up the metrics page.
     let joined =
         tokio::task::spawn_blocking(move || handles.into_iter().try_for_each(|handle| handle.join()));

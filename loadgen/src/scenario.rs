@@ -19,6 +19,13 @@ pub const RATE_DEFAULT: u64 = 1_000;
 /// Most connections that a recording gets, unless a number is given.
 const REPLAY_CONNECTIONS_MAX: usize = 50;
 
+/// Pipeline depth of a preload.
+const PRELOAD_PIPELINE: usize = 256;
+
+/// Pipeline depth of the tour's preloads. Each command waits for its whole pipeline to be replicated, so deep
+/// pipelines would miss the latency SLO.
+const TOUR_PRELOAD_PIPELINE: usize = 8;
+
 /// Every scenario and what it is for.
 pub const ALL: &[(&str, &str)] = &[
     ("steady", "reads and writes of small values with skewed key popularity (default)"),
@@ -88,6 +95,10 @@ pub struct Draft {
     pub duration: Duration,
     /// Whether every key is written first.
     pub preload: bool,
+    /// Maximum pipeline depth of the preload.
+    pub preload_pipeline: usize,
+    /// The problem that the phase causes deliberately, for dashboard annotations.
+    pub incident: Option<&'static str>,
     /// A store of its own.
     pub store: Option<OwnStore>,
     /// The prefix of errors that it is there to cause.
@@ -124,6 +135,8 @@ impl Draft {
             phase_share: 1.0,
             duration: Duration::from_secs(30),
             preload: true,
+            preload_pipeline: PRELOAD_PIPELINE,
+            incident: None,
             store: None,
             refusal: None,
             snapshot: false,
@@ -189,9 +202,15 @@ impl Draft {
         self
     }
 
+    fn incident(mut self, description: &'static str) -> Self {
+        self.incident = Some(description);
+        self
+    }
+
     /// As a part of a tour: its name, seconds and share of the tour's rate.
     fn part(mut self, name: &'static str, seconds: u64, share: f64) -> Self {
         self.traced = 0.01;
+        self.preload_pipeline = TOUR_PRELOAD_PIPELINE;
         self.name = name;
         self.duration = Duration::from_secs(seconds);
         self.rate_share = share;
@@ -332,9 +351,10 @@ fn tour() -> Vec<Draft> {
     let mut reads = Draft::new("reads", "get=90,mget=4,exists=3,set=3");
     reads.snapshot = true;
     // They are still there when somebody looks at what the filter tells.
-    let pages = page_cache().keys("page:#", 2_000).ttl("5m..10m").within("tour-pages", PAGES);
+    let mut pages = page_cache().keys("page:#", 2_000).ttl("5m..10m").within("tour-pages", PAGES);
+    // Enough writes to fill the store even in a shortened tour.
+    pages.mix = constant("get=68,setex=30,mget=2");
     let sessions = web_sessions().keys("session:{#}:data", 10_000).ttl("1s..5s");
-    // Their times end together.
     let expiry = Draft::new("expiry", "set=40,get=55,ttl=5").keys("brief:#", 20_000).ttl("500ms..1500ms");
     let mut slow = Draft::new("slow-and-large", "get=50,set=10,mget=30,scan=10,slow=5")
         .keys("blob:#", 100)
@@ -342,7 +362,7 @@ fn tour() -> Vec<Draft> {
     slow.batch = 20;
     // A store without eviction that is soon full.
     let mut refusals = Draft::new("refusals", "set=90,get=10").keys("row:#", 1_000).values("256KB").bare();
-    refusals = refusals.within("tour-full", &["MAXMEMORY", "1mb"]);
+    refusals = refusals.within("tour-full", &["MAXMEMORY", "512kb"]);
     refusals.refusal = Some("OOM");
     // In a cluster, MGET and MSET are split across the leaders.
     let sharded = Draft::new("sharded", "get=65,set=25,mget=6,mset=4").keys("key:#", 2_000);
@@ -350,18 +370,20 @@ fn tour() -> Vec<Draft> {
     let messages = Draft::new("messages", messages).keys("job:#", 8).choice(KeyChoice::Uniform).bare();
     let mut http = Draft::new("http", "get=70,set=28,del=2").over_http("get=70,set=28,del=2").misses(0.1);
     http.door = Door::Http;
+    // The warm-up preloads the keys that the later phases share.
     vec![
         steady().part("warm-up", 10, 0.5),
-        reads.part("reads", 15, 1.0),
-        Draft::new("misses", "get=80,mget=5,set=5,del=10").misses(0.5).part("misses", 10, 1.0),
-        pages.part("evictions", 15, 0.5),
-        sessions.within("tour-sessions", SESSIONS).part("sessions", 15, 0.5),
-        expiry.part("expiry", 10, 1.0),
-        errors().part("errors", 10, 0.5),
-        refusals.part("refusals", 20, 0.02),
+        reads.bare().part("reads", 15, 1.0),
+        Draft::new("misses", "get=80,mget=5,set=5,del=10").misses(0.5).bare().part("misses", 10, 1.0),
+        pages.bare().part("evictions", 15, 0.5).incident("A store is too small for its working set"),
+        sessions.within("tour-sessions", SESSIONS).bare().part("sessions", 15, 0.5),
+        expiry.bare().part("expiry", 10, 1.0),
+        errors().bare().part("errors", 10, 0.5).incident("A client sends invalid commands"),
+        // Long enough for the WritesRefused alert to fire.
+        refusals.part("refusals", 30, 0.0017).incident("A full store rejects writes"),
         sharded.within("tour-sharded", SHARDED).part("sharded", 15, 1.0),
-        slow.part("slow-and-large", 15, 0.05),
-        hot_key().part("hot-key", 10, 2.0),
+        slow.part("slow-and-large", 15, 0.02).incident("A client runs slow scripts and reads large values"),
+        hot_key().bare().part("hot-key", 10, 2.0).incident("One key gets most of the traffic"),
         rate_limit().part("counters", 10, 1.0),
         messages.part("messages", 10, 0.1),
         http.bare().part("http", 15, 0.5),
@@ -380,5 +402,18 @@ mod tests {
             assert!(!about.is_empty());
         }
         assert!(drafts("other").is_none());
+    }
+
+    /// Otherwise a tour that repeats for an hour fires `BudgetShrinks`, and the alert never resolves.
+    #[test]
+    fn the_tours_incidents_use_at_most_half_of_each_error_budget() {
+        let requests = |draft: &Draft| draft.duration.as_secs_f64() * draft.phase_share;
+        let tour = tour();
+        let total: f64 = tour.iter().map(requests).sum();
+        for (name, budget) in [("refusals", 0.001), ("slow-and-large", 0.01)] {
+            let phase = tour.iter().find(|draft| draft.name == name).unwrap();
+            assert!(phase.incident.is_some(), "{name}");
+            assert!(requests(phase) / total <= budget / 2.0, "{name}");
+        }
     }
 }

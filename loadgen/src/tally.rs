@@ -283,12 +283,18 @@ pub struct Board {
     slots: Vec<Slot>,
     /// Requests per second asked of the running phase; 0 in a closed loop.
     pub target_rate: AtomicU64,
+    /// Name and description of the running phase, if it is a deliberate incident.
+    pub incident: Mutex<Option<(String, &'static str)>>,
 }
 
 impl Board {
     /// A board for `workers` threads.
     pub fn new(workers: usize) -> Self {
-        Self { slots: (0..workers).map(|_| Slot::default()).collect(), target_rate: AtomicU64::new(0) }
+        Self {
+            slots: (0..workers).map(|_| Slot::default()).collect(),
+            target_rate: AtomicU64::new(0),
+            incident: Mutex::new(None),
+        }
     }
 
     /// The slot of worker `worker`.

@@ -44,6 +44,17 @@ groups:
           runbook: docs/runbooks.md#replicamissing
           dashboard: "http://localhost:3000/d/hc-cluster"
 
+      - alert: ReplicaMemoryMissing
+        # Every node reports the figure of the whole cluster.
+        expr: max by (cluster) (hypercache_cluster_memory_missing_bytes) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.cluster }} needs {{ $value | humanize1024 }}B more memory for its replicas"
+          description: "Some partitions stay under-replicated because their replicas fit on no node. Start any node that is down, add a node, raise the memory limits, or delete keys. The cluster then places the replicas automatically."
+          runbook: docs/runbooks.md#replicamemorymissing
+          dashboard: "http://localhost:3000/d/hc-capacity"
+
       - alert: ReplicaDiffers
         expr: increase(hypercache_replication_compared_keys_total{result="different"}[10m]) > 0
         labels: { severity: warning }
@@ -87,7 +98,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Command error ratio on {{ $labels.node }} is {{ $value | humanizePercentage }}"
-          description: "More than 5% of commands have failed for a minute. The Errors dashboard breaks them down by error code, command and client. ERR and WRONGTYPE are client errors."
+          description: "More than 5% of commands have failed for a minute. The Errors dashboard breaks them down by error code, command and client."
           runbook: docs/runbooks.md#higherrorratio
           dashboard: "http://localhost:3000/d/hc-errors?var-node={{ $labels.node }}"
 
@@ -162,6 +173,17 @@ groups:
           runbook: docs/runbooks.md#telemetrydropping
           dashboard: "http://localhost:3000/d/hc-telemetry?var-node={{ $labels.node }}"
 
+      - alert: OtlpExportFailing
+        # TelemetryDropping covers spans. The window spans several metric export intervals.
+        expr: sum by (cluster, node, signal) (rate(hypercache_telemetry_otlp_items_total{signal!="traces",result!="exported"}[3m])) > 0
+        for: 4m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} cannot export {{ $labels.signal }} over OTLP"
+          description: "The OTLP receiver is down, slow or rejecting them. The node log has the cause (event.action:telemetry-export-*)."
+          runbook: docs/runbooks.md#otlpexportfailing
+          dashboard: "http://localhost:3000/d/hc-telemetry?var-node={{ $labels.node }}"
+
       - alert: WritesRefused
         expr: sum by (cluster, node, store, reason) (rate(hypercache_writes_refused_total[1m])) > 0
         for: 15s
@@ -171,6 +193,17 @@ groups:
           description: "{{ printf \"%.1f\" $value }} writes per second are rejected because a memory limit is reached. Delete keys, raise the limit (STORE ALTER, CONFIG SET maxmemory), or set an eviction policy."
           runbook: docs/runbooks.md#writesrefused
           dashboard: "http://localhost:3000/d/hc-capacity?var-node={{ $labels.node }}"
+
+      - alert: MemoryReservationsRefused
+        expr: sum by (cluster, node, purpose) (rate(hypercache_memory_reservations_refused_total[1m])) > 0
+        # Longer than the rate window, so that one oversized request does not fire it.
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} keeps refusing commands for lack of {{ $labels.purpose }} memory"
+          description: "They would exceed the process memory limit. Send or fetch less data per command, or raise the limit."
+          runbook: docs/runbooks.md#memoryreservationsrefused
+          dashboard: "http://localhost:3000/d/hc-errors?var-node={{ $labels.node }}"
 
       - alert: EvictingYoungKeys
         # 63 s is the bucket bound closest to a minute. Prometheus 3 stores it as 63.0.
@@ -214,10 +247,10 @@ groups:
           dashboard: "http://localhost:3000/d/hc-effectiveness?var-node={{ $labels.node }}&var-store={{ $labels.store }}"
 
       - alert: HotKey
-        # The traffic condition ignores quiet stores with few keys.
+        # The traffic condition ignores quiet stores with few keys. The commands may arrive through any node.
         expr: |
           max by (cluster, node, store) (hypercache_store_hot_keys_ratio{keys="1"}) > 0.5
-          and sum by (cluster, node, store) (rate(hypercache_command_duration_seconds_count[1m])) > 1000
+          and on (cluster, store) sum by (cluster, store) (rate(hypercache_client_latency_seconds_count[1m])) > 1000
         for: 2m
         labels: { severity: warning }
         annotations:

@@ -1,6 +1,6 @@
 # Service level objectives (SLOs) and multiwindow burn rate alerts (Site Reliability Workbook, chapter 5).
 #   availability: 99.9% of commands do not fail with a server-side error
-#   latency:      99% of commands complete within 5 ms, from being read until the reply is ready
+#   latency:      99% of commands complete within 5 ms, including forwarding, fsync and replica acknowledgement
 # The time that a command such as BLPOP spends blocked does not count as latency.
 groups:
   - name: hypercache-objectives
@@ -13,22 +13,20 @@ groups:
         labels: { slo: latency }
 
       - record: cluster:hypercache_slo_commands:rate5m
-        expr: sum by (cluster) (rate(hypercache_command_duration_seconds_count[5m]))
+        expr: sum by (cluster) (rate(hypercache_client_latency_seconds_count[5m]))
         labels: { slo: availability }
       - record: cluster:hypercache_slo_commands:rate5m
-        expr: sum by (cluster) (rate(hypercache_command_duration_seconds_count[5m]))
+        expr: sum by (cluster) (rate(hypercache_client_latency_seconds_count[5m]))
         labels: { slo: latency }
 
-      # All other error codes are client errors. The `or` clause yields 0 when no error series exists.
+      # The node decides whose fault an error is, because one error code can have either cause.
       - record: cluster:hypercache_slo_bad_commands:rate5m
-        expr: |
-          sum by (cluster) (rate(hypercache_command_errors_total{error_type=~"BUSY|CLUSTERDOWN|LOADING|MASTERDOWN|MISCONF|NOREPLICAS|OOM|READONLY|TRYAGAIN"}[5m]))
-            or sum by (cluster) (rate(hypercache_command_duration_seconds_count[5m])) * 0
+        expr: sum by (cluster) (rate(hypercache_errors_total{fault="server"}[5m]))
         labels: { slo: availability }
       - record: cluster:hypercache_slo_bad_commands:rate5m
         expr: |
-          sum by (cluster) (rate(hypercache_command_duration_seconds_count[5m]))
-            - sum by (cluster) (rate(hypercache_command_duration_seconds_bucket{le="0.005"}[5m]))
+          sum by (cluster) (rate(hypercache_client_latency_seconds_count[5m]))
+            - sum by (cluster) (rate(hypercache_client_latency_seconds_bucket{le="0.005"}[5m]))
         labels: { slo: latency }
 
       # Longer windows average both rates before dividing, so a busy hour weighs more than a quiet one.
@@ -64,7 +62,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $value | humanizePercentage }} of commands in {{ $labels.cluster }} fail with server-side errors"
-          description: "The availability error budget is burning fast. The error code gives the cause: OOM (memory limit), MISCONF (disk), CLUSTERDOWN (no leader or no quorum), BUSY (script or overload), LOADING (startup)."
+          description: "The availability error budget is burning fast. The error code gives the cause: OOM (memory limit), MISCONF (disk), CLUSTERDOWN (no leader or no quorum), BUSY (script or overload), LOADING (startup), ERR (another node did not respond)."
           runbook: docs/runbooks.md#commandsfail
           dashboard: "http://localhost:3000/d/hc-errors"
 
@@ -80,7 +78,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "High latency in {{ $labels.cluster }}: {{ $value | humanizePercentage }} of commands take over 5 ms"
-          description: "The latency error budget is burning fast. If one command is slow, SLOWLOG GET shows its arguments. If all are slow, check CPU usage, memory pressure and other processes on the machine."
+          description: "The latency error budget is burning fast. If one command is slow, SLOWLOG GET shows its arguments. If all are slow, the panel Where the time went shows the cause."
           runbook: docs/runbooks.md#commandsslow
           dashboard: "http://localhost:3000/d/hc-performance"
 

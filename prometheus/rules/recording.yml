@@ -3,14 +3,14 @@ groups:
   - name: hypercache-recording
     rules:
       - record: node:hypercache_commands:rate1m
-        expr: sum by (cluster, node) (rate(hypercache_command_duration_seconds_count[1m]))
+        expr: sum by (cluster, node) (rate(hypercache_client_latency_seconds_count[1m]))
 
       # A node with no traffic gets a ratio of 0 instead of NaN.
       - record: node:hypercache_command_error_ratio:rate1m
         expr: |
           (
-            sum by (cluster, node) (rate(hypercache_command_duration_seconds_count{outcome="error"}[1m]))
-              or sum by (cluster, node) (rate(hypercache_command_duration_seconds_count[1m])) * 0
+            sum by (cluster, node) (rate(hypercache_client_latency_seconds_count{outcome="error"}[1m]))
+              or sum by (cluster, node) (rate(hypercache_client_latency_seconds_count[1m])) * 0
           )
           / (node:hypercache_commands:rate1m > 0)
           or node:hypercache_commands:rate1m * 0

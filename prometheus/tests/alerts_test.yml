@@ -59,10 +59,10 @@ tests:
   - name: 10% errors on node-1 alert; node-2 has none, and a single error on idle node-3 does not alert
     interval: 5s
     input_series:
-      - { series: 'hypercache_command_duration_seconds_count{cluster="c",node="node-1",command="GET",store="default",outcome="ok"}', values: "0+450x60" }
-      - { series: 'hypercache_command_duration_seconds_count{cluster="c",node="node-1",command="GET",store="default",outcome="error"}', values: "0+50x60" }
-      - { series: 'hypercache_command_duration_seconds_count{cluster="c",node="node-2",command="GET",store="default",outcome="ok"}', values: "0+500x60" }
-      - { series: 'hypercache_command_duration_seconds_count{cluster="c",node="node-3",command="_OTHER",store="default",outcome="error"}', values: "0x40 1x20" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="c",node="node-1",store="default",outcome="ok"}', values: "0+450x60" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="c",node="node-1",store="default",outcome="error"}', values: "0+50x60" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="c",node="node-2",store="default",outcome="ok"}', values: "0+500x60" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="c",node="node-3",store="default",outcome="error"}', values: "0x40 1x20" }
     promql_expr_test:
       - expr: node:hypercache_command_error_ratio:rate1m
         eval_time: 3m
@@ -78,7 +78,7 @@ tests:
           - exp_labels: { severity: warning, cluster: c, node: node-1 }
             exp_annotations:
               summary: "Command error ratio on node-1 is 10%"
-              description: "More than 5% of commands have failed for a minute. The Errors dashboard breaks them down by error code, command and client. ERR and WRONGTYPE are client errors."
+              description: "More than 5% of commands have failed for a minute. The Errors dashboard breaks them down by error code, command and client."
               runbook: docs/runbooks.md#higherrorratio
               dashboard: "http://localhost:3000/d/hc-errors?var-node=node-1"
 
@@ -296,9 +296,9 @@ tests:
       - { series: 'hypercache_store_hot_keys_ratio{cluster="c",node="node-1",store="pages",keys="1"}', values: "0.1x60" }
       - { series: 'hypercache_store_hot_keys_ratio{cluster="c",node="node-1",store="pages",keys="10"}', values: "0.8x60" }
       - { series: 'hypercache_store_hot_keys_ratio{cluster="c",node="node-1",store="quiet",keys="1"}', values: "1x60" }
-      - { series: 'hypercache_command_duration_seconds_count{cluster="c",node="node-1",command="GET",store="default",outcome="ok"}', values: "0+10000x60" }
-      - { series: 'hypercache_command_duration_seconds_count{cluster="c",node="node-1",command="GET",store="pages",outcome="ok"}', values: "0+10000x60" }
-      - { series: 'hypercache_command_duration_seconds_count{cluster="c",node="node-1",command="GET",store="quiet",outcome="ok"}', values: "0+10x60" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="c",node="node-2",store="default",outcome="ok"}', values: "0+10000x60" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="c",node="node-2",store="pages",outcome="ok"}', values: "0+10000x60" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="c",node="node-1",store="quiet",outcome="ok"}', values: "0+10x60" }
     alert_rule_test:
       - { eval_time: 1m50s, alertname: HotKey, exp_alerts: [] }
       - eval_time: 4m
@@ -544,3 +544,20 @@ tests:
               runbook: docs/runbooks.md#faultinside
               dashboard: "http://localhost:3000/d/hc-errors?var-node=node-1"
       - { eval_time: 20m, alertname: FaultInside, exp_alerts: [] }
+
+  - name: the OTLP receiver keeps rejecting metrics, and one log export fails
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_telemetry_otlp_items_total{cluster="c",node="node-1",signal="metrics",result="rejected"}', values: "0+10x6" }
+      - { series: 'hypercache_telemetry_otlp_items_total{cluster="c",node="node-1",signal="logs",result="exported"}', values: "0+10x6" }
+      - { series: 'hypercache_telemetry_otlp_items_total{cluster="c",node="node-1",signal="logs",result="dropped"}', values: "0x4 5x2" }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: OtlpExportFailing
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: c, node: node-1, signal: metrics }
+            exp_annotations:
+              summary: "node-1 cannot export metrics over OTLP"
+              description: "The OTLP receiver is down, slow or rejecting them. The node log has the cause (event.action:telemetry-export-*)."
+              runbook: docs/runbooks.md#otlpexportfailing
+              dashboard: http://localhost:3000/d/hc-telemetry?var-node=node-1

@@ -5,15 +5,16 @@ rule_files:
 evaluation_interval: 1m
 
 tests:
-  - name: OOM errors in cluster a alert; client errors in b and low traffic in c do not
+  - name: server-side ERR replies in cluster a alert; client-side ones in b and low traffic in c do not
     interval: 1m
     input_series:
-      - { series: 'hypercache_command_duration_seconds_count{cluster="a",node="node-1",command="SET"}', values: "0+6000x180" }
-      - { series: 'hypercache_command_errors_total{cluster="a",node="node-1",command="SET",error_type="OOM"}', values: "0x60 0+600x20 12000x100" }
-      - { series: 'hypercache_command_duration_seconds_count{cluster="b",node="node-1",command="GET"}', values: "0+6000x180" }
-      - { series: 'hypercache_command_errors_total{cluster="b",node="node-1",command="GET",error_type="WRONGTYPE"}', values: "0+3000x180" }
-      - { series: 'hypercache_command_duration_seconds_count{cluster="c",node="node-1",command="SET"}', values: "0+6x180" }
-      - { series: 'hypercache_command_errors_total{cluster="c",node="node-1",command="SET",error_type="OOM"}', values: "0+6x180" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="a",node="node-1"}', values: "0+6000x180" }
+      - { series: 'hypercache_errors_total{cluster="a",node="node-1",error_type="ERR",fault="server"}', values: "0x60 0+600x20 12000x100" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="b",node="node-1"}', values: "0+6000x180" }
+      - { series: 'hypercache_errors_total{cluster="b",node="node-1",error_type="ERR",fault="client"}', values: "0+3000x180" }
+      - { series: 'hypercache_errors_total{cluster="b",node="node-1",error_type="ERR",fault="server"}', values: "0x180" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="c",node="node-1"}', values: "0+6x180" }
+      - { series: 'hypercache_errors_total{cluster="c",node="node-1",error_type="ERR",fault="server"}', values: "0+6x180" }
     promql_expr_test:
       - expr: cluster:hypercache_slo_bad_commands:ratio_rate5m{slo="availability",cluster!="c"}
         eval_time: 75m
@@ -28,7 +29,7 @@ tests:
           - exp_labels: { severity: page, cluster: a, slo: availability }
             exp_annotations:
               summary: "2.787% of commands in a fail with server-side errors"
-              description: "The availability error budget is burning fast. The error code gives the cause: OOM (memory limit), MISCONF (disk), CLUSTERDOWN (no leader or no quorum), BUSY (script or overload), LOADING (startup)."
+              description: "The availability error budget is burning fast. The error code gives the cause: OOM (memory limit), MISCONF (disk), CLUSTERDOWN (no leader or no quorum), BUSY (script or overload), LOADING (startup), ERR (another node did not respond)."
               runbook: docs/runbooks.md#commandsfail
               dashboard: http://localhost:3000/d/hc-errors
       # The 1h window is still over the threshold, but the 5m window has recovered.
@@ -37,11 +38,11 @@ tests:
   - name: 20% of commands are slow in cluster a, and 1% in b
     interval: 1m
     input_series:
-      - { series: 'hypercache_command_duration_seconds_count{cluster="a",node="node-1"}', values: "0+6000x90" }
-      - { series: 'hypercache_command_duration_seconds_bucket{cluster="a",node="node-1",le="0.005"}', values: "0+4800x90" }
-      - { series: 'hypercache_command_duration_seconds_bucket{cluster="a",node="node-1",le="0.01"}', values: "0+6000x90" }
-      - { series: 'hypercache_command_duration_seconds_count{cluster="b",node="node-1"}', values: "0+6000x90" }
-      - { series: 'hypercache_command_duration_seconds_bucket{cluster="b",node="node-1",le="0.005"}', values: "0+5940x90" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="a",node="node-1"}', values: "0+6000x90" }
+      - { series: 'hypercache_client_latency_seconds_bucket{cluster="a",node="node-1",le="0.005"}', values: "0+4800x90" }
+      - { series: 'hypercache_client_latency_seconds_bucket{cluster="a",node="node-1",le="0.01"}', values: "0+6000x90" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="b",node="node-1"}', values: "0+6000x90" }
+      - { series: 'hypercache_client_latency_seconds_bucket{cluster="b",node="node-1",le="0.005"}', values: "0+5940x90" }
     alert_rule_test:
       - eval_time: 30m
         alertname: CommandsSlow
@@ -49,7 +50,7 @@ tests:
           - exp_labels: { severity: page, cluster: a, slo: latency }
             exp_annotations:
               summary: "High latency in a: 20% of commands take over 5 ms"
-              description: "The latency error budget is burning fast. If one command is slow, SLOWLOG GET shows its arguments. If all are slow, check CPU usage, memory pressure and other processes on the machine."
+              description: "The latency error budget is burning fast. If one command is slow, SLOWLOG GET shows its arguments. If all are slow, the panel Where the time went shows the cause."
               runbook: docs/runbooks.md#commandsslow
               dashboard: http://localhost:3000/d/hc-performance
       - { eval_time: 30m, alertname: BudgetShrinks, exp_alerts: [] }
@@ -57,10 +58,10 @@ tests:
   - name: cluster a stays slightly over its error budget, and b stays under it
     interval: 1m
     input_series:
-      - { series: 'hypercache_command_duration_seconds_count{cluster="a",node="node-1"}', values: "0+100000x120" }
-      - { series: 'hypercache_command_errors_total{cluster="a",node="node-1",error_type="LOADING"}', values: "0+200x120" }
-      - { series: 'hypercache_command_duration_seconds_count{cluster="b",node="node-1"}', values: "0+100000x120" }
-      - { series: 'hypercache_command_errors_total{cluster="b",node="node-1",error_type="LOADING"}', values: "0+50x120" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="a",node="node-1"}', values: "0+100000x120" }
+      - { series: 'hypercache_errors_total{cluster="a",node="node-1",error_type="LOADING",fault="server"}', values: "0+200x120" }
+      - { series: 'hypercache_client_latency_seconds_count{cluster="b",node="node-1"}', values: "0+100000x120" }
+      - { series: 'hypercache_errors_total{cluster="b",node="node-1",error_type="LOADING",fault="server"}', values: "0+50x120" }
     alert_rule_test:
       - { eval_time: 50m, alertname: BudgetShrinks, exp_alerts: [] }
       - eval_time: 100m

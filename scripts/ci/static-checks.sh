@@ -56,6 +56,9 @@ if have promtool "Prometheus rules"; then
   promtool check rules prometheus/rules/*.yml
   promtool test rules prometheus/tests/*.yml
 fi
+if have promtool "dashboard tiles" && have python3 "dashboard tiles"; then
+  python3 scripts/ci/dashboard_tiles_test.py
+fi
 if have amtool "Alertmanager configuration"; then
   amtool check-config prometheus/alertmanager.yml >/dev/null
 fi

@@ -132,6 +132,8 @@ static StkId adjust_varargs (",
     edit("lbaselib.c", "#include \"lualib.h\"", "#include \"lualib.h\"\n#include \"ldo.h\""),
     edit("lstrlib.c", "#include \"lualib.h\"", "#include \"lualib.h\"\n#include \"ldo.h\""),
     edit("ltablib.c", "#include \"lualib.h\"", "#include \"lualib.h\"\n#include \"ldo.h\""),
+    // Run the hook after every large allocation. It adjusts the memory limit to what other requests have left free.
+    edit("lmem.c", "  g->totalbytes = (g", "  if (nsize >= 262144) L->hookcount = 1;\n  g->totalbytes = (g"),
     // Coroutines share one instruction count. With a count each, a tree of short coroutines would never reach the hook.
     edit(
         "lbaselib.c",

@@ -1,19 +1,28 @@
 //! `COMMANDLOG`: the logs of slow commands, large requests and large replies.
 
+use std::cmp::Reverse;
+
+use serde::Deserialize;
+use serde::Serialize;
+
 use crate::admin::Context;
 use crate::admin::Handler;
 use crate::admin::Outcome;
-use crate::command::Flow;
+use crate::admin::survey;
+use crate::clock::unix_millis;
 use crate::command::ReplyError;
 use crate::command::args::integer;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Spec;
-use crate::diagnostics::command_log::Log;
+use crate::diagnostics::Diagnostics;
 use crate::diagnostics::command_log::LogEntry;
 use crate::diagnostics::command_log::LogKind;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
+use crate::survey::Missing;
+use crate::survey::Query;
+use crate::survey::Survey;
 
 /// The table entries.
 pub const COMMANDS: &[Spec] = &[Spec::container("COMMANDLOG", Group::Server, COMMANDLOG).doc(
@@ -24,10 +33,10 @@ pub const COMMANDS: &[Spec] = &[Spec::container("COMMANDLOG", Group::Server, COM
 )];
 
 const COMMANDLOG: &[Spec] = &[
-    Spec::node("GET", 4, &Handler::new(get)).with(Flags::ADMIN).doc(
+    Spec::node("GET", -4, &Handler::new(get)).with(Flags::ADMIN).doc(
         "8.1.0",
         "Returns the newest entries of a command log. A count of -1 returns all entries.",
-        "count <SLOW | LARGE-REQUEST | LARGE-REPLY>",
+        "count <SLOW | LARGE-REQUEST | LARGE-REPLY> [NODE name]",
         "O(N) where N is the number of entries returned",
     ),
     Spec::help("8.1.0"),
@@ -51,22 +60,19 @@ const UNKNOWN_KIND: ReplyError =
 
 /// `COMMANDLOG GET`.
 fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (count, log) = (count(&args[2])?, cx.node.diagnostics.log.of(kind(&args[3])?));
-    write(log, count, reply);
-    Ok(Flow::Continue)
+    let (4, node) = survey::node_option(args) else { return Err(ReplyError::arity("commandlog|get")) };
+    let action = Action::Get(count(&args[2])?);
+    run(cx, kind(&args[3])?, action, node.as_deref(), reply)
 }
 
 /// `COMMANDLOG LEN`.
 fn len(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    reply.count(cx.node.diagnostics.log.of(kind(&args[2])?).len());
-    Ok(Flow::Continue)
+    run(cx, kind(&args[2])?, Action::Len, None, reply)
 }
 
 /// `COMMANDLOG RESET`.
 fn reset(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    cx.node.diagnostics.log.of(kind(&args[2])?).clear();
-    reply.ok();
-    Ok(Flow::Continue)
+    run(cx, kind(&args[2])?, Action::Reset, None, reply)
 }
 
 fn kind(word: &[u8]) -> Result<LogKind, ReplyError> {
@@ -87,12 +93,109 @@ pub(super) fn count(argument: &[u8]) -> Result<usize, ReplyError> {
     }
 }
 
-/// Writes the newest `count` entries of a log.
-pub(super) fn write(log: &Log, count: usize, reply: &mut ReplyWriter) {
+/// A subcommand of `COMMANDLOG` or `SLOWLOG`.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) enum Action {
+    Get(usize),
+    Len,
+    Reset,
+}
+
+/// Reads or clears a node's command log.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct LogQuery {
+    kind: LogKind,
+    action: Action,
+}
+
+/// The length of a node's log, and the requested entries.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct LogReply {
+    len: usize,
+    entries: Vec<Entry>,
+}
+
+/// The fields of a `LogEntry` that RESP replies have.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Entry {
+    id: u64,
+    time: u64,
+    value: u64,
+    args: Vec<Box<[u8]>>,
+    client: String,
+    client_name: String,
+}
+
+impl Query for LogQuery {
+    const NAME: &'static str = "command-log";
+    type Source = Diagnostics;
+    type Reply = LogReply;
+
+    fn answer(&self, diagnostics: &Diagnostics) -> Result<LogReply, String> {
+        let log = diagnostics.log.of(self.kind);
+        let entry = |LogEntry { id, time, value, args, client, client_name, .. }| Entry {
+            id,
+            time,
+            value,
+            args,
+            client,
+            client_name,
+        };
+        let mut entries = Vec::new();
+        match self.action {
+            Action::Get(count) => entries.extend(log.newest(count).into_iter().map(entry)),
+            Action::Len => {}
+            Action::Reset => log.clear(),
+        }
+        Ok(LogReply { len: log.len(), entries })
+    }
+}
+
+/// Runs a subcommand on the nodes that it covers.
+pub(super) fn run(
+    cx: &mut Context<'_>,
+    kind: LogKind,
+    action: Action,
+    node: Option<&str>,
+    reply: &mut ReplyWriter,
+) -> Outcome {
+    let query = (LogQuery { kind, action }, &cx.node.diagnostics);
+    survey::run(cx, query, node, reply, move |logs, reply| {
+        match action {
+            Action::Get(count) => write(merge(logs, count), reply),
+            Action::Len => {
+                reply.count(logs.missing.len() + logs.replies.iter().map(|(_, log)| log.len).sum::<usize>())
+            }
+            Action::Reset => {
+                survey::require_all(&logs.missing)?;
+                reply.ok();
+            }
+        }
+        Ok(())
+    })
+}
+
+/// The newest `count` entries. Redis's reply has no place for a warning, so each missing node is an entry at the top.
+fn merge(logs: Survey<LogReply>, count: usize) -> Vec<Entry> {
+    let is_merged = logs.replies.len() > 1;
+    let mut entries: Vec<_> = logs.replies.into_iter().flat_map(|(_, log)| log.entries).collect();
+    if is_merged {
+        entries.sort_by_key(|entry| Reverse(entry.time));
+    }
+    let notice = |Missing { node, reason }| Entry {
+        time: unix_millis(),
+        args: ["(missing node)", node.as_str(), reason.as_str()].map(|word| word.as_bytes().into()).into(),
+        // Some client libraries parse this field as an address.
+        client: "0.0.0.0:0".to_owned(),
+        ..Entry::default()
+    };
+    logs.missing.into_iter().map(notice).chain(entries).take(count).collect()
+}
+
+fn write(entries: Vec<Entry>, reply: &mut ReplyWriter) {
     let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-    let entries = log.newest(count);
     reply.array(entries.len());
-    for LogEntry { id, time, value, args, client, client_name, .. } in entries {
+    for Entry { id, time, value, args, client, client_name } in entries {
         reply.array(6);
         reply.integer(number(id));
         reply.integer(number(time / 1000));

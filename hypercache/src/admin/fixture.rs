@@ -203,6 +203,7 @@ impl Fixture {
                 Flow::Continue
             }
         };
+        self.executor.settle(&mut self.session);
         self.session.end_batch(1);
         self.session.tell_kept(&self.node.telemetry, Sent::default());
         String::from_utf8(reply.take()).unwrap()

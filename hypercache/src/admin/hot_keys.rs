@@ -1,12 +1,16 @@
 //! `HOTKEYS`, compatible with a standalone Redis 8.6.
 
+pub mod tracking;
+
 use std::time::Duration;
 
 use crate::admin::Context;
 use crate::admin::Handler;
 use crate::admin::Outcome;
-use crate::clock::unix_millis;
-use crate::command::Flow;
+use crate::admin::hot_keys::tracking::Control;
+use crate::admin::hot_keys::tracking::Read;
+use crate::admin::hot_keys::tracking::Results;
+use crate::admin::survey;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::error;
@@ -15,12 +19,12 @@ use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Spec;
 use crate::diagnostics::hot_keys::Counted;
-use crate::diagnostics::hot_keys::CpuTime;
-use crate::diagnostics::hot_keys::Report;
 use crate::diagnostics::hot_keys::Wanted;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
-use crate::telemetry::process::ProcessorTime;
+use crate::survey::Missing;
+use crate::survey::Survey;
+use crate::survey::write_missing;
 
 /// The table entries.
 pub const COMMANDS: &[Spec] = &[Spec::container("HOTKEYS", Group::Server, HOTKEYS).doc(
@@ -31,10 +35,10 @@ pub const COMMANDS: &[Spec] = &[Spec::container("HOTKEYS", Group::Server, HOTKEY
 )];
 
 const HOTKEYS: &[Spec] = &[
-    hot_keys("GET", 2, &Handler::new(get)).doc(
+    hot_keys("GET", -2, &Handler::new(get)).doc(
         "8.6.0",
         "Returns the hottest keys since tracking started, ranked by the selected metrics.",
-        "",
+        "[NODE name]",
         "O(K) where K is the number of keys returned",
     ),
     Spec::help("8.6.0"),
@@ -88,42 +92,53 @@ const WRONG_DURATION: ReplyError = ReplyError::err("DURATION must be between 1 a
 const WRONG_SAMPLE: ReplyError = ReplyError::err("SAMPLE ratio must be positive");
 const NO_SLOTS: ReplyError = ReplyError::err("SLOTS parameter cannot be used in non-cluster mode");
 
-fn get(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    match cx.node.diagnostics.hot_keys.report() {
-        Some(report) => write(&report, reply),
-        None => reply.null(),
-    }
-    Ok(Flow::Continue)
+fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (2, node) = survey::node_option(args) else { return Err(ReplyError::arity("hotkeys|get")) };
+    let query = (Read, &cx.node.diagnostics);
+    survey::run(cx, query, node.as_deref(), reply, |Survey { replies, mut missing }, reply| {
+        // These have restarted or joined since tracking started.
+        let idle = replies.iter().filter(|(_, results)| results.is_none());
+        missing
+            .extend(idle.map(|(node, _)| Missing { node: node.clone(), reason: "not tracking".to_owned() }));
+        match replies.into_iter().filter_map(|(_, results)| results).reduce(Results::merge) {
+            Some(results) => write(&results, &missing, reply),
+            None => reply.null(),
+        }
+        Ok(())
+    })
 }
 
 fn start(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let hot_keys = &cx.node.diagnostics.hot_keys;
-    if hot_keys.report().is_some_and(|report| report.active) {
+    if cx.node.diagnostics.hot_keys.report().is_some_and(|report| report.active) {
         return Err(STARTED);
     }
-    // Another client may have started tracking since the check.
-    if !hot_keys.start(wanted(args)?, unix_millis(), cpu_time()) {
-        return Err(STARTED);
-    }
-    reply.ok();
-    Ok(Flow::Continue)
+    control(cx, Control::Start(wanted(args)?), reply)
 }
 
 fn stop(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    if cx.node.diagnostics.hot_keys.stop() {
-        reply.ok();
-    } else {
-        reply.null();
-    }
-    Ok(Flow::Continue)
+    control(cx, Control::Stop, reply)
 }
 
 fn reset(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    if !cx.node.diagnostics.hot_keys.reset() {
-        return Err(NOT_STOPPED);
-    }
-    reply.ok();
-    Ok(Flow::Continue)
+    control(cx, Control::Reset, reply)
+}
+
+fn control(cx: &mut Context<'_>, control: Control, reply: &mut ReplyWriter) -> Outcome {
+    let query = (control, &cx.node.diagnostics);
+    survey::run(cx, query, None, reply, move |Survey { replies, missing }, reply| {
+        let changed = replies.iter().filter(|(_, is_changed)| *is_changed).count();
+        match control {
+            Control::Start(_) if changed < replies.len() => Err(STARTED),
+            Control::Reset if changed < replies.len() => Err(NOT_STOPPED),
+            _ => survey::require_all(&missing),
+        }?;
+        if changed > 0 {
+            reply.ok();
+        } else {
+            reply.null();
+        }
+        Ok(())
+    })
 }
 
 /// What the arguments of `HOTKEYS START` ask for.
@@ -178,14 +193,8 @@ fn number(cursor: &mut Cursor<'_>, most: i64, wrong: &ReplyError) -> Result<u64,
     number.map(i64::unsigned_abs).ok_or_else(|| wrong.clone())
 }
 
-/// Processor time of the process so far.
-fn cpu_time() -> CpuTime {
-    let ProcessorTime { user, system } = ProcessorTime::read();
-    CpuTime { user_ms: user.as_millis() as u64, system_ms: system.as_millis() as u64 }
-}
-
 /// As Redis does it, an array around the only map there is.
-fn write(report: &Report, reply: &mut ReplyWriter) {
+fn write(Results { report, cpu }: &Results, missing: &[Missing], reply: &mut ReplyWriter) {
     let told = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     let mut numbers = vec![
         ("all-commands-all-slots-us", report.all_us),
@@ -194,9 +203,8 @@ fn write(report: &Report, reply: &mut ReplyWriter) {
         ("collection-duration-ms", u64::try_from(report.took.as_millis()).unwrap_or(u64::MAX)),
     ];
     if report.by_cpu_us.is_some() {
-        let (now, then) = (cpu_time(), report.cpu_then);
-        numbers.push(("total-cpu-time-user-ms", now.user_ms.saturating_sub(then.user_ms)));
-        numbers.push(("total-cpu-time-sys-ms", now.system_ms.saturating_sub(then.system_ms)));
+        numbers.push(("total-cpu-time-user-ms", cpu.user_ms));
+        numbers.push(("total-cpu-time-sys-ms", cpu.system_ms));
     }
     if report.by_net_bytes.is_some() {
         numbers.push(("total-net-bytes", report.net_bytes));
@@ -205,7 +213,7 @@ fn write(report: &Report, reply: &mut ReplyWriter) {
     let lists: Vec<_> =
         lists.into_iter().filter_map(|(name, list)| list.as_ref().map(|list| (name, list))).collect();
     reply.array(1);
-    reply.map(3 + numbers.len() + lists.len());
+    reply.map(3 + numbers.len() + lists.len() + usize::from(!missing.is_empty()));
     reply.bulk("tracking-active");
     reply.integer(report.active.into());
     reply.bulk("sample-ratio");
@@ -221,8 +229,9 @@ fn write(report: &Report, reply: &mut ReplyWriter) {
     }
     for (name, list) in lists {
         reply.bulk(name);
-        write_list(list, reply);
+        write_list(&list[..list.len().min(report.keys)], reply);
     }
+    write_missing(missing, reply);
 }
 
 fn write_list(list: &[Counted], reply: &mut ReplyWriter) {

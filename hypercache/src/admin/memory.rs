@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use crate::accounting::Area;
 use crate::admin::Context;
 use crate::admin::Handler;
 use crate::admin::Outcome;
@@ -73,18 +74,18 @@ fn stats(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome 
     stores.retain(|store| store.census().keys > 0);
     let keys: usize = node.registry.all().map(|store| store.census().keys).sum();
     let scripts = node.scripting.census();
-    let backlog = node.durability.replication().map_or(0, |replication| replication.entries().1);
+    let (areas, _) = node.accounting.read_recent();
     let percent = |part: u64, whole: u64| if whole == 0 { 0.0 } else { 100.0 * part as f64 / whole as f64 };
-    reply.map(27 + stores.len());
+    reply.map(29 + stores.len());
     for (name, bytes) in [
         ("peak.allocated", peak),
         ("total.allocated", used),
         ("startup.allocated", node.statistics.startup_bytes()),
-        ("replication.backlog", backlog as u64),
+        ("replication.backlog", areas.of(Area::Replication)),
         ("clients.slaves", 0),
         ("clients.normal", clients),
         ("cluster.links", 0),
-        ("aof.buffer", 0),
+        ("aof.buffer", areas.of(Area::WalBuffers)),
         ("lua.caches", scripts.script_bytes as u64),
         ("functions.caches", scripts.function_bytes as u64),
     ] {
@@ -118,6 +119,8 @@ fn stats(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome 
     write_double("fragmentation", ratio(memory.resident(), used), reply);
     reply.bulk("fragmentation.bytes");
     reply.integer(memory.resident().wrapping_sub(used).cast_signed());
+    write_count("replication.dataset", node.registry.replica_bytes(), reply);
+    write_count("replication.buffers", areas.of(Area::SyncBuffers), reply);
     Ok(Flow::Continue)
 }
 
@@ -235,7 +238,7 @@ mod tests {
         let mut fixture = Fixture::new();
         fixture.raw("SET a 1");
         let redis::Value::Array(parts) = fixture.value("MEMORY STATS") else { panic!("no list") };
-        assert_eq!(parts.len(), 2 * 28);
+        assert_eq!(parts.len(), 2 * 30);
         let value = |name: &str| {
             let at = parts.iter().position(|part| *part == redis::Value::BulkString(name.into())).unwrap();
             &parts[at + 1]

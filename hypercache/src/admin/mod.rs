@@ -35,6 +35,8 @@ pub mod slow_log;
 mod state;
 pub mod statistics;
 pub mod store;
+mod survey;
+pub mod top_keys;
 pub mod transaction;
 
 pub use handler::Context;

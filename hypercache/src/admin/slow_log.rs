@@ -2,16 +2,15 @@
 
 use crate::admin::Context;
 use crate::admin::Handler;
-use crate::admin::NodeState;
 use crate::admin::Outcome;
+use crate::admin::command_log::Action;
 use crate::admin::command_log::count;
-use crate::admin::command_log::write;
-use crate::command::Flow;
+use crate::admin::command_log::run;
+use crate::admin::survey;
 use crate::command::ReplyError;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Spec;
-use crate::diagnostics::command_log::Log;
 use crate::diagnostics::command_log::LogKind;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
@@ -28,7 +27,7 @@ const SLOWLOG: &[Spec] = &[
     Spec::node("GET", -2, &Handler::new(get)).with(Flags::ADMIN).doc(
         "2.2.12",
         "Returns the slow log's entries, 10 by default. A count of -1 returns all entries.",
-        "[count]",
+        "[count] [NODE name]",
         "O(N) where N is the number of entries returned",
     ),
     Spec::help("6.2.0"),
@@ -51,28 +50,21 @@ const COUNT_DEFAULT: usize = 10;
 
 /// `SLOWLOG GET`.
 fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let count = match args.len() {
+    let (length, node) = survey::node_option(args);
+    let count = match length {
         2 => COUNT_DEFAULT,
         3 => count(&args[2])?,
         _ => return Err(ReplyError::misused_subcommand(args)),
     };
-    write(slow(cx.node), count, reply);
-    Ok(Flow::Continue)
+    run(cx, LogKind::Slow, Action::Get(count), node.as_deref(), reply)
 }
 
 /// `SLOWLOG LEN`.
 fn len(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    reply.count(slow(cx.node).len());
-    Ok(Flow::Continue)
+    run(cx, LogKind::Slow, Action::Len, None, reply)
 }
 
 /// `SLOWLOG RESET`.
 fn reset(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    slow(cx.node).clear();
-    reply.ok();
-    Ok(Flow::Continue)
-}
-
-fn slow(node: &NodeState) -> &Log {
-    node.diagnostics.log.of(LogKind::Slow)
+    run(cx, LogKind::Slow, Action::Reset, None, reply)
 }

@@ -92,6 +92,8 @@ pub fn queue(
         full("too many commands in one transaction")
     } else if bytes + Transaction::measure(call.args) > bytes_max {
         full("too many bytes in one transaction")
+    } else if let Some(Err(refused)) = session.transaction.as_ref().map(|all| all.check_memory(call.args)) {
+        Err(refused.into())
     } else if evicts_elsewhere(engine.registry(), session.store) {
         // Only the leader can evict, so it checks the memory limit when it gets the transaction.
         Ok(None)

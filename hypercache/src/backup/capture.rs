@@ -1,10 +1,12 @@
 //! Captures a partition that this node leads, with the copy-on-write mechanism of snapshots.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
 use bytes::Bytes;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use crate::backup::ImageError;
@@ -61,7 +63,8 @@ impl Source {
         let committed = tokio::time::timeout(STALL_TIMEOUT, self.durability.committed(&due)).await;
         committed.map_err(ImageError::failed)?.map_err(ImageError::failed)?;
         while !capture.is_complete {
-            let filled = tokio::task::spawn_blocking(move || (capture.fill(), capture)).await;
+            let pages = sender.clone();
+            let filled = tokio::task::spawn_blocking(move || (capture.fill(&pages), capture)).await;
             let frames;
             (frames, capture) = filled.map_err(ImageError::failed)?;
             let mut frames = Bytes::from(frames?);
@@ -163,12 +166,14 @@ impl Capture {
         }
     }
 
-    /// Returns the next frames, about a page of them. Blocks the thread.
-    fn fill(&mut self) -> Result<Vec<u8>, ImageError> {
+    /// Returns the next frames, about a page of them. The pages that a large value fills are sent directly.
+    /// Blocks the thread.
+    fn fill(&mut self, sender: &Sender) -> Result<Vec<u8>, ImageError> {
         let (mut frames, mut progressed) = (Vec::new(), Instant::now());
         while frames.len() < PAGE_BYTES {
             if let Some(parcel) = self.packing.next() {
-                self.encode(parcel, &mut frames)?;
+                self.encode(parcel, &mut frames, sender)?;
+                progressed = Instant::now();
                 continue;
             }
             while self.shards.get(self.current).is_some_and(|shard| shard.is_complete) {
@@ -191,11 +196,24 @@ impl Capture {
         Ok(frames)
     }
 
-    fn encode(&mut self, parcel: Parcel, frames: &mut Vec<u8>) -> Result<(), ImageError> {
+    fn encode(&mut self, parcel: Parcel, frames: &mut Vec<u8>, sender: &Sender) -> Result<(), ImageError> {
         match parcel {
             Parcel::Entries { shard, bytes } => {
                 let payload = KeyBlock::encode(self.shards[shard as usize].store, self.time, &bytes);
                 self.encoder.push(Kind::Keys, &payload.map_err(ImageError::failed)?, frames);
+            }
+            Parcel::Large { shard, entry } => {
+                let (mut encoder, origin) = (self.encoder, (self.shards[shard as usize].store, self.time));
+                let sent = encoder.stream_large(origin, &entry, &mut |piece| {
+                    frames.extend_from_slice(piece);
+                    if frames.len() < PAGE_BYTES {
+                        return Ok(());
+                    }
+                    let page = std::mem::take(frames).into();
+                    Handle::current().block_on(self.send(page, sender)).map_err(io::Error::other)
+                });
+                sent.map_err(ImageError::failed)?;
+                self.encoder = encoder;
             }
             Parcel::Finished(shard) => self.shards[shard as usize].is_complete = true,
             Parcel::Lost(_) => return Err(store_dropped()),

@@ -166,14 +166,6 @@ pub fn cluster(task: &Task) -> ExitCode {
 }
 
 impl Connection {
-    /// The same for another node, at this HTTP address.
-    pub fn to(&self, address: &str) -> Self {
-        let endpoint = Endpoint::anonymous(self.url.as_deref(), "", &self.auth.tls);
-        let is_encrypted = endpoint.is_ok_and(|endpoint| endpoint.url.starts_with("https:"));
-        let scheme = if is_encrypted { "https" } else { "http" };
-        Self { url: Some(format!("{scheme}://{address}")), ..self.clone() }
-    }
-
     /// Waits until each partition is where it belongs, or a node answers for none; tells how many are left whenever that changes.
     ///
     /// # Errors
@@ -196,7 +188,15 @@ impl Connection {
             if told.replace(left) != Some(left) {
                 println!("{left} partitions to move");
             }
-            if left == 0 {
+            // Moves that are still under way can free the memory.
+            if let (Some(missing @ 1..), Some(0)) =
+                (answer["memory_missing_bytes"].as_u64(), answer["misplaced"].as_u64())
+            {
+                return Err(format!(
+                    "some replicas do not fit: the cluster needs {missing} more bytes of memory"
+                ));
+            }
+            if left == 0 && answer["memory_missing_bytes"].as_u64().unwrap_or(0) == 0 {
                 return Ok(());
             }
             if began.elapsed() >= patience {

@@ -170,7 +170,7 @@ enum Command {
     /// Inspect and manage a cluster
     #[command(subcommand)]
     Cluster(cluster::Task),
-    /// Monitor a node: traffic, latency, memory, hit ratio, hot keys, slow commands and cluster status
+    /// Monitor a cluster or a node: traffic, latency, memory, hit ratio, hot keys, slow commands and cluster status
     #[command(after_help = top::EXAMPLES)]
     Top(top::TopArgs),
     /// Print a shell completion script
@@ -255,7 +255,8 @@ struct NodeFlags {
     /// Number of numbered databases, 1 to 64 [default: 16]
     #[arg(long, value_name = "COUNT")]
     databases: Option<String>,
-    /// Memory limit for the data of all stores, such as 2GB; 0 means no limit [default: 0]
+    /// Memory limit for the data of all stores, such as 2GB; auto derives it from the cgroup limit, if there
+    /// is one; 0 means no limit [default: auto]
     #[arg(long, value_name = "SIZE")]
     max_memory: Option<String>,
     /// Memory limit for the process, such as 4GB; auto uses the cgroup limit or the machine's memory; 0 means
@@ -338,7 +339,7 @@ struct NodeFlags {
     /// Which commands are logged: adaptive, all or off [default: adaptive]
     #[arg(long, value_name = "MODE")]
     command_log: Option<String>,
-    /// OTLP/gRPC endpoint for spans, such as http://localhost:4317 [default: none]
+    /// OTLP endpoint (gRPC or HTTP), such as http://localhost:4317 [default: none]
     #[arg(long, value_name = "URL")]
     otlp_endpoint: Option<String>,
     /// Which commands are traced: adaptive, all, parent or off [default: adaptive]

@@ -1,4 +1,4 @@
-//! `hypercache top`: a node in the terminal. It asks the HTTP API for the same as the console, with the rights of whoever looks.
+//! `hypercache top`: a cluster or a node in the terminal. It asks the HTTP API for the same as the console, with the rights of whoever looks.
 
 mod asking;
 mod page;
@@ -34,12 +34,14 @@ use crate::cli::top::view::View;
 pub const EXAMPLES: &str = "Examples:
   hypercache top
   hypercache top --url http://node-2:9080 --password-file /run/secrets/hypercache
+  hypercache top --node node-2               show one node instead of the whole cluster
   hypercache top --once                      print one page as text, for scripts
 
-Keys: q quit, p pause, s change the sort column, n/N next/previous cluster node,
+Keys: q quit, p pause, s change the sort column, n/N cycle through the cluster and its nodes,
 h rank hot keys by accesses or by bytes, t show the next store's hot keys.
 
-Exit status: 0 on success, 1 if there is no terminal or if the node does not respond to --once.";
+Exit status: 0 on success, 1 if there is no terminal or if a node does not respond to --once.
+The page is still printed if only some nodes are missing.";
 
 /// Time between two looks at the keyboard.
 const BLINK: Duration = Duration::from_millis(100);
@@ -50,6 +52,9 @@ pub struct TopArgs {
     /// Whom to ask
     #[command(flatten)]
     connection: Connection,
+    /// Show only this node instead of the whole cluster
+    #[arg(long, value_name = "NAME")]
+    node: Option<String>,
     /// Refresh interval; with --once, the measurement period
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = positive_duration)]
     interval: Duration,
@@ -80,6 +85,7 @@ impl TopArgs {
     fn first_order(&self) -> Order {
         Order {
             connection: self.connection.clone(),
+            node: self.node.clone(),
             store: FIRST_STORE.to_owned(),
             hot_by: "count",
             paused: false,
@@ -104,7 +110,8 @@ fn once(args: &TopArgs) -> Result<(), String> {
         true
     });
     print!("{}", page::as_text(&view));
-    Ok(())
+    let missing = view.missing();
+    if missing.is_empty() { Ok(()) } else { Err(missing.join("\n")) }
 }
 
 /// Draws until somebody has seen enough.
@@ -127,13 +134,11 @@ struct Screen {
     view: View,
     orders: Sender<Order>,
     told: Receiver<News>,
-    /// Which node of the cluster is watched, counted from the one that was named.
-    node: usize,
 }
 
 impl Screen {
     fn new(order: Order, orders: Sender<Order>, told: Receiver<News>) -> Self {
-        Self { order, view: View::default(), orders, told, node: 0 }
+        Self { order, view: View::default(), orders, told }
     }
 
     fn run(mut self, terminal: &mut DefaultTerminal) -> std::io::Result<()> {
@@ -167,7 +172,7 @@ impl Screen {
             }
             KeyCode::Char('t') => self.next_store(),
             KeyCode::Char('n') | KeyCode::Tab => self.go(1),
-            KeyCode::Char('N') | KeyCode::BackTab => self.go(self.view.members.len().saturating_sub(1)),
+            KeyCode::Char('N') | KeyCode::BackTab => self.go(self.view.members.len()),
             _ => return false,
         }
         (self.view.paused, self.view.hot_by) = (self.order.paused, self.order.hot_by);
@@ -186,17 +191,15 @@ impl Screen {
         }
     }
 
-    /// Watches the node that comes so many places later.
+    /// Advances the node filter. Position 0 is the whole cluster.
     fn go(&mut self, places: usize) {
         let members = self.view.members.clone();
         if members.is_empty() {
             return;
         }
-        let watched = self.view.readings.last().map(|stats| stats.node.clone());
-        let now = members.iter().position(|member| Some(&member.name) == watched.as_ref());
-        self.node = (now.unwrap_or(self.node) + places) % members.len();
-        self.order.connection = self.order.connection.to(&members[self.node].http);
-        self.order.store = FIRST_STORE.to_owned();
+        let now = members.iter().position(|member| Some(&member.name) == self.order.node.as_ref());
+        let next = (now.map_or(0, |index| index + 1) + places) % (members.len() + 1);
+        self.order.node = next.checked_sub(1).map(|index| members[index].name.clone());
         self.view = View { sort: self.view.sort, members, ..View::default() };
     }
 }
@@ -224,11 +227,11 @@ mod tests {
         assert!(!press('p') && !ordered.recv().unwrap().paused);
         assert!(!press('h') && ordered.recv().unwrap().hot_by == "bytes");
         assert!(!press('s') && !press('x') && ordered.try_recv().is_err(), "nothing new is asked for");
-        assert!(!press('n'));
-        let url = |order: Order| format!("{:?}", order.connection);
-        assert!(url(ordered.recv().unwrap()).contains("http://node-2:9080"));
-        assert!(!press('n'));
-        assert!(url(ordered.recv().unwrap()).contains("http://node-1:9080"));
+        for (key, node) in [('n', Some("node-1")), ('n', Some("node-2")), ('n', None), ('N', Some("node-2"))]
+        {
+            assert!(!press(key));
+            assert_eq!(ordered.recv().unwrap().node.as_deref(), node);
+        }
         assert!(press('q'));
         let control_c = KeyEvent::new(KeyCode::Char('c'), KeyModifiers::CONTROL);
         assert!(screen.press(control_c));

@@ -3,10 +3,15 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use crate::budget::BUDGET;
+use crate::budget::Purpose;
 use crate::client::Client;
 use crate::client::CloseReason;
 use crate::client::limits::ClientClass;
 use crate::client::limits::OutputLimit;
+
+/// Smaller messages are left to the output buffer limits.
+const CHARGED_BYTES_MIN: usize = 16 << 10;
 
 /// Sizes of what one client makes the node hold, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,6 +105,13 @@ impl Client {
             return;
         }
         if !self.may_wait(message.len()) {
+            return;
+        }
+        // One message is copied for every subscriber: into its mailbox, and from there into its output buffer.
+        let charged =
+            (message.len() >= CHARGED_BYTES_MIN).then(|| BUDGET.charge(Purpose::Reply, 2 * message.len()));
+        if let Some(Err(_)) = charged {
+            self.cut(CloseReason::OutputLimit);
             return;
         }
         self.mailbox.post(message);

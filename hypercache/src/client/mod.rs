@@ -4,6 +4,7 @@
 //! `Clients` lists them all. Modules that attach their own state to a session use a `Slot`.
 
 pub mod caller;
+pub mod deferred;
 pub mod hold;
 pub mod identity;
 pub mod limits;

@@ -1,6 +1,7 @@
 //! Requests whose reply comes later: their connection waits, everybody else goes on.
 
 use std::sync::Arc;
+use std::sync::OnceLock;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -8,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::client::Slot;
+use crate::client::deferred::Remote;
 use crate::client::pending_commit::PendingCommit;
 use crate::command::Call;
 use crate::command::Command;
@@ -69,6 +71,8 @@ pub struct Parked {
     pub position: u32,
     /// What it answers when it is not served; none: it has to be.
     pub unserved: Option<Unserved>,
+    /// Set before the answer, if the request was forwarded.
+    pub remote: OnceLock<Remote>,
     state: Mutex<State>,
     answered: Notify,
 }
@@ -82,6 +86,7 @@ impl Parked {
             received: call.received,
             position: call.position,
             unserved,
+            remote: OnceLock::new(),
             state: Mutex::new(State::Waiting),
             answered: Notify::new(),
         }

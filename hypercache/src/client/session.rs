@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use crate::client::Client;
 use crate::client::Slot;
 use crate::client::caller::Caller;
+use crate::client::deferred::Deferred;
 use crate::client::hold::Hold;
 use crate::client::identity::Identity;
 use crate::client::parked::Waiting;
@@ -96,6 +97,14 @@ pub struct Session {
     pub laps: BatchTimer,
     /// Whether the command under way has come so far that it is executed, neither refused nor queued.
     pub called: bool,
+    /// It runs commands for another node, which counts and logs them.
+    pub for_peer: bool,
+    /// The replies of this batch may wait, so its commands are reported by `Executor::settle`.
+    pub defers: bool,
+    /// The commands that are not reported yet.
+    pub deferred: Option<Box<Deferred>>,
+    /// The number of commands in the last batch.
+    batch_size: u32,
     door: Frontend,
     protocol: Protocol,
     now: UnixMillis,
@@ -180,6 +189,10 @@ impl Session {
             in_script: false,
             laps,
             called: false,
+            for_peer: false,
+            defers: false,
+            deferred: None,
+            batch_size: 0,
             door,
             protocol: Protocol::Resp2,
             now,
@@ -349,6 +362,17 @@ impl Session {
         peer
     }
 
+    /// Defers the reporting of this batch's commands from here on.
+    pub fn defer(&mut self) -> &mut Deferred {
+        self.defers = true;
+        self.deferred.get_or_insert_with(Deferred::acquire)
+    }
+
+    /// Whether the replies of this batch have waited, or are certain to.
+    pub fn is_delayed(&self) -> bool {
+        !self.due.is_nothing() || self.deferred.as_ref().is_some_and(|deferred| deferred.is_delayed)
+    }
+
     /// Keeps a record until the batch ends.
     pub fn keep(&mut self, record: CommandRecord) {
         self.kept.push(record);
@@ -357,6 +381,7 @@ impl Session {
     /// Notes that its replies wait until the log is as safe as `fsync` demands, up to this record.
     pub fn note_logged(&mut self, sequence: Sequence, fsync: Fsync) {
         self.last_logged = self.last_logged.max(sequence);
+        self.defers = true;
         self.due.add_logged(sequence, fsync);
     }
 
@@ -368,6 +393,7 @@ impl Session {
         if let Some((sequence, _)) = due.logged {
             self.last_logged = self.last_logged.max(sequence);
         }
+        self.defers = true;
         self.due.add(due);
     }
 
@@ -383,7 +409,7 @@ impl Session {
 
     /// Ends a batch of `size` commands: a trace context that was used is used up, unless the last of them still waits.
     pub fn end_batch(&mut self, size: u32) {
-        self.kept.iter_mut().for_each(|record| record.batch_size = size);
+        self.batch_size = size;
         if self.trace_state == TraceState::Used && self.waiting.is_none() {
             self.trace = None;
             self.trace_state = TraceState::Waiting;
@@ -394,6 +420,9 @@ impl Session {
     #[inline]
     pub fn tell_kept(&mut self, telemetry: &Telemetry, sent: Sent) {
         if !self.kept.is_empty() {
+            self.kept
+                .iter_mut()
+                .for_each(|record| record.batch_size = record.batch_size.max(self.batch_size));
             self.wall = None;
             telemetry.commands().offer(std::mem::take(&mut self.kept), sent);
         }

@@ -74,6 +74,23 @@ impl BatchTimer {
         *self = Self { sum_ns: self.sum_ns, ..Self::new(Instant::now()) };
     }
 
+    /// As `restart`, but the time since the last command counts as latency.
+    pub fn resume(&mut self) {
+        let last = self.last();
+        self.restart();
+        self.backdate(self.since.saturating_duration_since(last));
+    }
+
+    /// Adds time that the following commands have already waited.
+    pub fn backdate(&mut self, waited: Duration) {
+        self.sum_ns = self.sum_ns.saturating_add(nanoseconds(waited));
+    }
+
+    /// The latency of the batch up to `last`, in nanoseconds.
+    pub fn total_ns(&self) -> u64 {
+        self.sum_ns
+    }
+
     /// When the last command has ended, or the next was let begin.
     pub fn last(&self) -> Instant {
         self.since + Duration::from_nanos(COUNTER.between(self.first, self.last))

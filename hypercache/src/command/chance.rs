@@ -6,6 +6,7 @@ use hashbrown::HashMap;
 use crate::command::Context;
 use crate::command::ReplyError;
 use crate::command::args::integer;
+use crate::command::context::memory::Reserved;
 
 /// Elements that may be asked for with repetition, of which the collection's size is no limit: more would fill the memory
 /// with one reply.
@@ -29,6 +30,13 @@ pub fn count(argument: &[u8]) -> Result<i64, ReplyError> {
 pub fn count_of_pairs(argument: &[u8]) -> Result<i64, ReplyError> {
     let count = count(argument)?;
     if count > i64::MAX / 2 { Err(OUT_OF_RANGE) } else { Ok(count) }
+}
+
+/// Reserves memory for the result of `numbers`, and for the list of the elements that it selects.
+pub fn reserve(cx: &Context<'_>, len: usize, count: i64) -> Reserved {
+    const CHOICE_BYTES: usize = 64;
+    let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
+    cx.memory().scratch(CHOICE_BYTES * if count < 0 && len > 0 { wanted } else { wanted.min(len) })
 }
 
 /// Numbers below `len`, as `count` asks for them: all where there are not more, none where there are none.

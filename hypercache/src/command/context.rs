@@ -10,7 +10,9 @@ mod everything;
 mod filter;
 mod locating;
 mod locks;
+pub mod memory;
 mod past;
+mod patch;
 mod pending_writes;
 mod recorded;
 mod session;
@@ -71,6 +73,8 @@ pub struct Context<'a> {
     touches: bool,
     may_wait: bool,
     in_script: bool,
+    /// Whether the memory budget may refuse the command.
+    budgeted: bool,
     author: Option<Author>,
     shows_authors: bool,
     effects: Effects,
@@ -117,6 +121,7 @@ impl<'a> Context<'a> {
             touches: true,
             may_wait: false,
             in_script: false,
+            budgeted: false,
             author: None,
             shows_authors: false,
             effects: Effects::default(),

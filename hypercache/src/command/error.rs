@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use crate::budget::Refused;
+use crate::resp::reply::Cut;
 use crate::store::script_gate::Overdue;
 
 /// An error reply.
@@ -121,6 +123,30 @@ pub const OUT_OF_MEMORY: ReplyError =
     ReplyError::new("OOM", "command not allowed when used memory > 'maxmemory'.");
 /// The reply would fill the memory; what the command has changed stays changed.
 pub const REPLY_TOO_LONG: ReplyError = ReplyError::err("the reply is too long");
+/// The memory budget has refused a reservation.
+pub const NO_MEMORY: ReplyError = ReplyError::new(
+    "OOM",
+    "command not allowed when it needs more memory than 'node.memory_limit' leaves free.",
+);
+/// A replica has no room for a large write.
+pub const NO_REPLICA_MEMORY: ReplyError =
+    ReplyError::new("OOM", "command not allowed when it needs more memory than a replica has free.");
+
+impl From<Refused> for ReplyError {
+    fn from(_: Refused) -> Self {
+        NO_MEMORY
+    }
+}
+
+impl From<Cut> for ReplyError {
+    fn from(cut: Cut) -> Self {
+        match cut {
+            Cut::TooLong => REPLY_TOO_LONG,
+            Cut::NoMemory => NO_MEMORY,
+        }
+    }
+}
+
 /// The store that the client has selected has been dropped since.
 pub const NO_STORE: ReplyError = ReplyError::new(
     "NOSTORE",

@@ -78,11 +78,11 @@ fn content(value: ValueRef<'_>, now: UnixMillis) -> Vec<u8> {
     match value {
         ValueRef::Bloom(filter) => {
             let links = filter.links().iter().map(Link::data);
-            links.fold(filter.header(), |text, data| [&text, data].concat())
+            links.fold(filter.header(), |text, data| [&text[..], &data.contiguous()].concat())
         }
         ValueRef::Cuckoo(filter) => {
             let tables = filter.tables().iter().map(Table::data);
-            tables.fold(filter.header(), |text, data| [&text, data].concat())
+            tables.fold(filter.header(), |text, data| [&text[..], &data.contiguous()].concat())
         }
         ValueRef::Hash(hash) => {
             let live = hash.iter().filter(|pair| pair.deadline.is_none_or(|deadline| deadline > now));

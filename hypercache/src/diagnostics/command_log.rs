@@ -9,12 +9,16 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::client::Session;
+use crate::client::deferred::Observation;
 use crate::clock::unix_millis;
 use crate::command::Call;
+use crate::command::Command;
 use crate::command::spec::Flags;
 use crate::diagnostics::Measured;
 use crate::diagnostics::redaction;
 use crate::keyspace::entry::UnixMillis;
+use crate::resp::Args;
+use crate::telemetry::Peer;
 
 /// Arguments of a command that an entry keeps, the last of which may tell how many more there were.
 const ARGUMENTS_MAX: usize = 32;
@@ -28,9 +32,9 @@ const LARGE_BYTES_DEFAULT: u64 = 1 << 20;
 const OFF: u64 = u64::MAX;
 
 /// What a log is about.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum LogKind {
-    /// Commands that took long; measured in microseconds.
+    /// Commands whose execution and waits took long; measured in microseconds.
     Slow,
     /// Commands with large requests; measured in bytes.
     LargeRequest,
@@ -97,21 +101,45 @@ impl CommandLog {
             | self.large_reply.wants(measured.reply_bytes as u64)
     }
 
-    /// Keeps a command in each log that wants it.
+    /// Keeps a command in each log that wants it. A forwarded command is logged by the node that received it.
     #[cold]
     pub fn note(&self, call: &Call<'_>, session: &Session, measured: Measured) {
-        if call.command.spec.flags.has(Flags::SKIP_SLOWLOG) {
+        if call.command.spec.flags.has(Flags::SKIP_SLOWLOG) || session.for_peer && !session.in_script {
             return;
         }
-        for (log, value) in [
-            (&self.slow, measured.execution_ns / 1000),
+        // A deferred command reaches the slow log through `note_slow`, when its waits are known.
+        let slow =
+            (!session.defers || session.in_script).then_some((&self.slow, measured.execution_ns / 1000));
+        for (log, value) in slow.into_iter().chain([
             (&self.large_request, call.args.extent() as u64),
             (&self.large_reply, measured.reply_bytes as u64),
-        ] {
+        ]) {
             if log.wants(value) {
                 log.push(value, measured.execution_ns, call, session);
             }
         }
+    }
+
+    /// Whether the slow log wants a command whose execution and waits took `ns`.
+    #[inline]
+    pub fn is_slow(&self, command: &Command, ns: u64) -> bool {
+        self.slow.wants(ns / 1000) && !command.spec.flags.has(Flags::SKIP_SLOWLOG)
+    }
+
+    /// Adds a deferred command to the slow log. `args` is its `excerpt`.
+    #[cold]
+    pub fn note_slow(&self, observed: &Observation, ns: u64, args: Vec<Box<[u8]>>, peer: &Peer) {
+        self.slow.insert(LogEntry {
+            id: 0,
+            time: unix_millis(),
+            value: ns / 1000,
+            args,
+            execution_ns: observed.execution_ns,
+            client_id: peer.id,
+            client: peer.address.to_string(),
+            client_name: peer.name.as_deref().unwrap_or_default().to_owned(),
+            trace_id: observed.parent.as_ref().map(|trace| trace.trace_id),
+        });
     }
 }
 
@@ -141,17 +169,20 @@ impl Log {
     }
 
     fn push(&self, value: u64, execution_ns: u64, call: &Call<'_>, session: &Session) {
-        let entry = LogEntry {
+        self.insert(LogEntry {
             id: 0,
             time: unix_millis(),
             value,
-            args: cut(redaction::shown(call.command, call.args)),
+            args: excerpt(call.command, call.args),
             execution_ns,
             client_id: session.client.id,
             client: session.client.address.to_string(),
             client_name: session.client.labels().name.as_deref().unwrap_or_default().to_owned(),
             trace_id: session.trace().map(|trace| trace.trace_id),
-        };
+        });
+    }
+
+    fn insert(&self, entry: LogEntry) {
         let mut kept = self.kept.lock();
         let id = kept.next_id;
         kept.next_id += 1;
@@ -198,6 +229,11 @@ impl Log {
     pub fn clear(&self) {
         self.kept.lock().entries = VecDeque::new();
     }
+}
+
+/// A command's arguments, redacted and truncated for a log entry.
+pub fn excerpt(command: &Command, args: Args<'_>) -> Vec<Box<[u8]>> {
+    cut(redaction::shown(command, args))
 }
 
 /// Arguments as an entry keeps them.

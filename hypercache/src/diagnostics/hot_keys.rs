@@ -11,6 +11,8 @@ use parking_lot::Mutex;
 use rand::RngExt;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
+use serde::Deserialize;
+use serde::Serialize;
 
 use crate::command::Call;
 use crate::diagnostics::Measured;
@@ -23,7 +25,7 @@ const COUNTERS_PER_KEY: usize = 10;
 const KEY_BYTES_MAX: usize = 4096;
 
 /// What a session is to do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wanted {
     /// Whether time is counted by key.
     pub cpu: bool,
@@ -38,7 +40,7 @@ pub struct Wanted {
 }
 
 /// Processor time that the process has used.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CpuTime {
     /// In user mode, in milliseconds.
     pub user_ms: u64,
@@ -50,10 +52,12 @@ pub struct CpuTime {
 pub type Counted = (Box<[u8]>, u64);
 
 /// What a session has found.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     /// Whether it goes on.
     pub active: bool,
+    /// The most keys in each list.
+    pub keys: usize,
     /// See `Wanted`.
     pub sample: u32,
     /// Microseconds of all commands with keys.
@@ -212,6 +216,7 @@ impl Collection {
         };
         Report {
             active,
+            keys: self.wanted.keys,
             sample: self.wanted.sample,
             all_us: self.all_ns / 1000,
             all_bytes: self.all_bytes,

@@ -122,8 +122,8 @@ impl Diagnostics {
             let fast = call.command.spec.flags.has(Flags::FAST);
             self.latency.add(if fast { "fast-command" } else { "command" }, measured.execution_ns);
         }
-        // What a script calls is part of what the script costs.
-        if self.hot_keys.active() && !session.in_script {
+        // What a script calls is part of what the script costs. A forwarded command is noted by the node that received it.
+        if self.hot_keys.active() && !session.in_script && !session.for_peer {
             self.hot_keys.note(call, measured);
         }
         if self.log.wants(call.args.extent(), measured) {

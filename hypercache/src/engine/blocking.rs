@@ -414,7 +414,10 @@ impl Engine {
             let result = match ran {
                 Ok((_, Some(_))) => return None,
                 Ok((done, None)) => Ok(done),
-                Err(error) => Err(error),
+                Err(error) => {
+                    reply.truncate(0);
+                    Err(error)
+                }
             };
             Some(Answer::Ran { reply: reply.take(), result, took: began.elapsed(), due })
         })

@@ -11,6 +11,8 @@ pub(crate) mod leadership;
 pub mod observed;
 mod released_paths;
 pub mod replay;
+mod replica_room;
+pub mod reserve;
 mod room;
 mod shadow;
 mod traffic;
@@ -28,6 +30,7 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::client::caller::Caller;
+use crate::client::deferred::Remote;
 use crate::command::Command;
 use crate::command::Context;
 use crate::command::Execution;
@@ -79,6 +82,26 @@ pub trait Executor: Send + Sync {
         _reply_bytes: usize,
     ) {
     }
+
+    /// As `completed`, for a request that other nodes have answered.
+    fn forwarded(
+        &self,
+        _call: &Call<'_>,
+        _session: &mut Session,
+        _result: &Result<Execution, ReplyError>,
+        _remote: &Remote,
+        _reply_bytes: usize,
+    ) {
+    }
+
+    /// Takes note of a request that was refused without `execute`, to shed load.
+    fn refused(&self, call: &Call<'_>, session: &mut Session, refusal: &ReplyError) {
+        session.called = false;
+        self.completed(call, session, &Err(refusal.clone()), Duration::ZERO, 0);
+    }
+
+    /// Reports the session's deferred commands. Call it when their replies are about to be sent or discarded.
+    fn settle(&self, _session: &mut Session) {}
 }
 
 /// What a data command touches.
@@ -331,6 +354,7 @@ impl Engine {
             {
                 return Err(error);
             }
+            self.reserve_across_partitions(call, store, locks)?;
         }
         Ok(store)
     }
@@ -349,14 +373,14 @@ impl Engine {
             unreachable!("{}: only data commands come down here", call.command.name);
         };
         let (store, seed, mark) = (context.store(), context.stamp().seed, reply.len());
+        // A write must not lose its reply after it has changed data, so its handler guards the reply itself.
+        reply.guard(!call.command.spec.flags.has(Flags::WRITE));
+        context.apply_budget();
         let mut outcome = handler(context, call.args, reply);
-        if traffic::is_due() {
+        traffic::observe(store, call, reply.len().saturating_sub(mark));
+        if let Err(cut) = reply.end_guard(mark) {
             cold_path();
-            traffic::note(store, call, reply.len().saturating_sub(mark));
-        }
-        if reply.take_cut() && outcome.is_ok() {
-            cold_path();
-            outcome = Err(error::REPLY_TOO_LONG);
+            outcome = outcome.and(Err(cut.into()));
         }
         if context.effects().changes > 0 {
             self.record(context, (call, store), seed);
@@ -482,6 +506,7 @@ impl Executor for Engine {
         let caller = session.caller();
         let hashes = self.take_hashes(context.locks());
         self.admit(call, &caller, context.locks())?;
+        self.reserve_request(call, store, context.locks())?;
         let flushing = empties_stores(call.command).then(|| operation::STORE_FLUSH.start());
         context.begin();
         introduce(&mut context, (call, hashes), &caller, manner);

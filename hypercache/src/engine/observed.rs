@@ -1,29 +1,39 @@
-//! The outermost executor: whatever happens to a request further in, it is measured, and told where somebody wants it.
+//! The outermost executor, which measures every command.
+//!
+//! A command whose reply is sent immediately is reported when it ends. The others are deferred until their batch's waits are
+//! over (`recorder`).
+
+pub mod fault;
+mod recorder;
+
+pub use recorder::Recorder;
 
 use std::hint::cold_path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::Session;
+use crate::client::deferred::Observation;
+use crate::client::deferred::Remote;
+use crate::client::deferred::Stage;
 use crate::command::Call;
 use crate::command::Execution;
 use crate::command::Flow;
 use crate::command::ReplyError;
-use crate::command::context::Effects;
+use crate::command::spec::Flags;
+use crate::command::spec::NodeCommand;
+use crate::command::spec::Run;
+use crate::command::table::table;
 use crate::diagnostics::Diagnostics;
 use crate::diagnostics::Measured;
 use crate::engine::Executor;
-use crate::keyspace::departure::Departure;
+use crate::engine::observed::recorder::Arguments;
 use crate::resp::ReplyWriter;
-use crate::telemetry::CommandError;
-use crate::telemetry::CommandRecord;
 use crate::telemetry::CommandSample;
-use crate::telemetry::CommandTelemetry;
 use crate::telemetry::Keep;
-use crate::telemetry::MadeRoom;
 use crate::telemetry::Telemetry;
 use crate::telemetry::TraceContext;
-use crate::telemetry::meters::MISS_REASONS;
+use crate::telemetry::Waited;
 use crate::telemetry::nanoseconds;
 
 /// Measures what goes through it.
@@ -55,6 +65,10 @@ impl<E: Executor> Executor for Observed<E> {
     ) -> Result<Execution, ReplyError> {
         let mark = reply.len();
         session.called = false;
+        if session.defers && !matches!(call.command.spec.run, Run::Data(_)) {
+            cold_path();
+            self.before_admin_command(call, session);
+        }
         // What others do for a command of a client who keeps its own span belongs to that trace, too.
         let trace = session.trace().filter(|trace| trace.sampled);
         let result = if let Some(trace) = trace.cloned() {
@@ -72,6 +86,8 @@ impl<E: Executor> Executor for Observed<E> {
         // What waits, here or for other nodes, is measured when it has ended.
         if !matches!(result, Ok(Execution { flow: Flow::Wait | Flow::Later | Flow::Hold, .. })) {
             self.measure(call, session, &result, &took, reply.len() - mark);
+        } else if matches!(result, Ok(Execution { flow: Flow::Later, .. })) {
+            self.defer_forwarded(call, session, service_ns);
         }
         result
     }
@@ -87,11 +103,44 @@ impl<E: Executor> Executor for Observed<E> {
         // Who loses a permission while waiting is refused before the command runs again.
         let refused = took.is_zero() && result.as_ref().is_err_and(|error| error.prefix == "NOPERM");
         session.called &= !refused;
-        // How long it waited is its client's wish and not this node's doing.
-        let took_ns = nanoseconds(took);
-        let took = Took { service_ns: took_ns, execution_ns: took_ns };
-        session.laps.restart();
+        let execution_ns = nanoseconds(took);
+        let took = Took { service_ns: latency_after_wait(call, session, execution_ns), execution_ns };
         self.measure(call, session, result, &took, reply_bytes);
+    }
+
+    fn forwarded(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        result: &Result<Execution, ReplyError>,
+        remote: &Remote,
+        reply_bytes: usize,
+    ) {
+        session.called = true;
+        let (deferred, execution_ns) = (session.defer(), remote.execution_ns);
+        deferred.waited.extend(remote.waited);
+        if let Some(observed) = deferred.next_forwarded() {
+            (observed.stage, observed.execution_ns, observed.reply_bytes) =
+                (Stage::Executed, execution_ns, reply_bytes);
+            match result {
+                Ok(done) => observed.effects = done.effects,
+                Err(error) => observed.error = Some(Box::new(error.clone())),
+            }
+            return self.diagnostics.executed(call, session, Measured { execution_ns, reply_bytes });
+        }
+        // It was parked and forwarded alone.
+        let took =
+            Took { service_ns: latency_after_wait(call, session, remote.waited.total_ns()), execution_ns };
+        for (args, nested) in &remote.nested {
+            let inner = Call { command: table().resolve(args.view()), args: args.view(), ..*call };
+            self.recorder().nested(&inner, session, nested.clone());
+        }
+        self.defer(call, session, result, &took, reply_bytes);
+    }
+
+    fn settle(&self, session: &mut Session) {
+        self.recorder().settle(session);
+        session.defers = session.for_peer;
     }
 }
 
@@ -105,6 +154,9 @@ impl<E> Observed<E> {
         took: &Took,
         reply_bytes: usize,
     ) {
+        if session.defers {
+            return self.defer(call, session, result, took, reply_bytes);
+        }
         let (command, store) = (call.command.id, session.store as u16);
         if !result.as_ref().is_ok_and(|execution| execution.queued) {
             self.telemetry.meters().command(CommandSample {
@@ -116,11 +168,7 @@ impl<E> Observed<E> {
             });
         }
         if let Err(error) = result {
-            cold_path();
-            self.telemetry.meters().error(command, error.prefix);
-            if !session.called {
-                self.telemetry.meters().refused(command);
-            }
+            self.recorder().count_error(call.command, error, !session.called);
         }
         // What is refused or only queued is not executed.
         if session.called {
@@ -138,60 +186,134 @@ impl<E> Observed<E> {
             commands.keep(command, failed, service_ns, parent.as_ref())
         };
         if let Some(keep) = keep {
-            tell(commands, (keep, parent), call, session, took, result, reply_bytes);
+            self.keep((keep, parent), call, session, took, result, reply_bytes);
         }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn keep(
+        &self,
+        (keep, parent): (Keep, Option<TraceContext>),
+        call: &Call<'_>,
+        session: &mut Session,
+        took: &Took,
+        result: &Result<Execution, ReplyError>,
+        reply_bytes: usize,
+    ) {
+        let mut observed = observe(call, session, result, took, reply_bytes, parent);
+        self.recorder().keep(keep, &mut observed, Arguments::Whole(call.args), Waited::default(), session);
+    }
+
+    #[inline(never)]
+    fn defer(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        result: &Result<Execution, ReplyError>,
+        took: &Took,
+        reply_bytes: usize,
+    ) {
+        if session.called {
+            self.diagnostics.executed(
+                call,
+                session,
+                Measured { execution_ns: took.execution_ns, reply_bytes },
+            );
+        }
+        let parent = session.use_trace();
+        if session.for_peer {
+            if !result.as_ref().is_ok_and(|done| done.queued) {
+                self.telemetry.meters().peer_command(
+                    session.store as u16,
+                    result.is_err(),
+                    took.execution_ns,
+                );
+            }
+            if !parent.as_ref().is_some_and(|parent| parent.sampled) {
+                return;
+            }
+        }
+        self.recorder().defer(observe(call, session, result, took, reply_bytes, parent), call.args, session);
+    }
+
+    /// Defers a command before it is forwarded, so that it is counted even if its client leaves meanwhile.
+    #[inline(never)]
+    fn defer_forwarded(&self, call: &Call<'_>, session: &mut Session, service_ns: u64) {
+        let (took, parent) = (Took { service_ns, execution_ns: 0 }, session.use_trace());
+        let mut observed = observe(call, session, &Ok(Execution::default()), &took, 0, parent);
+        observed.stage = Stage::Forwarded;
+        self.recorder().defer(observed, call.args, session);
+        session.defer().is_delayed = true;
+    }
+
+    /// Prepares for a command that may read the statistics, like `INFO`, or change the client's identity, like `AUTH`.
+    #[inline(never)]
+    fn before_admin_command(&self, call: &Call<'_>, session: &mut Session) {
+        if session.deferred.as_ref().is_none_or(|deferred| deferred.commands.is_empty()) {
+            return;
+        }
+        match call.command.spec.run {
+            Run::Node(_) if !session.is_delayed() => self.recorder().settle(session),
+            Run::Session(_) => {
+                let peer = session.peer();
+                let newest = session.defer().commands.iter_mut().rev();
+                newest
+                    .take_while(|(it, _)| it.peer.is_none())
+                    .for_each(|(it, _)| it.peer = Some(Arc::clone(&peer)));
+            }
+            _ => {}
+        }
+    }
+
+    fn recorder(&self) -> Recorder<'_> {
+        Recorder { telemetry: &self.telemetry, diagnostics: &self.diagnostics }
     }
 }
 
-/// Why a key was not there; of several the reason that says most: that a key had to make room, that its time was over, that
-/// somebody has deleted it, and only then that nothing is known of it.
-fn miss_reason(effects: Effects) -> Option<&'static str> {
-    let [deleted, expired, evicted] = effects.departed;
-    let counts =
-        [(evicted, Departure::Evicted), (expired, Departure::Expired), (deleted, Departure::Deleted)];
-    let known = counts.into_iter().find(|(count, _)| *count > 0).map(|(_, why)| why.word());
-    known.or_else(|| (effects.misses > 0).then_some(MISS_REASONS[0]))
+/// Whether a command waits because its client asked for that. Such a wait is not latency.
+pub fn blocks_on_request(call: &Call<'_>) -> bool {
+    let spec = call.command.spec;
+    spec.flags.has(Flags::BLOCKING) || matches!(spec.run, Run::Node(NodeCommand::Wait | NodeCommand::WaitAof))
 }
 
-#[cold]
-fn tell(
-    commands: &CommandTelemetry,
-    (keep, parent): (Keep, Option<TraceContext>),
+/// The latency of a parked command that ends now, and was not blocked for `active_ns` of its wait.
+fn latency_after_wait(call: &Call<'_>, session: &mut Session, active_ns: u64) -> u64 {
+    if blocks_on_request(call) {
+        session.laps.restart();
+        session.laps.total_ns().saturating_add(active_ns)
+    } else {
+        session.laps.resume();
+        session.laps.total_ns().max(active_ns)
+    }
+}
+
+#[inline]
+fn observe(
     call: &Call<'_>,
-    session: &mut Session,
-    took: &Took,
+    session: &Session,
     result: &Result<Execution, ReplyError>,
+    took: &Took,
     reply_bytes: usize,
-) {
-    let error = result
-        .as_ref()
-        .err()
-        .map(|error| CommandError { kind: error.prefix.into(), message: error.text.as_ref().into() })
-        .map(Box::new);
-    let effects = result.as_ref().map(|execution| execution.effects).unwrap_or_default();
-    let key = call.command.spec.keys.positions(call.args).next().and_then(|at| call.args.get(at));
-    let room =
-        MadeRoom { keys: effects.evicted, bytes: effects.evicted_bytes, took_ns: effects.making_room_ns };
-    let record = CommandRecord {
-        keep,
-        command: call.command.id,
+    parent: Option<TraceContext>,
+) -> Observation {
+    Observation {
+        command: call.command,
         store: session.store as u16,
+        position: call.position,
+        stage: match result {
+            Ok(done) if done.queued => Stage::Queued,
+            Err(_) if !session.called => Stage::Refused,
+            _ => Stage::Executed,
+        },
+        ended: session.laps.last(),
         service_ns: took.service_ns,
-        queue_ns: took.service_ns.saturating_sub(took.execution_ns),
         execution_ns: took.execution_ns,
-        ended: session.time_of(session.laps.last()),
-        error,
-        peer: session.peer(),
-        batch_position: call.position,
-        batch_size: call.position + 1,
-        request_bytes: call.args.bytes() as u64,
-        reply_bytes: reply_bytes as u64,
-        key: commands.shown_key(key),
+        queue_ns: took.service_ns.saturating_sub(took.execution_ns),
+        reply_bytes,
+        effects: result.as_ref().map(|done| done.effects).unwrap_or_default(),
+        error: result.as_ref().err().cloned().map(Box::new),
         parent: parent.map(Box::new),
-        hit: (effects.hits + effects.misses > 0).then_some(effects.misses == 0),
-        made_room: (room != MadeRoom::default()).then(|| Box::new(room)),
-        lock_wait_ns: effects.lock_wait_ns,
-        miss_reason: miss_reason(effects),
-    };
-    session.keep(record);
+        peer: None,
+    }
 }

@@ -27,7 +27,7 @@ impl Engine {
         }
         // One that has been dropped is told of when the command runs: in a transaction another may be selected by then.
         let Some(store) = self.registry.selected(session.selected()) else { return Ok(None) };
-        let (effects, reached) = self.make_room(store, call.args.bytes() as u64, session);
+        let (effects, reached) = self.make_room(store, call, session);
         match reached {
             None => Ok(effects),
             Some(LimitReached { reason, used_bytes, limit_bytes }) => {
@@ -44,7 +44,7 @@ impl Engine {
         let Some(store) = self.registry.selected(session.selected()) else {
             return (None, false);
         };
-        let (effects, reached) = self.make_room(store, call.args.bytes() as u64, session);
+        let (effects, reached) = self.make_room(store, call, session);
         (effects, reached.is_some())
     }
 
@@ -52,10 +52,14 @@ impl Engine {
     fn make_room(
         &self,
         store: &Store,
-        wanted: u64,
+        call: &Call<'_>,
         session: &Session,
     ) -> (Option<Effects>, Option<LimitReached>) {
-        let (freed, reached) = self.evictor.make_room(store, wanted, session.now());
+        let (mut freed, mut reached) = self.evictor.make_room(store, call.args.bytes() as u64, session.now());
+        if self.registry.streams().is_some() && reached.is_none() {
+            cold_path();
+            reached = self.make_room_on_replicas((store, call), session.now(), &mut freed);
+        }
         (freed.map(|freed| self.note_freed(freed)), reached)
     }
 

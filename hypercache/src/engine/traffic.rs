@@ -9,15 +9,25 @@ use crate::store::Store;
 
 /// One of so many commands is looked at, on average.
 const INTERVAL: u64 = 64;
+/// A command that moves at least this many bytes is always counted: a few of them can outweigh all others.
+const LARGE_BYTES: usize = 32 << 10;
 
 thread_local! {
     /// Commands until the next that is looked at.
     static LEFT: Cell<u64> = const { Cell::new(1) };
 }
 
+/// Counts a command if it is large or sampled.
+#[inline(always)]
+pub(super) fn observe(store: &Store, call: &Call<'_>, reply_bytes: usize) {
+    if call.args.extent() + reply_bytes >= LARGE_BYTES || is_due() {
+        note(store, call, reply_bytes);
+    }
+}
+
 /// Whether this command is one that is looked at: by chance, so that no rhythm of commands hides a key.
 #[inline]
-pub(super) fn is_due() -> bool {
+fn is_due() -> bool {
     let left = LEFT.get() - 1;
     if left > 0 {
         LEFT.set(left);
@@ -29,7 +39,7 @@ pub(super) fn is_due() -> bool {
 
 /// Counts a command that has moved so many bytes for the keys that it names: one of them stands for all.
 #[cold]
-pub(super) fn note(store: &Store, call: &Call<'_>, reply_bytes: usize) {
+fn note(store: &Store, call: &Call<'_>, reply_bytes: usize) {
     let positions = || call.command.spec.keys.positions(call.args);
     let count = positions().count();
     if count == 0 {
@@ -37,8 +47,9 @@ pub(super) fn note(store: &Store, call: &Call<'_>, reply_bytes: usize) {
     }
     let chosen = if count == 1 { 0 } else { rand::rng().random_range(0..count) };
     if let Some(key) = positions().nth(chosen).and_then(|at| call.args.get(at)) {
-        let bytes = (call.args.extent() + reply_bytes) as u64;
-        store.traffic().add(key, INTERVAL * count as u64, INTERVAL * bytes);
+        let bytes = call.args.extent() + reply_bytes;
+        let weight = if bytes >= LARGE_BYTES { 1 } else { INTERVAL };
+        store.traffic().add(key, weight * count as u64, weight * bytes as u64);
     }
 }
 
@@ -74,7 +85,7 @@ mod tests {
         note("MGET a b c");
         (0..30).for_each(|_| note("GET hot"));
         let top = store.traffic().top(Measure::Count, 9);
-        assert_eq!((top.total, top.keys.len(), top.keys[0].count), (33 * 64, 2, 30 * 64));
+        assert_eq!((top.total, top.keys.len(), top.keys[0].count), (33 * 64, 1, 30 * 64));
         assert!(store.traffic().top(Measure::Bytes, 1).keys[0].count > 30 * 64 * 100);
     }
 }

@@ -11,25 +11,32 @@ use std::time::Instant;
 use axum::Json;
 use axum::http::HeaderMap;
 use axum::http::StatusCode;
+use serde::Deserialize;
+use serde::Serialize;
 use serde_json::Value;
 use serde_json::json;
 
+use crate::http::HttpState;
 use crate::http::place;
 use crate::http::place::AskedQuery;
 use crate::http::place::NoQuery;
 use crate::http::place::Place;
 use crate::http::place::StoreQuery;
 use crate::http::problem::Problem;
+use crate::http::survey;
+use crate::http::survey::NodeQuery;
 use crate::recovery::Backup;
 use crate::recovery::Reason;
 use crate::recovery::SnapshotError;
 use crate::recovery::Storage;
 use crate::recovery::loading::LOADING;
 use crate::store::Store;
+use crate::survey::Query;
 use crate::telemetry::Event;
 use crate::telemetry::events::persistence::BackupFailed;
 use crate::telemetry::events::persistence::BackupMade;
 use crate::telemetry::nanoseconds;
+use crate::telemetry::operation::BACKUP_CREATE;
 
 /// How to enable snapshots and the WAL.
 const ENABLE: &str = "set persistence.mode (HYPERCACHE_PERSISTENCE) to aof+snapshot";
@@ -80,14 +87,17 @@ pub async fn backup(
     let user = caller.user.as_ref().map_or("", |user| user.name());
     let (client, client_id) = (caller.address, caller.client_id);
     let Backup { name, folder, record, files, bytes } = made.map_err(|error| {
-        BackupFailed { message: &error.to_string(), user, client, client_id }.emit();
+        let message = &*error.to_string();
+        let log = || BackupFailed { message, user, client, client_id }.emit();
+        place.state.telemetry.failed(&BACKUP_CREATE, Some(began.elapsed()), ("backup_failed", message), log);
         refused(error)
     })?;
     // Whoever takes it away need not know where the node was started.
     let folder = std::path::absolute(&folder).unwrap_or(folder);
     let folder = folder.to_string_lossy();
     let duration_ns = nanoseconds(began.elapsed());
-    BackupMade { folder: &folder, record, bytes, user, client, client_id, duration_ns }.emit();
+    let log = || BackupMade { folder: &folder, record, bytes, user, client, client_id, duration_ns }.emit();
+    place.state.telemetry.succeeded_with(&BACKUP_CREATE, began.elapsed(), log);
     let is_omitted = |store: &&Store| store.kept_as() == 0 && store.census().keys > 0;
     let omitted: Vec<String> = place.state.registry.all().filter(is_omitted).map(Store::name).collect();
     Ok(Json(json!({
@@ -101,11 +111,28 @@ pub async fn backup(
 }
 
 /// How what is on disk stands.
-pub async fn statistics(place: Place, asked: AskedQuery<NoQuery>) -> Result<Json<Value>, Problem> {
-    let NoQuery {} = place::query(asked)?;
+pub async fn statistics(place: Place, asked: AskedQuery<NodeQuery>) -> Result<Json<Value>, Problem> {
+    let NodeQuery { node } = place::query(asked)?;
     place.permit("INFO")?;
+    if let Some(node) = node {
+        return survey::ask_one(&place.state, PersistenceStats, &node).await.map(Json);
+    }
     let state = Arc::clone(&place.state);
     apart(move || standing::all(&state)).await.map(Json)
+}
+
+/// Reads the status of a node's WAL, snapshots and disk.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct PersistenceStats;
+
+impl Query for PersistenceStats {
+    const NAME: &'static str = "persistence-stats";
+    type Source = HttpState;
+    type Reply = Value;
+
+    fn answer(&self, state: &HttpState) -> Result<Self::Reply, String> {
+        Ok(standing::all(state))
+    }
 }
 
 /// What is on disk, for a request that changes something there.

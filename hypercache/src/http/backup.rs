@@ -36,9 +36,11 @@ use crate::http::run::Caller;
 use crate::recovery::loading::LOADING;
 use crate::store::streams::Partition;
 use crate::telemetry::Event;
+use crate::telemetry::Operation;
 use crate::telemetry::events::persistence::BackupFailed;
 use crate::telemetry::events::persistence::BackupPartitionRequested;
 use crate::telemetry::events::security::CommandDenied;
+use crate::telemetry::operation::BACKUP_PARTITION;
 
 /// Names a partition.
 #[derive(Debug, Deserialize)]
@@ -58,15 +60,17 @@ pub async fn partition(
     let PartitionQuery { group, number } = place::query(asked)?;
     let (id, caller) = (PartitionId { group, number }, place.caller().clone());
     let mut pages = open(&place.state, id)?;
-    let first = next_page(&mut pages, &caller).await.map_err(|error| match error {
+    let mut running = Some(BACKUP_PARTITION.start());
+    let first = next_page(&mut pages, &caller, &mut running).await.map_err(|error| match error {
         ImageError::Busy => Problem::new(StatusCode::CONFLICT, "RUNNING", error.to_string()),
         ImageError::Failed(reason) => unavailable(reason),
     })?;
     let (user, client, client_id) = (user_name(&caller), caller.address, caller.client_id);
+    let _trace = running.as_ref().map(Operation::attach);
     BackupPartitionRequested { partition: &id.to_string(), user, client, client_id }.emit();
-    let rest = stream::unfold((pages, caller), |(mut pages, caller)| async move {
-        let page = next_page(&mut pages, &caller).await;
-        (!page.as_ref().is_ok_and(Bytes::is_empty)).then_some((page, (pages, caller)))
+    let rest = stream::unfold((pages, caller, running), |(mut pages, caller, mut running)| async move {
+        let page = next_page(&mut pages, &caller, &mut running).await;
+        (!page.as_ref().is_ok_and(Bytes::is_empty)).then_some((page, (pages, caller, running)))
     });
     let body = Body::from_stream(stream::iter([Ok(first)]).chain(rest));
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response())
@@ -87,12 +91,23 @@ fn open(state: &HttpState, id: PartitionId) -> Result<Pages, Problem> {
     }
 }
 
-async fn next_page(pages: &mut Pages, caller: &Caller) -> Result<Bytes, ImageError> {
+/// Receives a page. The last page or a failure ends the operation.
+async fn next_page(
+    pages: &mut Pages,
+    caller: &Caller,
+    running: &mut Option<Operation>,
+) -> Result<Bytes, ImageError> {
     let page = pages.recv().await;
     let page = page.unwrap_or_else(|| Err(ImageError::Failed("the capture has ended early".to_owned())));
-    if let Err(ImageError::Failed(message)) = &page {
+    if let Err(ImageError::Failed(message)) = &page
+        && let Some(running) = running.take()
+    {
+        let _trace = running.attach();
+        running.fail("backup_failed", message);
         let (user, client, client_id) = (user_name(caller), caller.address, caller.client_id);
         BackupFailed { message, user, client, client_id }.emit();
+    } else if let Some(running) = running.take_if(|_| page.as_ref().is_ok_and(Bytes::is_empty)) {
+        running.succeed();
     }
     page
 }

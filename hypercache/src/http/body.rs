@@ -11,20 +11,25 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::body::HttpBody;
-use axum::body::to_bytes;
 use axum::http::HeaderMap;
 use axum::http::StatusCode;
 use axum::http::header;
 use bytes::Bytes;
+use http_body_util::BodyExt;
 use hyper::body::Frame;
 use hyper::body::SizeHint;
 use serde::de::DeserializeOwned;
 
+use crate::budget::BUDGET;
+use crate::budget::Purpose;
 use crate::http::browser;
+use crate::http::memory;
 use crate::http::problem::Problem;
 
 /// How long a client may take to send a body.
 const BODY_TIME_MAX: Duration = Duration::from_secs(30);
+/// No route parses values that are nested deeper than in `{"items": [{"key": …}]}`.
+const PARSED_DEPTH: usize = 3;
 
 /// A body that counts what is read of it.
 pub struct Counted {
@@ -73,7 +78,7 @@ pub fn as_it_is(headers: &HeaderMap) -> Result<(), Problem> {
 }
 
 /// The whole body.
-pub async fn read(body: Body, limit: usize) -> Result<Bytes, Problem> {
+pub async fn read(mut body: Body, limit: usize) -> Result<Bytes, Problem> {
     let too_long = || {
         let detail = format!("the request body exceeds {limit} bytes (network.http_max_body)");
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "TOO_LARGE", detail)
@@ -82,14 +87,25 @@ pub async fn read(body: Body, limit: usize) -> Result<Bytes, Problem> {
     if usize::try_from(body.size_hint().lower()).is_ok_and(|declared| declared > limit) {
         return Err(too_long());
     }
-    match tokio::time::timeout(BODY_TIME_MAX, to_bytes(body, limit)).await {
-        Ok(Ok(bytes)) => Ok(bytes),
-        Ok(Err(error)) if is_too_long(&error) => Err(too_long()),
-        Ok(Err(error)) => Err(Problem::bad_request(format!("cannot read the request body: {error}"))),
-        Err(_) => {
-            Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "TIMEOUT", "timed out reading the request body"))
+    let receive = async {
+        let mut bytes = Vec::new();
+        loop {
+            // Checked before every frame, because concurrent requests use the same memory.
+            let missing = usize::try_from(body.size_hint().lower()).unwrap_or(limit);
+            BUDGET.check(Purpose::Request, missing + memory::BODY_COPIES * (bytes.len() + missing))?;
+            let Some(frame) = body.frame().await else { return Ok(Bytes::from(bytes)) };
+            let frame = frame
+                .map_err(|error| Problem::bad_request(format!("cannot read the request body: {error}")))?;
+            let data = frame.into_data().unwrap_or_default();
+            if bytes.len() + data.len() > limit {
+                return Err(too_long());
+            }
+            bytes.extend_from_slice(&data);
         }
-    }
+    };
+    let timed_out =
+        |_| Problem::new(StatusCode::REQUEST_TIMEOUT, "TIMEOUT", "timed out reading the request body");
+    tokio::time::timeout(BODY_TIME_MAX, receive).await.map_err(timed_out)?
 }
 
 /// Parses the body of a route that takes only JSON. A program may leave the body untyped, as `curl -d` does. A browser
@@ -104,7 +120,9 @@ pub async fn declared_json<T: DeserializeOwned>(
         let detail = "send the body as JSON, with Content-Type: application/json";
         return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "UNSUPPORTED_MEDIA_TYPE", detail));
     }
-    json(&read(body, limit).await?)
+    let bytes = read(body, limit).await?;
+    let _reserved = memory::reserve_parsing(&bytes, PARSED_DEPTH)?;
+    json(&bytes)
 }
 
 /// The body as JSON of this form; what is wrong with it is told with line and column.
@@ -127,15 +145,4 @@ pub fn is_untyped(headers: &HeaderMap) -> bool {
 fn media_type(headers: &HeaderMap) -> &[u8] {
     let declared = headers.get(header::CONTENT_TYPE).map_or(&[][..], |value| value.as_bytes());
     declared.split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii()
-}
-
-fn is_too_long(error: &axum::Error) -> bool {
-    let mut cause: Option<&dyn std::error::Error> = Some(error);
-    while let Some(error) = cause {
-        if error.is::<http_body_util::LengthLimitError>() {
-            return true;
-        }
-        cause = error.source();
-    }
-    false
 }

@@ -8,6 +8,7 @@ use serde_json::json;
 
 use crate::cluster::NodeId;
 use crate::cluster::Status;
+use crate::cluster::capacity::Inbox;
 use crate::cluster::map::Endpoints;
 use crate::cluster::map::Partition;
 use crate::cluster::metadata::ClusterMetadata;
@@ -28,7 +29,7 @@ pub async fn get(place: Place, asked: AskedQuery<NoQuery>) -> Result<Json<Value>
     place.permit("INFO")?;
     Ok(Json(match &place.state.cluster {
         None => json!({ "enabled": false, "node": place.state.node }),
-        Some(cluster) => described(&place.state.node, &cluster.status()),
+        Some(cluster) => described(&place.state.node, &cluster.status(), cluster.view().reports()),
     }))
 }
 
@@ -37,8 +38,9 @@ pub fn state_word(status: &Status) -> &'static str {
     if status.fault.is_none() { "ok" } else { "fail" }
 }
 
-fn described(node: &str, status: &Status) -> Value {
+fn described(node: &str, status: &Status, inbox: &Inbox) -> Value {
     let map = &status.agreement.map;
+    let reports = inbox.read(map).unwrap_or_default();
     let nodes: Value = map
         .members
         .values()
@@ -68,7 +70,8 @@ fn described(node: &str, status: &Status) -> Value {
         "term": status.view.term,
         "feature_level": status.agreement.feature_level,
         "map_version": map.version,
-        "misplaced": placement::misplaced(map),
+        "misplaced": placement::misplaced(map, Some(&reports)),
+        "memory_missing_bytes": placement::missing_bytes(map, &reports),
         "nodes": nodes,
         "partitions": partitions(status),
         "migrations": migrations(&status.agreement),

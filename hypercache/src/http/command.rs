@@ -27,6 +27,7 @@ use crate::command::spec::Run;
 use crate::command::table::table;
 use crate::http::batch::ITEMS_MAX;
 use crate::http::body;
+use crate::http::hot_keys;
 use crate::http::item;
 use crate::http::place;
 use crate::http::place::AskedQuery;
@@ -36,6 +37,7 @@ use crate::http::problem::Problem;
 use crate::http::run::Runner;
 use crate::resp::OwnedArgs;
 use crate::resp::frame::Frame;
+use crate::store::Store;
 
 /// Longest reply that is made JSON of, in bytes; of a pipeline, all its replies together.
 const REPLY_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -56,16 +58,17 @@ pub async fn run(
     let query = place::query(asked)?;
     let parts: Vec<Box<RawValue>> = body::declared_json(&headers, body, place.state.max_body).await?;
     let most = place.state.settings.request_limits(true).arguments;
-    let mut runner = place.runner(place.store(query.store.as_deref())?);
+    let store = place.store(query.store.as_deref())?;
+    let mut runner = place.runner(store);
     runner.limit_replies(REPLY_BYTES_MAX);
     if !parts.first().is_some_and(|first| first.get().starts_with('[')) {
         let args = arguments(&parts, most)?;
-        return Ok(Json(json!({ "result": one(&mut runner, &args).await? })));
+        return Ok(Json(json!({ "result": one(&place, store, &mut runner, &args).await? })));
     }
     let commands = pipeline(&parts, most)?;
     let mut results = Vec::with_capacity(commands.len());
     for args in &commands {
-        results.push(match one(&mut runner, args).await {
+        results.push(match one(&place, store, &mut runner, args).await {
             Ok(result) => json!({ "result": result }),
             Err(problem) => json!({ "error": { "code": problem.code, "detail": problem.detail } }),
         });
@@ -73,11 +76,19 @@ pub async fn run(
     Ok(Json(json!({ "results": results })))
 }
 
-async fn one(runner: &mut Runner<'_>, args: &OwnedArgs) -> Result<Value, Problem> {
+async fn one(
+    place: &Place,
+    store: &Store,
+    runner: &mut Runner<'_>,
+    args: &OwnedArgs,
+) -> Result<Value, Problem> {
     let command = table().resolve(args.view());
     if !runs_over_http(command) {
         let detail = format!("{} is not available over HTTP; use the RESP port", command.name);
         return Err(Problem::new(StatusCode::FORBIDDEN, "NOT_OVER_HTTP", detail));
+    }
+    if place.state.cluster.is_some() && command.name == "HOTKEYS|TOP" {
+        return Ok(hot_keys::top(place, store, args).await?.0);
     }
     runner.run(args.view().iter()).await.map(typed)
 }

@@ -32,7 +32,7 @@ struct File {
 const PAGE: File =
     File { name: "", kind: "text/html; charset=utf-8", text: include_str!("console/index.html") };
 
-const FILES: [File; 17] = [
+const FILES: [File; 18] = [
     File { name: "console.css", kind: "text/css; charset=utf-8", text: include_str!("console/console.css") },
     File { name: "icon.svg", kind: "image/svg+xml", text: include_str!("console/icon.svg") },
     File { name: "chart.js", kind: SCRIPT, text: include_str!("console/chart.js") },
@@ -46,6 +46,7 @@ const FILES: [File; 17] = [
     File { name: "nodes.js", kind: SCRIPT, text: include_str!("console/nodes.js") },
     File { name: "readings.js", kind: SCRIPT, text: include_str!("console/readings.js") },
     File { name: "rounds.js", kind: SCRIPT, text: include_str!("console/rounds.js") },
+    File { name: "scope.js", kind: SCRIPT, text: include_str!("console/scope.js") },
     File { name: "stores.js", kind: SCRIPT, text: include_str!("console/stores.js") },
     File { name: "story.js", kind: SCRIPT, text: include_str!("console/story.js") },
     File { name: "verdict.js", kind: SCRIPT, text: include_str!("console/verdict.js") },

@@ -6,10 +6,10 @@ use axum::http::HeaderMap;
 use memchr::memmem;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::http::body;
+use crate::http::memory;
 use crate::http::problem::Problem;
 use crate::http::ttl::Ttl;
 use crate::http::value;
@@ -19,9 +19,9 @@ use crate::http::value;
 #[serde(deny_unknown_fields)]
 struct Envelope {
     value: Box<RawValue>,
-    ttl: Option<Value>,
-    ttl_seconds: Option<Value>,
-    ttl_hours: Option<Value>,
+    ttl: Option<Box<RawValue>>,
+    ttl_seconds: Option<Box<RawValue>>,
+    ttl_hours: Option<Box<RawValue>>,
 }
 
 /// Returns the bytes to store and the TTL in milliseconds, if the body sets one.
@@ -29,6 +29,9 @@ struct Envelope {
 /// A body declared as JSON must be an envelope. An untyped body is an envelope if it looks like one; its string value
 /// is stored without quotes, so that `INCR` accepts `"10"`. Any other body is the value itself.
 pub fn open(headers: &HeaderMap, bytes: &[u8]) -> Result<(Vec<u8>, Option<u64>), Problem> {
+    let is_parsed =
+        (body::is_json(headers) || body::is_untyped(headers)) && bytes.trim_ascii().starts_with(b"{");
+    let _reserved = is_parsed.then(|| memory::reserve_parsing(bytes, 1)).transpose()?;
     let to_bytes = if body::is_json(headers) {
         value::stored
     } else if body::is_untyped(headers) && is_envelope(bytes) {
@@ -45,8 +48,14 @@ pub fn open(headers: &HeaderMap, bytes: &[u8]) -> Result<(Vec<u8>, Option<u64>),
     Ok((to_bytes(&value), ttl.millis()?))
 }
 
-fn typed<T: for<'a> Deserialize<'a>>(member: Option<Value>, expected: &str) -> Result<Option<T>, Problem> {
-    member.map(serde_json::from_value).transpose().map_err(|_| Problem::bad_request(expected))
+fn typed<T: for<'a> Deserialize<'a>>(
+    member: Option<Box<RawValue>>,
+    expected: &str,
+) -> Result<Option<T>, Problem> {
+    member
+        .map(|json| serde_json::from_str(json.get()))
+        .transpose()
+        .map_err(|_| Problem::bad_request(expected))
 }
 
 /// Whether the client meant an envelope: an object with `value` and otherwise only TTL members.

@@ -5,10 +5,13 @@ use serde::Deserialize;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
+use crate::http::HttpState;
 use crate::http::place;
 use crate::http::place::AskedQuery;
 use crate::http::place::Place;
 use crate::http::problem::Problem;
+use crate::http::survey;
+use crate::survey::Query;
 
 /// Which events; unknown parameters are a problem.
 #[derive(Debug, Default, Deserialize)]
@@ -16,10 +19,12 @@ use crate::http::problem::Problem;
 pub struct EventsQuery {
     /// The `last` of the answer before.
     after: u64,
+    /// The node to ask instead of this one.
+    node: Option<String>,
 }
 
 /// Lines of the log, each as it is written there.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct Events {
     events: Vec<Box<RawValue>>,
     last: u64,
@@ -30,8 +35,28 @@ pub async fn recent(place: Place, asked: AskedQuery<EventsQuery>) -> Result<Json
     let query = place::query(asked)?;
     place.permit("INFO")?;
     let unrestricted = place.caller().user.as_ref().is_some_and(|user| user.is_unrestricted());
-    let recent = place.state.telemetry.recent_lines(query.after, unrestricted);
-    let events: Result<_, _> = recent.lines.iter().map(|line| serde_json::from_slice(line)).collect();
-    let events = events.map_err(|_| Problem::internal("a log line is not valid JSON"))?;
-    Ok(Json(Events { events, last: recent.last }))
+    let events = RecentEvents { after: query.after, audit: unrestricted };
+    match query.node {
+        Some(node) => survey::ask_one(&place.state, events, &node).await.map(Json),
+        None => events.answer(&place.state).map(Json).map_err(Problem::internal),
+    }
+}
+
+/// Reads a node's latest log lines.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct RecentEvents {
+    after: u64,
+    audit: bool,
+}
+
+impl Query for RecentEvents {
+    const NAME: &'static str = "events";
+    type Source = HttpState;
+    type Reply = Events;
+
+    fn answer(&self, state: &HttpState) -> Result<Self::Reply, String> {
+        let recent = state.telemetry.recent_lines(self.after, self.audit);
+        let events: Result<_, _> = recent.lines.iter().map(|line| serde_json::from_slice(line)).collect();
+        Ok(Events { events: events.map_err(|_| "a log line is not valid JSON")?, last: recent.last })
+    }
 }

@@ -8,6 +8,7 @@ use axum::http::StatusCode;
 use axum::http::header;
 use axum::response::IntoResponse;
 use axum::response::Response;
+use serde_json::Value;
 use serde_json::json;
 
 use crate::cluster::ClusterMap;
@@ -22,7 +23,13 @@ use crate::store::streams::Partition;
 
 /// What the node is and how it does.
 pub async fn health(State(state): State<Arc<HttpState>>) -> Response {
-    let obstacle = obstacle(&state);
+    let (ready, body) = report(&state);
+    (code(ready), Json(body)).into_response()
+}
+
+/// Whether the node is ready, and the body of `/health`.
+pub(super) fn report(state: &HttpState) -> (bool, Value) {
+    let obstacle = obstacle(state);
     let ready = obstacle.is_none();
     let cluster = state.cluster.as_ref().map(|cluster| cluster.status());
     let fault = cluster.as_ref().and_then(|status| status.fault);
@@ -44,12 +51,12 @@ pub async fn health(State(state): State<Arc<HttpState>>) -> Response {
         "cluster": cluster.map(|status| json!({
             "state": cluster::state_word(&status),
             "reason": status.fault,
-            "quorum": has_quorum(&state),
+            "quorum": has_quorum(state),
             "partitions": status.agreement.map.used_partitions().count(),
-            "unavailable_partitions": unavailable_partitions(&state, &status.agreement.map),
+            "unavailable_partitions": unavailable_partitions(state, &status.agreement.map),
         })),
     });
-    (code(ready), Json(body)).into_response()
+    (ready, body)
 }
 
 /// The process answers.

@@ -5,11 +5,22 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::json;
 
+use crate::command::families::top_keys::Ranking;
+use crate::command::families::top_keys::TopKeys;
 use crate::http::command;
 use crate::http::place;
 use crate::http::place::AskedQuery;
 use crate::http::place::Place;
 use crate::http::problem::Problem;
+use crate::http::survey;
+use crate::resp::OwnedArgs;
+use crate::resp::Protocol;
+use crate::resp::ReplyWriter;
+use crate::resp::frame::FrameLimits;
+use crate::resp::frame::decode;
+use crate::store::Store;
+use crate::survey::Survey;
+use crate::survey::top_keys;
 
 /// Which keys; unknown parameters are a problem.
 #[derive(Debug, Default, Deserialize)]
@@ -19,6 +30,8 @@ pub struct HotKeysQuery {
     /// `count`, `bytes` or `size`.
     by: Option<String>,
     count: Option<u32>,
+    /// The only node to ask.
+    node: Option<String>,
 }
 
 /// The keys.
@@ -26,11 +39,36 @@ pub async fn get(place: Place, asked: AskedQuery<HotKeysQuery>) -> Result<Json<V
     let query = place::query(asked)?;
     let store = place.store(query.store.as_deref())?;
     let (by, count) = (query.by.as_deref().unwrap_or("count"), query.count.unwrap_or(10).to_string());
-    let told = command::typed(place.runner(store).run(["HOTKEYS", "TOP", "BY", by, "COUNT", &count]).await?);
+    let filter = query.node.iter().flat_map(|node| ["NODE", node]);
+    let args = OwnedArgs::new(["HOTKEYS", "TOP", "BY", by, "COUNT", &count].into_iter().chain(filter));
+    let (told, rankings) = top(&place, store, &args).await?;
     let mut answer = json!({ "store": told["store"], "by": told["by"], "keys": told["keys"] });
     if told["total"].is_number() {
         answer["total"] = told["total"].clone();
         answer["half_life_seconds"] = told["half-life-seconds"].clone();
+        answer["estimated"] = true.into();
+    }
+    if place.state.cluster.is_some() {
+        survey::add_coverage(&mut answer, &rankings);
     }
     Ok(Json(answer))
+}
+
+/// Runs `HOTKEYS TOP` on the nodes that it covers. Returns its reply as JSON, and each node's part.
+pub(super) async fn top(
+    place: &Place,
+    selected: &Store,
+    args: &OwnedArgs,
+) -> Result<(Value, Survey<Ranking>), Problem> {
+    let state = &place.state;
+    let (query, store) = TopKeys::parse(args.view(), &state.registry, selected)?;
+    // The local command checks the permissions for this store and counts the request.
+    place.runner(store).run(["HOTKEYS", "TOP", "COUNT", "1"]).await?;
+    let rankings = survey::ask(state, (query.clone(), &state.registry), query.node.as_deref()).await?;
+    let mut reply = ReplyWriter::new(Protocol::Resp3);
+    top_keys::write(&query, &rankings, &mut reply);
+    match decode(reply.bytes(), &FrameLimits::default()) {
+        Ok(Some((frame, _))) => Ok((command::typed(frame), rankings)),
+        _ => Err(Problem::internal("cannot decode a command's reply")),
+    }
 }

@@ -1,33 +1,64 @@
 //! `/api/stores/{store}/mrc`: the miss-ratio curve of a store.
 
 use axum::Json;
+use serde::Deserialize;
+use serde::Serialize;
+use serde_json::Map;
 use serde_json::Value;
 use serde_json::json;
 
-use crate::http::command;
+use crate::http::HttpState;
+use crate::http::item;
 use crate::http::place;
 use crate::http::place::AskedQuery;
-use crate::http::place::NoQuery;
 use crate::http::place::Place;
 use crate::http::problem::Problem;
+use crate::http::survey;
+use crate::http::survey::NodeQuery;
+use crate::keyspace::miss_ratio::HALF_LIFE_TICKS;
+use crate::store::prediction::Prediction;
+use crate::store::prediction::SIZES;
+use crate::survey::Query;
 
 /// The curve, and the hit ratios of some sizes.
-pub async fn get(place: Place, asked: AskedQuery<NoQuery>) -> Result<Json<Value>, Problem> {
-    let NoQuery {} = place::query(asked)?;
-    let told = command::typed(place.runner(place.store(None)?).run([b"MRC"]).await?);
-    let points = told["curve"].as_array().into_iter().flatten();
-    let curve: Vec<Value> =
-        points.map(|point| json!({ "bytes": point[0], "miss_ratio": point[1] })).collect();
-    Ok(Json(json!({
-        "store": told["store"],
-        "basis": told["basis"],
-        "bytes": told["bytes"],
-        "lookups": told["lookups"],
-        "sampled_keys": told["sampled-keys"],
-        "sampling_ratio": told["sampling-ratio"],
-        "seconds": told["seconds"],
-        "half_life_seconds": told["half-life-seconds"],
-        "hit_ratios": told["hit-ratios"],
-        "curve": curve,
-    })))
+pub async fn get(place: Place, asked: AskedQuery<NodeQuery>) -> Result<Json<Value>, Problem> {
+    let NodeQuery { node } = place::query(asked)?;
+    let store = place.store(None)?;
+    // The command checks the permissions and counts the request.
+    place.runner(store).run([b"MRC"]).await?;
+    let curve = Curve { store: store.name() };
+    survey::ask_one(&place.state, curve, node.as_ref().unwrap_or(&place.state.node)).await.map(Json)
+}
+
+/// Reads a node's curve for a store.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Curve {
+    store: String,
+}
+
+impl Query for Curve {
+    const NAME: &'static str = "miss-ratio-curve";
+    type Source = HttpState;
+    type Reply = Value;
+
+    fn answer(&self, state: &HttpState) -> Result<Self::Reply, String> {
+        let store = state.registry.find(self.store.as_bytes()).ok_or("does not have the store")?;
+        let prediction = Prediction::of(store, &state.registry).ok_or("miss-ratio curves are disabled")?;
+        let point = |(bytes, misses)| json!({ "bytes": bytes, "miss_ratio": item::number(misses) });
+        let ratio = |(size, halves): (&str, _)| {
+            (size.to_owned(), prediction.hit_ratio(halves).map(item::number).into())
+        };
+        Ok(json!({
+            "store": self.store,
+            "basis": prediction.basis.word(),
+            "bytes": prediction.bytes,
+            "lookups": prediction.curve.lookups_ever,
+            "sampled_keys": prediction.curve.sampled_keys,
+            "sampling_ratio": item::number(prediction.curve.sampling_ratio),
+            "seconds": prediction.curve.ticks,
+            "half_life_seconds": HALF_LIFE_TICKS,
+            "hit_ratios": SIZES.into_iter().map(ratio).collect::<Map<_, _>>(),
+            "curve": prediction.points().map(point).collect::<Value>(),
+        }))
+    }
 }

@@ -4,6 +4,7 @@ mod admin;
 mod backup;
 mod filters;
 mod lately;
+mod nodes;
 mod schemas;
 mod stores;
 
@@ -104,7 +105,7 @@ fn paths() -> Value {
             },
         },
         "/stats": {
-            "get": simple("Get node statistics; counters are cumulative since startup"),
+            "get": nodes::statistics(),
         },
     });
     let others = stores::paths(&string(&[])).into_iter();

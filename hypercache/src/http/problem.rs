@@ -10,8 +10,8 @@ use serde::Serialize;
 use crate::command::ReplyError;
 use crate::command::error;
 use crate::durability::Uncertain;
+use crate::engine::observed::fault;
 use crate::recovery::loading::LOADING;
-use crate::routing::LOST;
 
 /// Errors that say no more than `ERR` and mean that things are not as the request would have them.
 const CONFLICTS: [ReplyError; 4] =
@@ -117,7 +117,7 @@ impl From<ReplyError> for Problem {
             "OOM" => StatusCode::INSUFFICIENT_STORAGE,
             "NOAUTH" | "WRONGPASS" => StatusCode::UNAUTHORIZED,
             "NOPERM" => StatusCode::FORBIDDEN,
-            "ERR" if error == LOST => StatusCode::SERVICE_UNAVAILABLE,
+            "ERR" if fault::is_server_side(&error) => StatusCode::SERVICE_UNAVAILABLE,
             "ERR" => StatusCode::BAD_REQUEST,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };

@@ -17,6 +17,7 @@ use crate::command::Flow;
 use crate::command::error;
 use crate::command::table::table;
 use crate::http::HttpState;
+use crate::http::memory::ResponseMemory;
 use crate::http::problem::Problem;
 use crate::resp::OwnedArgs;
 use crate::resp::Protocol;
@@ -30,7 +31,7 @@ use crate::store::Store;
 use crate::telemetry::BatchSample;
 use crate::telemetry::Sent;
 use crate::telemetry::TraceContext;
-use crate::telemetry::Waited;
+use crate::telemetry::nanoseconds;
 
 /// Who asks, and in which trace.
 #[derive(Debug, Clone)]
@@ -53,10 +54,9 @@ pub struct Runner<'a> {
     session: Session,
     received: Instant,
     commands: u32,
-    /// What replies have waited for.
-    waited: Waited,
     /// Bytes that replies may still have.
     reply_bytes_left: usize,
+    memory: ResponseMemory,
 }
 
 impl<'a> Runner<'a> {
@@ -74,8 +74,8 @@ impl<'a> Runner<'a> {
             session,
             received,
             commands: 0,
-            waited: Waited::default(),
             reply_bytes_left: usize::MAX,
+            memory: ResponseMemory::default(),
         }
     }
 
@@ -109,9 +109,12 @@ impl<'a> Runner<'a> {
         }
         let mut reply = ReplyWriter::new(Protocol::Resp3);
         reply.limit(self.reply_bytes_left);
+        self.memory.prepare(command, &mut reply)?;
         let mut outcome = self.execute(command, &args, &mut reply);
         while let (Ok(Flow::Hold), Some(hold)) = (&outcome, &mut self.session.hold) {
+            let began = Instant::now();
             hold.released().await;
+            self.session.defer().waited.hold_ns += nanoseconds(began.elapsed());
             outcome = self.execute(command, &args, &mut reply);
         }
         let mut outcome = outcome.map(|_| ());
@@ -121,6 +124,7 @@ impl<'a> Runner<'a> {
         // A command that fails may have changed something all the same.
         self.commit().await?;
         outcome?;
+        self.memory.add(command, &mut reply)?;
         self.read(&reply)
     }
 
@@ -145,18 +149,10 @@ impl<'a> Runner<'a> {
     /// Sends the commands that wait to be forwarded.
     async fn deliver_all(&mut self) -> Result<(), Problem> {
         let Some(outbox) = self.session.outbox.take::<Outbox>() else { return Ok(()) };
-        let (began, mut outcome) = (Instant::now(), Ok(()));
+        let mut outcome = Ok(());
         for delivered in outbox.deliver().await {
-            self.session.called = true;
-            let (result, bytes) = (delivered.result(), delivered.reply.as_deref().map_or(0, <[u8]>::len));
-            self.state.executor.completed(
-                &delivered.call(),
-                &mut self.session,
-                &result,
-                began.elapsed(),
-                bytes,
-            );
-            outcome = outcome.and(result.map(drop));
+            delivered.measure(&*self.state.executor, &mut self.session);
+            outcome = outcome.and(delivered.reply.map(drop));
         }
         // `ERR` also reports a leader that did not respond, after which the pipeline can be repeated.
         outcome.map_err(|error| match error.prefix {
@@ -165,28 +161,27 @@ impl<'a> Runner<'a> {
         })
     }
 
-    /// Waits until the writes so far are persisted and replicated.
+    /// Waits until the writes so far are persisted and replicated, and reports their commands.
     async fn commit(&mut self) -> Result<(), Problem> {
-        if let Some(due) = self.session.take_pending_commit() {
-            let committed = self.state.durability.committed(&due).await;
-            let waited = committed.map_err(|failure| Problem::not_kept(&failure))?;
-            self.state.telemetry.meters().waited(waited);
-            self.waited.log_ns += waited.log_ns;
-            self.waited.copies_ns += waited.copies_ns;
-        }
-        Ok(())
+        let committed = match self.session.take_pending_commit() {
+            Some(due) => {
+                self.state
+                    .durability
+                    .commit_batch(&due, &mut self.session, self.state.telemetry.meters())
+                    .await
+            }
+            None => Ok(()),
+        };
+        self.state.executor.settle(&mut self.session);
+        committed.map_err(|failure| Problem::not_kept(&failure))
     }
 
     /// Waits for the reply that other nodes give to the command.
     async fn gather(&mut self, outbox: Outbox, reply: &mut ReplyWriter) -> Result<(), Problem> {
-        let began = Instant::now();
         let delivered = outbox.deliver().await.pop();
         let delivered =
             delivered.ok_or_else(|| Problem::internal("a forwarded command returned no reply"))?;
-        self.session.called = true;
-        let (result, took) = (delivered.result(), began.elapsed());
-        let reply_bytes = delivered.reply.as_deref().map_or(0, <[u8]>::len);
-        self.state.executor.completed(&delivered.call(), &mut self.session, &result, took, reply_bytes);
+        delivered.measure(&*self.state.executor, &mut self.session);
         reply.raw(&delivered.reply?);
         Ok(())
     }
@@ -210,13 +205,16 @@ impl<'a> Runner<'a> {
         args: &OwnedArgs,
         reply: &mut ReplyWriter,
     ) -> Result<Flow, Problem> {
+        let call = Call { command, args: args.view(), received: self.received, position: self.commands };
+        // The waits of earlier commands are not part of this one's execution.
+        self.session.laps.resume();
         // What has begun is done whole.
         if self.commands == 0
             && let Some(refusal) = self.state.load.overload.refusal(command)
         {
+            self.state.executor.refused(&call, &mut self.session, &refusal);
             return Err(refusal.into());
         }
-        let call = Call { command, args: args.view(), received: self.received, position: self.commands };
         self.commands += 1;
         let flow = self.state.executor.execute(&call, &mut self.session, reply)?.flow;
         self.commands -= u32::from(flow == Flow::Hold);
@@ -240,8 +238,9 @@ impl<'a> Runner<'a> {
 impl Drop for Runner<'_> {
     fn drop(&mut self) {
         let telemetry = &self.state.telemetry;
+        self.state.executor.settle(&mut self.session);
         self.session.end_batch(self.commands);
-        self.session.tell_kept(telemetry, Sent { waited: self.waited, flush_ns: 0 });
+        self.session.tell_kept(telemetry, Sent::default());
         // Bytes are counted where they pass, at the socket.
         let proto = self.session.proto();
         telemetry.meters().batch(BatchSample { proto, commands: self.commands, bytes_in: 0, bytes_out: 0 });

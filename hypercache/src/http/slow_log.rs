@@ -1,17 +1,23 @@
 //! `/api/slowlog`: the latest slow commands, as `SLOWLOG GET` tells them, with their traces.
 
+use std::cmp::Reverse;
+
 use axum::Json;
 use serde::Deserialize;
+use serde::Serialize;
 use serde_json::Value;
 use serde_json::json;
 
 use crate::diagnostics::command_log::LogEntry;
 use crate::diagnostics::command_log::LogKind;
+use crate::http::HttpState;
 use crate::http::page;
 use crate::http::place;
 use crate::http::place::AskedQuery;
 use crate::http::place::Place;
 use crate::http::problem::Problem;
+use crate::http::survey;
+use crate::survey::Query;
 use crate::telemetry::Telemetry;
 
 /// How many commands; unknown parameters are a problem.
@@ -19,16 +25,57 @@ use crate::telemetry::Telemetry;
 #[serde(deny_unknown_fields, default)]
 pub struct SlowLogQuery {
     count: Option<usize>,
+    /// The only node to ask.
+    node: Option<String>,
 }
 
 /// The commands, the latest first, and from when on a command is slow; null: none is.
 pub async fn get(place: Place, asked: AskedQuery<SlowLogQuery>) -> Result<Json<Value>, Problem> {
-    let count = page::limit(place::query(asked)?.count, "count")?;
+    let SlowLogQuery { count, node } = place::query(asked)?;
+    let (state, count) = (&place.state, page::limit(count, "count")?);
     place.permit("SLOWLOG GET")?;
-    let log = place.state.diagnostics.log.of(LogKind::Slow);
-    let commands: Value =
-        log.newest(count).into_iter().map(|entry| shown(entry, &place.state.telemetry)).collect();
-    Ok(Json(json!({ "threshold_seconds": log.threshold().map(seconds), "commands": commands })))
+    let mut logs = survey::ask(state, (SlowCommands { count }, state), node.as_deref()).await?;
+    let mut response = json!({ "threshold_seconds": logs.replies[0].1.threshold_seconds });
+    let mut commands = Vec::new();
+    for (_, log) in &mut logs.replies {
+        commands.append(&mut log.commands);
+    }
+    if state.cluster.is_some() {
+        commands.sort_by_key(|command| Reverse(command["at"].as_u64()));
+        commands.truncate(count);
+        survey::add_coverage(&mut response, &logs);
+    }
+    response["commands"] = commands.into();
+    Ok(Json(response))
+}
+
+/// One node's slow log.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct SlowLog {
+    threshold_seconds: Option<f64>,
+    commands: Vec<Value>,
+}
+
+/// Reads the newest entries of a node's slow log, with their trace IDs.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct SlowCommands {
+    count: usize,
+}
+
+impl Query for SlowCommands {
+    const NAME: &'static str = "slow-commands";
+    type Source = HttpState;
+    type Reply = SlowLog;
+
+    fn answer(&self, state: &HttpState) -> Result<Self::Reply, String> {
+        let log = state.diagnostics.log.of(LogKind::Slow);
+        let mut commands: Vec<_> =
+            log.newest(self.count).into_iter().map(|entry| shown(entry, &state.telemetry)).collect();
+        if state.cluster.is_some() {
+            commands.iter_mut().for_each(|command| command["node"] = json!(state.node));
+        }
+        Ok(SlowLog { threshold_seconds: log.threshold().map(seconds), commands })
+    }
 }
 
 fn shown(entry: LogEntry, telemetry: &Telemetry) -> Value {

@@ -1,8 +1,12 @@
 //! Statistics as JSON: of the node, and of its stores as caches.
 
+mod merge;
+
 use std::sync::atomic::Ordering::Relaxed;
 
 use axum::Json;
+use serde::Deserialize;
+use serde::Serialize;
 use serde_json::Map;
 use serde_json::Value;
 use serde_json::json;
@@ -12,23 +16,80 @@ use crate::config::Persistence;
 use crate::config::Word;
 use crate::engine::version::VERSION;
 use crate::http::HttpState;
+use crate::http::health;
+use crate::http::place;
+use crate::http::place::AskedQuery;
 use crate::http::place::Place;
 use crate::http::problem::Problem;
+use crate::http::survey;
 use crate::store::Store;
+use crate::survey::Query;
 use crate::telemetry::buckets::LATENCY_SECONDS;
 use crate::telemetry::meters::CommandTotals;
 use crate::telemetry::meters::MISS_REASONS;
 use crate::telemetry::meters::Totals;
 use crate::telemetry::process;
 
-/// The node as a whole.
-pub async fn node(place: Place) -> Result<Json<Value>, Problem> {
+/// The nodes that `/stats` covers; by default only this one.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct StatsQuery {
+    /// `node` or `cluster`.
+    scope: Option<String>,
+    /// The only node to ask.
+    node: Option<String>,
+}
+
+/// The statistics of this node, another node or the cluster.
+pub async fn node(place: Place, asked: AskedQuery<StatsQuery>) -> Result<Json<Value>, Problem> {
     place.permit("INFO")?;
-    let state = &place.state;
+    let StatsQuery { scope, node } = place::query(asked)?;
+    let (state, user) = (&place.state, place.caller().user.as_ref());
+    let is_visible = |store: &Store| state.authenticator.may_see(user, store);
+    let covers_cluster = match scope.as_deref() {
+        None | Some("node") => false,
+        Some("cluster") => state.cluster.is_some(),
+        Some(_) => return Err(Problem::bad_request("scope must be node or cluster")),
+    };
+    if !covers_cluster && node.is_none() {
+        return Ok(Json(local(state, is_visible)));
+    }
+    let stores = state.registry.all().filter(|store| is_visible(store)).map(|store| store.name());
+    let query = NodeStats { stores: stores.collect() };
+    Ok(Json(merge::merge(&survey::ask(state, (query, state), node.as_deref()).await?)))
+}
+
+/// One node's `/stats` and `/health`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct NodeReport {
+    stats: Value,
+    health: Value,
+}
+
+/// Reads a node's statistics.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct NodeStats {
+    /// The stores that the client may see.
+    stores: Vec<String>,
+}
+
+impl Query for NodeStats {
+    const NAME: &'static str = "stats";
+    type Source = HttpState;
+    type Reply = NodeReport;
+
+    fn answer(&self, state: &HttpState) -> Result<Self::Reply, String> {
+        let stats = local(state, |store| !store.is_shadow() && self.stores.contains(&store.name()));
+        Ok(NodeReport { stats, health: health::report(state).1 })
+    }
+}
+
+fn local(state: &HttpState, is_visible: impl Fn(&Store) -> bool) -> Value {
     let totals = state.telemetry.meters().totals();
     let (areas, reading) = state.accounting.read_recent();
     let allocator: Map<_, _> = reading.states.all().iter().copied().map(by_name).collect();
-    Ok(Json(json!({
+    let stores = state.registry.all().filter(|store| is_visible(store));
+    json!({
         "node": state.node,
         "version": VERSION,
         "at": unix_millis(),
@@ -52,8 +113,8 @@ pub async fn node(place: Place) -> Result<Json<Value>, Problem> {
             "process": pressure(state),
         },
         "cache": effectiveness(totals.hits(), totals.misses_by_reason()),
-        "stores": by_store(&place, &totals),
-    })))
+        "stores": stores.map(|store| one(state, store, &totals)).collect::<Value>(),
+    })
 }
 
 /// The commands that were called. `latency` counts them by their time in the node: how many took no longer than each bound, and
@@ -128,8 +189,10 @@ fn one(state: &HttpState, store: &Store, totals: &Totals) -> Value {
         "index": store.index(),
         "keys": own.keys,
         "expiring_keys": own.expiring,
-        "sessions": store.keyspace().by_session().then_some(census.sessions),
+        "sessions": store.keyspace().by_session().then_some(own.sessions),
+        "replica_keys": census.keys.saturating_sub(own.keys),
         "memory_bytes": census.total_bytes(),
+        "bytes_per_key": census.total_bytes().checked_div(census.keys),
         "limit_bytes": rules.max_memory,
         "eviction": rules.eviction.word(),
         "default_ttl_seconds": ttl,

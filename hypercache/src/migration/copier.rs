@@ -10,6 +10,7 @@ use futures_util::future::join_all;
 use crate::cluster::Cluster;
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
+use crate::cluster::features;
 use crate::cluster::metadata::Change;
 use crate::cluster::metadata::ClusterMetadata;
 use crate::cluster::metadata::migration::Migration;
@@ -231,6 +232,7 @@ impl Job {
                 .shared(key.1)
                 .is_some_and(|store| registry.leads(store, shards_of(registry, key.0).start))
             {
+                copy.large.is_enabled = metadata.feature_level >= features::MEMORY_LIMITS;
                 let step = copy.step(registry, allowance, migration.is_frozen);
                 batches += usize::from(step.request.is_some());
                 bytes += step.request.as_ref().map_or(0, |request| request.body.len());

@@ -6,6 +6,7 @@
 
 pub mod capacity;
 pub mod copier;
+mod large;
 mod range;
 pub mod receiver;
 mod rpc;

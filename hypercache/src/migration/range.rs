@@ -13,6 +13,7 @@ use crate::keyspace::LockedShard;
 use crate::keyspace::entry::Entry;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::table::Position;
+use crate::migration::large::LargeValues;
 use crate::migration::rpc::Batch;
 use crate::migration::rpc::Call;
 use crate::migration::shards_of;
@@ -48,6 +49,10 @@ pub struct RangeCopy {
     pub stage: Stage,
     /// The keys that the scan has read.
     pub scanned_keys: u64,
+    /// While these are sent, nothing else is collected.
+    pub large: LargeValues,
+    /// Whether the step that found them had caught up otherwise.
+    was_complete: bool,
     tracker: u64,
     /// The number of the range's shards that are tracked, and that have been scanned.
     tracked: usize,
@@ -84,6 +89,8 @@ impl RangeCopy {
             stage: Stage::Copying,
             scanned_keys: 0,
             tracker: SEQUENCE.fetch_add(1, Relaxed),
+            large: LargeValues::default(),
+            was_complete: false,
             tracked: 0,
             scanned: 0,
             cursor: 0,
@@ -125,6 +132,12 @@ impl RangeCopy {
             // Nothing is read before the target has accepted the attempt.
             return Step { request: Some(self.batch(&record)), is_complete: false };
         }
+        if !self.large.is_empty() {
+            self.large.fill(&mut record);
+            // A frozen store needs one more collection, because the last one may have preceded the freeze.
+            let is_complete = self.was_complete && self.large.is_empty() && !is_frozen;
+            return Step { request: Some(self.batch(&record)), is_complete };
+        }
         let collected = registry.shared(self.source).ok_or(Stop::Paused).and_then(|store| {
             let changes = self.collect_changes(registry, store, &mut record, is_frozen);
             if matches!(changes, Err(Stop::Flushed)) {
@@ -136,7 +149,10 @@ impl RangeCopy {
             self.restart();
             return Step { request: None, is_complete: false };
         }
-        Step { request: (!record.is_empty()).then(|| self.batch(&record)), is_complete: collected.is_ok() }
+        self.large.fill(&mut record);
+        self.was_complete = collected.is_ok();
+        let is_complete = self.was_complete && self.large.is_empty();
+        Step { request: (!record.is_empty()).then(|| self.batch(&record)), is_complete }
     }
 
     fn batch(&mut self, record: &[u8]) -> Request {
@@ -164,6 +180,7 @@ impl RangeCopy {
                 if !data.is_tracked_by(self.tracker) {
                     return Err(Stop::Flushed);
                 }
+                data.merge_frozen();
                 let count = data.pending_changes().min(quota).min(KEYS_PER_HOLD);
                 if count == 0 {
                     break;
@@ -174,7 +191,11 @@ impl RangeCopy {
                         return Err(Stop::Paused);
                     }
                     for key in data.take_change().unwrap_or_default() {
+                        self.large.forget(&key);
                         match data.get(store.keyspace().hashed(&key)) {
+                            Some(entry) if self.large.take(&data, entry) => {
+                                self.large.freeze(store, &mut data);
+                            }
                             Some(entry) => push_entry(record, &data, entry),
                             None => push(record, &[b"DEL", &key]),
                         }
@@ -193,9 +214,9 @@ impl RangeCopy {
         record: &mut Vec<u8>,
         allowance: &mut i64,
     ) -> Result<(), Stop> {
-        let limit = record.len() + SCAN_BYTES;
+        let (limit, mut large_bytes) = (record.len() + SCAN_BYTES, 0);
         while let Some(shard) = shards_of(registry, self.range).nth(self.scanned) {
-            if record.len() >= limit || *allowance <= 0 {
+            if record.len() + large_bytes >= limit || *allowance <= 0 {
                 return Err(Stop::Paused);
             }
             let mut data = self.lock(store, shard)?;
@@ -203,12 +224,16 @@ impl RangeCopy {
                 data.track_changes(self.tracker);
                 (self.tracked, self.cursor) = (self.tracked + 1, store.keyspace().first_position(shard));
             }
-            let (before, data) = (record.len(), &*data);
+            let before = record.len() + large_bytes;
             let next = data.scan(self.cursor, KEYS_PER_HOLD, |entry| {
-                push_entry(record, data, &entry);
+                self.large.forget(entry.key());
+                if !self.large.take(&data, &entry) {
+                    push_entry(record, &data, &entry);
+                }
                 self.scanned_keys += 1;
             });
-            *allowance -= i64::try_from(record.len() - before).unwrap_or(0);
+            large_bytes += self.large.freeze(store, &mut data);
+            *allowance -= i64::try_from(record.len() + large_bytes - before).unwrap_or(0);
             match next {
                 Some(cursor) => self.cursor = cursor,
                 None => self.scanned += 1,
@@ -241,6 +266,6 @@ fn push_entry(record: &mut Vec<u8>, shard: &Shard, entry: &Entry) {
     }
 }
 
-fn push(record: &mut Vec<u8>, args: &[&[u8]]) {
+pub(super) fn push(record: &mut Vec<u8>, args: &[&[u8]]) {
     record::push(record, Circumstances::default(), args.iter().copied());
 }

@@ -9,7 +9,6 @@ use std::thread::JoinHandle;
 use crate::admin::NodeState;
 use crate::node::NodeError;
 use crate::store::filters::FilterKeeper;
-use crate::store::filters::INTERVAL;
 
 /// The thread.
 pub struct FilterThread {
@@ -26,7 +25,7 @@ impl FilterThread {
             .name("filters".to_owned())
             .spawn(move || {
                 // The sender's end is also an end: the node is gone then.
-                while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                while stopped.recv_timeout(keeper.interval()) == Err(RecvTimeoutError::Timeout) {
                     keeper.keep();
                 }
             })

@@ -2,6 +2,7 @@
 
 mod cluster;
 pub mod persistence;
+mod zeros;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -37,6 +38,7 @@ fn set(state: &NodeState, http: &HttpState) {
         let own = state.registry.own_census(store);
         catalogue::STORE_KEYS.of(&[&name, "all"]).set(own.keys as f64);
         catalogue::STORE_KEYS.of(&[&name, "expiring"]).set(own.expiring as f64);
+        catalogue::STORE_KEYS.of(&[&name, "replica"]).set(census.keys.saturating_sub(own.keys) as f64);
         let sessions = store.keyspace().by_session().then_some(census.sessions as f64);
         catalogue::STORE_SESSIONS.of(&[&name]).set(sessions.unwrap_or(ABSENT));
         catalogue::STORE_MEMORY.of(&[&name]).set(census.total_bytes() as f64);
@@ -46,16 +48,18 @@ fn set(state: &NodeState, http: &HttpState) {
         }
         traffic::set_gauges(store);
         // A series that is there at 0 makes the first one visible as an increase.
-        for reason in ["store_limit", "node_limit", "memory_pressure"] {
+        for reason in ["store_limit", "node_limit", "replica_limit", "memory_pressure"] {
             catalogue::WRITES_REFUSED.of(&[&name, reason]).increment(0);
         }
         set_filter(&name, store.keyspace().filter_standing());
     }
     catalogue::MEMORY_USED.of(&[]).set(state.registry.used_bytes() as f64);
+    catalogue::MEMORY_REPLICA.of(&[]).set(state.registry.replica_bytes() as f64);
     catalogue::MEMORY_LIMIT.of(&[]).set(state.registry.limit_bytes() as f64);
     memory(state);
     persistence::set(state);
     cluster::set(state);
+    zeros::create(state);
     catalogue::CONNECTIONS.of(&["resp"]).set(state.clients.len() as f64);
     catalogue::CONNECTIONS.of(&["http"]).set(http.load.open.load(Relaxed) as f64);
     catalogue::IO_THREADS_ACTIVE.of(&[]).set(state.io_threads.active() as f64);

@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use crate::admin::NodeState;
 use crate::allocator;
+use crate::budget::BUDGET;
 use crate::store::pressure::Change;
 use crate::store::pressure::Ladder;
 use crate::store::pressure::Level;
@@ -110,6 +111,7 @@ impl Watch {
     }
 
     fn look(&mut self) {
+        BUDGET.expire();
         let limit = self.state.registry.pressure().limit().bytes;
         let Some(mut usage) = self.usage(limit) else { return };
         if limit != 0 && self.wants_purge(&usage, limit) {
@@ -127,6 +129,9 @@ impl Watch {
         let passed = now.saturating_sub(self.looked).as_millis();
         self.looked += Duration::from_millis(u64::try_from(passed).unwrap_or(u64::MAX));
         pressure.note(reading, data_bytes, self.ladder.level(), u64::try_from(passed).unwrap_or(u64::MAX));
+        if change.is_some() || self.ladder.level() >= Level::High {
+            self.state.registry.note_memory_change();
+        }
         if let Some(change) = change {
             tell(change, reading, data_bytes, limit);
         }

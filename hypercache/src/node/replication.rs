@@ -21,6 +21,7 @@ use crate::replication::Dependencies;
 use crate::replication::Replication;
 use crate::replication::isr::Decided;
 use crate::replication::isr::MetadataClient;
+use crate::replication::memory::MemoryHandler;
 
 /// How long a change may take.
 const WITHIN: Duration = Duration::from_secs(2);
@@ -44,6 +45,8 @@ impl Membership {
         state.registry.pass_on_by(Arc::clone(&replication) as _);
         state.durability.set_replication(Arc::clone(&replication));
         if let Some(cluster) = &self.cluster {
+            self.view.reports().open();
+            cluster.answer(Kind::Memory, Arc::new(MemoryHandler(Arc::clone(&replication))));
             for kind in [Kind::Replicate, Kind::Copy] {
                 cluster.answer(kind, Arc::new(Arc::clone(&replication)));
             }
@@ -58,6 +61,7 @@ pub async fn begin(replication: Arc<Replication>, cluster: Arc<Cluster>) {
     while !cluster.view().may_serve_at(Instant::now()) {
         tokio::time::sleep(LOOK).await;
     }
+    replication.start_reporting(cluster.agreed());
     replication.begin(Arc::new(Group(cluster)));
 }
 
@@ -78,6 +82,10 @@ impl MetadataClient for Group {
 
     fn recovers_from_reports(&self) -> bool {
         self.0.agreed().borrow().feature_level >= features::RECOVERY
+    }
+
+    fn accepts_parts(&self) -> bool {
+        self.0.agreed().borrow().feature_level >= features::MEMORY_LIMITS
     }
 
     fn persistence(&self, group: PlacementGroup) -> Vec<bool> {

@@ -208,6 +208,7 @@ impl Storage {
             }
         }
         let running = operation::LOG_COMPACT.start();
+        let _trace = running.attach();
         let removed = self.log.remove_through(needs_after);
         running.finish(&removed, |_| "remove_failed");
         removed.map(|_| ())

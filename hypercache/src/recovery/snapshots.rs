@@ -199,6 +199,8 @@ impl Storage {
         // What is the matter with one file is told where it is written.
         if let Err(error @ (SnapshotError::Disk(_) | SnapshotError::Log(_))) = &outcome {
             self.tell_failed(stores, reason, error, began.elapsed());
+        } else if let Err(SnapshotError::Busy(error)) = &outcome {
+            self.telemetry.failed(&operation::SNAPSHOT_WRITE, None, ("busy", &error.to_string()), || {});
         }
         let error = outcome.as_ref().err().map(ToString::to_string);
         let round = Round { reason, ended_at: unix_millis(), took: began.elapsed(), error };
@@ -216,7 +218,7 @@ impl Storage {
     /// Tells that none of these stores has a new snapshot.
     fn tell_failed(&self, stores: &[usize], reason: Reason, error: &SnapshotError, took: Duration) {
         let (reason, message, duration_ns) = (reason.word(), &*error.to_string(), nanoseconds(took));
-        self.telemetry.scope(|| {
+        self.telemetry.failed(&operation::SNAPSHOT_WRITE, Some(took), ("snapshot_failed", message), || {
             let stores = stores.iter().filter_map(|index| self.registry.get(*index));
             for store in stores.filter(|store| store.kept_as() != 0) {
                 SnapshotFailed { store: &store.name(), reason, message, duration_ns }.emit();
@@ -340,6 +342,7 @@ impl Storage {
         let keyspaces = || -> Vec<&Keyspace> { registry.all().map(Store::keyspace).collect() };
         let taken = self.telemetry.scope(|| {
             let running = operation::SNAPSHOT_WRITE.start();
+            let _trace = running.attach();
             let mut slices = Slices::begin();
             let mut rest = |syncs| slices.step(syncs);
             let between: Option<&mut dyn FnMut(Duration) -> bool> =

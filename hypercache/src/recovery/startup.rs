@@ -179,6 +179,7 @@ impl Opening<'_> {
         positions: Option<Arc<Positions>>,
     ) -> Result<Arc<Storage>, RecoveryError> {
         let running = operation::RECOVERY_RUN.start();
+        let _trace = running.attach();
         let opened = self.recover(manifest, positions);
         running.finish(&opened, |_| "recovery_failed");
         opened

@@ -54,8 +54,7 @@ impl LogObserver for WalTelemetry {
     fn written(&self, _: u64, _: u64, _: Duration) {}
 
     fn synced(&self, records: u64, took: Duration) {
-        self.telemetry.succeeded(&operation::LOG_SYNC, took);
-        self.telemetry.scope(|| {
+        self.telemetry.succeeded_with(&operation::LOG_SYNC, took, || {
             catalogue::LOG_SYNC_RECORDS.of(&[]).record(records as f64);
             if took >= SLOW_SYNC {
                 LogSyncSlow { records, duration_ns: nanoseconds(took) }.emit();
@@ -64,8 +63,9 @@ impl LogObserver for WalTelemetry {
     }
 
     fn rotated(&self, first: Sequence, took: Duration) {
-        self.telemetry.succeeded(&operation::LOG_ROTATE, took);
-        self.telemetry.scope(|| LogRotated { first, duration_ns: nanoseconds(took) }.emit());
+        self.telemetry.succeeded_with(&operation::LOG_ROTATE, took, || {
+            LogRotated { first, duration_ns: nanoseconds(took) }.emit()
+        });
     }
 
     fn removed(&self, segments: u64, bytes: u64) {
@@ -75,7 +75,13 @@ impl LogObserver for WalTelemetry {
     fn failed(&self, fault: &LogFault) {
         self.failing_since.lock().get_or_insert_with(Instant::now);
         let (operation, message, failures) = (fault.operation.name(), &*fault.error, fault.consecutive);
-        self.telemetry.scope(|| {
+        let (def, error_type) = match fault.operation {
+            LogOperation::Write => (&operation::LOG_WRITE, "write_failed"),
+            LogOperation::Sync => (&operation::LOG_SYNC, "sync_failed"),
+            LogOperation::Rotate => (&operation::LOG_ROTATE, "rotate_failed"),
+            LogOperation::Remove => (&operation::LOG_REMOVE, "remove_failed"),
+        };
+        self.telemetry.failed(def, None, (error_type, message), || {
             catalogue::LOG_FAILURES.of(&[operation]).increment(1);
             if fault.broken {
                 LogBroken { operation, message, failures }.emit();
@@ -87,8 +93,9 @@ impl LogObserver for WalTelemetry {
 
     fn recovered(&self) {
         let since = self.failing_since.lock().take();
-        let duration_ns = since.map_or(0, |since| nanoseconds(since.elapsed()));
-        self.telemetry.scope(|| LogRecovered { duration_ns }.emit());
+        let took = since.map_or(Duration::ZERO, |since| since.elapsed());
+        let duration_ns = nanoseconds(took);
+        self.telemetry.succeeded_with(&operation::LOG_RECOVER, took, || LogRecovered { duration_ns }.emit());
     }
 }
 

@@ -423,6 +423,26 @@ impl<'a> Apply<'a> {
         Ok(())
     }
 
+    /// Runs the `RESTORE` command for one part of a large value that was captured at `time`.
+    ///
+    /// # Errors
+    /// The record holds anything else, the command fails, or there is no such store.
+    pub fn part(&mut self, store: u64, time: u64, record: &[u8]) -> Result<(), ApplyError> {
+        locate(self.registry, store)?;
+        let mut requests = Requests::default();
+        let args = requests.only(record).map(|request| request.args);
+        let args = args.filter(|args| args.len() >= 4 && args[0] == *b"RESTORE");
+        let args = args.ok_or_else(|| ApplyError::Piece("expected a RESTORE command".to_owned()))?;
+        let with = Circumstances { store, now: time, ..Circumstances::default() };
+        let place = |store: &Store| std::iter::once(Place::within(store, &args[1])).collect();
+        let Some((store, locks)) = self.lock_store(store, place) else { return Ok(()) };
+        let step = Step { store: store.index(), command: self.recent.resolve(args), with, args };
+        if let Some((sequence, promise)) = self.step(&step, locks)?.writes.submit() {
+            self.due.add_logged(sequence, promise.fsync);
+        }
+        Ok(())
+    }
+
     fn put(
         &self,
         store: &Store,

@@ -15,6 +15,9 @@ use crate::store::streams::WalRecord;
 impl Replication {
     /// See `Streams::commit`.
     pub(super) fn submit(&self, entries: &mut [Entry], mut wal: Option<WalRecord<'_>>) -> Option<Sequence> {
+        if self.registry().is_report_due() {
+            self.memory.changed.notify_one();
+        }
         entries.sort_unstable_by_key(|entry| entry.partition);
         let mut slots = SmallVec::<[_; 1]>::new();
         for entry in entries {

@@ -3,6 +3,7 @@
 //! The keys are a point-in-time image (`keyspace::capture`), and later writes wait in the backlog. Each piece is captured and
 //! sent after the replica has accepted the previous one, which bounds both memory and the delay for other work.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -17,6 +18,8 @@ use crate::cluster::peers::Request;
 use crate::command::context::Locks;
 use crate::command::context::Place;
 use crate::command::context::Places;
+use crate::persistence::snapshot::large;
+use crate::persistence::snapshot::large::RestoreCommands;
 use crate::persistence::snapshot::parcel::Packing;
 use crate::persistence::snapshot::parcel::Parcel;
 use crate::replication::Replication;
@@ -99,7 +102,7 @@ pub fn send(replication: &Replication, partition: Partition, term: u64, to: Node
         Err(FullSyncError::Waits | FullSyncError::Busy) => drop(running),
         _ => running.finish(&sent, |_| "copy_failed"),
     }
-    let (name, node) = (stream.name(), to.to_string());
+    let (name, node) = (stream.name(), to.name());
     match &sent {
         Ok(_) => {
             let duration_ns = nanoseconds(copying.began.elapsed());
@@ -176,34 +179,57 @@ impl FullSync<'_> {
         Ok(mark.last.index)
     }
 
-    /// Sends what has been handed over.
+    /// Sends what has been handed over. Small entries go between the parts of a large one, so that they do not pile up.
     fn pass_on(&mut self, captured: &Captured, is_open: &mut [bool]) -> Result<(), FullSyncError> {
-        let registry = self.replication.registry();
-        while let Some(parcel) = self.packing.next() {
-            match parcel {
-                Parcel::Finished(number) => {
+        let mut waiting = VecDeque::new();
+        let store_of =
+            |shard: u32| captured.get(shard as usize).map(|(store, _)| *store).ok_or(FullSyncError::Gone);
+        loop {
+            match self.packing.next() {
+                Some(Parcel::Finished(number)) => {
                     if let Some(is_open) = is_open.get_mut(number as usize) {
                         *is_open = false;
                     }
                 }
-                Parcel::Lost(_) => return Err(FullSyncError::Gone),
-                Parcel::Entries { shard, bytes } => {
-                    let (store, _) = *captured.get(shard as usize).ok_or(FullSyncError::Gone)?;
-                    registry.shared(store).ok_or(FullSyncError::Gone)?;
-                    self.bytes += bytes.len() as u64;
-                    self.call(&Message::CopyGoesOn(Piece {
-                        partition: self.stream.partition,
-                        copy: self.copy,
-                        store,
-                        time: self.time,
-                        entries: Bytes::from(bytes),
-                    }))?;
-                    let due =
-                        Duration::from_nanos(self.bytes.saturating_mul(1_000_000_000) / BYTES_PER_SECOND);
-                    std::thread::sleep(due.saturating_sub(self.began.elapsed()));
+                Some(Parcel::Lost(_)) => return Err(FullSyncError::Gone),
+                Some(Parcel::Entries { shard, bytes }) => {
+                    self.send(Message::CopyGoesOn, store_of(shard)?, bytes)?
+                }
+                Some(Parcel::Large { shard, entry }) if self.replication.council().accepts_parts() => {
+                    waiting.push_back((store_of(shard)?, RestoreCommands::new(entry, self.time)));
+                }
+                Some(Parcel::Large { shard, entry }) => {
+                    self.send(Message::CopyGoesOn, store_of(shard)?, large::to_bytes(&entry))?
+                }
+                None => {
+                    let Some((store, commands)) = waiting.front_mut() else { return Ok(()) };
+                    let mut record = Vec::new();
+                    if commands.push_next(&mut record) {
+                        self.send(Message::CopyPart, *store, record)?;
+                    } else {
+                        waiting.pop_front();
+                    }
                 }
             }
         }
+    }
+
+    /// Sends one piece, within the rate limit.
+    fn send(
+        &mut self,
+        message: fn(Piece) -> Message,
+        store: u64,
+        bytes: Vec<u8>,
+    ) -> Result<(), FullSyncError> {
+        if self.stream.term() != self.term {
+            return Err(FullSyncError::Over);
+        }
+        self.replication.registry().shared(store).ok_or(FullSyncError::Gone)?;
+        self.bytes += bytes.len() as u64;
+        let (partition, entries) = (self.stream.partition, Bytes::from(bytes));
+        self.call(&message(Piece { partition, copy: self.copy, store, time: self.time, entries }))?;
+        let due = Duration::from_secs_f64(self.bytes as f64 / BYTES_PER_SECOND as f64);
+        std::thread::sleep(due.saturating_sub(self.began.elapsed()));
         Ok(())
     }
 
@@ -211,6 +237,7 @@ impl FullSync<'_> {
     fn call(&self, message: &Message) -> Result<(), FullSyncError> {
         let request =
             Request { kind: Kind::Copy, body: message.write().into(), deadline: DEADLINE, trace: None };
+        let _buffer = self.replication.buffers().hold(request.body.len());
         let answer = self.replication.block_on(self.replication.peers().call(self.to, request))?;
         match message::read_standings(answer).as_deref() {
             Ok([ReplicaState::Has(_)]) => Ok(()),

@@ -56,6 +56,9 @@ pub trait MetadataClient: Send + Sync {
     /// Whether the cluster has reached `features::RECOVERY`.
     fn recovers_from_reports(&self) -> bool;
 
+    /// Whether every node accepts a large value in parts.
+    fn accepts_parts(&self) -> bool;
+
     /// For each of the cluster's stores with this replication factor, whether it is persistent. This node may not have
     /// created them all yet.
     fn persistence(&self, group: PlacementGroup) -> Vec<bool>;
@@ -169,7 +172,7 @@ impl RoleManager {
             stream.close();
             self.duty = Role::Follows;
             let duration_ns = nanoseconds(began.elapsed());
-            PartitionHandedOver { partition: &stream.name(), node: &to.to_string(), duration_ns }.emit();
+            PartitionHandedOver { partition: &stream.name(), node: &to.name(), duration_ns }.emit();
         } else {
             stream.set_leads(true);
             self.may_hand_over = Instant::now() + LATER;

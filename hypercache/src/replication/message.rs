@@ -18,6 +18,7 @@ const QUESTION: u8 = 2;
 const COPY_BEGINS: u8 = 3;
 const COPY_GOES_ON: u8 = 4;
 const COPY_ENDS: u8 = 5;
+const COPY_PART: u8 = 50;
 
 /// The most entries that room is reserved for before they have been read.
 const RESERVED_ENTRIES_MAX: usize = 1024;
@@ -88,6 +89,8 @@ pub enum Message {
     CopyBegins(Mark),
     /// To take a piece of it.
     CopyGoesOn(Piece),
+    /// To take a part of a large value. `entries` is a record with one `RESTORE` command.
+    CopyPart(Piece),
     /// To go on from the copy, which is whole.
     CopyEnds(Mark),
 }
@@ -120,8 +123,9 @@ impl Message {
             }
             Self::CopyBegins(mark) => put_mark(&mut bytes, COPY_BEGINS, mark),
             Self::CopyEnds(mark) => put_mark(&mut bytes, COPY_ENDS, mark),
-            Self::CopyGoesOn(Piece { partition, copy, store, time, entries }) => {
-                bytes.put_u8(COPY_GOES_ON);
+            Self::CopyGoesOn(piece) | Self::CopyPart(piece) => {
+                let Piece { partition, copy, store, time, entries } = piece;
+                bytes.put_u8(if matches!(self, Self::CopyPart(_)) { COPY_PART } else { COPY_GOES_ON });
                 put_partition(&mut bytes, *partition);
                 bytes.put_u64_le(*copy);
                 bytes.put_u64_le(*store);
@@ -152,13 +156,8 @@ impl Message {
             }),
             COPY_BEGINS => Self::CopyBegins(take_mark(&mut bytes)?),
             COPY_ENDS => Self::CopyEnds(take_mark(&mut bytes)?),
-            COPY_GOES_ON => Self::CopyGoesOn(Piece {
-                partition: take_partition(&mut bytes)?,
-                copy: number_64(&mut bytes)?,
-                store: number_64(&mut bytes)?,
-                time: number_64(&mut bytes)?,
-                entries: std::mem::take(&mut bytes),
-            }),
+            COPY_GOES_ON => Self::CopyGoesOn(take_piece(&mut bytes)?),
+            COPY_PART => Self::CopyPart(take_piece(&mut bytes)?),
             _ => return Err(MalformedMessage),
         };
         if bytes.is_empty() { Ok(message) } else { Err(MalformedMessage) }
@@ -272,6 +271,16 @@ fn number_64(bytes: &mut Bytes) -> Result<u64, MalformedMessage> {
 
 fn take_partition(bytes: &mut Bytes) -> Result<Partition, MalformedMessage> {
     Ok(Partition { group: PlacementGroup::from_id(byte(bytes)?), number: number_16(bytes)? })
+}
+
+fn take_piece(bytes: &mut Bytes) -> Result<Piece, MalformedMessage> {
+    Ok(Piece {
+        partition: take_partition(bytes)?,
+        copy: number_64(bytes)?,
+        store: number_64(bytes)?,
+        time: number_64(bytes)?,
+        entries: std::mem::take(bytes),
+    })
 }
 
 fn take_position(bytes: &mut Bytes) -> Result<Position, MalformedMessage> {

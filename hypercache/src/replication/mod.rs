@@ -14,6 +14,7 @@ mod full_sync;
 pub mod isr;
 mod leaderless;
 mod local_storage;
+pub mod memory;
 pub mod message;
 pub mod positions;
 mod receiver;
@@ -131,6 +132,7 @@ pub struct Replication {
     /// By placement group and number; those of a group are made when the map first has them.
     streams: [OnceLock<Box<[Stream]>>; PlacementGroup::COUNT],
     positions: Arc<Positions>,
+    memory: Arc<memory::Memory>,
     /// The last WAL record that an answer to a leader had to have on disk.
     awaited_sync: AtomicU64,
     set_aside: Mutex<Option<leaderless::SetAside>>,
@@ -176,6 +178,7 @@ impl Replication {
                 means.view.me().map_or(0, |me| me.0),
                 means.registry.partitions(),
             )),
+            memory: Arc::default(),
             awaited_sync: AtomicU64::new(0),
             set_aside: Mutex::default(),
             means,
@@ -410,7 +413,8 @@ impl RespondShared for Replication {
         if !self.has_begun.load(Acquire) {
             return refused("the node is still loading its data".to_owned());
         }
-        self.received.bytes.increment(request.body.len() as u64);
+        let (bytes, buffer) = (request.body.len() as u64, self.buffers().hold(request.body.len()));
+        self.received.bytes.increment(bytes);
         let message = match Message::read(request.body) {
             Ok(message) => message,
             Err(error) => return refused(error.to_string()),
@@ -424,8 +428,11 @@ impl RespondShared for Replication {
         let replication = Arc::clone(self);
         // In the order in which they have come.
         let working = following.host.runtime().spawn(async move {
+            let before = replication.registry().held_bytes();
             let (answer, due) = receiver::work(&replication, from, &message, request.trace);
-            drop((place, message));
+            drop((place, message, buffer));
+            let grown = replication.registry().held_bytes().saturating_sub(before);
+            replication.memory.reservations.note_applied(from, grown.max(bytes));
             let due = replication.with_earlier_records(due);
             if let Some((wal, (sequence, fsync))) = replication.means.durability.wal().zip(due.logged) {
                 let written = wait_for_wal(wal, sequence, fsync).await;
@@ -468,6 +475,14 @@ impl Streams for Replication {
 
     fn is_short(&self, partition: Partition) -> bool {
         self.stream(partition).is_some_and(|stream| stream.is_open() && stream.is_short())
+    }
+
+    fn reserve_on_replicas(&self, partition: Partition, bytes: u64) -> bool {
+        !self.has_replicas(partition) || self.reserve_remotely(partition, bytes)
+    }
+
+    fn note_memory_change(&self) {
+        self.memory.changed.notify_one();
     }
 
     fn commit(&self, entries: &mut [streams::Entry], wal: Option<WalRecord<'_>>) -> Option<Sequence> {

@@ -63,7 +63,7 @@ struct Receiver<'a> {
     from: NodeId,
 }
 
-impl Receiver<'_> {
+impl<'a> Receiver<'a> {
     /// Whether this node takes something from a leader of this generation: not while it leads itself, nor where it knows of a later one, be
     /// it from the map alone. Else a leader that is no more could have something confirmed that the next one does not have.
     fn admits(&self, stream: &Stream, generation: u32) -> bool {
@@ -89,7 +89,8 @@ impl Receiver<'_> {
             }
             Message::Question(question) => self.tell(*question),
             Message::CopyBegins(mark) => message::write_standings(&[self.begin_copy(*mark)]),
-            Message::CopyGoesOn(piece) => message::write_standings(&[self.go_on(piece)]),
+            Message::CopyGoesOn(piece) => message::write_standings(&[self.go_on(piece, Apply::piece)]),
+            Message::CopyPart(piece) => message::write_standings(&[self.go_on(piece, Apply::part)]),
             Message::CopyEnds(mark) => message::write_standings(&[self.end_copy(*mark)]),
         }
     }
@@ -142,7 +143,7 @@ impl Receiver<'_> {
 
     /// This copy is wrong: what its leader has done cannot be done here, or it differs. Until another one has come it counts as none.
     fn distrust(&self, stream: &Stream, error: &ApplyError) {
-        let (name, message, node) = (stream.name(), error.to_string(), self.from.to_string());
+        let (name, message, node) = (stream.name(), error.to_string(), self.from.name());
         match error {
             ApplyError::Differs(_) => CopyDiffers { partition: &name, node: &node, message: &message }.emit(),
             _ => EntryRefused { partition: &name, node: &node, message: &message }.emit(),
@@ -195,13 +196,17 @@ impl Receiver<'_> {
         ReplicaState::Has(last)
     }
 
-    fn go_on(&mut self, Piece { partition, copy, store, time, entries }: &Piece) -> ReplicaState {
+    fn go_on(
+        &mut self,
+        Piece { partition, copy, store, time, entries }: &Piece,
+        apply: impl FnOnce(&mut Apply<'a>, u64, u64, &[u8]) -> Result<(), ApplyError>,
+    ) -> ReplicaState {
         let Some(stream) = self.replication.stream(*partition) else { return ReplicaState::Waits };
         let _turn = stream.turn.lock();
         if stream.state().copy != Some(*copy) {
             return ReplicaState::Waits;
         }
-        match self.apply.piece(*store, *time, entries) {
+        match apply(&mut self.apply, *store, *time, entries) {
             Ok(()) => ReplicaState::Has(Position::default()),
             // It is sent anew once the store is there.
             Err(ApplyError::NoStore(_)) => ReplicaState::Waits,
@@ -231,7 +236,7 @@ impl Receiver<'_> {
             rewound: false,
         };
         self.apply.set_mark(partition, mark);
-        CopyTaken { partition: &stream.name(), node: &self.from.to_string() }.emit();
+        CopyTaken { partition: &stream.name(), node: &self.from.name() }.emit();
         ReplicaState::Has(last)
     }
 }

@@ -98,6 +98,8 @@ struct ReplicaSender {
     cursors: HashMap<Partition, Cursor>,
     messages: Pending<Sent>,
     copies: Pending<Copied>,
+    /// The map version at which the replica last needed a full sync. It may have restarted with less memory before that.
+    lost_at: u64,
     /// What the next message is a part of, if anybody traces that.
     trace: Option<TraceContext>,
 }
@@ -105,7 +107,7 @@ struct ReplicaSender {
 /// Works for as long as the node does.
 pub async fn run(replication: Weak<Replication>, to: NodeId, signal: Arc<SenderSignal>) {
     let (messages, copies) = (FuturesUnordered::new(), FuturesUnordered::new());
-    let mut sender = ReplicaSender { to, cursors: HashMap::new(), messages, copies, trace: None };
+    let mut sender = ReplicaSender { to, cursors: HashMap::new(), messages, copies, lost_at: 0, trace: None };
     let mut look = tokio::time::interval(LOOK);
     look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -175,10 +177,12 @@ impl ReplicaSender {
         replication.sent.bytes.increment(body.len() as u64);
         let sending = self.trace.take().map(|trace| trace.scope(|| operation::REPLICATION_SEND.start()));
         let trace = sending.as_ref().and_then(Operation::context);
+        let buffer = replication.buffers().hold(body.len());
         let request = Request { kind: Kind::Replicate, body, deadline: DEADLINE, trace };
         let answer = replication.peers().call(self.to, request);
         self.messages.push(Box::pin(async move {
             let answer = answer.await;
+            drop(buffer);
             if let Some(sending) = sending {
                 sending.finish(&answer, |_| "not_answered");
             }
@@ -264,6 +268,7 @@ impl ReplicaSender {
                         cursor.turn(Stage::Sent(place.index));
                     } else {
                         stream.lose(self.to, term);
+                        self.lost_at = seen;
                         cursor.turn(Stage::Lost);
                     }
                 }
@@ -284,11 +289,11 @@ impl ReplicaSender {
             state
                 .is_some_and(|state| state.followers.get(&self.to).is_some_and(|follower| !follower.required))
         };
-        let Some((partition, cursor)) = self
-            .cursors
-            .iter_mut()
-            .find(|(partition, cursor)| cursor.stage == Stage::Lost && is_left_out(**partition))
-        else {
+        let Some((partition, cursor)) = self.cursors.iter_mut().find(|(partition, cursor)| {
+            cursor.stage == Stage::Lost
+                && is_left_out(**partition)
+                && replication.has_room_for(self.to, **partition, self.lost_at)
+        }) else {
             return;
         };
         cursor.turn(Stage::Copied);

@@ -11,6 +11,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Acquire;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::Ordering::Release;
+use std::time::Duration;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -29,9 +30,13 @@ use crate::store::streams::Partition;
 use crate::telemetry::TraceContext;
 
 /// Bytes of entries that are kept for who was away for a moment.
-pub const BACKLOG_BYTES: usize = 4 << 20;
+const BACKLOG_BYTES: usize = 4 << 20;
 /// Bytes of entries that are kept for who needs them. Who is further behind gets a copy, and replies do not wait for it for long.
 const BACKLOG_BYTES_MAX: usize = 256 << 20;
+/// All backlogs together keep this fraction of the process's memory limit. Each full sync may add as much.
+const BACKLOG_DIVISOR: u64 = 16;
+/// After a full sync, entries are kept for a replica until it has made no progress for this long.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Terms of which it is remembered how they ended, for replies that have not noticed yet.
 const TERMS_REMEMBERED: usize = 8;
 /// The generation of a stream that takes nothing more: no leader has it.
@@ -44,6 +49,33 @@ const CHUNK_BYTES: usize = 8 << 10;
 const SHARING_BYTES_MAX: usize = CHUNK_BYTES / 8;
 /// A stream flushes itself after this many entries, so that replicas work in parallel with a long batch.
 const FLUSH_ENTRIES: u64 = 256;
+
+/// How many bytes of acknowledged entries a backlog keeps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BacklogLimits {
+    /// Normally.
+    pub kept: usize,
+    /// For a replica that gets a full sync.
+    syncing: usize,
+}
+
+impl Default for BacklogLimits {
+    fn default() -> Self {
+        Self { kept: BACKLOG_BYTES, syncing: BACKLOG_BYTES_MAX }
+    }
+}
+
+impl BacklogLimits {
+    /// The limits for each of so many partitions, in a process with this memory limit; 0 is no limit.
+    pub fn under(process_bytes: u64, partitions: usize) -> Self {
+        match usize::try_from(process_bytes / BACKLOG_DIVISOR) {
+            Ok(0) | Err(_) => Self::default(),
+            Ok(all) => {
+                Self { kept: BACKLOG_BYTES.min(all / partitions.max(1)), syncing: BACKLOG_BYTES_MAX.min(all) }
+            }
+        }
+    }
+}
 
 /// The node leads no more, and nobody knows what became of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +94,8 @@ pub struct Follower {
     pub since: Instant,
     /// It has other data, or is too far behind, and gets a copy.
     pub is_lost: bool,
+    /// It has had a full sync, and needs the entries since then.
+    has_synced: bool,
     /// Wakes its sender.
     signal: Arc<SenderSignal>,
 }
@@ -85,6 +119,7 @@ pub struct State {
     /// not and is confirmed by those in sync.
     pub inherited: u64,
     terms: VecDeque<(u64, u64)>,
+    limits: BacklogLimits,
     /// Room for the next short entries.
     chunk: BytesMut,
 }
@@ -310,9 +345,13 @@ impl Stream {
                 required: *required,
                 since: Instant::now(),
                 is_lost: false,
+                has_synced: false,
                 signal: Arc::clone(signal),
             };
-            state.followers.entry(*node).or_insert_with(new).required = *required;
+            let follower = state.followers.entry(*node).or_insert_with(new);
+            follower.required = *required;
+            follower.has_synced &=
+                !required && !follower.is_lost && follower.since.elapsed() < CATCH_UP_TIMEOUT;
         }
         self.is_short.store(is_short, Relaxed);
         self.note_seen(&state);
@@ -378,12 +417,23 @@ impl Stream {
 
     /// Notes that a copy has gone out up to an entry, or was given up.
     pub fn end_copy(&self, node: NodeId, term: u64, last: Option<u64>) {
-        if self.term() == term {
-            self.state.lock().copies.remove(&node);
-        }
         if let Some(last) = last {
             // It is asked again before it is taken in: it may have been started anew meanwhile.
             self.confirm(node, term, last, 0);
+        }
+        if self.term() == term {
+            let mut state = self.state.lock();
+            state.copies.remove(&node);
+            state.followers.entry(node).and_modify(|follower| follower.has_synced = last.is_some());
+        }
+    }
+
+    /// Sets the backlog's limits. A leader applies them at its next periodic check.
+    pub fn limit_backlog(&self, limits: BacklogLimits) {
+        let mut state = self.state.lock();
+        state.limits = limits;
+        if !self.is_open() {
+            state.backlog.trim(limits.kept, u64::MAX);
         }
     }
 
@@ -410,8 +460,10 @@ impl Stream {
         if has_advanced {
             self.confirmed.store(reached, Release);
         }
-        let copies = state.copies.values().copied().min().unwrap_or(u64::MAX);
-        state.backlog.trim(BACKLOG_BYTES, self.confirmed().min(copies));
+        let synced = state.followers.values().filter(|it| it.has_synced).map(|follower| follower.has);
+        let needed = state.copies.values().copied().chain(synced).fold(self.confirmed(), u64::min);
+        state.backlog.trim(state.limits.kept, needed);
+        state.backlog.trim(state.limits.syncing, self.confirmed());
         state.backlog.trim(BACKLOG_BYTES_MAX, u64::MAX);
         has_advanced
     }
@@ -425,7 +477,8 @@ impl Stream {
         let mut state = self.state.lock();
         state.chunk = chunk;
         state.backlog.extend(era, entries);
-        state.backlog.trim(BACKLOG_BYTES, u64::MAX);
+        let kept = state.limits.kept;
+        state.backlog.trim(kept, u64::MAX);
         state.backlog.last()
     }
 

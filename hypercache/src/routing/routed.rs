@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::time::Duration;
-use std::time::Instant;
 
 use arc_swap::Guard;
 use bytes::Bytes;
@@ -15,6 +14,7 @@ use crate::client::parked::Parked;
 use crate::client::parked::Waiting;
 use crate::client::pending_commit::PendingCommit;
 use crate::client::session::ReplyMode;
+use crate::client::timing::Stopwatch;
 use crate::cluster::ClusterMap;
 use crate::command::Call;
 use crate::command::Execution;
@@ -39,6 +39,7 @@ use crate::routing::Router;
 use crate::routing::blocking;
 use crate::routing::forward::command::ForwardedCommand;
 use crate::routing::forward::failure::is_outcome_unknown;
+use crate::routing::forward::memory;
 use crate::routing::merge;
 use crate::routing::plan::Anchor;
 use crate::routing::plan::DOWN;
@@ -118,7 +119,10 @@ impl<E: Executor> Routed<E> {
             return self.about_session(router, command, call, session, reply);
         }
         let map = match session.outbox.get::<Outbox>() {
-            Some(outbox) => Guard::from_inner(Arc::clone(outbox.map())),
+            Some(outbox) => {
+                reply.expect_copies(memory::COPIES);
+                Guard::from_inner(Arc::clone(outbox.map()))
+            }
             None => router.view().map(),
         };
         let plan = match router.plan(&map, call, session) {
@@ -173,6 +177,7 @@ impl<E: Executor> Routed<E> {
         {
             return Ok(held());
         }
+        memory::check_request(call.args)?;
         if waits {
             return Ok(wait(router, call, session, parts, join));
         }
@@ -180,6 +185,7 @@ impl<E: Executor> Routed<E> {
             catalogue::CLUSTER_SPLITS.of(&[]).increment(1);
         }
         let (me, mut effects) = (router.view().me(), Effects::default());
+        let mut execution_ns = 0;
         let sent_on = join == Join::One;
         let runs_here = |part: &&mut Part| !sent_on && part.to.is_some() && part.to == me && !is_relay(part);
         for part in parts.iter_mut().filter(runs_here) {
@@ -187,12 +193,15 @@ impl<E: Executor> Routed<E> {
             if !is_as_planned() {
                 continue;
             }
+            let began = Stopwatch::start();
             let (written, done) = self.run_part(call, part, session, reply);
+            execution_ns += began.elapsed_ns();
             part.reply = written.filter(|_| is_as_planned());
             effects.add(done);
         }
         let mut forwarded = ForwardedCommand::new(call, parts, join);
         forwarded.effects = effects;
+        forwarded.remote.execution_ns = execution_ns;
         if forwarded.is_settled() {
             let delivered = forwarded.finish(reply.protocol());
             reply.raw(&delivered.reply?);
@@ -233,6 +242,7 @@ impl<E: Executor> Routed<E> {
     ) -> (Option<Bytes>, Effects) {
         let args = part.requests.first().map_or(call.args, OwnedArgs::view);
         let mut own = ReplyWriter::new(reply.protocol());
+        own.expect_copies(memory::COPIES);
         match self.inner.execute(&Call { args, ..*call }, session, &mut own) {
             Ok(execution) => (Some(own.take().into()), execution.effects),
             Err(error) if error == NOT_LED => (None, Effects::default()),
@@ -493,15 +503,13 @@ fn park_with(
     let waited_for = Arc::clone(&parked);
     outbox.push(forwarded);
     tokio::spawn(async move {
-        let began = Instant::now();
         tokio::select! {
             delivered = outbox.deliver() => {
                 drop(blocked);
-                // How long it waited for something is its client's wish.
-                let took = if unserved.is_some() { Duration::ZERO } else { began.elapsed() };
                 waited_for.answer_if(|| {
-                    let delivered = delivered.into_iter().next()?;
-                    let result = delivered.result();
+                    let mut delivered = delivered.into_iter().next()?;
+                    waited_for.remote.get_or_init(|| delivered.take_remote());
+                    let (result, took) = (delivered.result(), Duration::ZERO);
                     let has_run = |reply: &Bytes| reply.starts_with(b"*") && !reply.starts_with(b"*-");
                     if let Some((store, selected)) = selection.filter(|_| delivered.reply.as_ref().is_ok_and(has_run)) {
                         selected.get_or_init(|| store);

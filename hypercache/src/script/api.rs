@@ -8,12 +8,17 @@ use mlua::Result;
 use mlua::Table;
 use scoped_tls_hkt::scoped_thread_local;
 
+use crate::budget;
+use crate::budget::BUDGET;
+use crate::budget::Purpose;
+use crate::command::error::NO_MEMORY;
 use crate::resp::Args;
 use crate::resp::OwnedArgs;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::script::arguments::Arguments;
 use crate::script::fault;
+use crate::script::heap;
 use crate::script::library::ARGUMENTS_MAX;
 use crate::script::library::add;
 use crate::script::reply;
@@ -49,8 +54,8 @@ const REPLY_BYTES_KEPT: usize = 64 * 1024;
 
 /// The total size of one command's arguments, in bytes. A script can pass one large string thousands of times, and each is copied.
 const COMMAND_BYTES_MAX: usize = 1 << 30;
-/// A command whose arguments are all at most this long cannot exceed `COMMAND_BYTES_MAX`.
-const SHORT_ARGUMENT_BYTES: usize = COMMAND_BYTES_MAX / ARGUMENTS_MAX;
+/// A command whose arguments are all at most this long is too small to need a check.
+const SHORT_ARGUMENT_BYTES: usize = (2 << 20) / ARGUMENTS_MAX;
 /// `redis.log` truncates a message to this many bytes.
 const LOG_BYTES_MAX: usize = 1 << 20;
 
@@ -108,10 +113,11 @@ impl Exchange {
 #[cold]
 fn check_command_size(args: &Arguments<'_, '_>) -> Result<()> {
     let bytes = |index| if let Item::String(text) = args.value(index) { text.len() } else { 0 };
-    if (0..args.len()).map(bytes).sum::<usize>() > COMMAND_BYTES_MAX {
+    let total: usize = (0..args.len()).map(bytes).sum();
+    if total > COMMAND_BYTES_MAX {
         return Err(fault::reply("ERR the arguments of a command called from a script exceed 1 GiB"));
     }
-    Ok(())
+    BUDGET.check(Purpose::Script, 2 * total).map_err(|_| fault::reply(NO_MEMORY.to_string()))
 }
 
 /// The table, for scripts and functions alike.
@@ -187,11 +193,23 @@ pub fn sha1(text: &[u8]) -> String {
 }
 
 fn call(exchange: &mut Exchange, args: &mut Arguments<'_, '_>) -> Result<()> {
-    exchange.ask(args, |host, command, reply| host.call(command, reply))?.map_err(mlua::Error::external)?;
-    match exchange.reply.bytes() {
+    let free = BUDGET.recent_free_bytes();
+    let called = exchange.ask(args, |host, command, reply| host.call(command, reply));
+    let is_large = exchange.args.view().extent() + exchange.reply.len() >= budget::BYTES_MIN;
+    if is_large || BUDGET.recent_free_bytes() != free {
+        exchange.args = OwnedArgs::default();
+        exchange.reply.release();
+        heap::adjust(args.stack.lua())?;
+    }
+    called?.map_err(mlua::Error::external)?;
+    let pushed = match exchange.reply.bytes() {
         [b'-', text @ ..] => Err(fault::reply(text.strip_suffix(b"\r\n").unwrap_or(text))),
         reply => reply::to_lua(args.stack, reply),
+    };
+    if is_large {
+        exchange.reply.clear(REPLY_BYTES_KEPT);
     }
+    pushed
 }
 
 fn replies(lua: &Lua, table: &Table) -> Result<()> {

@@ -18,6 +18,7 @@ use crate::resp::ReplyWriter;
 use crate::script::api;
 use crate::script::api::Exchange;
 use crate::script::api::Host;
+use crate::script::heap;
 use crate::script::reply;
 use crate::script::running::Running;
 use crate::script::sandbox;
@@ -73,8 +74,8 @@ impl Machine {
         )?;
         let running = Arc::clone(running);
         let triggers = HookTriggers::new().every_nth_instruction(INSTRUCTIONS_BETWEEN_LOOKS);
-        sandbox.lua().set_global_hook(triggers, move |_, _| match running.look() {
-            Ok(()) => Ok(VmState::Continue),
+        sandbox.lua().set_global_hook(triggers, move |lua, _| match running.look() {
+            Ok(()) => heap::adjust(lua).map(|()| VmState::Continue),
             Err(fault) => Err(mlua::Error::external(fault)),
         })?;
         Ok(Self { sandbox, exchange })
@@ -102,14 +103,20 @@ impl Machine {
         self.exchange.borrow_mut().protocol = Protocol::Resp2;
         let write = |value: Item<'_>| match returned_error(value)? {
             Some(error) => Ok(Err(error)),
-            None => match reply::from_lua(value, self.exchange.borrow().protocol, reply) {
-                Err(_) if reply.is_full() => Ok(Err(REPLY_TOO_LONG)),
-                written => written.map(Ok),
-            },
+            None => {
+                let mark = reply.len();
+                reply.guard(true);
+                let written = reply::from_lua(value, self.exchange.borrow().protocol, reply);
+                match (reply.end_guard(mark), written) {
+                    (Err(cut), _) => Ok(Err(cut.into())),
+                    (_, Err(_)) if reply.is_full() => Ok(Err(REPLY_TOO_LONG)),
+                    (_, written) => written.map(Ok),
+                }
+            }
         };
         match api::serve(host, || self.sandbox.call(callee, write)) {
             Ok(Ok(written)) => written,
-            Ok(Err(fault)) => Err(self.failed(name, &fault)),
+            Ok(Err(fault)) => Err(heap::explain(self.sandbox.lua(), self.failed(name, &fault))),
             Err(error) => Err(self.failed(name, &Value::Error(error.into()))),
         }
     }
@@ -126,7 +133,7 @@ impl Machine {
         let field = |field: &str| {
             let value = table.raw_get::<Value>(field).ok()?;
             let text = self.sandbox.lua().coerce_string(value).ok().flatten();
-            text.map(|text| text.to_string_lossy())
+            text.map(|text| String::from_utf8_lossy(heap::message(&text.as_bytes())).into_owned())
         };
         let mut text = field("err").unwrap_or_else(|| "ERR unknown error".to_owned());
         if let (Some(source), Some(line)) = (field("source"), field("line")) {
@@ -140,7 +147,7 @@ impl Machine {
 fn returned_error(value: Item<'_>) -> Result<Option<ReplyError>> {
     let Item::Table(table) = value else { return Ok(None) };
     table.field("err", |text| match text {
-        Item::String(text) => Ok(Some(error_reply(&String::from_utf8_lossy(text)))),
+        Item::String(text) => Ok(Some(error_reply(&String::from_utf8_lossy(heap::message(text))))),
         _ => Ok(None),
     })
 }

@@ -10,6 +10,7 @@ mod commands;
 mod error_memory;
 mod fault;
 mod functions;
+mod heap;
 mod library;
 mod machine;
 mod payload;

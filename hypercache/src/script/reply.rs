@@ -6,6 +6,7 @@ use mlua::Value;
 use crate::command::error::REPLY_TOO_LONG;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
+use crate::script::heap;
 use crate::script::library::NESTING_MAX;
 use crate::script::stack::Entries;
 use crate::script::stack::Item;
@@ -158,7 +159,7 @@ pub fn from_lua(value: Item<'_>, spoken: Protocol, reply: &mut ReplyWriter) -> R
 
 fn write(value: Item<'_>, spoken: Protocol, depth: usize, reply: &mut ReplyWriter) -> Result<()> {
     // A table that holds itself twice has no end.
-    if reply.is_full() {
+    if reply.is_full() || !reply.admits(0) {
         return Err(mlua::Error::runtime(REPLY_TOO_LONG.text));
     }
     if depth > NESTING_MAX {
@@ -213,7 +214,7 @@ fn write_tagged(
     reply: &mut ReplyWriter,
 ) -> Result<bool> {
     match (value, tag) {
-        (Item::String(text), "err") => error(text, reply),
+        (Item::String(text), "err") => error(heap::message(text), reply),
         (Item::String(text), "ok") => reply.status(&one_line(text)),
         (Item::Number(number), "double") => reply.double(number),
         (Item::String(digits), "big_number") => reply.big_number(&one_line(digits)),

@@ -10,6 +10,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use parking_lot::MutexGuard;
 
+use crate::budget;
 use crate::command::ReplyError;
 use crate::command::spec::Flags;
 use crate::resp::Args;
@@ -217,7 +218,12 @@ impl Ending<'_> {
 
 impl Drop for Ending<'_> {
     fn drop(&mut self) {
-        self.running.now.lock().activity = Activity::Idle;
+        let mut now = self.running.now.lock();
+        now.activity = Activity::Idle;
+        if now.run.command.view().extent() >= budget::BYTES_MIN {
+            now.run.command = OwnedArgs::default();
+        }
+        drop(now);
         self.running.registry.script_gate().set_overdue(None);
     }
 }

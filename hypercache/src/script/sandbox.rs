@@ -20,9 +20,12 @@ use mlua::Table;
 use mlua::Value;
 use mlua::chunk::ChunkMode;
 
+use crate::budget;
+use crate::budget::BUDGET;
 use crate::resp::Args;
 use crate::script::error_memory;
 use crate::script::fault::Fault;
+use crate::script::heap;
 use crate::script::library;
 use crate::script::library::native;
 use crate::script::stack::Item;
@@ -198,10 +201,13 @@ impl Sandbox {
             lists.into_iter().try_for_each(|list| push_list(&mut stack, list))?;
         }
         let before = self.lua.used_memory();
-        let fault = stack.call(MEMORY_BYTES_MAX)?;
+        let limit = heap::begin(before);
+        let fault = stack.call(limit)?;
         // Lua collects garbage again when its memory has doubled, which the limit may never let it do.
         let after = self.lua.used_memory();
-        if after > before + GARBAGE_BYTES_MAX || fault.is_some() && after > MEMORY_BYTES_MAX / 2 {
+        let is_large = after > (before + GARBAGE_BYTES_MAX).min(before.midpoint(limit))
+            || fault.is_some() && after > MEMORY_BYTES_MAX / 2;
+        if is_large {
             self.lua.gc_collect()?;
         }
         if may_leave_traces {
@@ -210,7 +216,25 @@ impl Sandbox {
         if let Some(panic) = self.panic.take() {
             resume_unwind(panic);
         }
-        fault.map_or_else(|| see(stack.last()).map(Ok), |fault| Ok(Err(fault)))
+        let outcome = fault.map_or_else(|| see(stack.last()).map(Ok), |fault| Ok(Err(fault)));
+        if is_large {
+            drop(stack);
+            self.collect()?;
+        }
+        outcome
+    }
+
+    /// Frees all garbage. Each collection only halves Lua's concatenation buffer.
+    #[cold]
+    fn collect(&self) -> Result<()> {
+        loop {
+            let before = self.lua.used_memory();
+            self.lua.gc_collect()?;
+            if before.saturating_sub(self.lua.used_memory()) < budget::BYTES_MIN {
+                BUDGET.reclaim();
+                return Ok(());
+            }
+        }
     }
 
     /// A table in the place of `real` that reads as it and cannot be changed.
@@ -435,7 +459,7 @@ fn handler(lua: &Lua, panic: Panic) -> Result<Function> {
             other => {
                 let shown = lua.coerce_string(other.clone())?.map_or_else(
                     || other.to_string().unwrap_or_default().into_bytes(),
-                    |text| text.as_bytes().to_vec(),
+                    |text| heap::message(&text.as_bytes()).to_vec(),
                 );
                 final_table(lua, &[b"ERR ".as_slice(), &shown].concat())?
             }

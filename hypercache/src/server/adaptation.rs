@@ -20,6 +20,8 @@ use crate::telemetry::events::connection::ThreadsAdjusted;
 
 /// Time between two looks: Linux tells idle time in steps of a tenth of it.
 const WINDOW: Duration = Duration::from_millis(100);
+/// The same after a window in which no I/O thread ran.
+const IDLE_WINDOW: Duration = Duration::from_millis(300);
 
 /// Decides who of these threads serves whom, until it is given up. Where the system does not tell how they fare, nothing changes.
 pub(super) async fn watch(seating: Arc<Seating>, threads: Vec<Pid>) {
@@ -30,9 +32,12 @@ pub(super) async fn watch(seating: Arc<Seating>, threads: Vec<Pid>) {
         seating.set_active(active);
         ThreadsAdjusted { active, reason }.emit();
     };
+    let mut window = WINDOW;
     loop {
-        tokio::time::sleep(WINDOW).await;
+        tokio::time::sleep(window).await;
         let (usage, sightings) = (meter.read(), seating.take_sightings());
+        let is_idle = usage.running == 0.0 && seating.active() == threads.len();
+        window = if is_idle { IDLE_WINDOW } else { WINDOW };
         if let Some((active, reason)) = crowding.step(usage) {
             affinity.forget_trades();
             adjust(active, reason);

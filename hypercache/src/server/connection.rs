@@ -3,6 +3,8 @@
 mod conversation;
 mod ending;
 mod gathering;
+mod measuring;
+mod oversized;
 mod receiving;
 mod sending;
 #[cfg(test)]
@@ -59,6 +61,7 @@ use crate::server::Shared;
 use crate::server::connection::conversation::Closing;
 use crate::server::connection::ending::Ending;
 use crate::server::connection::gathering::Gathering;
+use crate::server::connection::measuring::Backlog;
 use crate::server::round;
 use crate::server::seating::Seat;
 use crate::server::worker::Buffers;
@@ -127,6 +130,8 @@ where
         parser,
         pending,
         gathering: None,
+        backlog: None,
+        watchful_batches: 0,
         unsent: Written::default(),
         unflushed: 0,
         awaited: None,
@@ -137,6 +142,7 @@ where
         recent: Recent::default(),
         closing,
     };
+    connection.expect_waits();
     async move {
         let ended = connection.run().await;
         connection.leave(ended)
@@ -154,6 +160,9 @@ struct Connection<S> {
     pending: Vec<u8>,
     /// The batch that waits for other nodes, if one does.
     gathering: Option<Box<Gathering>>,
+    backlog: Option<Box<Backlog>>,
+    /// How many more batches are deferred from their first command; see `measuring`.
+    watchful_batches: u8,
     /// Replies that the socket did not take at once.
     unsent: Written,
     /// Bytes of replies that it took at once and whole. One that encrypts may hold them until it is flushed.
@@ -259,6 +268,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     fn leave(mut self, ended: Option<Ending>) -> Option<Box<Conversation>> {
         if let Some(ending) = ended {
             self.closing.ending = ending;
+            self.settle_abandoned();
             self.session.tell_kept(&self.shared.telemetry, self.sent);
             return None;
         }
@@ -291,7 +301,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Goes one step on: reads, or runs what is there.
     async fn step(&mut self, progress: Progress) -> io::Result<Progress> {
         Ok(match progress {
-            Progress::Read if self.pending.is_empty() => self.read().await,
+            Progress::Read if self.pending.is_empty() && !self.parser.is_discarding() => self.read().await,
             Progress::Read => self.read_more().await?,
             Progress::Run => poll_fn(|cx| Poll::Ready(self.run_pending(cx, 0))).await,
             Progress::Paused { writes } => {
@@ -316,10 +326,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     async fn wait(&mut self) -> io::Result<Progress> {
         let room = self.shared.settings.max_query_buffer();
         while let Some(waiting) = self.session.waiting() {
+            let has_room = self.pending.len() < room && oversized::may_buffer(self.pending.len());
             tokio::select! {
                 biased;
                 () = waiting.over() => break,
-                read = self.stream.read_buf(&mut self.pending), if self.pending.len() < room => {
+                read = self.stream.read_buf(&mut self.pending), if has_room => {
                     if read? == 0 {
                         return Ok(Progress::End(Ending::Client));
                     }
@@ -335,11 +346,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             if routed::resend(&waiting, &mut self.session) {
                 return Progress::Waiting;
             }
-            if waiting
-                .parked
-                .error()
-                .is_some_and(|error| routed::closes_connection(&error, &self.session, &self.shared.registry))
+            if let Some(error) = waiting.parked.error()
+                && routed::closes_connection(&error, &self.session, &self.shared.registry)
             {
+                self.measure_parked(&waiting.parked, &Err(error), Duration::ZERO, 0);
                 return Progress::End(Ending::NotReplicated);
             }
             let buffers = Rc::clone(&self.buffers);
@@ -365,8 +375,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 (Ok(Execution::default()), Duration::ZERO)
             }
         };
+        self.measure_parked(parked, &result, took, reply.len());
         let (call, session) = (parked.call(), &mut self.session);
-        self.shared.executor.completed(&call, session, &result, took, reply.len());
         session.client.tracking.set_caching(false);
         conclude(result, session, 0, reply);
         session.end_batch(call.position + 1);
@@ -385,13 +395,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         reply.set_protocol(self.session.protocol());
         let arrived = Instant::now();
         self.session.begin_batch(arrived);
+        if self.backlog.is_some() {
+            self.resume_backlog(arrived);
+        }
         let (mut commands, mut last) = (0, self.session.client.last_command());
         let mut lookahead = Lookahead::default();
         // Whoever passes its limit runs nothing more of its batch.
-        let most = match self.session.client.output_limit().hard_bytes {
-            0 => REPLY_BYTES_MAX,
-            hard => REPLY_BYTES_MAX.min(usize::try_from(hard).unwrap_or(usize::MAX)),
-        };
+        let hard = self.session.client.output_limit().hard_bytes;
+        let most = if hard == 0 { REPLY_BYTES_MAX } else { hard.min(REPLY_BYTES_MAX as u64) as usize };
         let progress = loop {
             let limits = self.shared.settings.request_limits(self.session.user.is_some());
             match self.parser.advance(input, &limits) {
@@ -419,6 +430,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             let flow = if let Some(refusal) = self.buffers.overload.refusal(command) {
                 cold_path();
                 self.session.spoil_transaction();
+                self.shared.executor.refused(&call, &mut self.session, &refusal);
                 conclude(Err(refusal), &mut self.session, reply.len(), reply)
             } else {
                 answer(&*self.shared.executor, &call, &mut self.session, reply)
@@ -437,6 +449,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 break Progress::Run;
             }
         };
+        if progress != Progress::Read || self.backlog.is_some() {
+            self.note_backlog(progress, input, arrived);
+        }
         let progress = self.ask_others(progress, commands, reply);
         self.session.end_batch(commands);
         self.note(last, commands, (received, self.parser.unread(input)), reply.len());

@@ -7,7 +7,9 @@ use std::sync::mpsc;
 use crate::admin;
 use crate::admin::NodeState;
 use crate::admin::transaction::queue;
+use crate::budget::Reservation;
 use crate::client::Session;
+use crate::client::deferred::Nested;
 use crate::client::session::Origin;
 use crate::client::timing::Stopwatch;
 use crate::client::transaction::Transaction;
@@ -24,9 +26,9 @@ use crate::command::spec::Keys;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
 use crate::config::DebugCommand;
-use crate::diagnostics::Measured;
 use crate::engine::Engine;
 use crate::engine::Executor;
+use crate::engine::observed::Recorder;
 use crate::engine::transaction;
 use crate::engine::transaction::aborted;
 use crate::recovery::loading::LOADING;
@@ -34,7 +36,6 @@ use crate::resp::ReplyWriter;
 use crate::security::acl::log::Scene;
 use crate::server::scripting::Job;
 use crate::store::Selected;
-use crate::telemetry::CommandSample;
 
 /// Answers for sessions and the node, hands data commands to the engine, and has scripts run.
 #[derive(Clone)]
@@ -99,6 +100,9 @@ impl Executor for Dispatch {
         session.called = true;
         let store = session.store;
         let outcome = match call.command.spec.run {
+            Run::Data(_) if admin::top_keys::applies(call, session, &self.node) => {
+                admin::top_keys::run(call, session, &self.node, reply)
+            }
             Run::Data(_) => {
                 let outcome = self.engine.execute(call, session, reply);
                 self.note_read(session);
@@ -215,6 +219,19 @@ impl Dispatch {
         admin::run(call, session, &self.node, reply)
     }
 
+    /// Runs an admin command in a transaction, whose replies add up.
+    fn answer_queued(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        let mark = reply.len();
+        reply.guard(true);
+        let outcome = self.answer(call, session, reply);
+        reply.end_guard(mark).map_err(ReplyError::from).and(outcome)
+    }
+
     /// `EXEC`: runs what was queued, all under locks that are taken once.
     #[inline(never)]
     fn exec(
@@ -232,7 +249,7 @@ impl Dispatch {
         if transaction.spoiled {
             return Err(SPOILED);
         }
-        let made_room = self.room_for_all(&transaction, call, session)?;
+        let (made_room, _reserved) = self.room_for_all(&transaction, call, session)?;
         let registry = self.engine.registry();
         // Before any lock of a shard, in the order in which the thread for scripts takes them.
         let runs_scripts =
@@ -272,8 +289,7 @@ impl Dispatch {
                 locks = back;
                 outcome
             } else {
-                let outcome = self.answer(&inner, session, reply);
-                if reply.take_cut() { outcome.and(Err(error::REPLY_TOO_LONG)) } else { outcome }
+                self.answer_queued(&inner, session, reply)
             };
             self.measure(&inner, session, (began, reply.len().saturating_sub(mark)), &outcome);
             self.show(&inner, store, || session.origin());
@@ -325,36 +341,31 @@ impl Dispatch {
         transaction: &Transaction,
         call: &Call<'_>,
         session: &Session,
-    ) -> Result<Effects, ReplyError> {
-        transaction.queued.iter().try_fold(Effects::default(), |mut made_room, queued| {
+    ) -> Result<(Effects, Reservation<'static>), ReplyError> {
+        let made_room = transaction.queued.iter().try_fold(Effects::default(), |mut made_room, queued| {
             let inner = Call { command: queued.command, args: queued.args.view(), ..*call };
             let room = self.engine.room(&inner, session).map_err(|error| aborted(&error))?;
             made_room.add(room.unwrap_or_default());
-            Ok(made_room)
-        })
+            Ok::<_, ReplyError>(made_room)
+        })?;
+        let reserved = self.engine.reserve_transaction(transaction, session.store);
+        Ok((made_room, reserved.map_err(|error| aborted(&error))?))
     }
 
-    /// A command inside `EXEC` is measured under its own name, its execution alone.
+    /// Reports a command inside `EXEC` or a script under its own name.
     pub(super) fn measure(
         &self,
         call: &Call<'_>,
-        session: &Session,
+        session: &mut Session,
         (began, reply_bytes): (Stopwatch, usize),
         outcome: &Result<Execution, ReplyError>,
     ) {
-        let took = began.elapsed_ns();
-        self.node.diagnostics.executed(call, session, Measured { execution_ns: took, reply_bytes });
-        let meters = self.node.telemetry.meters();
-        meters.command(CommandSample {
-            command: call.command.id,
-            store: session.store as u16,
-            failed: outcome.is_err(),
-            service_ns: took,
-            execution_ns: took,
-        });
-        if let Err(error) = outcome {
-            meters.error(call.command.id, error.prefix);
-        }
+        let (store, error) = (session.store as u16, outcome.as_ref().err().cloned());
+        let nested = Nested { store, execution_ns: began.elapsed_ns(), reply_bytes, error };
+        let recorder = Recorder { telemetry: &self.node.telemetry, diagnostics: &self.node.diagnostics };
+        // Whether a transaction waits is known only when it commits.
+        session.defers |= !session.in_script && self.node.durability.can_delay();
+        recorder.nested(call, session, nested);
     }
 }
 

@@ -13,6 +13,8 @@ use std::time::Instant;
 use parking_lot::MutexGuard;
 
 use crate::admin::shared_state;
+use crate::budget::BUDGET;
+use crate::budget::Purpose;
 use crate::client::Session;
 use crate::client::Slot;
 use crate::client::parked::Answer;
@@ -29,6 +31,7 @@ use crate::command::context::Effects;
 use crate::command::context::Locks;
 use crate::command::context::Place;
 use crate::command::context::Places;
+use crate::command::context::memory::ELEMENT_BYTES;
 use crate::command::error;
 use crate::command::families::database::unused_databases;
 use crate::command::spec::Flags;
@@ -36,9 +39,9 @@ use crate::command::spec::Run;
 use crate::command::spec::ScriptCommand;
 use crate::command::table::table;
 use crate::engine::Reach;
+use crate::engine::reserve::WriteSize;
 use crate::engine::transaction;
 use crate::resp::Args;
-use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::routing::scripts;
 use crate::script;
@@ -60,7 +63,7 @@ pub struct Job {
     command: ScriptCommand,
     parked: Arc<Parked>,
     session: Session,
-    protocol: Protocol,
+    reply: ReplyWriter,
 }
 
 impl Dispatch {
@@ -92,18 +95,16 @@ impl Dispatch {
         if call.command.spec.flags.has(Flags::DENYOOM) {
             self.engine.room(call, session)?;
         }
+        // The arguments are copied for the script thread, for `FUNCTION STATS`, and into the Lua state.
+        BUDGET.check(Purpose::Script, 3 * call.args.extent() + ELEMENT_BYTES * call.args.len())?;
         let thread = self.scripts.as_ref().filter(|_| session.may_wait());
         if let Some(thread) = thread {
             if let Some(outcome) = self.try_script(command, call, session, reply) {
                 return outcome;
             }
             let parked = Arc::new(Parked::new(call, None));
-            let job = Job {
-                command,
-                parked: Arc::clone(&parked),
-                session: session.acting(),
-                protocol: reply.protocol(),
-            };
+            let job =
+                Job { command, parked: Arc::clone(&parked), session: session.acting(), reply: reply.part() };
             thread.send(job).map_err(|_| ReplyError::err("the script thread has stopped"))?;
             session.park(Waiting::new(parked, None, Slot::EMPTY));
             return Ok(Execution { flow: Flow::Wait, ..Execution::default() });
@@ -138,9 +139,8 @@ impl Dispatch {
     }
 
     fn run_job(&self, job: Job) {
-        let Job { command, parked, mut session, protocol } = job;
+        let Job { command, parked, mut session, mut reply } = job;
         let began = Instant::now();
-        let mut reply = ReplyWriter::new(protocol);
         let run = || self.run_in_turn(command, &parked.call(), &mut session, &mut reply);
         // The panic hook tells of it; the thread goes on for the others.
         let result = catch_unwind(AssertUnwindSafe(run)).unwrap_or(Err(PANICKED));
@@ -217,6 +217,7 @@ impl Dispatch {
             full: false,
             effects: Effects::default(),
             written: Places::new(),
+            unchecked: WriteSize::default(),
             patience,
             flow: Flow::Continue,
             has_acted: false,
@@ -275,6 +276,8 @@ struct Actor<'a, 's, 'c> {
     effects: Effects,
     /// Where the keys lie that it may have changed.
     written: Places,
+    /// Its writes since the last check of the memory budget.
+    unchecked: WriteSize,
     patience: Option<Duration>,
     /// How its command goes on.
     flow: Flow,
@@ -462,7 +465,8 @@ impl<'a> Actor<'a, '_, '_> {
         {
             locks.hashes[0] = places.first().and_then(|place| NonZeroU64::new(place.hash));
         }
-        let outcome = engine.run_locked(call, self.session, &mut locks, reply);
+        let reserved = engine.reserve_in_script(call, self.session.store, &mut self.unchecked, &mut locks);
+        let outcome = reserved.and_then(|()| engine.run_locked(call, self.session, &mut locks, reply));
         self.dispatch.note_read(self.session);
         self.locks = Some(locks);
         if let (Reach::Keys(places), true) = (reach, call.command.spec.flags.has(Flags::WRITE)) {

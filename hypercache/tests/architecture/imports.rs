@@ -26,16 +26,17 @@ const DATA_MODULES: &[(&str, &str)] =
     &[("prefetch", ""), ("value", ""), ("rdb", "value"), ("keyspace", "prefetch value")];
 
 /// What `COMMON` stands for in `MODULES`.
-const COMMON: &str = "clock command config keyspace resp store telemetry value";
+const COMMON: &str = "budget clock command config keyspace resp store telemetry value";
 
 /// The modules of the `hypercache` crate, lowest first, and what each may import.
 const MODULES: &[(&str, &str)] = &[
     ("clock", "keyspace"),
-    ("command", "keyspace rdb resp store value"),
-    ("script", "command keyspace rdb resp store telemetry value"),
+    ("command", "budget keyspace rdb resp store value"),
+    ("script", "budget command keyspace rdb resp store telemetry value"),
     ("client", "COMMON persistence"),
     ("pubsub", "COMMON client"),
     ("diagnostics", "COMMON client"),
+    ("survey", "COMMON cluster"),
     ("engine", "COMMON background persistence client pubsub diagnostics"),
     ("replication", "COMMON persistence cluster client engine"),
     ("recovery", "COMMON persistence cluster engine replication"),
@@ -48,7 +49,7 @@ const MODULES: &[(&str, &str)] = &[
     (
         "admin",
         "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine recovery \
-         durability accounting migration routing security",
+         durability accounting migration routing security survey",
     ),
     ("command_list", "command admin"),
     (
@@ -57,13 +58,14 @@ const MODULES: &[(&str, &str)] = &[
     ),
     (
         "http",
-        "COMMON tls persistence cluster client diagnostics engine recovery durability accounting backup routing security",
+        "COMMON tls persistence cluster client diagnostics engine recovery durability accounting backup routing security \
+         survey",
     ),
     ("cli", "command config tls persistence cluster rdb resp value"),
     (
         "node",
         "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine replication \
-         recovery durability accounting backup migration routing security admin server http",
+         recovery durability accounting backup migration routing security survey admin server http",
     ),
 ];
 

@@ -118,8 +118,8 @@ fn standard_variables(page: &mut String) {
     page.push_str(
         "\n## OpenTelemetry variables\n\n\
          The node also reads the standard variables below; `HYPERCACHE_*` variables take precedence.\n\
-         `OTEL_EXPORTER_OTLP_HEADERS`, `OTEL_EXPORTER_OTLP_COMPRESSION` (`gzip` or `none`) and their\n\
-         `OTEL_EXPORTER_OTLP_TRACES_*` forms are supported but have no key.\n\n| Variable | Key |\n| --- | --- |\n",
+         [Integrations](integrations.md#otlp) lists the variables for headers, compression and client\n\
+         certificates, which have no key.\n\n| Variable | Key |\n| --- | --- |\n",
     );
     let source = include_str!("../../crates/config/src/environment.rs");
     let rows =

@@ -1,13 +1,16 @@
 //! Nodes that form a cluster, as processes of their own.
 
+mod counting;
 mod databases;
 mod failover;
 mod founding;
 mod members;
+mod memory;
 mod migration;
 mod recovery;
 mod redis_rs;
 mod replicated;
+mod reservations;
 mod sentinel;
 mod settings;
 mod store_wide;
@@ -16,6 +19,7 @@ mod traces;
 mod transfer;
 mod unsharded;
 mod users;
+mod views;
 
 use std::net::UdpSocket;
 use std::path::Path;

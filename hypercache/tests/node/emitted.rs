@@ -84,6 +84,7 @@ fn wal_rotation_and_failed_snapshots_and_backups_are_logged() {
     assert_eq!(client.text("PING"), "PONG", "a failed SAVE sends one reply");
     wait_for_events(&node, &["backup-failed", "snapshot-failed"]);
     wait_for_counter(&node, "hypercache_snapshot_failures_total");
+    wait_for_counter(&node, r#"hypercache_errors_total{error_type="ERR",fault="server"}"#);
 }
 
 fn cluster_status(node: &TestNode) -> Value {
@@ -132,4 +133,14 @@ fn cluster_routing_and_a_new_node_are_reported() {
         lines.find(|line| line["event.action"] == "cluster-node-admitted")
     });
     wait_for_events(&first, &["peer-connected"]);
+    let lines = || [&first, &second, &third].into_iter().flat_map(|node| node.lines("node"));
+    wait_for("a partition has moved", || {
+        lines().find(|line| line["event.action"] == "replication-handed-over")
+    });
+    for line in lines() {
+        let peer = line["hypercache.cluster.node"].as_str();
+        if peer.is_some() || line["hypercache.cluster.node_number"].is_u64() {
+            assert!(matches!(peer, Some("node-1" | "node-2" | "node-3" | "nobody")), "{line}");
+        }
+    }
 }

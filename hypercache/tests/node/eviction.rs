@@ -3,6 +3,7 @@
 use crate::client::Client;
 use crate::client::text;
 use crate::client::wire;
+use crate::counting::Metrics;
 use crate::process::TestNode;
 use crate::telemetry_support::wait_for;
 
@@ -46,13 +47,11 @@ fn writes_go_on_at_the_limit_and_everybody_hears_what_went() {
     assert_eq!(writer.text("EXISTS key:0"), "0");
     assert_eq!(watcher.text("EXEC"), "(nil)", "the key that was watched is gone");
     let metrics = wait_for("evictions are told", || {
-        let page = node.curl("/metrics", &[]);
-        page.contains("hypercache_evicted_keys_total{store=\"default\",policy=\"allkeys-lru\"}")
-            .then_some(page)
+        Some(Metrics::of(&node)).filter(|it| it.sum("evicted_keys_total", &["default", "allkeys-lru"]) > 0.0)
     });
     for metric in ["evicted_age_seconds", "evicted_idle_seconds", "evicted_hits", "eviction_duration_seconds"]
     {
-        assert!(metrics.contains(&format!("hypercache_{metric}_bucket")), "{metric}");
+        assert!(metrics.sum(&format!("{metric}_count"), &[]) > 0.0, "{metric}");
     }
 }
 

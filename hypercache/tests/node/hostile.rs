@@ -188,6 +188,7 @@ fn more_work_than_it_can_do_is_refused_and_the_rest_done() {
     // Whoever looks after the node is heard all the time.
     ask_too_much(ask, || assert_eq!(observer.text("PING"), "PONG"));
     wait_for("all is done again", || (observer.text("LLEN list") == "40000").then_some(()));
+    assert!(crate::counting::Metrics::of(&node).sum("errors_total", &["BUSY", "server"]) > 0.0);
     let page = node.curl("/metrics", &[]);
     assert!(value_of(&page, "hypercache_limit_refusals_total{limit=\"queue_delay\"}") > 0.0);
     wait_for("its end is told", || {

@@ -59,6 +59,32 @@ fn where_curves_are_switched_off_none_is_told() {
     assert!(!node.curl("/metrics", &[]).contains("hypercache_store_predicted_hit_ratio{"));
 }
 
+/// Checks that keys written once are not hot, and that a few reads of a large value are counted exactly.
+pub fn check_noise_floor(node: &TestNode) {
+    let mut client = node.client();
+    client.send((0..1000).flat_map(|key| wire(&["SET", &format!("once:{key}"), "v"])).collect::<Vec<_>>());
+    (0..1000).for_each(|_| assert_eq!(text(&client.reply()), "OK"));
+    // One sampled key of this command stands for 2,000 accesses.
+    let pairs: Vec<_> = (0..2000).map(|key| format!("{{batch}}:{key} value")).collect();
+    assert_eq!(client.text(&format!("MSET {}", pairs.join(" "))), "OK");
+    for by in ["count", "bytes"] {
+        let top = json(node, &format!("/api/hotkeys?by={by}"));
+        assert!(top["estimated"] == true && top["total"].as_u64() > Some(0), "{top}");
+        assert_eq!(top["keys"], serde_json::json!([]));
+    }
+    assert_eq!(text(&client.command(&["SET", "large", &"x".repeat(8 << 20)])), "OK");
+    (0..3).for_each(|_| assert_eq!(client.text("GET large").len(), 8 << 20));
+    let top = client.text("HOTKEYS TOP BY BYTES");
+    assert!(top.contains("large") && top.contains("estimated"), "{top}");
+    assert_eq!(json(node, "/api/hotkeys?by=bytes")["keys"][0]["bytes"].as_u64().unwrap() >> 20, 32);
+    assert_eq!(json(node, "/api/hotkeys")["keys"][0]["count"], 4);
+}
+
+#[test]
+fn hot_keys_hide_noise_and_show_large_values() {
+    check_noise_floor(&TestNode::start());
+}
+
 #[test]
 fn hot_and_big_keys_are_known_without_being_asked_for() {
     let node = TestNode::start_with(|command| {

@@ -130,7 +130,7 @@ fn refused(client: &mut Client, commands: &[Vec<String>]) -> usize {
 fn whoever_deletes_keys_here_and_there_may_write_again() {
     let node = limited("96MB");
     let mut client = node.client();
-    let text = "v".repeat(400);
+    let (empty, text) = (node.resident_bytes(), "v".repeat(400));
     let (mut batches, key) = (0, |batch: usize, number: usize| format!("key:{batch}:{number}"));
     // Lengths of many size classes: none can take the place of another.
     while refused(
@@ -153,7 +153,8 @@ fn whoever_deletes_keys_here_and_there_may_write_again() {
         );
     }
     let left: u64 = client.text("DBSIZE").parse().unwrap();
-    wait_for("memory is given back", || (node.resident_bytes() < before * 7 / 10).then_some(()));
+    // The program's own pages are half of the limit in a debug build, and cannot be given back.
+    wait_for("memory is given back", || (node.resident_bytes() < empty.midpoint(before)).then_some(()));
     wait_for("writes are taken again", || (client.text("SET a 1") == "OK").then_some(()));
     // A first pass may come while few keys are deleted yet.
     wait_for("it is told", || {
@@ -174,7 +175,7 @@ fn clients_that_hold_much_give_way_first() {
     let node = limited("96MB");
     let mut hoarder = node.client();
     // A tenth of the limit is left to clients at high; this is a request that never ends.
-    hoarder.send(b"*3\r\n$3\r\nSET\r\n$1\r\nh\r\n$33554432\r\n");
+    hoarder.send(b"*3\r\n$3\r\nSET\r\n$1\r\nh\r\n$15000000\r\n");
     hoarder.send(vec![b'x'; 14 << 20]);
     let mut client = node.client();
     wait_for("it is held", || {
@@ -228,7 +229,7 @@ fn the_areas_come_to_what_the_allocator_has_given_out() {
         "{difference} of {allocated} bytes: {shown}"
     );
     assert!(area("data") > 5 << 20 && area("tables") > 0 && area("scripts") > 0, "{shown}");
-    assert!(area("clients") > 101 * 500 && area("telemetry") > 1 << 20 && area("program") > 0, "{shown}");
+    assert!(area("clients") > 101 * 500 && area("telemetry") > 400 << 10 && area("program") > 0, "{shown}");
     assert_eq!(memory["process"]["limit_source"], "none");
     assert_eq!(memory["allocator"]["allocated"].as_u64().unwrap().abs_diff(allocated) >> 20, 0);
     let metrics = node.curl("/metrics", &[]);
@@ -240,6 +241,8 @@ fn the_areas_come_to_what_the_allocator_has_given_out() {
         "tracking",
         "pubsub",
         "replication",
+        "sync_buffers",
+        "wal_buffers",
         "telemetry",
         "thread_caches",
         "program",

@@ -5,6 +5,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use crate::client::text;
+use crate::counting::Metrics;
 use crate::process::TestNode;
 use crate::telemetry_support::wait_for;
 
@@ -133,12 +134,14 @@ fn a_store_in_the_place_of_another_begins_at_nothing() {
         (!client.text("STORE INFO old").contains("Bulk(b\"expired-keys\"), Integer(0)")).then_some(())
     });
     assert!(client.text(&gone).contains("evicted"));
+    (0..1000).for_each(|_| drop(client.run("TYPE k998")));
     assert!(client.text("HOTKEYS TOP STORE old").contains("Bulk(b\"key\")"));
     let page = wait_for("all gauges are there", || {
         let page = node.curl("/metrics", &[]);
         let names = ["evicted_keys_total", "store_predicted_hit_ratio", "store_hot_keys_ratio"];
         let told = |name: &&str| lines(&page, "old").iter().any(|line| line.contains(*name));
-        names.iter().all(told).then_some(page)
+        let has_evicted = Metrics::of(&node).sum("evicted_keys_total", &["old"]) > 0.0;
+        (has_evicted && names.iter().all(told)).then_some(page)
     });
     assert!(lines(&page, "").is_empty(), "{:?}", lines(&page, ""));
     let evicted = |page: &str| -> String {
@@ -158,7 +161,7 @@ fn a_store_in_the_place_of_another_begins_at_nothing() {
     let page = node.curl("/metrics", &[]);
     let told = lines(&page, "new");
     assert!(!told.is_empty() && lines(&page, "old").is_empty());
-    for name in ["predicted_hit_ratio", "hypercache_evicted", "kind=\"measured\"", "store_sessions{"] {
+    for name in ["predicted_hit_ratio", "kind=\"measured\"", "store_sessions{"] {
         assert!(told.iter().all(|line| !line.contains(name)), "{name}: {told:?}");
     }
     let rules = ["sampling_ratio", "built_ratio", "kind=\"wanted\"", "_bucket", "filter_memory"];

@@ -6,6 +6,7 @@ use std::process::Stdio;
 use hypercache::telemetry::catalogue;
 
 use crate::client::wire;
+use crate::counting::Metrics;
 use crate::process::TestNode;
 use crate::telemetry_support::Collector;
 use crate::telemetry_support::check_line;
@@ -23,6 +24,7 @@ fn a_trace_given_over_resp_is_found_in_log_and_span() {
     let collector = Collector::start();
     let node = TestNode::start_with(|command| {
         command.env("OTEL_EXPORTER_OTLP_ENDPOINT", collector.endpoint());
+        command.env("HYPERCACHE_SLOW_COMMAND", "1m");
     });
     let mut client = node.client();
     let traceparent = format!("00-{TRACE}-{PARENT}-01");
@@ -268,7 +270,7 @@ fn deprecated_metric_names_have_the_same_samples_as_their_replacements() {
     });
     node.client().run("SET key value");
     wait_for("the WAL is synced", || {
-        node.curl("/metrics", &[]).contains("\nhypercache_wal_fsync_duration_seconds_count ").then_some(())
+        (Metrics::of(&node).sum("wal_fsync_duration_seconds_count", &[]) > 0.0).then_some(())
     });
     for accept in ["Accept: text/plain", "Accept: application/openmetrics-text"] {
         let page = node.curl("/metrics", &["-H", accept]);

@@ -189,6 +189,9 @@ pub fn record(keep: Keep, command: u16) -> CommandRecord {
         made_room: None,
         lock_wait_ns: 0,
         miss_reason: None,
+        waited: None,
+        flush_ns: 0,
+        for_peer: false,
     }
 }
 

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::DataLost;
 use hypercache_telemetry::events::cluster::LeaderChanged;
+use hypercache_telemetry::events::cluster::MemoryMissing;
 use hypercache_telemetry::events::cluster::NodeAdmitted;
 use hypercache_telemetry::events::cluster::NodeNotAdmitted;
 use tokio::time::Instant;
@@ -23,6 +24,7 @@ use tokio::time::MissedTickBehavior;
 
 use crate::NodeId;
 use crate::Peers;
+use crate::View;
 use crate::controller::join::Invitation;
 use crate::features;
 use crate::founding;
@@ -45,6 +47,10 @@ use crate::wire::Wire;
 
 /// Time between two looks.
 const LOOK: Duration = Duration::from_millis(200);
+/// After this long without a change to the members or the metadata, the controller waits for one.
+const IDLE_AFTER: Duration = Duration::from_secs(5);
+/// The longest such wait.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two attempts at what was refused.
 const AGAIN: Duration = Duration::from_secs(2);
 /// How long another node may take to promise something.
@@ -76,6 +82,8 @@ pub struct Controller {
     pub meta: Arc<RaftGroup>,
     /// Whether this node can serve clients.
     pub is_ready: Arc<AtomicBool>,
+    /// Holds the nodes' memory reports.
+    pub view: Arc<View>,
     /// What it remembers from one look to the next.
     pub memory: Memory,
 }
@@ -92,6 +100,8 @@ pub struct Memory {
     leader: Option<NodeId>,
     /// Nodes that count as down, and since when this one knows.
     down: BTreeMap<NodeId, Instant>,
+    /// Whether replicas lacked memory in the last round.
+    lacks_memory: bool,
     /// Nodes that were not let in: why, and when that was last tried.
     refusals: BTreeMap<NodeId, (String, Instant)>,
 }
@@ -100,17 +110,21 @@ impl Controller {
     /// Looks after the cluster for as long as the node runs.
     pub async fn run(mut self) {
         let mut sighted = self.gossip.sighted();
-        let agreed = self.meta.agreed();
+        let mut agreed = self.meta.agreed();
+        let mut changed_at = Instant::now();
         let mut look = tokio::time::interval(LOOK);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             look.tick().await;
+            if sighted.borrow().has_changed() || agreed.borrow().has_changed() {
+                changed_at = Instant::now();
+            }
             let now = Arc::clone(&sighted.borrow_and_update());
-            let agreement = Arc::clone(&agreed.borrow());
+            let agreement = Arc::clone(&agreed.borrow_and_update());
             self.learn(&now, &agreement);
             let has_formed = self.meta.has_formed().await;
             let view = self.meta.view();
-            self.tell_leader(view.leader, view.term, &now);
+            self.tell_leader(view.leader, view.term);
             if agreement.feature_level >= founding::LEVEL && !self.identity.is_upgraded() {
                 // A failure is retried in the next round.
                 drop(self.meta.upgrade_files().await);
@@ -124,6 +138,16 @@ impl Controller {
             let is_ready = self.is_ready.load(Relaxed);
             let now = (pledge, has_formed, is_ready);
             self.gossip.announce(|own| (own.pledge, own.has_formed, own.is_ready) = now).await;
+            if !has_formed || !is_ready || changed_at.elapsed() < IDLE_AFTER {
+                continue;
+            }
+            tokio::select! {
+                biased;
+                _ = sighted.changed() => changed_at = Instant::now(),
+                _ = agreed.changed() => changed_at = Instant::now(),
+                () = self.meta.leader_may_differ_from(view.leader) => changed_at = Instant::now(),
+                () = tokio::time::sleep(IDLE_INTERVAL) => {}
+            }
         }
     }
 
@@ -133,16 +157,18 @@ impl Controller {
 
     /// Notes where nodes are reached: by what they say themselves, or else by what was agreed on.
     fn learn(&self, sighted: &Sighted, agreement: &ClusterMetadata) {
+        agreement.map.members.values().for_each(|member| member.id.record_name(&member.name));
+        sighted.values().for_each(|node| node.id.record_name(&node.name));
         let agreed = agreement.map.members.values().map(|member| (member.id, &member.endpoints.rpc));
         let unseen = agreed.filter(|(node, _)| !sighted.contains_key(node));
         let seen = sighted.values().map(|node| (node.id, &node.endpoints.rpc));
         unseen.chain(seen).for_each(|(node, endpoint)| self.wire.learn(node, endpoint.clone()));
     }
 
-    fn tell_leader(&mut self, leader: Option<NodeId>, term: u64, sighted: &Sighted) {
+    fn tell_leader(&mut self, leader: Option<NodeId>, term: u64) {
         if leader != self.memory.leader {
-            let name = leader.and_then(|leader| sighted.get(&leader)).map(|leader| leader.name.as_str());
-            LeaderChanged { node: name.unwrap_or("nobody"), term }.emit();
+            let name = leader.map(NodeId::name);
+            LeaderChanged { node: name.as_deref().unwrap_or("nobody"), term }.emit();
             self.memory.leader = leader;
         }
     }
@@ -205,7 +231,14 @@ impl Controller {
         }
         let is_gone = |(_, since): &(&NodeId, &Instant)| since.elapsed() >= GONE_AFTER;
         let gone = self.memory.down.iter().filter(is_gone).map(|(node, _)| *node).collect();
-        for change in placement::next(map, &gone) {
+        let reports =
+            self.view.reports().read(map).filter(|_| agreement.feature_level >= features::MEMORY_LIMITS);
+        let plan = placement::next(map, &gone, reports.as_ref());
+        if plan.missing_bytes > 0 && !self.memory.lacks_memory {
+            MemoryMissing { bytes: plan.missing_bytes }.emit();
+        }
+        self.memory.lacks_memory = plan.missing_bytes > 0;
+        for change in plan.changes {
             // A partition that has changed meanwhile is looked at again.
             drop(self.meta.propose(change, CHANGE_TIME).await);
         }

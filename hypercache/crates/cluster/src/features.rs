@@ -27,8 +27,14 @@ pub const SHARED_STATE: Level = 2;
 /// Adds unsharded placement groups.
 pub const PLACEMENT_GROUPS: Level = 3;
 
+/// Adds timings to forwarded replies, and requests for another node's diagnostics.
+pub const CLUSTER_TELEMETRY: Level = 4;
+
+/// Sends large values in pieces, and places replicas by free memory.
+pub const MEMORY_LIMITS: Level = 4;
+
 /// The highest level that this build supports.
-pub const SUPPORTED: Level = 3;
+pub const SUPPORTED: Level = 4;
 
 /// Whether the cluster can use a feature.
 #[derive(Debug, Clone, PartialEq, Eq)]

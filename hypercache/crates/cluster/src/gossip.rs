@@ -1,6 +1,7 @@
 //! Finds the other nodes and notices whether they live, by gossip (chitchat). It decides nothing: it tells whom to ask.
 
 pub mod datagrams;
+pub mod pacing;
 pub mod pulse;
 
 use std::collections::BTreeMap;
@@ -24,6 +25,7 @@ use crate::NodeId;
 use crate::features::Level;
 use crate::gossip::datagrams::Counts;
 use crate::gossip::datagrams::Datagrams;
+use crate::gossip::pacing::Pacing;
 use crate::gossip::pulse::Pulses;
 use crate::identity::Pledge;
 use crate::map::Endpoint;
@@ -93,6 +95,7 @@ pub struct Gossip {
     own: Mutex<Announcement>,
     sighted: watch::Receiver<Arc<Sighted>>,
     counts: Arc<Counts>,
+    pacing: Arc<Pacing>,
     pulses: Pulses,
 }
 
@@ -104,9 +107,13 @@ impl Gossip {
     pub async fn start(setup: Setup, own: Announcement) -> Result<Arc<Self>, String> {
         let listen_addr = setup.socket.address().map_err(|error| error.to_string())?;
         let advertised = resolve(&setup.at).await;
-        let counts = Arc::<Counts>::default();
-        let transport =
-            Datagrams { socket: Mutex::new(Some(setup.socket)), key: setup.key, counts: Arc::clone(&counts) };
+        let (counts, pacing) = (Arc::<Counts>::default(), Arc::<Pacing>::default());
+        let transport = Datagrams {
+            socket: Mutex::new(Some(setup.socket)),
+            key: setup.key,
+            counts: Arc::clone(&counts),
+            pacing: Arc::clone(&pacing),
+        };
         let config = ChitchatConfig {
             // By number and not by name: two nodes with one name are to be seen as two.
             chitchat_id: ChitchatId::new(own.id.to_string(), setup.generation, advertised),
@@ -130,8 +137,14 @@ impl Gossip {
         let (sender, sighted) = watch::channel(Arc::new(Sighted::from([(own.id, own.clone())])));
         let live = handle.with_chitchat(|chitchat| chitchat.live_nodes_watcher()).await;
         tokio::spawn(watch_over(live, sender));
-        let gossip =
-            Arc::new(Self { handle, own: Mutex::new(own), sighted, counts, pulses: Pulses::default() });
+        let gossip = Arc::new(Self {
+            handle,
+            own: Mutex::new(own),
+            sighted,
+            counts,
+            pacing,
+            pulses: Pulses::default(),
+        });
         tokio::spawn(Arc::clone(&gossip).feel_pulses());
         tokio::spawn(Arc::clone(&gossip).search(setup.seeds, setup.expect));
         Ok(gossip)
@@ -179,6 +192,7 @@ impl Gossip {
             text(&own)
         };
         self.handle.with_chitchat(|chitchat| chitchat.self_node_state().set(KEY, &told)).await;
+        self.pacing.state_changed();
     }
 
     /// Looks for those that the configuration names until enough have been found: their names may mean nothing yet when this one

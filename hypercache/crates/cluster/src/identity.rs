@@ -219,7 +219,8 @@ impl Identity {
             Some(known) if known.cluster == pledge.cluster => return Ok(()),
             Some(Pledge { cluster, asked_by }) => {
                 return Err(format!(
-                    "the node has already accepted an invitation to cluster {cluster} from node {asked_by}"
+                    "the node has already accepted an invitation to cluster {cluster} from node {}",
+                    asked_by.name()
                 ));
             }
             None => {}

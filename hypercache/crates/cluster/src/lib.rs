@@ -3,6 +3,7 @@
 //! Nodes find each other by `gossip`, and the `controller` forms them into a Raft group (`raft`). The group replicates the
 //! `metadata`: the members, each partition's leader and replicas, and the stores. Every node reads its own `ClusterMap`.
 
+pub mod capacity;
 pub mod controller;
 pub mod features;
 #[cfg(test)]
@@ -14,6 +15,7 @@ pub mod identity;
 pub mod lease;
 pub mod map;
 pub mod metadata;
+mod names;
 pub mod network;
 pub mod news;
 pub mod peers;
@@ -551,6 +553,7 @@ impl Shared {
             gossip,
             meta: Arc::clone(&self.meta),
             is_ready: Arc::clone(&self.is_ready),
+            view: Arc::clone(&self.view),
             memory: Memory::default(),
         };
         tokio::spawn(tasks::give_up_on_the_lost(self.meta.agreed(), self.wire.clone()));

@@ -165,7 +165,7 @@ impl ClusterMap {
     /// What the configuration calls a node; its number where the map does not have it.
     pub fn name_of(&self, node: NodeId) -> Cow<'_, str> {
         let member = self.members.get(&node);
-        member.map_or_else(|| node.to_string().into(), |member| member.name.as_str().into())
+        member.map_or_else(|| node.name().into(), |member| member.name.as_str().into())
     }
 
     /// Who has a slot of a placement group.
@@ -217,13 +217,20 @@ impl ClusterMap {
         self.used_partitions().filter(|partition| partition.candidates() == [node].into()).count()
     }
 
-    /// Replicas that do not have all data of their partition, or are down.
+    /// Replicas that do not have all data of their partition, are down, or are not placed.
     pub fn missing_replicas(&self) -> usize {
         let misses = |partition: &Partition| {
             let has_all = |node: &&NodeId| partition.is_current(**node) && self.is_there(**node);
             partition.replicas.len() - partition.replicas.iter().filter(has_all).count()
         };
-        self.used_partitions().map(misses).sum()
+        self.used_partitions().map(misses).sum::<usize>() + self.unplaced_replicas()
+    }
+
+    /// Replicas that are assigned to no node, although the cluster has enough members.
+    pub fn unplaced_replicas(&self) -> usize {
+        let wanted = |id: PartitionId| usize::from(id.group.factor()).min(self.members.len());
+        let used = self.partitions().filter(|(id, _)| !self.unused.contains(&id.group));
+        used.map(|(id, partition)| wanted(id).saturating_sub(partition.replicas.len())).sum()
     }
 
     /// Identifies who leads which partition: it changes whenever a leader does. Never 0.

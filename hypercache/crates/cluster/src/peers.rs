@@ -19,10 +19,10 @@ use crate::NodeId;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum CallError {
     /// The request has not reached the other node: it may be sent again, or to another one.
-    #[error("node {0} is unreachable")]
+    #[error("node {} is unreachable", .0.name())]
     Unreachable(NodeId),
     /// The request was sent, and nobody knows what became of it.
-    #[error("node {0} did not respond")]
+    #[error("node {} did not respond", .0.name())]
     Lost(NodeId),
     /// The other node will not do it.
     #[error("{0}")]
@@ -47,6 +47,12 @@ pub enum Kind {
     Follow = 6,
     /// The number of keys that a node holds, for `INFO`. Needs feature level 3.
     Census = 7,
+    /// A node's memory report, or a reservation for a large write. Needs `features::MEMORY_LIMITS`.
+    Memory = 55,
+    /// A node's statistics or diagnostics. Needs `features::CLUSTER_TELEMETRY`.
+    Survey = 45,
+    /// The secret with which keys are hashed in logs and spans. Needs `features::CLUSTER_TELEMETRY`.
+    KeyHash = 46,
     /// What has changed in a partition, for who has a copy.
     Replicate = 16,
     /// A copy of a partition.
@@ -59,7 +65,7 @@ pub enum Kind {
 
 impl Kind {
     /// Every one.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 14] = [
         Self::Meta,
         Self::Forward,
         Self::Publish,
@@ -67,10 +73,13 @@ impl Kind {
         Self::Lease,
         Self::Follow,
         Self::Census,
+        Self::Memory,
         Self::Replicate,
         Self::Copy,
         Self::Backup,
         Self::Migrate,
+        Self::Survey,
+        Self::KeyHash,
     ];
 
     /// The one of a number.
@@ -88,6 +97,9 @@ impl Kind {
             Self::Lease => "lease",
             Self::Follow => "follow",
             Self::Census => "census",
+            Self::Memory => "memory",
+            Self::Survey => "survey",
+            Self::KeyHash => "key_hash",
             Self::Replicate => "replicate",
             Self::Copy => "copy",
             Self::Backup => "backup",
@@ -98,10 +110,16 @@ impl Kind {
     /// The way that its requests take.
     pub fn lane(self) -> Lane {
         match self {
-            Self::Meta | Self::Join | Self::Lease | Self::Follow | Self::Census => Lane::Control,
+            Self::Meta
+            | Self::Join
+            | Self::Lease
+            | Self::Follow
+            | Self::Census
+            | Self::Memory
+            | Self::KeyHash => Lane::Control,
             Self::Forward | Self::Publish => Lane::Data,
             Self::Replicate => Lane::Replication,
-            Self::Copy | Self::Backup | Self::Migrate => Lane::Bulk,
+            Self::Copy | Self::Backup | Self::Migrate | Self::Survey => Lane::Bulk,
         }
     }
 }
@@ -171,6 +189,11 @@ pub trait Respond: Send + Sync {
     fn home(&self, _from: NodeId, _kind: Kind) -> Option<Handle> {
         None
     }
+
+    /// Whether there is memory for a request that is still arriving. If not, it is refused with `wire::TOO_LARGE`.
+    fn can_receive(&self, _kind: Kind, _bytes: usize) -> bool {
+        true
+    }
 }
 
 /// A handler that passes its own `Arc` to the tasks it spawns. Other crates implement this trait because the
@@ -181,6 +204,11 @@ pub trait RespondShared: Send + Sync {
 
     /// See [`Respond::home`].
     fn home(&self, from: NodeId, kind: Kind) -> Option<Handle>;
+
+    /// See [`Respond::can_receive`].
+    fn can_receive(&self, _kind: Kind, _bytes: usize) -> bool {
+        true
+    }
 }
 
 impl<T: RespondShared> Respond for Arc<T> {
@@ -190,5 +218,9 @@ impl<T: RespondShared> Respond for Arc<T> {
 
     fn home(&self, from: NodeId, kind: Kind) -> Option<Handle> {
         T::home(self, from, kind)
+    }
+
+    fn can_receive(&self, kind: Kind, bytes: usize) -> bool {
+        T::can_receive(self, kind, bytes)
     }
 }

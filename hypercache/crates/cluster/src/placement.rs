@@ -3,12 +3,15 @@
 //!
 //! Nobody moves data here: the leader of a partition sees who its replicas are and looks after them.
 
+mod fit;
+
 use std::collections::BTreeSet;
 
 use hypercache_config::PlacementGroup;
 
 use crate::ClusterMap;
 use crate::NodeId;
+use crate::capacity::Reports;
 use crate::map::Partition;
 use crate::map::Standing;
 use crate::metadata::Change;
@@ -17,25 +20,51 @@ use crate::ring::Ring;
 /// Partitions that may be on their way at the same time.
 const MOVING_MAX: usize = 2;
 
+/// The result of `next`.
+#[derive(Debug)]
+pub struct Plan {
+    /// The changes to propose.
+    pub changes: Vec<Change>,
+    /// The memory that is missing to give every partition its replicas.
+    pub missing_bytes: u64,
+}
+
 /// The next changes on the way to where partitions belong; none: all are there, or have to wait. `gone` are nodes that have been down for so
-/// long that others are to have what they had.
-pub fn next(map: &ClusterMap, gone: &BTreeSet<NodeId>) -> Vec<Change> {
+/// long that others are to have what they had. Without `reports`, memory is not considered.
+pub fn next(map: &ClusterMap, gone: &BTreeSet<NodeId>, reports: Option<&Reports>) -> Plan {
+    let (targets, missing_bytes) = targets(map, gone, reports);
+    let has_reported = |node: &NodeId| reports.is_none_or(|reports| reports.0.contains_key(node));
     let (mut moving, mut changes) = (0, Vec::new());
-    for ((group, partitions), targets) in map.placements.iter().zip(targets(map, gone)) {
+    for ((group, partitions), targets) in map.placements.iter().zip(targets) {
         let copies = usize::from(group.factor());
         moving += partitions.iter().filter(|partition| partition.replicas.len() > copies).count();
         let of_group = map.partitions().filter(|(id, _)| id.group == *group);
         for ((id, partition), target) in of_group.zip(targets) {
             let Some(replicas) = step(partition, target, copies, moving < MOVING_MAX) else { continue };
+            let added = replicas.iter().find(|node| !partition.replicas.contains(node));
+            if added.is_some_and(|node| !has_reported(node) || !partition.leader.iter().all(has_reported)) {
+                continue;
+            }
             moving += usize::from(replicas.len() > copies && partition.replicas.len() <= copies);
             changes.push(Change::Place { partition: id, generation: partition.generation, replicas });
         }
     }
-    changes
+    Plan { changes, missing_bytes }
+}
+
+/// The memory that is missing to give every partition its replicas on the nodes that are up.
+pub fn missing_bytes(map: &ClusterMap, reports: &Reports) -> u64 {
+    targets(map, &map.down(), Some(reports)).1
+}
+
+/// The most memory that would be missing if one more node failed.
+pub fn missing_bytes_after_failure(map: &ClusterMap, reports: &Reports) -> u64 {
+    let without = |node: &NodeId| map.down().into_iter().chain([*node]).collect();
+    map.members.keys().map(|node| targets(map, &without(node), Some(reports)).1).max().unwrap_or(0)
 }
 
 /// How many partitions are not where they belong among the nodes that are there.
-pub fn misplaced(map: &ClusterMap) -> usize {
+pub fn misplaced(map: &ClusterMap, reports: Option<&Reports>) -> usize {
     let down = map.members.keys().copied().filter(|node| !map.is_there(*node)).collect();
     let of_group = |((group, partitions), targets): ((&PlacementGroup, &Vec<Partition>), Vec<_>)| {
         let is_misplaced = |(partition, target): &(&Partition, Vec<NodeId>)| {
@@ -44,7 +73,7 @@ pub fn misplaced(map: &ClusterMap) -> usize {
         };
         partitions.iter().zip(targets).filter(is_misplaced).count()
     };
-    let groups = map.placements.iter().zip(targets(map, &down));
+    let groups = map.placements.iter().zip(targets(map, &down, reports).0);
     groups.filter(|((group, _), _)| !map.unused.contains(group)).map(of_group).sum()
 }
 
@@ -55,9 +84,16 @@ pub fn first(map: &ClusterMap, group: PlacementGroup, partitions: usize) -> Vec<
     ring.propose_groups(groups).remove(&group).unwrap_or_default()
 }
 
-/// The ring's proposal for each group of the map, in order.
-fn targets(map: &ClusterMap, gone: &BTreeSet<NodeId>) -> impl Iterator<Item = Vec<Vec<NodeId>>> + use<> {
-    ring(map, gone).propose_groups(sizes(map)).into_values()
+/// The ring's proposal for each group of the map, in order, as far as it fits, and the memory that is missing for the rest.
+fn targets(map: &ClusterMap, gone: &BTreeSet<NodeId>, reports: Option<&Reports>) -> (fit::Targets, u64) {
+    let mut targets = ring(map, gone).propose_groups(sizes(map)).into_values().collect();
+    let Some(reports) = reports else { return (targets, 0) };
+    let mut missing = fit::adjust(map, gone, reports, &mut targets);
+    // A node that has restarted with less memory may lack room for replicas that it is already assigned.
+    for node in map.members.keys().filter(|node| map.is_there(**node) && !gone.contains(node)) {
+        missing.entry(*node).or_insert_with(|| reports.admitted(map, *node).missing_bytes);
+    }
+    (targets, missing.values().sum())
 }
 
 fn sizes(map: &ClusterMap) -> impl Iterator<Item = (PlacementGroup, usize)> {
@@ -110,7 +146,14 @@ fn step(
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use proptest::prelude::*;
+
     use super::*;
+    use crate::capacity::Limits;
+    use crate::capacity::Report;
+    use crate::capacity::Size;
     use crate::fixture::member;
     use crate::metadata::ClusterMetadata;
     use crate::metadata::Proposal;
@@ -119,11 +162,12 @@ mod tests {
     struct Cluster {
         agreement: ClusterMetadata,
         token: u64,
+        reports: Option<Reports>,
     }
 
     impl Cluster {
         fn new(nodes: u32, copies: u8) -> Self {
-            let mut cluster = Self { agreement: ClusterMetadata::default(), token: 0 };
+            let mut cluster = Self { agreement: ClusterMetadata::default(), token: 0, reports: None };
             let ring = Ring::new((1..=nodes).map(|node| (NodeId(node), String::new())));
             cluster.apply(Change::Form {
                 members: (1..=nodes).map(|node| member(node, 1)).collect(),
@@ -165,7 +209,7 @@ mod tests {
                         is_quiet = false;
                     }
                 }
-                let changes = next(&self.agreement.map, gone);
+                let changes = next(&self.agreement.map, gone, self.reports.as_ref()).changes;
                 is_quiet &= changes.is_empty();
                 moves += changes.len();
                 changes.into_iter().for_each(|change| self.apply(change));
@@ -179,7 +223,33 @@ mod tests {
                     return moves;
                 }
             }
-            panic!("it never ends: {:?}", next(&self.agreement.map, gone));
+            panic!("it never ends: {:?}", next(&self.agreement.map, gone, self.reports.as_ref()));
+        }
+
+        /// Has the nodes report these capacities and partition sizes.
+        fn report(&mut self, capacities: &[u64], sizes: &[u64], is_evictable: bool) {
+            let sizes = sizes.iter().map(|&bytes| Size { bytes, evictable: bytes * u64::from(is_evictable) });
+            let partitions: Vec<_> = self.agreement.map.partitions().map(|(id, _)| id).zip(sizes).collect();
+            let reports = capacities.iter().map(|capacity| {
+                let limits = Limits { max_memory: Some(*capacity), ..Limits::default() };
+                Arc::new(Report { map_version: 0, limits, partitions: partitions.clone() })
+            });
+            self.reports = Some(Reports((1..).map(NodeId).zip(reports).collect()));
+        }
+
+        fn missing_bytes(&self) -> u64 {
+            missing_bytes(&self.agreement.map, self.reports.as_ref().unwrap())
+        }
+
+        fn load(&self, node: u32) -> u64 {
+            self.reports.as_ref().unwrap().admitted(&self.agreement.map, NodeId(node)).bytes
+        }
+
+        fn lose_first_node(&mut self) -> BTreeSet<NodeId> {
+            self.apply(Change::Down { nodes: vec![NodeId(1)], term: 0 });
+            let gone = BTreeSet::from([NodeId(1)]);
+            self.settle(&gone);
+            gone
         }
 
         fn holds(&self, node: u32) -> usize {
@@ -194,17 +264,65 @@ mod tests {
             let mut cluster = Cluster::new(3, copies);
             cluster.settle(&BTreeSet::new());
             assert_eq!(cluster.settle(&BTreeSet::new()), 0, "it is where it belongs");
-            assert_eq!(misplaced(&cluster.agreement.map), 0);
+            assert_eq!(misplaced(&cluster.agreement.map, None), 0);
             cluster.apply(Change::Admit(member(4, 1)));
-            assert!(misplaced(&cluster.agreement.map) > 0);
+            assert!(misplaced(&cluster.agreement.map, None) > 0);
             cluster.settle(&BTreeSet::new());
             let share = 16 * usize::from(copies) / 4;
             assert!(cluster.holds(4).abs_diff(share) <= 2, "{} of {share}", cluster.holds(4));
             cluster.apply(Change::Stand { node: NodeId(2), standing: Standing::Draining });
             cluster.settle(&BTreeSet::new());
-            assert_eq!((cluster.holds(2), misplaced(&cluster.agreement.map)), (0, 0));
+            assert_eq!((cluster.holds(2), misplaced(&cluster.agreement.map, None)), (0, 0));
             cluster.apply(Change::Remove { node: NodeId(2), force: false });
             assert_eq!(cluster.agreement.map.unserved(), 0);
+        }
+    }
+
+    #[test]
+    fn the_forecast_is_what_a_failure_leaves_missing_and_evictable_keys_always_fit() {
+        let mut cluster = Cluster::new(3, 2);
+        cluster.report(&[1400; 3], &[100; 16], false);
+        cluster.settle(&BTreeSet::new());
+        let forecast = missing_bytes_after_failure(&cluster.agreement.map, cluster.reports.as_ref().unwrap());
+        assert_eq!((cluster.missing_bytes(), forecast), (0, 2 * (1600 - 1330)));
+        let gone = cluster.lose_first_node();
+        assert_eq!((cluster.holds(2), cluster.holds(3), cluster.missing_bytes()), (13, 13, forecast));
+        cluster.report(&[1400; 3], &[100; 16], true);
+        cluster.settle(&gone);
+        assert_eq!((cluster.holds(2), cluster.holds(3), cluster.missing_bytes()), (16, 16, 0));
+    }
+
+    #[test]
+    fn a_node_gets_no_replica_before_it_has_reported() {
+        let mut cluster = Cluster::new(3, 2);
+        cluster.report(&[5000; 3], &[100; 16], false);
+        cluster.apply(Change::Admit(member(4, 1)));
+        cluster.settle(&BTreeSet::new());
+        assert_eq!(cluster.holds(4), 0);
+        cluster.report(&[5000, 5000, 5000, 300], &[100; 16], false);
+        cluster.settle(&BTreeSet::new());
+        assert_eq!((cluster.holds(4), cluster.missing_bytes()), (2, 0));
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(48))]
+        #[test]
+        fn failover_overfills_no_node_and_heals_when_memory_is_free(
+            capacities in prop::collection::vec(200..1200_u64, 4..7),
+            sizes in prop::collection::vec(0..150_u64, 16),
+            factor in 2..4_u8,
+        ) {
+            let nodes = capacities.len() as u32;
+            let mut cluster = Cluster::new(nodes, factor);
+            cluster.report(&capacities, &sizes, false);
+            cluster.settle(&BTreeSet::new());
+            let allowed: Vec<u64> = (1..).zip(&capacities).map(|(node, most)| cluster.load(node).max(*most)).collect();
+            let gone = cluster.lose_first_node();
+            prop_assert!((1..).zip(allowed).all(|(node, most)| cluster.load(node) <= most));
+            prop_assert_eq!(cluster.missing_bytes() > 0, cluster.agreement.map.missing_replicas() > 0);
+            cluster.report(&capacities, &[1; 16], false);
+            cluster.settle(&gone);
+            prop_assert_eq!((cluster.missing_bytes(), cluster.agreement.map.missing_replicas()), (0, 0));
         }
     }
 

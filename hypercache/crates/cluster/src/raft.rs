@@ -161,7 +161,9 @@ impl Running {
         if self.raft.wait_for_recovery(None).await.is_ok() {
             self.machine.publish();
         }
-        drop(self.raft.wait(None).metrics(|metrics| metrics.running_state.is_err(), "Raft stops").await);
+        // This channel closes when Raft ends. Unlike the full metrics, it does not change on every tick.
+        let mut server = self.raft.server_metrics();
+        while server.changed().await.is_ok() {}
         let metrics = self.raft.metrics().borrow_watched().clone();
         match metrics.running_state {
             Err(openraft::errors::Fatal::Stopped) => None,

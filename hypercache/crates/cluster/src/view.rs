@@ -17,6 +17,7 @@ use tokio::sync::Notify;
 
 use crate::ClusterMap;
 use crate::NodeId;
+use crate::capacity::Inbox;
 
 /// Stands for a node that has no number yet; the cluster gives out lower ones.
 const NOBODY: u32 = u32::MAX;
@@ -43,6 +44,7 @@ pub struct View {
     me: AtomicU32,
     map: ArcSwap<ClusterMap>,
     changed: Notify,
+    reports: Inbox,
     observer: OnceLock<Observer>,
     began: Instant,
     /// Nanoseconds after `began` from which on, and up to which, the node may answer for its keys.
@@ -58,6 +60,7 @@ impl Default for View {
             me: AtomicU32::new(NOBODY),
             map: ArcSwap::default(),
             changed: Notify::new(),
+            reports: Inbox::default(),
             observer: OnceLock::new(),
             began: now(),
             since: AtomicU64::new(0),
@@ -125,6 +128,11 @@ impl View {
     /// The map.
     pub fn map(&self) -> Guard<Arc<ClusterMap>> {
         self.map.load()
+    }
+
+    /// The nodes' memory reports.
+    pub fn reports(&self) -> &Inbox {
+        &self.reports
     }
 
     /// Calls `observer` with each later map, before `map` returns it. Only the first call counts.

@@ -69,6 +69,8 @@ const CONNECTIONS_MAX: usize = 4096;
 pub const OWN_LINES_MAX: usize = 16;
 /// Why a node cannot be called of which neither the agreement nor gossip has told yet.
 const UNHEARD_OF: &str = "the node's address is not known yet";
+/// How a node refuses a request that it has no memory to receive. Peers compare this text.
+pub const TOO_LARGE: &str = "the node has no memory to receive the request";
 
 /// This node, for those that it talks to.
 #[derive(Debug)]
@@ -249,7 +251,7 @@ impl Wire {
                 Ok(stream) => {
                     let began = Instant::now();
                     (last_reason, backoff) = (String::new(), BACKOFF[0]);
-                    PeerConnected { node: line.to.0, lane: line.lane.word() }.emit();
+                    PeerConnected { name: &line.to.name(), node: line.to.0, lane: line.lane.word() }.emit();
                     let ended = line.exchange(stream).await;
                     (ended.reason, ended.is_given_up || began.elapsed() >= BACKOFF[1])
                 }
@@ -257,7 +259,8 @@ impl Wire {
             };
             // The same again is no news, and neither is that a node which has just started has yet to hear of the others.
             if reason != last_reason && reason != UNHEARD_OF {
-                PeerLost { node: line.to.0, lane: line.lane.word(), message: &reason }.emit();
+                PeerLost { name: &line.to.name(), node: line.to.0, lane: line.lane.word(), message: &reason }
+                    .emit();
                 last_reason = reason;
             }
             if !was_open {
@@ -289,8 +292,13 @@ impl Wire {
             }
             Err(error) => {
                 if !matches!(error, HelloError::Connection(_)) {
-                    PeerRefuses { node: to.0, address: &endpoint.to_string(), message: &error.to_string() }
-                        .emit();
+                    PeerRefuses {
+                        name: &to.name(),
+                        node: to.0,
+                        address: &endpoint.to_string(),
+                        message: &error.to_string(),
+                    }
+                    .emit();
                 }
                 Err(format!("{endpoint}: {error}"))
             }
@@ -328,6 +336,7 @@ impl Wire {
         let me = speaker.introduction(None, None);
         match timeout(HELLO_TIME, hello::answer(&mut stream, &me, &speaker.key)).await {
             Ok(Ok(other)) => {
+                other.node.record_name(&other.name);
                 self.meet(other.node);
                 let responders = &self.inner.responders;
                 let conversation = Conversation::new(stream, other.node, Arc::clone(responders));

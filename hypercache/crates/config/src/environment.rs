@@ -7,14 +7,21 @@
 //! | `OTEL_EXPORTER_OTLP_TRACES_ENDPOINT`, `OTEL_EXPORTER_OTLP_ENDPOINT` | `telemetry.tracing.endpoint` |
 //! | `OTEL_EXPORTER_OTLP_TRACES_TIMEOUT`, `OTEL_EXPORTER_OTLP_TIMEOUT`, `OTEL_BSP_EXPORT_TIMEOUT` (milliseconds) | `telemetry.tracing.timeout` |
 //! | `OTEL_EXPORTER_OTLP_TRACES_CERTIFICATE`, `OTEL_EXPORTER_OTLP_CERTIFICATE` | `telemetry.tracing.ca_cert_file` |
+//! | `OTEL_EXPORTER_OTLP_ENDPOINT` | `telemetry.otlp.endpoint` |
+//! | `OTEL_EXPORTER_OTLP_METRICS_ENDPOINT`, `OTEL_EXPORTER_OTLP_LOGS_ENDPOINT` | `telemetry.otlp.metrics_endpoint`, `telemetry.otlp.logs_endpoint`; each also enables its signal |
+//! | `OTEL_EXPORTER_OTLP_PROTOCOL` | `telemetry.otlp.protocol` |
+//! | `OTEL_EXPORTER_OTLP_TRACES_PROTOCOL`, `OTEL_EXPORTER_OTLP_METRICS_PROTOCOL`, `OTEL_EXPORTER_OTLP_LOGS_PROTOCOL` | `telemetry.otlp.traces_protocol`, `telemetry.otlp.metrics_protocol`, `telemetry.otlp.logs_protocol` |
+//! | `OTEL_METRICS_EXPORTER`, `OTEL_LOGS_EXPORTER` (`otlp` or `none`) | `telemetry.otlp.metrics`, `telemetry.otlp.logs` |
+//! | `OTEL_METRIC_EXPORT_INTERVAL` (milliseconds) | `telemetry.otlp.metrics_interval` |
 //! | `OTEL_SERVICE_NAME` | `telemetry.service_name` |
 //! | `OTEL_TRACES_SAMPLER` | `telemetry.tracing.mode` |
 //! | `OTEL_TRACES_SAMPLER_ARG` of a ratio sampler | `telemetry.tracing.max_ratio` |
 //! | `OTEL_BSP_MAX_QUEUE_SIZE`, `OTEL_BSP_MAX_EXPORT_BATCH_SIZE` | `telemetry.tracing.queue`, `telemetry.tracing.batch` |
 //! | `OTEL_BSP_SCHEDULE_DELAY` (milliseconds) | `telemetry.tracing.flush_interval` |
-//! | `OTEL_SDK_DISABLED` = `true`, `OTEL_TRACES_EXPORTER` = `none` | `telemetry.tracing.mode: off` |
+//! | `OTEL_TRACES_EXPORTER` = `none` | `telemetry.tracing.mode: off` |
+//! | `OTEL_SDK_DISABLED` = `true` | Disables the export of all three signals |
 //!
-//! `OTEL_RESOURCE_ATTRIBUTES` and the exporter's headers and compression are read by the OpenTelemetry libraries.
+//! `OTEL_RESOURCE_ATTRIBUTES` and the exporter's variables without a key are read by the telemetry crate.
 //! An empty variable counts as unset. `HYPERCACHE_*` wins over `OTEL_*`. An unknown `HYPERCACHE_*` variable is a fault,
 //! because a typing error must not pass for a setting; an `OTEL_*` value that means nothing here is a warning, as the
 //! OpenTelemetry specification asks. The variables that Kubernetes sets for a Service are ignored.
@@ -24,6 +31,8 @@ use std::collections::BTreeMap;
 use super::notice::Notice;
 use super::notice::Place;
 use super::notice::hint;
+use super::otlp::Protocol;
+use super::words::Word;
 
 const PREFIX: &str = "HYPERCACHE_";
 
@@ -185,11 +194,7 @@ impl Environment {
         self.set_number("telemetry.tracing.flush_interval", get("OTEL_BSP_SCHEDULE_DELAY"), "ms");
         self.set_number("telemetry.tracing.queue", get("OTEL_BSP_MAX_QUEUE_SIZE"), "");
         self.set_number("telemetry.tracing.batch", get("OTEL_BSP_MAX_EXPORT_BATCH_SIZE"), "");
-        let protocol =
-            get("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL").or_else(|| get("OTEL_EXPORTER_OTLP_PROTOCOL"));
-        if let Some((name, value)) = protocol.filter(|(_, value)| *value != "grpc") {
-            self.ignore(name, format!("{value:?} is ignored: spans are exported over gRPC only"));
-        }
+        self.read_otlp(variables);
         if let Some((name, value)) = get("OTEL_TRACES_SAMPLER") {
             match mode_of_sampler(value) {
                 Some(mode) => self.set(name, "telemetry.tracing.mode", mode),
@@ -218,9 +223,64 @@ impl Environment {
         if let Some((name, value)) = get("OTEL_SDK_DISABLED") {
             if value.eq_ignore_ascii_case("true") {
                 self.set(name, "telemetry.tracing.mode", "off");
+                self.set(name, "telemetry.otlp.metrics", "false");
+                self.set(name, "telemetry.otlp.logs", "false");
             } else if !value.eq_ignore_ascii_case("false") {
                 self.ignore(name, format!("{value:?} is neither true nor false and is treated as false"));
             }
+        }
+    }
+
+    fn read_otlp(&mut self, variables: &BTreeMap<String, String>) {
+        let get = |name: &'static str| variables.get(name).map(|value| (name, value.trim()));
+        let (metrics, logs) = ("telemetry.otlp.metrics", "telemetry.otlp.logs");
+        for (name, key, switch) in [
+            ("OTEL_EXPORTER_OTLP_ENDPOINT", "telemetry.otlp.endpoint", None),
+            ("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", "telemetry.otlp.metrics_endpoint", Some(metrics)),
+            ("OTEL_EXPORTER_OTLP_LOGS_ENDPOINT", "telemetry.otlp.logs_endpoint", Some(logs)),
+        ] {
+            let Some((_, value)) = get(name) else { continue };
+            self.set(name, key, value);
+            if let Some(switch) = switch {
+                self.set(name, switch, "true");
+            }
+        }
+        for (name, key) in [
+            ("OTEL_EXPORTER_OTLP_PROTOCOL", "telemetry.otlp.protocol"),
+            ("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "telemetry.otlp.traces_protocol"),
+            ("OTEL_EXPORTER_OTLP_METRICS_PROTOCOL", "telemetry.otlp.metrics_protocol"),
+            ("OTEL_EXPORTER_OTLP_LOGS_PROTOCOL", "telemetry.otlp.logs_protocol"),
+        ] {
+            match get(name) {
+                Some((_, value)) if Protocol::from_word(value).is_some() => self.set(name, key, value),
+                Some((_, value)) => {
+                    self.ignore(name, format!("{value:?} is ignored: expected grpc or http/protobuf"))
+                }
+                None => {}
+            }
+        }
+        for (name, switch) in [("OTEL_METRICS_EXPORTER", metrics), ("OTEL_LOGS_EXPORTER", logs)] {
+            let Some((_, value)) = get(name) else { continue };
+            let lists =
+                |exporter: &str| value.split(',').any(|one| one.trim().eq_ignore_ascii_case(exporter));
+            if lists("otlp") {
+                self.set(name, switch, "true");
+            } else if ["none", "prometheus", "console"].into_iter().any(lists) {
+                self.set(name, switch, "false");
+            } else {
+                self.ignore(name, format!("{value:?} is ignored: expected otlp or none"));
+            }
+        }
+        match get("OTEL_METRIC_EXPORT_INTERVAL") {
+            Some((name, value)) if value.parse().is_ok_and(|ms: u32| !(100..=86_400_000).contains(&ms)) => {
+                self.ignore(name, format!("{value:?} is ignored: expected 100 to 86400000"));
+            }
+            interval => self.set_number("telemetry.otlp.metrics_interval", interval, "ms"),
+        }
+        if let Some((name, value)) = get("OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE")
+            && !value.eq_ignore_ascii_case("cumulative")
+        {
+            self.ignore(name, format!("{value:?} is ignored: metrics are always cumulative"));
         }
     }
 
@@ -382,7 +442,7 @@ mod tests {
             ("OTEL_TRACES_SAMPLER", "jaeger_remote"),
             ("OTEL_TRACES_SAMPLER_ARG", "0.1"),
             ("OTEL_EXPORTER_OTLP_TIMEOUT", "10s"),
-            ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf"),
+            ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json"),
             ("OTEL_TRACES_EXPORTER", "zipkin"),
             ("OTEL_SDK_DISABLED", "1"),
         ]);

@@ -26,6 +26,7 @@ use super::address::Permissions;
 use super::aliases;
 use super::cluster::Copies;
 use super::cluster::Names;
+use super::otlp::Protocol;
 use super::read::Read;
 use super::read::Reader;
 use super::read::boolean;
@@ -117,7 +118,7 @@ section! {
         shards: usize,
         expiry_interval: HumanDuration,
         cleanup_interval: HumanDuration,
-        max_memory: Size,
+        max_memory: MemoryLimit,
         eviction_policy: Eviction,
         default_ttl: HumanDuration,
         keyspace_events: String,
@@ -239,6 +240,7 @@ section! {
         service_name: String,
         log: LogSection,
         tracing: TracingSection,
+        otlp: OtlpSection,
         slow_command: HumanDuration,
         command_logs: CommandLogsSection,
     }
@@ -282,6 +284,22 @@ section! {
         queue: usize,
         batch: usize,
         flush_interval: HumanDuration,
+    }
+}
+
+section! {
+    /// `telemetry.otlp`.
+    OtlpSection {
+        endpoint: String,
+        protocol: Protocol,
+        traces_protocol: Protocol,
+        metrics: bool,
+        metrics_endpoint: String,
+        metrics_protocol: Protocol,
+        metrics_interval: HumanDuration,
+        logs: bool,
+        logs_endpoint: String,
+        logs_protocol: Protocol,
     }
 }
 

@@ -12,6 +12,7 @@ mod file;
 mod load;
 pub mod memory_limit;
 mod notice;
+pub mod otlp;
 mod persistence;
 mod placement_group;
 mod read;
@@ -217,6 +218,8 @@ pub struct Cache {
     pub expiry_interval: Duration,
     /// Bytes of data all stores together may hold; 0: no limit.
     pub max_memory: u64,
+    /// Whether `max_memory` is `auto`. It is then 0 until `Config::derive_max_memory`.
+    pub derives_max_memory: bool,
     /// Eviction policy of stores that do not set their own.
     pub eviction_policy: Eviction,
     /// Default TTL of stores that do not set their own; zero: none.
@@ -393,6 +396,8 @@ pub struct Telemetry {
     pub log: Log,
     /// Spans over OTLP.
     pub tracing: Tracing,
+    /// OTLP endpoints and protocols.
+    pub otlp: otlp::Otlp,
     /// A command that takes longer is slow: always logged and traced.
     pub slow_command: Duration,
     /// What `SLOWLOG` and `COMMANDLOG` keep.
@@ -461,10 +466,10 @@ pub enum KeyRedaction {
     Off,
 }
 
-/// Spans over OTLP/gRPC.
+/// Spans over OTLP.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Tracing {
-    /// Receiver, such as `http://localhost:4317`; none: spans are off.
+    /// Receiver, such as `http://localhost:4317`; none: `otlp.endpoint`.
     pub endpoint: Option<String>,
     /// Certificates of the authorities that may have signed the receiver's, in PEM; none: those that the system trusts.
     pub ca_cert_file: Option<PathBuf>,
@@ -539,6 +544,7 @@ impl Default for Config {
                 shards: 64,
                 expiry_interval: Duration::from_millis(100),
                 max_memory: 0,
+                derives_max_memory: true,
                 eviction_policy: Eviction::None,
                 default_ttl: Duration::ZERO,
                 keyspace_events: String::new(),
@@ -580,6 +586,7 @@ impl Default for Telemetry {
                 batch: 512,
                 flush_interval: Duration::from_secs(1),
             },
+            otlp: otlp::Otlp::default(),
             slow_command: Duration::from_millis(10),
             command_logs: CommandLogs {
                 slow_entries: 128,

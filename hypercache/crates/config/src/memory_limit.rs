@@ -11,9 +11,14 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::LazyLock;
 
+use super::Cache;
+use super::Config;
 use super::units::Size;
 
-/// `node.memory_limit`.
+/// What a derived `cache.max_memory` leaves for buffers below the first level of memory pressure.
+const OVERHEAD_BYTES: u64 = 64 << 20;
+
+/// `node.memory_limit`. `cache.max_memory` has the same syntax.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemoryLimit {
     /// The smallest limit of the control groups that the process is in, else the machine's memory.
@@ -112,6 +117,34 @@ impl MemoryLimit {
             .flatten()
             .min_by_key(|limit| limit.bytes)
             .unwrap_or(ProcessLimit { bytes: 0, source: LimitSource::None })
+    }
+}
+
+impl Cache {
+    /// `cache.max_memory` as it was configured.
+    pub(super) fn configured_max_memory(&self) -> MemoryLimit {
+        if self.derives_max_memory && self.max_memory == 0 {
+            MemoryLimit::Auto
+        } else {
+            MemoryLimit::Bytes(self.max_memory)
+        }
+    }
+}
+
+impl Config {
+    /// Resolves `cache.max_memory: auto`. Outside a cgroup with a memory limit, the data stays unlimited.
+    pub fn derive_max_memory(&mut self) {
+        self.derive_max_memory_below(Path::new("/"));
+    }
+
+    fn derive_max_memory_below(&mut self, root: &Path) {
+        let source = MemoryLimit::Auto.resolve_below(root).source;
+        if self.cache.configured_max_memory() == MemoryLimit::Auto
+            && matches!(source, LimitSource::CgroupV1 | LimitSource::CgroupV2)
+        {
+            let limit = self.node.memory_limit.resolve_below(root).bytes;
+            self.cache.max_memory = (limit / 4 * 3).saturating_sub(OVERHEAD_BYTES).max(limit / 4);
+        }
     }
 }
 
@@ -266,6 +299,26 @@ mod tests {
             found(MemoryLimit::Auto, &[MEMORY, group, none, some]),
             (256 << 20, LimitSource::CgroupV1)
         );
+    }
+
+    #[test]
+    fn max_memory_is_derived_only_in_a_limited_cgroup_and_only_if_unset() {
+        let v1 = ("4:memory:/\n", "sys/fs/cgroup/memory/memory.limit_in_bytes");
+        for (membership, file) in [v1, ("0::/\n", "sys/fs/cgroup/memory.max")] {
+            let derived = |megabytes: u64, change: fn(&mut Config)| {
+                let root =
+                    root(&[MEMORY, ("proc/self/cgroup", membership), (file, &(megabytes << 20).to_string())]);
+                let mut config = Config::default();
+                change(&mut config);
+                config.derive_max_memory_below(root.path());
+                config.cache.max_memory >> 20
+            };
+            assert_eq!([64, 256, 512, 1 << 40].map(|limit| derived(limit, |_| ())), [16, 128, 320, 0]);
+            assert_eq!(derived(512, |config| config.cache.derives_max_memory = false), 0);
+            assert_eq!(derived(512, |config| config.cache.max_memory = 400 << 20), 400);
+            assert_eq!(derived(512, |config| config.node.memory_limit = MemoryLimit::Bytes(256 << 20)), 128);
+            assert_eq!(derived(512, |config| config.node.memory_limit = MemoryLimit::Bytes(0)), 0);
+        }
     }
 
     #[test]

@@ -20,6 +20,7 @@ use super::notice::Notice;
 use super::notice::Place;
 use super::notice::Places;
 use super::notice::hint;
+use super::otlp::Protocol;
 use super::units::DURATION_EXPECTED;
 use super::units::HumanDuration;
 use super::units::SIZE_EXPECTED;
@@ -301,6 +302,7 @@ read_as_word!(
     KeyRedaction,
     PersistenceMode,
     Recovery,
+    Protocol,
     RequireTls,
     TracingMode
 );

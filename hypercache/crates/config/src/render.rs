@@ -83,7 +83,7 @@ impl Config {
         page.key(2, "databases", self.cache.databases);
         page.key(2, "shards", self.cache.shards);
         page.key(2, "expiry_interval", time(self.cache.expiry_interval));
-        page.key(2, "max_memory", Size(self.cache.max_memory));
+        page.key(2, "max_memory", self.cache.configured_max_memory());
         page.key(2, "eviction_policy", quoted(self.cache.eviction_policy.word()));
         page.key(2, "default_ttl", time(self.cache.default_ttl));
         page.key(2, "keyspace_events", quoted(&self.cache.keyspace_events));
@@ -181,6 +181,18 @@ impl Config {
         page.key(4, "queue", tracing.queue);
         page.key(4, "batch", tracing.batch);
         page.key(4, "flush_interval", time(tracing.flush_interval));
+        let otlp = &self.telemetry.otlp;
+        page.section(2, "otlp");
+        page.key(4, "endpoint", quoted(otlp.endpoint.as_deref().unwrap_or("")));
+        page.key(4, "protocol", otlp.protocol.word());
+        page.key(4, "traces_protocol", otlp.traces_protocol.word());
+        page.key(4, "metrics", otlp.metrics);
+        page.key(4, "metrics_endpoint", quoted(otlp.metrics_endpoint.as_deref().unwrap_or("")));
+        page.key(4, "metrics_protocol", otlp.metrics_protocol.word());
+        page.key(4, "metrics_interval", time(otlp.metrics_interval));
+        page.key(4, "logs", otlp.logs);
+        page.key(4, "logs_endpoint", quoted(otlp.logs_endpoint.as_deref().unwrap_or("")));
+        page.key(4, "logs_protocol", otlp.logs_protocol.word());
         page.key(2, "slow_command", time(self.telemetry.slow_command));
         let logs = &self.telemetry.command_logs;
         page.section(2, "command_logs");

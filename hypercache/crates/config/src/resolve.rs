@@ -28,6 +28,7 @@ use super::file::StoreSection;
 use super::file::TelemetrySection;
 use super::file::TracingSection;
 use super::notice::Findings;
+use super::otlp;
 use super::read::join;
 use super::tls;
 use super::units::HumanDuration;
@@ -68,7 +69,7 @@ pub fn resolve(file: File, findings: &mut Findings) -> Config {
     config.security.users_file = security.users_file.clone().filter(|path| !path.as_os_str().is_empty());
     tls::resolve(&mut config.security.tls, security.tls.take().unwrap_or_default());
     config.security.requirepass = password(security, findings);
-    telemetry(&mut config, file.telemetry.unwrap_or_default());
+    telemetry(&mut config, file.telemetry.unwrap_or_default(), findings);
     config
 }
 
@@ -129,14 +130,16 @@ fn cache(config: &mut Config, said: CacheSection) {
     set(&mut config.cache.databases, said.databases);
     set(&mut config.cache.shards, said.shards);
     set_time(&mut config.cache.expiry_interval, said.expiry_interval);
-    set(&mut config.cache.max_memory, said.max_memory.map(|Size(bytes)| bytes));
+    if let Some(super::MemoryLimit::Bytes(bytes)) = said.max_memory {
+        (config.cache.max_memory, config.cache.derives_max_memory) = (bytes, false);
+    }
     set(&mut config.cache.eviction_policy, said.eviction_policy);
     set_time(&mut config.cache.default_ttl, said.default_ttl);
     set(&mut config.cache.keyspace_events, said.keyspace_events);
     set(&mut config.cache.miss_ratio_curves, said.miss_ratio_curves);
 }
 
-fn telemetry(config: &mut Config, said: TelemetrySection) {
+fn telemetry(config: &mut Config, said: TelemetrySection, findings: &Findings) {
     set(&mut config.telemetry.service_name, said.service_name);
     set_time(&mut config.telemetry.slow_command, said.slow_command);
     let logs = &mut config.telemetry.command_logs;
@@ -148,6 +151,7 @@ fn telemetry(config: &mut Config, said: TelemetrySection) {
     set(&mut logs.large_reply_entries, kept.large_reply_entries);
     log(config, said.log.unwrap_or_default());
     tracing(config, said.tracing.unwrap_or_default());
+    otlp::resolve(&mut config.telemetry, said.otlp.unwrap_or_default(), findings);
 }
 
 fn log(config: &mut Config, said: LogSection) {

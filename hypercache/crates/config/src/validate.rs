@@ -16,6 +16,7 @@ use super::Store;
 use super::address::overlap;
 use super::cluster;
 use super::notice::Findings;
+use super::otlp;
 use super::read::join;
 use super::resolve::DEFAULT_STORE;
 use super::resolve::PASSWORD_BYTES_MAX;
@@ -158,6 +159,11 @@ pub fn bounded(config: &Config) -> Vec<(&'static str, u64, Bound)> {
         ("telemetry.log.command_budget", log.command_budget.into(), count(0, 1_000_000)),
         ("telemetry.tracing.span_budget", tracing.span_budget.into(), count(0, 1_000_000)),
         ("telemetry.tracing.timeout", nanoseconds(tracing.timeout), time(100 * MILLISECOND, 5 * MINUTE)),
+        (
+            "telemetry.otlp.metrics_interval",
+            nanoseconds(config.telemetry.otlp.metrics_interval),
+            time(100 * MILLISECOND, 1440 * MINUTE),
+        ),
         ("telemetry.tracing.queue", tracing.queue as u64, count(1, 1_048_576)),
         ("telemetry.tracing.batch", tracing.batch as u64, count(1, 65_536)),
         (
@@ -506,7 +512,7 @@ fn telemetry(config: &Config, findings: &mut Findings) {
         findings.fault("telemetry.log.level", message);
     }
     folder("telemetry.log.dir", &telemetry.log.dir, findings);
-    if !telemetry.log.stdout && !telemetry.log.files {
+    if !telemetry.log.stdout && !telemetry.log.files && !telemetry.otlp.logs {
         findings.warn(
             "telemetry.log.files",
             "is false and so is telemetry.log.stdout, so all log lines are discarded",
@@ -519,9 +525,7 @@ fn telemetry(config: &Config, findings: &mut Findings) {
         );
         findings.fault("telemetry.tracing.batch", message);
     }
-    if let Some(Err(message)) = telemetry.tracing.endpoint.as_deref().map(otlp_endpoint) {
-        findings.fault("telemetry.tracing.endpoint", message);
-    }
+    otlp::validate(telemetry, findings);
 }
 
 /// Whether `filter` is a level, or terms `target=level` and at most a level, with commas between.
@@ -540,22 +544,6 @@ fn log_filter(filter: &str) -> Result<(), String> {
             let levels = LEVELS.join(", ");
             return Err(format!("{term:?} is not valid: expected a level ({levels}) or target=level"));
         }
-    }
-    Ok(())
-}
-
-/// Whether `endpoint` is `http://host:port` or `https://host:port`.
-fn otlp_endpoint(endpoint: &str) -> Result<(), String> {
-    let expected = "expected http://host:port or https://host:port, such as http://localhost:4317";
-    let wrong = || format!("{endpoint:?} is not valid: {expected}");
-    let authority = endpoint.strip_prefix("http://").or_else(|| endpoint.strip_prefix("https://"));
-    let authority = authority.ok_or_else(wrong)?;
-    let authority = authority.strip_suffix('/').unwrap_or(authority);
-    let (host, port) = authority.rsplit_once(':').ok_or_else(wrong)?;
-    let of_host = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | '[' | ']' | ':');
-    let valid_port = port.parse::<u16>().is_ok_and(|port| port != 0);
-    if host.is_empty() || !host.chars().all(of_host) || !valid_port {
-        return Err(wrong());
     }
     Ok(())
 }

@@ -1,6 +1,11 @@
 //! Compression of blocks: of the log's frames and of a snapshot's blocks.
 
+mod lz4;
+
 use std::cell::RefCell;
+use std::io;
+use std::io::BufRead;
+use std::io::Read;
 
 use hypercache_config::Compression;
 use thiserror::Error;
@@ -9,7 +14,7 @@ use zstd::bulk::Decompressor;
 use zstd::zstd_safe;
 
 /// Zstandard's fastest level of the usual ones: a log is written while clients wait.
-const ZSTD_LEVEL: i32 = 1;
+pub(crate) const ZSTD_LEVEL: i32 = 1;
 
 /// LZ4's count of bytes before the block.
 const LZ4_SIZE: usize = 4;
@@ -119,6 +124,21 @@ pub fn decompress(compression: Compression, bytes: &[u8], limit: usize) -> Resul
     }
 }
 
+/// Decompresses a block of any size in bounded memory.
+pub(crate) fn reader<'a>(
+    compression: Compression,
+    mut source: impl BufRead + 'a,
+) -> io::Result<Box<dyn Read + 'a>> {
+    Ok(match compression {
+        Compression::None => Box::new(source),
+        Compression::Lz4 => {
+            source.read_exact(&mut [0; LZ4_SIZE])?;
+            Box::new(lz4::BlockReader::new(source))
+        }
+        Compression::Zstd => Box::new(zstd::stream::Decoder::with_buffer(source)?),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -150,6 +170,20 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_block_is_decompressed_as_a_stream(
+            runs in prop::collection::vec((prop::collection::vec(any::<u8>(), 1..400), 1usize..400), 0..8),
+            buffer in 1usize..100,
+        ) {
+            let bytes = runs.iter().map(|(run, count)| run.repeat(*count)).collect::<Vec<_>>().concat().repeat(2);
+            for compression in ALL {
+                let (packed, mut unpacked) = (compress(compression, &bytes), Vec::new());
+                let source = io::BufReader::with_capacity(buffer, &packed[..]);
+                reader(compression, source).unwrap().read_to_end(&mut unpacked).unwrap();
+                prop_assert!(unpacked == bytes);
+            }
+        }
+
         #[test]
         fn what_was_packed_is_unpacked(bytes in prop::collection::vec(0u8..4, 0..5000)) {
             for compression in ALL {

@@ -230,6 +230,11 @@ impl Log {
         self.inner.tally()
     }
 
+    /// The memory of the write buffers.
+    pub fn buffer_bytes(&self) -> u64 {
+        self.inner.buffer_bytes()
+    }
+
     /// Begins anew after the log broke, in a new segment that begins with this record; the number of its first record. The
     /// log stays closed to changes until a snapshot that is no older than this call is on disk and `whole` is called.
     ///

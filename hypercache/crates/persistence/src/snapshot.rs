@@ -4,8 +4,9 @@
 //! whoever changes an entry hands over the old one first (`keyspace::capture`), and `Taking::run` collects all others in small
 //! steps. The file has its name only once it is whole and on disk.
 
-mod entry;
+pub(crate) mod entry;
 mod format;
+pub mod large;
 pub mod load;
 pub mod parcel;
 pub mod progress;

@@ -187,6 +187,16 @@ impl<'a> StrRef<'a> {
         }
     }
 
+    /// The most memory that it takes to change the string in place, with a length of at least `len`.
+    #[inline]
+    pub fn bytes_to_change(self, len: usize) -> usize {
+        match self {
+            Self::Long(long) if long.has_room(len) => len.saturating_sub(long.len()),
+            Self::Long(long) => len.max(long.len()),
+            short => len.saturating_sub(short.heap_bytes()),
+        }
+    }
+
     /// A copy of it, or a share in it.
     pub fn to_str(self) -> Str {
         match self {

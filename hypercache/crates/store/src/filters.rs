@@ -19,7 +19,9 @@ use crate::Selected;
 use crate::Store;
 
 /// Time between two rounds.
-pub const INTERVAL: Duration = Duration::from_millis(100);
+const INTERVAL: Duration = Duration::from_millis(100);
+/// The same while no store has a filter.
+const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 /// Share of the interval that building may take, as a divisor: a quarter.
 const INTERVAL_SHARE: u32 = 4;
 /// Segments built under one hold of a shard's lock: each takes some tens of microseconds that a command may have to wait.
@@ -50,9 +52,14 @@ struct Building {
 }
 
 impl FilterKeeper {
-    /// A keeper that is called once in each `INTERVAL`.
+    /// A keeper that is called once in each `interval`.
     pub fn new(registry: Arc<Registry>) -> Self {
         Self { registry, stores: HashMap::new(), round: 0 }
+    }
+
+    /// The time until the next call of `keep`.
+    pub fn interval(&self) -> Duration {
+        if self.round > 0 && self.stores.is_empty() { IDLE_INTERVAL } else { INTERVAL }
     }
 
     /// Builds what is to be built, as far as its time goes, and tells what has happened. Whether something is left over.

@@ -125,6 +125,11 @@ impl Pressure {
         Some(self.eviction_limit.load(Relaxed)).filter(|limit| *limit != NO_LIMIT)
     }
 
+    /// The bytes of data from which writes are refused; none below `elevated`.
+    pub fn data_ceiling_bytes(&self) -> Option<u64> {
+        Some(self.data_ceiling.load(Relaxed)).filter(|limit| *limit != NO_LIMIT)
+    }
+
     /// Whether a write that needs memory is to be refused, by the bytes of data at hand; then the bytes the process takes,
     /// and those it may take.
     ///

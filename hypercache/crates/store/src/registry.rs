@@ -25,6 +25,7 @@ use crate::Pressure;
 use crate::ScriptGate;
 use crate::Selected;
 use crate::Store;
+use crate::capacity::Capacity;
 use crate::events::Interests;
 use crate::eviction;
 use crate::recorder::Recorder;
@@ -67,6 +68,7 @@ pub struct Registry {
     sweep_interval_ms: AtomicU64,
     script_gate: ScriptGate,
     pressure: Pressure,
+    capacity: Capacity,
     eviction: eviction::Settings,
     recorder: OnceLock<Arc<dyn Recorder>>,
     streams: OnceLock<Arc<dyn Streams>>,
@@ -112,6 +114,7 @@ impl Registry {
             sweep_interval_ms: interval.max(1).into(),
             script_gate: ScriptGate::default(),
             pressure: Pressure::default(),
+            capacity: Capacity::default(),
             eviction: eviction::Settings::default(),
             recorder: OnceLock::new(),
             streams: OnceLock::new(),
@@ -191,6 +194,25 @@ impl Registry {
     /// How near the process is to its memory limit.
     pub fn pressure(&self) -> &Pressure {
         &self.pressure
+    }
+
+    /// The memory of the nodes that hold this node's partitions.
+    #[inline]
+    pub fn capacity(&self) -> &Capacity {
+        &self.capacity
+    }
+
+    /// Has the other nodes of a cluster notified if this node's data or limits have changed significantly.
+    pub fn note_memory_change(&self) {
+        if let Some(streams) = self.streams() {
+            streams.note_memory_change();
+        }
+    }
+
+    /// An approximation of `used_bytes` that costs one load.
+    #[inline]
+    pub fn held_bytes(&self) -> u64 {
+        self.held.get() as u64
     }
 
     /// Where whoever locks shards agrees with scripts.
@@ -362,7 +384,10 @@ impl Registry {
 
     /// Changes the limit of all stores together.
     pub fn set_limit_bytes(&self, bytes: u64) {
-        self.limit_bytes.store(bytes, Relaxed);
+        if self.limit_bytes.swap(bytes, Relaxed) != bytes {
+            self.capacity.note_limit_change();
+            self.note_memory_change();
+        }
     }
 
     /// Bytes that stores which may evict are to bring the data down to: the limit of all stores, or less while the process
@@ -456,7 +481,7 @@ impl Registry {
 /// A memory limit that is reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LimitReached {
-    /// Which limit: `store_limit`, `node_limit`, or that of the process: `memory_pressure`.
+    /// Which limit: `store_limit`, `node_limit`, `replica_limit`, or that of the process: `memory_pressure`.
     pub reason: &'static str,
     /// Bytes in use.
     pub used_bytes: u64,

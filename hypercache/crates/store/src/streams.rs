@@ -99,12 +99,21 @@ pub trait Streams: Debug + Send + Sync {
     /// Whether too few nodes have all of a partition for it to be changed.
     fn is_short(&self, partition: Partition) -> bool;
 
+    /// Whether every replica of a partition that this node leads has `bytes` of free memory for a large write. If so, the bytes
+    /// count as used until the replicas report again. The caller may hold shard locks.
+    fn reserve_on_replicas(&self, _partition: Partition, _bytes: u64) -> bool {
+        true
+    }
+
     /// Adds entries to their partitions' streams, and appends the WAL record of the same changes with the positions that
     /// the entries got. The changed shards are locked.
     fn commit(&self, entries: &mut [Entry], wal: Option<WalRecord<'_>>) -> Option<Sequence>;
 
     /// As `commit`, for a key that has expired or was evicted.
     fn commit_departure(&self, at: Section, store: &Store, key: &[u8], now: UnixMillis);
+
+    /// See `Registry::note_memory_change`.
+    fn note_memory_change(&self) {}
 
     /// What a reply waits for that tells of a shard as it is now; none: others have all of it.
     fn unconfirmed(&self, at: Section) -> Option<Awaited>;

@@ -11,8 +11,10 @@ use parking_lot::Mutex;
 use crate::Registry;
 use crate::Store;
 
-/// Counters for each of the two measures: a count is too large by 1/256 of all at the most.
+/// Counters for each of the two measures: a count is too small by 1/256 of all at the most.
 const COUNTERS: usize = 256;
+/// The noise floor: a key with fewer samples is not reported.
+const SAMPLES_MIN: u64 = 4;
 /// Longer keys are counted in the totals only.
 const KEY_BYTES_MAX: usize = 1024;
 /// Seconds after which what was counted counts for half.
@@ -82,26 +84,28 @@ impl Top {
 }
 
 impl Traffic {
-    /// Counts accesses and bytes for a key. Where somebody else is counting at this moment, these are left out: they are a sample
-    /// anyway.
+    /// Counts accesses and bytes for a key. A sample is dropped if another thread holds the lock; a single measured access waits.
     pub fn add(&self, key: &[u8], accesses: u64, bytes: u64) {
         if key.len() > KEY_BYTES_MAX {
             return;
         }
-        if let Some(mut state) = self.state.try_lock() {
+        let is_measured = accesses == 1;
+        let state = if is_measured { Some(self.state.lock()) } else { self.state.try_lock() };
+        if let Some(mut state) = state {
             state.by_count.add(key, accesses);
-            state.by_bytes.add(key, bytes);
+            // Bytes that were measured and not extrapolated show from the second access.
+            state.by_bytes.add_samples(key, bytes, if is_measured { SAMPLES_MIN / 2 } else { 1 });
         }
     }
 
-    /// The keys that have most.
+    /// The hottest keys above the noise floor.
     pub fn top(&self, measure: Measure, count: usize) -> Top {
         let state = self.state.lock();
         let hitters = match measure {
             Measure::Count => &state.by_count,
             Measure::Bytes => &state.by_bytes,
         };
-        let found = hitters.top(count).into_iter().filter(|(_, count)| *count > 0);
+        let found = hitters.top_confirmed(count, SAMPLES_MIN).into_iter().filter(|(_, count)| *count > 0);
         Top {
             total: hitters.total(),
             keys: found.map(|(key, count)| Counted { key: key.into(), count }).collect(),
@@ -138,7 +142,7 @@ impl State {
         if total < ACCESSES_MIN {
             return None;
         }
-        let (key, count) = self.by_count.top(1).pop()?;
+        let (key, count) = self.by_count.top_confirmed(1, SAMPLES_MIN).pop()?;
         let share = count as f64 / total as f64;
         (share >= HOT_SHARE).then(|| (key.into(), share))
     }
@@ -187,7 +191,7 @@ mod tests {
         traffic.add(&[b'k'; KEY_BYTES_MAX + 1], 1 << 40, 1);
         let top = traffic.top(Measure::Count, 2);
         assert_eq!((top.total, &*top.keys[0].key, top.keys[0].count), (12_800, &b"hot"[..], 6400));
-        assert_eq!((top.keys.len(), top.share(1)), (2, 0.5));
+        assert_eq!((top.keys.len(), top.share(1)), (1, 0.5), "keys with one sample are hidden");
         assert_eq!(traffic.top(Measure::Bytes, 1).keys[0].count, 6400);
         (0..HALF_LIFE_SECONDS).for_each(|_| drop(traffic.tick()));
         let top = traffic.top(Measure::Count, 1);
@@ -199,7 +203,7 @@ mod tests {
     #[test]
     fn a_hot_key_is_told_once_in_a_while_and_only_where_much_was_counted() {
         let traffic = Traffic::default();
-        traffic.add(b"hot", ACCESSES_MIN - 1, 1);
+        (1..ACCESSES_MIN).for_each(|_| traffic.add(b"hot", 1, 1));
         assert_eq!(traffic.tick(), None);
         traffic.add(b"hot", 1, 1);
         assert_eq!(traffic.tick(), Some((b"hot"[..].into(), 1.0)));
@@ -207,7 +211,7 @@ mod tests {
         traffic.add(b"hot", ACCESSES_MIN, 1);
         assert!(traffic.tick().is_some());
         let even = Traffic::default();
-        (0..200_u8).for_each(|n| even.add(&[n], ACCESSES_MIN, 1));
+        (0..200_u8).cycle().take(1000).for_each(|n| even.add(&[n], ACCESSES_MIN, 1));
         assert_eq!(even.tick(), None);
     }
 }

@@ -8,7 +8,6 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::AcqRel;
 use std::sync::atomic::Ordering::Acquire;
 
-use crossbeam_channel::Receiver;
 use hypercache_config as config;
 use hypercache_config::TracingMode;
 use hypercache_system::background;
@@ -44,7 +43,7 @@ use crate::definition::Source;
 use crate::error::TelemetryError;
 use crate::events::lifecycle::PanicCaught;
 use crate::exemplars::Exemplars;
-use crate::export::ExportSettings;
+use crate::export::Exports;
 use crate::export::SpanQueue;
 use crate::files::Limits;
 use crate::http::HttpTelemetry;
@@ -114,16 +113,11 @@ impl<'a> Builder<'a> {
         let voice = Arc::new(Voice::new(recorder.clone()));
         let own = Arc::new(metrics::with_local_recorder(&*recorder, OwnMeters::new));
         let context = Arc::new(LineContext::new(&config.service_name, self.node.version, &self.node.id));
-        let outlets = outlets(&config.log, self.console)?;
+        let source = (&resource(&config.service_name, self.node), &spans::scope(self.node.version));
+        let exports = Exports::start(config, source, &own, &voice)?;
+        let spans = exports.spans.clone();
+        let outlets = outlets(&config.log, self.console, &exports)?;
         let writer = LogWriter::start(outlets, &context, &own, &voice)?;
-        let (spans, spans_done) = match export_settings(&config.tracing) {
-            Some(settings) => {
-                let resource = resource(&config.service_name, self.node);
-                let scope = spans::scope(self.node.version);
-                Some(SpanQueue::start(settings, (&resource, &scope), &own, &voice)?).unzip()
-            }
-            None => (None, None),
-        };
         let (limiter, recent, slow_traces): (Arc<Limiter>, Arc<Recent>, Arc<SlowTraces>) = Default::default();
         let log = log_layer(&writer, &recent, &context, &own, &limiter);
         let (dispatch, set_filter) = subscriber(&config.log.level, log, spans.as_ref())?;
@@ -175,7 +169,7 @@ impl<'a> Builder<'a> {
             sources: Mutex::new(Vec::new()),
         };
         set_capacities(&inner);
-        start_worker(worker, inner, spans_done)
+        start_worker(worker, inner, exports)
     }
 
     /// Starts everything and makes it the process's own: once per process.
@@ -217,7 +211,7 @@ fn log_layer(
 fn start_worker(
     worker: Worker,
     inner: Inner,
-    spans_done: Option<Receiver<()>>,
+    mut exports: Exports,
 ) -> Result<(Telemetry, TelemetryGuard), TelemetryError> {
     let stop = worker.stop.clone();
     let (done, worker_done) = crossbeam_channel::bounded(1);
@@ -227,8 +221,8 @@ fn start_worker(
     })?;
     inner.inbox.attach(thread.thread().clone());
     let telemetry = Telemetry { inner: Arc::new(inner) };
-    let guard =
-        TelemetryGuard { telemetry: telemetry.clone(), stop, worker_done, spans_done, finished: false };
+    exports.collect_metrics(&telemetry)?;
+    let guard = TelemetryGuard { telemetry: telemetry.clone(), stop, worker_done, exports, finished: false };
     Ok((telemetry, guard))
 }
 
@@ -261,7 +255,11 @@ fn recorder() -> Result<PrometheusRecorder, TelemetryError> {
     Ok(recorder)
 }
 
-fn outlets(log: &config::Log, console: Option<Box<dyn Write + Send>>) -> std::io::Result<Outlets> {
+fn outlets(
+    log: &config::Log,
+    console: Option<Box<dyn Write + Send>>,
+    exports: &Exports,
+) -> std::io::Result<Outlets> {
     let files = log.files.then(|| Limits {
         dir: log.dir.clone(),
         max_file_size: log.max_file_size,
@@ -275,19 +273,7 @@ fn outlets(log: &config::Log, console: Option<Box<dyn Write + Send>>) -> std::io
         }
         other => other.filter(|_| log.stdout),
     };
-    Ok(Outlets { files, console })
-}
-
-fn export_settings(tracing: &config::Tracing) -> Option<ExportSettings> {
-    let endpoint = tracing.endpoint.clone().filter(|_| tracing.mode != TracingMode::Off)?;
-    Some(ExportSettings {
-        endpoint,
-        ca_cert_file: tracing.ca_cert_file.clone(),
-        timeout: tracing.timeout,
-        queue: tracing.queue,
-        batch: tracing.batch,
-        flush_interval: tracing.flush_interval,
-    })
+    Ok(Outlets { files, console, otlp: exports.logs.clone() })
 }
 
 fn resource(service: &str, node: &NodeIdentity) -> Resource {

@@ -19,11 +19,32 @@ use std::fmt::Write;
 catalogue! {
     HistogramDef COMMAND_DURATION ["command", "store", "outcome"] Meters
     "hypercache_command_duration_seconds" buckets &LATENCY_SECONDS;
-    "Server-side command latency: from the start of the command's batch until its reply is in the output buffer, including queueing."
+    "Latency by command, at the node that received it, including queueing, forwarding, and WAL and replication waits; a series appears when its command is first used."
+
+    HistogramDef CLIENT_LATENCY ["store", "outcome"] Meters "hypercache_client_latency_seconds" buckets &LATENCY_SECONDS;
+    "Latency of all client commands: hypercache_command_duration_seconds summed over commands, and present from the store's creation."
+
+    CounterDef COMMANDS ["command"] Meters "hypercache_commands_total";
+    "Client commands, counted once at the node that received them."
+
+    CounterDef COMMAND_PHASES ["phase"] Meters "hypercache_command_phase_seconds_total";
+    "Total latency of client commands; phase is queue, hold, execution, forward, wal or replication."
+
+    CounterDef ERRORS ["error_type", "fault"] Meters "hypercache_errors_total";
+    "Failed client commands by error code; fault is client, or server for failures that count against availability."
+
+    CounterDef SCRIPT_COMMANDS [] Meters "hypercache_script_commands_total";
+    "Commands called by scripts and functions that ran on this node."
+
+    CounterDef PEER_COMMANDS ["store"] Meters "hypercache_peer_commands_total";
+    "Forwarded commands, or parts of split commands, that this node executed."
+
+    HistogramDef PEER_EXECUTION ["outcome"] Meters "hypercache_peer_command_execution_seconds" buckets &LATENCY_SECONDS;
+    "Execution time of the forwarded commands that this node executed."
 
     HistogramDef COMMAND_EXECUTION ["command", "store", "outcome"] Meters
     "hypercache_command_execution_seconds" buckets &LATENCY_SECONDS;
-    "Command execution time, excluding queueing behind earlier commands."
+    "Command execution time, excluding queueing and waits; for a forwarded command, as reported by the leader."
 
     CounterDef COMMAND_ERRORS ["command", "error_type"] Meters "hypercache_command_errors_total";
     "Commands that returned an error, by error code."
@@ -38,7 +59,7 @@ catalogue! {
     "Cache misses by reason: deleted, expired, evicted, or never_seen when the store has no record of the key."
 
     GaugeDef STORE_KEYS ["store", "kind"] Facade "hypercache_store_keys";
-    "Keys in a store, excluding replicas; kind is all, or expiring for keys with a TTL."
+    "Keys in a store; kind is all (the keys that this node leads), expiring (those with a TTL) or replica (keys that other nodes lead)."
 
     GaugeDef STORE_MEMORY ["store"] Facade "hypercache_store_memory_bytes";
     "Memory used by a store's keys and values, including replicas."
@@ -113,7 +134,7 @@ catalogue! {
     "Duration of one eviction pass, before a write or in the background; sampled at high eviction rates."
 
     CounterDef WRITES_REFUSED ["store", "reason"] Facade "hypercache_writes_refused_total";
-    "Writes rejected with OOM; reason is store_limit, node_limit or memory_pressure."
+    "Writes rejected with OOM; reason is store_limit, node_limit, replica_limit or memory_pressure."
 
     CounterDef CLUSTER_LETTERS ["peer", "outcome"] Facade
     "hypercache_cluster_forwarded_batches_total" was "hypercache_cluster_letters_total";
@@ -366,8 +387,14 @@ catalogue! {
     "http_server_request_duration_seconds" buckets &LATENCY_SECONDS;
     "HTTP request latency; status 499 means that the client disconnected first."
 
+    CounterDef HTTP_RESPONSES ["class"] Facade "hypercache_http_responses_total";
+    "HTTP responses; class is 2xx, 3xx, 4xx, 5xx, or 499 if the client disconnected first."
+
     GaugeDef MEMORY_USED [] Facade "hypercache_memory_used_bytes";
     "Memory used by the keys and values of all stores."
+
+    GaugeDef MEMORY_REPLICA [] Facade "hypercache_memory_replica_bytes";
+    "Memory used by the keys and values of partitions that other nodes lead."
 
     GaugeDef MEMORY_LIMIT [] Facade "hypercache_memory_limit_bytes";
     "Memory limit for all stores together (maxmemory); 0 means no limit."
@@ -386,6 +413,9 @@ catalogue! {
 
     CounterDef MEMORY_PRESSURE_CHANGES ["level"] Facade "hypercache_memory_pressure_changes_total";
     "Memory pressure level transitions, by the new level."
+
+    CounterDef RESERVATIONS_REFUSED ["purpose"] Facade "hypercache_memory_reservations_refused_total";
+    "Requests refused because they would exceed the memory limit; purpose is request, write, reply or script."
 
     CounterDef MEMORY_PURGED [] Facade "hypercache_memory_purged_bytes_total";
     "Resident memory returned to the operating system under memory pressure."
@@ -407,7 +437,16 @@ catalogue! {
     "Partitions by leader; holder is this_node, another, or nobody for partitions with no leader."
 
     GaugeDef CLUSTER_REPLICAS ["state"] Facade "hypercache_cluster_replicas";
-    "Partition replicas across the cluster, leaders included; state is in_sync, or missing (out of sync or on a node that is down)."
+    "Partition replicas across the cluster, leaders included; state is in_sync, or missing (out of sync, on a node that is down, or not placed)."
+
+    GaugeDef CLUSTER_MEMORY_CAPACITY [] Facade "hypercache_cluster_memory_capacity_bytes";
+    "Data that this node can hold, replicas included; 0 means no limit."
+
+    GaugeDef CLUSTER_MEMORY_MISSING [] Facade "hypercache_cluster_memory_missing_bytes";
+    "Memory that the cluster lacks to give every partition its replicas on the nodes that are up."
+
+    GaugeDef CLUSTER_FAILOVER_MEMORY_MISSING [] Facade "hypercache_cluster_failover_memory_missing_bytes";
+    "Memory that the cluster would lack if one more node failed, at worst; 0 means that the data would fit."
 
     GaugeDef CLUSTER_MIGRATION_KEYS ["state"] Facade "hypercache_cluster_migration_keys";
     "Keys of the stores that are migrating to another placement group: copied or remaining. Both are 0 without a migration."
@@ -473,7 +512,10 @@ catalogue! {
     "Spans created, by sampling reason; result is exported or dropped."
 
     CounterDef SPANS_DROPPED ["stage"] Facade "hypercache_telemetry_spans_dropped_total";
-    "Spans dropped; stage is queue_full, export_failed or shutdown."
+    "Spans dropped; stage is queue_full, export_failed, rejected or shutdown."
+
+    CounterDef OTLP_ITEMS ["signal", "result"] Facade "hypercache_telemetry_otlp_items_total";
+    "Spans, metric data points and log records for OTLP export; result is exported, rejected or dropped."
 
     GaugeDef SAMPLING_RATIO [] Facade "hypercache_telemetry_sampling_ratio";
     "Current trace sampling ratio for commands that are not slow, failed or traced by the client."

@@ -3,6 +3,7 @@
 
 use crate::context::TraceContext;
 use crate::duration::nanoseconds;
+use crate::fault::Fault;
 use crate::http::HttpRecord;
 use crate::line_buffers::LineBuffers;
 use crate::meters::Meters;
@@ -14,13 +15,17 @@ use crate::redaction::ShownKey;
 use crate::sampler::Kept;
 use crate::sampler::Sampler;
 use crate::sampler::Special;
+use crate::spans::before;
+use crate::waited::Waited;
 use crossbeam_channel::Sender;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::SeqCst;
 use std::thread::Thread;
 use std::time::Duration;
 use std::time::SystemTime;
@@ -49,6 +54,8 @@ pub struct CommandError {
     pub kind: Box<str>,
     /// The text after it. What it quotes is not shown in telemetry.
     pub message: Box<str>,
+    /// Which side caused it.
+    pub fault: Fault,
 }
 
 /// Who sent a command, as of then.
@@ -86,7 +93,7 @@ pub struct CommandRecord {
     pub command: u16,
     /// Index of the store.
     pub store: u16,
-    /// From the turn of its batch to the reply being in the output buffer.
+    /// The latency: from reading the command until its reply may be sent.
     pub service_ns: u64,
     /// The part of it before the execution.
     pub queue_ns: u64,
@@ -118,23 +125,40 @@ pub struct CommandRecord {
     pub lock_wait_ns: u64,
     /// Of a key that was not there: why; of several the one that says most.
     pub miss_reason: Option<&'static str>,
+    /// The waits that are part of `service_ns`.
+    pub waited: Option<Box<Waited>>,
+    /// The socket write after `ended`, if that belongs to this command's span. `offer` sets it.
+    pub flush_ns: u64,
+    /// It ran for another node, which reports it as a client command.
+    pub for_peer: bool,
 }
 
-/// What replies waited for before they went out, in nanoseconds; 0: they did not.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Waited {
-    /// For the log.
-    pub log_ns: u64,
-    /// Behind that, for nodes that have copies.
-    pub copies_ns: u64,
+impl CommandRecord {
+    /// Whether its span has a `PIPELINE` parent. An HTTP request and a forwarded batch have their own span.
+    pub(super) fn is_pipelined(&self) -> bool {
+        self.batch_size > 1 && !self.for_peer && self.parent.as_deref().is_none_or(|parent| parent.remote)
+    }
+
+    pub(super) fn waited(&self) -> Waited {
+        self.waited.as_deref().copied().unwrap_or_default()
+    }
+
+    /// When its execution began.
+    pub(super) fn executing(&self) -> SystemTime {
+        let before_ns = self.waited().hold_ns.saturating_add(self.queue_ns);
+        before(self.ended, self.service_ns.saturating_sub(before_ns))
+    }
+
+    /// The start and the end of its span.
+    pub(super) fn interval(&self) -> (SystemTime, SystemTime) {
+        (before(self.ended, self.service_ns), self.ended + Duration::from_nanos(self.flush_ns))
+    }
 }
 
 /// How the replies to a batch went out.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Sent {
-    /// What they waited for first.
-    pub waited: Waited,
-    /// How long it took then until the system had all of them.
+    /// How long it took until the system had all of them.
     pub flush_ns: u64,
 }
 
@@ -151,7 +175,7 @@ pub(super) enum Record {
     /// Commands.
     Batch(Batch),
     /// An HTTP request.
-    Http(HttpRecord),
+    Http(Box<HttpRecord>),
 }
 
 impl Record {
@@ -172,11 +196,19 @@ pub(super) struct Inbox {
     own: Arc<OwnMeters>,
     /// The telemetry thread, to be woken when the queue fills faster than it looks.
     thread: Mutex<Option<Thread>>,
+    /// Whether that thread has stopped polling, so that the next record must wake it.
+    is_asleep: AtomicBool,
 }
 
 impl Inbox {
     pub(super) fn new(sender: Sender<Record>, own: Arc<OwnMeters>) -> Self {
-        Self { sender, waiting: AtomicUsize::new(0), own, thread: Mutex::new(None) }
+        Self {
+            sender,
+            waiting: AtomicUsize::new(0),
+            own,
+            thread: Mutex::new(None),
+            is_asleep: AtomicBool::new(false),
+        }
     }
 
     pub(super) fn attach(&self, thread: Thread) {
@@ -194,10 +226,19 @@ impl Inbox {
             self.own.records_dropped.increment(size as u64);
             return;
         }
-        // The thread looks by itself twenty times a second; it is woken only under load.
-        if before < WAKING_RECORDS && before + size >= WAKING_RECORDS {
+        // While records arrive, the thread polls twenty times per second and is woken only under load.
+        if before < WAKING_RECORDS && (before + size >= WAKING_RECORDS || self.is_asleep.load(SeqCst)) {
             self.wake();
         }
+    }
+
+    /// Parks the telemetry thread until the next record arrives, for at most `timeout`.
+    pub(super) fn sleep(&self, timeout: std::time::Duration) {
+        self.is_asleep.store(true, SeqCst);
+        if self.sender.is_empty() {
+            std::thread::park_timeout(timeout);
+        }
+        self.is_asleep.store(false, Relaxed);
     }
 
     /// Notes that so many records have left the queue.
@@ -246,6 +287,11 @@ impl CommandTelemetry {
     /// Bytes of lines that are being written.
     pub(super) fn held_bytes(&self) -> usize {
         self.lines.held_bytes()
+    }
+
+    /// Sets the secret with which keys are hashed.
+    pub fn set_key_hash_secret(&self, secret: [u64; 2]) {
+        self.redaction.set_secret(secret);
     }
 
     /// What a record may have of a key.
@@ -300,11 +346,20 @@ impl CommandTelemetry {
         Some(Keep { reason: Reason::Evicting, span_ratio: span, line_ratio: line })
     }
 
+    /// Whether a traced command that ran for another node gets a span. It never gets a log line.
+    pub fn keep_for_peer(&self) -> Option<Keep> {
+        let ratio = self.sampler.special(Special::Parent)?.span?;
+        Some(Keep { reason: Reason::Parent, span_ratio: Some(ratio), line_ratio: None })
+    }
+
     /// Tells what was kept of a batch whose replies have just gone out. Lines are written here, which takes less than to
     /// hand over what they are made of; what has spans goes to the telemetry thread. Never blocks; what finds a queue full is counted and lost.
-    pub fn offer(&self, commands: Vec<CommandRecord>, sent: Sent) {
+    pub fn offer(&self, mut commands: Vec<CommandRecord>, sent: Sent) {
         if commands.iter().all(|record| record.keep.span_ratio.is_none()) {
             return self.lines.commands(&commands);
+        }
+        if let Some(alone) = commands.last_mut().filter(|record| !record.is_pipelined()) {
+            alone.flush_ns = sent.flush_ns;
         }
         self.inbox.offer(Record::Batch(Batch { commands, sent, ended: SystemTime::now() }));
     }

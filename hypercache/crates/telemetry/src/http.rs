@@ -20,6 +20,9 @@ use std::time::SystemTime;
 /// The status of a request whose client went away.
 const CLIENT_CLOSED: u16 = 499;
 
+/// The values of the `class` label.
+const STATUS_CLASSES: [&str; 5] = ["2xx", "3xx", "4xx", "499", "5xx"];
+
 /// Methods that have a label of their own.
 const METHODS: [&str; 9] = ["GET", "PUT", "POST", "DELETE", "HEAD", "PATCH", "OPTIONS", "TRACE", "CONNECT"];
 
@@ -70,6 +73,8 @@ struct Shared {
     voice: Arc<Voice>,
     /// Knows the threshold above which anything is slow.
     commands: Arc<CommandTelemetry>,
+    /// In the order of `STATUS_CLASSES`.
+    responses: [metrics::Counter; STATUS_CLASSES.len()],
 }
 
 impl HttpTelemetry {
@@ -79,7 +84,8 @@ impl HttpTelemetry {
         inbox: Arc<Inbox>,
         voice: Arc<Voice>,
     ) -> Self {
-        Self { shared: Arc::new(Shared { sampler, inbox, voice, commands }) }
+        let responses = voice.measure(|| STATUS_CLASSES.map(|class| catalogue::HTTP_RESPONSES.of(&[class])));
+        Self { shared: Arc::new(Shared { sampler, inbox, voice, commands, responses }) }
     }
 
     /// A request has come in, with these headers.
@@ -150,8 +156,16 @@ impl HttpRequest {
         self.shared.voice.measure(|| {
             catalogue::HTTP_REQUEST_DURATION.of(&[method, outcome.route, &status]).record(took.as_secs_f64());
         });
+        let class = match outcome.status {
+            ..300 => 0,
+            300..400 => 1,
+            400..CLIENT_CLOSED => 2,
+            CLIENT_CLOSED => 3,
+            _ => 4,
+        };
+        self.shared.responses[class].increment(1);
         let Some((reason, span_ratio, line_ratio)) = self.decide(outcome.status >= 500, took) else { return };
-        self.shared.inbox.offer(Record::Http(HttpRecord {
+        self.shared.inbox.offer(Record::Http(Box::new(HttpRecord {
             context: self.context.clone(),
             parent: self.parent.take(),
             reason,
@@ -165,7 +179,7 @@ impl HttpRequest {
             response_bytes: outcome.response_bytes,
             started: self.started,
             took,
-        }));
+        })));
     }
 
     /// Failed and slow requests are classes of their own; one that was kept from the start stays kept, because its
@@ -210,12 +224,10 @@ impl Drop for HttpRequest {
     }
 }
 
-/// The chance of being kept by one of two draws, given what is known of each: that it was won, at this chance.
+/// The sampling ratio of a failed or slow request. One that won the first draw represents only itself, because all
+/// that lost it are represented by the second.
 fn either(first: Option<f64>, second: Option<f64>) -> Option<f64> {
-    match (first, second) {
-        (Some(one), Some(other)) => Some(1.0 - (1.0 - one) * (1.0 - other)),
-        (one, other) => one.or(other),
-    }
+    first.map(|_| 1.0).or(second)
 }
 
 fn known_method(method: &str) -> &'static str {

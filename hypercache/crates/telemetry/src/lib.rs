@@ -17,6 +17,7 @@ pub mod event;
 pub mod events;
 mod exemplars;
 mod export;
+pub mod fault;
 mod files;
 mod held;
 pub mod http;
@@ -38,6 +39,7 @@ mod sampler;
 mod slow_traces;
 mod spans;
 mod voice;
+mod waited;
 mod worker;
 mod writer;
 
@@ -49,11 +51,11 @@ pub use commands::Keep;
 pub use commands::MadeRoom;
 pub use commands::Peer;
 pub use commands::Sent;
-pub use commands::Waited;
 pub use context::TraceContext;
 pub use duration::nanoseconds;
 pub use error::TelemetryError;
 pub use event::Event;
+pub use fault::Fault;
 pub use http::HttpOutcome;
 pub use http::HttpRequest;
 pub use http::HttpTelemetry;
@@ -67,6 +69,7 @@ pub use own::Reason;
 pub use page::Format;
 pub use recent::RecentLines;
 pub use redaction::ShownKey;
+pub use waited::Waited;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -84,6 +87,7 @@ use tracing::Dispatch;
 use crate::commands::Inbox;
 use crate::events::telemetry::LogLevelChanged;
 use crate::exemplars::Exemplars;
+use crate::export::Exports;
 use crate::export::SpanQueue;
 use crate::own::OwnMeters;
 use crate::page::Page;
@@ -248,7 +252,7 @@ pub struct TelemetryGuard {
     telemetry: Telemetry,
     stop: Arc<AtomicBool>,
     worker_done: Receiver<()>,
-    spans_done: Option<Receiver<()>>,
+    exports: Exports,
     finished: bool,
 }
 
@@ -264,15 +268,12 @@ impl TelemetryGuard {
         }
         let until = Instant::now() + within;
         // A receiver that does not answer must not take the log's time.
-        let spans_until = Instant::now() + within / 2;
+        let export_until = Instant::now() + within / 2;
         self.stop.store(true, Relaxed);
         self.telemetry.inner.inbox.wake();
         // Nothing is left to do with one that does not end in time.
         self.worker_done.recv_deadline(until).ok();
-        if let (Some(spans), Some(done)) = (&self.telemetry.inner.spans, &self.spans_done) {
-            spans.stop(spans_until);
-            done.recv_deadline(until).ok();
-        }
+        self.exports.stop(&self.telemetry.inner.writer, export_until, until);
         self.telemetry.inner.writer.flush(until);
     }
 }

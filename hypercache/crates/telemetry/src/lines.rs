@@ -207,6 +207,11 @@ impl Lines {
         }
         line.number(name!("hypercache.queue_ns"), record.queue_ns);
         line.number(name!("hypercache.execute_ns"), record.execution_ns);
+        if let Some(waited) = &record.waited {
+            for (name, ns) in waited.fields() {
+                line.u64(name, ns);
+            }
+        }
         line.number(name!("hypercache.pipeline_size"), record.batch_size.into());
         line.number(name!("hypercache.pipeline_position"), record.batch_position.into());
         line.number(name!("hypercache.request_bytes"), record.request_bytes);
@@ -223,6 +228,7 @@ impl Lines {
         }
         if let Some(error) = &record.error {
             line.str("error.type", &error.kind);
+            line.str("hypercache.fault", error.fault.label());
             line.str("error.message", &redaction::error_text(&error.message));
         }
         match (ids, &record.parent) {

@@ -32,7 +32,8 @@ use names::Names;
 use parking_lot::Mutex;
 
 use crate::buckets::LAG_BUCKETS;
-use crate::commands::Waited;
+use crate::fault::Fault;
+use crate::waited::Waited;
 
 /// Label of commands that are not in the command table.
 pub const OTHER: &str = "_OTHER";
@@ -74,6 +75,9 @@ pub const ERROR_TYPES: [&str; 30] = [
 /// Why a read did not find its key. What was never seen includes what is forgotten.
 pub const MISS_REASONS: [&str; 4] = ["never_seen", "deleted", "expired", "evicted"];
 
+/// The index, after all stores, of the cells for commands that scripts call.
+const SCRIPTS: usize = STORES_MAX;
+
 /// One executed command.
 #[derive(Debug, Clone, Copy)]
 pub struct CommandSample {
@@ -83,7 +87,7 @@ pub struct CommandSample {
     pub store: u16,
     /// The reply was an error.
     pub failed: bool,
-    /// From the turn of its batch to the reply being in the output buffer.
+    /// The latency: from reading the command until its reply may be sent.
     pub service_ns: u64,
     /// The execution alone.
     pub execution_ns: u64,
@@ -119,6 +123,8 @@ pub struct Meters {
     commands: Vec<String>,
     stores: Mutex<Names>,
     names_version: AtomicU32,
+    /// The highest queue time reported so far. It is a difference of racing sums, and a counter must not fall.
+    queue_ns: AtomicU64,
     other: usize,
     shards: Mutex<Shards>,
 }
@@ -166,6 +172,7 @@ impl Meters {
             commands,
             stores,
             names_version: AtomicU32::new(0),
+            queue_ns: AtomicU64::new(0),
             other,
             shards: Mutex::new(Shards::default()),
         })
@@ -216,11 +223,42 @@ impl Meters {
         );
     }
 
+    /// Counts the waits that are part of one command's latency. Call it before `command`.
+    #[inline]
+    pub fn command_waited(&self, waited: Waited) {
+        self.with(move |shard| shard.command_waited(waited));
+    }
+
+    /// Counts a command that a script called. As in Redis it appears in `INFO`, but it is not a client command.
+    #[inline]
+    pub fn script_command(&self, command: u16, execution_ns: u64, error_type: Option<&str>) {
+        let (index, kind) = (self.command_index(command), error_type.map(error_type_index));
+        let sample = CommandSample {
+            command,
+            store: 0,
+            failed: kind.is_some(),
+            service_ns: execution_ns,
+            execution_ns,
+        };
+        self.with(move |shard| {
+            shard.store(SCRIPTS).command(index, sample);
+            if let Some(kind) = kind {
+                shard.script_error(kind);
+            }
+        });
+    }
+
+    /// Counts a command, or a part of one, that ran for another node.
+    pub fn peer_command(&self, store: u16, failed: bool, execution_ns: u64) {
+        let store = self.store_index(store);
+        self.with(move |shard| shard.peer_command(store, failed, execution_ns));
+    }
+
     /// Counts an error reply by its prefix; unknown prefixes count as `_OTHER`.
-    pub fn error(&self, command: u16, error_type: &str) {
+    pub fn error(&self, command: u16, error_type: &str, fault: Fault) {
         let command = self.command_index(command);
         let kind = error_type_index(error_type);
-        self.with(|shard| shard.error(command, kind));
+        self.with(|shard| shard.error(command, kind, fault));
     }
 
     /// Counts a command, counted as failed as well, that was refused before it ran.
@@ -375,7 +413,7 @@ impl Meters {
         let shard = {
             let mut shards = self.shards.lock();
             shards.free.pop().unwrap_or_else(|| {
-                let shard = Arc::new(Shard::new(self.commands.len(), STORES_MAX));
+                let shard = Arc::new(Shard::new(self.commands.len(), SCRIPTS + 1));
                 shards.all.push(shard.clone());
                 shard
             })
@@ -394,7 +432,7 @@ impl Meters {
     fn write_while_thread_ends(&self, write: impl FnOnce(&Shard)) {
         let mut shards = self.shards.lock();
         let shard = shards.free.pop().unwrap_or_else(|| {
-            let shard = Arc::new(Shard::new(self.commands.len(), STORES_MAX));
+            let shard = Arc::new(Shard::new(self.commands.len(), SCRIPTS + 1));
             shards.all.push(shard.clone());
             shard
         });

@@ -8,6 +8,10 @@ use crate::duration::nanoseconds;
 use crate::event::Event;
 use crate::event::events;
 use crate::own::Reason;
+use opentelemetry::Context;
+use opentelemetry::ContextGuard;
+use opentelemetry::KeyValue;
+use opentelemetry::trace::Status;
 use opentelemetry::trace::TraceContextExt;
 use std::future::Future;
 use std::time::Duration;
@@ -67,20 +71,41 @@ operations! {
     STORE_FLUSH "store.flush" 0 None;
     "A command that empties stores, such as `FLUSHDB`."
 
+    STORE_EVICT "store.evict" 0 None;
+    "The evictions that one `store-evicted` log line reports. Its duration is their total."
+
     FILTER_BUILD "filter.build" 0 None;
     "Building a store's cuckoo filter."
+
+    LOG_WRITE "log.write" 0 None;
+    "A failed WAL write. Successful writes have no span."
+
+    LOG_RECOVER "log.recover" 0 None;
+    "A WAL outage, from the first I/O error until the WAL works again."
 
     LOG_SYNC "log.sync" 50 Some(&catalogue::LOG_SYNC_DURATION);
     "One WAL fsync."
 
-    LOG_ROTATE "log.rotate" 50 None;
+    LOG_ROTATE "log.rotate" 0 None;
     "Starting a new WAL segment."
+
+    LOG_REMOVE "log.remove" 0 None;
+    "A failed deletion of a WAL segment."
 
     LOG_COMPACT "log.compact" 0 None;
     "WAL compaction: replacing WAL segments with snapshots."
 
     SNAPSHOT_WRITE "snapshot.write" 0 None;
     "Writing a snapshot of one store."
+
+    BACKUP_CREATE "backup.create" 0 None;
+    "Creating a backup in the node's data directory."
+
+    BACKUP_PARTITION "backup.partition" 0 None;
+    "Streaming one partition to a backup."
+
+    RESTORE_PREPARE "restore.prepare" 0 None;
+    "Preparing the stores for a restore."
 
     RECOVERY_RUN "recovery.run" 0 None;
     "Loading persisted data at startup."
@@ -152,12 +177,58 @@ impl OperationDef {
 }
 
 impl Telemetry {
-    /// Tells of an operation that was timed by somebody else, and has succeeded right now.
+    /// Records an operation that the caller timed and that has just succeeded.
     pub fn succeeded(&self, def: &'static OperationDef, took: Duration) {
+        self.succeeded_with(def, took, || {});
+    }
+
+    /// Like `succeeded`. The lines that `log` emits carry the span's trace ID.
+    pub fn succeeded_with(&self, def: &'static OperationDef, took: Duration, log: impl FnOnce()) {
         self.inner.voice.measure(|| def.measure("ok", took));
-        if let Some(spans) = self.inner.spans.as_ref().filter(|_| took >= def.span_above) {
-            spans.push(self.inner.builder.operation(def.name, SystemTime::now(), took), Reason::Operation);
+        self.log_in(self.export_span(def, took, None), log);
+    }
+
+    /// Records an operation that has just failed, with its error type and message. It always gets a span, and the lines
+    /// that `log` emits carry its trace ID. Without a duration, the span is instantaneous and no histogram changes.
+    pub fn failed(
+        &self,
+        def: &'static OperationDef,
+        took: Option<Duration>,
+        error: (&'static str, &str),
+        log: impl FnOnce(),
+    ) {
+        if let Some(took) = took {
+            self.inner.voice.measure(|| def.measure("error", took));
         }
+        self.log_in(self.export_span(def, took.unwrap_or_default(), Some(error)), log);
+    }
+
+    fn export_span(
+        &self,
+        def: &OperationDef,
+        took: Duration,
+        error: Option<(&'static str, &str)>,
+    ) -> Option<TraceContext> {
+        let spans = self.inner.spans.as_ref().filter(|_| error.is_some() || took >= def.span_above)?;
+        let mut span = self.inner.builder.operation(def.name, SystemTime::now(), took);
+        if let Some((error_type, message)) = error {
+            span.status = Status::error(message.to_owned());
+            span.attributes.retain(|attribute| attribute.key.as_str() != "hypercache.outcome");
+            span.attributes.extend([
+                KeyValue::new("hypercache.outcome", "error"),
+                KeyValue::new("error.type", error_type),
+            ]);
+        }
+        let trace = TraceContext::of(&span.span_context);
+        spans.push(span, Reason::Operation);
+        Some(trace)
+    }
+
+    fn log_in(&self, trace: Option<TraceContext>, log: impl FnOnce()) {
+        self.scope(|| match trace {
+            Some(trace) => trace.scope(log),
+            None => log(),
+        });
     }
 }
 
@@ -174,6 +245,13 @@ impl Operation {
     /// Runs a part of the work inside the operation's span.
     pub fn scope<T>(&self, work: impl FnOnce() -> T) -> T {
         self.span.in_scope(work)
+    }
+
+    /// Gives this thread's log lines the operation's trace ID until the guard is dropped, also after the operation ends.
+    #[must_use]
+    pub fn attach(&self) -> Option<ContextGuard> {
+        let span = self.span.context().span().span_context().clone();
+        span.is_valid().then(|| Context::current().with_remote_span_context(span).attach())
     }
 
     /// Runs a future inside the operation's span.

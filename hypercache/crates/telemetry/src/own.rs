@@ -2,6 +2,7 @@
 
 use crate::catalogue;
 use crate::line::Stream;
+use hypercache_config::otlp::Signal;
 use metrics::Counter;
 use metrics::Gauge;
 use metrics::Histogram;
@@ -46,12 +47,13 @@ impl Reason {
     }
 }
 
-/// Where spans get lost.
+/// Where OTLP items get lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
     QueueFull,
     ExportFailed,
     Shutdown,
+    Rejected,
 }
 
 /// Where log lines go.
@@ -59,6 +61,7 @@ pub(super) enum Stage {
 pub(super) enum Sink {
     File,
     Stdout,
+    Otlp,
 }
 
 impl Sink {
@@ -66,6 +69,7 @@ impl Sink {
         match self {
             Self::File => "file",
             Self::Stdout => "stdout",
+            Self::Otlp => "otlp",
         }
     }
 }
@@ -84,7 +88,9 @@ pub(super) struct OwnMeters {
     lines_dropped: [[[Counter; 2]; 2]; 3],
     lines_suppressed: [Counter; 3],
     spans: [[Counter; 2]; 7],
-    spans_dropped: [Counter; 3],
+    spans_dropped: [Counter; 4],
+    /// By signal: exported, rejected, dropped.
+    items: [[Counter; 3]; 3],
     pub(super) records_dropped: Counter,
     pub(super) sampling_ratio: Gauge,
     pub(super) command_queue: Gauge,
@@ -118,8 +124,12 @@ impl OwnMeters {
             spans: Reason::ALL.map(|reason| {
                 ["exported", "dropped"].map(|result| catalogue::SPANS.of(&[reason.label(), result]))
             }),
-            spans_dropped: ["queue_full", "export_failed", "shutdown"]
+            spans_dropped: ["queue_full", "export_failed", "shutdown", "rejected"]
                 .map(|stage| catalogue::SPANS_DROPPED.of(&[stage])),
+            items: Signal::ALL.map(|signal| {
+                ["exported", "rejected", "dropped"]
+                    .map(|result| catalogue::OTLP_ITEMS.of(&[signal.name(), result]))
+            }),
             records_dropped: catalogue::RECORDS_DROPPED.of(&["queue_full"]),
             sampling_ratio: catalogue::SAMPLING_RATIO.of(&[]),
             command_queue: catalogue::QUEUE_LENGTH.of(&["command"]),
@@ -149,12 +159,26 @@ impl OwnMeters {
 
     /// Lines were lost on their way.
     pub(super) fn lines_dropped(&self, stream: Stream, sink: Sink, loss: Loss, lines: u64) {
+        if sink == Sink::Otlp {
+            return self.items_lost(Signal::Logs, Stage::QueueFull, lines);
+        }
         self.lines_dropped[stream as usize][sink as usize][loss as usize].increment(lines);
     }
 
     /// A repeated line was folded.
     pub(super) fn line_suppressed(&self, stream: Stream) {
         self.lines_suppressed[stream as usize].increment(1);
+    }
+
+    /// The receiver accepted spans, data points or log records.
+    pub(super) fn items_exported(&self, signal: Signal, items: u64) {
+        self.items[signal as usize][0].increment(items);
+    }
+
+    /// Spans, data points or log records were rejected or dropped.
+    pub(super) fn items_lost(&self, signal: Signal, stage: Stage, items: u64) {
+        let [_, rejected, dropped] = &self.items[signal as usize];
+        if stage == Stage::Rejected { rejected } else { dropped }.increment(items);
     }
 
     /// A span reached the receiver.

@@ -1,6 +1,7 @@
 //! The Prometheus page: what the exporter renders, then the hot meters and the process, each family in one piece.
 
 mod aliases;
+mod commands;
 mod open_metrics;
 
 use std::fmt::Display;
@@ -17,7 +18,6 @@ use crate::catalogue;
 use crate::definition::MetricInfo;
 use crate::exemplars::Bucketed;
 use crate::exemplars::Exemplars;
-use crate::meters::CommandTotals;
 use crate::meters::LatencyTotals;
 use crate::meters::MISS_REASONS;
 use crate::meters::Meters;
@@ -92,6 +92,9 @@ impl Page {
     pub(super) fn meters(&mut self, meters: &Meters, exemplars: &Exemplars) {
         let totals = meters.totals();
         self.commands(meters, &totals, exemplars);
+        self.client_commands(&totals);
+        self.errors(&totals);
+        self.other_commands(&totals);
         self.stores(&totals);
         let network = [("resp", totals.resp), ("http", totals.http)];
         self.family(catalogue::NETWORK_RECEIVE.info());
@@ -134,24 +137,6 @@ impl Page {
                     .then(|| exemplars.of(&totals.stores[series.store].name, series.command, series.failed));
                 self.latencies(info, &labels, latencies(series), told.flatten().as_ref());
             }
-        }
-        let seen =
-            |command: &&CommandTotals| command.calls > 0 || command.slow > 0 || !command.errors.is_empty();
-        let errors = catalogue::COMMAND_ERRORS.info();
-        self.family(errors);
-        for command in totals.by_command.iter().filter(seen) {
-            // A series that is there at 0 makes the first error visible as an increase.
-            if command.errors.iter().all(|(kind, _)| *kind != "ERR") {
-                self.sample(errors, &[&command.name, "ERR"], 0);
-            }
-            for (kind, count) in &command.errors {
-                self.sample(errors, &[&command.name, kind], *count);
-            }
-        }
-        let slow = catalogue::SLOW_COMMANDS.info();
-        self.family(slow);
-        for command in totals.by_command.iter().filter(seen) {
-            self.sample(slow, &[&command.name], command.slow);
         }
     }
 

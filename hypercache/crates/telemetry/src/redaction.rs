@@ -1,20 +1,20 @@
 //! What of a key and of an error's text may be shown. Values of keys are never here to begin with.
 
 use std::borrow::Cow;
-use std::hash::BuildHasher;
-use std::hash::RandomState;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use hypercache_config::KeyRedaction;
+use siphasher::sip::SipHasher13;
 
 /// Longest key or error text that is shown, in bytes.
 const SHOWN_BYTES_MAX: usize = 256;
 
 /// Shows keys the way the configuration says.
-#[derive(Clone)]
 pub(super) struct Redaction {
     mode: KeyRedaction,
-    /// Keyed anew in each process, so that hashes cannot be looked up in a table of common keys.
-    hasher: RandomState,
+    /// The SipHash key. It is random, so that a reader of the logs cannot test guessed keys against a hash.
+    secret: [AtomicU64; 2],
 }
 
 /// A key as it may be shown.
@@ -45,7 +45,12 @@ impl ShownKey {
 
 impl Redaction {
     pub(super) fn new(mode: KeyRedaction) -> Self {
-        Self { mode, hasher: RandomState::new() }
+        Self { mode, secret: rand::random::<[u64; 2]>().map(AtomicU64::new) }
+    }
+
+    /// Replaces the secret. A concurrent hash may use half of each, which is as secret as either.
+    pub(super) fn set_secret(&self, secret: [u64; 2]) {
+        self.secret.iter().zip(secret).for_each(|(half, new)| half.store(new, Relaxed));
     }
 
     /// What may be shown of this key. A prefix ends before the first `:`; a key without one shows nothing of itself.
@@ -54,7 +59,10 @@ impl Redaction {
         match self.mode {
             KeyRedaction::Off => ShownKey::Nothing,
             KeyRedaction::Plain => ShownKey::Text(shorten(&String::from_utf8_lossy(key)).into()),
-            KeyRedaction::Hashed => ShownKey::Hash(self.hasher.hash_one(key)),
+            KeyRedaction::Hashed => {
+                let [low, high] = self.secret.each_ref().map(|half| half.load(Relaxed));
+                ShownKey::Hash(SipHasher13::new_with_keys(low, high).hash(key))
+            }
             KeyRedaction::Prefix => match memchr::memchr(b':', key) {
                 Some(end) => ShownKey::Prefix(shorten(&String::from_utf8_lossy(&key[..end])).into()),
                 None => ShownKey::Nothing,
@@ -111,6 +119,15 @@ mod tests {
         assert_ne!(hashed.key(Some(b"k")), hashed.key(Some(b"l")));
         assert!(matches!(hashed.key(Some(b"k")).field(), Some((_, hash)) if hash.len() == 16));
         assert!(matches!(show(KeyRedaction::Plain, &[b'x'; 5000]), ShownKey::Text(text) if text.len() < 300));
+    }
+
+    #[test]
+    fn hashes_match_only_with_the_same_secret() {
+        let [one, other] = [KeyRedaction::Hashed; 2].map(Redaction::new);
+        assert_ne!(one.key(Some(b"k")), other.key(Some(b"k")));
+        one.set_secret([1, 2]);
+        other.set_secret([1, 2]);
+        assert_eq!(one.key(Some(b"k")), other.key(Some(b"k")));
     }
 
     #[test]

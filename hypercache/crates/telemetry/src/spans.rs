@@ -121,24 +121,25 @@ impl SpanBuilder {
         error_message: Option<&str>,
     ) -> SpanData {
         let (command, store) = names;
-        let started = before(record.ended, record.service_ns);
+        let (started, ended) = record.interval();
         let shape = Shape {
             ids,
             parent,
             reason: record.keep.reason,
             ratio: record.keep.span_ratio.unwrap_or(1.0),
             started,
-            ended: record.ended,
+            ended,
             error: record.error.as_ref().map(|_| error_message.unwrap_or_default().to_owned()),
         };
         // Inside an HTTP request or a pipeline it is work of that, not a call from outside.
         let is_inside = parent.is_some_and(|parent| !parent.remote);
         let kind = if is_inside { SpanKind::Internal } else { SpanKind::Server };
-        let mut span = self.span(command.to_owned(), kind, &shape);
+        let name = if record.for_peer { "cluster.execute" } else { command };
+        let mut span = self.span(name.to_owned(), kind, &shape);
         describe_command(&mut span.attributes, record, command, store);
         span.attributes
             .extend(record.key.field().map(|(name, value)| KeyValue::new(name, value.into_owned())));
-        let executing = started + Duration::from_nanos(record.queue_ns);
+        let executing = record.executing();
         let executed = executing + Duration::from_nanos(record.execution_ns);
         let steps = [("executing", executing), ("executed", executed)];
         span.events.events.extend(steps.map(|(name, time)| Event::new(name, time, Vec::new(), 0)));
@@ -239,10 +240,12 @@ pub(super) fn before(moment: SystemTime, ns: u64) -> SystemTime {
 
 fn describe_command(attributes: &mut Vec<KeyValue>, record: &CommandRecord, command: &str, store: &str) {
     let peer = &record.peer;
+    // Queries count commands by `db.operation.name`, so only the receiving node sets it.
+    let operation = if record.for_peer { "hypercache.forwarded_command" } else { "db.operation.name" };
     attributes.reserve(COMMAND_ATTRIBUTES);
     attributes.extend([
         KeyValue::new("db.system.name", "redis"),
-        KeyValue::new("db.operation.name", command.to_owned()),
+        KeyValue::new(operation, command.to_owned()),
         KeyValue::new("db.namespace", store.to_owned()),
         KeyValue::new("hypercache.store", store.to_owned()),
         KeyValue::new("client.address", peer.address.ip().to_string()),
@@ -258,6 +261,7 @@ fn describe_command(attributes: &mut Vec<KeyValue>, record: &CommandRecord, comm
         KeyValue::new("hypercache.request_bytes", signed(record.request_bytes)),
         KeyValue::new("hypercache.reply_bytes", signed(record.reply_bytes)),
     ]);
+    attributes.extend(record.waited().fields().map(|(name, ns)| KeyValue::new(name, signed(ns))));
     let named = [("hypercache.client.name", &peer.name), ("user.name", &peer.user)];
     for (name, value) in named {
         attributes.extend(value.as_ref().map(|value| KeyValue::new(name, value.to_string())));
@@ -274,6 +278,7 @@ fn describe_command(attributes: &mut Vec<KeyValue>, record: &CommandRecord, comm
     }
     if let Some(error) = &record.error {
         attributes.push(KeyValue::new("error.type", error.kind.to_string()));
+        attributes.push(KeyValue::new("hypercache.fault", error.fault.label()));
         attributes.push(KeyValue::new("db.response.status_code", error.kind.to_string()));
     }
 }

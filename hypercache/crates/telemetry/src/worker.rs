@@ -63,7 +63,7 @@ impl Worker {
         let (mut adjusted, mut kept_up) = (Instant::now(), Instant::now());
         loop {
             let stopping = self.stop.load(Relaxed);
-            let idle = self.drain() < QUEUE_RECORDS;
+            let drained = self.drain();
             let now = Instant::now();
             if now.duration_since(adjusted) >= ADJUST_EVERY {
                 let share = self.sampler.adjust(now.duration_since(adjusted).as_secs_f64());
@@ -79,7 +79,9 @@ impl Worker {
                 self.tell_suppressed(now, true);
                 return;
             }
-            if idle {
+            if drained == 0 {
+                self.inbox.sleep(ADJUST_EVERY.saturating_sub(adjusted.elapsed()));
+            } else if drained < QUEUE_RECORDS {
                 std::thread::park_timeout(LOOK_EVERY);
             }
         }

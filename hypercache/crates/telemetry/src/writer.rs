@@ -17,6 +17,7 @@ use hypercache_system::background;
 
 use crate::events::telemetry::TelemetryDegraded;
 use crate::events::telemetry::TelemetryRecovered;
+use crate::export::ExportQueue;
 use crate::files::Limits;
 use crate::files::StreamFile;
 use crate::files::Written;
@@ -66,6 +67,8 @@ pub(super) struct Outlets {
     pub(super) files: Option<Limits>,
     /// Standard output, or what stands for it; none: nothing is written there.
     pub(super) console: Option<Box<dyn Write + Send>>,
+    /// The OTLP log queue, if logs are exported.
+    pub(super) otlp: Option<Arc<ExportQueue>>,
 }
 
 impl LogWriter {
@@ -83,6 +86,9 @@ impl LogWriter {
         }
         if let Some(out) = outlets.console {
             queues.push(spawn("hc-log-stdout", Sink::Stdout, ConsoleOutlet { out }, own, voice)?);
+        }
+        if let Some(queue) = outlets.otlp {
+            queues.insert(0, spawn("hc-log-otlp", Sink::Otlp, queue, own, voice)?);
         }
         Ok(Arc::new(Self { queues, own: own.clone() }))
     }
@@ -154,6 +160,17 @@ impl Outlet for ConsoleOutlet {
                 Written { lost, opened: 0, error: Some(error) }
             }
         }
+    }
+}
+
+impl Outlet for Arc<ExportQueue> {
+    fn write(&mut self, _stream: Stream, bytes: &[u8]) -> Written {
+        let mut start = 0;
+        for end in memchr::memchr_iter(b'\n', bytes) {
+            self.push_line(&bytes[start..end]);
+            start = end + 1;
+        }
+        Written::default()
     }
 }
 

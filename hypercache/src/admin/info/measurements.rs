@@ -114,11 +114,11 @@ pub fn memory(facts: &Facts<'_>, page: &mut Page) {
     page.line("mem_fragmentation_bytes", difference(memory.resident, memory.used));
     page.line("mem_not_counted_for_evict", memory.used - dataset);
     page.line("mem_replication_backlog", backlog);
-    page.line("mem_total_replication_buffers", backlog);
+    page.line("mem_total_replication_buffers", backlog + areas.of(Area::SyncBuffers));
     page.line("mem_clients_slaves", 0);
     page.line("mem_clients_normal", node.clients.pool().held_bytes());
     page.line("mem_cluster_links", 0);
-    page.line("mem_aof_buffer", 0);
+    page.line("mem_aof_buffer", areas.of(Area::WalBuffers));
     page.line("mem_allocator", if allocator::is_jemalloc() { "jemalloc" } else { "system" });
     own_memory(facts, &areas, page);
     page.line("active_defrag_running", u8::from(node.diagnostics.defragmentation.is_running()));
@@ -129,6 +129,7 @@ pub fn memory(facts: &Facts<'_>, page: &mut Page) {
 /// What Redis has no names for: where the rest goes, and how near the process is to its limit.
 fn own_memory(facts: &Facts<'_>, areas: &Areas, page: &mut Page) {
     page.line("mem_tables", areas.of(Area::Tables));
+    page.line("mem_replica_dataset", facts.node.registry.replica_bytes());
     page.line("mem_tracking", areas.of(Area::Tracking));
     page.line("mem_pubsub", areas.of(Area::Pubsub));
     page.line("mem_telemetry", areas.of(Area::Telemetry));

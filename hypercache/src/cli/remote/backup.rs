@@ -1,7 +1,7 @@
 //! Downloads every partition into an archive.
 
 use std::collections::BTreeSet;
-use std::io::Read as _;
+use std::io::Read;
 
 use bytes::Bytes;
 
@@ -13,6 +13,7 @@ use crate::persistence::backup::ArchiveWriter;
 use crate::persistence::backup::Catalog;
 use crate::persistence::backup::OutputFile;
 use crate::persistence::backup::frame::Decoder;
+use crate::persistence::backup::frame::Frame;
 use crate::persistence::backup::frame::FrameError;
 use crate::persistence::backup::frame::KeyBlock;
 use crate::persistence::backup::frame::Kind;
@@ -89,24 +90,37 @@ fn download_partition(
     let mut response = client.send("GET", path, Bytes::new())?;
     let (mut decoder, mut keys) = (Decoder::default(), 0);
     loop {
-        let payload = match decoder.read(&mut response)? {
-            (Kind::Keys, payload) => payload,
-            (Kind::End, _) => break,
-            (Kind::Catalog, _) => return Err(Failure::Permanent("unexpected catalog frame".to_owned())),
+        let frame = decoder.open(&mut response)?;
+        let prefix = match frame.kind {
+            Kind::Keys => copy_frame(frame, writer)?,
+            Kind::End => break frame.finish()?,
+            Kind::Catalog => return Err(Failure::Permanent("unexpected catalog frame".to_owned())),
         };
-        let block = KeyBlock::parse(payload)?;
-        if catalog.stores.iter().all(|store| store.id != block.store) {
+        // Decoding the values now shows that a restore can decode them too.
+        let (id, count) = KeyBlock::count(&prefix)?;
+        if catalog.stores.iter().all(|store| store.id != id) {
             return Ok(None);
         }
-        // Decoding every value now shows that a restore can decode it too.
-        block.for_each(|_| {
-            keys += 1;
-            Ok::<_, Failure>(())
-        })?;
-        let written = writer.keys(payload);
-        written.map_err(|error| Failure::Permanent(format!("cannot write the archive: {error}")))?;
+        keys += count;
     }
     // The partition is complete. Reading the end of the response only keeps the connection usable.
     drop(response.read(&mut [0]));
     Ok(Some(keys))
+}
+
+/// Copies a frame to the archive and verifies it. Returns the beginning of its payload.
+fn copy_frame(mut frame: Frame<impl Read>, writer: &mut ArchiveWriter<'_>) -> Result<Vec<u8>, Failure> {
+    let (mut prefix, mut buffer, mut read) = (Vec::new(), vec![0; 64 << 10], Ok(0));
+    let written = writer.stream((frame.kind, frame.length), |sink| {
+        loop {
+            read = frame.read(&mut buffer);
+            let Ok(count @ 1..) = read else { return Ok(()) };
+            prefix.extend_from_slice(&buffer[..count.min(KeyBlock::PREFIX_BYTES - prefix.len())]);
+            sink(&buffer[..count])?;
+        }
+    });
+    written.map_err(|error| Failure::Permanent(format!("cannot write the archive: {error}")))?;
+    read.map_err(FrameError::from)?;
+    frame.finish()?;
+    Ok(prefix)
 }

@@ -8,10 +8,12 @@ use bytes::Bytes;
 
 use crate::cli::remote::Options;
 use crate::cli::remote::client::Client;
+use crate::cli::remote::client::Failure;
 use crate::cli::remote::plan::Plan;
 use crate::cli::remote::summary;
 use crate::cli::remote::survey::Survey;
 use crate::cli::remote::survey::has_expired;
+use crate::cli::remote::survey::parts;
 use crate::persistence::backup::Dataset;
 use crate::persistence::backup::Key;
 use crate::persistence::backup::catalog::Functions;
@@ -46,7 +48,8 @@ pub fn restore(
         return Ok(format!("would load {}", survey.summary()));
     }
     prepare(client, survey, &plan, &before, options)?;
-    let mut upload = Upload { client, clock, stores: BTreeMap::new(), expired: 0 };
+    let mut upload =
+        Upload { client, clock, stores: BTreeMap::new(), expired: 0, accepts_parts: before.accepts_parts };
     let written = dataset.scan(&mut |store, key| match plan.destinations.get(&store) {
         Some(index) => upload.add(*index, &key),
         None => Err("the file has changed while it was read".to_owned()),
@@ -129,6 +132,7 @@ struct Upload<'a> {
     /// By the target's index.
     stores: BTreeMap<usize, StoreUpload>,
     expired: u64,
+    accepts_parts: bool,
 }
 
 impl Upload<'_> {
@@ -144,8 +148,12 @@ impl Upload<'_> {
             keys: 0,
             expiring: BTreeMap::new(),
         });
-        encode(key, &mut store.batch);
-        store.batch_keys += 1;
+        if parts(key, self.accepts_parts).is_some() {
+            send_parts(self.client, index, key)?;
+        } else {
+            encode(key, &payload::of_value(key.value), &mut store.batch);
+            store.batch_keys += 1;
+        }
         store.keys += 1;
         // A hash disappears with its last field.
         let deadline = key.session_ttl.map(|ttl| now.saturating_add(ttl)).or(key.deadline);
@@ -193,18 +201,32 @@ impl Upload<'_> {
 impl StoreUpload {
     /// Sends the batch. Repeating it is harmless, because each command replaces its key.
     fn send(&mut self, client: &mut Client, index: usize) -> Result<(), String> {
-        let (path, body) = (format!("/api/admin/restore/keys?store={index}"), Bytes::from(self.batch.take()));
+        let body = Bytes::from(self.batch.take());
         self.batch_keys = 0;
-        client.retry(&format!("cannot write to store {index}"), |client| {
-            // The status has confirmed the batch. Reading the end of the response only keeps the connection usable.
-            drop(client.send("POST", &path, body.clone())?.read(&mut [0]));
-            Ok(())
-        })
+        client.retry(&format!("cannot write to store {index}"), |client| post(client, index, body.clone()))
     }
 }
 
+/// Sends a large key. A part cannot be repeated, so another attempt starts with the first part again.
+fn send_parts(client: &mut Client, index: usize, key: &Key<'_>) -> Result<(), String> {
+    client.retry(&format!("cannot write to store {index}"), |client| {
+        parts(key, true).into_iter().flatten().try_for_each(|part| {
+            let mut command = ReplyWriter::new(Protocol::Resp2);
+            encode(key, &part, &mut command);
+            post(client, index, Bytes::from(command.take()))
+        })
+    })
+}
+
+fn post(client: &mut Client, index: usize, commands: Bytes) -> Result<(), Failure> {
+    let mut response = client.send("POST", &format!("/api/admin/restore/keys?store={index}"), commands)?;
+    // The status has confirmed the batch. Reading the end of the response only keeps the connection usable.
+    drop(response.read(&mut [0]));
+    Ok(())
+}
+
 /// Appends the `RESTORE` command for a key.
-fn encode(key: &Key<'_>, out: &mut ReplyWriter) {
+fn encode(key: &Key<'_>, payload: &[u8], out: &mut ReplyWriter) {
     let ttl = key.session_ttl.or(key.deadline).unwrap_or(0).min(i64::MAX.unsigned_abs());
     let mut options = vec!["REPLACE".to_owned()];
     if key.session_ttl.is_none() {
@@ -219,7 +241,7 @@ fn encode(key: &Key<'_>, out: &mut ReplyWriter) {
     out.bulk("RESTORE");
     out.bulk(key.name);
     out.bulk(ttl.to_string());
-    out.bulk(payload::of_value(key.value));
+    out.bulk(payload);
     for option in options {
         out.bulk(option);
     }

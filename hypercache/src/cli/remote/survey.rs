@@ -8,6 +8,8 @@ use crate::persistence::backup::Contents;
 use crate::persistence::backup::Dataset;
 use crate::persistence::backup::Key;
 use crate::persistence::backup::inventory::Inventory;
+use crate::rdb::part::Splitter;
+use crate::rdb::part::WHOLE_BYTES_MAX;
 use crate::rdb::payload;
 
 /// The least that a key's slot in the hash table takes.
@@ -42,6 +44,13 @@ pub fn has_expired(key: &Key<'_>, now: u64) -> bool {
     key.session_ttl.is_none() && key.deadline.is_some_and(|deadline| deadline <= now)
 }
 
+/// The `RESTORE` payloads of a large key, if the target accepts parts.
+pub fn parts<'a>(key: &Key<'a>, accepts_parts: bool) -> Option<impl Iterator<Item = Vec<u8>> + use<'a>> {
+    let (mut splitter, value) = (Splitter::default(), key.value);
+    (accepts_parts && key.bytes > WHOLE_BYTES_MAX as u64)
+        .then(|| std::iter::from_fn(move || splitter.next_part(value)))
+}
+
 impl Survey {
     /// Reads the whole dataset. With a target, keys that have expired by its clock do not count.
     pub fn of(dataset: &mut dyn Dataset, target: Option<&Inventory>) -> Result<Self, String> {
@@ -50,21 +59,22 @@ impl Survey {
         let mut survey = Self::default();
         survey.contents = dataset.scan(&mut |store, key| {
             if !has_expired(&key, now) {
-                survey.add(store, &key, limit);
+                survey.add(store, &key, limit, target.is_some_and(|target| target.accepts_parts));
             }
             Ok(())
         })?;
         Ok(survey)
     }
 
-    fn add(&mut self, store: usize, key: &Key<'_>, limit: u64) {
+    fn add(&mut self, store: usize, key: &Key<'_>, limit: u64, accepts_parts: bool) {
         let empty = || Usage { keys: 0, bytes: [0; PARTITIONS_MAX], session_bytes: [0; PARTITIONS_MAX] };
         let usage = self.usage.entry(store).or_insert_with(empty);
         usage.keys += 1;
         usage.bytes[key.partition(PARTITIONS_MAX, false)] += key.bytes + SLOT_BYTES;
         usage.session_bytes[key.partition(PARTITIONS_MAX, true)] += key.bytes + SLOT_BYTES;
         if key.bytes > limit / SERIALIZED_RATIO_MAX {
-            let bytes = payload::of_value(key.value).len() as u64;
+            let largest_part = parts(key, accepts_parts).and_then(|parts| parts.map(|part| part.len()).max());
+            let bytes = largest_part.unwrap_or_else(|| payload::of_value(key.value).len()) as u64;
             if bytes > limit {
                 let name: String = key.name.escape_ascii().take(100).map(char::from).collect();
                 self.oversized =

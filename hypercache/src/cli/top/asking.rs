@@ -24,6 +24,8 @@ const LISTED: u32 = 20;
 pub struct Order {
     /// The node.
     pub connection: Connection,
+    /// The only node to show; none shows the cluster.
+    pub node: Option<String>,
     /// Whose hot keys.
     pub store: String,
     /// What makes a key hot: `count` or `bytes`.
@@ -48,9 +50,16 @@ pub enum News {
 }
 
 impl Order {
+    /// Requests a path, which has a query string, for the selected nodes.
+    fn get(&self, path: &str) -> Result<Value, String> {
+        let filter =
+            self.node.as_ref().map(|node| format!("&node={}", utf8_percent_encode(node, NON_ALPHANUMERIC)));
+        self.connection.ask("GET", &format!("{path}{}", filter.unwrap_or_default()))
+    }
+
     /// Asks for the figures that change all the time.
     pub fn stats(&self) -> News {
-        let stats = self.connection.ask("GET", "/stats").and_then(|answer| {
+        let stats = self.get("/stats?scope=cluster").and_then(|answer| {
             serde_json::from_value(answer)
                 .map_err(|error| format!("unexpected response from /stats: {error}"))
         });
@@ -67,8 +76,8 @@ impl Order {
         {
             return;
         }
-        let _all_told = tell(News::HotKeys(connection.ask("GET", &hot_keys)))
-            && tell(News::Slow(connection.ask("GET", &format!("/api/slowlog?count={LISTED}"))))
+        let _all_told = tell(News::HotKeys(self.get(&hot_keys)))
+            && tell(News::Slow(self.get(&format!("/api/slowlog?count={LISTED}"))))
             && tell(News::Cluster(connection.ask("GET", "/api/cluster")));
     }
 }

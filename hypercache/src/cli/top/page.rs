@@ -45,15 +45,16 @@ pub fn draw(view: &View, area: Rect, buffer: &mut Buffer) {
         Line::from(sentence.as_str()).red().render(row, buffer);
     }
     draw_instruments(view, instruments, buffer);
+    let lines = |entries: usize| Constraint::Length(if entries == 0 { 0 } else { entries.min(6) as u16 + 2 });
+    let stores = view.readings.last().map_or(0, |stats| stats.stores.len());
+    let [tables, stores] = Layout::vertical([Constraint::Fill(1), lines(stores)]).spacing(1).areas(tables);
     let [left, right] = Layout::horizontal([Constraint::Fill(1); 2]).spacing(2).areas(tables);
     let [commands, slow] =
         Layout::vertical([Constraint::Fill(2), Constraint::Fill(1)]).spacing(1).areas(left);
     draw_commands(view, commands, buffer);
     draw_slow(view, slow, buffer);
-    let lines = |entries: usize| Constraint::Length(if entries == 0 { 0 } else { entries.min(6) as u16 + 3 });
-    let stores = view.readings.last().map_or(0, |stats| stats.stores.len());
-    let places = [Constraint::Fill(1), lines(stores), lines(view.members.len())];
-    let [hot, stores, nodes] = Layout::vertical(places).areas(right);
+    let [hot, nodes] =
+        Layout::vertical([Constraint::Fill(1), lines(view.members.len())]).spacing(1).areas(right);
     draw_hot_keys(view, hot, buffer);
     draw_stores(view, stores, buffer);
     draw_nodes(view, nodes, buffer);
@@ -86,7 +87,11 @@ fn headline(view: &View, well: bool) -> Line<'static> {
     );
     let verdict = if well { "healthy".green() } else { "unhealthy".red() };
     let paused = if view.paused { "  paused".yellow() } else { Span::default() };
-    Line::from(vec![stats.node.clone().bold(), Span::from(about), verdict, paused])
+    let title = match stats.nodes.len() + stats.missing_nodes.len() {
+        0 | 1 => stats.node.clone(),
+        all => format!("{} of {all} nodes via {}", stats.nodes.len(), stats.node),
+    };
+    Line::from(vec![title.bold(), Span::from(about), verdict, paused])
 }
 
 /// Title, figure, what goes beside it, and what its chart shows.
@@ -167,7 +172,7 @@ fn draw_slow(view: &View, area: Rect, buffer: &mut Buffer) {
 }
 
 fn draw_hot_keys(view: &View, area: Rect, buffer: &mut Buffer) {
-    let title = [format!("hot keys in {} by {}", view.store, view.hot_by), "share".to_owned()];
+    let title = [format!("hot keys in {} by {} (estimated)", view.store, view.hot_by), "share".to_owned()];
     match &view.hot_keys {
         Ok(keys) => {
             let rows = keys.iter().map(|(key, share)| vec![key.clone(), percent(*share)]);
@@ -180,7 +185,8 @@ fn draw_hot_keys(view: &View, area: Rect, buffer: &mut Buffer) {
 #[expect(clippy::cast_precision_loss, reason = "numbers for people")]
 fn draw_stores(view: &View, area: Rect, buffer: &mut Buffer) {
     let Some(stats) = view.readings.last() else { return };
-    let titles = ["store", "keys", "memory", "limit", "hits", "evicted"].map(str::to_owned);
+    let titles =
+        ["store", "keys", "replica keys", "memory", "per key", "limit", "hits", "evicted"].map(str::to_owned);
     let rows = stats.stores.iter().map(|store| {
         let lookups = store.cache.hits + store.cache.misses;
         let hits =
@@ -188,13 +194,15 @@ fn draw_stores(view: &View, area: Rect, buffer: &mut Buffer) {
         vec![
             store.name.clone(),
             count(store.keys as f64),
+            count(store.replica_keys as f64),
             bytes(store.memory_bytes as f64),
+            store.bytes_per_key.map_or(NOTHING.to_owned(), |size| bytes(size as f64)),
             if store.limit_bytes > 0 { bytes(store.limit_bytes as f64) } else { NOTHING.to_owned() },
             hits,
             count(store.evicted as f64),
         ]
     });
-    table(&titles, &[0, 7, 8, 8, 7, 7], rows, area, buffer);
+    table(&titles, &[0, 7, 13, 8, 9, 8, 7, 8], rows, area, buffer);
 }
 
 fn draw_nodes(view: &View, area: Rect, buffer: &mut Buffer) {

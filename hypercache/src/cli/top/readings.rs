@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
+use serde_json::Value;
 
 /// Seconds that figures are taken over, so that one odd second does not make them jump.
 const WINDOW_SECONDS: f64 = 10.0;
@@ -23,6 +24,28 @@ pub struct Stats {
     pub memory: Memory,
     pub network: Network,
     pub stores: Vec<Store>,
+    /// The nodes that were added up; empty for a standalone node.
+    #[serde(default)]
+    pub nodes: Vec<Node>,
+    #[serde(default)]
+    pub missing_nodes: Vec<Value>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+pub struct Node {
+    pub node: String,
+    pub uptime_seconds: f64,
+    pub process: Process,
+    pub health: Value,
+}
+
+impl Stats {
+    /// Whether both readings add up the same processes, so that their difference is meaningful.
+    fn continues(&self, before: &Self) -> bool {
+        let is_same =
+            |(now, then): (&Node, &Node)| now.node == then.node && now.uptime_seconds > then.uptime_seconds;
+        self.nodes.len() == before.nodes.len() && self.nodes.iter().zip(&before.nodes).all(is_same)
+    }
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -76,6 +99,9 @@ pub struct Network {
 pub struct Store {
     pub name: String,
     pub keys: u64,
+    #[serde(default)]
+    pub replica_keys: u64,
+    pub bytes_per_key: Option<u64>,
     pub memory_bytes: u64,
     pub limit_bytes: u64,
     pub evicted: u64,
@@ -136,6 +162,7 @@ impl Readings {
         match self.latest.last() {
             // The node has started anew, and counts from 0.
             Some(before) if stats.uptime_seconds <= before.uptime_seconds => *self = Self::default(),
+            Some(before) if !stats.continues(before) => self.latest.clear(),
             Some(before) => {
                 self.history.push(Recent { by_command: Vec::new(), ..difference(before, &stats) });
             }
@@ -239,6 +266,21 @@ pub mod tests {
             "stores": [{ "name": "default", "keys": 5, "memory_bytes": 2048, "limit_bytes": 0, "evicted": 7, "cache": lookups }],
         });
         serde_json::from_value(answer).unwrap()
+    }
+
+    #[test]
+    fn a_returning_node_does_not_look_like_a_burst() {
+        let mut readings = Readings::default();
+        let rates = [(1.0, 10, 1), (2.0, 20, 1), (3.0, 9000, 2), (4.0, 9020, 2)].map(
+            |(uptime_seconds, gets, nodes)| {
+                let stats = stats(uptime_seconds, gets);
+                let process = stats.memory.process.clone();
+                let node = Node { node: String::new(), uptime_seconds, process, health: Value::Null };
+                readings.add(Stats { nodes: vec![node; nodes], ..stats });
+                readings.recent().map(|recent| recent.commands)
+            },
+        );
+        assert_eq!(rates, [None, Some(10.0), None, Some(20.0)]);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! What is known of the node that is watched, and how whoever looks wants to see it.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
 use super::asking::News;
@@ -55,8 +57,6 @@ pub struct Member {
     pub standing: String,
     /// How many partitions it answers for.
     pub partitions: String,
-    /// Where it serves HTTP.
-    pub http: String,
 }
 
 /// All that a page shows.
@@ -70,6 +70,10 @@ pub struct View {
     pub hot_keys: Result<Vec<(String, f64)>, String>,
     /// Slow commands: seconds and what was asked.
     pub slow: Result<Vec<(f64, String)>, String>,
+    /// The nodes that `hot_keys` leaves out.
+    pub missing_from_hot_keys: Vec<Value>,
+    /// The nodes that `slow` leaves out.
+    pub missing_from_slow: Vec<Value>,
     /// The nodes of the cluster; empty where there is none.
     pub members: Vec<Member>,
     /// Why there is no answer.
@@ -91,6 +95,8 @@ impl Default for View {
             health: Value::Null,
             hot_keys: Ok(Vec::new()),
             slow: Ok(Vec::new()),
+            missing_from_hot_keys: Vec::new(),
+            missing_from_slow: Vec::new(),
             members: Vec::new(),
             failure: None,
             sort: Sort::default(),
@@ -111,8 +117,14 @@ impl View {
             }
             News::Stats(Err(reason)) => self.failure = Some(reason),
             News::Health(health) => self.health = health,
-            News::HotKeys(answer) => self.hot_keys = answer.map(|answer| listed(&answer["keys"], hot_key)),
-            News::Slow(answer) => self.slow = answer.map(|answer| listed(&answer["commands"], slow_command)),
+            News::HotKeys(answer) => {
+                self.missing_from_hot_keys = missing_nodes(&answer);
+                self.hot_keys = answer.map(|answer| listed(&answer["keys"], hot_key));
+            }
+            News::Slow(answer) => {
+                self.missing_from_slow = missing_nodes(&answer);
+                self.slow = answer.map(|answer| listed(&answer["commands"], slow_command));
+            }
             News::Cluster(answer) => {
                 self.members = answer.map(|answer| listed(&answer["nodes"], member)).unwrap_or_default();
             }
@@ -121,26 +133,31 @@ impl View {
 
     /// What is the matter, in sentences; none when the node is well.
     pub fn findings(&self) -> Vec<String> {
-        let mut found = Vec::new();
-        let status = self.health["status"].as_str().unwrap_or("ok");
-        if !matches!(status, "ok" | "degraded") {
-            found.push(format!("The node is not serving requests: {}.", text(&self.health["status"])));
+        let stats = self.readings.last();
+        let mut found = self.missing();
+        let nodes = stats.map_or(&[][..], |stats| &stats.nodes);
+        if nodes.is_empty() {
+            found.extend(findings(&self.health, stats.map(|stats| stats.memory.process.pressure.as_str())));
         }
-        for store in self.health["checks"]["stores_at_their_limit"].as_array().into_iter().flatten() {
-            found.push(format!("Store {} is at its memory limit and is rejecting writes.", text(store)));
-        }
-        if self.health["cluster"]["state"] == "fail" {
-            found.push(format!("Some keys are unavailable: {}.", text(&self.health["cluster"]["reason"])));
-        }
-        match self.readings.last().map(|stats| stats.memory.process.pressure.as_str()) {
-            Some("elevated") => {
-                found.push("Memory pressure is elevated: the process is nearing its limit.".to_owned())
+        let mut affected = BTreeMap::<String, Vec<&str>>::new();
+        for node in nodes {
+            for finding in findings(&node.health, Some(&node.process.pressure)) {
+                affected.entry(finding).or_default().push(&node.node);
             }
-            Some("high") => found.push("Memory pressure is high: keys are being evicted.".to_owned()),
-            Some("critical") => found.push("Memory pressure is critical: writes are rejected.".to_owned()),
-            _ => {}
         }
+        found.extend(affected.into_iter().map(|(finding, nodes)| format!("{}: {finding}", nodes.join(", "))));
         found
+    }
+
+    /// A sentence for each node that some part of the page leaves out.
+    pub fn missing(&self) -> Vec<String> {
+        let of_stats = self.readings.last().into_iter().flat_map(|stats| &stats.missing_nodes);
+        let all = self.missing_from_hot_keys.iter().chain(&self.missing_from_slow).chain(of_stats);
+        let reasons: BTreeMap<_, _> = all.map(|it| (text(&it["node"]), text(&it["reason"]))).collect();
+        reasons
+            .iter()
+            .map(|(node, reason)| format!("{node} is missing from these figures: {reason}."))
+            .collect()
     }
 
     /// The commands in their order.
@@ -159,6 +176,34 @@ impl View {
     }
 }
 
+/// The problems of one node.
+fn findings(health: &Value, pressure: Option<&str>) -> Vec<String> {
+    let mut found = Vec::new();
+    let status = health["status"].as_str().unwrap_or("ok");
+    if !matches!(status, "ok" | "degraded") {
+        found.push(format!("The node is not serving requests: {}.", text(&health["status"])));
+    }
+    for store in health["checks"]["stores_at_their_limit"].as_array().into_iter().flatten() {
+        found.push(format!("Store {} is at its memory limit and is rejecting writes.", text(store)));
+    }
+    if health["cluster"]["state"] == "fail" {
+        found.push(format!("Some keys are unavailable: {}.", text(&health["cluster"]["reason"])));
+    }
+    match pressure {
+        Some("elevated") => {
+            found.push("Memory pressure is elevated: the process is nearing its limit.".to_owned())
+        }
+        Some("high") => found.push("Memory pressure is high: keys are being evicted.".to_owned()),
+        Some("critical") => found.push("Memory pressure is critical: writes are rejected.".to_owned()),
+        _ => {}
+    }
+    found
+}
+
+fn missing_nodes(answer: &Result<Value, String>) -> Vec<Value> {
+    answer.as_ref().map(|answer| listed(&answer["missing_nodes"], Value::clone)).unwrap_or_default()
+}
+
 fn listed<T>(answer: &Value, read: impl Fn(&Value) -> T) -> Vec<T> {
     answer.as_array().into_iter().flatten().map(read).collect()
 }
@@ -170,7 +215,10 @@ fn hot_key(key: &Value) -> (String, f64) {
 }
 
 fn slow_command(command: &Value) -> (f64, String) {
-    let words = listed(&command["command"], text);
+    let mut words = listed(&command["command"], text);
+    if let Some(node) = command.get("node") {
+        words.insert(0, format!("[{}]", text(node)));
+    }
     (command["seconds"].as_f64().unwrap_or_default(), words.join(" "))
 }
 
@@ -180,7 +228,6 @@ fn member(node: &Value) -> Member {
         name: text(&node["name"]),
         standing: format!("{}{leads}", text(&node["standing"])),
         partitions: text(&node["partitions"]),
-        http: text(&node["addresses"]["http"]),
     }
 }
 

@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use smallvec::SmallVec;
 
+use crate::budget::Reservation;
 use crate::store::recorder::Promise;
 use crate::store::recorder::Recorder;
 use crate::store::recorder::Sequence;
@@ -36,6 +37,8 @@ struct Work<'a> {
     /// What other nodes are to be told.
     passing: SmallVec<[Entry; 1]>,
     streams: Option<&'a dyn Streams>,
+    /// Memory for the copies that submitting makes.
+    reservation: Reservation<'static>,
 }
 
 impl<'a> PendingWrites<'a> {
@@ -90,6 +93,17 @@ impl<'a> PendingWrites<'a> {
     pub fn extend_record(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> bool {
         let work = self.0.as_mut().filter(|work| work.recorder.is_some());
         work.map(|work| write(&mut work.record)).is_some()
+    }
+
+    /// The size of the records so far.
+    pub fn bytes(&self) -> usize {
+        let entries = |work: &Work<'_>| work.passing.iter().map(|entry| entry.record.len()).sum::<usize>();
+        self.0.as_ref().map_or(0, |work| work.record.len() + entries(work))
+    }
+
+    /// Holds a reservation, instead of the previous one, until the writes are submitted.
+    pub fn hold(&mut self, reservation: Reservation<'static>) {
+        self.0.get_or_insert_default().reservation = reservation;
     }
 
     /// Whether there is nothing to be handed over.

@@ -76,6 +76,12 @@ pub(super) fn bytes_with(string: &mut Str, last: u64) -> &mut Vec<u8> {
     bytes
 }
 
+/// The memory that `bytes_with` allocates.
+pub(super) fn growth(string: Option<StrRef<'_>>, last: u64) -> usize {
+    let len = (last / 8) as usize + 1;
+    string.map_or(len, |string| string.bytes_to_change(len))
+}
+
 fn getbit(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let offset = bit_offset(&args[2])?;
     let bit = cx.read_string(&args[1])?.is_some_and(|string| bits::get(&string.bytes(), offset));
@@ -90,13 +96,20 @@ fn setbit(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
         Some(1) => true,
         _ => return Err(BAD_BIT),
     };
-    let present = cx.peek_string(&args[1])?.map(StrRef::bytes);
+    let present = cx.peek_string(&args[1])?;
+    let growth = growth(present, offset);
+    let present = present.map(StrRef::bytes);
     if present.is_some_and(|bytes| offset / 8 < bytes.len() as u64 && bits::get(&bytes, offset) == bit) {
         // It is as it should be: whoever watches the key is not disturbed.
         reply.integer(bit.into());
         return Ok(());
     }
-    let old = cx.change_string(&args[1], |string| bits::set(bytes_with(string, offset), offset, bit))?;
+    let byte = (offset / 8) as usize;
+    let growth = cx.bytes_to_patch(&args[1], byte + 1, growth);
+    let _reserved = cx.memory().data(&args[1], growth)?;
+    let old = cx.patch_string(&args[1], Some(byte..byte + 1), |string| {
+        bits::set(bytes_with(string, offset), offset, bit)
+    })?;
     cx.notify(EventClass::String, "setbit", &args[1]);
     reply.integer(old.into());
     Ok(())
@@ -188,7 +201,12 @@ fn bitop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     if combine.is_none() && args.len() != 4 {
         return Err(ReplyError::err("BITOP NOT must be called with a single source key."));
     }
-    let mut result = Vec::new();
+    let lengths = args.from(3).iter().filter_map(|key| cx.seen_value(key)?.as_str()).map(StrRef::len);
+    let longest = lengths.max().unwrap_or(0);
+    // The result, and its copy in the keyspace.
+    let _reserved = cx.memory().scratch(2 * longest)?;
+    cx.reserve_result(&args[2], longest)?;
+    let mut result = Vec::with_capacity(longest);
     for (number, key) in args.from(3).iter().enumerate() {
         let source = cx.read_string(key)?.map(StrRef::bytes).unwrap_or_default();
         match combine {
@@ -200,7 +218,6 @@ fn bitop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
             }
         }
     }
-    let longest = result.len();
     let destination = &args[2];
     if longest > 0 {
         cx.set(destination, StrRef::new(&result), None);

@@ -11,6 +11,7 @@ use crate::command::error;
 use crate::command::families::bit::BAD_OFFSET;
 use crate::command::families::bit::bit_offset;
 use crate::command::families::bit::bytes_with;
+use crate::command::families::bit::growth;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Keys;
@@ -202,7 +203,12 @@ fn bitfield(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
         answer(&answers, reply);
         return Ok(());
     }
-    let (grown, answers) = cx.change_string(&args[1], |string| {
+    let growth = growth(cx.peek_string(&args[1])?, last);
+    let growth = cx.bytes_to_patch(&args[1], (last / 8) as usize + 1, growth);
+    let _reserved = cx.memory().data(&args[1], growth)?;
+    let ranges =
+        operations.iter().map(|(field, _)| (field.offset / 8) as usize..(field.last_bit() / 8) as usize + 1);
+    let (grown, answers) = cx.patch_string(&args[1], ranges, |string| {
         let before = string.len();
         let bytes = bytes_with(string, last);
         let grown = bytes.len() > before;

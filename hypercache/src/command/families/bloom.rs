@@ -124,6 +124,7 @@ fn reserve(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     if cx.peek_collection::<Bloom>(key)?.is_some() {
         return Err(EXISTS);
     }
+    let _reserved = cx.memory().data(key, reservation.settings.bytes_for(reservation.capacity, 0))?;
     create(cx, key, reservation)?;
     cx.notify(EventClass::Generic, "bf.reserve", key);
     reply.ok();
@@ -138,7 +139,11 @@ fn add_all(
     reservation: Option<Reservation>,
     event: &'static str,
 ) -> Result<Vec<Result<bool, Full>>, ReplyError> {
-    let is_new = cx.peek_collection::<Bloom>(key)?.is_none();
+    let growth = cx.peek_collection::<Bloom>(key)?.map(|filter| filter.growth_bytes(items.iter()));
+    let is_new = growth.is_none();
+    let created =
+        || reservation.as_ref().map_or(0, |new| new.settings.bytes_for(new.capacity, items.len() as u64));
+    let _reserved = cx.memory().data(key, growth.unwrap_or_else(created))?;
     if is_new {
         // That the key is new counts as the change.
         create(cx, key, reservation.ok_or(NOT_FOUND)?)?;

@@ -147,6 +147,7 @@ fn reserve(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     if cx.peek_collection::<Cuckoo>(key)?.is_some() {
         return Err(EXISTS);
     }
+    let _reserved = cx.memory().data(key, Cuckoo::bytes_for(capacity, settings))?;
     cx.set(key, Cuckoo::new(capacity, settings).ok_or(TOO_LARGE)?, None);
     cx.notify(EventClass::Generic, "cf.reserve", key);
     reply.ok();
@@ -174,27 +175,42 @@ struct Adding {
 fn add_all<'a>(
     cx: &mut Context<'_>,
     key: &[u8],
-    items: impl Iterator<Item = &'a [u8]>,
+    items: impl Iterator<Item = &'a [u8]> + Clone,
     adding: &Adding,
 ) -> Result<Vec<Added>, ReplyError> {
     let mut is_changed = false;
     if cx.peek_collection::<Cuckoo>(key)?.is_none() {
         let capacity = adding.capacity.ok_or(NOT_FOUND)?;
         // That the key is new counts as the change.
+        let _reserved = cx.memory().data(key, Cuckoo::bytes_for(capacity, Settings::usual()))?;
         cx.set(key, Cuckoo::new(capacity, Settings::usual()).ok_or(TOO_LARGE)?, None);
         is_changed = true;
     }
+    let (memory, mut refusal) = (cx.memory(), None);
     let add = |filter: &mut Cuckoo| {
         let one = |item: &[u8]| {
             if adding.is_unique && filter.contains(item) {
                 return Added::Exists;
             }
-            filter.insert(item).map_or_else(Added::No, |()| Added::Yes)
+            let reserve = |bytes| memory.data(key, bytes).map_err(|error| refusal = Some(error)).ok();
+            filter.insert_with(item, reserve).map_or_else(Added::No, |()| Added::Yes)
         };
-        items.map(one).collect::<Vec<_>>()
+        items.clone().map(one).collect::<Vec<_>>()
     };
     let added = cx.change_present_collection(key, add)?.ok_or(NOT_FOUND)?;
     let is_added = added.contains(&Added::Yes);
+    if let Some(refusal) = refusal {
+        if !is_added && !is_changed {
+            return Err(refusal);
+        }
+        // Growth cannot be predicted. Replay is never refused, so it must see only the items that were added.
+        let capacity = adding.capacity.unwrap_or(USUAL_CAPACITY).to_string();
+        let mut request = vec![b"CF.INSERT", key, b"CAPACITY", capacity.as_bytes(), b"ITEMS"];
+        for (item, _) in items.zip(&added).filter(|(_, added)| **added == Added::Yes) {
+            request.push(item);
+        }
+        cx.keep_instead(cx.store().index(), request);
+    }
     cx.changed(usize::from(is_added && !is_changed));
     if is_added || is_changed {
         cx.notify(EventClass::Generic, adding.event, key);

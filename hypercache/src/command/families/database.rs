@@ -17,7 +17,10 @@ use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::store::Registry;
 use crate::store::streams::WHOLE_STORE;
+use crate::value::Value;
 use crate::value::number;
+use crate::value::string::StrRef;
+use crate::value::view::ValueRef;
 
 /// Their entries.
 pub const COMMANDS: &[Spec] = &[
@@ -161,10 +164,15 @@ fn copy(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     if there == here && source == destination {
         return Err(SAME_OBJECT);
     }
-    let copied = cx.read(source).map(|entry| entry.value().to_value());
+    let bytes = cx.read(source).map(|entry| entry.value().heap_bytes());
     let deadline = cx.deadline(source);
-    let done = match copied {
-        Some(value) if options.replace || cx.peek_in(there, destination).is_none() => {
+    let done = match bytes {
+        Some(bytes) if options.replace || cx.peek_in(there, destination).is_none() => {
+            let _reserved = cx.memory().data(destination, bytes)?;
+            if options.store.is_some() {
+                cx.reserve_record(there, destination, bytes)?;
+            }
+            let value = cx.seen_value(source).map(unshared_copy).ok_or(error::NO_SUCH_KEY)?;
             cx.move_in(there, destination, value, deadline);
             cx.notify_in(there, EventClass::Generic, "copy_to", destination);
             // After a `SWAPDB` the index in the request would mean another store on replay.
@@ -177,6 +185,14 @@ fn copy(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     };
     reply.integer(done.into());
     Ok(())
+}
+
+/// A shared string would take its memory only when a snapshot is loaded, where nothing can be refused.
+fn unshared_copy(value: ValueRef<'_>) -> Value {
+    match value {
+        ValueRef::Str(StrRef::Long(long)) => StrRef::Fixed(long.bytes()).to_str().into(),
+        other => other.to_value(),
+    }
 }
 
 fn move_store(args: Args<'_>, registry: &Registry) -> Result<Option<(usize, usize)>, ReplyError> {
@@ -193,7 +209,14 @@ fn move_key(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
         return Err(error::DB_OUT_OF_RANGE);
     }
     let deadline = cx.deadline(key);
-    let taken = if cx.peek_in(there, key).is_none() { cx.take(key) } else { None };
+    let taken = if cx.peek_in(there, key).is_none() {
+        if cx.is_kept(there) {
+            cx.reserve_record(there, key, cx.seen_value(key).map_or(0, ValueRef::heap_bytes))?;
+        }
+        cx.take(key)
+    } else {
+        None
+    };
     let moved = taken.is_some();
     if let Some(entry) = taken {
         cx.move_in(there, key, entry.into_value(), deadline);

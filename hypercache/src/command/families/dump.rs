@@ -1,5 +1,7 @@
 //! Commands that turn a value into bytes and back.
 
+mod part;
+
 use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::ReplyError;
@@ -11,6 +13,7 @@ use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Keys;
 use crate::command::spec::Spec;
+use crate::rdb::footprint;
 use crate::rdb::payload;
 use crate::rdb::payload::Refused;
 use crate::resp::Args;
@@ -72,8 +75,15 @@ impl Options {
 }
 
 fn dump(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let memory = cx.memory();
     match cx.read(&args[1]) {
-        Some(entry) => reply.bulk(payload::of_value(entry.value())),
+        Some(entry) => {
+            // The payload, and a copy while it grows or is compressed.
+            let reserved = memory.scratch(2 * entry.value().heap_bytes())?;
+            let payload = payload::of_value(entry.value());
+            drop(reserved);
+            reply.bulk(payload);
+        }
         None => reply.null(),
     }
     Ok(())
@@ -86,7 +96,12 @@ fn restore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
         return Err(BUSY_KEY);
     }
     let ttl = u64::try_from(integer(&args[2])?).map_err(|_| NO_TTL)?;
+    if crate::rdb::part::is_part(&args[3]) {
+        return part::restore(cx, key, &args[3], ttl, &options).map(|()| reply.ok());
+    }
     let limits = cx.limits();
+    // The engine has reserved as much as the request itself takes.
+    let _reserved = cx.memory().data(key, footprint::of_payload(&args[3]).saturating_sub(args[3].len()))?;
     let value = payload::value_of(&args[3], &limits).map_err(|refused| match refused {
         Refused::VersionOrChecksum => WRONG_CHECKSUM,
         Refused::Malformed(_) => BAD_FORMAT,

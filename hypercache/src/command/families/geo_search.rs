@@ -5,6 +5,8 @@ use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::args::float;
+use crate::command::context::memory::Memory;
+use crate::command::context::memory::element_bytes;
 use crate::command::error;
 use crate::command::families::geo;
 use crate::command::families::geo::place_of;
@@ -289,8 +291,8 @@ impl<'a> Query<'a> {
     }
 
     /// Members within the shape, in the order in which they are told.
-    fn find<'z>(&self, zset: &'z ZSet) -> Vec<Found<'z>> {
-        let Some(shape) = self.shape() else { return Vec::new() };
+    fn find<'z>(&self, zset: &'z ZSet, memory: Memory<'_>) -> Result<Vec<Found<'z>>, ReplyError> {
+        let Some(shape) = self.shape() else { return Ok(Vec::new()) };
         let inside = |score| {
             let place = Place::of_score(score);
             Some((place, shape.distance(place)?))
@@ -298,7 +300,14 @@ impl<'a> Query<'a> {
         let within = shape.scores().into_iter().flat_map(|(first, end)| zset.sift(first..end, inside));
         let within = within.map(|(pair, (place, distance))| Found { pair, place, distance });
         let wanted = self.count.unwrap_or(usize::MAX);
-        let mut found: Vec<_> = within.take(if self.any { wanted } else { usize::MAX }).collect();
+        let mut found = Vec::new();
+        for one in within.take(if self.any { wanted } else { usize::MAX }) {
+            if found.len() == found.capacity() {
+                // The doubled list, and the buffer for sorting it.
+                drop(memory.scratch(3 * size_of_val(found.as_slice()))?);
+            }
+            found.push(one);
+        }
         // The nearest are meant where only some are wanted.
         let nearest = (self.count.is_some() && !self.any).then_some(Order::Nearest);
         match self.order.or(nearest) {
@@ -307,7 +316,7 @@ impl<'a> Query<'a> {
             None => {}
         }
         found.truncate(wanted);
-        found
+        Ok(found)
     }
 
     fn write(&self, found: &[Found<'_>], reply: &mut ReplyWriter) {
@@ -333,21 +342,21 @@ impl<'a> Query<'a> {
 }
 
 fn search(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, form: Form) -> Outcome {
-    let (limits, mut stored) = (cx.limits(), ZSet::new());
+    let (limits, memory, mut stored) = (cx.limits(), cx.memory(), ZSet::new());
     let zset: Option<&ZSet> = cx.read_collection(&args[form.source_at()])?;
     let query = Query::parse(args, form, zset)?;
-    let found = zset.map(|zset| query.find(zset)).unwrap_or_default();
+    let found = zset.map(|zset| query.find(zset, memory)).transpose()?.unwrap_or_default();
     let Some(destination) = query.destination else {
-        query.write(&found, reply);
-        return Ok(());
+        return memory.reply(reply, |reply| query.write(&found, reply));
     };
+    let reserved = memory.scratch(found.iter().map(|one| element_bytes(one.pair.member.len())).sum())?;
     for Found { pair, distance, .. } in found {
         let score = if query.stores_distances { distance / query.unit } else { pair.score };
         stored.set(pair.member, score, &limits);
     }
     let event = if form.searches() { "geosearchstore" } else { "georadiusstore" };
-    store(cx, destination, stored, reply, event);
-    Ok(())
+    drop(reserved);
+    store(cx, destination, stored, reply, event)
 }
 
 fn georadius(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {

@@ -260,6 +260,7 @@ fn hrandfield(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
     }
     let count = if with_values { chance::count_of_pairs(&args[2])? } else { plain };
     let len = cx.read_collection(key)?.map_or(0, Hash::len);
+    let _reserved = chance::reserve(cx, len, count)?;
     let numbers = chance::numbers(cx, len, count);
     let chosen = cx.seen_collection::<Hash>(key).map(|hash| hash.pick(&numbers)).unwrap_or_default();
     let flat = reply.protocol() == crate::resp::Protocol::Resp2;
@@ -283,7 +284,7 @@ fn hscan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         return Ok(());
     };
     let scan = scan.options(args, true)?;
-    let (mut found, mut parts) = (ReplyWriter::new(reply.protocol()), 0);
+    let (mut found, mut parts) = (reply.part(), 0);
     let next = scan.from.and_then(|from| {
         hash.scan(from, scan.count, |pair| {
             if !scan.wants(pair.field) {

@@ -249,6 +249,10 @@ fn tell_deadlines(
 fn hgetdel(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     cx.read_collection::<Hash>(&args[1])?;
     let fields = named_fields(args, 2, NOT_POSITIVE)?;
+    if let Some(hash) = cx.seen_collection::<Hash>(&args[1]) {
+        cx.memory()
+            .reply_of(reply, fields.iter().filter_map(|field| hash.get(field)).map(<[u8]>::len).sum())?;
+    }
     let removed = cx.change_present_collection(&args[1], |hash: &mut Hash| {
         reply.array(fields.len());
         // One by one: a field that is named twice is gone the second time.
@@ -276,13 +280,14 @@ fn write_nulls(reply: &mut ReplyWriter, count: usize) {
 
 fn hgetex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (expiry, fields) = Expiry::parse_hgetex(cx, args)?;
+    let memory = cx.memory();
     let key = &args[1];
     let Some(hash) = cx.read_collection::<Hash>(key)? else {
         write_nulls(reply, fields.len());
         return Ok(());
     };
     reply.array(fields.len());
-    fields.iter().for_each(|field| write_value(reply, hash.get(field)));
+    memory.reply(reply, |reply| fields.iter().for_each(|field| write_value(reply, hash.get(field))))?;
     let deadline = match expiry {
         Expiry::At(deadline) => Some(deadline),
         Expiry::Never => None,

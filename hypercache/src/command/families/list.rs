@@ -167,17 +167,24 @@ pub(super) fn take(
     if count == 0 {
         return Ok(());
     }
-    let limits = cx.limits();
+    let (limits, memory) = (cx.limits(), cx.memory());
     let taken = cx.change_present_collection(key, |list: &mut List| {
+        memory.reply(reply, |reply| {
+            let write = |element| write_element(reply, element);
+            match end {
+                _ if count == 1 => list.peek(end).into_iter().for_each(write),
+                End::Left => list.iter().take(count).for_each(write),
+                End::Right => list.iter().rev().take(count).for_each(write),
+            }
+        })?;
         let taken = count.min(list.len());
         for _ in 0..taken {
-            list.peek(end).into_iter().for_each(|element| write_element(reply, element));
             list.pop(end);
         }
         list.settle(&limits);
-        taken
+        Ok::<_, ReplyError>(taken)
     })?;
-    let taken = taken.unwrap_or(0);
+    let taken = taken.unwrap_or(Ok(0))?;
     cx.changed(taken);
     if taken > 0 {
         cx.notify(EventClass::List, popped(end), key);

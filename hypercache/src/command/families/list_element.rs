@@ -253,9 +253,19 @@ impl Wanted {
     }
 }
 
+/// What a match of `LPOS` takes in the list of matches and in the reply, while both grow.
+const POSITION_BYTES: usize = 32;
+
 fn lpos(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let wanted = Wanted::parse(args)?;
+    let memory = cx.memory();
     let list: Option<&List> = cx.read_collection(&args[1])?;
+    let most = list.map_or(0, List::len).min(wanted.count.unwrap_or(1));
+    let _reserved = memory.scratch_within(most * POSITION_BYTES, || {
+        let element = Element::new(&args[2]);
+        list.map_or(0, |list| list.iter().filter(|other| *other == element).take(most).count())
+            * POSITION_BYTES
+    })?;
     let found = list.map(|list| wanted.find(list, &args[2])).unwrap_or_default();
     match (wanted.count, found.first()) {
         (Some(_), _) => {

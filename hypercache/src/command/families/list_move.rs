@@ -69,11 +69,16 @@ pub(super) fn move_element(
     to: End,
 ) -> Outcome {
     let (source, destination, limits) = (&args[1], &args[2], cx.limits());
+    let memory = cx.memory();
     let element = cx.peek_collection(source)?.and_then(|list: &List| list.peek(from));
-    let Some(element) = element.map(|element| element.bytes().into_owned()) else {
+    let Some(element) = element.map(|element| element.bytes()) else {
         reply.null();
         return Ok(());
     };
+    // A temporary copy, and the one in the destination.
+    let _reserved = memory.scratch(2 * element.len())?;
+    memory.reply_of(reply, element.len())?;
+    let element = element.into_owned();
     let push = |list: &mut List| {
         list.expect(std::iter::once(element.as_slice()), &limits);
         list.push(to, &element, &limits);

@@ -51,7 +51,7 @@ const BAD_CURSOR: ReplyError = ReplyError::err("invalid cursor");
 
 fn keys(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (now, pattern) = (cx.now(), &args[1]);
-    let (mut found, mut count, mut at) = (ReplyWriter::new(reply.protocol()), 0, Some(0));
+    let (mut found, mut count, mut at) = (reply.part(), 0, Some(0));
     while let Some(from) = at {
         at = cx.scan(from, KEYS_STEP, |entry| {
             if !entry.expired(now) && glob::matches(pattern, entry.key()) {
@@ -143,7 +143,7 @@ pub(super) fn position(cursor: &[u8]) -> Result<Position, ReplyError> {
 fn scan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (now, from) = (cx.now(), position(&args[1])?);
     let options = ScanOptions::parse(args)?;
-    let (mut found, mut count) = (ReplyWriter::new(reply.protocol()), 0);
+    let (mut found, mut count) = (reply.part(), 0);
     let mut over: Vec<Box<[u8]>> = Vec::new();
     let next = if from > POSITION_MAX {
         None

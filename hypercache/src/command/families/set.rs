@@ -190,9 +190,9 @@ fn spop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     }
     if popped == len {
         // That the key goes counts as one more.
+        let members = cx.seen_collection::<Set>(key).into_iter().flat_map(Set::iter);
+        cx.memory().reply(reply, |reply| members.for_each(|member| write_member(reply, member)))?;
         cx.changed(popped.saturating_sub(1));
-        let set: Option<&Set> = cx.seen_collection(key);
-        set.into_iter().flat_map(Set::iter).for_each(|member| write_member(reply, member));
         if len > 0 {
             cx.remove(key);
             cx.notify(EventClass::Set, "spop", key);
@@ -200,15 +200,25 @@ fn spop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
         }
         return Ok(());
     }
+    let _reserved = chance::reserve(cx, len, popped as i64)?;
+    // A single member needs no shuffle.
+    let mut numbers = chance::numbers(cx, len, if popped == 1 { -1 } else { popped as i64 });
+    let mark = reply.len();
+    if let Some(set) = cx.seen_collection::<Set>(key) {
+        cx.memory()
+            .reply(reply, |reply| numbers.iter().for_each(|number| write_member(reply, set.nth(*number))))?;
+    }
+    if cx.is_kept(cx.store().index()) {
+        cx.reserve_record(cx.store().index(), key, reply.len() - mark)?;
+    }
     cx.changed(popped);
-    let numbers: Vec<usize> = (0..popped).map(|gone| chance::number(cx, len - gone)).collect();
+    // Removing a member changes no lower number.
+    numbers.sort_unstable_by(|one, other| other.cmp(one));
     // Which member has which number depends on how the set came about.
     let mut kept = cx.is_kept(cx.store().index()).then(|| vec![b"SREM".to_vec(), key.to_vec()]);
     cx.change_present_collection(key, |set: &mut Set| {
         for number in numbers {
-            let member = set.nth(number);
-            kept.iter_mut().for_each(|kept| kept.push(member.bytes().into_owned()));
-            write_member(reply, member);
+            kept.iter_mut().for_each(|kept| kept.push(set.nth(number).bytes().into_owned()));
             set.remove_nth(number);
         }
     })?;
@@ -229,6 +239,7 @@ fn srandmember(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) ->
         None => None,
     };
     let len = cx.read_collection(key)?.map_or(0, Set::len);
+    let _reserved = chance::reserve(cx, len, count.unwrap_or(-1))?;
     let numbers = chance::numbers(cx, len, count.unwrap_or(-1));
     let chosen = cx.seen_collection::<Set>(key).map(|set| set.pick(&numbers)).unwrap_or_default();
     match count {
@@ -247,7 +258,7 @@ fn sscan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         return Ok(());
     };
     let scan = scan.options(args, false)?;
-    let (mut found, mut parts) = (ReplyWriter::new(reply.protocol()), 0);
+    let (mut found, mut parts) = (reply.part(), 0);
     let next = scan.from.and_then(|from| {
         set.scan(from, scan.count, |member| {
             if scan.wants(&member.bytes()) {

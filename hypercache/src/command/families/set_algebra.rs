@@ -7,6 +7,8 @@ use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::context::EventClass;
+use crate::command::context::memory::ELEMENT_BYTES;
+use crate::command::context::memory::element_bytes;
 use crate::command::error;
 use crate::command::families::set::write_member;
 use crate::command::spec::Flags;
@@ -134,7 +136,14 @@ fn unite(sets: &[Option<&Set>], found: &mut dyn FnMut(Member<'_>)) {
 
 fn collect(cx: &mut Context<'_>, keys: Args<'_>, combine: Combine) -> Result<Set, ReplyError> {
     let (mut set, limits) = (Set::new(), cx.limits());
-    combine(&read_sets(cx, keys)?, &mut |member| {
+    let (memory, sets) = (cx.memory(), read_sets(cx, keys)?);
+    let bound = sets.iter().flatten().map(|set| set.heap_bytes() + set.len() * ELEMENT_BYTES).sum();
+    let _reserved = memory.scratch_within(bound, || {
+        let mut bytes = 0;
+        combine(&sets, &mut |member| bytes += element_bytes(member.bytes().len()));
+        bytes
+    })?;
+    combine(&sets, &mut |member| {
         set.insert(member, &limits);
     });
     Ok(set)
@@ -148,6 +157,7 @@ fn store(
     event: &'static str,
 ) -> Outcome {
     let (destination, set) = (&args[1], collect(cx, args.from(2), combine)?);
+    cx.reserve_result(destination, set.heap_bytes())?;
     reply.count(set.len());
     if !set.is_empty() {
         cx.set(destination, set, None);
@@ -160,7 +170,7 @@ fn store(
 
 /// Writes members as they come; none may come twice.
 fn write(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, combine: Combine) -> Outcome {
-    let (mut found, mut count) = (ReplyWriter::new(reply.protocol()), 0);
+    let (mut found, mut count) = (reply.part(), 0);
     combine(&read_sets(cx, args.from(1))?, &mut |member| {
         write_member(&mut found, member);
         count += 1;
@@ -179,6 +189,8 @@ fn sinter(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
 }
 
 fn sunion(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let members: usize = args.from(1).iter().filter_map(|key| cx.seen_collection(key)).map(Set::len).sum();
+    let _reserved = cx.memory().scratch(members * ELEMENT_BYTES)?;
     write(cx, args, reply, unite)
 }
 

@@ -2,12 +2,16 @@
 
 mod query;
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::context::EventClass;
+use crate::command::context::memory::ELEMENT_BYTES;
+use crate::command::context::memory::Reserved;
+use crate::command::context::memory::element_bytes;
 use crate::command::error;
 use crate::command::families::sort::query::Query;
 use crate::command::spec::Flags;
@@ -55,6 +59,8 @@ pub const COMMANDS: &[Spec] = &[
 
 const TIME: &str = "O(N*log(N)) where N is the number of elements to sort; O(N) if sorting is skipped";
 
+/// What a list takes for an element beside its bytes.
+const LIST_ENTRY_BYTES: usize = 8;
 const NOT_NUMBERS: ReplyError = ReplyError::err("One or more scores can't be converted into double");
 
 /// Whether a pattern among the arguments makes names of keys from elements.
@@ -85,6 +91,8 @@ fn sort_ro(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
 
 fn run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, stores: bool) -> Outcome {
     let mut query = Query::parse(args, stores)?;
+    let memory = cx.memory();
+    let loading = reserve_elements(cx, &args[1], &query)?;
     let mut elements = load(cx, &args[1], &mut query)?;
     if query.sorts {
         weigh(cx, &query, &mut elements)?;
@@ -92,21 +100,30 @@ fn run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, stores: bo
         elements.truncate(query.range(elements.len()).end);
         elements.drain(..query.range(elements.len()).start);
     }
+    drop(loading);
     let columns = query.gets.len().max(1);
     let found = elements.iter().flat_map(|sorted| {
         let own = query.gets.is_empty().then_some(&b"#"[..]);
         own.into_iter().chain(query.gets.iter().copied()).map(move |pattern| (pattern, &sorted.element))
     });
     let Some(destination) = query.destination else {
-        reply.array(elements.len() * columns);
-        for (pattern, element) in found {
-            match look_up(cx, pattern, element) {
-                Some(value) => reply.bulk(value),
-                None => reply.null(),
+        return memory.reply(reply, |reply| {
+            reply.array(elements.len() * columns);
+            for (pattern, element) in found {
+                match look_up(cx, pattern, element) {
+                    _ if reply.is_cut() => break,
+                    Some(value) => reply.bulk(value),
+                    None => reply.null(),
+                }
             }
-        }
-        return Ok(());
+        });
     };
+    let bytes = found
+        .clone()
+        .map(|(pattern, element)| length_of(cx, pattern, element) + LIST_ENTRY_BYTES)
+        .sum::<usize>();
+    let _reserved = memory.scratch(bytes + bytes / 4)?;
+    cx.reserve_record(cx.store().index(), destination, bytes)?;
     let (mut list, limits) = (List::new(), cx.limits());
     for (pattern, element) in found {
         list.push(End::Right, &look_up(cx, pattern, element).unwrap_or_default(), &limits);
@@ -176,11 +193,15 @@ fn weigh(cx: &mut Context<'_>, query: &Query<'_>, elements: &mut [Sorted]) -> Ou
     if query.by.is_none() && query.alphabetically {
         return Ok(());
     }
+    let texts = query.by.filter(|_| query.alphabetically);
+    let bytes =
+        |pattern| elements.iter().map(|sorted| element_bytes(length_of(cx, pattern, &sorted.element))).sum();
+    let _reserved = cx.memory().scratch(texts.map_or(0, bytes))?;
     for sorted in elements {
-        let found = query.by.map(|pattern| look_up(cx, pattern, &sorted.element));
+        let found = look_up(cx, query.by.unwrap_or(b"#"), &sorted.element);
         if query.alphabetically {
-            sorted.text = found.flatten();
-        } else if let Some(text) = found.unwrap_or_else(|| Some(sorted.element.clone())) {
+            sorted.text = found.map(Cow::into_owned);
+        } else if let Some(text) = found {
             sorted.score = score(&text).ok_or(NOT_NUMBERS)?;
         }
     }
@@ -217,9 +238,47 @@ fn order(query: &Query<'_>, elements: &mut [Sorted]) {
 
 /// What a pattern tells of an element: `#` is the element itself; a name with a `*`, for which the element is put in, is
 /// that of a key with a string, or of a key with a hash where `->` and a field follow. Any other name tells nothing.
-fn look_up(cx: &mut Context<'_>, pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
+fn look_up<'a>(cx: &'a mut Context<'_>, pattern: &[u8], element: &'a [u8]) -> Option<Cow<'a, [u8]>> {
+    resolve(pattern, element, |key| cx.read(key).map(|entry| entry.value()))
+}
+
+/// The length of what `look_up` returns. Does not count as an access.
+fn length_of(cx: &Context<'_>, pattern: &[u8], element: &[u8]) -> usize {
+    resolve(pattern, element, |key| cx.seen_value(key)).map_or(0, |found| found.len())
+}
+
+/// Reserves memory for loading and sorting the elements of `key`.
+fn reserve_elements(cx: &Context<'_>, key: &[u8], query: &Query<'_>) -> Reserved {
+    let value = cx.seen_value(key);
+    let len = match value {
+        Some(ValueRef::List(list)) => list.len(),
+        Some(ValueRef::Set(set)) => set.len(),
+        Some(ValueRef::ZSet(zset)) => zset.len(),
+        _ => return cx.memory().scratch(0),
+    };
+    let bound =
+        element_bytes(value.map_or(0, ValueRef::heap_bytes)) + len * (ELEMENT_BYTES + size_of::<Sorted>());
+    cx.memory().scratch_within(bound, || {
+        let range = query.range(len);
+        let range = if query.descending { len - range.end..len - range.start } else { range };
+        let bytes = |element: &[u8]| element_bytes(element.len()) + size_of::<Sorted>();
+        match value.filter(|_| !query.sorts) {
+            Some(ValueRef::List(list)) => {
+                list.iter_from(range.start).take(range.len()).map(|element| bytes(&element.bytes())).sum()
+            }
+            Some(ValueRef::ZSet(zset)) => zset.range(range).map(|pair| bytes(pair.member)).sum(),
+            _ => bound,
+        }
+    })
+}
+
+fn resolve<'a>(
+    pattern: &[u8],
+    element: &'a [u8],
+    read: impl FnOnce(&[u8]) -> Option<ValueRef<'a>>,
+) -> Option<Cow<'a, [u8]>> {
     if pattern == b"#" {
-        return Some(element.to_vec());
+        return Some(element.into());
     }
     let star = pattern.iter().position(|byte| *byte == b'*')?;
     let (before, after) = (&pattern[..star], &pattern[star + 1..]);
@@ -228,10 +287,10 @@ fn look_up(cx: &mut Context<'_>, pattern: &[u8], element: &[u8]) -> Option<Vec<u
         Some(at) => (&after[..at], Some(&after[at + 2..])),
         None => (after, None),
     };
-    let value = cx.read(&[before, element, after].concat())?.value();
+    let value = read(&[before, element, after].concat())?;
     match field {
-        Some(field) => value.as_hash()?.get(field).map(<[u8]>::to_vec),
-        None => value.as_str().map(|string| string.bytes().into_owned()),
+        Some(field) => value.as_hash()?.get(field).map(Cow::Borrowed),
+        None => value.as_str().map(|string| string.bytes()),
     }
 }
 

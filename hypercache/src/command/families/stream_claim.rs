@@ -129,10 +129,19 @@ fn has_group(cx: &mut Context<'_>, key: &[u8], name: &[u8]) -> Result<(), ReplyE
     group.map(|_| ()).ok_or_else(|| stream_reply::no_key_or_group(key, name, ""))
 }
 
+/// The largest reply to claiming these entries.
+fn reply_bytes<'a>(log: &Log, ids: impl Iterator<Item = &'a Id>, just_id: bool) -> usize {
+    let entries = ids.map(|id| if just_id { None } else { log.get(*id) });
+    entries.map(|entry| entry.map_or(stream_reply::ID_BYTES, stream_reply::entry_bytes)).sum()
+}
+
 fn xclaim(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (key, name, now) = (&args[1], &args[2], cx.now());
     has_group(cx, key, name)?;
     let claim = Claim::read(args, now)?;
+    if let Some(stream) = cx.seen_collection::<Stream>(key) {
+        cx.memory().reply_of(reply, reply_bytes(stream.log(), claim.ids.iter(), claim.just_id))?;
+    }
     change_group(cx, key, name, |group, log, done| {
         let skipped = group.skip_to(claim.last_id);
         let settings = (now, claim.idle_min, claim.just_id);
@@ -177,10 +186,18 @@ fn xautoclaim(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
     let (key, name, now) = (&args[1], &args[2], cx.now());
     let claim = AutoClaim::read(args)?;
     has_group(cx, key, name)?;
+    if let Some(stream) = cx.seen_collection::<Stream>(key)
+        && let Some(group) = stream.group(name)
+    {
+        let seen = group.pending().range(claim.start..).take(claim.count.saturating_mul(LOOKS_PER_CLAIM));
+        let idle = seen.filter(|(_, pending)| now.saturating_sub(pending.delivered) >= claim.idle_min);
+        let ids = idle.take(claim.count).map(|(id, _)| id);
+        cx.memory().reply_of(reply, reply_bytes(stream.log(), ids, claim.just_id))?;
+    }
     change_group(cx, key, name, |group, log, done| {
         let settings = (now, claim.idle_min, claim.just_id);
         let Some(claimant) = Claimant::enter(group, &args[3], settings, done) else { return };
-        let (mut claimed, mut told) = (0, ReplyWriter::new(reply.protocol()));
+        let (mut claimed, mut told) = (0, reply.part());
         let (mut from, mut gone) = (Bound::Included(claim.start), Vec::new());
         for _ in 0..claim.count.saturating_mul(LOOKS_PER_CLAIM) {
             if claimed + gone.len() == claim.count {

@@ -8,6 +8,7 @@ use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::context::EventClass;
+use crate::command::context::memory::Reserved;
 use crate::command::context::wait::Awaited;
 use crate::command::families::stream_id;
 use crate::command::families::stream_read::request::Request;
@@ -93,7 +94,7 @@ fn xread(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
             id => stream_id::strict(id)?,
         });
     }
-    let (mut found, mut streams) = (ReplyWriter::new(reply.protocol()), 0);
+    let (mut found, mut streams) = (reply.part(), 0);
     // Looked up anew, as Redis does it: it counts twice, and is told of twice where it is missed.
     for (key, after) in request.keys.iter().zip(&after) {
         let Some(log) = cx.read_collection(key)?.map(Stream::log) else { continue };
@@ -163,7 +164,8 @@ fn xreadgroup(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
             id => Wanted::History(stream_id::strict(id)?),
         });
     }
-    let (mut found, mut streams) = (ReplyWriter::new(reply.protocol()), 0);
+    let _reserved = reserve_delivery(cx, &request, &wanted, reply)?;
+    let (mut found, mut streams) = (reply.part(), 0);
     for (key, wanted) in request.keys.iter().zip(wanted) {
         let (served, created) = read_as_consumer(cx, key, &request, wanted, &mut found)?;
         if created {
@@ -218,6 +220,34 @@ fn read_as_consumer(
         })
     })?;
     Ok(read.flatten().flatten().unwrap_or_default())
+}
+
+/// Reserves memory for the reply of `XREADGROUP` and its new pending entries, before any entry counts as delivered.
+fn reserve_delivery(
+    cx: &Context<'_>,
+    request: &Request<'_>,
+    wanted: &[Wanted],
+    reply: &mut ReplyWriter,
+) -> Reserved {
+    let bytes_of = |(key, wanted): (&[u8], &Wanted)| -> Option<usize> {
+        let stream = cx.seen_collection::<Stream>(key)?;
+        let (group, log) = (stream.group(request.group)?, stream.log());
+        Some(match wanted {
+            Wanted::New => log
+                .range(group.last_id().next()?..=Id::MAX)
+                .take(request.count)
+                .map(stream_reply::entry_bytes)
+                .sum(),
+            Wanted::History(after) => {
+                let pending = group.consumer(group.find_consumer(request.consumer)?).pending();
+                let ids = pending.range(after.next()?..).take(request.count);
+                ids.map(|id| log.get(*id).map_or(stream_reply::ID_BYTES, stream_reply::entry_bytes)).sum()
+            }
+        })
+    };
+    let bytes = request.keys.iter().zip(wanted).filter_map(bytes_of).sum();
+    cx.memory().reply_of(reply, bytes)?;
+    cx.memory().scratch(bytes)
 }
 
 impl Reader<'_> {

@@ -31,7 +31,7 @@ fn write_element(reply: &mut ReplyWriter, element: Element<'_>) {
 
 /// Writes an array of what `write` writes, which tells how many elements these are.
 pub(super) fn write_counted(reply: &mut ReplyWriter, write: impl FnOnce(&mut ReplyWriter) -> usize) {
-    let mut written = ReplyWriter::new(reply.protocol());
+    let mut written = reply.part();
     let count = write(&mut written);
     reply.array(count);
     reply.append(&written);
@@ -73,4 +73,16 @@ pub(super) fn write_help(reply: &mut ReplyWriter, lines: &[&str]) {
     lines.iter().for_each(|line| reply.simple(line));
     reply.simple("HELP");
     reply.simple("    Print this help.");
+}
+
+/// The most that an entry without its fields takes in a reply, or in the pending entries of a group.
+pub(super) const ID_BYTES: usize = 128;
+
+/// The most bytes that `write_entry` writes.
+pub(super) fn entry_bytes(entry: Entry<'_>) -> usize {
+    let bytes = |element| match element {
+        Element::Int(_) => 28,
+        Element::Bytes(bytes) => bytes.len() + 14,
+    };
+    ID_BYTES + entry.fields.map(|(name, value)| bytes(name) + bytes(value)).sum::<usize>()
 }

@@ -241,6 +241,12 @@ pub(super) fn write_string(reply: &mut ReplyWriter, string: Option<StrRef<'_>>) 
     }
 }
 
+/// Replies with the value of a key that the command is about to change.
+fn write_old(cx: &mut Context<'_>, key: &[u8], reply: &mut ReplyWriter) -> Outcome {
+    let (memory, old) = (cx.memory(), cx.read_string(key)?);
+    memory.reply(reply, |reply| write_string(reply, old))
+}
+
 fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     write_string(reply, cx.read_string(&args[1])?);
     Ok(())
@@ -261,7 +267,7 @@ fn getpttl(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
 }
 
 fn getdel(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    write_string(reply, cx.read_string(&args[1])?);
+    write_old(cx, &args[1], reply)?;
     if cx.remove(&args[1]) {
         cx.notify(EventClass::Generic, "del", &args[1]);
     }
@@ -281,7 +287,8 @@ fn getex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         return Ok(());
     }
     let deadline = expiry.deadline(cx, "getex")?;
-    write_string(reply, cx.peek_string(key)?);
+    let (memory, value) = (cx.memory(), cx.peek_string(key)?);
+    memory.reply(reply, |reply| write_string(reply, value))?;
     match deadline {
         Some(deadline) if deadline <= cx.now() => {
             cx.remove(key);
@@ -301,7 +308,7 @@ fn getex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
 }
 
 fn getset(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    write_string(reply, cx.read_string(&args[1])?);
+    write_old(cx, &args[1], reply)?;
     write(cx, &args[1], StrRef::new(&args[2]), None);
     Ok(())
 }
@@ -359,7 +366,7 @@ fn set(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
     let options = SetOptions::parse(args)?;
     let deadline = options.expiry.deadline(cx, "set")?;
     if options.get {
-        write_string(reply, cx.read_string(key)?);
+        write_old(cx, key, reply)?;
     }
     let found = cx.peek(key);
     let writes = options.condition.holds(found)?;

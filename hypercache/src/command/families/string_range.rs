@@ -67,12 +67,14 @@ const LCS_CELLS_MAX: usize = BYTES_MAX / 4;
 
 fn append(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (key, more) = (&args[1], &args[2]);
-    let Some(old) = cx.peek_string(key)?.map(StrRef::len) else {
+    let Some(string) = cx.peek_string(key)? else {
         cx.set(key, StrRef::new(more), None);
         cx.notify(EventClass::String, "append", key);
         reply.count(more.len());
         return Ok(());
     };
+    let old = string.len();
+    let growth = string.bytes_to_change(old + more.len());
     fits(old, more.len())?;
     // A short string lies in its entry, and would need memory of its own to be changed in place.
     if let Some(joined) = [0; 256].get_mut(..old + more.len()) {
@@ -82,7 +84,9 @@ fn append(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
             Ok(StrRef::Growing(joined))
         })?;
     } else {
-        cx.change_string(key, |string| string.make_room(old + more.len()).extend_from_slice(more))?;
+        let growth = cx.bytes_to_patch(key, old + more.len(), growth);
+        let _reserved = cx.memory().data(key, growth)?;
+        cx.patch_string(key, None, |string| string.make_room(old + more.len()).extend_from_slice(more))?;
     }
     cx.notify(EventClass::String, "append", key);
     reply.count(old + more.len());
@@ -103,13 +107,16 @@ fn setrange(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     let (key, part) = (&args[1], &args[3]);
     let offset =
         usize::try_from(integer(&args[2])?).map_err(|_| ReplyError::err("offset is out of range"))?;
-    let old = cx.peek_string(key)?.map_or(0, StrRef::len);
+    let old = cx.peek_string(key)?.unwrap_or(StrRef::Fixed(&[]));
     if part.is_empty() {
-        reply.count(old);
+        reply.count(old.len());
         return Ok(());
     }
     fits(offset, part.len())?;
-    let len = cx.change_string(key, |string| {
+    let growth = old.bytes_to_change(offset + part.len());
+    let growth = cx.bytes_to_patch(key, offset + part.len(), growth);
+    let _reserved = cx.memory().data(key, growth)?;
+    let len = cx.patch_string(key, Some(offset..offset + part.len()), |string| {
         let bytes = string.make_room(offset + part.len());
         bytes.resize(bytes.len().max(offset + part.len()), 0);
         bytes[offset..offset + part.len()].copy_from_slice(part);
@@ -163,6 +170,8 @@ impl LcsOptions {
 }
 
 fn longest_common(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let length = |at: usize| cx.seen_value(&args[at]).and_then(|value| value.as_str()).map_or(0, StrRef::len);
+    let _copies = cx.memory().scratch(length(1) + length(2))?;
     let mut read = |key| match cx.read_string(key) {
         Ok(string) => Ok(string.map(|string| string.bytes().into_owned()).unwrap_or_default()),
         Err(_) => Err(ReplyError::err("The specified keys must contain string values")),
@@ -176,6 +185,8 @@ fn longest_common(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter)
             "Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len",
         ));
     }
+    // One bit per cell, and one row of lengths.
+    let _table = cx.memory().scratch(left.len() * right.len() / 8 + right.len() * size_of::<usize>())?;
     if options.length_only {
         reply.count(lcs::length(&left, &right));
         return Ok(());

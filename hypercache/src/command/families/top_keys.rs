@@ -1,4 +1,11 @@
 //! `HOTKEYS TOP`: the keys of a store with most accesses or bytes moved, which are always counted, and its biggest keys.
+//!
+//! The handler here covers one node. `survey::top_keys` combines the rankings of a cluster.
+
+use std::cmp::Reverse;
+
+use serde::Deserialize;
+use serde::Serialize;
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -8,8 +15,11 @@ use crate::command::error;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Spec;
+use crate::keyspace::entry::UnixMillis;
+use crate::keyspace::shard::Shard;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
+use crate::store::Registry;
 use crate::store::Store;
 use crate::store::traffic::HALF_LIFE_SECONDS;
 use crate::store::traffic::Measure;
@@ -17,134 +27,204 @@ use crate::value::view::TYPE_NAMES;
 
 /// Keys that are told unless a number is given.
 const KEYS_DEFAULT: usize = 10;
-const KEYS_MAX: i64 = 64;
+/// The highest `COUNT`.
+pub const KEYS_MAX: usize = 64;
 
 const WRONG_COUNT: ReplyError = ReplyError::err("COUNT must be between 1 and 64");
 const WRONG_MEASURE: ReplyError = ReplyError::err("BY must be count, bytes or size");
+/// The error for a `NODE` option where other nodes cannot be asked.
+pub const NO_NODE_FILTER: ReplyError =
+    ReplyError::err("NODE is available only in a cluster, outside transactions and scripts");
 
 /// The entry, which stands among the other subcommands.
 pub const TOP: Spec = Spec::apart("TOP", -2, Group::Server, top).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
     "8.6.0",
-    "Returns a store's hottest keys by sampled accesses or bytes transferred in the last few minutes, \
+    "Returns a store's hottest keys by estimated accesses or bytes transferred in the last few minutes, \
          or its largest keys of each type. A HyperCache extension.",
-    "[STORE store] [BY <COUNT | BYTES | SIZE>] [COUNT count]",
+    "[STORE store] [BY <COUNT | BYTES | SIZE>] [COUNT count] [NODE name]",
     "O(1)",
 );
 
-/// What is asked for; no measure: the biggest keys.
-struct Asked<'a> {
-    store: &'a Store,
-    measure: Option<Measure>,
-    count: usize,
+/// What keys are ranked by.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum By {
+    /// Estimated accesses.
+    Count,
+    /// Estimated bytes of requests and replies.
+    Bytes,
+    /// Memory, for each type.
+    Size,
 }
 
-fn asked<'a>(context: &Context<'a>, args: Args<'_>) -> Result<Asked<'a>, ReplyError> {
-    let mut asked = Asked { store: context.store(), measure: Some(Measure::Count), count: KEYS_DEFAULT };
-    let mut cursor = Cursor::at(args, 2);
-    while cursor.remaining() > 0 {
-        if cursor.word("STORE") {
-            asked.store = context.registry().find(cursor.required()?).ok_or(error::UNKNOWN_STORE)?;
-        } else if cursor.word("BY") {
-            asked.measure = if cursor.word("COUNT") {
-                Some(Measure::Count)
-            } else if cursor.word("BYTES") {
-                Some(Measure::Bytes)
-            } else if cursor.word("SIZE") {
-                None
+impl By {
+    /// Its name in requests and replies.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Count => "count",
+            Self::Bytes => "bytes",
+            Self::Size => "size",
+        }
+    }
+}
+
+/// The arguments of `HOTKEYS TOP`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct TopKeys {
+    /// The name of the store.
+    pub store: String,
+    /// The ranking.
+    pub by: By,
+    /// The number of keys; by size, for each type.
+    pub count: usize,
+    /// The only node to ask.
+    pub node: Option<String>,
+}
+
+/// A key of a ranking.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct RankedKey {
+    /// The key.
+    pub key: Box<[u8]>,
+    /// By size, its index in `TYPE_NAMES`; otherwise 0.
+    pub kind: usize,
+    /// Its accesses or bytes.
+    pub amount: u64,
+}
+
+/// The top keys of a store.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Ranking {
+    /// The accesses or bytes of all keys; 0 by size.
+    pub total: u64,
+    /// The keys.
+    pub keys: Vec<RankedKey>,
+}
+
+impl Ranking {
+    /// Sorts the keys by type and then by descending amount, and retains `count` of each type.
+    pub fn truncate(&mut self, count: usize) {
+        self.keys.sort_unstable_by(|a, b| {
+            (a.kind, Reverse(a.amount), &a.key).cmp(&(b.kind, Reverse(b.amount), &b.key))
+        });
+        let mut seen = [0; TYPE_NAMES.len()];
+        self.keys.retain(|key| {
+            seen.get_mut(key.kind).is_some_and(|seen| {
+                *seen += 1;
+                *seen <= count
+            })
+        });
+    }
+}
+
+impl TopKeys {
+    /// Parses the command. Also returns its store, which is `store` unless it names another.
+    pub fn parse<'a>(
+        args: Args<'_>,
+        registry: &'a Registry,
+        mut store: &'a Store,
+    ) -> Result<(Self, &'a Store), ReplyError> {
+        let (mut by, mut count, mut node) = (By::Count, KEYS_DEFAULT, None);
+        let mut cursor = Cursor::at(args, 2);
+        // The ACL check for `STORE` relies on every option having exactly one value.
+        while cursor.remaining() > 0 {
+            if cursor.word("STORE") {
+                store = registry.find(cursor.required()?).ok_or(error::UNKNOWN_STORE)?;
+            } else if cursor.word("BY") {
+                let words = [("COUNT", By::Count), ("BYTES", By::Bytes), ("SIZE", By::Size)];
+                by = words.into_iter().find(|(word, _)| cursor.word(word)).ok_or(WRONG_MEASURE)?.1;
+            } else if cursor.word("COUNT") {
+                let number = cursor.integer().ok().and_then(|number| usize::try_from(number).ok());
+                count = number.filter(|number| (1..=KEYS_MAX).contains(number)).ok_or(WRONG_COUNT)?;
+            } else if cursor.word("NODE") {
+                node = Some(String::from_utf8_lossy(cursor.required()?).into_owned());
             } else {
-                return Err(WRONG_MEASURE);
-            };
-        } else if cursor.word("COUNT") {
-            let count = cursor.integer().ok().filter(|count| (1..=KEYS_MAX).contains(count));
-            asked.count = count.and_then(|count| usize::try_from(count).ok()).ok_or(WRONG_COUNT)?;
-        } else {
-            return Err(error::SYNTAX);
-        }
-    }
-    Ok(asked)
-}
-
-fn top(context: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let asked = asked(context, args)?;
-    match asked.measure {
-        Some(measure) => hottest(&asked, measure, reply),
-        None => biggest(context, &asked, reply)?,
-    }
-    Ok(())
-}
-
-fn whole(number: u64) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
-}
-
-fn hottest(asked: &Asked<'_>, measure: Measure, reply: &mut ReplyWriter) {
-    let top = asked.store.traffic().top(measure, asked.count);
-    let by = match measure {
-        Measure::Count => "count",
-        Measure::Bytes => "bytes",
-    };
-    reply.map(5);
-    reply.bulk("store");
-    reply.bulk(asked.store.name());
-    reply.bulk("by");
-    reply.bulk(by);
-    reply.bulk("half-life-seconds");
-    reply.integer(whole(HALF_LIFE_SECONDS));
-    reply.bulk("total");
-    reply.integer(whole(top.total));
-    reply.bulk("keys");
-    reply.array(top.keys.len());
-    for counted in &top.keys {
-        reply.map(3);
-        reply.bulk("key");
-        reply.bulk(&counted.key);
-        reply.bulk(by);
-        reply.integer(whole(counted.count));
-        reply.bulk("share");
-        reply.double(counted.count as f64 / top.total.max(1) as f64);
-    }
-}
-
-/// Bytes of an entry, and its key.
-type Weighed = (usize, Box<[u8]>);
-
-fn biggest<'a>(context: &Context<'a>, asked: &Asked<'a>, reply: &mut ReplyWriter) -> Result<(), ReplyError> {
-    let mut keys: Vec<(&str, Vec<Weighed>)> = Vec::new();
-    for (kind, name) in TYPE_NAMES.into_iter().enumerate() {
-        let mut found: Vec<Weighed> = Vec::new();
-        for shard in 0..asked.store.keyspace().shards() {
-            if !context.registry().leads(asked.store, shard) {
-                continue;
+                return Err(error::SYNTAX);
             }
-            context.with_shard_of(asked.store, shard, |shard| {
-                shard.visit_biggest(kind, context.now(), |entry| {
-                    found.push((entry.footprint(), entry.key().into()));
-                });
-            })?;
-            // The keys themselves may be long: no more are held than are told.
-            found.sort_unstable_by(|left, right| right.0.cmp(&left.0).then_with(|| left.1.cmp(&right.1)));
-            found.truncate(asked.count);
         }
-        keys.push((name, found));
+        Ok((Self { store: store.name(), by, count, node }, store))
     }
-    reply.map(3);
-    reply.bulk("store");
-    reply.bulk(asked.store.name());
-    reply.bulk("by");
-    reply.bulk("size");
-    reply.bulk("keys");
-    reply.array(keys.iter().map(|(_, found)| found.len()).sum());
-    for (name, found) in &keys {
-        for (bytes, key) in found {
+
+    /// Ranks this node's keys. `with_shard` locks a shard and calls its second argument.
+    pub fn rank<E>(
+        &self,
+        registry: &Registry,
+        store: &Store,
+        now: UnixMillis,
+        with_shard: impl Fn(usize, &mut dyn FnMut(&Shard)) -> Result<(), E>,
+    ) -> Result<Ranking, E> {
+        if self.by != By::Size {
+            let measure = if self.by == By::Count { Measure::Count } else { Measure::Bytes };
+            let top = store.traffic().top(measure, self.count);
+            let keys = top.keys.into_iter().map(|it| RankedKey { key: it.key, kind: 0, amount: it.count });
+            return Ok(Ranking { total: top.total, keys: keys.collect() });
+        }
+        let mut ranking = Ranking::default();
+        for shard in (0..store.keyspace().shards()).filter(|shard| registry.leads(store, *shard)) {
+            with_shard(shard, &mut |shard| {
+                for kind in 0..TYPE_NAMES.len() {
+                    shard.visit_biggest(kind, now, |entry| {
+                        ranking.keys.push(RankedKey {
+                            key: entry.key().into(),
+                            kind,
+                            amount: entry.footprint() as u64,
+                        });
+                    });
+                }
+            })?;
+            // Key names can be long, so hold no more than the reply needs.
+            ranking.truncate(self.count);
+        }
+        Ok(ranking)
+    }
+
+    /// Writes the reply, a map to which the caller appends `more` entries.
+    pub fn write(&self, ranking: &Ranking, more: usize, reply: &mut ReplyWriter) {
+        let whole = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+        let is_sampled = self.by != By::Size;
+        reply.map(more + if is_sampled { 6 } else { 3 });
+        reply.bulk("store");
+        reply.bulk(&self.store);
+        reply.bulk("by");
+        reply.bulk(self.by.word());
+        if is_sampled {
+            reply.bulk("half-life-seconds");
+            reply.integer(whole(HALF_LIFE_SECONDS));
+            reply.bulk("total");
+            reply.integer(whole(ranking.total));
+        }
+        reply.bulk("keys");
+        reply.array(ranking.keys.len());
+        for RankedKey { key, kind, amount } in &ranking.keys {
             reply.map(3);
             reply.bulk("key");
             reply.bulk(key);
-            reply.bulk("type");
-            reply.bulk(name);
-            reply.bulk("size");
-            reply.count(*bytes);
+            if !is_sampled {
+                reply.bulk("type");
+                reply.bulk(TYPE_NAMES[*kind]);
+            }
+            reply.bulk(self.by.word());
+            reply.integer(whole(*amount));
+            if is_sampled {
+                reply.bulk("share");
+                reply.double(*amount as f64 / ranking.total.max(1) as f64);
+            }
+        }
+        if is_sampled {
+            reply.bulk("estimated");
+            reply.integer(1);
         }
     }
+}
+
+fn top(context: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (query, store) = TopKeys::parse(args, context.registry(), context.store())?;
+    if query.node.is_some() {
+        return Err(NO_NODE_FILTER);
+    }
+    let ranking = query.rank(context.registry(), store, context.now(), |shard, read| {
+        context.with_shard_of(store, shard, read)
+    })?;
+    query.write(&ranking, 0, reply);
     Ok(())
 }
 
@@ -179,8 +259,7 @@ mod tests {
     #[test]
     fn arguments_are_read_and_refused() {
         let mut bench = Bench::new();
-        let nothing =
-            "*10 $5 store $6 second $2 by $5 bytes $17 half-life-seconds :60 $5 total :0 $4 keys *0";
+        let nothing = "*12 $5 store $6 second $2 by $5 bytes $17 half-life-seconds :60 $5 total :0 $4 keys *0 $9 estimated :1";
         bench.table(&[
             ("HOTKEYS TOP STORE second BY bytes COUNT 64", nothing),
             ("HOTKEYS TOP STORE nowhere", "-NOSTORE There is no such store."),

@@ -221,6 +221,7 @@ fn zrandmember(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) ->
     }
     let count = if with_scores { chance::count_of_pairs(&args[2])? } else { plain };
     let len = cx.read_collection(key)?.map_or(0, ZSet::len);
+    let _reserved = chance::reserve(cx, len, count)?;
     let ranks = chance::numbers(cx, len, count);
     let chosen = cx.seen_collection::<ZSet>(key).map(|zset| zset.pick(&ranks)).unwrap_or_default();
     let count = chosen.len();
@@ -235,7 +236,7 @@ fn zscan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         return Ok(());
     };
     let scan = scan.options(args, false)?;
-    let (mut found, mut parts) = (ReplyWriter::new(reply.protocol()), 0);
+    let (mut found, mut parts) = (reply.part(), 0);
     let next = scan.from.and_then(|from| {
         zset.scan(from, scan.count, |pair| {
             if scan.wants(pair.member) {

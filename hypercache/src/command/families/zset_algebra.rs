@@ -10,6 +10,9 @@ use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::args::integer;
+use crate::command::context::memory::ELEMENT_BYTES;
+use crate::command::context::memory::Memory;
+use crate::command::context::memory::element_bytes;
 use crate::command::error;
 use crate::command::families::zset::write_pairs;
 use crate::command::families::zset_bounds;
@@ -124,6 +127,14 @@ impl<'c> Source<'c> {
             Self::Nothing => 0,
             Self::Set(set) => set.len(),
             Self::ZSet(zset) => zset.len(),
+        }
+    }
+
+    fn heap_bytes(self) -> usize {
+        match self {
+            Self::Nothing => 0,
+            Self::Set(set) => set.heap_bytes(),
+            Self::ZSet(zset) => zset.heap_bytes(),
         }
     }
 
@@ -254,13 +265,28 @@ impl<'c> Inputs<'c> {
         Ok(())
     }
 
-    fn combine(&self, operation: Operation) -> ZSet {
+    fn combine(&self, operation: Operation, memory: Memory<'_>) -> Result<ZSet, ReplyError> {
+        // Each member is in the intermediate lists and in the result.
+        let bound = self
+            .sources
+            .iter()
+            .map(|(source, _)| source.heap_bytes() + 2 * ELEMENT_BYTES * source.len())
+            .sum();
+        let bytes = |(member, _): Scored<'_>| ELEMENT_BYTES + element_bytes(member.len());
+        let _reserved = memory.scratch_within(bound, || match operation {
+            Operation::Intersect => self.intersection().map(bytes).sum(),
+            Operation::Subtract => self.difference().map(bytes).sum(),
+            Operation::Unite => bound,
+        })?;
         let found = match operation {
             Operation::Intersect => self.intersection().collect(),
-            Operation::Subtract => self.difference(),
+            Operation::Subtract => self.difference().collect(),
             Operation::Unite => self.union(),
         };
-        ZSet::of(found.iter().map(|(member, score)| Pair { member, score: *score }).collect(), &self.limits)
+        Ok(ZSet::of(
+            found.iter().map(|(member, score)| Pair { member, score: *score }).collect(),
+            &self.limits,
+        ))
     }
 
     /// The sources from the smallest on, as Redis takes them: the last digit of a sum depends on the order.
@@ -311,12 +337,11 @@ impl<'c> Inputs<'c> {
         })
     }
 
-    fn difference(&self) -> Vec<Scored<'_>> {
-        let Some(((first, _), others)) = self.sources.split_first() else { return Vec::new() };
+    fn difference(&self) -> impl Iterator<Item = Scored<'c>> {
+        let first = self.sources.first().map_or(Source::Nothing, |(first, _)| *first);
         first
             .iter()
-            .filter(|(member, _)| others.iter().all(|(other, _)| other.score(member).is_none()))
-            .collect()
+            .filter(|(member, _)| self.sources.iter().skip(1).all(|(other, _)| other.score(member).is_none()))
     }
 }
 
@@ -327,10 +352,10 @@ fn write(
     command: &str,
     operation: Operation,
 ) -> Outcome {
-    let weights = operation != Operation::Subtract;
+    let (weights, memory) = (operation != Operation::Subtract, cx.memory());
     let inputs = read(cx, args, 1, command, Allowed { weights, scores: true, limit: false })?;
     let with_scores = inputs.with_scores;
-    let zset = inputs.combine(operation);
+    let zset = inputs.combine(operation, memory)?;
     write_pairs(reply, zset.iter(), zset.len(), with_scores);
     Ok(())
 }
@@ -342,10 +367,9 @@ fn write_stored(
     command: &'static str,
     operation: Operation,
 ) -> Outcome {
-    let weights = operation != Operation::Subtract;
-    let zset = read(cx, args, 2, command, Allowed { weights, ..NONE })?.combine(operation);
-    store(cx, &args[1], zset, reply, command);
-    Ok(())
+    let (weights, memory) = (operation != Operation::Subtract, cx.memory());
+    let zset = read(cx, args, 2, command, Allowed { weights, ..NONE })?.combine(operation, memory)?;
+    store(cx, &args[1], zset, reply, command)
 }
 
 fn zdiff(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {

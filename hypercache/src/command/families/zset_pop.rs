@@ -84,19 +84,23 @@ pub(super) fn take(
     if count == 0 {
         return Ok(());
     }
-    cx.change_present_collection(key, |zset: &mut ZSet| {
-        let len = zset.len();
-        let ranks = if greatest { len - count..len } else { 0..count };
-        let mut pairs = zset.range(ranks.clone());
-        while let Some(pair) = if greatest { pairs.next_back() } else { pairs.next() } {
-            if nested {
-                reply.array(2);
+    let memory = cx.memory();
+    let popped = cx.change_present_collection(key, |zset: &mut ZSet| -> Outcome {
+        let ranks = if greatest { zset.len() - count..zset.len() } else { 0..count };
+        memory.reply(reply, |reply| {
+            let mut pairs = zset.range(ranks.clone());
+            while let Some(pair) = if greatest { pairs.next_back() } else { pairs.next() } {
+                if nested {
+                    reply.array(2);
+                }
+                reply.bulk(pair.member);
+                reply.double(pair.score);
             }
-            reply.bulk(pair.member);
-            reply.double(pair.score);
-        }
+        })?;
         zset.remove_range(ranks);
+        Ok(())
     })?;
+    popped.transpose()?;
     cx.changed(count);
     cx.notify(EventClass::ZSet, if greatest { "zpopmax" } else { "zpopmin" }, key);
     Ok(())

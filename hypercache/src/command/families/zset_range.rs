@@ -9,6 +9,7 @@ use crate::command::args::Cursor;
 use crate::command::args::element_range;
 use crate::command::args::integer;
 use crate::command::context::EventClass;
+use crate::command::context::memory::element_bytes;
 use crate::command::error;
 use crate::command::families::zset::write_pairs;
 use crate::command::families::zset_bounds::Members;
@@ -266,14 +267,16 @@ fn zrevrangebyscore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWrite
 
 fn zrangestore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let query = Query::parse(args, Fixed { ends_at: 3, stores: true, ..Fixed::default() })?;
-    let (mut stored, limits) = (ZSet::new(), cx.limits());
+    let (mut stored, limits, memory) = (ZSet::new(), cx.limits(), cx.memory());
     if let Some(zset) = cx.read_collection::<ZSet>(&args[2])? {
+        let mut bytes = 0;
+        query.for_each(zset, query.ranks(zset), |pair| bytes += element_bytes(pair.member.len()));
+        let _reserved = memory.scratch(bytes)?;
         query.for_each(zset, query.ranks(zset), |pair| {
             stored.set(pair.member, pair.score, &limits);
         });
     }
-    store(cx, &args[1], stored, reply, "zrangestore");
-    Ok(())
+    store(cx, &args[1], stored, reply, "zrangestore")
 }
 
 /// Writes a sorted set whole and tells `event`, or removes its key where there are no members; how many there are.
@@ -283,7 +286,8 @@ pub(super) fn store(
     zset: ZSet,
     reply: &mut ReplyWriter,
     event: &'static str,
-) {
+) -> Outcome {
+    cx.reserve_result(key, zset.heap_bytes())?;
     reply.count(zset.len());
     if !zset.is_empty() {
         cx.set(key, zset, None);
@@ -291,6 +295,7 @@ pub(super) fn store(
     } else if cx.remove(key) {
         cx.notify(EventClass::Generic, "del", key);
     }
+    Ok(())
 }
 
 fn zremrangebylex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {

@@ -8,6 +8,7 @@ use axum::http::HeaderMap;
 use crate::backup::rpc;
 use crate::clock::unix_millis;
 use crate::cluster::Cluster;
+use crate::cluster::features;
 use crate::config::PlacementGroup;
 use crate::engine::version::VERSION;
 use crate::http::backup::admit;
@@ -68,10 +69,12 @@ pub async fn inventory(
         nodes: BTreeMap::from([(state.node.clone(), source(state).report())]),
         databases: state.registry.database_count(),
         max_value_bytes: (BODY_BYTES_MAX - RESERVED_BYTES) as u64,
+        accepts_parts: true,
     };
     if let Some(cluster) = &state.cluster {
         let forwarded = state.settings.request_limits(true).bulk_bytes;
         inventory.max_value_bytes = forwarded.min(FORWARDED_BYTES_MAX - RESERVED_BYTES) as u64;
+        inventory.accepts_parts = cluster.agreed().borrow().feature_level >= features::MEMORY_LIMITS;
         add_cluster(&mut inventory, cluster).await?;
     }
     Ok(Json(inventory))

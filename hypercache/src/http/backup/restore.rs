@@ -26,6 +26,7 @@ use crate::resp::frame::FrameLimits;
 use crate::resp::frame::decode;
 use crate::telemetry::Event;
 use crate::telemetry::events::persistence::RestoreStarted;
+use crate::telemetry::operation::RESTORE_PREPARE;
 
 /// The largest body. `network.http_max_body` does not apply, because one value can be larger than that.
 pub(super) const BODY_BYTES_MAX: usize = 1 << 30;
@@ -54,7 +55,8 @@ pub async fn prepare(
     let caller = place.caller();
     let (user, client, client_id) = (user_name(caller), caller.address, caller.client_id);
     let mode = if preparation.replace { "replace" } else { "empty_target" };
-    RestoreStarted { mode, user, client, client_id }.emit();
+    let running = RESTORE_PREPARE.start();
+    running.scope(|| RestoreStarted { mode, user, client, client_id }.emit());
     let mut created = Created::default();
     let mut result = set_up(&place, &preparation, &mut created).await;
     if result.is_err() {
@@ -67,6 +69,7 @@ pub async fn prepare(
     if preparation.replace {
         run(&place, ["FLUSHALL"]).await?;
     }
+    running.succeed();
     Ok(StatusCode::NO_CONTENT)
 }
 

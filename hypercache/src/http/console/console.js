@@ -4,17 +4,20 @@ import { whenChosen } from './choice.js';
 import { byId, heedOverflow, make, refusal, say } from './elements.js';
 import { showInstruments } from './instruments.js';
 import { startKeys } from './keys.js';
-import { readEvents, readSlowCommands } from './log.js';
+import { clearEvents, readEvents, readSlowCommands } from './log.js';
 import { Refusal, ask, heedClock, isSignedIn, signIn, signOut } from './node.js';
 import { readCluster, showDisk, showNode } from './nodes.js';
 import { Readings } from './readings.js';
 import { Rounds } from './rounds.js';
+import { askEach, forNode, setCovered } from './scope.js';
 import { readCurves, readHotKeys, showStores } from './stores.js';
 import { findings, summary } from './verdict.js';
 
-const readings = new Readings();
+let readings = new Readings();
+/** The path that `readings` come from. */
+let readingsPath = null;
 /** The last answers that the verdict is made from. */
-const known = { health: null, stats: null, recent: null, disk: null };
+const known = { health: null, stats: null, recent: null, disks: [] };
 
 const rounds = new Rounds(
   [
@@ -31,7 +34,13 @@ const rounds = new Rounds(
 );
 
 async function readStatistics() {
-  const stats = await ask('/stats');
+  const path = forNode('/stats?scope=cluster');
+  const stats = await ask(path);
+  if (path !== readingsPath) {
+    [readings, readingsPath] = [new Readings(), path];
+    clearEvents();
+  }
+  setCovered(stats);
   heedClock(stats.at);
   readings.add(stats);
   Object.assign(known, { stats, recent: readings.recent() });
@@ -45,8 +54,8 @@ async function readHealth() {
 }
 
 async function readDisk() {
-  known.disk = await ask('/api/admin/persistence-stats');
-  showDisk(known.disk);
+  known.disks = await askEach(() => '/api/admin/persistence-stats');
+  showDisk(known.disks);
 }
 
 /** Says after each round whether all is well; `failure` is why there was no answer, or null. */
@@ -107,6 +116,7 @@ byId('pause').addEventListener('click', () => {
   rounds.pause(paused);
 });
 byId('hot-keys-by').addEventListener('change', () => rounds.restart());
+byId('scope').addEventListener('change', () => rounds.restart());
 whenChosen(() => rounds.restart());
 
 startKeys();

@@ -2,6 +2,7 @@
 
 import { byId, make, say } from './elements.js';
 import { ask } from './node.js';
+import { askEach, forNode, labelled, missingNodes } from './scope.js';
 import { bytes, clock, count, duration } from './words.js';
 
 /** Events that stay on the page. */
@@ -12,26 +13,34 @@ const ARGUMENT_MAX = 40;
 /** Fields that all lines of the log have, or that the page shows in another place. */
 const COMMON = /^(@timestamp|message|log\.level|ecs\.|service\.|process\.pid|event\.(dataset|kind|category|type|action|outcome|sequence)|trace\.id|span\.id)/;
 
-let last = 0;
+/** The number of the last event shown, by node. */
+const last = new Map();
+
+/** Empties the list, so that the next request fills it again. */
+export function clearEvents() {
+  last.clear();
+  byId('events-told').replaceChildren();
+}
 
 /** Asks for the events since the last time. */
 export async function readEvents() {
-  const told = await ask(`/api/events?after=${last}`);
-  if (told.last < last) byId('events-told').replaceChildren();
-  last = told.last;
+  const responses = await askEach((node) => `/api/events?after=${last.get(node) ?? 0}`);
+  for (const [node, told] of responses) last.set(node, told.last);
+  const events = responses.flatMap(([node, told]) => told.events.map((event) => ({ node, event })));
+  events.sort((one, other) => Date.parse(one.event['@timestamp']) - Date.parse(other.event['@timestamp']));
   const list = byId('events-told');
-  for (const event of told.events) {
+  for (const { node, event } of events) {
     const before = list.firstElementChild;
-    const again = event['log.level'] === 'INFO' && before?.dataset.action === event['event.action'];
+    const again = event['log.level'] === 'INFO' && before?.dataset.action === event['event.action'] && before.dataset.node === node;
     const times = again ? Number(before.dataset.times) + 1 : 1;
     if (again) before.remove();
-    list.prepend(eventItem(event, times));
+    list.prepend(eventItem(node, event, times));
   }
   while (list.children.length > EVENTS_MAX) list.lastElementChild.remove();
 }
 
 /** An event; one that has come several `times` in a row stands there once. */
-function eventItem(event, times) {
+function eventItem(node, event, times) {
   const level = event['log.level'];
   const details = Object.entries(event).filter(([name]) => !COMMON.test(name)).map(detail);
   const trace = event['trace.id'] === undefined ? [] : [`trace ${event['trace.id']}`];
@@ -39,10 +48,10 @@ function eventItem(event, times) {
   const message = times > 1 ? `${event.message} (repeated ${times} times; latest shown)` : event.message;
   return make(
     'li',
-    { class: level.toLowerCase(), 'data-action': event['event.action'], 'data-times': times },
+    { class: level.toLowerCase(), 'data-action': event['event.action'], 'data-node': node, 'data-times': times },
     make('time', { datetime: event['@timestamp'] }, clock(at)),
     make('span', { class: 'level' }, level.toLowerCase()),
-    make('p', {}, message, make('small', {}, [...details, ...trace].join(' · '))),
+    make('p', {}, labelled(node, message), make('small', {}, [...details, ...trace].join(' · '))),
   );
 }
 
@@ -56,14 +65,16 @@ function detail([name, value]) {
 
 /** Asks for the latest slow commands. */
 export async function readSlowCommands() {
-  const { threshold_seconds: threshold, commands } = await ask('/api/slowlog?count=50');
+  const response = await ask(forNode('/api/slowlog?count=50'));
+  const { threshold_seconds: threshold, commands } = response;
   const none = threshold === null ? 'The slow log is disabled.' : `No command took ${duration(threshold)} or more.`;
-  say(byId('slow-words'), commands.length > 0 ? `Commands that took ${duration(threshold ?? 0)} or more.` : none);
+  const words = commands.length > 0 ? `Commands that took ${duration(threshold ?? 0)} or more.` : none;
+  say(byId('slow-words'), [words, ...missingNodes(response)].join(' '));
   byId('slow-commands').replaceChildren(...commands.map(slowRow));
 }
 
-function slowRow({ at, seconds, command, client, client_name: name, trace_id: trace }) {
-  const cells = [duration(seconds), name === '' ? client : `${name} (${client})`, trace ?? '–'];
+function slowRow({ at, seconds, node, command, client, client_name: name, trace_id: trace }) {
+  const cells = [duration(seconds), node ?? '', name === '' ? client : `${name} (${client})`, trace ?? '–'];
   return make(
     'tr',
     {},

@@ -1,23 +1,30 @@
-// The nodes, and how the data of this one stands on disk.
+// The nodes, and the status of their persistence.
 
 import { byId, make, say, showRows } from './elements.js';
 import { ask, nodeTime } from './node.js';
+import { labelled, offerNodes } from './scope.js';
 import { NOTHING, ago, bytes, count, duration } from './words.js';
 
 const WAL_STATES = { whole: 'healthy', broken: 'failed', mending: 'repairing' };
 
-/** Shows this node as the first of the nodes; `recent` is what it has lately done, or null. */
-export function showNode({ node, version, uptime_seconds: uptime, connections, memory }, recent) {
-  document.title = `${node} – HyperCache`;
-  say(byId('node'), node);
-  say(byId('about'), `HyperCache ${version}, up for ${duration(Math.floor(uptime))}`);
-  showRows(byId('this-node'), [node], (name) => name, (name) => [
-    `${name} (this node)`,
+/** Shows the nodes that the statistics cover; `recent` has their rates, or is null. */
+export function showNode({ node, version, uptime_seconds: uptime, connections, memory, nodes, missing_nodes: missing = [] }, recent) {
+  const covered = nodes ?? [{ node: `${node} (this node)`, connections, process: memory.process }];
+  const all = covered.length + missing.length;
+  const title = all > 1 ? `${covered.length} of ${all} nodes` : node;
+  document.body.classList.toggle('cluster', nodes !== undefined);
+  document.title = `${title} – HyperCache`;
+  say(byId('node'), title);
+  say(byId('about'), `HyperCache ${version}, ${all > 1 ? `via ${node}` : `up for ${duration(Math.floor(uptime))}`}`);
+  const rows = covered.map((each, at) => [
+    each.node,
     'up',
-    recent === null ? NOTHING : count(recent.commands),
-    `${count(connections.resp)} RESP, ${count(connections.http)} HTTP`,
-    bytes(memory.process.resident_bytes),
+    recent === null ? NOTHING : count(recent.byNode?.[at] ?? recent.commands),
+    `${count(each.connections.resp)} RESP, ${count(each.connections.http)} HTTP`,
+    bytes(each.process.resident_bytes),
   ]);
+  rows.push(...missing.map((each) => [each.node, each.reason, NOTHING, NOTHING, NOTHING]));
+  showRows(byId('this-node'), rows, ([name]) => name, (cells) => cells);
 }
 
 /** Asks for the map of the cluster, where the node is in one. */
@@ -27,6 +34,7 @@ export async function readCluster() {
   byId('cluster').hidden = !cluster.enabled;
   byId('standalone').hidden = cluster.enabled;
   if (!cluster.enabled) return;
+  offerNodes(cluster.nodes.map((member) => member.name));
   showRows(byId('members'), cluster.nodes, (member) => member.id, ({ name, zone, standing, alive, addresses }) => [
     name,
     alive || name === cluster.node ? standing : `${standing}, unreachable`,
@@ -51,15 +59,17 @@ function slots(name, partitions) {
 }
 
 /** Shows how the log and the snapshots stand. */
-export function showDisk({ kept, log, snapshots, disk, stores }) {
-  byId('disk-none').hidden = kept;
-  byId('disk-facts').hidden = !kept;
-  if (!kept) return;
-  const { running, last_success_at: last } = snapshots;
-  const taken = last === null ? 'none yet' : `last taken ${ago(last, nodeTime())}`;
-  say(byId('disk-log'), `${WAL_STATES[log.state] ?? log.state}, ${bytes(log.size_bytes)}, ${bytes(log.pending_bytes)} pending`);
-  say(byId('disk-snapshots'), running === null ? taken : 'in progress');
-  say(byId('disk-free'), disk.free_bytes === null ? NOTHING : `${bytes(disk.free_bytes)} of ${bytes(disk.size_bytes)}`);
+export function showDisk(disks) {
+  const kept = disks.filter(([, status]) => status.kept);
+  byId('disk-none').hidden = kept.length > 0;
+  byId('disk-facts').hidden = kept.length === 0;
+  if (kept.length === 0) return;
+  const show = (id, describe) => say(byId(id), kept.map(([node, status]) => labelled(node, describe(status))).join('\n'));
+  const taken = (last) => (last === null ? 'none yet' : `last taken ${ago(last, nodeTime())}`);
+  show('disk-log', ({ log }) => `${WAL_STATES[log.state] ?? log.state}, ${bytes(log.size_bytes)}, ${bytes(log.pending_bytes)} pending`);
+  show('disk-snapshots', ({ snapshots }) => (snapshots.running === null ? taken(snapshots.last_success_at) : 'in progress'));
+  show('disk-free', ({ disk }) => (disk.free_bytes === null ? NOTHING : `${bytes(disk.free_bytes)} of ${bytes(disk.size_bytes)}`));
+  const [[, { stores }]] = kept;
   const modes = stores.filter((store) => store.mode !== 'disabled').map((store) => `${store.name}: ${store.mode}`);
   say(byId('disk-stores'), modes.join(', '));
 }

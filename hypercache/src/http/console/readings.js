@@ -19,6 +19,8 @@ export class Readings {
       // The node has started anew, and counts from 0.
       this.#latest = [];
       this.history = [];
+    } else if (before !== undefined && !continues(before.nodes, stats.nodes)) {
+      this.#latest = [];
     } else if (before !== undefined) {
       this.history.push(point(before, stats));
     }
@@ -32,6 +34,12 @@ export class Readings {
   recent() {
     return this.#latest.length < 2 ? null : difference(this.#latest[0], this.#latest.at(-1));
   }
+}
+
+/** Whether two readings add up the same processes, so that their difference is meaningful. */
+function continues(before = [], after = []) {
+  const isSame = (now, at) => now.node === before[at].node && now.uptime_seconds > before[at].uptime_seconds;
+  return before.length === after.length && after.every(isSame);
 }
 
 /** What the charts know of the time between two readings. */
@@ -68,6 +76,7 @@ export function difference(before, after) {
     failed: rate(after.commands.failed, before.commands.failed),
     errors: rates(after.commands.errors, before.commands.errors),
     byCommand: commands.filter((command) => command.calls > 0),
+    byNode: after.nodes?.map((node, at) => rate(node.commands, before.nodes[at].commands)),
     bounds: after.commands.latency_bounds_seconds,
     latency: added(commands.map((command) => command.latency)),
     hits,

@@ -5,7 +5,8 @@ import { choose, chosenStore, whenChosen } from './choice.js';
 import { byId, make, say, showRows } from './elements.js';
 import { tellOf } from './keys.js';
 import { ask, storePath } from './node.js';
-import { NOTHING, bytes, exactly, percent, text } from './words.js';
+import { forNode, labelled, mainNodeOf, missingNodes } from './scope.js';
+import { NOTHING, bytes, count, exactly, percent, text } from './words.js';
 
 /** Keys that are listed. */
 const HOT_KEYS = 10;
@@ -22,8 +23,8 @@ const BASES = {
 
 /** What is told of a hot key, by what they are chosen by. */
 const MEASURES = {
-  count: { title: 'Accesses', amount: (key) => exactly(key.count), beside: 'Share', detail: (key) => percent(key.share) },
-  bytes: { title: 'Transferred', amount: (key) => bytes(key.bytes), beside: 'Share', detail: (key) => percent(key.share) },
+  count: { title: 'Accesses', amount: (key) => `≈${count(key.count)}`, beside: 'Share', detail: (key) => percent(key.share) },
+  bytes: { title: 'Transferred', amount: (key) => `≈${bytes(key.bytes)}`, beside: 'Share', detail: (key) => percent(key.share) },
   size: { title: 'Size', amount: (key) => bytes(key.size), beside: 'Type', detail: (key) => key.type },
 };
 
@@ -41,7 +42,9 @@ export function showStores(stores) {
   showRows(byId('stores'), stores, (store) => store.name, (store) => [
     () => make('button', { type: 'button', class: 'name', click: () => choose(store.name) }, store.name),
     exactly(store.keys),
+    exactly(store.replica_keys),
     bytes(store.memory_bytes),
+    store.bytes_per_key === null ? NOTHING : bytes(store.bytes_per_key),
     store.limit_bytes > 0 ? bytes(store.limit_bytes) : 'none',
     store.eviction,
     exactly(store.evicted),
@@ -70,24 +73,25 @@ export async function readCurves() {
   const chosen = chosenStore();
   const other = names[turn++ % Math.max(1, names.length)] ?? chosen;
   for (const name of new Set([chosen, other])) {
-    const told = await ask(storePath(name, '/mrc'));
+    const node = mainNodeOf(name);
+    const told = await ask(forNode(storePath(name, '/mrc'), node));
     predicted.set(name, told.hit_ratios['2']);
-    if (name === chosenStore()) showCurve(told);
+    if (name === chosenStore()) showCurve(node, told);
   }
 }
 
-function showCurve({ bytes: present, basis, curve: points, hit_ratios: ratios }) {
+function showCurve(node, { bytes: present, basis, curve: points, hit_ratios: ratios }) {
   // An empty store has no size that others could be compared with.
   const known = ratios['1'] !== null && points.length > 0 && present > 0;
   byId('curve-chart').hidden = !known;
   if (!known) {
-    say(byId('curve-words'), 'No recent lookups.');
+    say(byId('curve-words'), labelled(node, 'No recent lookups.'));
     return;
   }
   const [half, now, twice] = ['0.5', '1', '2'].map((size) => percent(ratios[size]));
   const more = ratios['2'] - ratios['1'] < WORTH_IT ? 'More memory would barely improve it' : `Twice the memory would give ${twice}`;
   const words = `The predicted hit ratio is ${now} at ${bytes(present)} (${BASES[basis]}). ${more}; half would give ${half}.`;
-  say(byId('curve-words'), words);
+  say(byId('curve-words'), labelled(node, words));
   const end = 4 * present;
   const first = points[0].bytes;
   // Below the first size everything is missed, beyond the last more changes nothing.
@@ -99,7 +103,10 @@ function showCurve({ bytes: present, basis, curve: points, hit_ratios: ratios })
 /** Asks for the keys of the chosen store that cost most. */
 export async function readHotKeys() {
   const [store, by] = [chosenStore(), byId('hot-keys-by').value];
-  const { keys } = await ask(`/api/hotkeys?store=${encodeURIComponent(store)}&by=${by}&count=${HOT_KEYS}`);
+  const response = await ask(forNode(`/api/hotkeys?store=${encodeURIComponent(store)}&by=${by}&count=${HOT_KEYS}`));
+  const { keys, estimated } = response;
+  const notes = estimated ? ['Estimated from a sample. Keys with too few samples are hidden.'] : [];
+  say(byId('hot-keys-note'), [...notes, ...missingNodes(response)].join(' '));
   const measure = MEASURES[by];
   // By size they are told type by type.
   const most = by === 'size' ? keys.toSorted((one, other) => other.size - one.size).slice(0, HOT_KEYS) : keys;

@@ -1,13 +1,21 @@
 // Whether the node is well, and if not, what is the matter. Words hold no numbers that change: they are read aloud when they do.
 
+import { labelled, missingNodes } from './scope.js';
+
 /** Share of commands that may fail before it is worth a word. */
 const FAILED_SHARE = 0.01;
 /** Share of the disk that should stay free. */
 const FREE_SHARE = 0.05;
 
 /** What is the matter, what is grave first, from the last answers of the node; those that are not there yet are null. */
-export function findings({ health, stats, recent, disk }) {
-  const found = [...ofHealth(health), ...ofMemory(stats), ...ofTraffic(recent), ...ofDisk(disk)];
+export function findings({ health, stats, recent, disks = [] }) {
+  const nodes = stats?.nodes ?? [{ node: '', health, process: stats?.memory.process }];
+  const found = [
+    ...missingNodes(stats).map(worthALook),
+    ...byNode(nodes.map((each) => [each.node, [...ofHealth(each.health), ...ofMemory(each.process)]])),
+    ...ofTraffic(recent),
+    ...byNode(disks.map(([node, disk]) => [node, ofDisk(disk)])),
+  ];
   return found.sort((one, other) => other.grave - one.grave);
 }
 
@@ -20,6 +28,15 @@ export function summary(found) {
 const grave = (text) => ({ grave: true, text });
 const worthALook = (text) => ({ grave: false, text });
 
+/** Lists each distinct finding once, with the nodes that report it. */
+function byNode(reports) {
+  const distinct = new Map();
+  for (const [node, found] of reports) {
+    for (const finding of found) distinct.set(finding.text, { ...finding, nodes: [...(distinct.get(finding.text)?.nodes ?? []), node] });
+  }
+  return Array.from(distinct.values(), ({ nodes, ...finding }) => ({ ...finding, text: labelled(nodes.join(', '), finding.text) }));
+}
+
 function ofHealth(health) {
   if (health?.status === 'loading') return [grave('The node is loading data from disk and is not ready.')];
   if (health === null) return [];
@@ -30,8 +47,8 @@ function ofHealth(health) {
   return found;
 }
 
-function ofMemory(stats) {
-  switch (stats?.memory.process.pressure) {
+function ofMemory(process) {
+  switch (process?.pressure) {
     case 'elevated':
       return [worthALook('Memory pressure is elevated: the node is removing expired keys faster.')];
     case 'high':

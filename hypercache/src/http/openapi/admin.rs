@@ -5,6 +5,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use crate::http::openapi::described;
+use crate::http::openapi::nodes;
 use crate::http::openapi::object;
 use crate::http::openapi::problem;
 use crate::http::openapi::store;
@@ -36,7 +37,7 @@ pub fn paths() -> Map<String, Value> {
             "/api/admin/backup",
             json!({ "post": change("Create a backup inside the data directory; the caller copies it and then deletes it", "BackupMade") }),
         ),
-        ("/api/admin/persistence-stats", json!({ "get": statistics })),
+        ("/api/admin/persistence-stats", json!({ "get": nodes::filtered(statistics, "this node") })),
     ];
     described.into_iter().map(|(path, operations)| (path.to_owned(), operations)).collect()
 }

@@ -5,6 +5,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use crate::http::openapi::described;
+use crate::http::openapi::nodes;
 use crate::http::openapi::object;
 use crate::http::openapi::parameter;
 use crate::http::openapi::problem;
@@ -23,7 +24,10 @@ pub fn paths() -> Map<String, Value> {
     let events =
         telling("List recent log events; unrestricted users also get audit events", &after, "Events");
     let slow = telling("List slow log entries, newest first", &count, "SlowCommands");
-    let operations = [("/api/events", events), ("/api/slowlog", slow)];
+    let operations = [
+        ("/api/events", nodes::filtered(events, "this node")),
+        ("/api/slowlog", nodes::filtered(slow, "all nodes")),
+    ];
     operations.into_iter().map(|(path, get)| (path.to_owned(), json!({ "get": get }))).collect()
 }
 
@@ -50,6 +54,7 @@ pub fn schemas() -> Value {
             "at": { "type": "integer", "description": "When the command finished, in Unix milliseconds" },
             "seconds": seconds,
             "command": { "type": "array", "items": text, "description": "The arguments, truncated, with secrets redacted" },
+            "node": { "type": "string", "description": "In a cluster, the node that received the command" },
             "client": text,
             "client_name": text,
             "trace_id": { "type": ["string", "null"], "description": "The trace ID of the command's span, or the one that the client sent; null if there is none" },
@@ -71,6 +76,8 @@ pub fn schemas() -> Value {
             json!({
                 "threshold_seconds": { "type": ["number", "null"], "description": "The slow log threshold; null if the slow log is disabled" },
                 "commands": { "type": "array", "items": command },
+                "nodes": nodes::covered(),
+                "missing_nodes": nodes::missing(),
             }),
         ),
     })

@@ -11,6 +11,7 @@ use crate::config::REPLICATION_FACTORS;
 use crate::config::Word;
 use crate::http::batch::ITEMS_MAX;
 use crate::http::openapi::items;
+use crate::http::openapi::nodes;
 use crate::http::openapi::object;
 use crate::http::openapi::ttl_forms;
 
@@ -236,6 +237,9 @@ fn hot_keys() -> Value {
             "store": text,
             "by": { "type": "string", "enum": ["count", "bytes", "size"] },
             "total": { "type": "integer", "description": "Total over all keys" },
+            "estimated": { "type": "boolean", "description": "True if the figures come from a sample" },
+            "nodes": nodes::covered(),
+            "missing_nodes": nodes::missing(),
             "half_life_seconds": count,
             "keys": { "type": "array", "items": object(&["key"], told) },
         }),

@@ -7,6 +7,7 @@ use serde_json::json;
 use crate::http::batch::ITEMS_MAX;
 use crate::http::openapi::described;
 use crate::http::openapi::filters;
+use crate::http::openapi::nodes;
 use crate::http::openapi::parameter;
 use crate::http::openapi::problem;
 use crate::http::openapi::schema;
@@ -21,7 +22,7 @@ pub fn paths(strings: &Value) -> Map<String, Value> {
     let mut why = json!({ "get": why(&[store()]) });
     why["parameters"] = path_parameters("{key}");
     paths.insert("/api/why/{key}".to_owned(), why);
-    paths.insert("/api/hotkeys".to_owned(), json!({ "get": hot_keys() }));
+    paths.insert("/api/hotkeys".to_owned(), json!({ "get": nodes::filtered(hot_keys(), "all nodes") }));
     paths.insert(
         "/api/stores".to_owned(),
         json!({ "get": simple("List the stores with their statistics"), "post": create() }),
@@ -58,7 +59,7 @@ fn of_keys(strings: &Value) -> Vec<(&'static str, Value)> {
         ),
         (
             "/mrc",
-            json!({ "get": read("Get the miss-ratio curve: the predicted hit ratio at other memory sizes", &[], "MissRatios") }),
+            json!({ "get": nodes::filtered(read("Get the miss-ratio curve: the predicted hit ratio at other memory sizes", &[], "MissRatios"), "this node") }),
         ),
         ("/strings/{key}", strings.clone()),
         (

@@ -62,6 +62,10 @@ impl MetadataClient for Seat {
         self.0.agreement.lock().feature_level >= crate::cluster::features::RECOVERY
     }
 
+    fn accepts_parts(&self) -> bool {
+        self.0.agreement.lock().feature_level >= crate::cluster::features::MEMORY_LIMITS
+    }
+
     fn persistence(&self, _: crate::config::PlacementGroup) -> Vec<bool> {
         Vec::new()
     }

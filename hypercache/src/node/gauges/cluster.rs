@@ -1,8 +1,11 @@
 //! Gauges that tell how the cluster stands, as this node sees it.
 
 use crate::admin::NodeState;
+use crate::cluster::Cluster;
+use crate::cluster::ClusterMap;
 use crate::cluster::map::Standing;
 use crate::cluster::peers::Kind;
+use crate::cluster::placement;
 use crate::cluster::recovery::Outcome;
 use crate::cluster::wire::tally::OUTCOMES;
 use crate::telemetry::catalogue;
@@ -28,7 +31,7 @@ pub fn set(state: &NodeState) {
     }
     let replicas: usize = partitions.iter().map(|partition| partition.replicas.len()).sum();
     let missing = map.missing_replicas();
-    for (state, count) in [("in_sync", replicas - missing), ("missing", missing)] {
+    for (state, count) in [("in_sync", replicas + map.unplaced_replicas() - missing), ("missing", missing)] {
         catalogue::CLUSTER_REPLICAS.of(&[state]).set(count as f64);
     }
     let migrations = status.agreement.migrations.values().map(|migration| migration.keys());
@@ -61,7 +64,17 @@ pub fn set(state: &NodeState) {
     for (result, count) in ["sent", "received", "dropped"].into_iter().zip(cluster.datagrams()) {
         catalogue::GOSSIP_DATAGRAMS.of(&[result]).absolute(count);
     }
+    set_memory(cluster, map);
     start_counters();
+}
+
+fn set_memory(cluster: &Cluster, map: &ClusterMap) {
+    let reports = cluster.view().reports().read(map).unwrap_or_default();
+    let capacity = Some(reports.limits(cluster.me()).capacity()).filter(|bytes| *bytes != u64::MAX);
+    catalogue::CLUSTER_MEMORY_CAPACITY.of(&[]).set(capacity.unwrap_or(0) as f64);
+    catalogue::CLUSTER_MEMORY_MISSING.of(&[]).set(placement::missing_bytes(map, &reports) as f64);
+    let after_failure = placement::missing_bytes_after_failure(map, &reports);
+    catalogue::CLUSTER_FAILOVER_MEMORY_MISSING.of(&[]).set(after_failure as f64);
 }
 
 /// Creates counters at 0, so that the first event of each kind is visible as an increase.

@@ -25,7 +25,7 @@ use crate::persistence::record::Requests;
 use crate::replication::backlog::Backlog;
 use crate::replication::positions::MARK_INTERVAL;
 use crate::replication::positions::Mark;
-use crate::replication::stream::BACKLOG_BYTES;
+use crate::replication::stream::BacklogLimits;
 use crate::replication::verify;
 use crate::store::Registry;
 use crate::store::recorder::Sequence;
@@ -116,7 +116,9 @@ impl<'a> Backlogs<'a> {
                 to.era,
                 [entry.map_or_else(|| self.no_op.clone(), |entry| Bytes::copy_from_slice(&entry))],
             );
-            backlog.trim(BACKLOG_BYTES, u64::MAX);
+            let limits =
+                BacklogLimits::under(self.registry.pressure().limit().bytes, self.backlogs.len() + 1);
+            backlog.trim(limits.kept, u64::MAX);
         }
         self.backlogs.insert(partition, backlog);
     }

@@ -34,6 +34,7 @@ use crate::recovery::startup::Opening;
 use crate::recovery::startup::RecoveryError;
 use crate::store::recorder::Sequence;
 use crate::telemetry::Event;
+use crate::telemetry::TraceContext;
 use crate::telemetry::events::persistence::DamageFound;
 
 /// Records that are handed out together, at least: with few, handing them out takes longer than making them.
@@ -141,7 +142,12 @@ impl Opening<'_> {
                 let (telemetry, barrier) = (self.telemetry, &barrier);
                 let work =
                     move || telemetry.scope(|| self.make_changes(number, &portions, barrier, destinations));
-                (sender, scope.spawn(work))
+                let trace = TraceContext::current();
+                let traced = move || match trace {
+                    Some(trace) => trace.scope(work),
+                    None => work(),
+                };
+                (sender, scope.spawn(traced))
             };
             let (senders, workers): (Vec<_>, Vec<_>) = (0..threads).map(start).unzip();
             let read = self.read_log(reader, &senders, destinations, found);

@@ -103,3 +103,21 @@ fn a_replica_that_no_reply_waits_for_is_sent_each_entry() {
     assert_eq!((stream.confirmed(), stream.flushed(), is_woken(&signal)), (1, 1, true));
     assert!(!stream.is_settled());
 }
+
+#[test]
+fn a_backlog_grows_for_a_full_sync_only_up_to_its_limit() {
+    let ((stream, signal), replica) = (open(), NodeId(1));
+    let limits = BacklogLimits::under(16 << 20, 16);
+    let push = |entries| (0..entries).for_each(|_| assert!(stream.push(&[0; 10_000], [0]).is_some()));
+    stream.limit_backlog(limits);
+    stream.set_followers(&[(replica, false, signal)], false);
+    push(50);
+    assert!(stream.state().backlog.bytes() <= limits.kept);
+    stream.state().copies.insert(replica, 50);
+    push(50);
+    stream.end_copy(replica, 1, Some(50));
+    push(1);
+    assert!(stream.state().backlog.after(50, 1).is_some(), "the replica resumes after its full sync");
+    push(200);
+    assert!(stream.state().backlog.bytes() <= limits.syncing);
+}

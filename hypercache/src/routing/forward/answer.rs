@@ -8,6 +8,8 @@ use crate::resp::Args;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::routing::forward::protocol::Outcome;
+use crate::routing::forward::report::BatchReport;
+use crate::routing::forward::report::CommandReport;
 use crate::routing::merge;
 use crate::routing::relay::Receipt;
 use crate::routing::relay::Relay;
@@ -20,13 +22,32 @@ pub struct BatchAnswer {
     relayed: Vec<(usize, Vec<Receipt>)>,
     /// Why the first command of a transaction was not queued.
     refusal: Option<ReplyError>,
+    /// Whether the sender wants the measurements.
+    reports: bool,
+    /// The measurements that precede the next outcome.
+    pub command: CommandReport,
+    /// The measurements that end the answer.
+    pub batch: BatchReport,
 }
 
 impl BatchAnswer {
+    /// An empty answer, with or without measurements.
+    pub fn new(reports: bool) -> Self {
+        Self { reports, ..Self::default() }
+    }
+
     /// Adds an outcome.
     #[inline]
     pub fn push(&mut self, outcome: &Outcome<&[u8]>) {
+        if self.reports {
+            std::mem::take(&mut self.command).write(&mut self.outcomes);
+        }
         outcome.write(&mut self.outcomes);
+    }
+
+    /// The size of the outcomes so far.
+    pub fn bytes(&self) -> usize {
+        self.outcomes.len()
     }
 
     /// Takes the reply to each request of a transaction. The client sees only that of `EXEC`, so if a command was not queued,
@@ -52,7 +73,10 @@ impl BatchAnswer {
     }
 
     /// Waits for the relayed messages, and returns the answer.
-    pub async fn finish(self) -> Bytes {
+    pub async fn finish(mut self) -> Bytes {
+        if self.reports {
+            self.batch.write(&mut self.outcomes);
+        }
         if self.relayed.is_empty() {
             return self.outcomes.into();
         }

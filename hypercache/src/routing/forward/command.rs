@@ -4,6 +4,8 @@ use std::time::Instant;
 
 use bytes::Bytes;
 
+use crate::client::Session;
+use crate::client::deferred::Remote;
 use crate::command::Call;
 use crate::command::Command;
 use crate::command::Execution;
@@ -16,6 +18,7 @@ use crate::command::spec::Route;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
 use crate::command::table::table;
+use crate::engine::Executor;
 use crate::engine::blocking::MOVED_AWAY;
 use crate::engine::transaction;
 use crate::resp::OwnedArgs;
@@ -23,6 +26,7 @@ use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::routing::blocking;
 use crate::routing::forward::failure::Failure;
+use crate::routing::forward::report::CommandReport;
 use crate::routing::merge;
 use crate::routing::plan::Anchor;
 use crate::routing::plan::CROSS_SLOT;
@@ -55,8 +59,10 @@ pub struct ForwardedCommand {
     last_error: Option<ReplyError>,
     /// What it has found so far, where it is a scan.
     pages: Option<ClusterScan>,
-    /// What its parts that ran here have done.
+    /// What its parts have done.
     pub effects: Effects,
+    /// How long they took.
+    pub remote: Remote,
     /// Where among the replies of its batch its own belongs.
     pub mark: usize,
     /// Whether its client wants the reply.
@@ -76,6 +82,7 @@ impl ForwardedCommand {
             last_error: None,
             pages: None,
             effects: Effects::default(),
+            remote: Remote::default(),
             mark: 0,
             wanted: true,
         }
@@ -89,6 +96,18 @@ impl ForwardedCommand {
     /// What a part is, where it is not the command as it was sent.
     pub(in crate::routing) fn requests<'a>(&'a self, part: &'a Part) -> &'a [OwnedArgs] {
         if part.requests.is_empty() { std::slice::from_ref(&self.args) } else { &part.requests }
+    }
+
+    /// Takes in the reply to a part, and the leader's measurements.
+    pub(super) fn answer(&mut self, at: usize, reply: Bytes, report: CommandReport) {
+        let part = &mut self.parts[at];
+        part.reply = Some(reply);
+        self.effects.add(report.effects);
+        self.remote.execution_ns = self.remote.execution_ns.saturating_add(report.execution_ns);
+        if !report.nested.is_empty() {
+            // The first request is `MULTI`.
+            self.remote.nested.extend(part.requests.drain(..).skip(1).zip(report.nested));
+        }
     }
 
     /// Its reply, all its parts being answered.
@@ -165,7 +184,7 @@ impl ForwardedCommand {
     }
 
     /// Whether a part can run a second time without the client noticing.
-    fn is_repeatable(&self, part: &Part) -> bool {
+    pub(in crate::routing) fn is_repeatable(&self, part: &Part) -> bool {
         self.requests(part).iter().all(|args| {
             let command = table().resolve(args.view());
             let flags = command.spec.flags;
@@ -331,6 +350,17 @@ impl Delivered {
     /// Where among the replies of its batch its own belongs, and whether its client wants it.
     pub fn place(&self) -> (usize, bool) {
         (self.forwarded.mark, self.forwarded.wanted)
+    }
+
+    /// Passes its result and its measurements to the executor that deferred it.
+    pub fn measure(&self, executor: &dyn Executor, session: &mut Session) {
+        let reply_bytes = self.reply.as_ref().map_or(0, Bytes::len);
+        executor.forwarded(&self.call(), session, &self.result(), &self.forwarded.remote, reply_bytes);
+    }
+
+    /// Takes its measurements.
+    pub fn take_remote(&mut self) -> Remote {
+        std::mem::take(&mut self.forwarded.remote)
     }
 
     /// How it ended.

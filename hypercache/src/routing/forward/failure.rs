@@ -1,7 +1,9 @@
 //! What a failed forward says about whether its commands ran.
 
 use crate::cluster::peers::CallError;
+use crate::cluster::wire::TOO_LARGE;
 use crate::command::ReplyError;
+use crate::command::error::NO_MEMORY;
 use crate::routing::forward::handler;
 
 /// The reply to a write whose leader did not respond.
@@ -43,6 +45,7 @@ impl From<&CallError> for Failure {
         let starts_with_any = |prefixes: &[&str]| prefixes.iter().any(|prefix| text.starts_with(prefix));
         match () {
             () if starts_with_any(&NOT_STARTED) => Self::NotRun,
+            () if text == TOO_LARGE => Self::Final(NO_MEMORY),
             () if text == handler::NO_STORE => Self::NoStore,
             () if starts_with_any(&UNACKNOWLEDGED) => Self::Unknown(ReplyError::text(text.clone())),
             () => Self::Final(ReplyError::text(text.clone())),
@@ -59,6 +62,24 @@ mod tests {
     use crate::cluster::peers::Kind;
     use crate::cluster::peers::Request;
     use crate::cluster::wire::conversation::Responders;
+    use crate::command::error;
+    use crate::durability::Uncertain;
+    use crate::engine::observed::fault::is_server_side;
+    use crate::engine::transaction::aborted;
+    use crate::routing::forward::protocol::UNKNOWN_REQUEST;
+    use crate::routing::merge;
+
+    #[test]
+    fn forwarding_failures_are_server_side_also_inside_execabort() {
+        let refused = UNACKNOWLEDGED.into_iter().chain([UNKNOWN_REQUEST]).map(ReplyError::err);
+        let relayed = merge::error_of(&merge::written(&error::NO_REPLICAS));
+        for error in refused.chain(relayed).chain([LOST, merge::UNREADABLE, Uncertain::Replicas.error()]) {
+            assert!(is_server_side(&error) && is_server_side(&aborted(&error)), "{error}");
+        }
+        for error in [error::NOT_AN_INTEGER, error::NO_STORE, ReplyError::new("", "OOMPH")] {
+            assert!(!is_server_side(&error) && !is_server_side(&aborted(&error)), "{error}");
+        }
+    }
 
     #[tokio::test]
     async fn a_node_that_is_still_starting_has_run_nothing() {

@@ -50,6 +50,7 @@ use crate::durability::Durability;
 use crate::engine::Executor;
 use crate::engine::blocking::MOVED_AWAY;
 use crate::engine::gate;
+use crate::engine::observed::blocks_on_request;
 use crate::pubsub::Broker;
 use crate::recovery::loading::LOADING;
 use crate::resp::Args;
@@ -60,6 +61,7 @@ use crate::routing::blocking;
 use crate::routing::forward::answer::BatchAnswer;
 use crate::routing::forward::hosted_sessions::Found;
 use crate::routing::forward::hosted_sessions::HostedSessions;
+use crate::routing::forward::memory;
 use crate::routing::forward::origin::Forwarder;
 use crate::routing::forward::origin::Leases;
 use crate::routing::forward::ownership::Ownership;
@@ -79,6 +81,7 @@ use crate::routing::tracking::follow_leaders;
 use crate::telemetry::Sent;
 use crate::telemetry::Telemetry;
 use crate::telemetry::TraceContext;
+use crate::telemetry::nanoseconds;
 
 /// Stack of a thread that runs requests, in bytes: a transaction may have a script, whose data may be nested thousands of levels deep.
 const STACK_BYTES: usize = 32 << 20;
@@ -275,7 +278,7 @@ impl ForwardHandler {
             session.client.tracking.set(head.tracking_mode());
         }
         let (mut answer, mut reply, mut position) =
-            (BatchAnswer::default(), ReplyWriter::new(head.protocol), 0);
+            (BatchAnswer::new(head.reports), ReplyWriter::new(head.protocol), 0);
         let (mut recent, mut lookahead, relayed) =
             (Recent::default(), Lookahead::default(), self.relay.queued());
         while parser.advance(body, &limits).map_err(|error| error.to_string())? {
@@ -289,7 +292,7 @@ impl ForwardHandler {
             if command.spec.flags.has(Flags::NAMES_DATABASE) && !elsewhere {
                 catch_up(|| unused_databases(command, args, registry).next().is_none()).await;
             }
-            reply.truncate(0);
+            memory::begin_reply(&mut reply, head, command, answer.bytes());
             let is_as_planned = || {
                 head.leadership == 0
                     || !is_store_wide(command)
@@ -300,7 +303,8 @@ impl ForwardHandler {
             match &mut session {
                 _ if !has_run => {}
                 Some(session) => {
-                    has_run = self.execute((command, args), position, session, withdrawn, &mut reply).await?
+                    let out = (&mut reply, &mut answer);
+                    has_run = self.execute((command, args), position, session, withdrawn, out).await?
                         && is_as_planned();
                     // What follows may be for the same key, and must not overtake it.
                     elsewhere = !has_run;
@@ -317,7 +321,7 @@ impl ForwardHandler {
         }
         let has_relayed = self.relay.queued() != relayed;
         if let Some(session) = session {
-            self.end_batch((from, head.visit), session, position).await?;
+            self.end_batch((from, head.visit), session, position, &mut answer).await?;
         }
         // As on one node, the notifications and invalidations that a command causes are posted before its client has the reply.
         if has_relayed {
@@ -332,16 +336,20 @@ impl ForwardHandler {
         visit: (NodeId, u64),
         mut session: Box<Session>,
         size: u32,
+        answer: &mut BatchAnswer,
     ) -> Result<(), String> {
         // A command that fails may have changed something all the same.
-        let mut sent = Sent::default();
+        let mut committed = Ok(());
         if let Some(due) = session.take_pending_commit() {
-            let committed = self.means.durability.committed(&due).await;
-            sent.waited = committed.map_err(|failure| format!("{UNACKNOWLEDGED}: {failure}"))?;
-            self.means.telemetry.meters().waited(sent.waited);
+            committed =
+                self.means.durability.commit_batch(&due, &mut session, self.means.telemetry.meters()).await;
+            let waited = session.defer().waited;
+            (answer.batch.log_ns, answer.batch.copies_ns) = (waited.log_ns, waited.copies_ns);
         }
+        self.means.executor.settle(&mut session);
         session.end_batch(size);
-        session.tell_kept(&self.means.telemetry, sent);
+        session.tell_kept(&self.means.telemetry, Sent::default());
+        committed.map_err(|failure| format!("{UNACKNOWLEDGED}: {failure}"))?;
         if visit.1 != 0 {
             self.hosted.put_back(visit, session);
         }
@@ -380,6 +388,7 @@ impl ForwardHandler {
         let user = (self.means.identify)(&head.user, head.unrestricted);
         let mut session = Session::new(client, head.door, user, rand::random());
         session.set_protocol(head.protocol);
+        (session.for_peer, session.defers) = (true, true);
         session
     }
 
@@ -391,7 +400,7 @@ impl ForwardHandler {
         position: u32,
         session: &mut Session,
         withdrawn: &CancellationToken,
-        reply: &mut ReplyWriter,
+        (reply, answer): (&mut ReplyWriter, &mut BatchAnswer),
     ) -> Result<bool, String> {
         if let Some(writes) = pause::concerns(command.spec)
             && self.means.pause.holds(writes)
@@ -424,11 +433,16 @@ impl ForwardHandler {
         if result.is_ok() {
             result = self.means.executor.execute(&call, session, reply);
         }
+        answer.command.execution_ns = session.laps.total_ns();
         if matches!(result, Ok(Execution { flow: Flow::Wait, .. })) {
-            result = self.wait(&call, session, withdrawn, reply).await?;
+            result = self.wait(&call, session, withdrawn, (reply, answer)).await?;
         }
         if matches!(result, Ok(Execution { flow: Flow::Hold, .. })) {
             return Ok(false);
+        }
+        answer.command.effects = result.as_ref().map(|done| done.effects).unwrap_or_default();
+        if let Some(deferred) = &mut session.deferred {
+            answer.command.nested = std::mem::take(&mut deferred.nested);
         }
         if let Err(error) = result {
             reply.truncate(0);
@@ -443,7 +457,7 @@ impl ForwardHandler {
         call: &Call<'_>,
         session: &mut Session,
         withdrawn: &CancellationToken,
-        reply: &mut ReplyWriter,
+        (reply, answer): (&mut ReplyWriter, &mut BatchAnswer),
     ) -> Result<Result<Execution, ReplyError>, String> {
         let waiting = session.unpark().ok_or("the remote session is not blocked")?;
         let client = Arc::clone(&session.client);
@@ -467,6 +481,10 @@ impl ForwardHandler {
                 (Ok(Execution::default()), Duration::ZERO)
             }
         };
+        answer.command.execution_ns = nanoseconds(took);
+        if blocks_on_request(call) {
+            answer.batch.blocked_ns += nanoseconds(call.received.elapsed().saturating_sub(took));
+        }
         if matches!(&result, Err(error) if blocking::can_resend(call, error)) {
             return Ok(Ok(held()));
         }
@@ -543,6 +561,10 @@ impl RespondShared for ForwardHandler {
                 None => Err(STOPPED.to_owned()),
             }
         })
+    }
+
+    fn can_receive(&self, kind: Kind, bytes: usize) -> bool {
+        kind != Kind::Forward || memory::can_receive(bytes)
     }
 
     fn home(&self, _: NodeId, _: Kind) -> Option<Handle> {

@@ -22,15 +22,20 @@ use crate::routing::RemoteSession;
 use crate::routing::Router;
 use crate::routing::forward::command::ForwardedCommand;
 use crate::routing::forward::failure::Failure;
+use crate::routing::forward::memory;
 use crate::routing::forward::protocol;
 use crate::routing::forward::protocol::BatchHeader;
 use crate::routing::forward::protocol::ForwardRequest;
 use crate::routing::forward::protocol::Outcome;
+use crate::routing::forward::report::BatchReport;
+use crate::routing::forward::report::CommandReport;
+use crate::routing::forward::report::Rounds;
 use crate::routing::merge;
 use crate::routing::plan::Join;
 use crate::routing::store_wide::is_store_wide;
 use crate::routing::together;
 use crate::telemetry::TraceContext;
+use crate::telemetry::nanoseconds;
 use crate::telemetry::operation;
 use crate::telemetry::operation::Operation;
 
@@ -161,12 +166,13 @@ impl Outbox {
 
     /// Has all of it answered.
     pub async fn deliver(mut self) -> Vec<Delivered> {
-        let mut failing_since = None;
+        let (began, mut rounds, mut failing_since) = (Instant::now(), Rounds::default(), None);
         loop {
             if self.head.begins {
                 self.head.lease = self.router.view().lease_left();
             }
-            let blocked_at = (self.deadline == WAITING_DEADLINE).then(|| Instant::now() + BLOCKED);
+            let round = Instant::now();
+            let blocked_at = (self.deadline == WAITING_DEADLINE).then(|| round + BLOCKED);
             let letters = self.write();
             let (nodes, letters): (Vec<NodeId>, Vec<ForwardedBatch>) = letters.into_iter().unzip();
             let (mut asked, mut sent) = (Vec::new(), Vec::new());
@@ -186,8 +192,9 @@ impl Outbox {
                 {
                     failing_since = None;
                 }
-                self.settle(&parts, answer);
+                rounds.note(self.settle(&parts, answer));
             }
+            rounds.end(nanoseconds(round.elapsed()));
             if self.turn_pages() {
                 continue;
             }
@@ -202,6 +209,10 @@ impl Outbox {
             // An error says that there is no newer map yet; then it is tried by the old one.
             drop(tokio::time::timeout(PAUSE, view.newer_than(self.map.version)).await);
             self.plan_again(Arc::clone(&view.map()));
+        }
+        if let Some(first) = self.commands.first_mut() {
+            first.remote.waited =
+                rounds.waited(nanoseconds(began.elapsed()), self.deadline == WAITING_DEADLINE);
         }
         self.finish()
     }
@@ -249,16 +260,27 @@ impl Outbox {
     }
 
     /// Notes what a node has answered, or why it has not.
-    fn settle(&mut self, parts: &[(usize, usize, usize)], mut answer: Result<Bytes, CallError>) {
+    fn settle(
+        &mut self,
+        parts: &[(usize, usize, usize)],
+        mut answer: Result<Bytes, CallError>,
+    ) -> Option<BatchReport> {
+        let take = |answer: &mut Bytes| Some((CommandReport::take(answer), Outcome::take(answer)?));
+        let is_too_large = answer.as_ref().is_ok_and(|answer| !memory::can_deliver(answer));
         for (number, at, requests) in parts {
             let forwarded = &mut self.commands[*number];
             let failure = match &mut answer {
-                Ok(answer) => match (0..*requests).fold(None, |_, _| Outcome::take(answer)) {
-                    Some(Outcome::Ran(reply)) => {
-                        forwarded.parts[*at].reply = Some(reply);
+                Ok(answer) => match (0..*requests).fold(None, |_, _| take(answer)) {
+                    Some((_, Outcome::Ran(_)))
+                        if is_too_large && forwarded.is_repeatable(&forwarded.parts[*at]) =>
+                    {
+                        Failure::Final(error::NO_MEMORY)
+                    }
+                    Some((report, Outcome::Ran(reply))) => {
+                        forwarded.answer(*at, reply, report);
                         continue;
                     }
-                    Some(Outcome::Elsewhere(_)) => Failure::NotRun,
+                    Some((_, Outcome::Elsewhere(_))) => Failure::NotRun,
                     None => Failure::Final(merge::UNREADABLE),
                 },
                 Err(error) => match Failure::from(&*error) {
@@ -278,6 +300,7 @@ impl Outbox {
                 forwarded.fail(*at, failure);
             }
         }
+        BatchReport::take(&mut answer.ok()?)
     }
 
     /// Finds out anew who is to be asked for what nobody has answered.

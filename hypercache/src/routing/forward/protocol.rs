@@ -3,6 +3,7 @@
 //! A batch is a list of RESP requests. The first one names the client on whose behalf the others run, or concerns remote sessions.
 //! The answer has a tag byte, a length (4 bytes, little-endian) and a body for each of the others: `+` with the reply for the client,
 //! or `>` with the version of the map in which another node leads the keys (8 bytes, little-endian).
+//! It may also carry measurements (`report`).
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
 use crate::resp::Args;
 use crate::resp::Protocol;
+use crate::routing::forward::memory::AnswerLimit;
 use crate::routing::scripts::Digest;
 use crate::store::Registry;
 use crate::value::number;
@@ -36,6 +38,8 @@ const TOGETHER: i64 = 1 << 4;
 const BEGINS: i64 = 1 << 5;
 /// Builds without it ignore this bit.
 const TRACKS: i64 = 1 << 6;
+/// Builds without it ignore this bit.
+const REPORTS: i64 = 1 << 12;
 /// Where `BatchHeader::leadership` lies among the flags. Builds without it ignore these bits.
 const LEADERSHIP_SHIFT: u32 = 16;
 /// Where `BatchHeader::lease` lies among the flags, in milliseconds. Builds without it ignore these bits.
@@ -62,10 +66,14 @@ pub struct BatchHeader {
     pub door: Frontend,
     /// What it speaks.
     pub protocol: Protocol,
+    /// The largest answer that the sender can hold.
+    pub answer_limit: AnswerLimit,
     /// Its reads leave no trace in the access order.
     pub no_touch: bool,
     /// The keys that it reads are remembered for client-side caching.
     pub tracks: bool,
+    /// The sender understands measurements in the answer.
+    pub reports: bool,
     /// All requests are run by one node, or none.
     pub together: bool,
     /// The visit that they are a part of; 0: none.
@@ -113,8 +121,10 @@ impl BatchHeader {
             store: registry.selected(session.selected()).map(|store| store.name()).unwrap_or_default(),
             door: if session.may_wait() { Frontend::Resp } else { Frontend::Http },
             protocol: session.protocol(),
+            answer_limit: AnswerLimit::current(),
             no_touch: client.no_touch(),
             tracks: client.tracking.remembers(),
+            reports: true,
             together: false,
             visit: 0,
             begins: false,
@@ -132,11 +142,13 @@ impl BatchHeader {
         let when = |is: bool, flag: i64| if is { flag } else { 0 };
         when(self.door == Frontend::Http, HTTP)
             | when(self.protocol == Protocol::Resp3, RESP3)
+            | self.answer_limit.flags()
             | when(self.no_touch, NO_TOUCH)
             | when(self.unrestricted, UNRESTRICTED)
             | when(self.together, TOGETHER)
             | when(self.begins, BEGINS)
             | when(self.tracks, TRACKS)
+            | when(self.reports, REPORTS)
             | i64::from(self.leadership) << LEADERSHIP_SHIFT
             | (lease_millis(self.lease) << LEASE_SHIFT) as i64
     }
@@ -157,8 +169,10 @@ impl BatchHeader {
             unrestricted: flags & UNRESTRICTED != 0,
             door: if flags & HTTP == 0 { Frontend::Resp } else { Frontend::Http },
             protocol: if flags & RESP3 == 0 { Protocol::Resp2 } else { Protocol::Resp3 },
+            answer_limit: AnswerLimit::from_flags(flags),
             no_touch: flags & NO_TOUCH != 0,
             tracks: flags & TRACKS != 0,
+            reports: flags & REPORTS != 0,
             together: flags & TOGETHER != 0,
             begins: flags & BEGINS != 0,
             leadership: (flags >> LEADERSHIP_SHIFT) as u32,
@@ -322,7 +336,7 @@ mod tests {
     }
 
     fn head() -> impl Strategy<Value = BatchHeader> {
-        let flags = any::<[bool; 7]>();
+        let flags = any::<[bool; 8]>();
         let number = 0..i64::MAX as u64;
         (
             (number.clone(), number),
@@ -332,6 +346,7 @@ mod tests {
         )
             .prop_map(|((client, visit), (port, v6, leadership), (name, user, store), flags)| {
                 BatchHeader {
+                    answer_limit: AnswerLimit::current(),
                     client,
                     visit,
                     address: if v6 {
@@ -349,6 +364,7 @@ mod tests {
                     together: flags[4],
                     begins: flags[5],
                     tracks: flags[6],
+                    reports: flags[7],
                     leadership,
                     lease: Duration::from_millis(client % (LEASE_MILLIS_MAX + 1)),
                 }

@@ -5,8 +5,6 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::Poll;
-use std::time::Duration;
-use std::time::Instant;
 
 use tokio::io::AsyncRead;
 use tokio::io::AsyncWrite;
@@ -19,15 +17,12 @@ use crate::server::connection::Connection;
 use crate::server::connection::Progress;
 use crate::server::connection::REPLY_BYTES_KEPT;
 use crate::server::connection::ending::Ending;
-use crate::telemetry::TraceContext;
 
 /// A batch that waits for other nodes.
 pub(super) struct Gathering {
     /// The replies that are there.
     written: Vec<u8>,
     answers: Pin<Box<dyn Future<Output = Vec<Delivered>> + Send>>,
-    began: Instant,
-    trace: Option<TraceContext>,
     commands: u32,
     /// How the connection goes on then.
     after: Progress,
@@ -40,8 +35,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         self.gathering = Some(Box::new(Gathering {
             written: reply.written().to_vec(),
             answers: Box::pin(outbox.deliver()),
-            began: Instant::now(),
-            trace: self.session.trace().cloned(),
             commands,
             after,
         }));
@@ -54,12 +47,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let Some(gathering) = &mut self.gathering else { return Progress::Run };
         let mut delivered = gathering.answers.as_mut().await;
         let Some(mut gathering) = self.gathering.take() else { return Progress::Run };
+        delivered.iter().for_each(|one| one.measure(&*self.shared.executor, &mut self.session));
+        // The replies are ready now, and not when the last local command ended.
+        self.session.laps.restart();
         let closes = |one: &Delivered| {
             one.reply
                 .as_ref()
                 .is_err_and(|error| closes_connection(error, &self.session, &self.shared.registry))
         };
         if let Some(at) = delivered.iter().position(closes) {
+            if let Err(error) = &delivered[at].reply {
+                self.session.defer().fail_from(delivered[at].call().position, error);
+            }
             // The replies before it are still sent.
             gathering.written.truncate(delivered[at].place().0);
             gathering.after = Progress::End(Ending::NotReplicated);
@@ -80,9 +79,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let reply = &mut *buffers.reply.borrow_mut();
         reply.clear(REPLY_BYTES_KEPT);
         reply.set_protocol(self.session.protocol());
-        self.session.set_trace(gathering.trace.clone());
         let (mut from, mut last) = (0, self.session.client.last_command());
-        let took = gathering.began.elapsed().max(Duration::from_nanos(1));
         for one in delivered {
             let (place, wanted) = one.place();
             reply.raw(&gathering.written[from..place]);
@@ -92,9 +89,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 Ok(written) => reply.raw(written),
                 Err(error) => reply.error(error.prefix, &error.text),
             }
-            self.session.called = true;
-            let reply_bytes = reply.len() - mark;
-            self.shared.executor.completed(&call, &mut self.session, &one.result(), took, reply_bytes);
             if !wanted {
                 reply.truncate(mark);
             }

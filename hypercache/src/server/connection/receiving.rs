@@ -21,6 +21,7 @@ use crate::resp::request::KeysAhead;
 use crate::server::connection::Connection;
 use crate::server::connection::Progress;
 use crate::server::connection::ending::Ending;
+use crate::server::connection::oversized::READ_BYTES_MAX;
 
 /// So much of a long pipeline is read and run before the thread's other connections have their turn.
 const PIECE_BYTES: usize = 16 * 1024;
@@ -87,6 +88,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let before = self.pending.len();
         let under_way = self.parser.under_way(&self.pending).filter(|argument| argument.end > before);
         let rest = under_way.as_ref().map_or(0, |argument| argument.end + ROOM_BEHIND - before);
+        if self.refuses_request(rest) {
+            return Box::pin(self.discard_request()).await;
+        }
         // Behind a short argument there may be any number of requests, which are not to be read a few at a time.
         let wanted = match &under_way {
             Some(argument) if argument.len() >= ROOM_MIN => rest,
@@ -100,6 +104,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         } else {
             self.pending.try_reserve(room)?;
         }
+        let room = room.min(READ_BYTES_MAX);
         let read = self.stream.read_buf(&mut (&mut self.pending).limit(room)).await?;
         if read == 0 {
             return Ok(Progress::End(Ending::Client));

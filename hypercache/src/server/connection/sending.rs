@@ -24,9 +24,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// for others to have their turn.
     pub(super) fn send(&mut self, cx: &mut Context<'_>) {
         let buffers = Rc::clone(&self.buffers);
-        let reply = buffers.reply.borrow();
+        let mut reply = buffers.reply.borrow_mut();
         if let Some(due) = self.session.take_pending_commit() {
             self.awaited.get_or_insert_default().add(due);
+        }
+        if self.session.defers {
+            self.settle();
+        }
+        if let Some(replies) = reply.hand_over() {
+            return self.send_large(replies);
         }
         // As in Redis, a reply counts before it is sent: one beyond the limit never is.
         if reply.is_empty() || !self.session.client.may_wait(reply.len()) {
@@ -67,16 +73,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Waits until the log and other nodes have what the replies that are ready rely on. Why the connection ends, where that fails: nobody knows then
     /// whether what was changed is kept, so it is not acknowledged.
     pub(super) async fn wait_for_log(&mut self, due: PendingCommit, client: &Client) -> Result<(), Ending> {
+        let meters = self.shared.telemetry.meters();
         let committed = tokio::select! {
             biased;
-            committed = self.shared.durability.committed(&due) => committed,
+            committed = self.shared.durability.commit_batch(&due, &mut self.session, meters) => committed,
             cut = client.until_cut() => return Err(Ending::Cut(cut)),
         };
-        self.sent.waited = committed.map_err(|uncertain| match uncertain {
+        committed.map_err(|uncertain| match uncertain {
             Uncertain::Log(_) => Ending::LogFailed,
             Uncertain::Replicas => Ending::NotReplicated,
         })?;
-        self.shared.telemetry.meters().waited(self.sent.waited);
+        self.settle();
         self.ready = Some(Instant::now());
         Ok(())
     }

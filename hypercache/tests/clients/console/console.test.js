@@ -205,6 +205,20 @@ describe('the console', { timeout: 180_000 }, () => {
     assert.equal(await page.getByRole('link', { name: 'node-2:9080' }).getAttribute('href'), '//node-2:9080/');
   });
 
+  it('covers a whole cluster, or one of its nodes', async () => {
+    const [first] = process.env.COMPAT_NODES_HTTP.split(',');
+    const page = await (await browser.newContext()).newPage();
+    page.on('pageerror', (error) => faults.push(String(error)));
+    await page.goto(`http://${first}`);
+    await reads(page, '#node', /^3 of 3 nodes$/);
+    const { nodes } = await (await fetch(`http://${first}/api/hotkeys`)).json();
+    for (const name of nodes) await reads(page, '#this-node', new RegExp(`${name}up`));
+    await reads(page, '#hot-keys-note', /^Estimated/);
+    await page.getByLabel('Nodes to show').selectOption(nodes[2]);
+    await reads(page, '#node', new RegExp(`^${nodes[2]}$`));
+    await reads(page, '#events-told', new RegExp(`${nodes[2]}: `));
+  });
+
   it('works out rates, latencies and what is the matter', async () => {
     const page = await open();
     const told = await page.evaluate(async () => {

@@ -19,7 +19,7 @@ pub struct Cluster {
     plan: Plan,
     directories: [Arc<TempDir>; 3],
     persistence: &'static str,
-    layout: &'static [&'static str],
+    layout: Vec<String>,
     pub nodes: Vec<TestNode>,
 }
 
@@ -47,7 +47,17 @@ impl Cluster {
         Self::with_layout("disabled", &["--replication-factor", "2", "--config", STABLE_LEADERS])
     }
 
-    fn with_layout(persistence: &'static str, layout: &'static [&'static str]) -> Self {
+    /// As `unsharded_with_stable_leaders`, with a WAL. Every command is logged, and spans go to `endpoint`.
+    pub fn observed(endpoint: &str) -> Self {
+        let layout = ["--replication-factor", "3", "--cluster-sharded", "false", "--config", STABLE_LEADERS];
+        Self::with_layout(
+            "aof+snapshot",
+            &[&layout[..], &["--command-log", "all", "--otlp-endpoint", endpoint]].concat(),
+        )
+    }
+
+    fn with_layout(persistence: &'static str, layout: &[&str]) -> Self {
+        let layout = layout.iter().map(ToString::to_string).collect();
         let directories = [folder(), folder(), folder()];
         let mut cluster = Self { plan: Plan::new(3), directories, persistence, layout, nodes: Vec::new() };
         cluster.nodes = (0..3).map(|index| cluster.start_node(index)).collect();
@@ -57,7 +67,7 @@ impl Cluster {
 
     pub fn start_node(&self, index: usize) -> TestNode {
         self.plan.start_with(index, &self.directories[index], |command| {
-            command.args(self.layout).args(["--persistence", self.persistence]);
+            command.args(&self.layout).args(["--persistence", self.persistence]);
         })
     }
 

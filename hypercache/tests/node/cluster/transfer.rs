@@ -3,6 +3,7 @@
 mod against_redis;
 mod data;
 mod failures;
+mod large;
 mod offline;
 
 use std::path::Path;

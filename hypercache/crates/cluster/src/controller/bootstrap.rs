@@ -190,7 +190,7 @@ impl Controller {
             Ok(plan) => {
                 for (node, replicas) in &plan.discarded {
                     let asked = self.ask(*node, &Invitation::SetAside(replicas.clone())).await;
-                    asked.map_err(|reason| format!("node {node} did not join: {reason}"))?;
+                    asked.map_err(|reason| format!("node {} did not join: {reason}", node.name()))?;
                 }
                 return Ok(plan);
             }

@@ -31,6 +31,7 @@ use hypercache_telemetry::Event;
 use hypercache_telemetry::events::cluster::StrangerIgnored;
 use parking_lot::Mutex;
 
+use crate::gossip::pacing::Pacing;
 use crate::network::DatagramSocket;
 use crate::secret::Key;
 
@@ -61,6 +62,8 @@ pub struct Datagrams {
     pub key: Key,
     /// What passes is counted here.
     pub counts: Arc<Counts>,
+    /// Decides which messages are omitted.
+    pub pacing: Arc<Pacing>,
 }
 
 #[async_trait::async_trait]
@@ -72,6 +75,7 @@ impl Transport for Datagrams {
             key: self.key.clone(),
             seal: Seal::new(&self.key, rand::random())?,
             counts: Arc::clone(&self.counts),
+            pacing: Arc::clone(&self.pacing),
             incoming: vec![0; DATAGRAM_BYTES_MAX],
         }))
     }
@@ -82,6 +86,7 @@ struct Sealed {
     key: Key,
     seal: Seal,
     counts: Arc<Counts>,
+    pacing: Arc<Pacing>,
     incoming: Vec<u8>,
 }
 
@@ -89,6 +94,9 @@ struct Sealed {
 impl Socket for Sealed {
     /// What cannot be sent is lost, as others are on their way: the next round tells it again.
     async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
+        if self.pacing.is_redundant(to, &message) {
+            return Ok(());
+        }
         let Ok(datagram) = self.seal.close(&message.serialize_to_vec()) else { return Ok(()) };
         if datagram.len() <= DATAGRAM_BYTES_MAX && self.socket.send(&datagram, to).await.is_ok() {
             self.counts.sent.fetch_add(1, Relaxed);
@@ -107,6 +115,7 @@ impl Socket for Sealed {
             match message {
                 Ok(message) => {
                     self.counts.received.fetch_add(1, Relaxed);
+                    self.pacing.received(from);
                     return Ok((from, message));
                 }
                 Err(reason) => {

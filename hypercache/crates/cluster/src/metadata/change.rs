@@ -271,10 +271,10 @@ pub enum Refused {
     #[error("node {0} already has this name; give each node a unique node.id")]
     NameTaken(NodeId),
     /// There is no such node.
-    #[error("unknown node {0}")]
+    #[error("unknown node {}", .0.name())]
     NoNode(NodeId),
     /// A node is down.
-    #[error("node {0} is down")]
+    #[error("node {} is down", .0.name())]
     NotThere(NodeId),
     /// Somebody else grants leases by now.
     #[error("the Raft leader has changed")]
@@ -286,7 +286,7 @@ pub enum Refused {
     #[error("partition {0} was changed concurrently")]
     Changed(PartitionId),
     /// A node does not have all of a partition's data.
-    #[error("node {0} is not an in-sync replica of partition {1}")]
+    #[error("node {} is not an in-sync replica of partition {}", .0.name(), .1)]
     NotInSync(NodeId, PartitionId),
     /// Replicas that cannot be.
     #[error("a partition needs at least one replica, and each replica must be on a different cluster member")]
@@ -309,7 +309,7 @@ pub enum Refused {
         nodes: usize,
     },
     /// A node has what would be lost with it.
-    #[error("node {0} still leads partitions or holds the only replica of some data; drain it first")]
+    #[error("node {} still leads partitions or holds the only replica of some data; drain it first", .0.name())]
     Needed(NodeId),
     /// Another store has the name.
     #[error("a store of this name exists already")]

@@ -23,6 +23,7 @@ use crate::peers::Kind;
 use crate::peers::Lane;
 use crate::peers::Request;
 use crate::peers::Respond;
+use crate::wire::TOO_LARGE;
 use crate::wire::frame;
 use crate::wire::frame::Asked;
 use crate::wire::line::WAITING_MAX;
@@ -150,6 +151,15 @@ impl Conversation {
                     }
                 }
             }
+        }
+        if let Some((number, kind, bytes)) = frame::announced(self.stream.partial())
+            && self.responders.0[place(kind)]
+                .get()
+                .is_some_and(|responder| !responder.can_receive(kind, bytes))
+        {
+            self.taken += bytes as u64;
+            self.stream.skip(bytes);
+            frame::put_answer(&mut self.stream.outgoing, number, &Err(TOO_LARGE.to_owned()));
         }
         Ok(())
     }

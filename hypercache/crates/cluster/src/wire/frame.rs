@@ -87,6 +87,12 @@ pub fn take(incoming: &mut BytesMut) -> Result<Option<Bytes>, FrameError> {
     Ok(Some(incoming.split_to(length).freeze()))
 }
 
+/// The number, the kind and the total size of a request whose frame has begun to arrive.
+pub fn announced(mut incoming: &[u8]) -> Option<(u64, Kind, usize)> {
+    let (length, number) = (incoming.try_get_u32_le().ok()?, incoming.try_get_u64_le().ok()?);
+    Some((number, Kind::from_number(*incoming.first()?)?, 4 + length as usize))
+}
+
 /// Adds a frame with these bytes and nothing else.
 pub fn put_plain(out: &mut BytesMut, bytes: &[u8]) {
     out.put_u32_le(length(bytes.len()));

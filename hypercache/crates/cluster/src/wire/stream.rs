@@ -33,12 +33,14 @@ pub struct FramedStream {
     pub outgoing: BytesMut,
     /// Something may have been encrypted and not have gone out.
     holds_back: bool,
+    /// Bytes of a refused frame that have yet to be discarded.
+    skipping: usize,
 }
 
 impl FramedStream {
     /// Takes over a connection.
     pub fn new(stream: NodeStream) -> Self {
-        Self { stream, incoming: BytesMut::new(), outgoing: BytesMut::new(), holds_back: false }
+        Self { stream, incoming: BytesMut::new(), outgoing: BytesMut::new(), holds_back: false, skipping: 0 }
     }
 
     /// Whether the other node may call itself so, as far as it has a certificate.
@@ -81,7 +83,25 @@ impl FramedStream {
     /// # Errors
     /// It is longer than any may be.
     pub fn take(&mut self) -> io::Result<Option<Bytes>> {
-        frame::take(&mut self.incoming).map_err(io::Error::other)
+        let skipped = self.skipping.min(self.incoming.len());
+        self.incoming.advance(skipped);
+        self.skipping -= skipped;
+        let frame = frame::take(&mut self.incoming).map_err(io::Error::other)?;
+        if frame.as_ref().is_some_and(|frame| frame.len() > KEPT_BYTES_MAX) {
+            // Otherwise the connection would hold on to the frame's memory.
+            self.incoming = BytesMut::from(&self.incoming[..]);
+        }
+        Ok(frame)
+    }
+
+    /// What has arrived of the next frame, after `take` has returned none.
+    pub fn partial(&self) -> &[u8] {
+        &self.incoming
+    }
+
+    /// Discards that frame, which has `bytes` in all.
+    pub fn skip(&mut self, bytes: usize) {
+        self.skipping = bytes - std::mem::take(&mut self.incoming).len();
     }
 
     /// Reads and forgets until the connection has ended.
@@ -105,7 +125,7 @@ impl FramedStream {
         }
         ready!(Pin::new(&mut self.stream).poll_flush(context))?;
         self.holds_back = false;
-        if self.outgoing.capacity() > KEPT_BYTES_MAX {
+        if self.outgoing.try_reclaim(KEPT_BYTES_MAX + 1) {
             self.outgoing = BytesMut::new();
         }
         Poll::Ready(Ok(()))

@@ -60,11 +60,11 @@ pub fn of_value(entry: &Entry, expires: bool, now: UnixMillis) -> Digest {
     match entry.value() {
         ValueRef::Bloom(filter) => {
             digest.mix(&filter.header());
-            filter.links().iter().for_each(|link| digest.mix(link.data()));
+            filter.links().iter().for_each(|link| digest.mix(&link.data().contiguous()));
         }
         ValueRef::Cuckoo(filter) => {
             digest.mix(&filter.header());
-            filter.tables().iter().for_each(|table| digest.mix(table.data()));
+            filter.tables().iter().for_each(|table| digest.mix(&table.data().contiguous()));
         }
         ValueRef::Str(text) => digest.mix(&text.bytes()),
         ValueRef::List(list) => list.iter().for_each(|element| digest.mix(&element.bytes())),

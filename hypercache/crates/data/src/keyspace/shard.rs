@@ -5,6 +5,7 @@ mod capturing;
 mod changes;
 mod evict;
 pub mod filtering;
+mod freezing;
 mod noted;
 pub mod relocating;
 mod sampling;
@@ -131,6 +132,7 @@ pub struct Shard {
     capture: Option<Box<Capture>>,
     /// The keys that a migration has to copy again.
     changes: Option<Box<Changes>>,
+    frozen: Vec<freezing::FrozenKey>,
 }
 
 impl Shard {
@@ -153,6 +155,7 @@ impl Shard {
             clock: 0,
             capture: None,
             changes: None,
+            frozen: Vec::new(),
         }
     }
 

@@ -46,22 +46,22 @@ const fn type_of(name: &[u8; 9]) -> u64 {
 
 /// Writes a filter: its header, and the bytes of each link.
 pub fn write_bloom(filter: &Bloom, writer: &mut Writer) {
-    let links = filter.links().iter().map(|link| link.data());
+    let links = filter.links().iter().map(|link| link.data().contiguous());
     write(BLOOM, &filter.header(), links, writer);
 }
 
 /// Writes a filter: its header, and the bytes of each table.
 pub fn write_cuckoo(filter: &Cuckoo, writer: &mut Writer) {
-    let tables = filter.tables().iter().map(|table| table.data());
+    let tables = filter.tables().iter().map(|table| table.data().contiguous());
     write(CUCKOO, &filter.header(), tables, writer);
 }
 
-fn write<'a>(id: u64, header: &'a [u8], parts: impl Iterator<Item = &'a [u8]>, writer: &mut Writer) {
+fn write<'a>(id: u64, header: &'a [u8], parts: impl Iterator<Item = Cow<'a, [u8]>>, writer: &mut Writer) {
     writer.byte(kind::MODULE);
     writer.length(id);
-    for part in std::iter::once(header).chain(parts) {
+    for part in std::iter::once(Cow::Borrowed(header)).chain(parts) {
         writer.length(STRING);
-        writer.string(part);
+        writer.string(&part);
     }
     writer.length(END);
 }
@@ -88,35 +88,19 @@ fn part<'a>(reader: &mut Reader<'a>) -> Result<Cow<'a, [u8]>, Malformed> {
 }
 
 /// Parts of these lengths. All are there before a filter is made for them.
-fn parts<'a>(
-    reader: &mut Reader<'a>,
-    lengths: impl Iterator<Item = usize>,
-) -> Result<Vec<Cow<'a, [u8]>>, Malformed> {
-    let one =
-        |length| part(reader).and_then(|part| if part.len() == length { Ok(part) } else { Err(DAMAGED) });
+fn parts(reader: &mut Reader<'_>, lengths: impl Iterator<Item = usize>) -> Result<Vec<Vec<u8>>, Malformed> {
+    let one = |length| {
+        part(reader).and_then(|part| if part.len() == length { Ok(part.into_owned()) } else { Err(DAMAGED) })
+    };
     lengths.map(one).collect()
 }
 
 fn read_bloom(reader: &mut Reader<'_>) -> Result<Bloom, Malformed> {
     let header = BloomHeader::read(&part(reader)?).ok_or(DAMAGED)?;
-    let links = parts(reader, header.link_bytes())?;
-    let (mut filter, mut start) = (header.empty(), 0);
-    for link in links {
-        filter.load(start, &link).filter(|fits| *fits).ok_or(DAMAGED)?;
-        start += link.len() as u64;
-    }
-    Ok(filter)
+    Ok(header.with_data(parts(reader, header.link_bytes())?))
 }
 
 fn read_cuckoo(reader: &mut Reader<'_>) -> Result<Cuckoo, Malformed> {
     let header = CuckooHeader::read(&part(reader)?).ok_or(DAMAGED)?;
-    let tables = parts(reader, header.table_bytes())?;
-    let (mut filter, mut start) = (header.empty(), 0);
-    for table in tables {
-        if !filter.load(start, &table) {
-            return Err(DAMAGED);
-        }
-        start += table.len() as u64;
-    }
-    Ok(filter)
+    Ok(header.with_data(parts(reader, header.table_bytes())?))
 }

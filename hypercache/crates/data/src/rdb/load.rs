@@ -1,5 +1,7 @@
 //! Reads values in all forms that Redis has written since version 2.
 
+use std::borrow::Cow;
+
 use crate::rdb::Malformed;
 use crate::rdb::Reader;
 use crate::rdb::filter;
@@ -20,6 +22,7 @@ use crate::value::number;
 use crate::value::set::Member;
 use crate::value::set::Set;
 use crate::value::string::Str;
+use crate::value::string::long;
 use crate::value::zset::ZSet;
 
 const UNKNOWN: Malformed = Malformed("unknown value type");
@@ -33,7 +36,7 @@ const NO_PIECE: Malformed = Malformed("unknown quicklist node type");
 const NO_INTEGERS: Malformed = Malformed("corrupt intset");
 
 /// The latest deadline of a field, in milliseconds since the Unix epoch: Redis keeps them in 48 bits.
-const DEADLINE_MAX: u64 = (1 << 48) - 2;
+pub(super) const DEADLINE_MAX: u64 = (1 << 48) - 2;
 
 /// Reads a value that `write_value` has written and whose type the byte before it has told. A collection has at least one
 /// element.
@@ -50,7 +53,10 @@ pub fn read_value_of(
 ) -> Result<Value, Malformed> {
     let value = match kind {
         kind::VALKEY_HASH_TIMED if version >= version::VALKEY_9 => read_valkey_hash(reader, limits)?.into(),
-        kind::STRING => Str::new(&reader.string()?).into(),
+        kind::STRING => match reader.string()? {
+            Cow::Owned(bytes) if bytes.len() >= long::BYTES_MIN => Str::Fixed(bytes.into()).into(),
+            bytes => Str::new(&bytes).into(),
+        },
         kind::LIST | kind::LIST_ZIPLIST | kind::LIST_ZIPLISTS | kind::LIST_PIECES => {
             read_list(kind, reader, limits)?.into()
         }
@@ -217,7 +223,7 @@ fn score_in_text(reader: &mut Reader<'_>) -> Result<f64, Malformed> {
         253 => Err(NO_SCORE),
         254 => Ok(f64::INFINITY),
         255 => Ok(f64::NEG_INFINITY),
-        length => number::float(reader.bytes(length.into())?).ok_or(NO_SCORE),
+        length => number::float(&reader.take(length.into())?).ok_or(NO_SCORE),
     }
 }
 

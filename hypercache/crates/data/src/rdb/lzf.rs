@@ -19,12 +19,27 @@ const TABLE_BITS_MAX: u32 = 14;
 const DAMAGED: Malformed = Malformed("corrupt LZF-compressed string");
 
 /// The text of `len` bytes that `bytes` stand for.
-pub fn decompress(mut bytes: &[u8], len: usize) -> Result<Vec<u8>, Malformed> {
-    if len > bytes.len().saturating_mul(GROWTH_MAX) {
-        return Err(DAMAGED);
-    }
-    let mut text = Vec::with_capacity(len);
-    while let Some((&mark, rest)) = bytes.split_first() {
+pub fn decompress(bytes: &[u8], len: usize) -> Result<Vec<u8>, Malformed> {
+    let mut text = allocate(bytes.len(), len)?;
+    expand(bytes, &mut text, len, true)?;
+    Ok(text)
+}
+
+/// The buffer for a text of `len` bytes, if so many compressed bytes can stand for it.
+pub fn allocate(compressed: usize, len: usize) -> Result<Vec<u8>, Malformed> {
+    if len > compressed.saturating_mul(GROWTH_MAX) { Err(DAMAGED) } else { Ok(Vec::with_capacity(len)) }
+}
+
+/// Decompresses the next piece of a text of `len` bytes. Returns the input that must precede the following piece.
+pub fn expand<'a>(
+    mut bytes: &'a [u8],
+    text: &mut Vec<u8>,
+    len: usize,
+    is_last: bool,
+) -> Result<&'a [u8], Malformed> {
+    while let Some((&mark, rest)) = bytes.split_first()
+        && (is_last || rest.len() >= LITERALS_MAX)
+    {
         bytes = rest;
         if usize::from(mark) < LITERALS_MAX {
             let (literals, rest) = bytes.split_at_checked(usize::from(mark) + 1).ok_or(DAMAGED)?;
@@ -52,7 +67,7 @@ pub fn decompress(mut bytes: &[u8], len: usize) -> Result<Vec<u8>, Malformed> {
             return Err(DAMAGED);
         }
     }
-    if text.len() == len { Ok(text) } else { Err(DAMAGED) }
+    if !is_last || text.len() == len { Ok(bytes) } else { Err(DAMAGED) }
 }
 
 /// A shorter form of `text`, of `bytes_max` bytes at the most; none where there is none.

@@ -8,11 +8,13 @@ pub mod crc64;
 mod exact;
 pub mod file;
 mod filter;
+pub mod footprint;
 mod format;
 mod kind;
 mod listpack;
 mod load;
 mod lzf;
+pub mod part;
 pub mod payload;
 mod reader;
 mod save;
@@ -28,8 +30,10 @@ pub use format::Format;
 pub use load::read_value;
 pub use load::read_value_of;
 pub use reader::Reader;
+pub use save::write_frozen;
 pub use save::write_value;
 pub use save::write_value_for;
+pub use writer::Sink;
 pub use writer::Writer;
 
 /// Bytes that are not what they should be, and in which way.

@@ -1,6 +1,9 @@
 //! Reads lengths, strings and numbers from bytes of any origin.
 
 use std::borrow::Cow;
+use std::fmt;
+use std::io;
+use std::io::Read;
 
 use crate::rdb::CUT_OFF;
 use crate::rdb::Malformed;
@@ -12,10 +15,21 @@ const NO_LENGTH: Malformed = Malformed("unknown length encoding");
 const NO_STRING: Malformed = Malformed("unknown string encoding");
 const TOO_LONG: Malformed = Malformed("a string exceeds the maximum length");
 
-/// The bytes that are still to be read.
-#[derive(Debug, Clone)]
+/// A streaming reader allocates a longer string only after this much of it has arrived, because a length may be false.
+const PROBE_BYTES: usize = 256 << 10;
+
+/// The bytes that are still to be read: a slice, or a stream.
 pub struct Reader<'a> {
     rest: &'a [u8],
+    source: Option<&'a mut dyn Read>,
+    error: Option<io::Error>,
+    allows_lzf: bool,
+}
+
+impl fmt::Debug for Reader<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reader").field("rest", &self.rest).finish_non_exhaustive()
+    }
 }
 
 /// What stands where a length may stand.
@@ -30,15 +44,80 @@ pub(super) enum Length {
 impl<'a> Reader<'a> {
     /// Reads these bytes from the first on.
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes }
+        Self { rest: bytes, source: None, error: None, allows_lzf: true }
     }
 
-    /// Bytes still ahead.
+    /// As `new`, but refuses compressed strings, which could need far more memory than their input.
+    pub(super) fn uncompressed(bytes: &'a [u8]) -> Self {
+        Self { allows_lzf: false, ..Self::new(bytes) }
+    }
+
+    /// Lets `read` decode from a buffered source. Only the bytes that it uses are consumed.
+    ///
+    /// # Errors
+    /// The source failed. If it only ends early, `read` gets a `Malformed` error, as with a slice.
+    pub fn stream<T>(source: &'a mut dyn Read, read: impl FnOnce(&mut Self) -> T) -> io::Result<T> {
+        let mut reader = Self { rest: &[], source: Some(source), error: None, allows_lzf: true };
+        let result = read(&mut reader);
+        reader.error.map_or(Ok(result), Err)
+    }
+
+    fn fill(&mut self, buffer: &mut [u8]) -> Result<(), Malformed> {
+        self.source.as_mut().ok_or(CUT_OFF)?.read_exact(buffer).map_err(|error| {
+            self.error = Some(error).filter(|error| error.kind() != io::ErrorKind::UnexpectedEof);
+            CUT_OFF
+        })
+    }
+
+    /// The next `count` bytes, borrowed from a slice or copied from a stream.
+    #[inline]
+    pub fn take(&mut self, count: usize) -> Result<Cow<'a, [u8]>, Malformed> {
+        if self.source.is_none() {
+            self.bytes(count).map(Cow::Borrowed)
+        } else {
+            self.copy(count).map(Cow::Owned)
+        }
+    }
+
+    fn copy(&mut self, count: usize) -> Result<Vec<u8>, Malformed> {
+        let mut bytes = vec![0; count.min(PROBE_BYTES)];
+        self.fill(&mut bytes)?;
+        if count <= PROBE_BYTES {
+            return Ok(bytes);
+        }
+        bytes.try_reserve_exact(count - PROBE_BYTES).map_err(|_| TOO_LONG)?;
+        while bytes.len() < count {
+            bytes.extend_from_slice(&self.copy((count - bytes.len()).min(PROBE_BYTES))?);
+        }
+        Ok(bytes)
+    }
+
+    fn decompress(&mut self, compressed: usize, length: usize) -> Result<Vec<u8>, Malformed> {
+        if self.source.is_none() || compressed <= PROBE_BYTES {
+            return lzf::decompress(&self.take(compressed)?, length);
+        }
+        let (mut input, mut left) = (self.copy(PROBE_BYTES)?, compressed - PROBE_BYTES);
+        let mut text = lzf::allocate(compressed, length)?;
+        while left > 0 {
+            let next = self.copy(left.min(PROBE_BYTES))?;
+            left -= next.len();
+            input = [lzf::expand(&input, &mut text, length, false)?, &next].concat();
+        }
+        lzf::expand(&input, &mut text, length, true)?;
+        Ok(text)
+    }
+
+    /// A second reader of the rest of a slice, for looking ahead.
+    pub fn ahead(&self) -> Self {
+        Self::new(self.rest)
+    }
+
+    /// Bytes still ahead in a slice.
     pub fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    /// The next `count` bytes.
+    /// The next `count` bytes of a slice.
     pub fn bytes(&mut self, count: usize) -> Result<&'a [u8], Malformed> {
         let (bytes, rest) = self.rest.split_at_checked(count).ok_or(CUT_OFF)?;
         self.rest = rest;
@@ -47,7 +126,10 @@ impl<'a> Reader<'a> {
 
     /// The next `N` bytes.
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
-        let (bytes, rest) = self.rest.split_first_chunk().ok_or(CUT_OFF)?;
+        let Some((bytes, rest)) = self.rest.split_first_chunk() else {
+            let mut bytes = [0; N];
+            return self.fill(&mut bytes).map(|()| bytes);
+        };
         self.rest = rest;
         Ok(*bytes)
     }
@@ -92,13 +174,13 @@ impl<'a> Reader<'a> {
     pub fn string(&mut self) -> Result<Cow<'a, [u8]>, Malformed> {
         let integer = |number: i64| Ok(Cow::Owned(itoa::Buffer::new().format(number).as_bytes().to_vec()));
         match self.length_or_special()? {
-            Length::Plain(length) => self.bytes(string_length(length)?).map(Cow::Borrowed),
+            Length::Plain(length) => self.take(string_length(length)?),
             Length::Special(kind::INTEGER_8) => integer(self.array().map(i8::from_le_bytes)?.into()),
             Length::Special(kind::INTEGER_16) => integer(self.array().map(i16::from_le_bytes)?.into()),
             Length::Special(kind::INTEGER_32) => integer(self.array().map(i32::from_le_bytes)?.into()),
-            Length::Special(kind::COMPRESSED) => {
+            Length::Special(kind::COMPRESSED) if self.allows_lzf => {
                 let (compressed, length) = (string_length(self.length()?)?, string_length(self.length()?)?);
-                lzf::decompress(self.bytes(compressed)?, length).map(Cow::Owned)
+                self.decompress(compressed, length).map(Cow::Owned)
             }
             Length::Special(_) => Err(NO_STRING),
         }

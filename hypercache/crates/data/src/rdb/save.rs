@@ -7,6 +7,10 @@ use crate::rdb::kind;
 use crate::rdb::listpack;
 use crate::rdb::listpack::Listpack;
 use crate::rdb::stream::write_stream;
+use crate::rdb::writer::PIECE_BYTES;
+use crate::value::Value;
+use crate::value::frozen::Content;
+use crate::value::frozen::Frozen;
 use crate::value::hash::Hash;
 use crate::value::hash::Pair;
 use crate::value::list::List;
@@ -41,6 +45,28 @@ pub fn write_value_for(format: Format, value: ValueRef<'_>, writer: &mut Writer)
         }
         ValueRef::Stream(stream) => write_stream(format, stream, writer),
         ValueRef::ZSet(zset) => write_zset(zset, writer),
+    }
+}
+
+/// As `write_value`, for a frozen value.
+pub fn write_frozen(frozen: &Frozen, writer: &mut Writer) {
+    match &frozen.0 {
+        Content::String(string) => {
+            writer.byte(kind::STRING);
+            writer.count(string.length());
+            for start in (0..string.length()).step_by(PIECE_BYTES) {
+                writer.bytes(&string.read(start, PIECE_BYTES));
+            }
+        }
+        Content::Other(Value::ZSet(zset)) if zset.encoding() != "listpack" => {
+            writer.byte(kind::ZSET);
+            writer.count(zset.len());
+            for pair in (0..zset.len()).map(|index| zset.stored(index)) {
+                writer.string(pair.member);
+                writer.double(pair.score);
+            }
+        }
+        Content::Other(value) => write_value(value.view(), writer),
     }
 }
 

@@ -35,12 +35,7 @@ pub fn write_stream(format: Format, stream: &Stream, writer: &mut Writer) {
     writer.byte(kind);
     let blocks = log.written_blocks();
     writer.count(blocks.len());
-    for (first, counts, written, elements) in blocks {
-        let counts =
-            counts.map(|count| Element::Int(i64::try_from(count).expect("less than memory has bytes")));
-        writer.string(&id_bytes(first));
-        writer.string(&listpack::write_before(counts.into_iter(), written, elements));
-    }
+    blocks.for_each(|block| write_block(block, writer));
     writer.count(log.len());
     for id in [log.last_id(), log.first_id(), log.greatest_deleted_id()] {
         write_id(id, writer);
@@ -52,6 +47,15 @@ pub fn write_stream(format: Format, stream: &Stream, writer: &mut Writer) {
         writer.string(name);
         write_group(kind, group, writer);
     }
+}
+
+pub(super) fn write_block(
+    (first, counts, written, elements): (Id, [usize; 2], &[u8], usize),
+    writer: &mut Writer,
+) {
+    let counts = counts.map(|count| Element::Int(i64::try_from(count).expect("less than memory has bytes")));
+    writer.string(&id_bytes(first));
+    writer.string(&listpack::write_before(counts.into_iter(), written, elements));
 }
 
 fn write_group(kind: u8, group: &Group, writer: &mut Writer) {
@@ -79,7 +83,7 @@ fn write_consumer(kind: u8, consumer: &Consumer, writer: &mut Writer) {
     consumer.pending().iter().for_each(|id| writer.bytes(&id_bytes(*id)));
 }
 
-fn write_id(id: Id, writer: &mut Writer) {
+pub(super) fn write_id(id: Id, writer: &mut Writer) {
     writer.length(id.ms);
     writer.length(id.seq);
 }
@@ -132,7 +136,7 @@ fn pass_requests(reader: &mut Reader<'_>) -> Result<(), Malformed> {
     Ok(())
 }
 
-fn read_block(log: &mut Log, reader: &mut Reader<'_>) -> Result<(), Malformed> {
+pub(super) fn read_block(log: &mut Log, reader: &mut Reader<'_>) -> Result<(), Malformed> {
     let first = id_of(&reader.string()?).ok_or(DAMAGED)?;
     let bytes = reader.string()?;
     let (mut written, told) = listpack::open(&bytes)?;
@@ -171,7 +175,7 @@ fn read_group(kind: u8, stream: &mut Stream, reader: &mut Reader<'_>) -> Result<
 fn fill_group(kind: u8, group: &mut Group, reader: &mut Reader<'_>) -> Result<(), Malformed> {
     let mut owned_by_nobody = BTreeMap::new();
     for _ in 0..reader.length()? {
-        let id = id_of(reader.bytes(ID_BYTES)?).ok_or(NO_GROUP)?;
+        let id = id_of(&reader.array::<ID_BYTES>()?).ok_or(NO_GROUP)?;
         let (delivered, deliveries) = (read_time(reader)?, reader.length()?);
         if owned_by_nobody.insert(id, (delivered, deliveries)).is_some() {
             return Err(NO_GROUP);
@@ -189,7 +193,7 @@ fn fill_group(kind: u8, group: &mut Group, reader: &mut Reader<'_>) -> Result<()
         };
         let consumer = group.create_consumer(&name, seen).ok_or(NO_GROUP)?;
         for _ in 0..reader.length()? {
-            let id = id_of(reader.bytes(ID_BYTES)?).ok_or(NO_GROUP)?;
+            let id = id_of(&reader.array::<ID_BYTES>()?).ok_or(NO_GROUP)?;
             let (delivered, deliveries) = owned_by_nobody.remove(&id).ok_or(NO_GROUP)?;
             group.give(id, Pending { consumer, delivered, deliveries }, seen);
         }
@@ -199,7 +203,7 @@ fn fill_group(kind: u8, group: &mut Group, reader: &mut Reader<'_>) -> Result<()
 }
 
 /// A time in milliseconds since the Unix epoch.
-fn read_time(reader: &mut Reader<'_>) -> Result<u64, Malformed> {
+pub(super) fn read_time(reader: &mut Reader<'_>) -> Result<u64, Malformed> {
     checked_time(reader.number()?)
 }
 
@@ -207,7 +211,7 @@ fn checked_time(time: u64) -> Result<u64, Malformed> {
     if i64::try_from(time).is_ok() { Ok(time) } else { Err(NO_TIME) }
 }
 
-fn read_id(reader: &mut Reader<'_>) -> Result<Id, Malformed> {
+pub(super) fn read_id(reader: &mut Reader<'_>) -> Result<Id, Malformed> {
     Ok(Id { ms: reader.length()?, seq: reader.length()? })
 }
 

@@ -1,5 +1,8 @@
 //! Writes lengths, strings and numbers.
 
+use std::fmt;
+use std::io;
+
 use crate::rdb::kind;
 use crate::rdb::lzf;
 use crate::value::number;
@@ -14,14 +17,28 @@ const SAVED_MIN: usize = 4;
 /// Room for the lengths before a string, and for the end of a payload behind it.
 const FRAME_BYTES: usize = 32;
 
+/// A streaming writer passes its output on in pieces of up to about this size.
+pub(super) const PIECE_BYTES: usize = 64 << 10;
+
+/// Receives the output of a streaming writer.
+pub type Sink<'s> = &'s mut dyn FnMut(&[u8]) -> io::Result<()>;
+
 /// What has been written.
-#[derive(Debug, Default)]
-pub struct Writer {
+#[derive(Default)]
+pub struct Writer<'s> {
     bytes: Vec<u8>,
     is_exact: bool,
+    /// The sink and its first error, after which output is discarded.
+    sink: Option<(Sink<'s>, io::Result<()>)>,
 }
 
-impl Writer {
+impl fmt::Debug for Writer<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Writer").field("bytes", &self.bytes).finish_non_exhaustive()
+    }
+}
+
+impl<'s> Writer<'s> {
     /// Nothing yet.
     pub fn new() -> Self {
         Self::default()
@@ -30,7 +47,27 @@ impl Writer {
     /// Goes on after these bytes, and writes values for `read_exact`: elements stay in their order, and strings are not
     /// compressed each by itself.
     pub fn exact(bytes: Vec<u8>) -> Self {
-        Self { bytes, is_exact: true }
+        Self { bytes, is_exact: true, sink: None }
+    }
+
+    /// Passes all that `write` writes to a sink, in bounded pieces.
+    ///
+    /// # Errors
+    /// The sink's first error.
+    pub fn stream(mut self, sink: Sink<'s>, write: impl FnOnce(&mut Self)) -> io::Result<()> {
+        self.sink = Some((sink, Ok(())));
+        write(&mut self);
+        self.flush(&[]);
+        self.sink.map_or(Ok(()), |(_, result)| result)
+    }
+
+    /// Passes on the buffer and then `more`.
+    #[cold]
+    fn flush(&mut self, more: &[u8]) {
+        if let Some((sink, result @ Ok(()))) = &mut self.sink {
+            *result = self.bytes.chunks(PIECE_BYTES).chain(more.chunks(PIECE_BYTES)).try_for_each(sink);
+        }
+        self.bytes.clear();
     }
 
     pub(super) fn is_exact(&self) -> bool {
@@ -53,7 +90,11 @@ impl Writer {
     }
 
     /// Bytes as they are.
+    #[inline]
     pub fn bytes(&mut self, bytes: &[u8]) {
+        if self.sink.is_some() && self.bytes.len() + bytes.len() > PIECE_BYTES {
+            return self.flush(bytes);
+        }
         self.bytes.extend_from_slice(bytes);
     }
 
@@ -98,6 +139,9 @@ impl Writer {
         if let Some(number) = integer.and_then(|number| i32::try_from(number).ok()) {
             return self.integer(number);
         }
+        if self.sink.is_some() && string.len() > PIECE_BYTES {
+            return self.long_string(string);
+        }
         let compressed = (string.len() > PLAIN_BYTES_MAX && !self.is_exact)
             .then(|| lzf::compress(string, string.len() - SAVED_MIN));
         if let Some(compressed) = compressed.flatten() {
@@ -110,6 +154,24 @@ impl Writer {
         self.bytes.reserve(string.len() + FRAME_BYTES);
         self.count(string.len());
         self.bytes(string);
+    }
+
+    /// Writes a string without buffering it. LZF pieces can be concatenated; a first pass finds their total length.
+    fn long_string(&mut self, string: &[u8]) {
+        let pieces = || {
+            string
+                .chunks(PIECE_BYTES)
+                .map(|piece| lzf::compress(piece, usize::MAX).expect("there is no limit"))
+        };
+        let compressed = if self.is_exact { usize::MAX } else { pieces().map(|piece| piece.len()).sum() };
+        if compressed > string.len() - SAVED_MIN {
+            self.count(string.len());
+            return self.bytes(string);
+        }
+        self.special(kind::COMPRESSED);
+        self.count(compressed);
+        self.count(string.len());
+        pieces().for_each(|piece| self.bytes(&piece));
     }
 
     fn integer(&mut self, number: i32) {

@@ -11,6 +11,7 @@ pub mod link;
 use crate::value::bloom::link::Hashes;
 use crate::value::bloom::link::Link;
 use crate::value::bloom::link::Shape;
+use crate::value::shareable::Merge;
 use crate::value::string;
 
 /// Links of a filter.
@@ -41,6 +42,24 @@ impl Settings {
     fn link_rate(&self, number: usize) -> f64 {
         let halvings = if self.scales { number + 1 } else { 0 };
         (0..halvings).fold(self.rate, |rate, _| rate * TIGHTENING)
+    }
+
+    /// The bytes of the links that a new filter with this capacity needs for `items`. 0 if it cannot be created.
+    pub fn bytes_for(&self, capacity: u64, items: u64) -> usize {
+        self.bytes_of_links(0, capacity, items.max(1), BYTES_MAX)
+    }
+
+    /// The bytes of the links from number `first` on that hold `items`, as far as they fit in `bytes_max`.
+    fn bytes_of_links(&self, first: usize, mut capacity: u64, mut items: u64, bytes_max: u64) -> usize {
+        let mut total = 0;
+        for number in first..if self.scales { LINKS_MAX } else { 1 } {
+            let shape = if items > 0 { Shape::new(capacity, self.link_rate(number)) } else { None };
+            let Some(shape) = shape.filter(|shape| shape.bytes() <= bytes_max - total) else { break };
+            total += shape.bytes();
+            items = items.saturating_sub(capacity);
+            capacity = capacity.saturating_mul(self.expansion.into());
+        }
+        total as usize
     }
 }
 
@@ -85,6 +104,16 @@ impl Bloom {
         self.settings
     }
 
+    /// See `Value::freeze`.
+    pub(super) fn share(&mut self) -> Self {
+        Self { links: self.links.iter_mut().map(Link::share).collect(), ..*self }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        self.links.iter_mut().map(|link| link.merge(budget)).fold(Merge::Done, Merge::max)
+    }
+
     /// Its links, the oldest first.
     pub fn links(&self) -> &[Link] {
         &self.links
@@ -122,6 +151,18 @@ impl Bloom {
         }
         self.links.last_mut().expect("a filter has a link").insert(Hashes::of(item));
         Ok(true)
+    }
+
+    /// The most bytes that inserting `items` allocates.
+    pub fn growth_bytes<'a>(&self, items: impl ExactSizeIterator<Item = &'a [u8]>) -> usize {
+        let Some(last) = self.links.last() else { return 0 };
+        let room = last.shape().capacity.saturating_sub(last.items());
+        if items.len() as u64 <= room {
+            return 0;
+        }
+        let excess = (items.filter(|item| !self.contains(item)).count() as u64).saturating_sub(room);
+        let capacity = last.shape().capacity.saturating_mul(self.settings.expansion.into());
+        self.settings.bytes_of_links(self.links.len(), capacity, excess, BYTES_MAX - self.bit_bytes as u64)
     }
 
     /// The shape of a further link.

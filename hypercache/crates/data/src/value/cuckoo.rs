@@ -17,6 +17,7 @@ pub mod table;
 use crate::value::cuckoo::fingerprint::Print;
 use crate::value::cuckoo::table::Shape;
 use crate::value::cuckoo::table::Table;
+use crate::value::shareable::Merge;
 use crate::value::string;
 
 /// Tables of a filter; RedisBloom's `cf-max-expansions`.
@@ -74,11 +75,21 @@ impl Cuckoo {
     /// An empty filter for so many items; none where it would need too many bytes or no fingerprint keeps the rate.
     pub fn new(capacity: u64, settings: Settings) -> Option<Self> {
         let settings = Settings { expansion: rounded(settings.expansion), ..settings };
+        let tables = vec![Table::new(Self::first_shape(capacity, settings)?)];
+        Some(Self { settings, tables, deleted: 0, compacted_to: 0 })
+    }
+
+    /// The bytes that `new` allocates.
+    pub fn bytes_for(capacity: u64, settings: Settings) -> usize {
+        Self::first_shape(capacity, settings).and_then(|shape| shape.bytes()).unwrap_or(0) as usize
+    }
+
+    fn first_shape(capacity: u64, settings: Settings) -> Option<Shape> {
         let buckets = (capacity / u64::from(settings.bucket_size)).max(1).checked_next_power_of_two()?;
         let width = rate::next_width(settings.bucket_size, settings.rate, std::iter::empty())?;
         let shape = Shape { buckets, bucket_size: settings.bucket_size, width };
         shape.bytes().filter(|bytes| *bytes <= BYTES_MAX)?;
-        Some(Self { settings, tables: vec![Table::new(shape)], deleted: 0, compacted_to: 0 })
+        Some(shape)
     }
 
     /// A filter with RedisBloom's defaults.
@@ -89,6 +100,16 @@ impl Cuckoo {
     /// How it was made.
     pub fn settings(&self) -> Settings {
         self.settings
+    }
+
+    /// See `Value::freeze`.
+    pub(super) fn share(&mut self) -> Self {
+        Self { tables: self.tables.iter_mut().map(Table::share).collect(), ..*self }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        self.tables.iter_mut().map(|table| table.merge(budget)).fold(Merge::Done, Merge::max)
     }
 
     /// Its tables, the oldest first.
@@ -132,6 +153,15 @@ impl Cuckoo {
 
     /// Puts an item in once more. Where that fails nothing has changed.
     pub fn insert(&mut self, item: &[u8]) -> Result<(), Full> {
+        self.insert_with(item, |_| Some(()))
+    }
+
+    /// Like `insert`, but adds a table only if `reserve` grants its bytes.
+    pub fn insert_with<R>(
+        &mut self,
+        item: &[u8],
+        reserve: impl FnOnce(usize) -> Option<R>,
+    ) -> Result<(), Full> {
         let print = Print::of(item);
         if self.tables.iter_mut().any(|table| table.place(print)) {
             return Ok(());
@@ -140,7 +170,9 @@ impl Cuckoo {
         if self.tables.last_mut().is_some_and(|last| last.place_by_moving(print, moves_max)) {
             return Ok(());
         }
-        let mut table = Table::new(self.next_shape()?);
+        let shape = self.next_shape()?;
+        let _reserved = shape.bytes().and_then(|bytes| reserve(bytes as usize)).ok_or(Full::Bytes)?;
+        let mut table = Table::new(shape);
         table.place(print);
         self.tables.push(table);
         self.compacted_to = 0;

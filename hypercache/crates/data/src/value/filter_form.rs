@@ -9,3 +9,11 @@ pub fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
     *bytes = rest;
     Some(*first)
 }
+
+/// Zeroed bytes that are resident. The OS would otherwise provide the pages as items are added, past the memory budget.
+pub fn resident_zeros(len: usize) -> Vec<u8> {
+    const PAGE_BYTES: usize = 4096;
+    let mut bytes = vec![0; len];
+    bytes.iter_mut().step_by(PAGE_BYTES).for_each(|byte| *byte = std::hint::black_box(0));
+    bytes
+}

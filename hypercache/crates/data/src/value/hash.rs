@@ -11,6 +11,7 @@ use crate::value::limits::Limits;
 use crate::value::records::Place;
 use crate::value::records::Position;
 use crate::value::records::Records;
+use crate::value::shareable::Merge;
 
 /// A hash.
 #[derive(Debug, Clone)]
@@ -195,6 +196,19 @@ impl Hash {
             Form::Plain(records) => records.address(),
             Form::Timed(timed) => Some(std::ptr::from_ref(&**timed).cast()),
         }
+    }
+
+    /// See `Value::freeze`.
+    pub(super) fn share(&mut self) -> Self {
+        Self(match self.parts() {
+            (records, None) => Form::Plain(records.share()),
+            (records, Some(times)) => Form::Timed(Box::new((records.share(), times.summary()))),
+        })
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        self.parts().0.merge(budget)
     }
 
     /// As `Value::dispose`.

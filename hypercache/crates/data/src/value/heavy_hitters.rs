@@ -32,6 +32,10 @@ pub struct HeavyHitters {
 struct Counter {
     key: Vec<u8>,
     hash: u64,
+    /// The part of the count that was taken over from other keys.
+    inherited: u64,
+    /// The samples of this key since it got the counter.
+    samples: u64,
 }
 
 #[derive(Debug)]
@@ -62,9 +66,15 @@ impl HeavyHitters {
 
     /// Adds a weight to a key.
     pub fn add(&mut self, key: &[u8], weight: u64) {
+        self.add_samples(key, weight, 1);
+    }
+
+    /// Adds a weight that counts as this many samples for `top_confirmed`.
+    pub fn add_samples(&mut self, key: &[u8], weight: u64, samples: u64) {
         self.total = self.total.saturating_add(weight);
         let hash = self.hasher.hash_one(key);
         if let Some(at) = self.by_key.find(hash, |at| self.counters[*at].key == key) {
+            self.counters[*at].samples += samples;
             return self.raise(*at, weight);
         }
         let at = if self.counters.len() < self.capacity { self.new_counter() } else { self.free_smallest() };
@@ -73,6 +83,8 @@ impl HeavyHitters {
         counter.key.extend_from_slice(key);
         counter.key.shrink_to(KEY_BYTES_KEPT);
         counter.hash = hash;
+        counter.inherited = self.heap[self.places[at]].count;
+        counter.samples = samples;
         self.by_key.insert_unique(hash, at, |at| self.counters[*at].hash);
         self.raise(at, weight);
     }
@@ -80,7 +92,7 @@ impl HeavyHitters {
     /// The index of a counter that has counted nothing.
     fn new_counter(&mut self) -> usize {
         let at = self.counters.len();
-        self.counters.push(Counter { key: Vec::new(), hash: 0 });
+        self.counters.push(Counter { key: Vec::new(), hash: 0, inherited: 0, samples: 0 });
         self.heap.push(Count { count: 0, of: at });
         self.places.push(at);
         self.sift_up(at);
@@ -101,6 +113,10 @@ impl HeavyHitters {
         self.total /= 2;
         // Whoever had no less than another has no less still, so the heap stays one.
         self.heap.iter_mut().for_each(|counted| counted.count /= 2);
+        for counter in &mut self.counters {
+            counter.inherited /= 2;
+            counter.samples /= 2;
+        }
     }
 
     /// Forgets everything.
@@ -110,8 +126,21 @@ impl HeavyHitters {
 
     /// The heaviest keys with what was counted for them, the heaviest first.
     pub fn top(&self, count: usize) -> Vec<(&[u8], u64)> {
-        let mut all: Vec<_> =
-            self.heap.iter().map(|counted| (&*self.counters[counted.of].key, counted.count)).collect();
+        let all = self.heap.iter().map(|counted| (&*self.counters[counted.of].key, counted.count));
+        Self::heaviest(all.collect(), count)
+    }
+
+    /// As `top`, but only keys with at least `samples_min` samples, and without the weight that they took over from
+    /// other keys. These counts are never too large.
+    pub fn top_confirmed(&self, count: usize, samples_min: u64) -> Vec<(&[u8], u64)> {
+        let confirmed = self.heap.iter().filter_map(|counted| {
+            let counter = &self.counters[counted.of];
+            (counter.samples >= samples_min).then(|| (&*counter.key, counted.count - counter.inherited))
+        });
+        Self::heaviest(confirmed.collect(), count)
+    }
+
+    fn heaviest(mut all: Vec<(&[u8], u64)>, count: usize) -> Vec<(&[u8], u64)> {
         if count < all.len() {
             all.select_nth_unstable_by_key(count, |&(key, count)| (Reverse(count), key));
             all.truncate(count);
@@ -179,6 +208,19 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn confirmed_keys_have_their_own_samples_and_weight(
+            added in prop::collection::vec((0..8_u8, 1..50_u64), 0..200),
+        ) {
+            let mut hitters = HeavyHitters::new(6);
+            added.iter().for_each(|(key, weight)| hitters.add(&[*key], *weight));
+            for (key, count) in hitters.top_confirmed(usize::MAX, 3) {
+                let weights: Vec<u64> = added.iter().filter(|it| it.0 == key[0]).map(|it| it.1).collect();
+                let sum: u64 = weights.iter().sum();
+                prop_assert!(weights.len() >= 3 && count <= sum && count + hitters.total() / 6 >= sum);
+            }
+        }
+
         #[test]
         fn halving_keeps_the_bounds_and_the_order(
             added in prop::collection::vec((0..20_u8, 1..50_u64), 1..200),

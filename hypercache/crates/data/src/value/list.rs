@@ -17,6 +17,7 @@ use crate::value::list::chunk::Chunk;
 use crate::value::list::entries::Entries;
 use crate::value::list::entry::Element;
 use crate::value::list::pieces::Pieces;
+use crate::value::shareable::Merge;
 
 /// An end of a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -213,9 +214,41 @@ impl List {
 
     /// The elements piece by piece, each with the bytes of a listpack of its entries.
     pub fn pieces(&self) -> impl ExactSizeIterator<Item = (usize, impl Iterator<Item = Element<'_>>)> {
-        let pieces: Vec<_> =
-            self.entries().map(|entries| (entries.listpack_bytes(), entries.iter())).collect();
-        pieces.into_iter()
+        self.pieces_from(0)
+    }
+
+    /// As `pieces`, from the piece at an index on.
+    pub fn pieces_from(
+        &self,
+        first: usize,
+    ) -> impl ExactSizeIterator<Item = (usize, impl Iterator<Item = Element<'_>>)> {
+        let count = match &self.0 {
+            Form::Small(_) => 1,
+            Form::Large(pieces) => pieces.chunks().len(),
+        };
+        (first..count).map(|at| {
+            let entries = match &self.0 {
+                Form::Small(small) => read(small),
+                Form::Large(pieces) => pieces.chunks()[at].entries(),
+            };
+            (entries.listpack_bytes(), entries.iter())
+        })
+    }
+
+    /// See `Value::freeze`.
+    pub(super) fn share(&mut self) -> Self {
+        match &mut self.0 {
+            Form::Small(_) => self.clone(),
+            Form::Large(pieces) => Self(Form::Large(Box::new(pieces.share()))),
+        }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        match &mut self.0 {
+            Form::Small(_) => Merge::Done,
+            Form::Large(pieces) => pieces.merge(budget),
+        }
     }
 
     /// Notes that Redis would keep it in several pieces.
@@ -230,7 +263,7 @@ impl List {
             Form::Large(pieces) => {
                 let chunks = pieces.chunks();
                 let (at, within) = pieces.locate(number).unwrap_or((chunks.len(), 0));
-                let others = chunks.range((at + 1).min(chunks.len())..);
+                let others = chunks.range((at + 1).min(chunks.len())..chunks.len());
                 (chunks.get(at).map(|chunk| chunk.entries().iter_from(within)), Some(others))
             }
         };

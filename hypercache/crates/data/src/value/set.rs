@@ -10,6 +10,7 @@ use crate::value::records::Layout;
 use crate::value::records::Position;
 use crate::value::records::Records;
 use crate::value::set::integers::Integers;
+use crate::value::shareable::Merge;
 
 /// A set.
 #[derive(Debug, Clone)]
@@ -210,6 +211,22 @@ impl Set {
         match &self.0 {
             Form::Integers(integers) => integers.address(),
             Form::Strings(records) => records.address(),
+        }
+    }
+
+    /// See `Value::freeze`.
+    pub(super) fn share(&mut self) -> Self {
+        match &mut self.0 {
+            Form::Integers(_) => self.clone(),
+            Form::Strings(records) => Self(Form::Strings(records.share())),
+        }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        match &mut self.0 {
+            Form::Integers(_) => Merge::Done,
+            Form::Strings(records) => records.merge(budget),
         }
     }
 

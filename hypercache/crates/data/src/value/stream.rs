@@ -8,7 +8,10 @@ pub mod log;
 pub mod trim;
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
 
+use crate::value::shareable::Merge;
 use crate::value::stream::group::Group;
 use crate::value::stream::id::Id;
 use crate::value::stream::log::Log;
@@ -20,7 +23,8 @@ const GROUP_BYTES: usize = 2 * (size_of::<Box<[u8]>>() + size_of::<Group>());
 #[derive(Debug, Default)]
 pub struct Stream {
     log: Log,
-    groups: BTreeMap<Box<[u8]>, Group>,
+    /// A group that a frozen view shares is copied by its first change.
+    groups: BTreeMap<Box<[u8]>, Arc<Group>>,
     group_bytes: usize,
 }
 
@@ -45,21 +49,37 @@ impl Stream {
         self.log.heap_bytes() + self.group_bytes
     }
 
+    /// See `Value::freeze`.
+    pub(super) fn share(&mut self) -> Self {
+        Self { log: self.log.share(), groups: self.groups.clone(), ..*self }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        self.log.blocks.merge(budget)
+    }
+
     /// Groups in the order of their names.
     pub fn groups(&self) -> impl ExactSizeIterator<Item = (&[u8], &Group)> {
-        self.groups.iter().map(|(name, group)| (&**name, group))
+        self.groups.iter().map(|(name, group)| (&**name, &**group))
+    }
+
+    /// The first group whose name is not less than this one.
+    pub(crate) fn group_from(&self, name: &[u8]) -> Option<(&[u8], &Group)> {
+        let mut groups = self.groups.range::<[u8], _>((Bound::Included(name), Bound::Unbounded));
+        groups.next().map(|(name, group)| (&**name, &**group))
     }
 
     /// The group of this name.
     pub fn group(&self, name: &[u8]) -> Option<&Group> {
-        self.groups.get(name)
+        self.groups.get(name).map(Arc::as_ref)
     }
 
     /// Lets `change` work on the group of this name beside the entries; none where there is no such group.
     pub fn change_group<R>(&mut self, name: &[u8], change: impl FnOnce(&mut Group, &Log) -> R) -> Option<R> {
         let group = self.groups.get_mut(name)?;
         let before = group.heap_bytes();
-        let result = change(group, &self.log);
+        let result = change(Arc::make_mut(group), &self.log);
         self.group_bytes = self.group_bytes - before + group.heap_bytes();
         Some(result)
     }
@@ -71,7 +91,7 @@ impl Stream {
         }
         let group = Group::new(last, read);
         self.group_bytes += bytes_of(name, &group);
-        self.groups.insert(name.into(), group);
+        self.groups.insert(name.into(), Arc::new(group));
         true
     }
 
@@ -96,7 +116,8 @@ fn bytes_of(name: &[u8], group: &Group) -> usize {
 /// A copy has no room to spare.
 impl Clone for Stream {
     fn clone(&self) -> Self {
-        let groups = self.groups.clone();
+        let groups: BTreeMap<Box<[u8]>, _> =
+            self.groups().map(|(name, group)| (name.into(), Arc::new(group.clone()))).collect();
         let group_bytes = groups.iter().map(|(name, group)| bytes_of(name, group)).sum();
         Self { log: self.log.clone(), groups, group_bytes }
     }

@@ -11,6 +11,7 @@ use std::cmp::Ordering;
 
 use crate::value::limits::Limits;
 use crate::value::records::Position;
+use crate::value::shareable::Merge;
 use crate::value::zset::large::Large;
 use crate::value::zset::packed::Packed;
 
@@ -93,6 +94,30 @@ impl ZSet {
         match &self.0 {
             Form::Packed(packed) => packed.address(),
             Form::Large(large) => Some(std::ptr::from_ref(&**large).cast()),
+        }
+    }
+
+    /// See `Value::freeze`. The view of a large sorted set has no ranks: read it with `stored`.
+    pub(super) fn share(&mut self) -> Self {
+        match &mut self.0 {
+            Form::Packed(_) => self.clone(),
+            Form::Large(large) => Self(Form::Large(Box::new(large.share()))),
+        }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        match &mut self.0 {
+            Form::Packed(_) => Merge::Done,
+            Form::Large(large) => large.merge(budget),
+        }
+    }
+
+    /// The pair at an index below `len`, in storage order.
+    pub(crate) fn stored(&self, index: usize) -> Pair<'_> {
+        match &self.0 {
+            Form::Packed(packed) => packed.iter().nth(index).expect("the index is in range"),
+            Form::Large(large) => large.pair(index as u32),
         }
     }
 

@@ -9,14 +9,23 @@
 //! entries in the encoding of snapshots.
 
 use std::io;
+use std::io::BufRead as _;
+use std::io::BufReader;
 use std::io::Read;
 
+use hypercache_data::keyspace::capture::Captured;
+use hypercache_data::keyspace::capture::LargeEntry;
+use hypercache_data::keyspace::entry::Entry;
+use hypercache_data::rdb::Reader;
+use hypercache_data::rdb::Sink;
 use hypercache_data::value::limits::Limits;
 use thiserror::Error;
+use xxhash_rust::xxh3::Xxh3;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::backup::Key;
-use crate::snapshot::parcel;
+use crate::snapshot::entry;
+use crate::snapshot::large;
 
 /// The first bytes of an archive.
 pub const MAGIC: [u8; 6] = *b"HCBAK\n";
@@ -26,6 +35,8 @@ pub const VERSION: u16 = 1;
 const HEADER_BYTES: usize = 9;
 /// The fastest regular level, because the partition's leader compresses.
 const ZSTD_LEVEL: i32 = 1;
+/// The entries of a key frame that `KeyBlock::count` decodes. Only the last entry of a frame can reach beyond them.
+const COUNTED_BYTES_MAX: u64 = 2 << 20;
 
 /// What a frame holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,50 +86,141 @@ impl Encoder {
         out.extend(xxh3_64_with_seed(&out[start..], self.number).to_le_bytes());
         self.number += 1;
     }
+
+    /// Streams the next frame. `payload` must produce exactly `length` bytes.
+    ///
+    /// # Errors
+    /// `payload` or the sink failed.
+    pub fn stream(
+        &mut self,
+        (kind, length): (Kind, u64),
+        sink: Sink<'_>,
+        payload: impl FnOnce(Sink<'_>) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut checksum = Xxh3::with_seed(self.number);
+        let mut put = |piece: &[u8]| {
+            checksum.update(piece);
+            sink(piece)
+        };
+        put(&[&[kind as u8][..], &length.to_le_bytes()].concat())?;
+        payload(&mut put)?;
+        self.number += 1;
+        sink(&checksum.digest().to_le_bytes())
+    }
+
+    /// Streams a key frame with one entry of a store, captured at `time`.
+    ///
+    /// # Errors
+    /// The compressor or the sink failed.
+    pub fn stream_large(
+        &mut self,
+        (store, time): (u64, u64),
+        entry: &LargeEntry,
+        sink: Sink<'_>,
+    ) -> io::Result<()> {
+        let payload = |sink: Sink<'_>| {
+            sink([store.to_le_bytes(), time.to_le_bytes()].as_flattened())?;
+            large::stream_zstd(entry, None, sink)
+        };
+        let mut length = 0;
+        payload(&mut |piece| {
+            length += piece.len() as u64;
+            Ok(())
+        })?;
+        self.stream((Kind::Keys, length), sink, payload)
+    }
 }
 
 /// Reads and verifies consecutive frames.
 #[derive(Debug, Default)]
 pub struct Decoder {
     number: u64,
-    frame: Vec<u8>,
+    payload: Vec<u8>,
 }
 
 impl Decoder {
-    /// Returns the kind and the payload of the next frame.
+    /// Reads the header of the next frame.
     ///
     /// # Errors
-    /// The frame is incomplete or corrupt, or `source` failed.
-    pub fn read(&mut self, source: &mut impl Read) -> Result<(Kind, &[u8]), FrameError> {
+    /// The header is incomplete or corrupt, or `source` failed.
+    pub fn open<R: Read>(&mut self, mut source: R) -> Result<Frame<R>, FrameError> {
         let mut header = [0; HEADER_BYTES];
         source.read_exact(&mut header)?;
         let [kind, length @ ..] = header;
         let kind = [Kind::Catalog, Kind::Keys, Kind::End].into_iter().find(|known| *known as u8 == kind);
-        let kind = kind.ok_or_else(|| FrameError::Corrupt("unknown kind of frame".to_owned()))?;
-        self.frame.clear();
-        self.frame.extend(header);
-        // The buffer grows with the bytes that arrive, because the length is not verified yet.
-        source.take(u64::from_le_bytes(length)).read_to_end(&mut self.frame)?;
-        let mut checksum = [0; 8];
-        source.read_exact(&mut checksum)?;
-        if u64::from_le_bytes(checksum) != xxh3_64_with_seed(&self.frame, self.number) {
-            return Err(FrameError::Corrupt(format!("checksum mismatch in frame {}", self.number)));
-        }
+        let kind = kind.ok_or_else(|| corrupt("unknown kind of frame"))?;
+        let (number, length, mut checksum) =
+            (self.number, u64::from_le_bytes(length), Xxh3::with_seed(self.number));
+        checksum.update(&header);
         self.number += 1;
-        Ok((kind, &self.frame[HEADER_BYTES..]))
+        Ok(Frame { kind, length, number, payload: source.take(length), checksum })
+    }
+
+    /// Returns the kind and the whole payload of the next frame.
+    ///
+    /// # Errors
+    /// The frame is incomplete or corrupt, or `source` failed.
+    pub fn read(&mut self, source: &mut impl Read) -> Result<(Kind, &[u8]), FrameError> {
+        let mut frame = self.open(source)?;
+        self.payload.clear();
+        // The buffer grows with the bytes that arrive, because the length is not verified yet.
+        frame.read_to_end(&mut self.payload)?;
+        let kind = frame.kind;
+        frame.finish().map(|()| (kind, &self.payload[..]))
     }
 }
 
-/// The payload of a key frame.
-#[derive(Debug, Clone, Copy)]
-pub struct KeyBlock<'a> {
+/// A frame whose payload is being read. Nothing is verified before `finish`.
+pub struct Frame<R> {
+    /// What it holds.
+    pub kind: Kind,
+    /// The length of its payload.
+    pub length: u64,
+    number: u64,
+    payload: io::Take<R>,
+    checksum: Xxh3,
+}
+
+impl<R: Read> Frame<R> {
+    /// Skips the rest of the payload and verifies the checksum.
+    ///
+    /// # Errors
+    /// The frame is incomplete or corrupt, or the source failed.
+    pub fn finish(mut self) -> Result<(), FrameError> {
+        io::copy(&mut self, &mut io::sink())?;
+        let mut checksum = [0; 8];
+        self.payload.get_mut().read_exact(&mut checksum)?;
+        if u64::from_le_bytes(checksum) != self.checksum.digest() {
+            return Err(corrupt(format!("checksum mismatch in frame {}", self.number)));
+        }
+        Ok(())
+    }
+}
+
+impl<R: Read> Read for Frame<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.payload.read(buffer).inspect(|count| self.checksum.update(&buffer[..*count]))
+    }
+}
+
+fn corrupt(reason: impl ToString) -> FrameError {
+    FrameError::Corrupt(reason.to_string())
+}
+
+/// The decoded payload of a key frame.
+#[derive(Debug)]
+pub struct KeyBlock {
     /// The `StoreInfo::id` of the keys' store.
     pub store: u64,
     time: u64,
-    compressed: &'a [u8],
+    /// The entries that had not expired when they were captured.
+    entries: Vec<Captured<Entry>>,
 }
 
-impl<'a> KeyBlock<'a> {
+impl KeyBlock {
+    /// The beginning of a payload that is enough for `count`.
+    pub const PREFIX_BYTES: usize = 2 * COUNTED_BYTES_MAX as usize;
+
     /// Encodes entries that were captured at `time`.
     ///
     /// # Errors
@@ -128,33 +230,50 @@ impl<'a> KeyBlock<'a> {
         Ok([&store.to_le_bytes()[..], &time.to_le_bytes(), &compressed].concat())
     }
 
-    /// Splits a payload into its parts.
+    /// Decodes a payload without buffering it.
     ///
     /// # Errors
-    /// It is too short.
-    pub fn parse(payload: &'a [u8]) -> Result<Self, FrameError> {
-        let short = || FrameError::Corrupt("a key frame is too short".to_owned());
-        let (store, rest) = payload.split_first_chunk().ok_or_else(short)?;
-        let (time, compressed) = rest.split_first_chunk().ok_or_else(short)?;
-        Ok(Self { store: u64::from_le_bytes(*store), time: u64::from_le_bytes(*time), compressed })
+    /// It is corrupt.
+    pub fn parse(payload: impl Read) -> Result<Self, FrameError> {
+        Self::decode(payload, u64::MAX).map(|(block, _)| block).map_err(corrupt)
+    }
+
+    /// Returns the store and the number of keys of a payload, from its first `PREFIX_BYTES`. All values are decoded,
+    /// except a large one.
+    ///
+    /// # Errors
+    /// It is corrupt.
+    pub fn count(prefix: &[u8]) -> Result<(u64, u64), FrameError> {
+        let (block, is_cut) = Self::decode(prefix, COUNTED_BYTES_MAX).map_err(corrupt)?;
+        Ok((block.store, block.entries.len() as u64 + u64::from(is_cut)))
+    }
+
+    /// Decodes up to `limit` bytes of entries. Also returns whether the limit cut an entry off.
+    fn decode(mut payload: impl Read, limit: u64) -> io::Result<(Self, bool)> {
+        let mut numbers = [[0; 8]; 2];
+        payload.read_exact(numbers.as_flattened_mut())?;
+        let [store, time] = numbers.map(u64::from_le_bytes);
+        let mut block = Self { store, time, entries: Vec::new() };
+        let mut raw = BufReader::new(zstd::stream::Decoder::new(payload)?.take(limit));
+        while !raw.fill_buf()?.is_empty() {
+            let captured = match Reader::stream(&mut raw, |reader| entry::read(reader, &Limits::DEFAULT))? {
+                Err(_) if raw.get_ref().limit() == 0 => return Ok((block, true)),
+                read => read.map_err(io::Error::other)?,
+            };
+            if !captured.entry.expired(time) && captured.deadline().is_none_or(|deadline| deadline > time) {
+                block.entries.push(captured);
+            }
+        }
+        Ok((block, false))
     }
 
     /// Visits the keys that had not expired when they were captured.
     ///
     /// # Errors
-    /// The entries are corrupt, or `visit` failed.
-    pub fn for_each<E: From<FrameError>>(
-        &self,
-        mut visit: impl FnMut(Key<'_>) -> Result<(), E>,
-    ) -> Result<(), E> {
-        let bytes = zstd::stream::decode_all(self.compressed);
-        let bytes = bytes.map_err(|error| FrameError::Corrupt(error.to_string()))?;
-        let entries = parcel::unpack(&bytes, &Limits::default());
-        for captured in entries.map_err(|error| FrameError::Corrupt(error.to_string()))? {
+    /// `visit` failed.
+    pub fn for_each<E>(&self, mut visit: impl FnMut(Key<'_>) -> Result<(), E>) -> Result<(), E> {
+        for captured in &self.entries {
             let deadline = captured.deadline();
-            if captured.entry.expired(self.time) || deadline.is_some_and(|deadline| deadline <= self.time) {
-                continue;
-            }
             let session_ttl = captured.lifetime.map(|lifetime| lifetime.ttl).filter(|ttl| *ttl != 0);
             let key = Key::of(&captured.entry, self.time);
             visit(Key { deadline, session_ttl, frequency: captured.frequency, ..key })?;

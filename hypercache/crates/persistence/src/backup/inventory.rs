@@ -25,6 +25,9 @@ pub struct Inventory {
     pub databases: usize,
     /// The largest serialized value that a restore can write, in bytes.
     pub max_value_bytes: u64,
+    /// Whether every node accepts a value in parts (`rdb::part`). `max_value_bytes` then applies to each part.
+    #[serde(default)]
+    pub accepts_parts: bool,
 }
 
 /// The memory limits of one node.

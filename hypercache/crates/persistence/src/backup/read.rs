@@ -64,11 +64,13 @@ impl ArchiveFile {
             _ => return Err(corrupt("the catalog is missing")),
         };
         loop {
-            let block = match decoder.read(&mut source)? {
-                (Kind::Keys, payload) => KeyBlock::parse(payload)?,
-                (Kind::End, _) => break,
-                (Kind::Catalog, _) => return Err(corrupt("there is a second catalog")),
+            let mut frame = decoder.open(&mut source)?;
+            let block = match frame.kind {
+                Kind::Keys => KeyBlock::parse(&mut frame),
+                Kind::End => break frame.finish()?,
+                Kind::Catalog => return Err(corrupt("there is a second catalog")),
             };
+            let block = frame.finish().and(block)?;
             let store = catalog.stores.iter().find(|store| store.id == block.store);
             let index = store.ok_or_else(|| corrupt("keys belong to an unknown store"))?.index;
             block.for_each(|key| visit(index, key).map_err(ScanError::Visitor))?;

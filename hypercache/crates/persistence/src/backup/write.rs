@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 
+use hypercache_data::rdb::Sink;
+
 use crate::backup::Catalog;
 use crate::backup::frame;
 use crate::backup::frame::Encoder;
@@ -66,10 +68,21 @@ impl<'a> ArchiveWriter<'a> {
     }
 
     fn append(&mut self, kind: Kind, payload: &[u8]) -> io::Result<()> {
-        let mut frame = Vec::new();
-        self.position.encoder.push(kind, payload, &mut frame);
-        self.file.write_all_at(&frame, self.position.offset)?;
-        self.position.offset += frame.len() as u64;
-        Ok(())
+        self.stream((kind, payload.len() as u64), |sink| sink(payload))
+    }
+
+    /// Appends a frame of this kind and length, whose payload arrives in pieces.
+    ///
+    /// # Errors
+    /// `payload` failed, or the file cannot be written.
+    pub fn stream(
+        &mut self,
+        header: (Kind, u64),
+        payload: impl FnOnce(Sink<'_>) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let Checkpoint { offset, encoder } = &mut self.position;
+        let mut sink =
+            |piece: &[u8]| self.file.write_all_at(piece, *offset).map(|()| *offset += piece.len() as u64);
+        encoder.stream(header, &mut sink, payload)
     }
 }

@@ -212,6 +212,12 @@ impl Buffer {
         self.bytes
     }
 
+    /// The allocated size of its frames.
+    pub(super) fn allocated_bytes(&self) -> usize {
+        let frames = self.full.iter().chain([&self.open]).map(|chunk| &chunk.bytes);
+        frames.chain(&self.spare).map(Vec::capacity).sum()
+    }
+
     /// Bytes of those that have left.
     pub(super) fn drained_bytes(&self) -> u64 {
         self.bytes.saturating_sub(self.held)

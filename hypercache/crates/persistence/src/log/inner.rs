@@ -58,6 +58,8 @@ pub(super) struct Inner {
     appended: AtomicU64,
     written: AtomicU64,
     synced: AtomicU64,
+    /// The allocated size of the writer's queue, whose lock is held during disk I/O.
+    queued_bytes: AtomicU64,
     /// What `synced` becomes when a mended log is whole.
     reached: AtomicU64,
     condition: AtomicU8,
@@ -125,6 +127,7 @@ impl Inner {
             appended: position(),
             written: position(),
             synced: position(),
+            queued_bytes: AtomicU64::new(0),
             reached: position(),
             condition: AtomicU8::new(WHOLE),
             reason: Mutex::default(),
@@ -234,6 +237,7 @@ impl Inner {
             return self.check();
         }
         self.buffer.lock().drain(&mut writer.queue, to_disk);
+        self.note_queue(writer);
         if writer.queue.is_empty() {
             return Ok(());
         }
@@ -242,6 +246,7 @@ impl Inner {
             self.written.store(written, Release);
             self.buffer.lock().recycle(bytes);
         });
+        self.note_queue(writer);
         let took = began.elapsed();
         if wrote.frames > 0 {
             self.counters.wrote(wrote.frames, wrote.bytes, took);
@@ -293,6 +298,7 @@ impl Inner {
         self.set_condition(BROKEN, Some(why.clone()));
         writer.queue.clear();
         self.buffer.lock().drop_records();
+        self.queued_bytes.store(0, Release);
         self.report(operation, error, true);
         self.progress.send_replace(());
         LogFailure(why)
@@ -525,6 +531,15 @@ impl Inner {
     pub(super) fn unsynced_since(&self) -> Option<SystemTime> {
         let since = self.buffer.lock().unsynced_since()?;
         SystemTime::now().checked_sub(since.elapsed())
+    }
+
+    fn note_queue(&self, writer: &Writer) {
+        self.queued_bytes
+            .store(writer.queue.iter().map(|chunk| chunk.bytes.capacity() as u64).sum(), Release);
+    }
+
+    pub(super) fn buffer_bytes(&self) -> u64 {
+        self.buffer.lock().allocated_bytes() as u64 + self.queued_bytes.load(Acquire)
     }
 
     pub(super) fn tally(&self) -> Tally {

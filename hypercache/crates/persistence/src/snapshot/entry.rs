@@ -4,6 +4,9 @@
 //! was touched, unless then (4); hits (2); how often its key was asked for (1); its deadline (8), or its session's times:
 //! touched, time to live, deadline (24); the length of its key and the key; its value as `rdb::write_value` writes it.
 
+use std::borrow::Borrow;
+use std::borrow::Cow;
+
 use hypercache_data::keyspace::capture::Captured;
 use hypercache_data::keyspace::entry::Access;
 use hypercache_data::keyspace::entry::Entry;
@@ -17,7 +20,9 @@ use hypercache_data::rdb::read_exact;
 use hypercache_data::rdb::write_value;
 use hypercache_data::value::limits::Limits;
 use hypercache_data::value::string::BYTES_MAX;
+use hypercache_data::value::string::Str;
 use hypercache_data::value::string::StrRef;
+use hypercache_data::value::string::long;
 
 const TOUCHED: u8 = 1;
 const HITS: u8 = 2;
@@ -33,7 +38,16 @@ const LONG_KEY: Malformed = Malformed("a key exceeds the maximum length");
 
 /// Appends an entry.
 pub(super) fn write(captured: Captured<&Entry>, bytes: Vec<u8>) -> Vec<u8> {
-    let Captured { entry, lifetime, frequency } = captured;
+    let mut writer = Writer::exact(bytes);
+    write_header(&captured, &mut writer);
+    write_value(captured.entry.value(), &mut writer);
+    writer.into_bytes()
+}
+
+/// Writes everything before the value.
+pub(super) fn write_header(captured: &Captured<impl Borrow<Entry>>, writer: &mut Writer) {
+    let (entry, lifetime, frequency): (&Entry, _, _) =
+        (captured.entry.borrow(), captured.lifetime, captured.frequency);
     let Access { touched, written, hits } = entry.access();
     let deadline = if lifetime.is_none() { entry.deadline() } else { None };
     let mut flags = 0;
@@ -46,7 +60,6 @@ pub(super) fn write(captured: Captured<&Entry>, bytes: Vec<u8>) -> Vec<u8> {
     ] {
         flags |= if is_there { flag } else { 0 };
     }
-    let mut writer = Writer::exact(bytes);
     writer.byte(flags);
     writer.bytes(&written.to_le_bytes());
     if flags & TOUCHED != 0 {
@@ -62,12 +75,10 @@ pub(super) fn write(captured: Captured<&Entry>, bytes: Vec<u8>) -> Vec<u8> {
     }
     writer.count(entry.key().len());
     writer.bytes(entry.key());
-    write_value(entry.value(), &mut writer);
-    writer.into_bytes()
 }
 
 /// Reads an entry.
-pub(super) fn read(reader: &mut Reader<'_>, limits: &Limits) -> Result<Captured<Entry>, Malformed> {
+pub(crate) fn read(reader: &mut Reader<'_>, limits: &Limits) -> Result<Captured<Entry>, Malformed> {
     let flags = reader.byte()?;
     if flags >= 2 * SESSION {
         return Err(UNKNOWN);
@@ -84,9 +95,12 @@ pub(super) fn read(reader: &mut Reader<'_>, limits: &Limits) -> Result<Captured<
         None
     };
     let length = usize::try_from(reader.length()?).ok().filter(|length| *length <= BYTES_MAX);
-    let key = reader.bytes(length.ok_or(LONG_KEY)?)?;
+    let key = &*reader.take(length.ok_or(LONG_KEY)?)?;
     let access = Access { touched, written, hits };
     let entry = match read_exact(reader, limits)? {
+        Exact::Str(Cow::Owned(string)) if string.len() >= long::BYTES_MIN => {
+            Entry::again(key, Str::Long(string.into()).into(), deadline, access)
+        }
         Exact::Str(string) => Entry::again(key, StrRef::new(&string).into(), deadline, access),
         Exact::Value(value) => Entry::again(key, Given::Value(value), deadline, access),
     };

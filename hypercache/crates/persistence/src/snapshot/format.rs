@@ -141,7 +141,8 @@ pub(super) struct Block {
     pub(super) raw: u64,
     /// Length of the entries as they are stored.
     pub(super) stored: u64,
-    checksum: u64,
+    /// Of the stored bytes.
+    pub(super) checksum: u64,
 }
 
 impl Block {
@@ -160,19 +161,25 @@ impl Block {
             }
         }
         let (compression, stored) = stored;
+        let (raw, checksum) = (raw.len() as u64, xxh3_64_with_seed(&stored, id));
+        let block = Self { compression, entries, shard, number, raw, stored: stored.len() as u64, checksum };
+        (block.encode(id), stored)
+    }
+
+    pub(super) fn encode(self, id: u64) -> [u8; BLOCK] {
+        let Self { compression, entries, shard, number, raw, stored, checksum } = self;
         let mut bytes = [0; BLOCK];
         put(&mut bytes, 0, &BLOCK_MAGIC);
         put(&mut bytes, 4, &[block::code(compression)]);
         put(&mut bytes, 8, &entries.to_le_bytes());
         put(&mut bytes, 12, &shard.to_le_bytes());
-        let checksum = xxh3_64_with_seed(&stored, id);
-        let numbers = [number, raw.len() as u64, stored.len() as u64, checksum];
+        let numbers = [number, raw, stored, checksum];
         for (at, number) in (16..).step_by(8).zip(numbers) {
             put(&mut bytes, at, &number.to_le_bytes());
         }
         let checksum = xxh3_64_with_seed(&bytes[..48], id);
         put(&mut bytes, 48, &checksum.to_le_bytes());
-        (bytes, stored)
+        bytes
     }
 
     /// Reads the header of a block; none where there is no whole one.

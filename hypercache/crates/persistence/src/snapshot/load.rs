@@ -1,6 +1,7 @@
 //! Loads a snapshot into a keyspace, on several threads.
 
 use std::panic;
+use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
@@ -20,7 +21,7 @@ use crate::snapshot::read::Damage;
 use crate::snapshot::read::ReadError;
 use crate::snapshot::read::Snapshot;
 use crate::snapshot::read::blocks::Piece;
-use crate::snapshot::read::unpack;
+use crate::snapshot::read::blocks::Stored;
 
 /// Blocks that wait for each thread.
 const WAITING: usize = 8;
@@ -42,7 +43,7 @@ pub struct Loaded {
 struct Work {
     block: Block,
     offset: u64,
-    stored: Vec<u8>,
+    stored: Stored,
 }
 
 struct Loader<'a> {
@@ -52,6 +53,8 @@ struct Loader<'a> {
     progress: &'a Progress,
     /// Nothing more is to be done: there is an error, or it was cancelled.
     is_over: AtomicBool,
+    /// The first disk error of a thread that decodes.
+    error: OnceLock<ReadError>,
 }
 
 /// Puts all keys of a snapshot into a keyspace that is empty, with as many threads as are asked for and one that reads. Keys
@@ -67,10 +70,17 @@ pub fn load(
     progress: &Progress,
 ) -> Result<Loaded, ReadError> {
     let began = Instant::now();
-    let loader = Loader { snapshot, keyspace, limits, progress, is_over: AtomicBool::new(false) };
+    let loader = Loader {
+        snapshot,
+        keyspace,
+        limits,
+        progress,
+        is_over: AtomicBool::new(false),
+        error: OnceLock::new(),
+    };
     let (read, keys, mut damage) =
         if snapshot.bytes() < ALONE_BYTES_MAX { loader.load_alone() } else { loader.load_on(threads.max(1)) };
-    read?;
+    loader.error.into_inner().map_or(read, Err)?;
     damage.sort_by_key(|damage| damage.offset);
     match damage.first() {
         Some(first) if !snapshot.repairs() => Err(snapshot.damaged(first.clone())),
@@ -151,8 +161,8 @@ impl Loader<'_> {
             if self.is_over.load(Relaxed) {
                 continue;
             }
-            match unpack(&block, stored, &self.limits) {
-                Ok(entries) => {
+            match self.snapshot.unpack(&block, offset, stored, &self.limits) {
+                Ok(Ok(entries)) => {
                     let (all, put) = (entries.len(), self.put(entries));
                     keys += put as u64;
                     self.progress.add_keys(put as u64);
@@ -161,7 +171,11 @@ impl Loader<'_> {
                         self.note(&mut damage, Damage { offset, reason });
                     }
                 }
-                Err(reason) => self.note(&mut damage, Damage { offset, reason }),
+                Ok(Err(reason)) => self.note(&mut damage, Damage { offset, reason }),
+                Err(error) => {
+                    self.error.get_or_init(|| error);
+                    self.is_over.store(true, Relaxed);
+                }
             }
         }
         (keys, damage)

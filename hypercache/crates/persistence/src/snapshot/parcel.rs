@@ -5,17 +5,21 @@ use std::sync::Arc;
 use crossbeam_channel::Receiver;
 use crossbeam_channel::Sender;
 use hypercache_data::keyspace::capture::Captured;
+use hypercache_data::keyspace::capture::LargeEntry;
 use hypercache_data::keyspace::entry::Entry;
 use hypercache_data::keyspace::shard::Shard;
 use hypercache_data::rdb::Malformed;
 use hypercache_data::rdb::Reader;
+use hypercache_data::rdb::part::WHOLE_BYTES_MAX;
 use hypercache_data::value::limits::Limits;
 
 use crate::snapshot::entry;
+use crate::snapshot::large;
 use crate::snapshot::progress::Progress;
 use crate::snapshot::take::Busy;
 use crate::snapshot::take::keeper::Part;
 use crate::snapshot::take::keeper::ShardKeeper;
+use crate::snapshot::take::keeper::waiting_bytes;
 use crate::snapshot::write::Chunk;
 
 /// What comes of capturing shards.
@@ -27,6 +31,13 @@ pub enum Parcel {
         shard: u32,
         /// The entries.
         bytes: Vec<u8>,
+    },
+    /// An entry that is too large for one buffer. See `snapshot::large`.
+    Large {
+        /// The number that the shard was given.
+        shard: u32,
+        /// The entry.
+        entry: LargeEntry,
     },
     /// All that a shard had is there.
     Finished(u32),
@@ -86,6 +97,14 @@ impl Packing {
             Part::Chunk(Chunk { shard, bytes, .. }) => {
                 self.progress.unqueue(bytes.len());
                 Parcel::Entries { shard, bytes }
+            }
+            Part::Large(shard, entry) => {
+                self.progress.unqueue(waiting_bytes(&entry));
+                if entry.bytes > WHOLE_BYTES_MAX {
+                    Parcel::Large { shard, entry }
+                } else {
+                    Parcel::Entries { shard, bytes: large::to_bytes(&entry) }
+                }
             }
             Part::Finished(shard) => Parcel::Finished(number(shard)),
             Part::Lost(shard) => Parcel::Lost(number(shard)),

@@ -25,9 +25,11 @@ use crate::snapshot::format::Sums;
 use crate::snapshot::format::VERSION;
 use crate::snapshot::read::blocks::Blocks;
 use crate::snapshot::read::blocks::Piece;
+use crate::snapshot::read::blocks::Stored;
 use crate::window::Window;
 
 pub(super) mod blocks;
+mod streamed;
 
 /// A part of a file that is not as it was written.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -172,6 +174,20 @@ impl Snapshot {
         Blocks::new(Arc::clone(&self.file), self.length, self.head.id, self.begins_whole, self.sums)
     }
 
+    /// Decodes a block from `blocks`.
+    pub(super) fn unpack(
+        &self,
+        block: &Block,
+        offset: u64,
+        stored: Stored,
+        limits: &Limits,
+    ) -> Result<Unpacked, ReadError> {
+        match stored {
+            Some(stored) => Ok(unpack(block, stored, limits)),
+            None => streamed::unpack(&*self.file, block, offset, limits).map_err(|error| self.refused(error)),
+        }
+    }
+
     /// Its entries, in no order. After damage it goes on with what is whole behind it; after any other error it ends.
     pub fn entries(&self, limits: Limits) -> Entries<'_> {
         Entries { snapshot: self, limits, blocks: Some(self.blocks()), block: Vec::new().into_iter() }
@@ -195,11 +211,9 @@ impl Snapshot {
 }
 
 /// The entries of a block: all, or what is wrong with them.
-pub(super) fn unpack(
-    block: &Block,
-    stored: Vec<u8>,
-    limits: &Limits,
-) -> Result<Vec<Captured<Entry>>, String> {
+type Unpacked = Result<Vec<Captured<Entry>>, String>;
+
+fn unpack(block: &Block, stored: Vec<u8>, limits: &Limits) -> Unpacked {
     let raw = block.unpack(stored)?;
     let count = block.entries as usize;
     if count > raw.len() / entry::BYTES_MIN {
@@ -234,12 +248,16 @@ impl Iterator for Entries<'_> {
             }
             let damage = match self.blocks.as_mut()?.next_piece() {
                 Ok(Some(Piece::Block { block, offset, stored })) => {
-                    match unpack(&block, stored, &self.limits) {
-                        Ok(entries) => {
+                    match self.snapshot.unpack(&block, offset, stored, &self.limits) {
+                        Ok(Ok(entries)) => {
                             self.block = entries.into_iter();
                             continue;
                         }
-                        Err(reason) => Damage { offset, reason },
+                        Ok(Err(reason)) => Damage { offset, reason },
+                        Err(error) => {
+                            self.blocks = None;
+                            return Some(Err(error));
+                        }
                     }
                 }
                 Ok(Some(Piece::Damage(damage))) => damage,

@@ -183,6 +183,16 @@ impl Taking {
                     self.progress.add_keys(keys);
                     self.progress.set_bytes(file.bytes());
                 }
+                Part::Large(shard, entry) => {
+                    self.progress.unqueue(keeper::waiting_bytes(&entry));
+                    let written = file.add_large(shard, &entry, &self.progress);
+                    if self.progress.is_cancelled() {
+                        return Err(TakeError::Cancelled);
+                    }
+                    written.map_err(told)?;
+                    self.progress.add_keys(1);
+                    self.progress.set_bytes(file.bytes());
+                }
                 Part::Finished(shard) => walk.finished(shard),
                 Part::Lost(shard) => return Err(TakeError::Incomplete(shard)),
             }

@@ -37,6 +37,7 @@ use crate::snapshot::take::TakeError;
 mod crash;
 mod damage;
 mod golden;
+mod large;
 mod live;
 mod round;
 

@@ -9,15 +9,21 @@ use std::time::Duration;
 use std::time::Instant;
 
 use hypercache_config::Compression;
+use hypercache_data::keyspace::capture::LargeEntry;
+use hypercache_data::rdb::Sink;
+use hypercache_data::rdb::part::WHOLE_BYTES_MAX;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::disk::Disk;
 use crate::disk::DiskFile;
 use crate::disk::append_all;
 use crate::snapshot::format::Block;
+use crate::snapshot::format::COMPRESSED_MAX;
 use crate::snapshot::format::End;
 use crate::snapshot::format::Head;
 use crate::snapshot::format::Sums;
+use crate::snapshot::large;
+use crate::snapshot::progress::Progress;
 
 /// How the names of snapshots end.
 pub const EXTENSION: &str = "hcs";
@@ -34,6 +40,9 @@ const SYNC_BYTES: u64 = 32 << 20;
 
 /// The same while others are at work: more at once keeps processors and the disk from them for milliseconds.
 const SYNC_BYTES_BESIDE_OTHERS: u64 = 256 << 10;
+
+/// The least between two syncs within a large value. Old values that writes hand over wait in memory meanwhile.
+const SYNC_BYTES_WITHIN_VALUE: u64 = 4 << 20;
 
 /// Entries one after the other.
 #[derive(Debug, Default)]
@@ -146,7 +155,61 @@ impl Writer {
         self.sums.blocks += 1;
         self.sums.keys += u64::from(chunk.entries);
         self.sums.raw_bytes += chunk.bytes.len() as u64;
-        if self.bytes - self.synced >= self.sync_bytes {
+        self.sync_after(self.sync_bytes)
+    }
+
+    /// Writes an entry as a block of its own. The header comes first, so the entry is encoded more than once.
+    pub(super) fn add_large(
+        &mut self,
+        shard: u32,
+        entry: &LargeEntry,
+        progress: &Progress,
+    ) -> io::Result<()> {
+        if entry.bytes <= WHOLE_BYTES_MAX {
+            return self.add(Chunk { shard, entries: 1, bytes: large::to_bytes(entry) });
+        }
+        let id = self.head.id;
+        // Returns the length and the checksum of the output.
+        let pass = |compression, raw, sink: Sink<'_>| -> io::Result<(u64, u64)> {
+            let (mut length, mut checksum) = (0, Xxh3::with_seed(id));
+            let mut measure = |piece: &[u8]| {
+                length += piece.len() as u64;
+                checksum.update(piece);
+                if progress.is_cancelled() { Err(io::Error::other("cancelled")) } else { sink(piece) }
+            };
+            match compression {
+                Compression::None => large::stream(entry, &mut measure)?,
+                _ => large::stream_zstd(entry, Some(raw), &mut measure)?,
+            }
+            Ok((length, checksum.digest()))
+        };
+        let (compression, number) = (Compression::None, self.sums.blocks);
+        let (raw, checksum) = pass(compression, 0, &mut |_| Ok(()))?;
+        let mut block = Block { compression, entries: 1, shard, number, raw, stored: raw, checksum };
+        // zstd stands in for LZ4, whose library cannot write a block in pieces.
+        if self.compression != Compression::None && raw <= COMPRESSED_MAX as u64 {
+            let (stored, checksum) = pass(Compression::Zstd, raw, &mut |_| Ok(()))?;
+            if stored < raw {
+                block = Block { compression: Compression::Zstd, stored, checksum, ..block };
+            }
+        }
+        self.put(&block.encode(id))?;
+        let written = pass(block.compression, raw, &mut |piece| {
+            self.put(piece)?;
+            progress.set_bytes(self.bytes);
+            self.sync_after(self.sync_bytes.max(SYNC_BYTES_WITHIN_VALUE))
+        })?;
+        if written != (block.stored, block.checksum) {
+            return Err(io::Error::other("a value changed while it was written"));
+        }
+        self.sums.blocks += 1;
+        self.sums.keys += 1;
+        self.sums.raw_bytes += raw;
+        Ok(())
+    }
+
+    fn sync_after(&mut self, bytes: u64) -> io::Result<()> {
+        if self.bytes - self.synced >= bytes {
             let began = Instant::now();
             self.file.sync_data()?;
             self.sync_time += began.elapsed();

@@ -3,6 +3,11 @@
 //! Handlers write here and know nothing of the version: where RESP2 lacks a type, the writer sends what Redis sends in
 //! its place.
 
+mod memory;
+
+pub use memory::Cut;
+
+use crate::budget;
 use crate::number;
 use crate::resp::Protocol;
 use crate::resp::written::Written;
@@ -18,8 +23,14 @@ pub struct ReplyWriter {
     written: Written,
     protocol: Protocol,
     bytes_max: usize,
-    cut: bool,
+    cut: Option<Cut>,
     shares: bool,
+    /// Whether output that does not fit the memory budget is dropped.
+    guarded: bool,
+    /// The length that the buffer may reach without a check.
+    unchecked_until: usize,
+    /// None for a small reply that goes straight to its client.
+    allowance: Option<Box<memory::Allowance>>,
 }
 
 impl Default for ReplyWriter {
@@ -31,7 +42,16 @@ impl Default for ReplyWriter {
 impl ReplyWriter {
     /// An empty reply for a client that speaks `protocol`.
     pub fn new(protocol: Protocol) -> Self {
-        Self { written: Written::default(), protocol, bytes_max: BYTES_MAX, cut: false, shares: false }
+        Self {
+            written: Written::default(),
+            protocol,
+            bytes_max: BYTES_MAX,
+            cut: None,
+            shares: false,
+            guarded: false,
+            unchecked_until: budget::BYTES_MIN,
+            allowance: None,
+        }
     }
 
     /// An empty reply that does not copy long strings, for whoever can send them from where they are.
@@ -54,7 +74,7 @@ impl ReplyWriter {
     /// and has to be taken back.
     #[inline]
     pub fn take_cut(&mut self) -> bool {
-        std::mem::take(&mut self.cut)
+        self.cut.take().is_some()
     }
 
     /// The version that is written.
@@ -106,6 +126,9 @@ impl ReplyWriter {
     #[inline]
     pub fn clear(&mut self, kept_bytes: usize) {
         self.written.clear(kept_bytes);
+        if self.allowance.is_some() {
+            self.release();
+        }
     }
 
     /// Takes what is written, if it was not made to share long strings.
@@ -117,8 +140,10 @@ impl ReplyWriter {
     /// Appends a reply that was written apart, to tell its length before it.
     pub fn append(&mut self, other: &Self) {
         debug_assert_eq!(self.protocol, other.protocol, "both are for the same client");
-        self.cut |= other.cut;
-        self.written.append(&other.written);
+        self.cut = self.cut.or(other.cut);
+        if self.cut.is_none() {
+            self.written.append(&other.written);
+        }
     }
 
     /// `OK`.
@@ -168,7 +193,7 @@ impl ReplyWriter {
         match string {
             StrRef::Int(number) => self.bulk_integer(number),
             StrRef::Fixed(bytes) | StrRef::Growing(bytes) => self.bulk(bytes),
-            StrRef::Long(long) if self.shares && self.len() < self.bytes_max => {
+            StrRef::Long(long) if self.may_share() && self.len() < self.bytes_max => {
                 self.header(b'$', long.len() as i64);
                 self.written.share(long.clone());
                 self.written.own.extend(*b"\r\n");
@@ -181,7 +206,10 @@ impl ReplyWriter {
     pub fn bulk(&mut self, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
         if self.is_full() {
-            self.cut = true;
+            self.cut = Some(Cut::TooLong);
+            return;
+        }
+        if !self.admits(bytes.len()) {
             return;
         }
         self.written.own.reserve(bytes.len() + 16);
@@ -197,6 +225,9 @@ impl ReplyWriter {
 
     /// No value, where a value would stand.
     pub fn null(&mut self) {
+        if !self.admits(0) {
+            return;
+        }
         self.written.own.extend_from_slice(match self.protocol {
             Protocol::Resp2 => b"$-1\r\n",
             Protocol::Resp3 => b"_\r\n",
@@ -213,7 +244,9 @@ impl ReplyWriter {
 
     /// Begins an array of `count` elements.
     pub fn array(&mut self, count: usize) {
-        self.header(b'*', count as i64);
+        if self.admits(0) {
+            self.header(b'*', count as i64);
+        }
     }
 
     /// Begins a map of `count` pairs: keys and values follow in turn.
@@ -284,6 +317,9 @@ impl ReplyWriter {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text),
             Protocol::Resp3 => {
+                if !self.admits(text.len()) {
+                    return;
+                }
                 self.header(b'=', text.len() as i64 + 4);
                 self.written.own.extend_from_slice(&format);
                 self.written.own.push(b':');
@@ -294,6 +330,9 @@ impl ReplyWriter {
     }
 
     fn line(&mut self, mark: u8, text: &[u8]) {
+        if !self.admits(text.len()) {
+            return;
+        }
         self.written.own.push(mark);
         self.written.own.extend_from_slice(text);
         self.written.own.extend_from_slice(b"\r\n");

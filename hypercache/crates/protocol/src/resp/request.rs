@@ -4,6 +4,7 @@
 //! Errors carry Redis's own texts.
 
 mod ahead;
+mod discard;
 mod foreign;
 
 use std::ops::Range;
@@ -98,6 +99,8 @@ pub struct Parser {
     from_inline: bool,
     /// Set while the arguments of a finished command may still be asked for.
     finished: Option<usize>,
+    /// While a refused request is discarded, the bytes that are left of its current argument.
+    discarding: Option<usize>,
 }
 
 impl Parser {

@@ -61,6 +61,11 @@ impl Long {
         }
     }
 
+    /// Whether it can be changed and grown to `len` bytes without a copy.
+    pub fn has_room(&self, len: usize) -> bool {
+        Arc::strong_count(&self.buffer) == 1 && len <= self.buffer.capacity()
+    }
+
     /// Bytes on the heap, all of which count for each who holds it.
     pub fn heap_bytes(&self) -> usize {
         self.buffer.capacity() + SHARING_BYTES

@@ -1,5 +1,7 @@
 //! Who makes room: for a command before it writes, and in the background where that was not enough.
 
+mod replicas;
+
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
@@ -79,6 +81,9 @@ enum Scope<'a> {
 /// Stores that may evict, with the bytes that each holds.
 type Shares<'a> = SmallVec<[(&'a Store, u64); 4]>;
 
+/// Restricts eviction to some shards; none: all that this node leads.
+type Among<'a> = Option<&'a dyn Fn(&Store, usize) -> bool>;
+
 /// Makes room.
 pub struct Evictor {
     registry: Arc<Registry>,
@@ -156,6 +161,7 @@ impl Evictor {
         if limit != 0 {
             more |= self.work(Scope::All, limit, until, now, &mut freed) == End::Later;
         }
+        more |= self.relieve_replicas(until, now, &mut freed);
         (freed, more)
     }
 
@@ -247,6 +253,22 @@ impl Evictor {
 
     /// Lets entries go until `target` bytes are free, in up to `steps` steps.
     fn free(&self, scope: Scope<'_>, target: u64, steps: u32, now: UnixMillis, freed: &mut Freed) -> End {
+        self.free_among((scope, None), target, steps, now, freed)
+    }
+
+    fn may_evict_from(&self, (store, among): (&Store, Among<'_>), shard: usize) -> bool {
+        self.registry.leads(store, shard) && among.is_none_or(|among| among(store, shard))
+    }
+
+    /// As `free`, from some shards only.
+    fn free_among(
+        &self,
+        (scope, among): (Scope<'_>, Among<'_>),
+        target: u64,
+        steps: u32,
+        now: UnixMillis,
+        freed: &mut Freed,
+    ) -> End {
         let (mut sum, mut busy) = (0, 0);
         // What each holds changes little in these steps, and adding it up for each of them would cost more than the step.
         let shares = match scope {
@@ -258,8 +280,8 @@ impl Evictor {
                 return End::Room;
             }
             let step = match scope {
-                Scope::One(store) => self.evict_one(store, now, freed),
-                Scope::All => self.evict_anywhere(&shares, now, freed),
+                Scope::One(store) => self.evict_one(store, among, now, freed),
+                Scope::All => self.evict_anywhere(&shares, among, now, freed),
             };
             match step {
                 Step::Freed(bytes) => sum += bytes,
@@ -278,10 +300,16 @@ impl Evictor {
     }
 
     /// Lets an entry of some store go: each store pays in proportion to what it holds.
-    fn evict_anywhere(&self, shares: &Shares<'_>, now: UnixMillis, freed: &mut Freed) -> Step {
+    fn evict_anywhere(
+        &self,
+        shares: &Shares<'_>,
+        among: Among<'_>,
+        now: UnixMillis,
+        freed: &mut Freed,
+    ) -> Step {
         let Some((first, _)) = shares.first() else { return Step::Nothing };
         if shares.len() == 1 {
-            return self.evict_one(first, now, freed);
+            return self.evict_one(first, among, now, freed);
         }
         let total = shares.iter().map(|(_, bytes)| bytes).sum::<u64>().max(1);
         let mut at = first.evictions().stripe().random() % total;
@@ -294,7 +322,7 @@ impl Evictor {
         // One that has nothing left, or whose shards are all in use, hands over to the next.
         let mut busy = false;
         for offset in 0..shares.len() {
-            match self.evict_one(shares[(chosen + offset) % shares.len()].0, now, freed) {
+            match self.evict_one(shares[(chosen + offset) % shares.len()].0, among, now, freed) {
                 Step::Nothing => {}
                 Step::Busy => busy = true,
                 freed => return freed,
@@ -304,15 +332,15 @@ impl Evictor {
     }
 
     /// Lets an entry of this store go.
-    fn evict_one(&self, store: &Store, now: UnixMillis, freed: &mut Freed) -> Step {
-        let Some(policy) = store.policy() else { return self.evict_session(store, now, freed) };
+    fn evict_one(&self, store: &Store, among: Among<'_>, now: UnixMillis, freed: &mut Freed) -> Step {
+        let Some(policy) = store.policy() else { return self.evict_session(store, among, now, freed) };
         let mut stripe = store.evictions().stripe();
         if stripe.policy != Some(policy) {
             stripe.policy = Some(policy);
             stripe.pool.clear();
         }
-        let (held, mut busy) = self.sample(store, policy, &mut stripe, now);
-        match self.take_best(store, policy, &mut stripe, held, now, &mut busy) {
+        let (held, mut busy) = self.sample((store, among), policy, &mut stripe, now);
+        match self.take_best((store, among), policy, &mut stripe, held, now, &mut busy) {
             Some((at, mut shard, hash)) => {
                 let gone = shard.evict(hash, policy, now);
                 let (entry, overdue) = gone.expect("it was ranked under the same lock");
@@ -328,7 +356,7 @@ impl Evictor {
     }
 
     /// Lets a session of this store go, with all its keys.
-    fn evict_session(&self, store: &Store, now: UnixMillis, freed: &mut Freed) -> Step {
+    fn evict_session(&self, store: &Store, among: Among<'_>, now: UnixMillis, freed: &mut Freed) -> Step {
         if store.eviction() != Rule::Session {
             return Step::Nothing;
         }
@@ -344,7 +372,7 @@ impl Evictor {
                 busy = true;
                 continue;
             };
-            if !self.registry.leads(store, at) {
+            if !self.may_evict_from((store, among), at) {
                 continue;
             }
             let mut gone = Vec::new();
@@ -365,7 +393,7 @@ impl Evictor {
     /// Fills the pool from shards that nobody holds; the last of them, still locked, and whether others were in use.
     fn sample<'a>(
         &self,
-        store: &'a Store,
+        (store, among): (&'a Store, Among<'_>),
         policy: Policy,
         stripe: &mut Stripe,
         now: UnixMillis,
@@ -383,7 +411,7 @@ impl Evictor {
                 busy = true;
                 continue;
             };
-            if !self.registry.leads(store, at) {
+            if !self.may_evict_from((store, among), at) {
                 continue;
             }
             let random = stripe.random();
@@ -402,7 +430,7 @@ impl Evictor {
     /// Takes the best candidate that still is one, with its shard locked. `held` is locked already.
     fn take_best<'a>(
         &self,
-        store: &'a Store,
+        (store, among): (&'a Store, Among<'_>),
         policy: Policy,
         stripe: &mut Stripe,
         mut held: Option<(usize, LockedShard<'a>)>,
@@ -424,8 +452,9 @@ impl Evictor {
                 in_use.push(best);
                 continue;
             };
-            let rank =
-                shard.rank_at(best.hash, policy, now).filter(|_| self.registry.leads(store, best.shard));
+            let rank = shard
+                .rank_at(best.hash, policy, now)
+                .filter(|_| self.may_evict_from((store, among), best.shard));
             let Some(rank) = rank else {
                 held = Some((best.shard, shard));
                 continue;

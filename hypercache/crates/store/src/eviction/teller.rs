@@ -1,12 +1,14 @@
 //! Tells what was evicted: not each key, which would take longer than evicting it, but what has come together.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use hypercache_telemetry::Event;
 use hypercache_telemetry::ExpiryMode;
 use hypercache_telemetry::Telemetry;
 use hypercache_telemetry::catalogue;
 use hypercache_telemetry::events::store::StoreEvicted;
+use hypercache_telemetry::operation::STORE_EVICT;
 
 use crate::Registry;
 use crate::eviction::tally::Powers;
@@ -41,7 +43,7 @@ impl Teller {
             record(&catalogue::EVICTED_AGE.of(&[name]), &tally.ages, 1.0);
             record(&catalogue::EVICTED_IDLE.of(&[name]), &tally.idle, 1.0);
             record(&catalogue::EVICTED_HITS.of(&[name]), &tally.hits, 1.0);
-            StoreEvicted {
+            let evicted = StoreEvicted {
                 store: name,
                 policy: store.eviction().redis_name(),
                 keys: tally.keys,
@@ -51,8 +53,9 @@ impl Teller {
                 longest_ns: tally.longest_ns,
                 used_bytes: store.census().total_bytes() as u64,
                 limit_bytes: store.limit_bytes(),
-            }
-            .emit();
+            };
+            self.telemetry
+                .succeeded_with(&STORE_EVICT, Duration::from_nanos(tally.took_ns), || evicted.emit());
         }
     }
 }

@@ -60,6 +60,13 @@ events! {
         node: &'a str as "hypercache.cluster.node",
     };
 
+    /// Replicas fit on no node.
+    WARN Node ["configuration"] ["denied"] failure "cluster.memory_missing" "partitions stay under-replicated because their replicas do not fit in memory"
+    MemoryMissing {
+        /// The memory that is missing.
+        bytes: u64 as "hypercache.bytes",
+    };
+
     /// A node wants to come in and cannot.
     WARN Node ["configuration"] ["denied"] failure "cluster.node_not_admitted" "node's request to join the cluster was rejected"
     NodeNotAdmitted<'a> {
@@ -160,7 +167,9 @@ events! {
 
     /// This node has reached another.
     DEBUG Node ["network"] ["connection" "start"] success "peer.connected" "connected to peer"
-    PeerConnected {
+    PeerConnected<'a> {
+        /// Its name.
+        name: &'a str as "hypercache.cluster.node",
         /// Its number.
         node: u32 as "hypercache.cluster.node_number",
         /// What the connection is for: control or data.
@@ -170,6 +179,8 @@ events! {
     /// This node cannot reach another, or not any more. Told again only for another reason.
     WARN Node ["network"] ["connection" "end"] failure "peer.lost" "peer connection failed or was lost"
     PeerLost<'a> {
+        /// Its name.
+        name: &'a str as "hypercache.cluster.node",
         /// Its number.
         node: u32 as "hypercache.cluster.node_number",
         /// What the connection is for: control or data.
@@ -190,6 +201,8 @@ events! {
     /// Another node and this one do not talk to each other.
     WARN Node ["network" "authentication"] ["denied"] failure "peer.refuses" "handshake with peer rejected by one side"
     PeerRefuses<'a> {
+        /// Its name.
+        name: &'a str as "hypercache.cluster.node",
         /// Its number.
         node: u32 as "hypercache.cluster.node_number",
         /// Where it is reached.

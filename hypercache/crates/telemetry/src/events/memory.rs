@@ -15,6 +15,19 @@ events! {
         data_limit_bytes: u64 as "hypercache.data_limit_bytes",
     };
 
+    /// A request was refused because it would exceed the memory limit of this node, a replica or the client's node.
+    WARN Node ["process"] ["denied"] failure "memory.reservation_refused" "request rejected: not enough free memory"
+    ReservationRefused {
+        /// One of a fixed set: request, write, reply, script.
+        purpose: &'static str as "event.reason",
+        /// Bytes that the request needed.
+        bytes: u64 as "hypercache.bytes",
+        /// Resident bytes of the process.
+        used_bytes: u64 as "hypercache.used_bytes",
+        /// The memory limit of the process.
+        limit_bytes: u64 as "hypercache.limit_bytes",
+    } => |e| catalogue::RESERVATIONS_REFUSED.of(&[e.purpose]).increment(1);
+
     /// The process has come nearer to its memory limit: others have to give way.
     WARN Node ["process"] ["change"] failure "memory.pressure_raised" "memory pressure increased"
     PressureRaised<'a> {

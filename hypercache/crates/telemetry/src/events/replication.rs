@@ -22,7 +22,7 @@ events! {
     PartitionHandedOver<'a> {
         /// The partition: its replication factor and its number.
         partition: &'a str as "hypercache.cluster.partition",
-        /// The number of the node that leads it from now on.
+        /// The name of the node that leads it from now on.
         node: &'a str as "hypercache.cluster.node",
         /// How long requests had to wait for that.
         duration_ns: u64 as "event.duration",
@@ -33,7 +33,7 @@ events! {
     CopySent<'a> {
         /// The partition: its replication factor and its number.
         partition: &'a str as "hypercache.cluster.partition",
-        /// The number of the node that has it now.
+        /// The name of the node that has it now.
         node: &'a str as "hypercache.cluster.node",
         /// What was sent.
         bytes: u64 as "hypercache.bytes",
@@ -46,7 +46,7 @@ events! {
     CopyFailed<'a> {
         /// The partition: its replication factor and its number.
         partition: &'a str as "hypercache.cluster.partition",
-        /// The number of the node that was to have it.
+        /// The name of the node that was to have it.
         node: &'a str as "hypercache.cluster.node",
         /// Why.
         message: &'a str as "error.message",
@@ -57,7 +57,7 @@ events! {
     CopyTaken<'a> {
         /// The partition: its replication factor and its number.
         partition: &'a str as "hypercache.cluster.partition",
-        /// The number of the node that leads it.
+        /// The name of the node that leads it.
         node: &'a str as "hypercache.cluster.node",
     } => |_event| catalogue::REPLICATION_COPIES.of(&["taken"]).increment(1);
 
@@ -66,7 +66,7 @@ events! {
     CopyDiffers<'a> {
         /// The partition: its replication factor and its number.
         partition: &'a str as "hypercache.cluster.partition",
-        /// The number of the node that leads it.
+        /// The name of the node that leads it.
         node: &'a str as "hypercache.cluster.node",
         /// How many keys.
         message: &'a str as "error.message",
@@ -77,7 +77,7 @@ events! {
     EntryRefused<'a> {
         /// The partition: its replication factor and its number.
         partition: &'a str as "hypercache.cluster.partition",
-        /// The number of the node that leads it.
+        /// The name of the node that leads it.
         node: &'a str as "hypercache.cluster.node",
         /// Why.
         message: &'a str as "error.message",

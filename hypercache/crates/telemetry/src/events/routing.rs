@@ -6,7 +6,7 @@ events! {
     /// A node has not answered requests for a second.
     WARN Node ["network"] ["error"] failure "peer.fails" "peer is not responding to forwarded commands"
     PeerFails<'a> {
-        /// Its number in the cluster.
+        /// Its name.
         node: &'a str as "hypercache.cluster.node",
         /// For how long by now.
         duration_ns: u64 as "event.duration",
@@ -17,7 +17,7 @@ events! {
     /// A node answers requests again.
     INFO Node ["network"] ["info"] success "peer.answers" "peer is responding again"
     PeerAnswers<'a> {
-        /// Its number in the cluster.
+        /// Its name.
         node: &'a str as "hypercache.cluster.node",
         /// For how long it did not.
         duration_ns: u64 as "event.duration",

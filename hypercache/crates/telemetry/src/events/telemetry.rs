@@ -32,6 +32,32 @@ events! {
         message: &'a str as "error.message",
     };
 
+    /// An export of metrics or logs failed. Logged at the first failure, then once a minute.
+    WARN Node ["process"] ["error"] failure "telemetry.export_failed" "metric or log export failed"
+    ExportFailed<'a> {
+        /// The OTLP signal.
+        signal: &'a str as "hypercache.telemetry.signal",
+        /// The receiver.
+        endpoint: &'a str as "hypercache.telemetry.endpoint",
+        /// Items lost since the first failure.
+        lost: u64 as "hypercache.telemetry.lost",
+        /// The reason.
+        message: &'a str as "error.message",
+    };
+
+    /// The receiver returned a partial success. Logged at most once a minute.
+    WARN Node ["process"] ["error"] failure "telemetry.export_rejected" "OTLP receiver rejected items or returned a warning"
+    ExportRejected<'a> {
+        /// The OTLP signal.
+        signal: &'a str as "hypercache.telemetry.signal",
+        /// The receiver.
+        endpoint: &'a str as "hypercache.telemetry.endpoint",
+        /// Items rejected since the previous such line.
+        lost: u64 as "hypercache.telemetry.lost",
+        /// The reason.
+        message: &'a str as "error.message",
+    };
+
     /// The same line came so often that the rest was folded into this one.
     WARN Node ["process"] ["info"] success "telemetry.log_suppressed" "repeated log lines suppressed"
     LogSuppressed<'a> {

@@ -1,4 +1,4 @@
-//! An `ExportTraceServiceRequest` of spans that are encoded already (opentelemetry-proto, `trace_service.proto` and `trace.proto`).
+//! An `Export*ServiceRequest` of items that are already encoded. All three signals use the same field numbers.
 //!
 //! To convert and encode a whole batch keeps a processor for milliseconds, and a client whose thread wants the same one waits as long. On the wire
 //! a message within another is the same as its bytes: so each span is encoded when it is made, and a batch is only copied.
@@ -23,46 +23,48 @@ use tonic::codec::Codec;
 use tonic_prost::ProstDecoder;
 use tonic_prost::ProstEncoder;
 
-/// Spans of one resource and one scope.
+use crate::export::response::Response;
+
+/// Items of one resource and one scope.
 #[derive(Clone, Message)]
 pub(super) struct Request {
     #[prost(message, required, tag = "1")]
-    resource_spans: ResourceSpans,
+    resource_items: ResourceItems,
 }
 
 #[derive(Clone, Message)]
-struct ResourceSpans {
+struct ResourceItems {
     #[prost(message, required, tag = "1")]
     resource: Resource,
     #[prost(message, required, tag = "2")]
-    scope_spans: ScopeSpans,
+    scope_items: ScopeItems,
 }
 
 /// Is only ever written, and offers the processor to others meanwhile.
 #[derive(Debug, Clone, Default)]
-struct ScopeSpans {
+struct ScopeItems {
     scope: InstrumentationScope,
-    spans: Arc<Vec<Vec<u8>>>,
+    items: Arc<Vec<Vec<u8>>>,
 }
 
-impl ScopeSpans {
+impl ScopeItems {
     const SCOPE_TAG: u32 = 1;
-    const SPANS_TAG: u32 = 2;
+    const ITEMS_TAG: u32 = 2;
 }
 
-impl Message for ScopeSpans {
+impl Message for ScopeItems {
     fn encode_raw(&self, written: &mut impl BufMut) {
         encoding::message::encode(Self::SCOPE_TAG, &self.scope, written);
         let mut courtesy = Courtesy::begin();
-        for span in self.spans.iter() {
-            encoding::bytes::encode(Self::SPANS_TAG, span, written);
+        for item in self.items.iter() {
+            encoding::bytes::encode(Self::ITEMS_TAG, item, written);
             courtesy.step();
         }
     }
 
     fn encoded_len(&self) -> usize {
         encoding::message::encoded_len(Self::SCOPE_TAG, &self.scope)
-            + encoding::bytes::encoded_len_repeated(Self::SPANS_TAG, &self.spans)
+            + encoding::bytes::encoded_len_repeated(Self::ITEMS_TAG, &self.items)
     }
 
     fn merge_field(
@@ -85,9 +87,9 @@ pub(super) struct SizedCodec(pub(super) usize);
 
 impl Codec for SizedCodec {
     type Encode = Request;
-    type Decode = ();
+    type Decode = Response;
     type Encoder = ProstEncoder<Request>;
-    type Decoder = ProstDecoder<()>;
+    type Decoder = ProstDecoder<Response>;
 
     fn encoder(&mut self) -> Self::Encoder {
         let bytes = self.0 + tonic::codec::HEADER_SIZE;
@@ -100,21 +102,21 @@ impl Codec for SizedCodec {
 }
 
 impl Request {
-    /// One without spans.
+    /// One without items.
     pub(super) fn new(
         resource: &opentelemetry_sdk::Resource,
         scope: &opentelemetry::InstrumentationScope,
     ) -> Self {
         let attributes = ResourceAttributesWithSchema::from(resource).attributes.0;
-        let scope_spans = ScopeSpans { scope: (scope, None).into(), spans: Arc::default() };
+        let scope_items = ScopeItems { scope: (scope, None).into(), items: Arc::default() };
         let resource = Resource { attributes, ..Resource::default() };
-        Self { resource_spans: ResourceSpans { resource, scope_spans } }
+        Self { resource_items: ResourceItems { resource, scope_items } }
     }
 
-    /// The same with these spans, each from [`encode`].
-    pub(super) fn with(&self, spans: &Arc<Vec<Vec<u8>>>) -> Self {
+    /// The same with these items.
+    pub(super) fn with(&self, items: &Arc<Vec<Vec<u8>>>) -> Self {
         let mut request = self.clone();
-        request.resource_spans.scope_spans.spans = Arc::clone(spans);
+        request.resource_items.scope_items.items = Arc::clone(items);
         request
     }
 }

@@ -5,11 +5,13 @@ use crate::buckets::LAG_BUCKETS;
 use crate::buckets::LATENCY_BUCKETS;
 use crate::buckets::count_bucket;
 use crate::buckets::latency_bucket;
+use crate::fault::Fault;
 use crate::meters::BatchSample;
 use crate::meters::CommandSample;
 use crate::meters::ERROR_TYPES;
 use crate::meters::ExpiryMode;
 use crate::meters::MISS_REASONS;
+use crate::waited::Waited;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -90,6 +92,7 @@ pub(super) struct CommandCells {
 pub(super) struct StoreCells {
     /// As many as the histograms of all `commands` have counted.
     pub(super) calls: AtomicU64,
+    pub(super) peer_commands: AtomicU64,
     pub(super) hits: AtomicU64,
     /// By reason, in the order of `MISS_REASONS`.
     pub(super) misses: [AtomicU64; MISS_REASONS.len()],
@@ -112,6 +115,7 @@ impl StoreCells {
     fn new(command_count: usize) -> Self {
         Self {
             calls: AtomicU64::default(),
+            peer_commands: AtomicU64::default(),
             hits: AtomicU64::default(),
             misses: Default::default(),
             changes: AtomicU64::default(),
@@ -205,6 +209,12 @@ pub(super) struct Shard {
     pub(super) errors: Box<[OnceLock<Box<Errors>>]>,
     /// Those of all commands together.
     pub(super) all_errors: Errors,
+    /// Those of client commands, by `Fault`.
+    pub(super) faults: [Errors; Fault::ALL.len()],
+    /// Nanoseconds, in the order of `Waited::PHASES`.
+    pub(super) command_waits: [AtomicU64; Waited::PHASES.len()],
+    /// Of commands for other nodes: successful, then failed.
+    pub(super) peer_executions: [Latencies; 2],
     /// Bytes of `errors`, as far as they have been made.
     made_bytes: AtomicU64,
     pub(super) slow: Box<[AtomicU64]>,
@@ -224,6 +234,9 @@ impl Shard {
         Self {
             stores: (0..stores).map(|_| StoreCells::new(commands)).collect(),
             errors: (0..commands).map(|_| OnceLock::new()).collect(),
+            faults: Default::default(),
+            command_waits: Default::default(),
+            peer_executions: Default::default(),
             all_errors: std::array::from_fn(|_| AtomicU64::default()),
             made_bytes: AtomicU64::default(),
             slow: (0..commands).map(|_| AtomicU64::default()).collect(),
@@ -244,7 +257,22 @@ impl Shard {
         &self.stores[store]
     }
 
-    pub(super) fn error(&self, command: usize, kind: usize) {
+    #[inline]
+    pub(super) fn command_waited(&self, waited: Waited) {
+        self.command_waits.iter().zip(waited.parts()).for_each(|(cell, ns)| add(cell, ns));
+    }
+
+    pub(super) fn peer_command(&self, store: usize, failed: bool, execution_ns: u64) {
+        add(&self.stores[store].peer_commands, 1);
+        self.peer_executions[usize::from(failed)].record(execution_ns);
+    }
+
+    pub(super) fn script_error(&self, kind: usize) {
+        add(&self.all_errors[kind], 1);
+    }
+
+    pub(super) fn error(&self, command: usize, kind: usize, fault: Fault) {
+        add(&self.faults[fault as usize][kind], 1);
         add(&self.errors[command].get_or_init(|| weighed(&self.made_bytes, Box::default()))[kind], 1);
         add(&self.all_errors[kind], 1);
     }

@@ -60,9 +60,9 @@ fn two_nodes_in_one_thread_are_kept_apart() {
 fn unknown_commands_and_prefixes_have_one_label() {
     let meters = meters();
     meters.command(sample(999, 0, false, 1));
-    meters.error(999, "MYMODULEERR");
-    meters.error(0, "WRONGTYPE");
-    meters.error(0, "WRONGTYPE");
+    meters.error(999, "MYMODULEERR", Fault::Client);
+    meters.error(0, "WRONGTYPE", Fault::Client);
+    meters.error(0, "WRONGTYPE", Fault::Client);
     let totals = meters.totals();
     assert_eq!(totals.by_command[2].name, OTHER);
     assert_eq!(totals.by_command[2].calls, 1);

@@ -10,14 +10,17 @@ use hypercache_config::STORES_MAX;
 use crate::buckets::COUNT_BUCKETS;
 use crate::buckets::LAG_BUCKETS;
 use crate::buckets::LATENCY_BUCKETS;
+use crate::fault::Fault;
 use crate::meters::ERROR_TYPES;
 use crate::meters::MISS_REASONS;
 use crate::meters::Meters;
+use crate::meters::SCRIPTS;
 use crate::meters::cells::Durations;
 use crate::meters::cells::Latencies;
 use crate::meters::cells::Shard;
 use crate::meters::cells::StoreCells;
 use crate::meters::names::Names;
+use crate::waited::Waited;
 
 /// A histogram of durations with its sum; the buckets are not cumulative, the last is above every bound.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -48,7 +51,7 @@ impl LatencyTotals {
         self.sum_ns = self.sum_ns.saturating_sub(base.sum_ns);
     }
 
-    fn merge(&mut self, other: &Self) {
+    pub(crate) fn merge(&mut self, other: &Self) {
         for (total, more) in self.buckets.iter_mut().zip(other.buckets) {
             *total += more;
         }
@@ -78,6 +81,8 @@ pub struct CommandTotals {
     pub name: String,
     /// Executions, failed ones included.
     pub calls: u64,
+    /// Of those, the ones that clients sent. Scripts called the others.
+    pub client_calls: u64,
     /// Executions answered by an error.
     pub failed: u64,
     /// Of those, what was refused before it ran.
@@ -104,6 +109,8 @@ impl CommandTotals {
 pub struct StoreTotals {
     /// Name; empty where no store has the index.
     pub name: Arc<str>,
+    /// Commands, or parts of commands, that ran for other nodes.
+    pub peer_commands: u64,
     /// Keys that reading commands found.
     pub hits: u64,
     /// Keys that reading commands did not find.
@@ -172,6 +179,12 @@ pub struct Totals {
     pub errors: BTreeMap<&'static str, u64>,
     /// What was seen of each store, command and outcome, in this order.
     pub series: Vec<Series>,
+    /// Failed client commands by `Fault`, in the order of `ERROR_TYPES`.
+    pub faults: [[u64; ERROR_TYPES.len()]; Fault::ALL.len()],
+    /// The total latency of client commands by phase, in nanoseconds.
+    pub phases: Vec<(&'static str, u64)>,
+    /// Execution times of commands for other nodes: successful, then failed.
+    pub peer_executions: [LatencyTotals; 2],
 }
 
 impl Totals {
@@ -226,8 +239,21 @@ impl Totals {
         totals.add_errors(&errors);
         totals.series = series.into_values().collect();
         totals.add_up_series();
+        totals.add_phases(meters, &shards);
         totals.begin_with(&names);
         totals
+    }
+
+    /// Splits the latency of client commands. Queue time is what execution and the waits leave.
+    fn add_phases(&mut self, meters: &Meters, shards: &[Arc<Shard>]) {
+        let clients = || self.series.iter().filter(|series| series.store != SCRIPTS);
+        self.phases.push(("execution", clients().map(|series| series.execution.sum_ns).sum()));
+        for (at, phase) in Waited::PHASES.into_iter().enumerate() {
+            self.phases.push((phase, shards.iter().map(|shard| load(&shard.command_waits[at])).sum()));
+        }
+        let latency_ns: u64 = clients().map(|series| series.service.sum_ns).sum();
+        let queue_ns = latency_ns.saturating_sub(self.phases.iter().map(|(_, ns)| ns).sum());
+        self.phases.push(("queue", meters.queue_ns.fetch_max(queue_ns, Relaxed).max(queue_ns)));
     }
 
     /// Lets what is told of each store begin where the store does.
@@ -263,6 +289,13 @@ impl Totals {
         self.log_waits.add(&shard.log_waits);
         self.copies_waits.add(&shard.copies_waits);
         self.flushes.add(&shard.flushes);
+        self.peer_executions
+            .iter_mut()
+            .zip(&shard.peer_executions)
+            .for_each(|(total, cells)| total.add(cells));
+        for (total, cell) in self.faults.as_flattened_mut().iter_mut().zip(shard.faults.as_flattened()) {
+            *total += load(cell);
+        }
     }
 
     fn add_stores(&mut self, shard: &Shard) {
@@ -285,6 +318,7 @@ impl Totals {
             let calls = series.service.count();
             let command = &mut self.by_command[series.command];
             command.calls += calls;
+            command.client_calls += if series.store == SCRIPTS { 0 } else { calls };
             command.service.merge(&series.service);
             command.execution.merge(&series.execution);
             self.commands += calls;
@@ -321,6 +355,7 @@ impl StoreTotals {
     fn counts(&mut self) -> impl Iterator<Item = &mut u64> {
         let counts = [
             &mut self.hits,
+            &mut self.peer_commands,
             &mut self.changes,
             &mut self.expired_lazy,
             &mut self.expired_active,
@@ -341,6 +376,7 @@ impl StoreTotals {
     fn add_cells(&mut self, cells: &StoreCells) {
         let counts = [
             &cells.hits,
+            &cells.peer_commands,
             &cells.changes,
             &cells.expired_lazy,
             &cells.expired_active,

@@ -2,7 +2,7 @@
 
 use crate::commands::Batch;
 use crate::commands::CommandRecord;
-use crate::commands::Waited;
+use crate::commands::Keep;
 use crate::context::TraceContext;
 use crate::own::Reason;
 use crate::spans::Ids;
@@ -10,9 +10,11 @@ use crate::spans::Shape;
 use crate::spans::SpanBuilder;
 use crate::spans::before;
 use crate::spans::root_state;
+use crate::waited::Waited;
 use opentelemetry::KeyValue;
 use opentelemetry::trace::SpanKind;
 use opentelemetry_sdk::trace::SpanData;
+use std::time::Duration;
 use std::time::SystemTime;
 
 /// What took less shows in the numbers of the command's own span.
@@ -34,9 +36,7 @@ impl Pipeline {
         let mut kept = batch.commands.iter().filter(|record| record.keep.span_ratio.is_some());
         let is_traced = |record: &&CommandRecord| record.parent.as_ref().is_some_and(|parent| parent.sampled);
         let first = kept.clone().find(is_traced).or_else(|| kept.next())?;
-        // Those of an HTTP request have its span above them.
-        let is_inside = first.parent.as_deref().is_some_and(|parent| !parent.remote);
-        if first.batch_size < 2 || is_inside {
+        if !first.is_pipelined() {
             return None;
         }
         // It is there when one of its commands is kept, each of which has the same chance.
@@ -72,14 +72,14 @@ impl SpanBuilder {
     /// The span of a pipeline.
     pub(crate) fn pipeline(&self, pipeline: &Pipeline, batch: &Batch) -> Option<SpanData> {
         let first = batch.commands.first()?;
-        let began = batch.commands.iter().map(|record| before(record.ended, record.service_ns)).min();
+        let (started, ended) = interval(batch);
         let shape = Shape {
             ids: pipeline.ids,
             parent: pipeline.parent.as_ref(),
             reason: pipeline.reason,
             ratio: pipeline.ratio,
-            started: began.unwrap_or(batch.ended),
-            ended: batch.ended,
+            started,
+            ended,
             error: None,
         };
         let mut span = self.span("PIPELINE".to_owned(), SpanKind::Server, &shape);
@@ -95,50 +95,70 @@ impl SpanBuilder {
         Some(span)
     }
 
-    /// What a command did before its own work: making room, and waiting for locks.
+    /// The child spans of a command. Its waits are among them unless it is in a pipeline.
     pub(crate) fn phases(&self, record: &CommandRecord, ids: Ids) -> Vec<SpanData> {
-        let began = before(record.ended, record.execution_ns);
+        let began = record.executing();
         let making_room_ns = record.made_room.as_ref().map_or(0, |room| room.took_ns);
         let room = ("store.make_room", began, making_room_ns);
-        let after = began + std::time::Duration::from_nanos(making_room_ns);
-        let lock = ("lock.wait", after, record.lock_wait_ns);
-        self.below(ids, &record.keep.reason, record.keep.span_ratio, [room, lock])
+        let lock = ("lock.wait", began + Duration::from_nanos(making_room_ns), record.lock_wait_ns);
+        let flush = ("reply.flush", record.ended, record.flush_ns);
+        let waits = waits_of(record).into_iter().filter(|_| !record.is_pipelined());
+        self.below(ids, record.interval(), record.keep, [room, lock, flush].into_iter().chain(waits))
     }
 
-    /// What the replies to a batch waited for, below the span with these ids.
+    /// The waits that the commands of a pipeline share, as children of its span. Other batches have none.
     pub(crate) fn waits(&self, batch: &Batch, ids: Ids) -> Vec<SpanData> {
-        let Some(first) = batch.commands.iter().find(|record| record.keep.span_ratio.is_some()) else {
+        let spanned = batch.commands.iter().filter(|it| it.keep.span_ratio.is_some() && it.is_pipelined());
+        let Some(longest) = spanned.max_by_key(|record| record.waited().total_ns()) else {
             return Vec::new();
         };
-        let flushing = before(batch.ended, batch.sent.flush_ns);
-        let Waited { log_ns, copies_ns } = batch.sent.waited;
-        let copying = before(flushing, copies_ns);
-        let log = ("log.wait", before(copying, log_ns), log_ns);
-        let copies = ("copies.wait", copying, copies_ns);
-        let flush = ("reply.flush", flushing, batch.sent.flush_ns);
-        self.below(ids, &first.keep.reason, first.keep.span_ratio, [log, copies, flush])
+        let flush = ("reply.flush", before(batch.ended, batch.sent.flush_ns), batch.sent.flush_ns);
+        self.below(ids, interval(batch), longest.keep, waits_of(longest).into_iter().chain([flush]))
     }
 
+    /// Child spans, clipped to their parent's interval: the durations come from several clocks and nodes.
     fn below(
         &self,
         above: Ids,
-        reason: &Reason,
-        ratio: Option<f64>,
-        phases: impl IntoIterator<Item = (&'static str, SystemTime, u64)>,
+        (first, last): (SystemTime, SystemTime),
+        keep: Keep,
+        phases: impl Iterator<Item = Phase>,
     ) -> Vec<SpanData> {
         let parent = above.context(None);
-        let span = |(name, started, took): (&'static str, SystemTime, u64)| {
+        let span = |(name, started, took): Phase| {
             let shape = Shape {
                 ids: Ids::choose(Some(&parent), 1.0),
                 parent: Some(&parent),
-                reason: *reason,
-                ratio: ratio.unwrap_or(1.0),
-                started,
-                ended: started + std::time::Duration::from_nanos(took),
+                reason: keep.reason,
+                ratio: keep.span_ratio.unwrap_or(1.0),
+                started: started.max(first).min(last),
+                ended: (started + Duration::from_nanos(took)).max(first).min(last),
                 error: None,
             };
             self.span(name.to_owned(), SpanKind::Internal, &shape)
         };
-        phases.into_iter().filter(|(_, _, took)| *took >= PHASE_NS_MIN).map(span).collect()
+        phases.filter(|(_, _, took)| *took >= PHASE_NS_MIN).map(span).collect()
     }
+}
+
+/// The name, start and nanoseconds of a child span.
+type Phase = (&'static str, SystemTime, u64);
+
+/// The start and the end of a pipeline's span.
+fn interval(batch: &Batch) -> (SystemTime, SystemTime) {
+    let intervals = batch.commands.iter().map(CommandRecord::interval);
+    intervals.fold((batch.ended, batch.ended), |all, one| (all.0.min(one.0), all.1.max(one.1)))
+}
+
+/// Only the durations of waits are measured, so they are laid out in a fixed order.
+fn waits_of(record: &CommandRecord) -> [Phase; 4] {
+    let Waited { hold_ns, forward_ns, log_ns, copies_ns } = record.waited();
+    let replicating = before(record.ended, copies_ns);
+    let logging = before(replicating, log_ns);
+    [
+        ("hold.wait", record.interval().0, hold_ns),
+        ("forward.wait", before(logging, forward_ns), forward_ns),
+        ("log.wait", logging, log_ns),
+        ("copies.wait", replicating, copies_ns),
+    ]
 }

@@ -45,7 +45,11 @@ pub(super) fn loadchunk(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyW
     let position = number::decimal(&args[2]).ok_or(NOT_NUMERIC)?;
     let (key, data) = (&args[1], &args[3]);
     match cx.peek_collection::<Bloom>(key)? {
-        None if position == 1 => cx.set(key, Header::read(data).ok_or(BAD_DATA)?.empty(), None),
+        None if position == 1 => {
+            let header = Header::read(data).ok_or(BAD_DATA)?;
+            let _reserved = cx.memory().data(key, header.link_bytes().sum())?;
+            cx.set(key, header.empty(), None);
+        }
         None => return Err(NOT_FOUND),
         Some(_) => {
             let end = u64::try_from(position).ok().and_then(|position| position.checked_sub(1));

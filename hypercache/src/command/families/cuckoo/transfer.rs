@@ -54,7 +54,9 @@ pub(super) fn loadchunk(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyW
             if filter.is_some() {
                 return Err(EXISTS);
             }
-            cx.set(key, Header::read(data).ok_or(NO_HEADER)?.empty(), None);
+            let header = Header::read(data).ok_or(NO_HEADER)?;
+            let _reserved = cx.memory().data(key, header.table_bytes().sum())?;
+            cx.set(key, header.empty(), None);
         }
         _ => {
             filter.ok_or(NOT_FOUND)?;

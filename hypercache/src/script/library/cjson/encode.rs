@@ -3,6 +3,7 @@
 use mlua::Result;
 
 use crate::script::arguments::Arguments;
+use crate::script::heap;
 use crate::script::library::NESTING_MAX;
 use crate::script::library::TEXT_BYTES_MAX;
 use crate::script::library::cjson::InvalidNumbers;
@@ -22,15 +23,16 @@ struct Encoder<'a, 'lua> {
 
 /// The first argument as JSON.
 pub fn encode(args: &Arguments<'_, '_>, settings: &Settings) -> Result<Vec<u8>> {
-    let mut encoder = Encoder { args, settings, json: Vec::with_capacity(128) };
+    let mut encoder = Encoder { args, settings, json: Vec::with_capacity(512) };
     encoder.value(args.value(0), 0)?;
     Ok(encoder.json)
 }
 
 impl Encoder<'_, '_> {
     fn value(&mut self, value: Item<'_>, depth: usize) -> Result<()> {
+        heap::make_room(&mut self.json, 0)?;
         match value {
-            Item::String(text) => self.string(text),
+            Item::String(text) => self.string(text)?,
             Item::Number(number) => self.number(number)?,
             Item::Boolean(true) => self.json.extend_from_slice(b"true"),
             Item::Boolean(false) => self.json.extend_from_slice(b"false"),
@@ -98,7 +100,7 @@ impl Encoder<'_, '_> {
                 self.json.push(b',');
             }
             match key {
-                Item::String(text) => self.string(text),
+                Item::String(text) => self.string(text)?,
                 Item::Number(number) => self.quoted(number)?,
                 key => return Err(self.refused(key, "table key must be a number or string")),
             }
@@ -135,7 +137,8 @@ impl Encoder<'_, '_> {
         Ok(())
     }
 
-    fn string(&mut self, text: &[u8]) {
+    fn string(&mut self, text: &[u8]) -> Result<()> {
+        heap::make_room(&mut self.json, text.len())?;
         self.json.push(b'"');
         for byte in text {
             match byte {
@@ -149,10 +152,14 @@ impl Encoder<'_, '_> {
                 b'\r' => self.json.extend_from_slice(b"\\r"),
                 // These escapes grow a string sixfold. Stop at the limit; the caller reports it.
                 0..0x20 | 0x7f if self.json.len() > TEXT_BYTES_MAX => break,
-                0..0x20 | 0x7f => self.json.extend_from_slice(format!("\\u{byte:04x}").as_bytes()),
+                0..0x20 | 0x7f => {
+                    heap::make_room(&mut self.json, 0)?;
+                    self.json.extend_from_slice(format!("\\u{byte:04x}").as_bytes());
+                }
                 byte => self.json.push(*byte),
             }
         }
         self.json.push(b'"');
+        Ok(())
     }
 }

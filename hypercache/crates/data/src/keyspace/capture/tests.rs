@@ -38,6 +38,10 @@ struct Kept {
 struct Collector(Arc<Kept>);
 
 impl Keeper for Collector {
+    fn keep_large(&mut self, _: super::LargeEntry) {
+        unreachable!("these tests have only small values");
+    }
+
     fn keep(&mut self, captured: Captured<&Entry>) {
         let Captured { entry, lifetime, .. } = captured;
         let until = lifetime.map_or(entry.deadline(), |lifetime| Some(lifetime.ttl));

@@ -3,6 +3,7 @@
 use crate::keyspace::capture::Capture;
 use crate::keyspace::capture::Captured;
 use crate::keyspace::capture::Keeper;
+use crate::keyspace::capture::LARGE_BYTES;
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::sessions::Lifetime;
@@ -31,7 +32,7 @@ impl Shard {
     /// where this capture is not here.
     pub fn capture_on(&mut self, id: u64, count: usize) -> Option<bool> {
         self.capture.as_ref().filter(|capture| capture.id == id)?;
-        Some(self.walk(count))
+        Some(self.merge_frozen() || self.walk(count))
     }
 
     /// Gives a capture up, if it is here.
@@ -89,8 +90,11 @@ impl Shard {
         let Some(mut capture) = self.capture.take().filter(|capture| !capture.keeper.is_over()) else {
             return;
         };
-        if self.table.rank(hash) >= capture.reached && capture.settled.insert(hash) {
+        if capture.reached.is_some_and(|reached| self.table.rank(hash) >= reached)
+            && capture.settled.insert(hash)
+        {
             self.table.visit_hash(hash, |entry| self.keep(&mut capture, hash, entry));
+            self.keep_large(&mut capture);
         }
         self.capture = Some(capture);
     }
@@ -101,7 +105,7 @@ impl Shard {
             return false;
         };
         let (mut entries, mut bytes) = (0, 0);
-        let mut next = Some(capture.reached);
+        let mut next = capture.reached;
         while let Some(from) = next
             && entries < count
             && bytes < STEP_BYTES
@@ -115,11 +119,13 @@ impl Shard {
                 entries < count && bytes < STEP_BYTES
             });
         }
-        let Some(reached) = next else {
+        // After a large value, one more step merges the changes that were made while it was encoded.
+        if next.is_none() && capture.large.is_empty() {
             capture.keeper.finish();
             return false;
-        };
-        capture.reached = reached;
+        }
+        self.keep_large(&mut capture);
+        capture.reached = next;
         self.capture = Some(capture);
         true
     }
@@ -130,7 +136,20 @@ impl Shard {
             let before = capture.lifetimes.get(&session).copied();
             before.or_else(|| sessions.lifetime(session)).unwrap_or_default()
         });
-        capture.keeper.keep(Captured { entry, lifetime, frequency: self.frequency(hash) });
+        let captured = Captured { entry, lifetime, frequency: self.frequency(hash) };
+        if entry.footprint() < LARGE_BYTES {
+            capture.keeper.keep(captured);
+        } else {
+            capture.large.push((hash, captured.header()));
+        }
+    }
+
+    fn keep_large(&mut self, capture: &mut Capture) {
+        for (hash, header) in capture.large.drain(..) {
+            capture
+                .keeper
+                .keep_large(self.freeze(hash, header).expect("the key was found under the same lock"));
+        }
     }
 
     /// Drops it some dozens of entries at a time, and calls `between` after each such step.

@@ -1,5 +1,6 @@
 //! Reads RDB files of all versions that are known.
 
+use std::io;
 use std::io::Read;
 
 use crate::rdb::Malformed;
@@ -14,6 +15,7 @@ use crate::rdb::file::REDIS;
 use crate::rdb::file::ReadError;
 use crate::rdb::file::VALKEY;
 use crate::rdb::file::extent::Extent;
+use crate::rdb::file::extent::LENGTH_BYTES_MAX;
 use crate::rdb::file::mark;
 use crate::rdb::file::window::Window;
 use crate::rdb::filter;
@@ -26,6 +28,7 @@ use crate::value::limits::Limits;
 
 const FUNCTION_EARLY: Malformed =
     Malformed("functions in the format of the Redis 7.0 release candidates are not supported");
+const NO_END: Malformed = Malformed("the value uses a pre-release module format that has no end marker");
 const NO_DATABASE: Malformed = Malformed("a database number is out of range");
 const NO_DEADLINE: Malformed = Malformed("an expiration time is out of range");
 
@@ -165,15 +168,18 @@ impl<R: Read> FileReader<R> {
     /// The value that comes next, or the name of its type where that is a foreign module's.
     fn value(&mut self, kind: u8) -> Result<Result<Value, String>, ReadError> {
         let (version, limits) = (self.version, self.limits);
-        let mut reader = self.part(|extent| extent.value(version, kind))?;
+        if kind == kind::MODULE_EARLY {
+            return Err(NO_END.into());
+        }
         if kind == kind::MODULE
-            && let Some(name) = filter::foreign_type(reader.clone())?
+            && let Some(name) = filter::foreign_type(Reader::new(self.window.ahead(LENGTH_BYTES_MAX)?))?
         {
+            self.part(|extent| extent.module())?;
             return Ok(Err(name));
         }
-        let value = read_value_of(version, kind, &mut reader, &limits)?;
-        debug_assert_eq!(reader.remaining(), 0, "it ends where its end was found");
-        Ok(Ok(value))
+        let value =
+            Reader::stream(&mut Checksummed(self), |reader| read_value_of(version, kind, reader, &limits))?;
+        Ok(Ok(value?))
     }
 
     /// Compares the checksum, if there is one: 0 stands for none.
@@ -184,6 +190,18 @@ impl<R: Read> FileReader<R> {
         }
         let told = self.part(|extent| extent.skip(8))?.number()?;
         if told == 0 || told == checksum { Ok(()) } else { Err(ReadError::Checksum) }
+    }
+}
+
+/// Reads the file and updates its checksum.
+struct Checksummed<'a, R>(&'a mut FileReader<R>);
+
+impl<R: Read> Read for Checksummed<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.0.window.ahead(1)?.len().min(buffer.len());
+        buffer[..count].copy_from_slice(self.0.window.take(count));
+        self.0.checksum = crc64(self.0.checksum, &buffer[..count]);
+        Ok(count)
     }
 }
 

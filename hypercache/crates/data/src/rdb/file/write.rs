@@ -60,9 +60,7 @@ pub enum WriteError {
 pub struct FileWriter<W> {
     target: W,
     format: Format,
-    batch: Writer,
-    /// One value.
-    value: Writer,
+    batch: Writer<'static>,
     /// That of the bytes handed on.
     checksum: u64,
 }
@@ -74,7 +72,7 @@ impl<W: Write> FileWriter<W> {
         let mut batch = Writer::new();
         batch.bytes(name);
         batch.bytes(format!("{:0width$}", format.version()).as_bytes());
-        Self { target, format, batch, value: Writer::new(), checksum: 0 }
+        Self { target, format, batch, checksum: 0 }
     }
 
     /// Something that is told of the file, such as `redis-ver`. Servers pass over names that they do not know.
@@ -132,14 +130,18 @@ impl<W: Write> FileWriter<W> {
             self.batch.byte(mark::FREQUENCY);
             self.batch.byte(frequency);
         }
-        self.value.clear();
-        write_value_for(self.format, entry.value, &mut self.value);
-        // The key stands between the type and the rest of the value.
-        let (kind, value) = self.value.written().split_at(1);
-        self.batch.bytes(kind);
-        self.batch.string(entry.key);
-        self.batch.bytes(value);
-        Ok(self.hand_on(BATCH_BYTES)?)
+        let (format, mut key) = (self.format, Some(entry.key));
+        let mut sink = |mut piece: &[u8]| {
+            // The key stands between the type and the rest of the value.
+            if let Some(key) = key.take() {
+                self.batch.byte(piece[0]);
+                self.batch.string(key);
+                piece = &piece[1..];
+            }
+            self.batch.bytes(piece);
+            self.hand_on(BATCH_BYTES)
+        };
+        Ok(Writer::new().stream(&mut sink, |writer| write_value_for(format, entry.value, writer))?)
     }
 
     /// Ends the file, and gives back what has its bytes.

@@ -4,6 +4,8 @@
 //! links (2), and for each the capacity (8), the items (8), the bits (8) and the hashes (2); numbers with their lowest byte
 //! first.
 
+use std::borrow::Cow;
+
 use crate::value::bloom::BYTES_MAX;
 use crate::value::bloom::Bloom;
 use crate::value::bloom::LINKS_MAX;
@@ -61,6 +63,15 @@ impl Header {
         self.links.iter().map(move |(shape, _)| bytes(shape))
     }
 
+    /// The filter with these links, which have the lengths of `link_bytes`.
+    pub(crate) fn with_data(&self, links: Vec<Vec<u8>>) -> Bloom {
+        let mut filter = Bloom { settings: self.settings, links: Vec::new(), bit_bytes: 0 };
+        for ((shape, items), data) in self.links.iter().zip(links) {
+            filter.push(Link::with_data(*shape, *items, data));
+        }
+        filter
+    }
+
     /// The filter with no bit set.
     pub fn empty(&self) -> Bloom {
         let mut filter = Bloom { settings: self.settings, links: Vec::new(), bit_bytes: 0 };
@@ -88,10 +99,9 @@ impl Bloom {
     }
 
     /// The bytes from `start` on of all links one after the other, up to the end of a link; none beyond the last.
-    pub fn chunk(&self, start: u64) -> Option<&[u8]> {
+    pub fn chunk(&self, start: u64) -> Option<Cow<'_, [u8]>> {
         let (link, start) = self.place_of(start)?;
-        let bytes = &self.links[link].data()[start..];
-        Some(&bytes[..bytes.len().min(CHUNK_BYTES)])
+        Some(self.links[link].data().read(start, CHUNK_BYTES))
     }
 
     /// Overwrites the bytes from `start` on of all links one after the other; none where there is no such byte, and whether

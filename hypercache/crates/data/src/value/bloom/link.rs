@@ -1,8 +1,12 @@
 //! One link of a filter: bits, of which each item sets some.
 
+use crate::value::filter_form::resident_zeros;
 use std::f64::consts::LN_2;
 
 use xxhash_rust::xxh3::xxh3_128;
+
+use crate::value::shareable::Merge;
+use crate::value::shareable::bytes::ByteArray;
 
 /// The most bits of a link that are set for an item.
 pub const HASHES_MAX: u16 = 2000;
@@ -81,7 +85,7 @@ impl Shape {
 /// A link.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Link {
-    data: Vec<u8>,
+    data: ByteArray,
     shape: Shape,
     items: u64,
 }
@@ -95,7 +99,12 @@ impl Link {
     /// A link for so many items, whose bits are still to come.
     pub fn with_items(shape: Shape, items: u64) -> Self {
         let bytes = usize::try_from(shape.bytes()).expect("the caller knows that it is small enough");
-        Self { data: vec![0; bytes], shape, items }
+        Self::with_data(shape, items, resident_zeros(bytes))
+    }
+
+    /// A link with these bits, which are as many as the shape has.
+    pub(super) fn with_data(shape: Shape, items: u64, data: Vec<u8>) -> Self {
+        Self { data: ByteArray::Own(data), shape, items }
     }
 
     /// How large it is.
@@ -104,7 +113,7 @@ impl Link {
     }
 
     /// Its bits.
-    pub fn data(&self) -> &[u8] {
+    pub fn data(&self) -> &ByteArray {
         &self.data
     }
 
@@ -130,10 +139,19 @@ impl Link {
         self.items += 1;
     }
 
+    /// See `Value::freeze`.
+    pub(super) fn share(&mut self) -> Self {
+        Self { data: self.data.share(), ..*self }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        self.data.merge(budget)
+    }
+
     /// Overwrites bytes; whether they lie within.
     pub fn load(&mut self, start: usize, bytes: &[u8]) -> bool {
-        let end = start.checked_add(bytes.len());
-        let place = end.and_then(|end| self.data.get_mut(start..end));
-        place.map(|place| place.copy_from_slice(bytes)).is_some()
+        let end = start.checked_add(bytes.len()).filter(|end| *end <= self.data.len());
+        end.map(|end| self.data.write(start..end, bytes)).is_some()
     }
 }

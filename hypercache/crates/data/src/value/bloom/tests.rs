@@ -8,7 +8,7 @@ fn transferred(filter: &Bloom) -> Bloom {
     let mut copy = Header::read(&filter.header()).unwrap().empty();
     let mut start = 0;
     while let Some(bytes) = filter.chunk(start) {
-        assert_eq!(copy.load(start, bytes), Some(true));
+        assert_eq!(copy.load(start, &bytes), Some(true));
         start += bytes.len() as u64;
     }
     copy
@@ -135,5 +135,5 @@ fn a_known_item_has_known_bits() {
         .zip(growths)
         .map(|(number, growth)| first.wrapping_add(number.wrapping_mul(step)).wrapping_add(growth) % 64);
     let wanted = bits.fold(0_u64, |word, bit| word | 1 << bit);
-    assert_eq!(filter.links()[0].data(), wanted.to_le_bytes());
+    assert_eq!(*filter.links()[0].data().contiguous(), wanted.to_le_bytes());
 }

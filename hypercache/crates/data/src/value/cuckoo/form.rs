@@ -4,6 +4,8 @@
 //! (8), the number of deletions (8), where compacting goes on (8), the number of tables (1), and for each the binary
 //! logarithm of its buckets (1) and the width of its fingerprints (1); numbers with their lowest byte first.
 
+use std::borrow::Cow;
+
 use crate::value::cuckoo::BYTES_MAX;
 use crate::value::cuckoo::Cuckoo;
 use crate::value::cuckoo::Settings;
@@ -76,9 +78,20 @@ impl Header {
 
     /// The filter with all slots free.
     pub fn empty(&self) -> Cuckoo {
+        self.with_tables(self.shapes.iter().copied().map(Table::new).collect())
+    }
+
+    /// The filter with these tables, which have the lengths of `table_bytes`.
+    pub(crate) fn with_data(&self, tables: Vec<Vec<u8>>) -> Cuckoo {
+        self.with_tables(
+            self.shapes.iter().zip(tables).map(|(shape, data)| Table::with_data(*shape, data)).collect(),
+        )
+    }
+
+    fn with_tables(&self, tables: Vec<Table>) -> Cuckoo {
         Cuckoo {
             settings: self.settings,
-            tables: self.shapes.iter().copied().map(Table::new).collect(),
+            tables,
             deleted: self.deleted,
             compacted_to: usize::try_from(self.compacted_to).expect("it is less than the slots of a table"),
         }
@@ -104,10 +117,9 @@ impl Cuckoo {
     }
 
     /// The bytes from `start` on of all tables one after the other, up to the end of a table; none beyond the last.
-    pub fn chunk(&self, start: u64) -> Option<&[u8]> {
+    pub fn chunk(&self, start: u64) -> Option<Cow<'_, [u8]>> {
         let (table, start) = self.place_of(start)?;
-        let bytes = &self.tables[table].data()[start..];
-        Some(&bytes[..bytes.len().min(CHUNK_BYTES)])
+        Some(self.tables[table].data().read(start, CHUNK_BYTES))
     }
 
     /// Overwrites the bytes from `start` on of all tables one after the other; whether they lie within one.

@@ -3,11 +3,14 @@
 use crate::value::cuckoo::fingerprint::Print;
 use crate::value::cuckoo::fingerprint::Width;
 use crate::value::cuckoo::fingerprint::distance;
+use crate::value::filter_form::resident_zeros;
+use crate::value::shareable::Merge;
+use crate::value::shareable::bytes::ByteArray;
 
 /// A table. Its number of buckets is a power of two.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Table {
-    data: Vec<u8>,
+    data: ByteArray,
     shape: Shape,
     used: u64,
 }
@@ -35,7 +38,17 @@ impl Table {
     /// An empty table; the caller has checked how many bytes it takes.
     pub fn new(shape: Shape) -> Self {
         let bytes = shape.bytes().and_then(|bytes| usize::try_from(bytes).ok());
-        Self { data: vec![0; bytes.expect("the caller knows that it is small enough")], shape, used: 0 }
+        Self {
+            data: ByteArray::Own(resident_zeros(bytes.expect("the caller knows that it is small enough"))),
+            shape,
+            used: 0,
+        }
+    }
+
+    /// A table with these slots, which are as many as the shape has.
+    pub(super) fn with_data(shape: Shape, data: Vec<u8>) -> Self {
+        let table = Self { data: ByteArray::Own(data), shape, used: 0 };
+        Self { used: table.counted(0..table.slots()), ..table }
     }
 
     /// How large it is.
@@ -44,7 +57,7 @@ impl Table {
     }
 
     /// Its slots, one after the other.
-    pub fn data(&self) -> &[u8] {
+    pub fn data(&self) -> &ByteArray {
         &self.data
     }
 
@@ -87,9 +100,9 @@ impl Table {
                 } else {
                     pair & 0x000f | fingerprint << 4
                 };
-                self.data[at..at + 2].copy_from_slice(&pair.to_le_bytes());
+                self.data.write(at..at + 2, &pair.to_le_bytes());
             }
-            Width::Sixteen => self.data[2 * slot..2 * slot + 2].copy_from_slice(&fingerprint.to_le_bytes()),
+            Width::Sixteen => self.data.write(2 * slot..2 * slot + 2, &fingerprint.to_le_bytes()),
         }
     }
 
@@ -179,6 +192,16 @@ impl Table {
         false
     }
 
+    /// See `Value::freeze`.
+    pub(super) fn share(&mut self) -> Self {
+        Self { data: self.data.share(), ..*self }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        self.data.merge(budget)
+    }
+
     /// Overwrites bytes of the slots; whether they lie within.
     pub fn load(&mut self, start: usize, bytes: &[u8]) -> bool {
         let Some(end) = start.checked_add(bytes.len()).filter(|end| *end <= self.data.len()) else {
@@ -187,7 +210,7 @@ impl Table {
         let bits = self.shape.width.bits() as usize;
         let touched = start * 8 / bits..(end * 8).div_ceil(bits).min(self.slots());
         self.used -= self.counted(touched.clone());
-        self.data[start..end].copy_from_slice(bytes);
+        self.data.write(start..end, bytes);
         self.used += self.counted(touched);
         true
     }

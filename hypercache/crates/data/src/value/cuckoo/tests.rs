@@ -16,7 +16,7 @@ fn transferred(filter: &Cuckoo) -> Cuckoo {
     let mut copy = Header::read(&filter.header()).unwrap().empty();
     let mut start = 0;
     while let Some(bytes) = filter.chunk(start) {
-        assert!(copy.load(start, bytes));
+        assert!(copy.load(start, &bytes));
         start += bytes.len() as u64;
     }
     copy

@@ -16,6 +16,11 @@ pub struct Times {
 }
 
 impl Times {
+    /// A copy without the ordered deadlines.
+    pub(super) fn summary(&self) -> Self {
+        Self { ordered: BTreeSet::new(), ..*self }
+    }
+
     pub(super) fn count(&self) -> usize {
         self.count
     }

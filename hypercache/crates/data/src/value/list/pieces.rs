@@ -6,11 +6,13 @@ use crate::value::list::End;
 use crate::value::list::chunk::Chunk;
 use crate::value::list::entry::Element;
 use crate::value::list::exceeds;
+use crate::value::shareable::Merge;
+use crate::value::shareable::deque::Deque;
 
 /// The pieces, none of them empty.
 #[derive(Debug)]
 pub struct Pieces {
-    chunks: VecDeque<Chunk>,
+    chunks: Deque<Chunk>,
     len: usize,
     /// Bytes that the pieces have asked for.
     chunk_bytes: usize,
@@ -20,20 +22,30 @@ impl Pieces {
     pub(super) fn of(chunks: VecDeque<Chunk>) -> Self {
         let (len, chunk_bytes) =
             (chunks.iter().map(Chunk::len).sum(), chunks.iter().map(Chunk::heap_bytes).sum());
-        Self { chunks, len, chunk_bytes }
+        Self { chunks: Deque::Own(chunks), len, chunk_bytes }
     }
 
     pub(super) fn len(&self) -> usize {
         self.len
     }
 
-    pub(super) fn chunks(&self) -> &VecDeque<Chunk> {
+    pub(super) fn chunks(&self) -> &Deque<Chunk> {
         &self.chunks
     }
 
+    /// See `Value::freeze`.
+    pub(super) fn share(&mut self) -> Self {
+        Self { chunks: self.chunks.share(), ..*self }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        self.chunks.merge(budget)
+    }
+
     /// The only piece, if there is just one.
-    pub(super) fn only(&mut self) -> Option<&mut Chunk> {
-        if self.chunks.len() == 1 { self.chunks.front_mut() } else { None }
+    pub(super) fn only(&self) -> Option<&Chunk> {
+        if self.chunks.len() == 1 { self.chunks.front() } else { None }
     }
 
     /// Bytes on the heap; constant time.
@@ -48,9 +60,8 @@ impl Pieces {
             End::Right => self.chunks.back(),
         };
         if outer.is_none_or(|chunk| !chunk.entries().take(entry, size)) {
-            self.make_room();
             match end {
-                End::Left => self.chunks.push_front(Chunk::default()),
+                End::Left => self.chunks.insert(0, Chunk::default()),
                 End::Right => self.chunks.push_back(Chunk::default()),
             }
         }
@@ -106,6 +117,10 @@ impl Pieces {
         let chunks = self.chunks.len();
         for step in 0..chunks {
             let at = if end == End::Left { step } else { chunks - 1 - step };
+            // Changing a shared piece copies it.
+            if self.chunks.is_shared() && self.chunks[at].entries().iter().all(|element| element != wanted) {
+                continue;
+            }
             removed += self.change(at, |chunk| chunk.remove_equal(wanted, limit - removed, end));
             if removed == limit {
                 break;
@@ -149,7 +164,6 @@ impl Pieces {
             }
             let upper = self.change(at, Chunk::split);
             self.chunk_bytes += upper.heap_bytes();
-            self.make_room();
             self.chunks.insert(at + 1, upper);
             end += 1;
         }
@@ -157,8 +171,15 @@ impl Pieces {
 
     /// Drops empty pieces, and joins neighbours that fill half a piece together.
     fn join(&mut self, size: i32) {
-        let mut joined: VecDeque<Chunk> = VecDeque::with_capacity(self.chunks.len());
-        for chunk in std::mem::take(&mut self.chunks) {
+        let Deque::Own(chunks) = &mut self.chunks else {
+            // Joining would copy shared pieces.
+            self.chunks.retain(|chunk| chunk.len() > 0);
+            self.len = self.chunks.iter().map(Chunk::len).sum();
+            self.chunk_bytes = self.chunks.iter().map(Chunk::heap_bytes).sum();
+            return;
+        };
+        let mut joined: VecDeque<Chunk> = VecDeque::with_capacity(chunks.len());
+        for chunk in std::mem::take(chunks) {
             match joined.back_mut() {
                 _ if chunk.len() == 0 => {}
                 Some(last)
@@ -186,24 +207,16 @@ impl Pieces {
     }
 
     fn change<R>(&mut self, at: usize, change: impl FnOnce(&mut Chunk) -> R) -> R {
+        let before = self.chunks[at].heap_bytes();
         let chunk = &mut self.chunks[at];
-        let before = chunk.heap_bytes();
         let result = change(chunk);
         self.chunk_bytes = self.chunk_bytes - before + chunk.heap_bytes();
         result
     }
 
     fn remove_chunk(&mut self, at: usize) {
-        self.chunk_bytes -= self.chunks.remove(at).map_or(0, |chunk| chunk.heap_bytes());
-        if self.chunks.capacity() > 4 * self.chunks.len() + 4 {
-            self.chunks.shrink_to(2 * self.chunks.len());
-        }
-    }
-
-    fn make_room(&mut self) {
-        if self.chunks.len() == self.chunks.capacity() {
-            self.chunks.reserve_exact(self.chunks.len() / 2 + 1);
-        }
+        self.chunk_bytes -= self.chunks[at].heap_bytes();
+        self.chunks.remove(at);
     }
 
     #[cfg(test)]

@@ -19,11 +19,13 @@ impl<T: Clone> Clone for Chunks<T> {
     }
 }
 
-impl<T> Chunks<T> {
-    pub(super) fn new() -> Self {
+impl<T> Default for Chunks<T> {
+    fn default() -> Self {
         Self { chunks: Vec::new(), capacity: 0 }
     }
+}
 
+impl<T> Chunks<T> {
     pub(super) fn len(&self) -> usize {
         self.chunks.last().map_or(0, |last| (self.chunks.len() - 1) * CHUNK + last.len())
     }
@@ -73,10 +75,6 @@ impl<T> Chunks<T> {
             }
         }
         if at == self.len() { last } else { self.replace(at, last) }
-    }
-
-    pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
-        self.chunks.iter().flatten()
     }
 
     /// Drops it piece by piece, and calls `between` after each.

@@ -9,8 +9,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::value::records::Layout;
 use crate::value::records::Place;
 use crate::value::records::Position;
-use crate::value::records::chunks::Chunks;
 use crate::value::records::index::Index;
+use crate::value::records::vector::Vector;
+use crate::value::shareable::Merge;
 
 /// Records up to which looking at each is as fast as an index, and saves it.
 const UNINDEXED_MAX: usize = 16;
@@ -22,7 +23,7 @@ const INDEXED_MIN: usize = 8;
 pub struct Dense<L> {
     /// The secret start of the hashes, so that nobody can choose keys that collide.
     seed: u64,
-    records: Chunks<Box<[u8]>>,
+    records: Vector,
     index: Option<Index>,
     record_bytes: usize,
     layout: PhantomData<L>,
@@ -33,7 +34,7 @@ impl<L: Layout> Dense<L> {
         Self {
             // As the standard library's own tables draw theirs; what a table answers does not depend on it.
             seed: RandomState::new().hash_one(()),
-            records: Chunks::new(),
+            records: Vector::default(),
             index: None,
             record_bytes: 0,
             layout: PhantomData,
@@ -45,7 +46,7 @@ impl<L: Layout> Dense<L> {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &[u8]> {
-        self.records.iter().map(AsRef::as_ref)
+        (0..self.len()).map(|at| self.records.get(at))
     }
 
     pub(super) fn find(&self, key: &[u8]) -> Option<Place> {
@@ -78,8 +79,7 @@ impl<L: Layout> Dense<L> {
 
     pub(super) fn replace(&mut self, place: Place, record: Box<[u8]>) {
         self.record_bytes += record.len();
-        let old = self.records.replace(place.0 as usize, record);
-        self.record_bytes -= old.len();
+        self.record_bytes -= self.records.replace(place.0 as usize, record);
     }
 
     pub(super) fn remove(&mut self, place: Place) {
@@ -92,7 +92,7 @@ impl<L: Layout> Dense<L> {
                 index.insert(hashes[1], at);
             }
         }
-        self.record_bytes -= self.records.swap_remove(at as usize).len();
+        self.record_bytes -= self.records.swap_remove(at as usize);
         if self.len() < INDEXED_MIN {
             self.index = None;
         }
@@ -114,12 +114,26 @@ impl<L: Layout> Dense<L> {
         }
     }
 
+    /// A view without the index.
+    pub(super) fn share(&mut self) -> Self {
+        Self { records: self.records.share(), index: None, ..*self }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        self.records.merge(budget)
+    }
+
     pub(super) fn dispose(self, between: &mut dyn FnMut()) {
-        self.records.dispose(between);
+        if let Vector::Own(records) = self.records {
+            records.dispose(between);
+        }
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
-        self.record_bytes + self.records.heap_bytes() + self.index.as_ref().map_or(0, Index::heap_bytes)
+        self.record_bytes
+            + self.records.base().heap_bytes()
+            + self.index.as_ref().map_or(0, Index::heap_bytes)
     }
 
     fn record(&self, slot: u32) -> &[u8] {
@@ -142,7 +156,7 @@ impl<L: Layout> Dense<L> {
     pub(super) fn counted_heap_bytes(&self) -> usize {
         let records: usize = self.iter().map(<[u8]>::len).sum();
         let index = self.index.as_ref().map_or(0, Index::counted_heap_bytes);
-        records + self.records.counted_heap_bytes() + index
+        records + self.records.base().counted_heap_bytes() + index
     }
 }
 

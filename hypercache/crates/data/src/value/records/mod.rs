@@ -7,9 +7,12 @@ mod chunks;
 mod dense;
 mod index;
 mod packed;
+mod vector;
 
 use dense::Dense;
 use packed::Packed;
+
+use crate::value::shareable::Merge;
 
 /// How a kind of record is laid out.
 pub trait Layout: std::fmt::Debug + Clone {
@@ -174,6 +177,22 @@ impl<L: Layout> Records<L> {
         match self {
             Self::Packed(packed) => packed.address(),
             Self::Dense(dense) => Some(std::ptr::from_ref(&**dense).cast()),
+        }
+    }
+
+    /// See `Value::freeze`.
+    pub(super) fn share(&mut self) -> Self {
+        match self {
+            Self::Packed(_) => self.clone(),
+            Self::Dense(dense) => Self::Dense(Box::new(dense.share())),
+        }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        match self {
+            Self::Packed(_) => Merge::Done,
+            Self::Dense(dense) => dense.merge(budget),
         }
     }
 

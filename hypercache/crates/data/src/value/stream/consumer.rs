@@ -60,6 +60,10 @@ impl Consumers {
         self.by_name.iter().map(|number| self.get(*number))
     }
 
+    pub(super) fn nth(&self, index: usize) -> Option<&Consumer> {
+        self.by_name.get(index).map(|number| self.get(*number))
+    }
+
     /// Bytes on the heap without those of what is pending; constant time.
     pub(super) fn heap_bytes(&self) -> usize {
         self.by_number.capacity() * size_of::<Option<Consumer>>()

@@ -103,6 +103,11 @@ impl Group {
         self.consumers.iter()
     }
 
+    /// The consumer at an index of `consumers`.
+    pub(crate) fn nth_consumer(&self, index: usize) -> Option<&Consumer> {
+        self.consumers.nth(index)
+    }
+
     /// How many consumers there are.
     pub fn consumers_len(&self) -> usize {
         self.consumers.len()

@@ -1,9 +1,9 @@
 //! The entries of a stream, in ascending order of their IDs, in blocks, and what is remembered of those that are gone.
 
-use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
 use crate::value::limits::Limits;
+use crate::value::shareable::deque::Deque;
 use crate::value::stream::block::Block;
 use crate::value::stream::block::Entry;
 use crate::value::stream::id::Id;
@@ -15,7 +15,7 @@ pub const BLOCK_BYTES_MAX: usize = 1 << 30;
 #[derive(Debug, Default)]
 pub struct Log {
     /// None of them without a live entry, in the order of their first IDs.
-    pub(super) blocks: VecDeque<Block>,
+    pub(super) blocks: Deque<Block>,
     block_bytes: usize,
     len: usize,
     first: Id,
@@ -100,9 +100,6 @@ impl Log {
             }
             let block = Block::new(id, fields.clone());
             self.block_bytes += block.heap_bytes();
-            if self.blocks.len() == self.blocks.capacity() {
-                self.blocks.reserve_exact(self.blocks.len() / 2 + 1);
-            }
             self.blocks.push_back(block);
         }
         self.change(self.blocks.len() - 1, |block| block.append(id, fields));
@@ -119,7 +116,15 @@ impl Log {
     pub fn written_blocks(
         &self,
     ) -> impl ExactSizeIterator<Item = (Id, [usize; 2], &[u8], usize)> + DoubleEndedIterator {
-        self.blocks.iter().map(|block| {
+        self.written_blocks_from(0)
+    }
+
+    /// As `written_blocks`, from the block at an index on.
+    pub fn written_blocks_from(
+        &self,
+        first: usize,
+    ) -> impl ExactSizeIterator<Item = (Id, [usize; 2], &[u8], usize)> + DoubleEndedIterator {
+        self.blocks.range(first..self.blocks.len()).map(|block| {
             let (bytes, elements) = block.written();
             (block.first(), [block.live(), block.deleted()], bytes, elements)
         })
@@ -132,13 +137,28 @@ impl Log {
             return false;
         }
         let Some(block) = Block::restore(first, live, deleted, bytes) else { return false };
+        self.push_block(block);
+        true
+    }
+
+    /// Whether the blocks of another log can follow these.
+    pub(crate) fn precedes(&self, other: &Self) -> bool {
+        self.blocks.back().zip(other.blocks.front()).is_none_or(|(last, next)| last.last() < next.first())
+    }
+
+    /// Appends the blocks of a log that this one `precedes`.
+    pub(crate) fn extend(&mut self, other: &Self) {
+        other.blocks.iter().for_each(|block| self.push_block(block.clone()));
+    }
+
+    fn push_block(&mut self, block: Block) {
+        let live = block.live();
         self.block_bytes += block.heap_bytes();
         self.len += live;
         self.added = self.added.saturating_add_unsigned(live as u64);
         self.last = block.last();
         self.blocks.push_back(block);
         self.find_first();
-        true
     }
 
     /// The entry of an ID.
@@ -189,15 +209,18 @@ impl Log {
     }
 
     pub(super) fn remove_block(&mut self, at: usize) {
-        self.block_bytes -= self.blocks.remove(at).map_or(0, |block| block.heap_bytes());
-        if self.blocks.capacity() > 4 * self.blocks.len() + 4 {
-            self.blocks.shrink_to(2 * self.blocks.len());
-        }
+        self.block_bytes -= self.blocks[at].heap_bytes();
+        self.blocks.remove(at);
+    }
+
+    /// See `Value::freeze`.
+    pub(super) fn share(&mut self) -> Self {
+        Self { blocks: self.blocks.share(), ..*self }
     }
 
     pub(super) fn change<R>(&mut self, at: usize, change: impl FnOnce(&mut Block) -> R) -> R {
+        let before = self.blocks[at].heap_bytes();
         let block = &mut self.blocks[at];
-        let before = block.heap_bytes();
         let result = change(block);
         self.block_bytes = self.block_bytes - before + block.heap_bytes();
         result

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use crate::value::records::Layout;
 use crate::value::records::Position;
 use crate::value::records::Records;
+use crate::value::shareable::Merge;
 use crate::value::zset::Pair;
 use crate::value::zset::tree::Entry;
 use crate::value::zset::tree::Tree;
@@ -101,6 +102,16 @@ impl Large {
         self.records.scan(from, count, |record| visit(pair(record)))
     }
 
+    /// A view without the tree.
+    pub(super) fn share(&mut self) -> Self {
+        Self { records: self.records.share(), tree: Tree::new() }
+    }
+
+    /// See `Value::merge`.
+    pub(super) fn merge(&mut self, budget: usize) -> Merge {
+        self.records.merge(budget)
+    }
+
     pub(super) fn dispose(self, between: &mut dyn FnMut()) {
         self.records.dispose(between);
     }
@@ -124,7 +135,7 @@ impl Large {
         within.filter_map(move |entry| make(entry.score()).map(|made| (self.pair(entry.slot), made)))
     }
 
-    fn pair(&self, slot: u32) -> Pair<'_> {
+    pub(super) fn pair(&self, slot: u32) -> Pair<'_> {
         pair(self.records.get(self.records.nth(slot as usize)))
     }
 

@@ -19,10 +19,15 @@ use crate::window::Window;
 /// Bytes that are looked through at once for the next block.
 const SEARCHED: u64 = 1 << 20;
 
+/// A block of more bytes, compressed or not, is verified in pieces of this size and then decoded from the file.
+const BUFFERED_BYTES_MAX: u64 = 256 << 10;
+
+pub(in crate::snapshot) type Stored = Option<Vec<u8>>;
+
 /// What a file has at a place.
 pub(in crate::snapshot) enum Piece {
-    /// Entries as they are stored.
-    Block { block: Block, offset: u64, stored: Vec<u8> },
+    /// Entries as they are stored; none if they are too large to buffer.
+    Block { block: Block, offset: u64, stored: Stored },
     /// Something else.
     Damage(Damage),
 }
@@ -113,7 +118,7 @@ impl Blocks {
     }
 
     /// The block here, or what is wrong.
-    fn block(&mut self) -> io::Result<Result<(Block, Vec<u8>), &'static str>> {
+    fn block(&mut self) -> io::Result<Result<(Block, Stored), &'static str>> {
         let header = self.window.get(self.at, BLOCK as u64)?;
         let Some(block) = Block::decode(header, self.id) else {
             return Ok(Err("expected a block header"));
@@ -125,6 +130,18 @@ impl Blocks {
         if block.stored > self.until.saturating_sub(begin) {
             return Ok(Err("a block is truncated"));
         }
+        if block.stored.max(block.raw) > BUFFERED_BYTES_MAX {
+            let (mut own, end) = (Xxh3::with_seed(self.id), begin + block.stored);
+            for at in (begin..end).step_by(BUFFERED_BYTES_MAX as usize) {
+                let piece = self.window.get(at, BUFFERED_BYTES_MAX.min(end - at))?;
+                self.checksum.iter_mut().chain([&mut own]).for_each(|checksum| checksum.update(piece));
+            }
+            return Ok(if own.digest() == block.checksum {
+                Ok((block, None))
+            } else {
+                Err("block checksum mismatch")
+            });
+        }
         let stored = self.window.get(begin, block.stored)?;
         if !block.is_of(stored, self.id) {
             return Ok(Err("block checksum mismatch"));
@@ -132,7 +149,7 @@ impl Blocks {
         if let Some(checksum) = &mut self.checksum {
             checksum.update(stored);
         }
-        Ok(Ok((block, stored.to_vec())))
+        Ok(Ok((block, Some(stored.to_vec()))))
     }
 
     /// Where the next header of a block is from a place on; the end where there is none.

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use crossbeam_channel::Sender;
 use hypercache_data::keyspace::capture::Captured;
 use hypercache_data::keyspace::capture::Keeper;
+use hypercache_data::keyspace::capture::LargeEntry;
 use hypercache_data::keyspace::entry::Entry;
+use hypercache_data::rdb::part::WHOLE_BYTES_MAX;
 
 use crate::snapshot::entry;
 use crate::snapshot::progress::Progress;
@@ -21,10 +23,17 @@ const SPARE_BYTES: usize = BLOCK_BYTES / 16;
 pub(in crate::snapshot) enum Part {
     /// Entries.
     Chunk(Chunk),
+    /// A large entry of this shard, not encoded yet.
+    Large(u32, LargeEntry),
     /// A shard has handed over all that it had.
     Finished(usize),
     /// A shard will not.
     Lost(usize),
+}
+
+/// What a large entry counts while it waits. A very large one usually shares most of its memory with the live value.
+pub(in crate::snapshot) fn waiting_bytes(entry: &LargeEntry) -> usize {
+    entry.bytes.min(2 * WHOLE_BYTES_MAX)
 }
 
 /// See the module.
@@ -65,6 +74,11 @@ impl Keeper for ShardKeeper {
             // The next one will be as long; the first grows, since most shards hand over few entries at a time.
             self.hand_on(Vec::with_capacity(BLOCK_BYTES + SPARE_BYTES));
         }
+    }
+
+    fn keep_large(&mut self, entry: LargeEntry) {
+        self.progress.queue(waiting_bytes(&entry));
+        self.tell(Part::Large(self.chunk.shard, entry));
     }
 
     fn finish(mut self: Box<Self>) {

@@ -1,0 +1,170 @@
+//! The nodes' reports of their memory limits and partition sizes, and what fits where according to them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde::Deserialize;
+use serde::Serialize;
+
+use crate::ClusterMap;
+use crate::NodeId;
+use crate::map::PartitionId;
+
+/// Data may take this share of a process's memory limit, less the overhead. It is where memory pressure stops evicting.
+const DATA_PERCENT: u64 = 80;
+/// What a process needs besides its data, or a quarter of its limit if that is less.
+const OVERHEAD_BYTES: u64 = 32 << 20;
+/// An assigned replica may exceed the process's capacity by this fraction, as writes can.
+const SLACK_DIVISOR: u64 = 32;
+
+/// The memory that a partition's keys use.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Size {
+    /// All keys.
+    pub bytes: u64,
+    /// The keys that an eviction policy may remove.
+    pub evictable: u64,
+}
+
+impl Size {
+    /// The bytes that cannot be evicted.
+    pub fn fixed(self) -> u64 {
+        self.bytes.saturating_sub(self.evictable)
+    }
+}
+
+/// A node's limits in bytes. `None` is no limit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Limits {
+    /// `cache.max_memory`.
+    pub max_memory: Option<u64>,
+    /// `node.memory_limit`.
+    pub process: Option<u64>,
+    /// The data that memory pressure evicts down to.
+    pub pressure_target: Option<u64>,
+    /// The data at which memory pressure refuses writes.
+    pub pressure_ceiling: Option<u64>,
+}
+
+impl Limits {
+    /// The data that brings the process to this share of its limit.
+    pub fn data_at(&self, percent: u64) -> u64 {
+        let data = |limit: u64| (limit / 100 * percent).saturating_sub(OVERHEAD_BYTES.min(limit / 4));
+        self.process.map_or(u64::MAX, data)
+    }
+
+    /// The data that the process can hold now, whatever `max_memory` is.
+    pub fn process_capacity(&self) -> u64 {
+        self.data_at(DATA_PERCENT).min(self.pressure_target.unwrap_or(u64::MAX))
+    }
+
+    /// The data that the node may hold now; `u64::MAX` without a limit.
+    pub fn capacity(&self) -> u64 {
+        self.process_capacity().min(self.max_memory.unwrap_or(u64::MAX))
+    }
+
+    /// The data up to which a replica that is already assigned gets a full sync. Lowering `max_memory` thus costs no replica.
+    pub fn sync_capacity(&self) -> u64 {
+        self.process_capacity().saturating_add(self.process_capacity() / SLACK_DIVISOR)
+    }
+}
+
+/// What a node reports.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// The version of its map. A report from before a restart has an older one.
+    pub map_version: u64,
+    /// Its limits.
+    pub limits: Limits,
+    /// The partitions of which it has keys, in ascending order.
+    pub partitions: Vec<(PartitionId, Size)>,
+}
+
+impl Report {
+    /// The size of a partition on that node.
+    pub fn size(&self, id: PartitionId) -> Size {
+        let found = self.partitions.binary_search_by_key(&id, |(id, _)| *id);
+        found.map(|at| self.partitions[at].1).unwrap_or_default()
+    }
+}
+
+/// The latest report of each node.
+#[derive(Debug, Clone, Default)]
+pub struct Reports(pub BTreeMap<NodeId, Arc<Report>>);
+
+/// The partitions that the map assigns to a node and that it can hold.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Admitted {
+    /// Those that are in sync, and those that fit beside them, in ascending order.
+    pub partitions: Vec<PartitionId>,
+    /// Their size, including evictable keys.
+    pub bytes: u64,
+    /// The memory that the node lacks for the others.
+    pub missing_bytes: u64,
+}
+
+impl Reports {
+    /// A node's limits. It has none until it reports.
+    pub fn limits(&self, node: NodeId) -> Limits {
+        self.0.get(&node).map(|report| report.limits).unwrap_or_default()
+    }
+
+    /// The size of a partition on its leader, or else the largest that was reported.
+    pub fn size(&self, map: &ClusterMap, id: PartitionId) -> Size {
+        let of_leader = map.get(id).and_then(|partition| self.0.get(&partition.leader?));
+        let largest = || self.0.values().map(|report| report.size(id)).max_by_key(|size| size.bytes);
+        of_leader.map(|report| report.size(id)).or_else(largest).unwrap_or_default()
+    }
+
+    /// Which of its partitions a node can hold. All leaders choose in the same order, so concurrent full syncs fit together.
+    pub fn admitted(&self, map: &ClusterMap, node: NodeId) -> Admitted {
+        let assigned = map.partitions().filter(|(id, partition)| {
+            !map.unused.contains(&id.group)
+                && (partition.replicas.contains(&node) || partition.in_sync.contains(&node))
+        });
+        let mut assigned: Vec<_> =
+            assigned.map(|(id, partition)| (!partition.is_current(node), id)).collect();
+        assigned.sort_unstable();
+        let (limit, mut admitted, mut fixed, mut deferred) =
+            (self.limits(node).sync_capacity(), Admitted::default(), 0, 0);
+        for (is_pending, id) in assigned {
+            let size = self.size(map, id);
+            if is_pending && size.fixed() > limit.saturating_sub(fixed) {
+                deferred += size.fixed();
+                continue;
+            }
+            fixed += size.fixed();
+            admitted.bytes += size.bytes;
+            admitted.partitions.push(id);
+        }
+        if deferred > 0 {
+            admitted.missing_bytes = fixed + deferred - limit;
+        }
+        admitted.partitions.sort_unstable();
+        admitted
+    }
+}
+
+/// The reports that this node has received.
+#[derive(Debug, Default)]
+pub struct Inbox(Mutex<Option<Reports>>);
+
+impl Inbox {
+    /// Declares that this node stores data, so that placement waits for reports.
+    pub fn open(&self) {
+        self.0.lock().get_or_insert_default();
+    }
+
+    /// Stores a node's report.
+    pub fn insert(&self, node: NodeId, report: Arc<Report>) {
+        self.0.lock().get_or_insert_default().0.insert(node, report);
+    }
+
+    /// The reports of the members; none before `open`.
+    pub fn read(&self, map: &ClusterMap) -> Option<Reports> {
+        let mut reports = self.0.lock().clone()?;
+        reports.0.retain(|node, _| map.members.contains_key(node));
+        Some(reports)
+    }
+}

@@ -1,0 +1,105 @@
+//! Estimates the memory that loading a `DUMP` payload takes, without decompressing it.
+
+use crate::rdb::Malformed;
+use crate::rdb::kind;
+use crate::rdb::reader::Length;
+use crate::rdb::reader::Reader;
+use crate::rdb::reader::string_length;
+use crate::rdb::version;
+
+/// The most that LZF expands its input.
+const LZF_RATIO_MAX: usize = 88;
+/// The most that a compact encoding of small elements grows when it becomes a table.
+const UNPACKED_RATIO_MAX: usize = 16;
+/// The same for the consumer groups of a stream.
+const GROUPS_RATIO_MAX: usize = 6;
+/// The overhead of an element in one index. Sorted sets and hashes with TTLs have two.
+const INDEX_BYTES: usize = 48;
+/// From this length on, a score in text form is NaN or infinite and has no text.
+const SCORE_WITHOUT_TEXT: u8 = 253;
+
+/// The peak memory of `payload::value_of`. For a malformed payload it covers the part before the error.
+pub fn of_payload(payload: &[u8]) -> usize {
+    let Some((content, footer)) = payload.split_last_chunk::<10>() else { return 0 };
+    let mut scan = Scan { reader: Reader::new(content), total: 0, largest: 0 };
+    // The loader reports the error.
+    scan.value(u16::from_le_bytes([footer[0], footer[1]])).ok();
+    scan.total + scan.largest
+}
+
+struct Scan<'a> {
+    reader: Reader<'a>,
+    total: usize,
+    /// The largest decompression buffer.
+    largest: usize,
+}
+
+impl Scan<'_> {
+    fn value(&mut self, version: u16) -> Result<(), Malformed> {
+        match self.reader.byte()? {
+            kind::VALKEY_HASH_TIMED if version >= version::VALKEY_9 => self.each(2, |scan| {
+                scan.pair(1)?;
+                scan.reader.number().map(drop)
+            }),
+            kind::STRING | kind::LIST_ZIPLIST => self.string(1),
+            kind::LIST | kind::SET | kind::LIST_ZIPLISTS => self.each(1, |scan| scan.string(1)),
+            kind::HASH => self.each(1, |scan| scan.pair(1)),
+            kind::LIST_PIECES => self.each(1, |scan| scan.reader.length().and_then(|_| scan.string(1))),
+            kind::ZSET => self.each(2, |scan| scan.string(1).and_then(|()| scan.reader.number().map(drop))),
+            kind::ZSET_TEXT => self.each(2, |scan| {
+                scan.string(1)?;
+                let length = scan.reader.byte()?;
+                scan.reader.bytes(if length < SCORE_WITHOUT_TEXT { length.into() } else { 0 }).map(drop)
+            }),
+            kind @ (kind::HASH_TIMED | kind::HASH_TIMED_EARLY) => {
+                if kind == kind::HASH_TIMED {
+                    self.reader.number()?;
+                }
+                self.each(2, |scan| scan.reader.length().and_then(|_| scan.pair(1)))
+            }
+            kind::STREAM_EARLY | kind::STREAM_REMEMBERING | kind::STREAM | kind::STREAM_IDEMPOTENT => {
+                self.each(2, |scan| scan.pair(2))?;
+                self.total += GROUPS_RATIO_MAX * self.reader.remaining();
+                Ok(())
+            }
+            kind::MODULE => {
+                self.reader.length()?;
+                while self.reader.length()? != 0 {
+                    self.string(2)?;
+                }
+                Ok(())
+            }
+            kind::HASH_TIMED_LISTPACK => self.reader.number().and_then(|_| self.string(UNPACKED_RATIO_MAX)),
+            _ => self.string(UNPACKED_RATIO_MAX),
+        }
+    }
+
+    fn each(&mut self, indexes: usize, one: fn(&mut Self) -> Result<(), Malformed>) -> Result<(), Malformed> {
+        for _ in 0..self.reader.length()? {
+            one(self)?;
+            self.total += indexes * INDEX_BYTES;
+        }
+        Ok(())
+    }
+
+    fn pair(&mut self, ratio: usize) -> Result<(), Malformed> {
+        self.string(ratio).and_then(|()| self.string(ratio))
+    }
+
+    fn string(&mut self, ratio: usize) -> Result<(), Malformed> {
+        let mut ahead = self.reader.ahead();
+        let length = if let Length::Special(kind::COMPRESSED) = ahead.length_or_special()? {
+            let (compressed, length) = (string_length(ahead.length()?)?, string_length(ahead.length()?)?);
+            ahead.bytes(compressed)?;
+            self.reader = ahead;
+            let length = length.min(compressed * LZF_RATIO_MAX);
+            self.largest = self.largest.max(length);
+            length
+        } else {
+            self.reader.string()?.len()
+        };
+        // The allocator rounds up by at most a quarter.
+        self.total += ratio * length + length / 4;
+        Ok(())
+    }
+}

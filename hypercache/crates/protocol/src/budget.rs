@@ -1,0 +1,256 @@
+//! The memory budget that all requests of a process share.
+//!
+//! Free memory is the limit, minus resident memory, minus the open reservations. Resident memory is measured at every
+//! check, so a reservation has to last only until its memory is written to.
+
+use std::cell::Cell;
+use std::sync::OnceLock;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
+
+/// Smaller allocations are granted without a check.
+pub const BYTES_MIN: usize = 256 << 10;
+/// The most that a `Growth` reserves ahead of its use.
+const STEP_BYTES_MAX: usize = 4 << 20;
+
+thread_local! {
+    /// What this thread has charged since its last successful check.
+    static UNCHECKED: Cell<usize> = const { Cell::new(0) };
+}
+
+/// The budget of this process. It grants everything until it is given a limit.
+pub static BUDGET: Budget = Budget::new();
+
+/// What memory is reserved for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// Receiving, parsing, queueing or forwarding a request.
+    Request,
+    /// New data, with its WAL and replication records.
+    Write,
+    /// A reply, or the intermediate results that it is built from.
+    Reply,
+    /// The heap of a Lua script.
+    Script,
+}
+
+impl Purpose {
+    /// The label value.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Request => "request",
+            Self::Write => "write",
+            Self::Reply => "reply",
+            Self::Script => "script",
+        }
+    }
+
+    /// The share of the limit that the process may reach. Writes stop first, so that a full node can still be read.
+    const fn percent(self) -> usize {
+        match self {
+            Self::Write => 95,
+            Self::Request | Self::Reply | Self::Script => 97,
+        }
+    }
+}
+
+/// The process, as the budget sees it.
+pub trait Process: Send + Sync {
+    /// Its resident memory now.
+    fn resident_bytes(&self) -> usize;
+
+    /// Returns unused allocator pages to the OS, if that can free `missing_bytes`.
+    fn reclaim(&self, missing_bytes: usize);
+
+    /// Reports a refused reservation.
+    fn refused(&self, purpose: Purpose, wanted_bytes: usize);
+}
+
+/// The memory is not available.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Refused;
+
+/// A memory limit and the reservations against it.
+#[derive(Default)]
+pub struct Budget {
+    limit: OnceLock<(usize, Box<dyn Process>)>,
+    reserved: AtomicUsize,
+    /// The last result of `recent_free_bytes`; 0 if it has expired.
+    recent_free: AtomicUsize,
+}
+
+impl Budget {
+    /// A budget without a limit.
+    pub const fn new() -> Self {
+        Self { limit: OnceLock::new(), reserved: AtomicUsize::new(0), recent_free: AtomicUsize::new(0) }
+    }
+
+    /// Sets the limit. Only the first call has an effect.
+    pub fn limit(&self, bytes: usize, process: impl Process + 'static) {
+        self.limit.get_or_init(|| (bytes, Box::new(process)));
+    }
+
+    /// The sum of the open reservations.
+    pub fn reserved_bytes(&self) -> usize {
+        self.reserved.load(SeqCst)
+    }
+
+    /// The largest reservation that would be granted now. Costs a system call.
+    pub fn free_bytes(&self, purpose: Purpose) -> usize {
+        self.free_beside(purpose, self.reserved_bytes())
+    }
+
+    /// Like `free_bytes` for a reply, but measured again only after a reservation or a call of `expire`.
+    #[inline]
+    pub fn recent_free_bytes(&self) -> usize {
+        match self.recent_free.load(SeqCst) {
+            0 => self.measure(),
+            free => free,
+        }
+    }
+
+    #[cold]
+    fn measure(&self) -> usize {
+        let free = self.free_bytes(Purpose::Reply).max(1);
+        self.recent_free.store(free, SeqCst);
+        free
+    }
+
+    /// Makes the next `recent_free_bytes` measure.
+    pub fn expire(&self) {
+        self.recent_free.store(0, SeqCst);
+    }
+
+    fn free_beside(&self, purpose: Purpose, reserved: usize) -> usize {
+        let Some((limit, process)) = self.limit.get() else { return usize::MAX };
+        (limit / 100 * purpose.percent()).saturating_sub(process.resident_bytes()).saturating_sub(reserved)
+    }
+
+    /// Reserves memory that is about to be allocated.
+    #[inline]
+    pub fn reserve(&self, purpose: Purpose, bytes: usize) -> Result<Reservation<'_>, Refused> {
+        if bytes < BYTES_MIN { Ok(Reservation::default()) } else { self.reserve_large(purpose, bytes) }
+    }
+
+    /// Checks that memory is free, without holding it. For a caller that allocates in small steps and checks before each.
+    #[inline]
+    pub fn check(&self, purpose: Purpose, bytes: usize) -> Result<(), Refused> {
+        if bytes < BYTES_MIN || bytes <= self.free_bytes(purpose) {
+            return Ok(());
+        }
+        self.reserve_large(purpose, bytes).map(drop)
+    }
+
+    /// Like `reserve`, for memory that outlives the request. Small amounts add up per thread until they are worth a check.
+    pub fn charge(&self, purpose: Purpose, bytes: usize) -> Result<Reservation<'_>, Refused> {
+        let unchecked = UNCHECKED.get().saturating_add(bytes);
+        let reservation = self.reserve(purpose, unchecked)?;
+        UNCHECKED.set(if unchecked < BYTES_MIN { unchecked } else { 0 });
+        Ok(reservation)
+    }
+
+    /// Reports a refusal that the caller has derived from the free memory of this node or another one.
+    #[cold]
+    pub fn refuse(&self, purpose: Purpose, wanted_bytes: usize) -> Refused {
+        if let Some((_, process)) = self.limit.get() {
+            process.refused(purpose, wanted_bytes);
+        }
+        Refused
+    }
+
+    /// Returns unused allocator pages to the OS, after a large temporary allocation.
+    pub fn reclaim(&self) {
+        if let Some((_, process)) = self.limit.get() {
+            process.reclaim(BYTES_MIN);
+            self.expire();
+        }
+    }
+
+    #[cold]
+    fn reserve_large(&self, purpose: Purpose, bytes: usize) -> Result<Reservation<'_>, Refused> {
+        let Some((_, process)) = self.limit.get() else { return Ok(Reservation::default()) };
+        let after_reclaiming = |free| {
+            process.reclaim(bytes - free);
+            self.take(purpose, bytes)
+        };
+        self.take(purpose, bytes).or_else(after_reclaiming).map_err(|_| self.refuse(purpose, bytes))
+    }
+
+    /// The error is the number of free bytes.
+    fn take(&self, purpose: Purpose, bytes: usize) -> Result<Reservation<'_>, usize> {
+        let check = |others| {
+            let free = self.free_beside(purpose, others);
+            if bytes <= free { Ok(()) } else { Err(free) }
+        };
+        // A hopeless request must not make others fail, not even briefly.
+        check(self.reserved_bytes())?;
+        let others = self.reserved.fetch_add(bytes, SeqCst);
+        let reservation = Reservation(Some((self, bytes)));
+        self.expire();
+        // Measured after the addition: every earlier reservation is now either in `others` or resident.
+        check(others).map(|()| reservation)
+    }
+}
+
+impl std::fmt::Debug for Budget {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Budget").field("reserved", &self.reserved).finish_non_exhaustive()
+    }
+}
+
+/// Reserved memory. Dropping it releases the reservation.
+#[derive(Debug, Default)]
+#[must_use = "the memory is reserved only while this value exists"]
+pub struct Reservation<'a>(Option<(&'a Budget, usize)>);
+
+impl Drop for Reservation<'_> {
+    #[inline]
+    fn drop(&mut self) {
+        if let Some((budget, bytes)) = self.0 {
+            budget.reserved.fetch_sub(bytes, SeqCst);
+            budget.expire();
+        }
+    }
+}
+
+/// The reservation of a buffer whose final size is unknown.
+#[derive(Debug)]
+pub struct Growth {
+    granted: usize,
+    reservation: Reservation<'static>,
+}
+
+impl Default for Growth {
+    fn default() -> Self {
+        Self { granted: BYTES_MIN, reservation: Reservation::default() }
+    }
+}
+
+impl Growth {
+    /// The size that the buffer may reach without another check.
+    pub fn granted(&self) -> usize {
+        self.granted
+    }
+
+    /// Reserves `more` bytes after the `used` ones, and room for `copies` of the whole buffer.
+    #[inline]
+    pub fn cover(
+        &mut self,
+        purpose: Purpose,
+        used: usize,
+        more: usize,
+        copies: usize,
+    ) -> Result<(), Refused> {
+        let wanted = used.saturating_add(more);
+        if wanted > self.granted {
+            *self = Self::default();
+            let granted = wanted.saturating_add((used / 2).min(STEP_BYTES_MAX));
+            self.reservation = BUDGET.reserve(purpose, granted.saturating_mul(copies + 1) - used)?;
+            self.granted = granted;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,304 @@
+//! Keeps the data on every node that holds a leader's partitions within that node's capacity.
+//!
+//! A replica can neither refuse nor evict, so its leaders do both for it. Replication supplies the `Layout`.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicI64;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use arc_swap::ArcSwap;
+use smallvec::SmallVec;
+
+use crate::Registry;
+use crate::streams::Partition;
+
+/// A node may exceed its capacity by this fraction while another leader evicts.
+const SLACK_DIVISOR: u64 = 32;
+/// The fraction of a full node's capacity that a leader may write between two checks.
+const CHECK_DIVISOR: u64 = 4096;
+/// A leader reports when its data has changed by this fraction of a node's capacity, or of its free memory if that is more.
+const REPORT_CAPACITY_DIVISOR: u64 = 256;
+const REPORT_FREE_DIVISOR: u64 = 16;
+
+/// The memory that a partition's keys use.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Size {
+    /// All keys.
+    pub bytes: u64,
+    /// The keys that an eviction policy may remove.
+    pub evictable: u64,
+}
+
+/// This node's role for a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// It leads the partition.
+    Leader,
+    /// It has an in-sync replica, which it can measure itself.
+    Replica,
+    /// It knows only the reported size.
+    Remote,
+}
+
+/// A partition in a `Layout`.
+#[derive(Debug, Clone, Copy)]
+pub struct Placed {
+    /// The partition.
+    pub partition: Partition,
+    /// This node's role.
+    pub role: Role,
+    /// The size that its leader last reported.
+    pub reported: Size,
+    /// Its number of shards, which determines its share of a full node.
+    pub weight: u64,
+}
+
+/// A node that holds a partition that this node leads. The limits are bytes of data, or `u64::MAX`.
+#[derive(Debug, Clone)]
+pub struct Holder {
+    /// Whether it is this node.
+    pub is_local: bool,
+    /// Leaders evict down to this, or refuse writes.
+    pub capacity: u64,
+    /// What its process can hold, whatever its `max_memory`.
+    pub process_capacity: u64,
+    /// From here on its memory pressure is critical.
+    pub ceiling: u64,
+    /// All its partitions, as ascending indexes into `Layout::partitions`.
+    pub partitions: Vec<usize>,
+}
+
+/// Which nodes hold which partitions.
+#[derive(Debug, Default)]
+pub struct Layout {
+    /// All partitions, in ascending order.
+    pub partitions: Vec<Placed>,
+    /// The nodes that limit this leader.
+    pub holders: Vec<Holder>,
+    /// `Capacity::limit_changes` before the layout was computed.
+    pub limit_changes: u64,
+}
+
+/// The data on one holder.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Load {
+    pub(crate) bytes: u64,
+    evictable: u64,
+    own_evictable: u64,
+    weight: u64,
+    own_weight: u64,
+}
+
+impl Layout {
+    /// The current size of each partition.
+    pub(crate) fn sizes(&self, registry: &Registry) -> SmallVec<[Size; 32]> {
+        let size = |placed: &Placed| match placed.role {
+            Role::Leader | Role::Replica => registry.size_of(placed.partition),
+            Role::Remote => placed.reported,
+        };
+        self.partitions.iter().map(size).collect()
+    }
+
+    pub(crate) fn load(&self, holder: &Holder, sizes: &[Size]) -> Load {
+        let mut load = Load::default();
+        for (placed, size) in holder.partitions.iter().map(|at| (&self.partitions[*at], sizes[*at])) {
+            load.bytes += size.bytes;
+            load.evictable += size.evictable;
+            load.weight += placed.weight;
+            if placed.role == Role::Leader {
+                load.own_evictable += size.evictable;
+                load.own_weight += placed.weight;
+            }
+        }
+        load
+    }
+
+    /// Whether this node leads a partition and `holder` has it.
+    pub(crate) fn leads_on(&self, holder: &Holder, partition: Partition) -> bool {
+        let found = self.partitions.binary_search_by_key(&partition, |placed| placed.partition);
+        found.is_ok_and(|at| {
+            self.partitions[at].role == Role::Leader && holder.partitions.binary_search(&at).is_ok()
+        })
+    }
+
+    /// How much the partitions that this node leads have changed since it reported them.
+    pub(crate) fn unreported_bytes(&self, sizes: &[Size]) -> u64 {
+        let led = self.partitions.iter().zip(sizes).filter(|(placed, _)| placed.role == Role::Leader);
+        led.map(|(placed, size)| placed.reported.bytes.abs_diff(size.bytes)).sum()
+    }
+}
+
+impl Holder {
+    fn with_slack(&self) -> u64 {
+        self.capacity.saturating_add(self.capacity / SLACK_DIVISOR)
+    }
+
+    pub(crate) fn free(&self, load: &Load) -> u64 {
+        self.capacity.min(self.ceiling).saturating_sub(load.bytes)
+    }
+
+    /// How much may be written before the next check.
+    pub(crate) fn credit(&self, load: &Load) -> u64 {
+        (self.free(load) / REPORT_FREE_DIVISOR).max(self.capacity / CHECK_DIVISOR)
+    }
+
+    /// Whether a write must be refused, whatever is evicted.
+    pub(crate) fn refuses(&self, load: &Load, wanted: u64) -> bool {
+        let fixed = load.bytes.saturating_sub(load.evictable);
+        fixed + Registry::ROOM_BYTES > self.capacity
+            || wanted > self.capacity
+            || fixed + wanted > self.with_slack().max(self.process_capacity)
+            || load.bytes >= self.ceiling
+    }
+
+    /// Whether a leader that has nothing left to evict must wait for the other leaders.
+    pub(crate) fn overflows(&self, bytes: u64) -> bool {
+        bytes > self.with_slack().max(self.process_capacity)
+    }
+
+    /// The part of the excess that is beyond this leader's share. The other leaders evict the rest.
+    pub(crate) fn own_excess(&self, load: &Load, wanted: u64) -> u64 {
+        let shared = self.capacity.saturating_sub(load.bytes.saturating_sub(load.evictable));
+        let share = shared / load.weight.max(1) * load.own_weight;
+        let excess = (load.bytes + wanted).saturating_sub(self.capacity);
+        excess.min((load.own_evictable + wanted).saturating_sub(share))
+    }
+
+    /// What this leader has to evict for a write. Beyond the slack, it does not wait for the other leaders.
+    pub(crate) fn eviction_for(&self, load: &Load, wanted: u64) -> u64 {
+        self.own_excess(load, wanted).max((load.bytes + wanted).saturating_sub(self.with_slack()))
+    }
+}
+
+/// The current layout, and the counters that let most writes skip the check.
+#[derive(Debug, Default)]
+pub struct Capacity {
+    layout: ArcSwap<Layout>,
+    limit_changes: AtomicU64,
+    /// Request bytes that may be written before the next check.
+    credit: AtomicI64,
+    /// The next check is also due when this node holds so much data.
+    check_at: AtomicU64,
+    /// The data that this node held when the layout was set.
+    held: AtomicU64,
+    report_step: AtomicU64,
+}
+
+impl Capacity {
+    /// How often `maxmemory` has been set.
+    pub fn limit_changes(&self) -> u64 {
+        self.limit_changes.load(Relaxed)
+    }
+
+    pub(crate) fn note_limit_change(&self) {
+        self.limit_changes.fetch_add(1, Relaxed);
+    }
+
+    /// A change of this many bytes is reported immediately.
+    pub fn report_step(&self) -> u64 {
+        self.report_step.load(Relaxed)
+    }
+
+    /// The layout, unless it predates the current `maxmemory`.
+    pub(crate) fn layout(&self) -> Option<Arc<Layout>> {
+        Some(self.layout.load_full()).filter(|layout| layout.limit_changes == self.limit_changes())
+    }
+
+    /// Whether a write may skip the check, while the node holds `held` bytes.
+    #[inline]
+    pub(crate) fn spend(&self, wanted: u64, held: u64) -> bool {
+        let cost = (wanted + Registry::ROOM_BYTES).cast_signed();
+        self.credit.fetch_sub(cost, Relaxed) >= cost && held < self.check_at.load(Relaxed)
+    }
+
+    pub(crate) fn grant(&self, bytes: u64, held: u64) {
+        self.credit.store(i64::try_from(bytes).unwrap_or(i64::MAX), Relaxed);
+        self.check_at.store(held.saturating_add(bytes), Relaxed);
+    }
+}
+
+impl Registry {
+    /// The size of a partition on this node. Takes no lock.
+    pub fn size_of(&self, partition: Partition) -> Size {
+        let mut size = Size::default();
+        for store in self.all().filter(|store| store.group() == partition.group) {
+            let (evicts, needs_ttl) = (store.evicts(), store.policy().is_some_and(|it| it.expiring_only));
+            let shards = self.shards_of(partition).map(|shard| store.keyspace().census_of(shard));
+            for census in shards.filter(|census| census.keys > 0) {
+                let bytes = census.total_bytes() as u64;
+                size.bytes += bytes;
+                size.evictable += match (evicts, needs_ttl && census.expiring < census.keys) {
+                    (false, _) => 0,
+                    (true, false) => bytes,
+                    // An estimate: shards do not record the size of their keys with a TTL.
+                    (true, true) => bytes / census.keys as u64 * census.expiring as u64,
+                };
+            }
+        }
+        size
+    }
+
+    /// The part of `used_bytes` that other nodes lead.
+    pub fn replica_bytes(&self) -> u64 {
+        let Some(streams) = self.streams() else { return 0 };
+        let replicated = self.all().map(|store| {
+            store.keyspace().census_where(|shard| !streams.leads(self.section(store, shard).partition))
+        });
+        replicated.map(|census| census.total_bytes() as u64).sum()
+    }
+
+    /// Replaces the layout, and starts to evict if it requires that.
+    pub fn set_layout(&self, layout: Layout) {
+        let (capacity, sizes) = (self.capacity(), layout.sizes(self));
+        let (mut step, mut must_evict) = (u64::MAX, false);
+        for holder in &layout.holders {
+            let load = layout.load(holder, &sizes);
+            let least = holder.capacity / REPORT_CAPACITY_DIVISOR + Self::ROOM_BYTES;
+            step = step.min(least.max(holder.free(&load) / REPORT_FREE_DIVISOR));
+            must_evict |= holder.own_excess(&load, 0) > 0;
+        }
+        capacity.layout.store(Arc::new(layout));
+        capacity.report_step.store(step, Relaxed);
+        capacity.held.store(self.held_bytes(), Relaxed);
+        capacity.grant(0, 0);
+        if must_evict {
+            self.eviction().wake();
+        }
+    }
+
+    /// Whether the data has grown or shrunk enough for a report since the layout was set.
+    #[inline]
+    pub fn is_report_due(&self) -> bool {
+        self.held_bytes().abs_diff(self.capacity().held.load(Relaxed)) > self.capacity().report_step()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const CAPACITY: u64 = 1 << 20;
+
+    proptest! {
+        #[test]
+        fn leaders_evict_the_whole_excess_but_keep_their_shares(
+            leaders in prop::collection::vec((0..CAPACITY, 1..9_u64), 1..5),
+            fixed in 0..CAPACITY,
+        ) {
+            let (capacity, partitions) = (CAPACITY, Vec::new());
+            let holder = Holder { is_local: false, capacity, process_capacity: capacity, ceiling: u64::MAX, partitions };
+            let (evictable, weight) = leaders.iter().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
+            let (bytes, mut evicted) = (fixed + evictable, 0);
+            for (own_evictable, own_weight) in leaders {
+                let excess = holder.own_excess(&Load { bytes, evictable, own_evictable, weight, own_weight }, 0);
+                prop_assert!(excess == 0 || own_evictable - excess >= (capacity - fixed) / weight * own_weight);
+                evicted += excess;
+            }
+            prop_assert!(bytes - evicted <= capacity);
+            prop_assert_eq!(evicted > 0, bytes > capacity);
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Evicts keys or refuses writes on behalf of the nodes that hold this leader's partitions.
+
+use std::time::Instant;
+
+use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_telemetry::nanoseconds;
+
+use super::BATCH_BYTES;
+use super::DUTY_BYTES_MIN;
+use super::End;
+use super::Evictor;
+use super::Freed;
+use super::STEPS_PER_LOOK;
+use super::Scope;
+use crate::Store;
+use crate::capacity::Holder;
+use crate::capacity::Layout;
+use crate::registry::LimitReached;
+use crate::streams::Partition;
+
+impl Evictor {
+    /// Whether a write of `wanted` bytes has to call `make_room_on_replicas`.
+    #[inline]
+    pub fn must_check_replicas(&self, wanted: u64) -> bool {
+        !self.registry.capacity().spend(wanted, self.registry.held_bytes())
+    }
+
+    /// Makes room for a write to these partitions of `store` on every node that holds one of them. Returns the limit that
+    /// refuses the write, if any.
+    pub fn make_room_on_replicas(
+        &self,
+        (store, partitions): (&Store, &[Partition]),
+        wanted: u64,
+        now: UnixMillis,
+        freed: &mut Freed,
+    ) -> Option<LimitReached> {
+        let (registry, capacity) = (&*self.registry, self.registry.capacity());
+        let layout = capacity.layout()?;
+        let (mut sizes, mut credit) = (layout.sizes(registry), u64::MAX);
+        if layout.unreported_bytes(&sizes) > capacity.report_step() {
+            registry.note_memory_change();
+        }
+        capacity.grant(0, 0);
+        for holder in &layout.holders {
+            let mut load = layout.load(holder, &sizes);
+            if partitions.iter().any(|partition| layout.leads_on(holder, *partition)) {
+                let reason = if holder.is_local { "node_limit" } else { "replica_limit" };
+                let reached = LimitReached { reason, used_bytes: load.bytes, limit_bytes: holder.capacity };
+                if holder.refuses(&load, wanted) {
+                    return Some(reached);
+                }
+                let duty = holder.eviction_for(&load, wanted).min(2 * wanted + DUTY_BYTES_MIN);
+                if duty > 0 {
+                    let end = self.free_on((&layout, holder, store), duty, u32::MAX, now, freed);
+                    sizes = layout.sizes(registry);
+                    load = layout.load(holder, &sizes);
+                    if end == End::Nothing && holder.overflows(load.bytes + wanted) {
+                        return Some(reached);
+                    }
+                }
+            }
+            if holder.own_excess(&load, 0) > 0 {
+                registry.eviction().wake();
+            }
+            let is_full = holder.refuses(&load, 0) || holder.eviction_for(&load, 0) > 0;
+            credit = credit.min(if is_full { 0 } else { holder.credit(&load) });
+        }
+        capacity.grant(credit, registry.held_bytes());
+        None
+    }
+
+    /// Evicts this leader's part of each holder's excess, until about `until`. Returns whether more is left.
+    pub(super) fn relieve_replicas(&self, until: Instant, now: UnixMillis, freed: &mut Freed) -> bool {
+        let Some((layout, store)) = self.registry.capacity().layout().zip(self.registry.get(0)) else {
+            return false;
+        };
+        let (mut sizes, mut more) = (layout.sizes(&self.registry), false);
+        for holder in &layout.holders {
+            while let excess @ 1.. = holder.own_excess(&layout.load(holder, &sizes), 0) {
+                let end = self.free_on(
+                    (&layout, holder, store),
+                    excess.min(BATCH_BYTES),
+                    STEPS_PER_LOOK,
+                    now,
+                    freed,
+                );
+                sizes = layout.sizes(&self.registry);
+                if end == End::Nothing || Instant::now() >= until {
+                    more |= end != End::Nothing;
+                    break;
+                }
+            }
+        }
+        more
+    }
+
+    /// Evicts from the partitions that `holder` has. The time is attributed to `store`.
+    fn free_on(
+        &self,
+        (layout, holder, store): (&Layout, &Holder, &Store),
+        target: u64,
+        steps: u32,
+        now: UnixMillis,
+        freed: &mut Freed,
+    ) -> End {
+        let began = Instant::now();
+        let is_held =
+            |store: &Store, shard| layout.leads_on(holder, self.registry.section(store, shard).partition);
+        let end = self.free_among((Scope::All, Some(&is_held)), target, steps, now, freed);
+        let took = began.elapsed();
+        freed.took += took;
+        store.evictions().stripe().tally.worked(nanoseconds(took));
+        end
+    }
+}

@@ -1,0 +1,272 @@
+//! One signal's bounded queue, and the thread that exports it one batch at a time.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use hypercache_config as config;
+use hypercache_config::otlp::Signal;
+use hypercache_system::background;
+use hypercache_system::background::Courtesy;
+use opentelemetry::InstrumentationScope;
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::trace::SpanData;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::sync::mpsc;
+use tokio::sync::oneshot;
+
+use crate::error::TelemetryError;
+use crate::export::client::Batch;
+use crate::export::client::Client;
+use crate::export::metrics::Chunk;
+use crate::export::report::Pending;
+use crate::export::report::Reporter;
+use crate::export::request;
+use crate::export::settings::Settings;
+use crate::own::OwnMeters;
+use crate::own::Reason;
+use crate::own::Stage;
+use crate::voice::Voice;
+
+/// A queued item.
+enum Outgoing {
+    EncodedSpan(Vec<u8>, Reason),
+    Span(Box<SpanData>, Reason),
+    Line(Vec<u8>),
+    Metrics(Chunk),
+}
+
+/// The sending side. It never blocks: an item that does not fit is dropped and counted.
+pub(crate) struct ExportQueue {
+    signal: Signal,
+    is_http: bool,
+    sender: mpsc::Sender<Outgoing>,
+    /// This many items make a batch `complete`.
+    batch: usize,
+    complete: Arc<Notify>,
+    stop: Mutex<Option<oneshot::Sender<Instant>>>,
+    finished: crossbeam_channel::Receiver<()>,
+    own: Arc<OwnMeters>,
+}
+
+impl ExportQueue {
+    /// Starts the exporting thread, unless the signal is not exported.
+    pub(super) fn start(
+        config: &config::Telemetry,
+        signal: Signal,
+        (resource, scope): (&Resource, &InstrumentationScope),
+        own: &Arc<OwnMeters>,
+        voice: &Arc<Voice>,
+    ) -> Result<Option<Arc<Self>>, TelemetryError> {
+        let Some(to) = config.destination(signal) else { return Ok(None) };
+        let unusable = |reason| TelemetryError::Endpoint { endpoint: to.url.clone(), reason };
+        let settings = Settings::new(config, signal, &to).map_err(unusable)?;
+        let (sender, receiver) = mpsc::channel(settings.queue.max(1));
+        let (stop, stopped) = oneshot::channel();
+        let (done, finished) = crossbeam_channel::bounded(1);
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let exporter = {
+            let _inside = runtime.enter();
+            Client::new(&settings, resource, scope).map_err(|error| unusable(error.to_string()))?
+        };
+        let (batch, complete) = (settings.batch, Arc::<Notify>::default());
+        let task = Task {
+            complete: Arc::clone(&complete),
+            exporter,
+            settings,
+            own: own.clone(),
+            voice: voice.clone(),
+            reporter: Reporter::default(),
+        };
+        let name = match signal {
+            Signal::Traces => "hc-spans",
+            Signal::Metrics => "hc-otlp-metrics",
+            Signal::Logs => "hc-otlp-logs",
+        };
+        background::spawn(name, move || {
+            runtime.block_on(task.run(receiver, stopped));
+            done.try_send(()).ok();
+        })?;
+        let (stop, own) = (Mutex::new(Some(stop)), own.clone());
+        Ok(Some(Arc::new(Self { signal, is_http: to.is_http, sender, batch, complete, stop, finished, own })))
+    }
+
+    /// Queues a span.
+    pub(crate) fn push(&self, span: SpanData, reason: Reason) {
+        self.offer(1, Some(reason), || {
+            if self.is_http {
+                Outgoing::Span(Box::new(span), reason)
+            } else {
+                Outgoing::EncodedSpan(request::encode(span), reason)
+            }
+        });
+    }
+
+    /// Queues a log line.
+    pub(crate) fn push_line(&self, line: &[u8]) {
+        self.offer(1, None, || Outgoing::Line(line.to_vec()));
+    }
+
+    pub(super) fn push_metrics(&self, chunk: Chunk) {
+        self.offer(chunk.points, None, || Outgoing::Metrics(chunk));
+    }
+
+    fn offer(&self, items: u64, reason: Option<Reason>, make: impl FnOnce() -> Outgoing) {
+        if let Err(refused) = self.sender.try_reserve().map(|slot| slot.send(make())) {
+            let stage = match refused {
+                mpsc::error::TrySendError::Full(()) => Stage::QueueFull,
+                mpsc::error::TrySendError::Closed(()) => Stage::Shutdown,
+            };
+            self.own.items_lost(self.signal, stage, items);
+            if let Some(reason) = reason {
+                self.own.span_dropped(reason, stage);
+            }
+        } else if self.waiting() >= self.batch {
+            self.complete.notify_one();
+        }
+    }
+
+    /// Waits for the thread to end after `stop`.
+    pub(super) fn join(&self, until: Instant) {
+        self.finished.recv_deadline(until).ok();
+    }
+
+    pub(crate) fn waiting(&self) -> usize {
+        self.sender.max_capacity() - self.sender.capacity()
+    }
+
+    pub(crate) fn capacity(&self) -> usize {
+        self.sender.max_capacity()
+    }
+
+    /// Asks the thread to export what waits, until this time at the latest, and to end.
+    pub(super) fn stop(&self, until: Instant) {
+        if let Some(stop) = self.stop.lock().take() {
+            // The thread may have ended already.
+            stop.send(until).ok();
+        }
+    }
+}
+
+struct Task {
+    complete: Arc<Notify>,
+    exporter: Client,
+    settings: Settings,
+    own: Arc<OwnMeters>,
+    voice: Arc<Voice>,
+    reporter: Reporter,
+}
+
+impl Task {
+    async fn run(mut self, mut receiver: mpsc::Receiver<Outgoing>, mut stopped: oneshot::Receiver<Instant>) {
+        let until = loop {
+            let (batch, asked) = self.gather(&mut receiver, &mut stopped).await;
+            let asked = if batch.is_empty() { asked } else { self.export(batch, &mut stopped, asked).await };
+            if let Some(until) = asked {
+                break until;
+            }
+        };
+        self.drain(receiver, until).await;
+    }
+
+    /// A batch, once it is complete, the interval is over or the end is asked for; and the time of that end.
+    async fn gather(
+        &self,
+        receiver: &mut mpsc::Receiver<Outgoing>,
+        stopped: &mut oneshot::Receiver<Instant>,
+    ) -> (Vec<Outgoing>, Option<Instant>) {
+        // Not woken for each span, which would cost more than the span.
+        let complete = async {
+            while receiver.len() < self.settings.batch.max(1) {
+                self.complete.notified().await;
+            }
+        };
+        let asked = tokio::select! {
+            _ = tokio::time::timeout(self.settings.flush_interval, complete) => None,
+            until = &mut *stopped => Some(until.unwrap_or_else(|_| Instant::now())),
+        };
+        (self.next_batch(receiver), asked)
+    }
+
+    fn next_batch(&self, receiver: &mut mpsc::Receiver<Outgoing>) -> Vec<Outgoing> {
+        let mut courtesy = Courtesy::begin();
+        std::iter::from_fn(|| receiver.try_recv().ok())
+            .inspect(|_| courtesy.step())
+            .take(self.settings.batch.max(1))
+            .collect()
+    }
+
+    /// Exports a batch. If the end is asked for meanwhile, or was before, it may go on until that time, which is
+    /// returned.
+    async fn export(
+        &mut self,
+        batch: Vec<Outgoing>,
+        stopped: &mut oneshot::Receiver<Instant>,
+        asked: Option<Instant>,
+    ) -> Option<Instant> {
+        let export = self.export_one(batch);
+        tokio::pin!(export);
+        let until = match asked {
+            Some(until) => until,
+            None => tokio::select! {
+                biased;
+                () = &mut export => return None,
+                until = stopped => until.unwrap_or_else(|_| Instant::now()),
+            },
+        };
+        // One that is cut off counts its items as lost when it is dropped.
+        tokio::time::timeout_at(until.into(), export).await.ok();
+        Some(until)
+    }
+
+    async fn export_one(&mut self, batch: Vec<Outgoing>) {
+        let (batch, pending) = self.unpack(batch, Stage::ExportFailed);
+        let began = Instant::now();
+        let result = self.exporter.export(batch).await;
+        if self.settings.signal == Signal::Traces {
+            let duration = if result.is_ok() { &self.own.export_ok } else { &self.own.export_failed };
+            duration.record(began.elapsed().as_secs_f64());
+        }
+        self.reporter.report(result, pending, &self.settings, &self.voice);
+    }
+
+    /// Builds a request's content. Its items count as lost at `stage` unless the receiver accepts them.
+    fn unpack(&self, queued: Vec<Outgoing>, stage: Stage) -> (Batch, Pending) {
+        let (mut batch, mut reasons, mut points) = (Batch::default(), Vec::new(), 0);
+        for outgoing in queued {
+            match outgoing {
+                Outgoing::EncodedSpan(span, reason) => {
+                    batch.encoded.push(span);
+                    reasons.push(reason);
+                }
+                Outgoing::Span(span, reason) => {
+                    batch.spans.push(*span);
+                    reasons.push(reason);
+                }
+                Outgoing::Line(line) => batch.lines.push(line),
+                Outgoing::Metrics(chunk) => {
+                    batch.encoded.extend(chunk.metrics);
+                    points += chunk.points;
+                }
+            }
+        }
+        let items = points + (reasons.len() + batch.lines.len()) as u64;
+        (batch, Pending { own: self.own.clone(), signal: self.settings.signal, items, reasons, stage })
+    }
+
+    /// Exports what is left, as long as there is time; the rest is dropped and counted.
+    async fn drain(mut self, mut receiver: mpsc::Receiver<Outgoing>, until: Instant) {
+        receiver.close();
+        loop {
+            let batch = self.next_batch(&mut receiver);
+            if batch.is_empty() {
+                return;
+            }
+            if Instant::now() >= until {
+                drop(self.unpack(batch, Stage::Shutdown));
+            } else {
+                tokio::time::timeout_at(until.into(), self.export_one(batch)).await.ok();
+            }
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! One signal's export settings: the configuration, and the `OTEL_EXPORTER_OTLP_*` variables that have no key.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use hyper::HeaderMap;
+use hyper::header::HeaderName;
+use hyper::header::HeaderValue;
+use hypercache_config as config;
+use hypercache_config::otlp::Destination;
+use hypercache_config::otlp::Signal;
+use percent_encoding::percent_decode_str;
+
+/// Metric requests that may wait. Each is a single queue item.
+const METRIC_REQUESTS_MAX: usize = 64;
+
+#[derive(Clone)]
+pub(super) struct Settings {
+    pub(super) signal: Signal,
+    pub(super) url: String,
+    pub(super) is_http: bool,
+    pub(super) headers: HeaderMap,
+    pub(super) gzip: bool,
+    pub(super) ca_cert_file: Option<PathBuf>,
+    /// The client's certificate and key files.
+    pub(super) identity: Option<(PathBuf, PathBuf)>,
+    pub(super) timeout: Duration,
+    pub(super) queue: usize,
+    pub(super) batch: usize,
+    pub(super) flush_interval: Duration,
+}
+
+impl Settings {
+    pub(super) fn new(config: &config::Telemetry, signal: Signal, to: &Destination) -> Result<Self, String> {
+        if !to.url.contains("://") {
+            return Err("the URL has no scheme; expected a URL such as http://localhost:4317".into());
+        }
+        let gzip = match variable(signal, "COMPRESSION") {
+            Some((_, value)) if value.eq_ignore_ascii_case("gzip") => true,
+            Some((name, value)) if !value.eq_ignore_ascii_case("none") => {
+                return Err(format!("{name} must be gzip or none, not {value}"));
+            }
+            _ => false,
+        };
+        let (name, list) = variable(signal, "HEADERS").unwrap_or_default();
+        // The value is not quoted, because it may be a secret.
+        let headers = headers(&list)
+            .ok_or_else(|| format!("{name} must be a comma-separated list of name=value pairs"))?;
+        let identity = match (variable(signal, "CLIENT_CERTIFICATE"), variable(signal, "CLIENT_KEY")) {
+            (Some((_, certificate)), Some((_, key))) => Some((certificate.into(), key.into())),
+            (Some((name, _)), None) | (None, Some((name, _))) if to.url.starts_with("https://") => {
+                return Err(format!(
+                    "mutual TLS needs a client certificate and a key, but only {name} is set"
+                ));
+            }
+            _ => None,
+        };
+        let tracing = &config.tracing;
+        // For traces, the configuration has already applied these variables.
+        let overridden =
+            |option| variable(signal, option).filter(|_| signal != Signal::Traces).map(|(_, value)| value);
+        let timeout_ms = overridden("TIMEOUT").and_then(|ms| ms.parse::<u32>().ok()).filter(|ms| *ms > 0);
+        let (queue, batch, flush_interval) = match signal {
+            Signal::Metrics => (METRIC_REQUESTS_MAX, 1, config.otlp.metrics_interval),
+            Signal::Traces | Signal::Logs => (tracing.queue, tracing.batch, tracing.flush_interval),
+        };
+        Ok(Self {
+            signal,
+            url: to.url.clone(),
+            is_http: to.is_http,
+            headers,
+            gzip,
+            ca_cert_file: overridden("CERTIFICATE")
+                .map(PathBuf::from)
+                .or_else(|| tracing.ca_cert_file.clone()),
+            identity,
+            timeout: timeout_ms.map_or(tracing.timeout, |ms| Duration::from_millis(ms.into())),
+            queue,
+            batch,
+            flush_interval,
+        })
+    }
+}
+
+/// The name and value of the signal's variable for an option, or else of the general one.
+fn variable(signal: Signal, option: &str) -> Option<(String, String)> {
+    let own = format!("OTEL_EXPORTER_OTLP_{}_{option}", signal.name().to_uppercase());
+    [own, format!("OTEL_EXPORTER_OTLP_{option}")].into_iter().find_map(|name| {
+        let value = std::env::var(&name).ok()?.trim().to_owned();
+        (!value.is_empty()).then_some((name, value))
+    })
+}
+
+/// Reads `name=value,name=value`, whose values may be percent-encoded.
+fn headers(list: &str) -> Option<HeaderMap> {
+    let header = |pair: &str| {
+        let (name, value) = pair.split_once('=')?;
+        let value: Vec<u8> = percent_decode_str(value.trim()).collect();
+        Some((HeaderName::try_from(name.trim()).ok()?, HeaderValue::try_from(value).ok()?))
+    };
+    list.split(',').filter(|pair| !pair.trim().is_empty()).map(header).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn headers_are_read_as_the_specification_writes_them() {
+        let read = headers("Authorization=Basic%20YTpi==, x-scope-orgid = team,").unwrap();
+        assert_eq!((read.len(), read["authorization"].as_bytes()), (2, &b"Basic YTpi=="[..]));
+        assert_eq!(read["x-scope-orgid"], "team");
+        assert!(headers("").unwrap().is_empty());
+        for wrong in ["secret", "no name=1", "=1", "a=1%0d%0ab: 2"] {
+            assert_eq!(headers(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Runs a `survey::Query` for an admin command, and parks the client until the nodes have replied.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::admin::Context;
+use crate::admin::Outcome;
+use crate::client::Session;
+use crate::client::Slot;
+use crate::client::parked::Answer;
+use crate::client::parked::Parked;
+use crate::client::parked::Waiting;
+use crate::client::pending_commit::PendingCommit;
+use crate::command::Execution;
+use crate::command::Flow;
+use crate::command::ReplyError;
+use crate::command::families::top_keys::NO_NODE_FILTER;
+use crate::resp::Args;
+use crate::resp::ReplyWriter;
+use crate::survey::Missing;
+use crate::survey::Query;
+use crate::survey::Scope;
+use crate::survey::Survey;
+use crate::survey::describe;
+
+/// Whether a session can wait for other nodes. Transactions and scripts hold locks, so they cannot.
+pub(super) fn can_wait(session: &Session) -> bool {
+    session.may_wait() && !session.in_transaction && !session.in_script
+}
+
+/// Splits off a trailing `NODE name`. Returns the number of arguments before it, and the name.
+pub(super) fn node_option(args: Args<'_>) -> (usize, Option<String>) {
+    match args.len() {
+        count @ 4.. if args[count - 2].eq_ignore_ascii_case(b"NODE") => {
+            (count - 2, Some(String::from_utf8_lossy(&args[count - 1]).into_owned()))
+        }
+        count => (count, None),
+    }
+}
+
+/// Fails if a change did not reach every node.
+pub(super) fn require_all(missing: &[Missing]) -> Result<(), ReplyError> {
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(ReplyError::text(format!("{}; the command ran on the other nodes", describe(missing))))
+}
+
+/// Asks `node`, or else every node, and replies with `write`. Cluster clients ask each node themselves, so on their port
+/// the default is this node.
+pub(super) fn run<Q: Query>(
+    cx: &mut Context<'_>,
+    (query, source): (Q, &Arc<Q::Source>),
+    node: Option<&str>,
+    reply: &mut ReplyWriter,
+    write: impl FnOnce(Survey<Q::Reply>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
+) -> Outcome {
+    let own_name = &cx.node.config.node.id;
+    let asks_others = can_wait(cx.session) && (node.is_some() || !cx.session.redirected);
+    let Some(cluster) = cx.node.cluster.as_deref().filter(|_| asks_others) else {
+        if node.is_some() {
+            return Err(NO_NODE_FILTER);
+        }
+        let own = query.answer(source).map_err(ReplyError::text)?;
+        write(Survey { replies: vec![(own_name.clone(), own)], missing: Vec::new() }, reply)?;
+        return Ok(Flow::Continue);
+    };
+    if cx.session.outbox.is_some() {
+        // The forwarded commands before it in the pipeline finish first.
+        return Ok(Flow::Hold);
+    }
+    let scope = Scope::all(own_name, Some(cluster)).filter(node);
+    let asking = scope.map_err(|error| ReplyError::text(error.to_string()))?.ask(query, Arc::clone(source));
+    let parked = Arc::new(Parked::new(cx.call, None));
+    cx.session.park(Waiting::new(Arc::clone(&parked), None, Slot::EMPTY));
+    let mut reply = ReplyWriter::new(reply.protocol());
+    tokio::spawn(async move {
+        let survey = asking.await;
+        let began = Instant::now();
+        let result = if survey.replies.is_empty() {
+            Err(ReplyError::text(describe(&survey.missing)))
+        } else {
+            write(survey, &mut reply).map(|()| Execution::default())
+        };
+        let (took, due) = (began.elapsed(), PendingCommit::default());
+        parked.answer_if(|| Some(Answer::Ran { reply: reply.take(), result, took, due }));
+    });
+    Ok(Flow::Wait)
+}

@@ -1,0 +1,56 @@
+//! `RESTORE` with one part of a large value (`rdb::part`).
+
+use crate::command::Context;
+use crate::command::Outcome;
+use crate::command::ReplyError;
+use crate::command::context::EventClass;
+use crate::command::families::dump::BAD_FORMAT;
+use crate::command::families::dump::Options;
+use crate::command::families::dump::WRONG_CHECKSUM;
+use crate::rdb::part::Part;
+use crate::rdb::payload::Refused;
+use crate::value::view::ValueRef;
+
+const INTERRUPTED: ReplyError =
+    ReplyError::err("the key was changed, deleted or evicted while it was restored in parts");
+
+/// The TTL and the access statistics take effect with the last part, so that the key cannot expire earlier.
+pub(super) fn restore(
+    cx: &mut Context<'_>,
+    key: &[u8],
+    payload: &[u8],
+    ttl: u64,
+    options: &Options,
+) -> Outcome {
+    let part = Part::read(payload).map_err(|refused| match refused {
+        Refused::VersionOrChecksum => WRONG_CHECKSUM,
+        Refused::Malformed(_) => BAD_FORMAT,
+    })?;
+    let limits = cx.limits();
+    let _reserved = cx.memory().data(key, part.bytes())?;
+    if part.is_first() {
+        cx.put_anew(cx.store().index(), key, part.create(&limits).ok_or(BAD_FORMAT)?, None);
+    } else {
+        match cx.peek(key).map(|entry| entry.value()) {
+            value if !part.continues(value) => return Err(INTERRUPTED),
+            // All fields of the hash have expired.
+            None => return Ok(()),
+            Some(ValueRef::Str(_)) => cx.patch_string(key, None, |string| part.extend_string(string))?,
+            Some(_) => cx.extend_value(key, |value| part.extend(value, &limits)),
+        }
+    }
+    cx.notify(EventClass::Generic, "restore", key);
+    if !part.is_last() {
+        return Ok(());
+    }
+    if ttl > 0 {
+        let base = if options.absolute { 0 } else { cx.now() };
+        cx.set_deadline(key, Some(base.saturating_add(ttl).min(i64::MAX.unsigned_abs())));
+    }
+    match (cx.frequency(key), options.frequency, options.idle_seconds) {
+        (Some(_), Some(frequency), _) => cx.raise_frequency(key, frequency),
+        (None, _, Some(seconds)) => cx.set_idle(key, seconds),
+        _ => {}
+    }
+    Ok(())
+}

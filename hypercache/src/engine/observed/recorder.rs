@@ -1,0 +1,255 @@
+//! Reports commands to the meters, the slow log and the sampler, after the waits of their batch.
+
+use std::time::Instant;
+
+use crate::client::Session;
+use crate::client::deferred::Excerpt;
+use crate::client::deferred::Nested;
+use crate::client::deferred::Observation;
+use crate::client::deferred::SavedArgs;
+use crate::client::deferred::Stage;
+use crate::command::Call;
+use crate::command::Command;
+use crate::command::ReplyError;
+use crate::command::context::Effects;
+use crate::diagnostics::Diagnostics;
+use crate::diagnostics::Measured;
+use crate::diagnostics::command_log::excerpt;
+use crate::engine::observed::fault;
+use crate::keyspace::departure::Departure;
+use crate::resp::Args;
+use crate::telemetry::CommandError;
+use crate::telemetry::CommandRecord;
+use crate::telemetry::CommandSample;
+use crate::telemetry::Fault;
+use crate::telemetry::Keep;
+use crate::telemetry::MadeRoom;
+use crate::telemetry::ShownKey;
+use crate::telemetry::Telemetry;
+use crate::telemetry::Waited;
+use crate::telemetry::meters::MISS_REASONS;
+use crate::telemetry::nanoseconds;
+
+/// The arguments of a deferred command are copied up to this size. Beyond it, an excerpt is cheaper.
+const COPIED_BYTES_MAX: usize = 4096;
+
+/// The arguments of a command that is being reported.
+#[derive(Clone, Copy)]
+pub(super) enum Arguments<'a> {
+    Whole(Args<'a>),
+    Excerpt(&'a Excerpt),
+}
+
+/// Where a node reports its commands.
+#[derive(Clone, Copy)]
+pub struct Recorder<'a> {
+    /// Metrics, log lines and spans.
+    pub telemetry: &'a Telemetry,
+    /// The slow log and its relatives.
+    pub diagnostics: &'a Diagnostics,
+}
+
+impl Recorder<'_> {
+    /// Reports a command that `EXEC` or a script ran.
+    pub fn nested(self, call: &Call<'_>, session: &mut Session, nested: Nested) {
+        let Nested { store, execution_ns, reply_bytes, .. } = nested;
+        self.diagnostics.executed(call, session, Measured { execution_ns, reply_bytes });
+        let (meters, command, failed) = (self.telemetry.meters(), call.command.id, nested.error.is_some());
+        if session.in_script {
+            meters.script_command(command, execution_ns, nested.error.as_ref().map(fault::code));
+        } else if session.for_peer {
+            meters.peer_command(store, failed, execution_ns);
+            session.defer().nested.push(nested);
+        } else if session.defers {
+            let observed = Observation {
+                command: call.command,
+                store,
+                position: call.position,
+                stage: Stage::InTransaction,
+                ended: session.laps.last(),
+                service_ns: execution_ns,
+                execution_ns,
+                queue_ns: 0,
+                reply_bytes,
+                effects: Effects::default(),
+                error: nested.error.map(Box::new),
+                parent: session.trace().cloned().map(Box::new),
+                peer: None,
+            };
+            self.defer(observed, call.args, session);
+        } else {
+            meters.command(CommandSample { command, store, failed, service_ns: execution_ns, execution_ns });
+            if let Some(error) = &nested.error {
+                self.count_error(call.command, error, false);
+            }
+        }
+    }
+
+    /// Saves a command for `settle`.
+    #[inline]
+    pub(super) fn defer(self, mut observed: Observation, args: Args<'_>, session: &mut Session) {
+        let deferred = session.defer();
+        // The outbox limits the number of forwarded commands.
+        if deferred.is_full() && observed.stage != Stage::Forwarded {
+            return self.report(&mut observed, Arguments::Whole(args), Waited::default(), session);
+        }
+        let bytes = args.extent() + args.len() * size_of::<u64>();
+        deferred.bytes += bytes.min(COPIED_BYTES_MAX);
+        let saved = if bytes <= COPIED_BYTES_MAX {
+            let first = deferred.args.view().len();
+            deferred.args.extend(args);
+            SavedArgs::Whole(first..first + args.len())
+        } else {
+            let key = self.first_key(observed.command, args);
+            SavedArgs::Excerpt(Box::new(Excerpt {
+                args: excerpt(observed.command, args),
+                key,
+                bytes: args.bytes(),
+            }))
+        };
+        deferred.commands.push((observed, saved));
+    }
+
+    /// Reports the deferred commands. If their replies were delayed, their latency ends now.
+    pub(super) fn settle(self, session: &mut Session) {
+        let Some(mut deferred) = session.deferred.take() else { return };
+        let released = deferred.is_delayed.then(Instant::now);
+        for (observed, saved) in &mut deferred.commands {
+            if observed.stage == Stage::InTransaction {
+                observed.service_ns = observed.execution_ns.saturating_add(deferred.waited.total_ns());
+            } else if let Some(released) = released {
+                observed.service_ns += nanoseconds(released.saturating_duration_since(observed.ended));
+                observed.ended = released;
+            }
+            // The parts of a split command run concurrently.
+            observed.execution_ns = observed.execution_ns.min(observed.service_ns);
+            let idle_ns = observed.service_ns - observed.execution_ns;
+            let waited = deferred.waited.within(idle_ns);
+            observed.queue_ns = observed.queue_ns.min(idle_ns - waited.total_ns());
+            let args = match saved {
+                SavedArgs::Whole(at) => Arguments::Whole(deferred.args.view().first(at.end).from(at.start)),
+                SavedArgs::Excerpt(excerpt) => Arguments::Excerpt(excerpt),
+            };
+            self.report(observed, args, waited, session);
+        }
+        deferred.release();
+    }
+
+    fn report(self, observed: &mut Observation, args: Arguments<'_>, waited: Waited, session: &mut Session) {
+        let Observation { command, store, stage, service_ns, execution_ns, .. } = *observed;
+        let (meters, commands) = (self.telemetry.meters(), self.telemetry.commands());
+        if session.for_peer {
+            if let Some(keep) = commands.keep_for_peer() {
+                self.keep(keep, observed, args, waited, session);
+            }
+            return;
+        }
+        let failed = observed.error.is_some();
+        if stage != Stage::Queued {
+            meters.command_waited(waited);
+            meters.command(CommandSample { command: command.id, store, failed, service_ns, execution_ns });
+        }
+        if let Some(error) = &observed.error {
+            self.count_error(command, error, stage == Stage::Refused);
+        }
+        // Without queue time: one slow command must not fill the log with the rest of its pipeline.
+        let own_ns = execution_ns + waited.total_ns();
+        if !matches!(stage, Stage::Refused | Stage::Queued) && self.diagnostics.log.is_slow(command, own_ns) {
+            let args = match args {
+                Arguments::Whole(args) => excerpt(command, args),
+                Arguments::Excerpt(excerpt) => excerpt.args.clone(),
+            };
+            let peer = observed.peer.clone().unwrap_or_else(|| session.peer());
+            self.diagnostics.log.note_slow(observed, own_ns, args, &peer);
+        }
+        let parent = observed.parent.as_deref();
+        let keep = match stage {
+            // It was sampled when it was queued.
+            Stage::InTransaction => None,
+            _ if !failed && observed.effects.evicted > 0 => {
+                commands.keep_evicting(command.id, service_ns, parent)
+            }
+            _ => commands.keep(command.id, failed, service_ns, parent),
+        };
+        if let Some(keep) = keep {
+            self.keep(keep, observed, args, waited, session);
+        }
+    }
+
+    #[cold]
+    pub(super) fn count_error(self, command: &Command, error: &ReplyError, refused: bool) {
+        self.telemetry.meters().error(command.id, fault::code(error), fault::of(command, error));
+        if refused {
+            self.telemetry.meters().refused(command.id);
+        }
+    }
+
+    /// Builds the record for a sampled command's log line and span.
+    #[cold]
+    pub(super) fn keep(
+        self,
+        keep: Keep,
+        observed: &mut Observation,
+        args: Arguments<'_>,
+        waited: Waited,
+        session: &mut Session,
+    ) {
+        let Observation { command, effects, service_ns, .. } = *observed;
+        let error = observed.error.as_deref().map(|error| {
+            let (kind, message) = (fault::code(error).into(), error.text.as_ref().into());
+            Box::new(CommandError { kind, message, fault: fault::of(command, error) })
+        });
+        let mut parent = observed.parent.take();
+        if let Some(request) = parent.as_mut().filter(|parent| !parent.remote) {
+            // Its HTTP request will be sampled as failed or slow too, and both belong in one trace.
+            request.sampled |= error.as_ref().is_some_and(|error| error.fault == Fault::Server)
+                || service_ns >= nanoseconds(self.telemetry.commands().slow_threshold());
+        }
+        let (key, request_bytes) = match args {
+            Arguments::Whole(args) => (self.first_key(command, args), args.bytes()),
+            Arguments::Excerpt(excerpt) => (excerpt.key.clone(), excerpt.bytes),
+        };
+        let room =
+            MadeRoom { keys: effects.evicted, bytes: effects.evicted_bytes, took_ns: effects.making_room_ns };
+        let record = CommandRecord {
+            keep,
+            command: command.id,
+            store: observed.store,
+            service_ns,
+            queue_ns: observed.queue_ns,
+            execution_ns: observed.execution_ns,
+            ended: session.time_of(observed.ended),
+            error,
+            peer: observed.peer.take().unwrap_or_else(|| session.peer()),
+            batch_position: observed.position,
+            batch_size: observed.position + 1,
+            request_bytes: request_bytes as u64,
+            reply_bytes: observed.reply_bytes as u64,
+            key,
+            parent,
+            hit: (effects.hits > 0 || effects.misses > 0).then_some(effects.misses == 0),
+            made_room: (room != MadeRoom::default()).then(|| Box::new(room)),
+            lock_wait_ns: effects.lock_wait_ns,
+            miss_reason: miss_reason(effects),
+            waited: (waited != Waited::default()).then(|| Box::new(waited)),
+            flush_ns: 0,
+            for_peer: session.for_peer,
+        };
+        session.keep(record);
+    }
+
+    fn first_key(self, command: &Command, args: Args<'_>) -> ShownKey {
+        self.telemetry
+            .commands()
+            .shown_key(command.spec.keys.positions(args).next().and_then(|at| args.get(at)))
+    }
+}
+
+/// Why a key was missing. Of several reasons, the most informative: evicted, then expired, then deleted, then never seen.
+fn miss_reason(effects: Effects) -> Option<&'static str> {
+    let [deleted, expired, evicted] = effects.departed;
+    let counts =
+        [(evicted, Departure::Evicted), (expired, Departure::Expired), (deleted, Departure::Deleted)];
+    let known = counts.into_iter().find(|(count, _)| *count > 0).map(|(_, why)| why.word());
+    known.or_else(|| (effects.misses > 0).then_some(MISS_REASONS[0]))
+}

@@ -1,0 +1,38 @@
+//! Checks a write against the memory of the nodes that replicate its keys.
+
+use smallvec::SmallVec;
+
+use crate::command::Call;
+use crate::command::context::Place;
+use crate::engine::Engine;
+use crate::keyspace::entry::UnixMillis;
+use crate::store::Store;
+use crate::store::eviction::Freed;
+use crate::store::registry::LimitReached;
+use crate::store::streams::Partition;
+
+impl Engine {
+    /// Evicts for the replicas if necessary, and adds that to `freed`. Returns the limit that refuses the write, if any.
+    #[inline(never)]
+    pub(super) fn make_room_on_replicas(
+        &self,
+        (store, call): (&Store, &Call<'_>),
+        now: UnixMillis,
+        freed: &mut Option<Freed>,
+    ) -> Option<LimitReached> {
+        let wanted = call.args.bytes() as u64;
+        if !self.evictor.must_check_replicas(wanted) {
+            return None;
+        }
+        let keys = call.command.spec.keys.positions(call.args).filter_map(|at| call.args.get(at));
+        let partition_of = |key| self.registry.section(store, Place::within(store, key).shard).partition;
+        let mut partitions: SmallVec<[Partition; 4]> = keys.map(partition_of).collect();
+        if partitions.is_empty() {
+            // A script without declared keys can write to any of them.
+            let group = store.group();
+            let numbers = (0..).take(group.partitions(self.registry.partitions()));
+            partitions.extend(numbers.map(|number| Partition { group, number }));
+        }
+        self.evictor.make_room_on_replicas((store, &partitions), wanted, now, freed.get_or_insert_default())
+    }
+}

@@ -1,0 +1,163 @@
+//! Reserves the memory that follows from the size of a write request: its data, and its WAL and replication records.
+//!
+//! A handler that allocates more than its arguments suggest reserves that itself (`command::context::memory`).
+
+use crate::budget::BUDGET;
+use crate::budget::BYTES_MIN;
+use crate::budget::Purpose;
+use crate::budget::Reservation;
+use crate::client::transaction::Transaction;
+use crate::command::Call;
+use crate::command::Command;
+use crate::command::ReplyError;
+use crate::command::context::Locks;
+use crate::command::context::Place;
+use crate::command::context::memory::ELEMENT_BYTES;
+use crate::command::context::memory::REPLICA_COPIES;
+use crate::command::context::memory::Reserved;
+use crate::command::context::memory::WRITE_BYTES_MIN;
+use crate::command::context::memory::record_copies;
+use crate::command::context::memory::reserve_on_replicas;
+use crate::command::spec::Flags;
+use crate::command::spec::Route;
+use crate::engine::Engine;
+use crate::resp::Args;
+use crate::store::Store;
+
+/// The size of one or more write requests.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct WriteSize {
+    bytes: usize,
+    arguments: usize,
+}
+
+impl WriteSize {
+    #[inline]
+    fn with(self, args: Args<'_>) -> Self {
+        Self { bytes: self.bytes + args.extent(), arguments: self.arguments + args.len() }
+    }
+
+    /// The new data, and `copies` of the requests. Most elements take two arguments.
+    #[inline]
+    fn memory(self, copies: usize) -> usize {
+        (1 + copies) * self.bytes + self.arguments * ELEMENT_BYTES / 2
+    }
+}
+
+impl Engine {
+    /// Reserves memory for a single command, until it commits.
+    #[inline(always)]
+    pub(super) fn reserve_request(
+        &self,
+        call: &Call<'_>,
+        store: &Store,
+        locks: &mut Locks<'_>,
+    ) -> Result<(), ReplyError> {
+        if call.command.spec.flags.has(Flags::DENYOOM) && call.args.extent() >= WRITE_BYTES_MIN {
+            return self.reserve_write(
+                call,
+                (Purpose::Write, WriteSize::default().with(call.args)),
+                store,
+                locks,
+            );
+        }
+        Ok(())
+    }
+
+    /// Reserves memory for a script's command. `unchecked` adds up its small writes between two checks.
+    #[inline]
+    pub fn reserve_in_script(
+        &self,
+        call: &Call<'_>,
+        store: usize,
+        unchecked: &mut WriteSize,
+        locks: &mut Locks<'_>,
+    ) -> Result<(), ReplyError> {
+        if !call.command.spec.flags.has(Flags::WRITE) {
+            return Ok(());
+        }
+        let size = unchecked.with(call.args);
+        if size.memory(0) < BYTES_MIN {
+            *unchecked = size;
+            return Ok(());
+        }
+        match self.registry.get(store).filter(|_| call.command.spec.flags.has(Flags::DENYOOM)) {
+            Some(store) => self.reserve_write(call, (Purpose::Script, size), store, locks)?,
+            None => locks.reserve_until_commit(Purpose::Script, size.bytes)?,
+        }
+        *unchecked = WriteSize::default();
+        Ok(())
+    }
+
+    #[cold]
+    fn reserve_write(
+        &self,
+        call: &Call<'_>,
+        (purpose, size): (Purpose, WriteSize),
+        store: &Store,
+        locks: &mut Locks<'_>,
+    ) -> Result<(), ReplyError> {
+        locks.reserve_until_commit(purpose, size.memory(record_copies(&self.registry, store)))?;
+        self.check_replicas(call.command, call.args, store, size)
+    }
+
+    /// Reserves memory for all writes of a transaction, so that none of them fails for its size.
+    #[inline]
+    pub fn reserve_transaction(&self, transaction: &Transaction, store: usize) -> Reserved {
+        if transaction.bytes < WRITE_BYTES_MIN {
+            return Ok(Reservation::default());
+        }
+        let mut writes =
+            transaction.queued.iter().filter(|queued| queued.command.spec.flags.has(Flags::DENYOOM));
+        let size = writes.clone().fold(WriteSize::default(), |size, queued| size.with(queued.args.view()));
+        let Some((first, store)) = writes.next().zip(self.registry.get(store)) else {
+            return Ok(Reservation::default());
+        };
+        // The transaction may select another store.
+        let copies = self.registry.all().map(|store| record_copies(&self.registry, store)).max();
+        let reservation = BUDGET.charge(Purpose::Write, size.memory(copies.unwrap_or(0)))?;
+        self.check_replicas(first.command, first.args.view(), store, size).map(|()| reservation)
+    }
+
+    fn check_replicas(
+        &self,
+        command: &Command,
+        args: Args<'_>,
+        store: &Store,
+        size: WriteSize,
+    ) -> Result<(), ReplyError> {
+        let Some(key) = command.spec.keys.positions(args).next().and_then(|at| args.get(at)) else {
+            return Ok(());
+        };
+        reserve_on_replicas(&self.registry, Place::within(store, key), size.memory(REPLICA_COPIES))
+    }
+
+    /// A write to keys of several partitions is replicated as the whole values of those keys. Reserves memory for them.
+    pub(super) fn reserve_across_partitions(
+        &self,
+        call: &Call<'_>,
+        store: &Store,
+        locks: &mut Locks<'_>,
+    ) -> Result<(), ReplyError> {
+        let spec = call.command.spec;
+        // Commands that are split by key, such as `DEL` and `MSET`, do not retain the old values.
+        if !spec.flags.has(Flags::WRITE)
+            || locks.only_shard_of(store).is_some()
+            || matches!(spec.answered_by(), Route::EachKey(_))
+        {
+            return Ok(());
+        }
+        let keys = || spec.keys.positions(call.args).filter_map(|at| call.args.get(at));
+        let partition = |key| self.registry.section(store, Place::within(store, key).shard).partition;
+        let Some(other) = keys().zip(keys().skip(1)).find(|(one, next)| partition(*one) != partition(*next))
+        else {
+            return Ok(());
+        };
+        let bytes = keys().map(|key| locks.value_bytes(store, key)).sum();
+        if bytes < WRITE_BYTES_MIN {
+            Ok(())
+        } else {
+            locks.reserve_record(&self.registry, store, other.1, bytes)
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Connects the memory budget to the process, the allocator and telemetry.
+
+use crate::allocator;
+use crate::budget::BUDGET;
+use crate::budget::Process;
+use crate::budget::Purpose;
+use crate::telemetry::Event;
+use crate::telemetry::catalogue;
+use crate::telemetry::events::memory::ReservationRefused;
+use crate::telemetry::process;
+
+/// Limits the budget to `node.memory_limit`; 0 means no limit.
+pub fn limit(limit_bytes: u64) {
+    for purpose in [Purpose::Request, Purpose::Write, Purpose::Reply, Purpose::Script] {
+        catalogue::RESERVATIONS_REFUSED.of(&[purpose.word()]).increment(0);
+    }
+    if limit_bytes != 0 {
+        BUDGET.limit(usize::try_from(limit_bytes).unwrap_or(usize::MAX), ThisProcess { limit_bytes });
+    }
+}
+
+struct ThisProcess {
+    limit_bytes: u64,
+}
+
+impl Process for ThisProcess {
+    fn resident_bytes(&self) -> usize {
+        process::resident_bytes().unwrap_or(0) as usize
+    }
+
+    fn reclaim(&self, missing_bytes: usize) {
+        // A full node refuses many requests, and must not purge a few pages for each.
+        let worthwhile = (missing_bytes as u64).max(self.limit_bytes / 100);
+        if process::memory().is_some_and(|usage| usage.unused_bytes >= worthwhile) {
+            allocator::purge();
+        }
+    }
+
+    fn refused(&self, purpose: Purpose, wanted_bytes: usize) {
+        let (bytes, used_bytes) = (wanted_bytes as u64, self.resident_bytes() as u64);
+        ReservationRefused { purpose: purpose.word(), bytes, used_bytes, limit_bytes: self.limit_bytes }
+            .emit();
+    }
+}

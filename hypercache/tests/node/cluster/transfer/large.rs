@@ -1,0 +1,165 @@
+//! Large values in snapshots, backups, full syncs and migrations.
+
+use hypercache::resp::frame::Frame;
+use rustix::process::Signal;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::*;
+use crate::client::Client;
+use crate::client::text;
+
+const MIB: u64 = 1 << 20;
+const KEYS: [&str; 8] = ["string", "list", "set", "zset", "hash", "stream", "bloom", "cuckoo"];
+
+/// Runs a command for each 16 KiB of a value. `#` stands for a number and `$` for the element.
+fn grow(client: &mut Client, template: &str, mebibytes: u64) {
+    for first in (1..=mebibytes * 64).step_by(32) {
+        let command = |number: u64| {
+            let word = |word: &str| match word {
+                "#" => number.to_string(),
+                "$" => format!("{number:15}.").repeat(1024),
+                other => other.to_owned(),
+            };
+            template.split(' ').map(word).collect()
+        };
+        data::pipeline(client, &(first..first + 32).map(command).collect::<Vec<_>>());
+    }
+}
+
+/// Writes a value of every type that is large enough to be sent in parts.
+fn fill(client: &mut Client) {
+    for template in [
+        "APPEND string $",
+        "RPUSH list $",
+        "SADD set $",
+        "ZADD zset # $",
+        "HSET hash # $",
+        "XADD stream # f $",
+    ] {
+        grow(client, template, 3);
+    }
+    data::run(
+        client,
+        &[
+            "BF.RESERVE bloom 0.01 2000000",
+            "BF.MADD bloom a b c",
+            "CF.RESERVE cuckoo 1500000",
+            "CF.ADD cuckoo a",
+            "PEXPIREAT list 4000000000000",
+            "HPEXPIREAT hash 4000000000000 FIELDS 1 7",
+            "XGROUP CREATE stream readers 0",
+            "XREADGROUP GROUP readers ada COUNT 3 STREAMS stream >",
+            "XDEL stream 2",
+        ],
+    );
+}
+
+fn content(node: &TestNode) -> Vec<u64> {
+    let mut lines = [
+        "GET string",
+        "LRANGE list 0 -1",
+        "SMEMBERS set",
+        "ZRANGE zset 0 -1 WITHSCORES",
+        "HGETALL hash",
+        "HPEXPIRETIME hash FIELDS 2 7 8",
+        "XINFO STREAM stream FULL COUNT 0",
+        "BF.SCANDUMP bloom 1",
+        "CF.SCANDUMP cuckoo 1",
+    ]
+    .map(str::to_owned)
+    .to_vec();
+    lines.extend(KEYS.map(|key| format!("PEXPIRETIME {key}")));
+    data::run(&mut node.client(), &lines).iter().map(checksum).collect()
+}
+
+fn checksum(reply: &Frame) -> u64 {
+    match reply {
+        Frame::Bulk(bytes) => xxh3_64(bytes),
+        Frame::Array(items) => {
+            items.iter().fold(0, |sum, item| xxh3_64(&(sum ^ checksum(item)).to_le_bytes()))
+        }
+        other => xxh3_64(text(other).as_bytes()),
+    }
+}
+
+fn start_persistent(directory: &Arc<TempDir>) -> TestNode {
+    let node = TestNode::start_in(directory, |command| {
+        command.args(["--data-dir", "data", "--persistence", "aof+snapshot"]);
+    });
+    wait_for("the data is loaded", || node.client().text("DBSIZE").parse::<u64>().ok());
+    node
+}
+
+#[test]
+fn a_large_value_is_saved_loaded_backed_up_and_restored_in_bounded_memory() {
+    for (template, write, read) in
+        [("HSET big # $", "HSET big 5 new", "HGETALL big"), ("APPEND big $", "SETRANGE big 9 new", "GET big")]
+    {
+        let directory = folder();
+        let node = start_persistent(&directory);
+        let mut client = node.client();
+        grow(&mut client, template, 48);
+        let limit = node.resident_bytes() + 32 * MIB;
+        // Resets the peak, which growing a string has raised.
+        std::fs::write(format!("/proc/{}/clear_refs", node.pid().as_raw_nonzero()), "5").unwrap();
+        data::run(&mut client, &["BGSAVE"]);
+        wait_for("the snapshot is complete", || {
+            data::run(&mut client, &[write]);
+            client.text("INFO persistence").contains("rdb_bgsave_in_progress:0").then_some(())
+        });
+        succeeds(directory.path(), &format!("backup all.hcb {}", url(&node)));
+        let verify = |node: TestNode, step: &str| {
+            let peak = node.resident_bytes_max();
+            assert!(peak < limit, "{template}, {step}: {} of {} MiB", peak / MIB, limit / MIB);
+            checksum(&node.client().run(read))
+        };
+        let expected = verify(node, "snapshot and backup");
+        assert_eq!(verify(start_persistent(&directory), "load"), expected);
+        let target = TestNode::start();
+        succeeds(directory.path(), &format!("restore all.hcb {}", url(&target)));
+        assert_eq!(verify(target, "restore"), expected);
+    }
+}
+
+#[test]
+fn large_values_of_every_type_survive_a_restore_a_migration_and_a_full_sync() {
+    let (work, source) = (folder(), TestNode::start());
+    fill(&mut source.client());
+    let expected = content(&source);
+    assert!(succeeds(work.path(), &format!("backup all.hcb {}", url(&source))).contains("8 keys"));
+
+    let (plan, mut directories) = (Plan::new(3), [folder(), folder(), folder()]);
+    let configuration = "{cluster: {replication_factor: 2, partitions: 4}, persistence: {mode: aof_only}}";
+    let mut nodes = start_cluster(&plan, &directories, configuration);
+    succeeds(work.path(), &format!("restore all.hcb {}", url(&nodes[0])));
+    assert_eq!(content(&nodes[1]), expected, "restore");
+
+    data::run(&mut nodes[0].client(), &["STORE ALTER default REPLICAS 3"]);
+    wait_for("the migration is complete", || {
+        (setting(&nodes[0], "default", "replication-factor") == "3").then_some(())
+    });
+    assert_eq!(content(&nodes[0]), expected, "migration");
+
+    // A node with an empty disk needs a full sync. Afterwards its WAL alone must hold every value.
+    drop(nodes.pop());
+    directories[2] = folder();
+    std::fs::write(directories[2].path().join("node.yaml"), configuration).unwrap();
+    let mut replica = plan.start_with(2, &directories[2], |command| {
+        command.args(["--config", "node.yaml"]);
+    });
+    wait_for("the replica is in sync", || {
+        let status = is_well(&replica)?;
+        let mut partitions =
+            status["partitions"].as_array()?.iter().filter(|one| one["replication_factor"] == 3);
+        let is_in_sync = partitions.all(|one| one["in_sync"].as_array().unwrap().len() == 3);
+        (is_in_sync && replica.client().text("DBSIZE") == "8").then_some(())
+    });
+    replica.signal(Signal::KILL);
+    replica.ended();
+    std::fs::remove_dir_all(directories[2].path().join("data/cluster")).unwrap();
+    let alone = TestNode::start_in(&directories[2], |command| {
+        command.args(["--data-dir", "data", "--config", "node.yaml"]);
+    });
+    wait_for("the data is loaded", || alone.client().text("DBSIZE").parse::<u64>().ok());
+    assert_eq!(content(&alone), expected, "full sync");
+}

@@ -1,0 +1,259 @@
+//! OTLP export of traces, metrics and logs, and the links between log lines and spans.
+
+mod receiver;
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::Command;
+use std::process::Stdio;
+use std::sync::Arc;
+
+use hypercache::telemetry::catalogue;
+use opentelemetry_proto::tonic::common::v1::KeyValue;
+use opentelemetry_proto::tonic::common::v1::any_value::Value;
+use opentelemetry_proto::tonic::logs::v1::LogRecord;
+use opentelemetry_proto::tonic::metrics::v1::metric::Data;
+use opentelemetry_proto::tonic::trace::v1::Span;
+use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
+use rustix::process::Resource;
+use rustix::process::Rlimit;
+use rustix::process::Signal;
+
+use crate::certificates::Authority;
+use crate::otlp::receiver::Receiver;
+use crate::process::TestNode;
+use crate::telemetry_support::Collector;
+use crate::telemetry_support::value_of;
+use crate::telemetry_support::wait_for;
+
+const PROTOCOLS: [&str; 2] = ["grpc", "http/protobuf"];
+const SIGNALS: [&str; 3] = ["traces", "metrics", "logs"];
+
+fn export_all(command: &mut Command, receiver: &Receiver) {
+    command.envs([
+        ("OTEL_EXPORTER_OTLP_ENDPOINT", receiver.endpoint.as_str()),
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", receiver.protocol),
+        ("OTEL_METRICS_EXPORTER", "otlp"),
+        ("OTEL_LOGS_EXPORTER", "otlp"),
+        ("OTEL_METRIC_EXPORT_INTERVAL", "300"),
+        ("OTEL_BSP_SCHEDULE_DELAY", "20"),
+    ]);
+}
+
+fn has(attributes: &[KeyValue], key: &str, text: &str) -> bool {
+    let wanted = Some(Value::StringValue(text.to_owned()));
+    attributes
+        .iter()
+        .any(|attribute| attribute.key == key && attribute.value.as_ref().unwrap().value == wanted)
+}
+
+fn items(node: &TestNode, signal: &str, result: &str) -> f64 {
+    let series = format!("hypercache_telemetry_otlp_items_total{{signal=\"{signal}\",result=\"{result}\"}}");
+    value_of(&node.curl("/metrics", &[]), &series)
+}
+
+/// Waits for a log line about the export of a signal, and returns its error message.
+fn logged_error(node: &TestNode, action: &str, signal: &str) -> String {
+    let line = wait_for(action, || {
+        node.lines("node").into_iter().find(|line| {
+            line["event.action"] == action
+                && line["hypercache.telemetry.signal"].as_str().unwrap_or("traces") == signal
+        })
+    });
+    line["error.message"].as_str().unwrap().to_owned()
+}
+
+/// Waits for an event's log record, and checks the span that it refers to.
+fn assert_span(receiver: &Receiver, action: &str, name: &str) {
+    let is_wanted = |record: &&LogRecord| has(&record.attributes, "event.action", action);
+    let record = wait_for(action, || receiver.got.logs.lock().items.iter().find(is_wanted).cloned());
+    assert_eq!(record.trace_id.len(), 16, "{action} has no trace ID");
+    let is_its = |span: &&Span| span.trace_id == record.trace_id && span.span_id == record.span_id;
+    let span = wait_for("its span arrives", || receiver.got.spans.lock().items.iter().find(is_its).cloned());
+    let is_error = span.status.is_some_and(|status| status.code() == StatusCode::Error);
+    assert_eq!((span.name.as_str(), is_error), (name, action.ends_with("failed")), "{action}");
+}
+
+#[test]
+fn one_endpoint_receives_every_signal_up_to_shutdown() {
+    for protocol in PROTOCOLS {
+        let receiver = Receiver::start(protocol, None);
+        let mut node = TestNode::start_with(|command| {
+            export_all(command, &receiver);
+            command.env("OTEL_METRIC_EXPORT_INTERVAL", "3600000").args(["--command-log", "all"]);
+        });
+        let mut client = node.client();
+        (0..25).for_each(|_| assert_eq!(client.text("SET key value"), "OK"));
+        let is_set = |span: &&Span| has(&span.attributes, "db.operation.name", "SET");
+        let span =
+            wait_for("a span arrives", || receiver.got.spans.lock().items.iter().find(is_set).cloned());
+        let page = node.curl("/metrics", &[]);
+        node.signal(Signal::TERM);
+        assert!(node.ended().success());
+
+        let records = receiver.got.logs.lock().items.clone();
+        let lines = ["node", "command", "audit"].into_iter().flat_map(|stream| node.lines(stream));
+        assert_eq!(records.len(), lines.filter(|line| line["event.action"] != "log-opened").count());
+        let record = records.iter().find(|record| record.span_id == span.span_id).unwrap();
+        assert!(has(&record.attributes, "db.operation.name", "SET") && record.time_unix_nano > 0);
+        assert!(records.iter().any(|record| record.severity_number == 9 && record.severity_text == "INFO"));
+
+        let metrics = receiver.got.metrics.lock().items.clone();
+        let names: BTreeSet<_> = metrics.iter().map(|metric| metric.name.as_str()).collect();
+        for info in catalogue::CATALOGUE.iter().filter(|info| info.replacement().is_none()) {
+            let is_scraped =
+                [" ", "{", "_bucket{"].iter().any(|end| page.contains(&format!("\n{}{end}", info.name)));
+            assert!(!is_scraped || names.contains(info.name), "{}", info.name);
+        }
+        let durations = metrics.iter().filter(|metric| metric.name == "hypercache_command_duration_seconds");
+        let points = durations.flat_map(|metric| match &metric.data {
+            Some(Data::Histogram(histogram)) => &histogram.data_points,
+            other => panic!("{other:?}"),
+        });
+        let sets = points.filter(|point| has(&point.attributes, "command", "SET"));
+        assert_eq!(sets.flat_map(|point| &point.bucket_counts).sum::<u64>(), 25);
+    }
+}
+
+#[test]
+fn unavailable_is_retried_and_partial_success_is_counted_and_logged() {
+    for protocol in PROTOCOLS {
+        let receiver = Receiver::start(protocol, None);
+        receiver.got.spans.lock().fail_once_then_reject_one();
+        receiver.got.metrics.lock().fail_once_then_reject_one();
+        receiver.got.logs.lock().fail_once_then_reject_one();
+        let node = TestNode::start_with(|command| export_all(command, &receiver));
+        for signal in SIGNALS {
+            assert_eq!(logged_error(&node, "telemetry-export-rejected", signal), "over quota");
+            assert_eq!(
+                ["rejected", "dropped"].map(|result| items(&node, signal, result)),
+                [1.0, 0.0],
+                "{signal}"
+            );
+        }
+        node.client().run("GET key");
+        wait_for("only accepted spans count as exported", || {
+            let accepted = receiver.got.spans.lock().items.len();
+            (accepted > 0 && items(&node, "traces", "exported") == accepted as f64).then_some(())
+        });
+        let page = node.curl("/metrics", &[]);
+        assert_eq!(value_of(&page, "hypercache_telemetry_spans_dropped_total{stage=\"rejected\"}"), 1.0);
+    }
+}
+
+#[test]
+fn headers_gzip_and_mutual_tls_apply_to_every_signal() {
+    let (authority, untrusted) = (Authority::new(), Authority::new());
+    let identity = authority.sign(&["node"]);
+    for (protocol, encoding) in PROTOCOLS.into_iter().zip(["grpc-encoding", "content-encoding"]) {
+        let receiver = Receiver::start(protocol, Some(&authority));
+        let start = |trusted: &Authority| {
+            TestNode::start_with(|command| {
+                export_all(command, &receiver);
+                command.env("OTEL_EXPORTER_OTLP_CERTIFICATE", trusted.file());
+                command.env("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE", &identity.cert);
+                command.env("OTEL_EXPORTER_OTLP_CLIENT_KEY", &identity.key);
+                command.env("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip");
+                command.env("OTEL_EXPORTER_OTLP_HEADERS", "tenant=a%20b");
+                command.env("OTEL_EXPORTER_OTLP_LOGS_HEADERS", "tenant=logs");
+            })
+        };
+        let got = &receiver.got;
+        let error = logged_error(&start(&untrusted), "telemetry-span-export-failed", "traces");
+        assert!(error.contains("certificate") && got.spans.lock().items.is_empty(), "{error}");
+        let node = start(&authority);
+        for signal in SIGNALS {
+            wait_for(signal, || (items(&node, signal, "exported") > 0.0).then_some(()));
+        }
+        let sent = [
+            got.spans.lock().headers.clone(),
+            got.metrics.lock().headers.clone(),
+            got.logs.lock().headers.clone(),
+        ];
+        for (headers, tenant) in sent.iter().zip(["a b", "a b", "logs"]) {
+            assert!(headers["tenant"] == tenant && headers[encoding] == "gzip", "{headers:?}");
+        }
+    }
+}
+
+#[test]
+fn signals_have_their_own_endpoints_and_fail_independently() {
+    let (traces_only, http) = (Collector::start(), Receiver::start("http/protobuf", None));
+    let node = TestNode::start_with(|command| {
+        export_all(command, &http);
+        command
+            .env("OTEL_EXPORTER_OTLP_ENDPOINT", traces_only.endpoint())
+            .env_remove("OTEL_EXPORTER_OTLP_PROTOCOL");
+        command.env("OTEL_EXPORTER_OTLP_LOGS_ENDPOINT", &http.endpoint);
+    });
+    assert!(logged_error(&node, "telemetry-export-failed", "metrics").starts_with("Unimplemented"));
+    assert_eq!(logged_error(&node, "telemetry-export-failed", "logs"), "HTTP 404 Not Found: no such path");
+    traces_only.wait_for_spans(1);
+    assert_eq!(SIGNALS.map(|signal| items(&node, signal, "dropped") > 0.0), [false, true, true]);
+}
+
+#[test]
+fn eviction_and_persistence_lines_link_to_their_spans() {
+    let (receiver, directory) = (Receiver::start("grpc", None), Arc::new(tempfile::tempdir().unwrap()));
+    let start = || {
+        TestNode::start_in(&directory, |command| {
+            export_all(command, &receiver);
+            command.args(["--persistence", "aof+snapshot", "--data-dir", "data", "--log-level", "debug"]);
+            command.envs([("HYPERCACHE_MAX_MEMORY", "2MB"), ("HYPERCACHE_EVICTION_POLICY", "lru")]);
+        })
+    };
+    let node = start();
+    let mut client = node.client();
+    wait_for("the node accepts writes", || (client.text("SET key 1") == "OK").then_some(()));
+    (0..100).for_each(|number| drop(client.run(&format!("SETRANGE key:{number} 50000 x"))));
+    assert_span(&receiver, "store-evicted", "store.evict");
+    client.run("BGREWRITEAOF");
+    assert_span(&receiver, "log-rotated", "log.rotate");
+    assert_span(&receiver, "snapshot-written", "snapshot.write");
+    assert_span(&receiver, "log-shortened", "log.compact");
+    drop(node);
+
+    let node = start();
+    assert_span(&receiver, "recovery-started", "recovery.run");
+    let mut client = node.client();
+    wait_for("the data is loaded", || (client.text("SAVE") == "OK").then_some(()));
+    let data = directory.path().join("data");
+    fs::write(data.join("backups"), "").unwrap();
+    node.curl("/api/admin/backup", &["-X", "POST"]);
+    assert_span(&receiver, "backup-failed", "backup.create");
+    fs::rename(data.join("snapshots"), data.join("moved")).unwrap();
+    fs::write(data.join("snapshots"), "").unwrap();
+    assert!(client.text("SAVE").starts_with("ERR"));
+    assert_span(&receiver, "snapshot-failed", "snapshot.write");
+}
+
+#[test]
+fn every_failed_wal_write_has_a_span() {
+    let receiver = Receiver::start("http/protobuf", None);
+    let node = TestNode::start_with(|command| {
+        // With SIGXFSZ ignored, a write beyond the file size limit returns an error.
+        let mut shell = Command::new("/bin/sh");
+        shell
+            .args(["-c", "trap '' XFSZ; exec \"$@\"", "sh"])
+            .arg(command.get_program())
+            .args(command.get_args());
+        shell.env_clear().current_dir(command.get_current_dir().unwrap());
+        shell.args(["--persistence", "aof_only"]).stdout(Stdio::null()).stderr(Stdio::piped());
+        export_all(&mut shell, &receiver);
+        *command = shell;
+    });
+    let mut client = node.client();
+    wait_for("the node accepts writes", || (client.text("SET key 1") == "OK").then_some(()));
+    let usual = rustix::process::getrlimit(Resource::Fsize);
+    let limit = |limit| rustix::process::prlimit(Some(node.pid()), Resource::Fsize, limit).unwrap();
+    limit(Rlimit { current: Some(0), ..usual });
+    client.send("SET key 2\r\n");
+    assert_span(&receiver, "log-failed", "log.write");
+    let spans = || receiver.got.spans.lock().items.iter().filter(|span| span.name == "log.write").count();
+    wait_for("the third failure, which is not logged, has a span", || (spans() >= 3).then_some(()));
+    limit(usual);
+    assert_span(&receiver, "log-recovered", "log.recover");
+    let failures =
+        value_of(&node.curl("/metrics", &[]), "hypercache_wal_failures_total{operation=\"write\"}");
+    assert_eq!(spans() as f64, failures);
+}

@@ -1,0 +1,315 @@
+//! A request that would exceed `node.memory_limit` is refused, changes nothing, and never takes the process past the limit.
+
+use std::io::Read;
+use std::io::Write;
+use std::net::TcpStream;
+use std::sync::Arc;
+
+use hypercache::rdb::payload;
+use hypercache::resp::frame::Frame;
+use rand::RngExt;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+use crate::client::Client;
+use crate::client::text;
+use crate::client::wire;
+use crate::process::TestNode;
+use crate::telemetry_support::wait_for;
+
+pub const MB: usize = 1 << 20;
+pub const LIMIT: &str = "160MB";
+
+/// Load shedding is off, so that a slow machine does not reply `BUSY`.
+fn limited() -> TestNode {
+    TestNode::start_with(|command| {
+        let file = command.get_current_dir().unwrap().join("node.yaml");
+        std::fs::write(&file, "network: { max_queue_delay: 0 }").unwrap();
+        command.args(["--memory-limit", LIMIT, "--persistence", "disabled", "--config"]).arg(file);
+    })
+}
+
+#[track_caller]
+pub fn assert_within_limit(node: &TestNode, after: &str) {
+    let peak = node.resident_bytes_max() >> 20;
+    assert!(peak < 160, "a peak of {peak} MiB after {after:.100}");
+}
+
+pub fn is_oom(reply: &Frame) -> bool {
+    matches!(reply, Frame::Error(text) if text.starts_with(b"OOM "))
+}
+
+#[track_caller]
+pub fn accept<B: AsRef<[u8]>>(client: &mut Client, command: &[B]) {
+    let reply = client.command(command);
+    assert!(!matches!(reply, Frame::Error(_)), "{}: {}", command[0].as_ref().escape_ascii(), text(&reply));
+}
+
+/// The words of a command. A script is one word, and has no keys.
+fn words(line: &str) -> Vec<&str> {
+    line.strip_prefix("EVAL ").map_or_else(|| line.split(' ').collect(), |script| vec!["EVAL", script, "0"])
+}
+
+#[track_caller]
+pub fn refuse(node: &TestNode, client: &mut Client, line: &str) {
+    let reply = client.command(&words(line));
+    assert!(is_oom(&reply), "{line:.100}: {:.200}", text(&reply));
+    assert_within_limit(node, line);
+}
+
+/// Writes the keys that `amplifying` uses.
+pub fn prepare(client: &mut Client) {
+    let value = "v".repeat(MB);
+    accept(client, &["MSET", "big", &value, "medium", &value[..60_000]]);
+    accept(client, &["SADD", "set", &value]);
+    accept(client, &["HSET", "hash", "f", &value]);
+    accept(client, &["ZADD", "zset", "1", &value]);
+    accept(client, &["XADD", "stream", "1-1", "f", &value]);
+    accept(client, &words("XGROUP CREATE stream g 0"));
+    accept(client, &words(&format!("RPUSH list{}", " big".repeat(5000))));
+}
+
+/// Short commands that need far more memory than the limit.
+pub fn amplifying() -> Vec<String> {
+    let references = "EVAL local s, t = redis.call('GET', 'big'), {} for i = 1, 5000 do t[i] = s end";
+    let fixed = [
+        "SETBIT new 4294967295 1",
+        "SETRANGE big 500000000 x",
+        "BITFIELD new SET u8 0 1 SET u8 4000000000 1",
+        "BF.RESERVE new 0.01 300000000",
+        "BF.INSERT new CAPACITY 300000000 ITEMS a",
+        "CF.RESERVE new 200000000",
+        "CF.INSERT new CAPACITY 200000000 ITEMS a",
+        "SORT_RO list BY nosort GET *",
+        "SORT list BY nosort GET *",
+        "SORT list BY nosort GET * STORE new",
+        "SORT list BY * ALPHA",
+        "SRANDMEMBER set -5000",
+        "SRANDMEMBER set -16000000",
+        "HRANDFIELD hash -5000 WITHVALUES",
+        "ZRANDMEMBER zset -5000",
+        "EVAL local s = 'x' while true do s = s .. s end",
+        "EVAL local s, t = redis.call('GET', 'medium'), {} for i = 1, 5000 do t[i] = s .. i end",
+        "EVAL return redis.call('SETBIT', 'new', 4294967295, 1)",
+    ];
+    let built = [
+        format!("MGET{}", " medium".repeat(5000)),
+        format!("HMGET hash{}", " f".repeat(500)),
+        format!("HGETEX hash PX 1 FIELDS 500{}", " f".repeat(500)),
+        format!("XREAD STREAMS{}{}", " stream".repeat(500), " 0".repeat(500)),
+        format!("XCLAIM stream g c 0{} FORCE", " 1-1".repeat(500)),
+        format!("{references} return t"),
+        format!("{references} return #cmsgpack.pack(t)"),
+        format!("{references} return #struct.pack(string.rep('s', 400), unpack(t))"),
+        format!("{references} return redis.call('RPUSH', 'new', unpack(t, 1, 400))"),
+    ];
+    fixed.into_iter().map(str::to_owned).chain(built).collect()
+}
+
+/// A `DUMP` payload of 2 MB that holds a string of 185 MB.
+fn compressed_payload() -> Vec<u8> {
+    const RUNS: u32 = 700_000;
+    let mut bytes = vec![0, 0xc3];
+    for length in [2 + 3 * RUNS, 1 + 264 * RUNS] {
+        bytes.push(0x80);
+        bytes.extend(length.to_be_bytes());
+    }
+    bytes.extend([0, b'x']);
+    bytes.extend([0xe0, 0xff, 0].repeat(RUNS as usize));
+    payload::sealed(bytes, payload::VERSION)
+}
+
+/// Checks the amplifying commands, which `node` executes.
+pub fn refuses_amplification(node: &TestNode, client: &mut Client) {
+    amplifying().iter().for_each(|line| refuse(node, client, line));
+    assert!(is_oom(&client.command(&[b"RESTORE", &b"new"[..], b"0", &compressed_payload()])));
+    assert_eq!(client.text("EXISTS new"), "0");
+    for line in ["STRLEN big", "HSTRLEN hash f"] {
+        assert_eq!(client.text(line), MB.to_string());
+    }
+    assert_eq!(client.run("XPENDING stream g - + 1"), Frame::Array(Vec::new()));
+    for line in
+        ["SRANDMEMBER set -3", "SETBIT fits 40000000 1", "DEL fits", "EVAL return string.rep('x', 1e6)"]
+    {
+        accept(client, &words(line));
+    }
+    assert_within_limit(node, "RESTORE");
+}
+
+/// Sends a `SET` of so many megabytes.
+pub fn set_large(client: &mut Client, megabytes: usize) -> Frame {
+    client.send(format!("*3\r\n$3\r\nSET\r\n$5\r\nlarge\r\n${}\r\n", megabytes * MB));
+    let piece = vec![b'x'; MB];
+    (0..megabytes).for_each(|_| client.send(&piece));
+    client.send("\r\n");
+    client.reply()
+}
+
+/// The status of a JSON request.
+pub fn post(node: &TestNode, path: &str, body: &str) -> u16 {
+    let mut stream = TcpStream::connect(node.http).unwrap();
+    let head = "HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length:";
+    // The node may respond and close the connection before it has read the body.
+    drop(stream.write_all(format!("POST {path} {head} {}\r\n\r\n{body}", body.len()).as_bytes()));
+    let mut status = [0; 12];
+    stream.read_exact(&mut status).unwrap();
+    String::from_utf8_lossy(&status[9..]).parse().unwrap()
+}
+
+/// Fills a node to 89 % of its limit. It still accepts small writes, but has no room for 16 MB.
+fn fill(node: &TestNode, client: &mut Client) {
+    for number in 0.. {
+        accept(client, &["MEMORY", "PURGE"]);
+        if node.resident_bytes() >> 20 >= 142 {
+            return;
+        }
+        accept(client, &words(&format!("SETRANGE filler:{number} {MB} x")));
+    }
+}
+
+#[test]
+fn amplifying_commands_are_refused_and_counted() {
+    let node = limited();
+    prepare(&mut node.client());
+    refuses_amplification(&node, &mut node.client());
+    let metrics = node.curl("/metrics", &[]);
+    for purpose in ["write", "reply", "script"] {
+        let name = format!("hypercache_memory_reservations_refused_total{{purpose=\"{purpose}\"}} ");
+        assert_ne!(metrics.lines().find_map(|line| line.strip_prefix(&name)).unwrap(), "0");
+    }
+    wait_for("a refusal is logged", || {
+        node.lines("node").into_iter().find(|line| line["event.action"] == "memory-reservation-refused")
+    });
+}
+
+#[test]
+fn a_full_node_refuses_copies_and_pops_and_loses_nothing() {
+    let node = limited();
+    let client = &mut node.client();
+    for number in 0..64 {
+        let (field, value) = (number.to_string(), format!("{number}{}", "v".repeat(MB / 4)));
+        accept(client, &["RPUSH", "l", &value]);
+        accept(client, &["SADD", "s", &value]);
+        accept(client, &["GEOADD", "z", "1", "1", &value]);
+        accept(client, &["XADD", "x", "*", &field, &value]);
+    }
+    for line in ["SETRANGE t 16000000 x", "XGROUP CREATE x g 0", "BF.RESERVE bf 0.0001 500 EXPANSION 32768"] {
+        accept(client, &words(line));
+    }
+    fill(&node, client);
+    accept(client, &words("SET small 1"));
+    let lines = "LRANGE l 0 -1,LPOP l 64,BLMPOP 0 1 l RIGHT COUNT 64,SMEMBERS s,SPOP s 63,SPOP s 64,SSCAN s 0 COUNT 99,\
+        SUNION s s,ZPOPMIN z 64,ZUNION 1 z,XRANGE x - +,XREADGROUP GROUP g c STREAMS x >,DUMP l,COPY l new,COPY t new,\
+        SUNIONSTORE new s,SINTERSTORE new s s,ZUNIONSTORE new 1 z,ZDIFFSTORE new 1 z,ZRANGESTORE new z 0 -1,\
+        GEOSEARCHSTORE new z FROMLONLAT 1 1 BYRADIUS 1 km,SORT l ALPHA,BITOP NOT new t,APPEND t x,LCS t t,GETRANGE t 0 -1";
+    lines.split(',').for_each(|line| refuse(&node, client, line));
+    refuse(&node, client, "EVAL return redis.call('GETDEL', 't')");
+    refuse(
+        &node,
+        client,
+        &format!("BF.MADD bf{}", (0..600).map(|item| format!(" {item}")).collect::<String>()),
+    );
+    assert_eq!(post(&node, "/api/stores/default/lists/l/pop", r#"{"side":"left","count":8}"#), 507);
+    for (line, expected) in [
+        ("LLEN l", "64"),
+        ("SCARD s", "64"),
+        ("ZCARD z", "64"),
+        ("STRLEN t", "16000001"),
+        ("EXISTS new", "0"),
+        ("BF.CARD bf", "0"),
+    ] {
+        assert_eq!(client.text(line), expected, "{line}");
+    }
+    assert_eq!(client.run("XPENDING x g - + 1"), Frame::Array(Vec::new()));
+    for line in ["LPOP l", "SPOP s", "ZDIFF 2 z z", "SORT_RO l BY nosort LIMIT 0 1", "EVAL return 1"] {
+        accept(client, &words(line));
+    }
+}
+
+#[test]
+fn large_requests_and_transactions_are_refused_and_the_connection_goes_on() {
+    let node = limited();
+    let client = &mut node.client();
+    assert!(is_oom(&set_large(client, 200)));
+    assert_eq!(client.text("MULTI"), "OK");
+    assert!((0..200).any(|_| is_oom(&set_large(client, 1))));
+    assert!(client.text("EXEC").starts_with("EXECABORT"));
+    assert_eq!(client.text("DBSIZE"), "0");
+    assert_eq!(text(&set_large(client, 8)), "OK");
+    assert_eq!(client.text("MULTI"), "OK");
+    (0..30).for_each(|_| accept(client, &words("GETRANGE large 0 -1")));
+    accept(client, &words("INCR n"));
+    let Frame::Array(replies) = client.run("EXEC") else { panic!("EXEC failed") };
+    assert!(text(&replies[0]).len() == 8 * MB && is_oom(&replies[29]) && replies[30] == Frame::Integer(1));
+    refuse(
+        &node,
+        client,
+        "EVAL local s = string.rep('x', 10000) for i = 1, 50000 do redis.call('SET', i, s) end",
+    );
+}
+
+#[test]
+fn http_bodies_and_responses_are_refused() {
+    let node = limited();
+    prepare(&mut node.client());
+    for megabytes in [8, 60] {
+        assert_eq!(post(&node, "/api/command", &format!("[{}1]", "1,".repeat(megabytes * MB / 2))), 507);
+    }
+    accept(&mut node.client(), &words("SETRANGE zeros 12000000 x"));
+    assert_eq!(post(&node, "/api/command", r#"["GET","zeros"]"#), 507);
+    let keys = format!(r#"{{"keys":[{}"zeros"]}}"#, r#""zeros","#.repeat(99));
+    assert_eq!(post(&node, "/api/cache/batch/get", &keys), 507);
+    assert_eq!(post(&node, "/api/command", r#"["GET","big"]"#), 200);
+    assert_within_limit(&node, "HTTP requests");
+}
+
+#[test]
+fn concurrent_requests_share_the_budget() {
+    let node = limited();
+    prepare(&mut node.client());
+    // A slow script must not turn the other replies into `BUSY`.
+    accept(&mut node.client(), &words("CONFIG SET busy-reply-threshold 0"));
+    let lines = amplifying();
+    let run = |seed: u64| {
+        let mut random = StdRng::seed_from_u64(seed);
+        for _ in 0..6 {
+            let line = &lines[random.random_range(0..lines.len())];
+            refuse(&node, &mut node.client(), line);
+        }
+    };
+    std::thread::scope(|scope| (0..6).for_each(|seed| drop(scope.spawn(move || run(seed)))));
+    let mut clients: Vec<Client> = (0..16).map(|_| node.client()).collect();
+    for (number, client) in clients.iter_mut().enumerate() {
+        client.send(wire(&words(&format!("BF.RESERVE own:{number} 0.01 25000000"))));
+    }
+    let accepted = clients.iter_mut().map(Client::reply).filter(|reply| !is_oom(reply)).count();
+    assert!((1..=4).contains(&accepted), "{accepted}");
+    assert_eq!(node.client().text("DBSIZE"), (7 + accepted).to_string());
+    assert_within_limit(&node, "concurrent requests");
+}
+
+#[test]
+fn replay_repeats_exactly_what_was_accepted() {
+    let directory = Arc::new(tempfile::tempdir().unwrap());
+    let start = |limit| {
+        TestNode::start_in(&directory, |command| {
+            command.args(["--memory-limit", limit, "--persistence", "aof_only", "--data-dir", "data"]);
+        })
+    };
+    let node = start(LIMIT);
+    let client = &mut node.client();
+    accept(client, &words("BF.RESERVE bf 0.01 50000000"));
+    accept(client, &words("CF.RESERVE cf 4096 EXPANSION 32768"));
+    // The fifth copy of an item needs a second table.
+    let Frame::Array(added) = client.run("CF.INSERT cf ITEMS a a a a a b") else {
+        panic!("nothing was added")
+    };
+    assert_eq!(added, [1, 1, 1, 1, -1, 1].map(Frame::Integer));
+    refuse(&node, client, "CF.ADD cf a");
+    let state = |client: &mut Client| ["BF.INFO bf", "DUMP cf"].map(|line| client.run(line));
+    let before = state(client);
+    drop(node);
+    let node = start("64MB");
+    wait_for("the WAL is replayed", || (node.client().text("DBSIZE") == "2").then_some(()));
+    assert_eq!(state(&mut node.client()), before);
+}

@@ -1,0 +1,77 @@
+"""Evaluates the dashboards' tiles with promtool: none may look healthy without data, or during a failure."""
+
+import json
+import subprocess
+import tempfile
+import unittest
+
+from check_dashboards import metric_names
+from dashboard_panels import display, panel, query, tiles
+
+
+def series(name, node="a", **labels):
+    labels = {"job": "hypercache", "cluster": "c", "node": node, **labels}
+    return name + "{" + ",".join(f'{label}="{value}"' for label, value in labels.items()) + "}"
+
+
+class Tiles(unittest.TestCase):
+    def expect(self, inputs, results):
+        """`inputs` have one sample per minute. `results` maps queries to their value at minute 10, or to None."""
+        checks = [
+            {
+                "expr": f"sum({expression})",
+                "eval_time": "10m",
+                "exp_samples": [] if value is None else [{"labels": "{}", "value": value}],
+            }
+            for expression, value in results.items()
+        ]
+        samples = [{"series": name, "values": values} for name, values in inputs.items()]
+        with tempfile.NamedTemporaryFile("w", suffix=".yml") as file:
+            json.dump({"tests": [{"interval": "1m", "input_series": samples, "promql_expr_test": checks}]}, file)
+            file.flush()
+            result = subprocess.run(["promtool", "test", "rules", file.name], capture_output=True, text=True)
+        self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
+
+    def all_empty(self):
+        return {query(tile): None for tile in tiles() if tile["title"] != "Node status"}
+
+    def test_a_missing_value_is_grey_and_an_old_value_is_not_shown(self):
+        self.assertTrue(tiles())
+        for tile in tiles():
+            with self.subTest(tile["title"]):
+                self.assertEqual(display(tile, None)[1], "#808080")
+                self.assertTrue(all(target["instant"] and not target["range"] for target in tile["targets"]))
+
+    def test_no_tile_has_a_value_without_its_metrics(self):
+        self.expect({}, self.all_empty())
+        self.expect({series("up"): "1x10"}, self.all_empty())
+
+    def test_no_tile_has_a_value_while_all_nodes_are_down(self):
+        names = {name for tile in tiles() for name in metric_names(query(tile))} - {"up"}
+        history = {series(name, slo="availability"): "1+1x10" for name in names}
+        self.expect({**history, series("up"): "1x9 0"}, self.all_empty())
+
+    def test_disk_status(self):
+        running = {series("up"): "1x10", series("hypercache_build_info"): "1x10"}
+        failures = series("hypercache_snapshot_failures_total", store="other")
+        failing = series("hypercache_wal_state", state="failing")
+        healthy = {failing: "0x10", failures: "0x10", series("hypercache_wal_fsync_interval_seconds"): "1x10"}
+        down = {series("up", node="b"): "0x10"}
+        for text, inputs in [
+            ("NOT IN USE", {}),
+            ("HEALTHY", healthy),
+            ("HEALTHY", {**healthy, failures: "0 1x9"}),
+            ("NODE DOWN", {**healthy, **down}),
+            ("SNAPSHOTS FAILING", {**healthy, **down, failures: "0x9 1"}),
+            ("FSYNC STALLED", {**healthy, series("hypercache_wal_unsynced_timestamp_seconds"): "_x10 570"}),
+            ("WAL FAILING", {**healthy, failures: "0x9 1", failing: "0x9 1"}),
+        ]:
+            with self.subTest(text):
+                tile = panel("system-overview", "Disk status")
+                value = next(value for value in range(10) if display(tile, value)[0] == text)
+                self.assertEqual(display(tile, value)[1] == "green", text == "HEALTHY")
+                self.expect(running | inputs, {query(tile, store="default"): value})
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,79 @@
+"""Runs Prometheus with the repository's rules, unchanged."""
+
+import contextlib
+import json
+import pathlib
+import subprocess
+import sys
+import time
+import urllib.parse
+import urllib.request
+from collections.abc import Iterator
+from typing import Any
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+
+from local_server import free_port
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+TIMEOUT = 60
+Vector = list[tuple[dict[str, str], float]]
+
+
+class Prometheus:
+    def __init__(self, address: str, nodes: list[str]) -> None:
+        self.address, self.nodes = address, nodes
+
+    def get(self, path: str, **parameters: object) -> Any:
+        url = f"http://{self.address}/api/v1/{path}?{urllib.parse.urlencode(parameters)}"
+        with urllib.request.urlopen(url, timeout=TIMEOUT) as response:
+            return json.load(response)["data"]
+
+    def vector(self, query: str, at: float | None = None) -> Vector:
+        result = self.get("query", query=query, time=f"{at or time.time():.3f}")["result"]
+        return [(series["metric"], float(series["value"][1])) for series in result]
+
+    def value(self, query: str, at: float | None = None) -> float | None:
+        return next((value for _, value in self.vector(query, at)), None)
+
+    def rule(self, name: str, **labels: str) -> str:
+        """The expression of a recording rule."""
+        rules = (rule for group in self.get("rules")["groups"] for rule in group["rules"])
+        return next(rule["query"] for rule in rules if rule["name"] == name and rule.get("labels", {}) == labels)
+
+    def wait_for(self, query: str) -> float:
+        deadline = time.monotonic() + TIMEOUT
+        while time.monotonic() < deadline:
+            with contextlib.suppress(OSError):
+                if (found := self.value(query)) is not None:
+                    return found
+            time.sleep(0.1)
+        raise SystemExit(f"FAIL  Prometheus returned no result within {TIMEOUT} s: {query}")
+
+    def next_scrapes(self) -> dict[str, float]:
+        """Waits for a new scrape of each node in `nodes`, and returns their timestamps."""
+        now = time.time()
+        # One node at a time: on a busy machine scrapes time out, and rarely succeed for all nodes together.
+        return {
+            node: self.wait_for(f'timestamp(hypercache_build_info{{node="{node}"}}) > {now}') for node in self.nodes
+        }
+
+
+@contextlib.contextmanager
+def running(directory: pathlib.Path, nodes: dict[str, str], interval: str, **jobs: str) -> Iterator[Prometheus]:
+    """`nodes` and `jobs` map names to the addresses to scrape."""
+    targets = [{"targets": [at], "labels": {"cluster": "hypercache", "node": name}} for name, at in nodes.items()]
+    others = [{"job_name": name, "static_configs": [{"targets": [at]}]} for name, at in jobs.items()]
+    config = {
+        "global": {"scrape_interval": interval, "evaluation_interval": "5s"},
+        "rule_files": [str(ROOT / "prometheus/rules/*.yml")],
+        "scrape_configs": [{"job_name": "hypercache", "static_configs": targets}, *others],
+    }
+    (directory / "prometheus.yml").write_text(json.dumps(config))
+    address = f"127.0.0.1:{free_port()}"
+    options = [f"--config.file={directory}/prometheus.yml", f"--storage.tsdb.path={directory}/prometheus"]
+    with subprocess.Popen(["prometheus", *options, f"--web.listen-address={address}", "--log.level=error"]) as process:
+        try:
+            yield Prometheus(address, list(nodes))
+        finally:
+            process.kill()

@@ -1,0 +1,54 @@
+#!/usr/bin/env bash
+# Checks that metrics, logs and spans agree with what clients observe.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+usage() {
+  cat <<'HELP'
+Usage: telemetry-test.sh [--demo [--rate N] [--repeat N]] [--help]
+
+Sends known workloads to a standalone node and to a cluster, with a real Prometheus and an OTLP
+receiver. Compares the client's counts and latencies with the dashboards' queries, the SLO rules,
+the command log and the spans, also while a disk or a replica stalls. Takes about 90 seconds.
+
+  --demo   instead, run the default dashboard load against three nodes. Fails if an SLO is missed,
+           or if an alert fires that no deliberate incident explains. Takes about four minutes,
+           and needs an otherwise idle machine.
+
+Environment:
+  BINARY    path of the hypercache binary (default: a debug build, or a release build with --demo)
+  LOADGEN   path of the loadgen binary (default: likewise)
+
+Requires prometheus, cc and Python 3.11 (with venv), and cargo unless both variables are set.
+HELP
+}
+
+demo=false
+case ${1:-} in
+  "") ;;
+  --demo) demo=true; shift ;;
+  --help | -h) usage; exit 0 ;;
+  *) echo "telemetry-test.sh: unknown argument $1 (see --help)" >&2; exit 2 ;;
+esac
+for tool in prometheus python3 cc; do
+  command -v "$tool" >/dev/null 2>&1 || { echo "error: $tool is not installed" >&2; exit 1; }
+done
+if $demo && { [ -z "${BINARY:-}" ] || [ -z "${LOADGEN:-}" ]; }; then
+  cargo build --quiet --locked --release --workspace --bins
+  release=${CARGO_TARGET_DIR:-target}/release
+  BINARY=${BINARY:-$release/hypercache} LOADGEN=${LOADGEN:-$release/loadgen}
+fi
+# shellcheck source=scripts/lib/debug-build.sh
+. scripts/lib/debug-build.sh
+source scripts/ci/install-libraries.sh
+install_python scripts/ci/telemetry/requirements.txt "$target/telemetry-test"
+python=$target/telemetry-test/bin/python
+
+if $demo; then
+  exec "$python" scripts/ci/demo_check.py --node "$node" --loadgen "$loadgen" "$@"
+fi
+status=0
+"$python" scripts/ci/reconcile.py standalone --node "$node" &
+"$python" scripts/ci/reconcile.py cluster --node "$node" || status=1
+wait $! || status=1
+exit $status
