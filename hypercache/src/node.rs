@@ -534,8 +534,8 @@ type Executors = (Arc<dyn Executor>, Option<Arc<ForwardHandler>>);
 fn executors(state: &Arc<NodeState>) -> io::Result<Executors> {
     let dispatch = dispatch(state)?;
     let handler = membership::forward_handler(state, &dispatch)?;
-    let routed = Routed::new(dispatch, state.router.clone());
-    let guarded = Guarded::new(Databases::new(routed, Arc::clone(state)), Arc::clone(&state.authenticator));
+    let routed = Routed::new(dispatch.clone(), state.router.clone());
+    let guarded = Guarded::new(Databases::new(routed, &dispatch), Arc::clone(&state.authenticator));
     let observed = Observed::new(guarded, state.telemetry.clone(), Arc::clone(&state.diagnostics));
     Ok((Arc::new(observed), handler))
 }

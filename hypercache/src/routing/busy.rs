@@ -96,7 +96,7 @@ impl Router {
     ///
     /// # Errors
     /// The store is unsharded and its leader is busy.
-    pub(super) fn check_leader_not_busy(&self, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
+    pub(crate) fn check_leader_not_busy(&self, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
         if !self.busy.any.load(Relaxed)
             || session.redirected
             || call.command.spec.flags.has(Flags::ALLOW_BUSY)

@@ -21,8 +21,10 @@ use crate::command::families::database::unused_databases;
 use crate::command::spec::Flags;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
+use crate::engine::Engine;
 use crate::engine::Executor;
 use crate::resp::ReplyWriter;
+use crate::server::Dispatch;
 use crate::server::databases::creation::Creations;
 use crate::server::databases::creation::Requester;
 use crate::store::Selected;
@@ -30,14 +32,16 @@ use crate::store::Selected;
 /// Creates the databases that a command names, then passes the command to `inner`.
 pub struct Databases<E> {
     inner: E,
+    engine: Arc<Engine>,
     node: Arc<NodeState>,
     creations: Arc<Creations>,
 }
 
 impl<E> Databases<E> {
-    /// Wraps `inner`.
-    pub fn new(inner: E, node: Arc<NodeState>) -> Self {
-        Self { inner, node, creations: Arc::default() }
+    /// Wraps `inner`, whose commands end in `dispatch`.
+    pub fn new(inner: E, dispatch: &Dispatch) -> Self {
+        let (engine, node) = (Arc::clone(&dispatch.engine), Arc::clone(&dispatch.node));
+        Self { inner, engine, node, creations: Arc::default() }
     }
 }
 
@@ -120,7 +124,7 @@ impl<E> Databases<E> {
         if session.outbox.is_some() {
             return Ok(Some(Flow::Hold));
         }
-        self.note_executed(call, session);
+        self.admit(call, session)?;
         store::clustered::swap((left.index(), right.index()), call, session, cluster, reply).map(Some)
     }
 
@@ -138,18 +142,28 @@ impl<E> Databases<E> {
         if session.outbox.is_some() {
             return Ok(Some(Flow::Hold));
         }
-        self.note_executed(call, session);
+        self.admit(call, session)?;
         shared_state::run_in_background(call, session, &self.node, reply).map(Some)
     }
 
-    /// Does the bookkeeping of `Dispatch` for a command that does not reach it.
-    fn note_executed(&self, call: &Call<'_>, session: &mut Session) {
+    /// Does the checks and the bookkeeping of `Routed` and `Dispatch` for a command that does not reach them.
+    fn admit(&self, call: &Call<'_>, session: &mut Session) -> Result<(), ReplyError> {
+        if let Some(overdue) = self.node.registry.script_gate().overdue()
+            && !call.command.spec.flags.has(Flags::ALLOW_BUSY)
+        {
+            return Err(ReplyError::busy(overdue));
+        }
+        if let Some(router) = &self.node.router {
+            router.check_leader_not_busy(call, session)?;
+        }
+        self.engine.room(call, session)?;
         session.client.note_command(call.command.id);
         session.called = true;
         let monitors = &self.node.diagnostics.monitors;
         if monitors.any() {
             monitors.show(call.command, call.args, session.store, session.origin());
         }
+        Ok(())
     }
 }
 

@@ -238,6 +238,12 @@ fn memory_limits(cluster: &Cluster) {
     assert!(show(&subscriber.reply()).contains(":evicted key:"));
     let refused = fill("full").remove(39);
     assert!(refused.starts_with("EXECABORT Transaction discarded because of: OOM"), "{refused}");
+
+    let load = "FUNCTION LOAD `#!lua name=late\nredis.register_function('late', function() end)`";
+    check(&mut cluster.nodes[0].client(), &[("CONFIG SET maxmemory-policy noeviction maxmemory 1", "OK")]);
+    for node in &cluster.nodes {
+        check_error(&mut node.client(), load, "OOM command not allowed");
+    }
 }
 
 #[test]

@@ -23,6 +23,8 @@ fn every_node_reports_the_busy_leader() {
         wait_for("PING gets BUSY", || client.text("PING").starts_with("BUSY").then_some(()));
         assert!(pipeline(client, "MULTI; INCR n; DISCARD")[1].starts_with("BUSY"));
         assert!(pipeline(client, "FUNCTION STATS")[0].starts_with("[running_script [name spin"));
+        check_error(client, "FUNCTION DELETE spin", "BUSY");
+        check_error(client, "SWAPDB 0 0", "BUSY");
         check_error(client, "SCRIPT KILL", "You can only call FUNCTION KILL");
     }
     check(&mut clients[(leader + 2) % 3], &[("FUNCTION KILL", "OK")]);
