@@ -22,6 +22,8 @@ STALLS = (0.13, 0.13, 0.6, 0.13, 0.13)
 GAP = 0.05
 # About half fit in a store. More than 50 evicting commands per second would be sampled, too coarsely for 5%.
 LARGE_WRITES = 64
+# A background thread adds evictions to the counters every 100 ms.
+EVICTION_REPORT_SECONDS = 1
 BACKLOG = 'max(hypercache_telemetry_queue_length{signal="command"})'
 MIXED_ERRORS = {"ERR": 10, "WRONGTYPE": 10}
 SLOW_SCRIPT = "local sum = 0 for i = 1, 5000000 do sum = sum + i % 7 end return redis.call('GET', KEYS[1])"
@@ -100,8 +102,14 @@ class Reconciliation:
     def first_bursts(self) -> None:
         """Runs first: rate() misses the first increase of a counter that does not start at zero."""
         full, evicting = (RespClient(self.server.address, store) for store in ("full", "evicting"))
+
+        def send() -> list[Call]:
+            calls = large_writes(full) + large_writes(evicting)
+            time.sleep(EVICTION_REPORT_SECONDS)
+            return calls
+
         self.checkpoint()
-        burst = self.measure("first OOM errors and evictions", lambda: large_writes(full) + large_writes(evicting))
+        burst = self.measure("first OOM errors and evictions", send)
         refused, evicted = (LARGE_WRITES - int(client.connection.ask("DBSIZE")) for client in (full, evicting))
         burst.check_counts({"OOM": refused}, refused)
         burst.equal(
