@@ -15,7 +15,7 @@ TIME_RATIO_MAX, SECONDS_MIN = 25, 0.2
 Element = Callable[[int, bytes], list[bytes]]
 # The command that adds an element, and the one that returns the size.
 TYPES: dict[str, tuple[Element, bytes]] = {
-    "string": (lambda _, data: [b"APPEND", b"k", data], b"STRLEN"),
+    "string": (lambda number, data: [b"SETRANGE", b"k", b"%d" % (number * ELEMENT_BYTES), data], b"STRLEN"),
     "list": (lambda _, data: [b"RPUSH", b"k", data], b"LLEN"),
     "set": (lambda _, data: [b"SADD", b"k", data], b"SCARD"),
     "zset": (lambda number, data: [b"ZADD", b"k", b"%d" % number, data], b"ZCARD"),
@@ -27,7 +27,10 @@ TYPES: dict[str, tuple[Element, bytes]] = {
 
 
 def batches(kind: str, size: int) -> Iterator[list[list[bytes]]]:
-    if kind == "bloom":
+    if kind == "string":
+        # Growing it in steps would need room for two copies.
+        yield [[b"SETRANGE", b"k", b"%d" % size, b"."]]
+    elif kind == "bloom":
         yield [[b"BF.RESERVE", b"k", b"0.01", b"%d" % (size * 2 // 3)]]
     elif kind == "cuckoo":
         yield [[b"CF.RESERVE", b"k", b"%d" % (size // 3)]]
