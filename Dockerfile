@@ -36,9 +36,11 @@ LABEL org.opencontainers.image.title="HyperCache" \
 # Named volumes mounted on these directories inherit their owner, so the node need not run as root.
 RUN groupadd --gid 10001 hypercache \
  && useradd --uid 10001 --gid hypercache --no-create-home --home-dir /var/lib/hypercache --shell /usr/sbin/nologin hypercache \
- && install -d -o hypercache -g hypercache -m 0750 /var/lib/hypercache \
+ && install -d -o hypercache -g hypercache -m 0750 /var/lib/hypercache /data \
  && install -d -o hypercache -g hypercache -m 0755 /var/log/hypercache
 COPY --from=build /out/ /usr/local/bin/
+# For charts and scripts that run the server by one of these names; see docs/redis-conf.md.
+RUN ln -s hypercache /usr/local/bin/redis-server && ln -s hypercache /usr/local/bin/valkey-server
 # CA certificates for exporting traces over HTTPS. For a private CA, set
 # telemetry.tracing.ca_cert_file.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
@@ -47,12 +49,15 @@ USER 10001:10001
 WORKDIR /var/lib/hypercache
 # Protected mode is off because all clients of a container come from other addresses. Publish the
 # ports on 127.0.0.1 only, or set a password (HYPERCACHE_REQUIREPASS_FILE).
+# Started like redis-server, the node ignores the addresses and the data directory below. It then
+# serves RESP on 6379 and HTTP on 127.0.0.1:9080, and its data is in HYPERCACHE_REDIS_DIR.
 ENV HYPERCACHE_PROTECTED_MODE=no \
     HYPERCACHE_RESP_ADDR=0.0.0.0:8080 \
     HYPERCACHE_HTTP_ADDR=0.0.0.0:9080 \
     HYPERCACHE_DATA_DIR=/var/lib/hypercache/node-1 \
-    HYPERCACHE_LOG_DIR=/var/log/hypercache/node-1
-EXPOSE 8080 9080
+    HYPERCACHE_LOG_DIR=/var/log/hypercache/node-1 \
+    HYPERCACHE_REDIS_DIR=/data
+EXPOSE 6379 8080 9080
 HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=6 \
     CMD ["hypercache", "healthcheck", "--url", "http://127.0.0.1:9080/health/ready"]
 ENTRYPOINT ["hypercache"]

@@ -13,6 +13,7 @@ use hypercache::config::environment;
 use hypercache::engine::version::VERSION;
 use hypercache::node::Node;
 use hypercache::node::fall_back_to_stdout;
+use hypercache::node::first_import;
 use hypercache::node::mending;
 use hypercache::node::start_telemetry;
 use hypercache::node::transfer;
@@ -50,9 +51,8 @@ fn main() -> ExitCode {
             cli::completions(shell);
             ExitCode::SUCCESS
         }
-        Invocation::CheckConfig { file, print } => {
-            cli::check_config(&file, print, |users| acl::file::load(users, false).map(drop))
-        }
+        Invocation::CheckConfig { file, print } => cli::check_config(&file, print, acl::configured::check),
+        Invocation::CheckRedisConfig(flags) => cli::check_redis_config(&flags, acl::configured::check),
         Invocation::Healthcheck { url, tls, timeout } => cli::healthcheck(url.as_deref(), &tls, timeout),
         Invocation::Remote(task) => cli::remote(&task, transfer::replay_in_memory),
         Invocation::Import { from, allow_partial, flags } => {
@@ -148,14 +148,18 @@ async fn serve(config: Config, config_file: Option<std::path::PathBuf>, telemetr
         return failed("cannot install signal handlers");
     };
     // Until its data is loaded nothing has been changed, and nobody has to wait for the end of that.
+    let start = async move {
+        first_import::run(&config).await.map_err(|error| error.to_string())?;
+        Node::start(config, config_file, telemetry).await.map_err(|error| error.to_string())
+    };
     let started = tokio::select! {
-        started = Node::start(config, config_file, telemetry) => started,
+        started = start => started,
         _ = interrupt.recv() => std::process::exit(130),
         _ = terminate.recv() => std::process::exit(143),
     };
     let mut node = match started {
         Ok(node) => node,
-        Err(error) => return failed(&error.to_string()),
+        Err(message) => return failed(&message),
     };
     if let Some(path) = unix_socket {
         eprintln!("listening on the Unix socket {}", path.display());

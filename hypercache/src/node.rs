@@ -10,6 +10,7 @@ mod directories;
 mod error;
 mod eviction;
 mod filters;
+pub mod first_import;
 mod founding;
 pub mod gauges;
 mod housekeeping;
@@ -83,6 +84,7 @@ use crate::routing::Routed;
 use crate::script::Scripting;
 use crate::security::Authenticator;
 use crate::security::Guarded;
+use crate::security::acl::configured;
 use crate::server::Dispatch;
 use crate::server::Listener;
 use crate::server::Shared;
@@ -430,14 +432,7 @@ impl Parts {
         let scripting = Arc::new(scripting);
         broker.set_subscriptions_max(config.network.max_subscriptions);
         let clients = Arc::<Clients>::default();
-        let authenticator = Authenticator::new(config.security.requirepass.clone())
-            .describing(client::line)
-            .with_allowed_hosts(config.security.allowed_hosts.clone())
-            .over(Arc::clone(&registry))
-            .with_file(config.security.users_file.clone())
-            .map_err(NodeError::Users)?;
-        authenticator.set_protected(config.security.protected_mode);
-        authenticator.attempts().set_most(config.security.max_auth_failures);
+        let authenticator = authenticator(&config, &registry).map_err(NodeError::Users)?;
         let notifier = Notifier::new(Arc::clone(&registry), Arc::clone(&broker), Arc::clone(&clients));
         let notifier = Arc::new(notifier);
         let durability = Arc::<Durability>::default();
@@ -482,6 +477,19 @@ impl Parts {
         surveys::start(&state, &http);
         Ok(Self { state, shared, http, handler, replication })
     }
+}
+
+/// The users of the configuration and of the ACL file.
+fn authenticator(config: &Config, registry: &Arc<Registry>) -> Result<Authenticator, String> {
+    let authenticator = Authenticator::new(config.security.requirepass.clone())
+        .describing(client::line)
+        .with_allowed_hosts(config.security.allowed_hosts.clone())
+        .over(Arc::clone(registry))
+        .with_users(configured::accounts(config)?, configured::all_channels(config))
+        .with_file(config.security.users_file.clone())?;
+    authenticator.set_protected(config.security.protected_mode);
+    authenticator.attempts().set_most(config.security.max_auth_failures);
+    Ok(authenticator)
 }
 
 /// What the HTTP door works with.

@@ -3,6 +3,7 @@
 mod databases;
 mod diagnostics;
 pub mod eviction;
+pub(super) mod initial;
 mod parameters;
 mod persistence;
 pub mod scope;

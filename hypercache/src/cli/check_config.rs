@@ -5,44 +5,61 @@ use std::process::ExitCode;
 
 use crate::config::Config;
 use crate::config::Overrides;
+use crate::config::redis_conf;
+use crate::config::redis_conf::Arguments;
 use crate::tls::Tls;
+
+/// Checks the ACL users of a configuration.
+type CheckUsers = fn(&Config) -> Result<(), String>;
 
 /// Checks `file` alone, without flags and environment. A summary goes to standard output, warnings and faults to
 /// standard error; with `print`, standard output holds the whole configuration as YAML instead of the summary.
-/// `check_users` checks the ACL file, if the configuration names one.
-pub fn check_config(
-    file: &Path,
-    print: bool,
-    check_users: impl FnOnce(&Path) -> Result<(), String>,
-) -> ExitCode {
-    let loaded = match Config::load(&Overrides::from_file(file), std::iter::empty()) {
+pub fn check_config(file: &Path, print: bool, check_users: CheckUsers) -> ExitCode {
+    if redis_conf::is_redis_conf(file) {
+        let arguments = Arguments { file: Some(file.to_owned()), flags: Vec::new() };
+        return check_redis_config(&Overrides::default().with_redis(arguments), check_users);
+    }
+    let Some(config) = load(&Overrides::from_file(file), file, check_users) else { return ExitCode::FAILURE };
+    if print {
+        print!("{}", config.to_yaml());
+    } else {
+        println!("{}: ok ({})", file.display(), summary(&config));
+        println!("process memory limit on this machine: {}", config.node.memory_limit.resolve());
+    }
+    ExitCode::SUCCESS
+}
+
+/// Checks the arguments of `redis-server`, and prints the equivalent YAML.
+pub fn check_redis_config(flags: &Overrides, check_users: CheckUsers) -> ExitCode {
+    let file = flags.redis.as_ref().and_then(|arguments| arguments.file.as_deref());
+    let Some(config) = load(flags, file.unwrap_or(Path::new("the command line")), check_users) else {
+        return ExitCode::FAILURE;
+    };
+    print!("{}", config.to_yaml());
+    ExitCode::SUCCESS
+}
+
+/// Loads the configuration and the files that it names, and prints the warnings or the errors.
+fn load(flags: &Overrides, file: &Path, check_users: CheckUsers) -> Option<Config> {
+    let loaded = match Config::load(flags, std::iter::empty()) {
         Ok(loaded) => loaded,
         Err(faults) => {
             eprintln!("{faults}");
             let count = faults.0.len();
             let noun = if count == 1 { "error" } else { "errors" };
             eprintln!("{}: {count} {noun}; a node would not start with this file", file.display());
-            return ExitCode::FAILURE;
+            return None;
         }
     };
-    if let Err(error) = Tls::load(loaded.config.security.tls.clone()) {
-        eprintln!("{}: security.tls: {error}", file.display());
-        return ExitCode::FAILURE;
-    }
-    if let Some(Err(error)) = loaded.config.security.users_file.as_deref().map(check_users) {
-        eprintln!("{}: security.users_file: {error}", file.display());
-        return ExitCode::FAILURE;
+    let tls = Tls::load(loaded.config.security.tls.clone()).map_err(|error| format!("security.tls: {error}"));
+    if let Err(error) = tls.and_then(|_| check_users(&loaded.config)) {
+        eprintln!("{}: {error}", file.display());
+        return None;
     }
     for warning in &loaded.warnings {
         eprintln!("warning: {warning}");
     }
-    if print {
-        print!("{}", loaded.config.to_yaml());
-    } else {
-        println!("{}: ok ({})", file.display(), summary(&loaded.config));
-        println!("process memory limit on this machine: {}", loaded.config.node.memory_limit.resolve());
-    }
-    ExitCode::SUCCESS
+    Some(loaded.config)
 }
 
 fn summary(config: &Config) -> String {

@@ -5,10 +5,12 @@ pub mod cluster;
 mod healthcheck;
 mod http;
 pub mod log;
+mod redis_server;
 pub mod remote;
 pub mod top;
 mod transfer;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -16,6 +18,7 @@ use clap::Args;
 use clap::CommandFactory as _;
 use clap::Parser;
 use clap::Subcommand;
+use clap::error::ErrorKind;
 use clap_complete::Shell;
 
 use crate::config::Overrides;
@@ -23,6 +26,7 @@ use crate::config::units::HumanDuration;
 use crate::rdb::Format;
 
 pub use check_config::check_config;
+pub use check_config::check_redis_config;
 pub use cluster::cluster;
 pub use healthcheck::healthcheck;
 pub use http::TlsFlags;
@@ -64,6 +68,8 @@ pub enum Invocation {
         /// Whether to print what it comes to.
         print: bool,
     },
+    /// Check the arguments of `redis-server`.
+    CheckRedisConfig(Overrides),
     /// Ask a running node how it is.
     Healthcheck {
         /// Where to ask; none: where the configuration says the node serves HTTP.
@@ -85,7 +91,34 @@ pub enum Invocation {
 
 /// Reads the command line of this process; help, the version and usage errors end the process.
 pub fn parse() -> Invocation {
-    CommandLine::parse().into()
+    parse_from(&Vec::from_iter(std::env::args_os())).unwrap_or_else(|error| error.exit())
+}
+
+fn parse_from(line: &[OsString]) -> Result<Invocation, clap::Error> {
+    let as_server = line.first().is_some_and(|program| redis_server::is_server(program));
+    let mut arguments = line.get(1..).unwrap_or_default().to_vec();
+    // A file alone may be YAML, which `check_config` finds out.
+    let mut checks = false;
+    if let [command, rest @ ..] = arguments.as_slice()
+        && command == "check-config"
+    {
+        let rest: Vec<OsString> = rest.iter().filter(|word| *word != "--print").cloned().collect();
+        if rest.len() > 1 || rest.iter().any(|word| word.as_encoded_bytes().starts_with(b"--")) {
+            (checks, arguments) = (true, rest);
+        }
+    }
+    let found = redis_server::split(as_server, &arguments, &CommandLine::command());
+    let asks_for_help = |own: &[OsString]| checks && own.iter().any(|word| word == "--help" || word == "-h");
+    let Some((redis, own)) = found.filter(|(_, own)| !asks_for_help(own)) else {
+        return CommandLine::try_parse_from(line).map(Invocation::from);
+    };
+    let own = CommandLine::try_parse_from(std::iter::once("hypercache".into()).chain(own))?;
+    if own.command.is_some() {
+        let message = "a command cannot follow the arguments of redis-server";
+        return Err(CommandLine::command().error(ErrorKind::ArgumentConflict, message));
+    }
+    let flags = own.node.overrides().with_redis(redis);
+    Ok(if checks { Invocation::CheckRedisConfig(flags) } else { Invocation::Run(flags) })
 }
 
 const ABOUT: &str = "A Redis-compatible cache that explains itself";
@@ -101,6 +134,8 @@ const EXAMPLES: &str = "Examples:
   hypercache --resp-addr 0.0.0.0:8080 --requirepass-file /run/secrets/hypercache
                                                       accept remote clients, with a password
   hypercache --persistence aof+snapshot               persist data in ./data/node-1
+  hypercache redis.conf --port 6380                   take the file and flags of redis-server
+                                                      (see docs/redis-conf.md)
   hypercache check-config configs/node1-config.yaml   validate a configuration file
   hypercache healthcheck                              check that a running node is ready
   hypercache log verify --data-dir data/node-1        verify the WAL and snapshots
@@ -196,6 +231,9 @@ pub fn completions(shell: Shell) {
 const CHECK_EXAMPLES: &str = "Examples:
   hypercache check-config configs/node1-config.yaml
   hypercache check-config configs/node1-config.yaml --print
+  hypercache check-config redis.conf --maxmemory 1gb
+
+For the file or flags of redis-server, prints the equivalent YAML.
 
 Exits with 0 if the file is valid, or 1 if not. Each error is printed on its own line, with the
 file, line, key and accepted values. Environment variables are ignored.";
@@ -427,7 +465,7 @@ mod tests {
 
     fn parse(arguments: &[&str]) -> Result<Invocation, clap::Error> {
         let arguments = std::iter::once("hypercache").chain(arguments.iter().copied());
-        CommandLine::try_parse_from(arguments).map(Invocation::from)
+        parse_from(&Vec::from_iter(arguments.map(OsString::from)))
     }
 
     #[test]
@@ -475,6 +513,7 @@ mod tests {
         assert!(parse(&["check-config"]).is_err());
         assert!(parse(&["--nodeid", "a"]).is_err());
         assert!(parse(&["stray"]).is_err());
+        assert!(parse(&["redis.conf", "top"]).is_err());
     }
 
     #[test]

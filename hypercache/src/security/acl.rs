@@ -4,6 +4,7 @@ mod absent;
 pub mod access;
 pub mod account;
 pub mod categories;
+pub mod configured;
 pub mod fault;
 pub mod file;
 pub mod log;

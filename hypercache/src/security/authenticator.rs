@@ -233,6 +233,16 @@ impl Authenticator {
         self
     }
 
+    /// Adds the users of `security.users`. `all_channels` is `acl-pubsub-default`, which also applies to the ACL file.
+    pub fn with_users(self, accounts: Vec<(String, Account)>, all_channels: bool) -> Self {
+        self.users.set_all_channels(all_channels);
+        if !accounts.is_empty() {
+            self.users.replace(accounts, None);
+            self.configured.store(self.users.everyone());
+        }
+        self
+    }
+
     /// Takes the users from this file, now and whenever they are loaded; what is wrong with it, where something is.
     pub fn with_file(mut self, file: Option<PathBuf>) -> Result<Self, String> {
         self.file = file;

@@ -144,3 +144,11 @@ fn cluster_routing_and_a_new_node_are_reported() {
         }
     }
 }
+
+#[test]
+fn the_import_at_the_first_start_is_logged() {
+    let dump = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/redis-6.0.rdb");
+    let node = TestNode::configured(&format!("persistence: {{mode: aof_only, import_from: {dump:?}}}"));
+    wait_for_events(&node, &["recovery-imported"]);
+    assert_ne!(node.client().text("DBSIZE"), "0");
+}

@@ -3,6 +3,7 @@
 //! | variable | key |
 //! | --- | --- |
 //! | `HYPERCACHE_CONFIG` | the configuration file |
+//! | `HYPERCACHE_REDIS_DIR` | the default of Redis's `dir` |
 //! | each other `HYPERCACHE_*` | see [`VARIABLES`] |
 //! | `OTEL_EXPORTER_OTLP_TRACES_ENDPOINT`, `OTEL_EXPORTER_OTLP_ENDPOINT` | `telemetry.tracing.endpoint` |
 //! | `OTEL_EXPORTER_OTLP_TRACES_TIMEOUT`, `OTEL_EXPORTER_OTLP_TIMEOUT`, `OTEL_BSP_EXPORT_TIMEOUT` (milliseconds) | `telemetry.tracing.timeout` |
@@ -38,6 +39,9 @@ const PREFIX: &str = "HYPERCACHE_";
 
 /// The variable that names the configuration file.
 pub const CONFIG_VARIABLE: &str = "HYPERCACHE_CONFIG";
+
+/// The variable that names the directory in which `redis-server` would have been started.
+const REDIS_DIR_VARIABLE: &str = "HYPERCACHE_REDIS_DIR";
 
 /// Each variable with the key it sets, written as the file writes it.
 pub const VARIABLES: &[(&str, &str)] = &[
@@ -122,6 +126,8 @@ pub struct Setting {
 pub struct Environment {
     /// The configuration file.
     pub config: Option<String>,
+    /// The directory against which Redis directives resolve relative paths.
+    pub redis_dir: Option<String>,
     /// The settings, the weaker ones first.
     pub settings: Vec<Setting>,
     /// What was wrong.
@@ -158,6 +164,8 @@ impl Environment {
                 self.faults.push(Notice::new(Some(place), "", "is not valid UTF-8"));
             } else if name == CONFIG_VARIABLE {
                 self.config = Some(value.clone());
+            } else if name == REDIS_DIR_VARIABLE {
+                self.redis_dir = Some(value.clone());
             } else if let Some((_, key)) = VARIABLES.iter().find(|(known, _)| known == name) {
                 self.settings.push(Setting { place, key, text: value.clone() });
             } else {

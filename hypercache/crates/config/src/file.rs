@@ -21,12 +21,14 @@ use super::Recovery;
 use super::RequireTls;
 use super::Secret;
 use super::TracingMode;
+use super::User;
 use super::address::Addresses;
 use super::address::Permissions;
 use super::aliases;
 use super::cluster::Copies;
 use super::cluster::Names;
 use super::otlp::Protocol;
+use super::parameters::Parameters;
 use super::read::Read;
 use super::read::Reader;
 use super::read::boolean;
@@ -123,6 +125,7 @@ section! {
         default_ttl: HumanDuration,
         keyspace_events: String,
         miss_ratio_curves: bool,
+        parameters: Parameters,
     }
 }
 
@@ -150,6 +153,7 @@ section! {
         segment_size: Size,
         rewrite_percentage: u32,
         rewrite_min_size: Size,
+        import_from: PathBuf,
     }
 }
 
@@ -212,6 +216,7 @@ section! {
         requirepass: Secret,
         requirepass_file: PathBuf,
         users_file: PathBuf,
+        users: Vec<User>,
         protected_mode: bool,
         allowed_hosts: Names,
         max_auth_failures: u32,

@@ -13,11 +13,14 @@ mod load;
 pub mod memory_limit;
 mod notice;
 pub mod otlp;
+mod parameters;
 mod persistence;
 mod placement_group;
 mod read;
+pub mod redis_conf;
 mod render;
 mod resolve;
+mod security;
 pub mod shadow;
 mod store_change;
 #[cfg(test)]
@@ -25,6 +28,7 @@ mod tests;
 pub mod text;
 mod tls;
 pub mod units;
+mod user;
 mod validate;
 mod words;
 mod yaml;
@@ -45,6 +49,7 @@ pub use memory_limit::ProcessLimit;
 pub use notice::ConfigErrors;
 pub use notice::Notice;
 pub use notice::Place;
+pub use parameters::parameter_names;
 pub use persistence::Compression;
 pub use persistence::DataFolder;
 pub use persistence::Fsync;
@@ -54,15 +59,20 @@ pub use persistence::PersistenceMode;
 pub use persistence::RecoverTo;
 pub use persistence::Recovery;
 pub use placement_group::PlacementGroup;
+pub use security::DebugCommand;
+pub use security::Secret;
+pub use security::Security;
 pub use store_change::StoreChange;
 pub use tls::AuthClients;
 pub use tls::RequireTls;
 pub use tls::Tls;
 pub use units::SizeOrShare;
+pub use user::User;
 pub use validate::STORES_MAX;
 pub use validate::check_store;
 pub use words::Word;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -228,6 +238,8 @@ pub struct Cache {
     pub keyspace_events: String,
     /// Whether a sample of each store's keys is followed, to tell what hit ratio it would have with more memory or less.
     pub miss_ratio_curves: bool,
+    /// Initial values of the `CONFIG SET` parameters that have no key of their own.
+    pub parameters: BTreeMap<String, String>,
 }
 
 /// One named keyspace.
@@ -319,71 +331,6 @@ impl Eviction {
             Self::Random => "allkeys-random",
             other => other.word(),
         }
-    }
-}
-
-/// Who may come in.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Security {
-    /// Password of the default user; none: no authentication.
-    pub requirepass: Option<Secret>,
-    /// File of users, which `ACL LOAD` reads and `ACL SAVE` writes; none: users last as long as the node runs.
-    pub users_file: Option<PathBuf>,
-    /// Whether clients of other machines are turned away while no password is set.
-    pub protected_mode: bool,
-    /// Additional host names by which a browser may reach the HTTP port of a node that has no password.
-    pub allowed_hosts: Vec<String>,
-    /// Different wrong passwords that may come from one address within a minute; 0: no limit.
-    pub max_auth_failures: u32,
-    /// How long a client may be connected without having authenticated, where it has to; zero: for ever.
-    pub auth_timeout: Duration,
-    /// Who may use `DEBUG`.
-    pub enable_debug_command: DebugCommand,
-    /// Encryption of connections.
-    pub tls: Tls,
-}
-
-impl Default for Security {
-    fn default() -> Self {
-        Self {
-            requirepass: None,
-            users_file: None,
-            protected_mode: true,
-            allowed_hosts: Vec::new(),
-            max_auth_failures: 30,
-            auth_timeout: Duration::from_secs(60),
-            enable_debug_command: DebugCommand::No,
-            tls: Tls::default(),
-        }
-    }
-}
-
-/// Who may use `DEBUG`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum DebugCommand {
-    /// Nobody.
-    #[default]
-    No,
-    /// Clients on this machine.
-    Local,
-    /// All clients.
-    Yes,
-}
-
-impl DebugCommand {
-    /// The word for it.
-    pub fn word(self) -> &'static str {
-        words::Word::word(self)
-    }
-}
-
-/// A text that `Debug` does not show.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Secret(pub String);
-
-impl std::fmt::Debug for Secret {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Secret(…)")
     }
 }
 
@@ -549,6 +496,7 @@ impl Default for Config {
                 default_ttl: Duration::ZERO,
                 keyspace_events: String::new(),
                 miss_ratio_curves: true,
+                parameters: BTreeMap::new(),
             },
             scripts: Scripts { busy_after: Duration::from_secs(5) },
             persistence: DataFolder::default(),

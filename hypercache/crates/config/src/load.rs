@@ -9,14 +9,17 @@ use super::Config;
 use super::aliases;
 use super::environment;
 use super::environment::CONFIG_VARIABLE;
+use super::environment::Environment;
 use super::environment::Setting;
 use super::file::File;
 use super::notice::ConfigErrors;
 use super::notice::Findings;
 use super::notice::Notice;
 use super::notice::Place;
+use super::parameters::Parameters;
 use super::read::Read;
 use super::read::Reader;
+use super::redis_conf;
 use super::resolve::resolve;
 use super::text;
 use super::validate::validate;
@@ -33,13 +36,22 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 pub struct Overrides {
     /// The configuration file.
     pub config: Option<PathBuf>,
+    /// The arguments of `redis-server`, if the node is started like one.
+    pub redis: Option<redis_conf::Arguments>,
     settings: Vec<Setting>,
 }
 
 impl Overrides {
     /// Names the configuration file and nothing else.
     pub fn from_file(path: impl Into<PathBuf>) -> Self {
-        Self { config: Some(path.into()), settings: Vec::new() }
+        Self { config: Some(path.into()), ..Self::default() }
+    }
+
+    /// Starts the node like `redis-server` with these arguments.
+    #[must_use]
+    pub fn with_redis(mut self, arguments: redis_conf::Arguments) -> Self {
+        self.redis = Some(arguments);
+        self
     }
 
     /// Sets `key` (a path such as `network.resp_addr`) to `text`, written as the file writes it; `flag`, with its
@@ -83,7 +95,7 @@ pub struct Loaded {
 impl Config {
     /// Loads the configuration: flags win over the environment, the environment over the file, the file over the
     /// defaults. Relative paths, wherever they are said, are relative to the working directory. Without a file in
-    /// `flags` or `HYPERCACHE_CONFIG` there is none.
+    /// `flags` or `HYPERCACHE_CONFIG` there is none. Redis directives rank between the flags and the environment.
     ///
     /// # Errors
     /// Every fault of every layer at once, each with its place and key.
@@ -92,6 +104,9 @@ impl Config {
         environment: impl Iterator<Item = (String, String)>,
     ) -> Result<Loaded, ConfigErrors> {
         let environment = environment::read(environment);
+        if let Some(arguments) = &flags.redis {
+            return load_redis(arguments, flags, environment);
+        }
         let mut reader = Reader { faults: environment.faults, places: Default::default() };
         let mut said = File::default();
         let mut source = Source::Defaults;
@@ -103,6 +118,12 @@ impl Config {
         };
         if let Some((path, named_by)) = file {
             match text::read(&path, FILE_BYTES_MAX) {
+                Ok(_) if redis_conf::is_redis_conf(&path) => {
+                    let shown = path.display();
+                    let message =
+                        format!("{shown} is not YAML; to use a redis.conf, run `hypercache {shown}`");
+                    reader.faults.push(Notice::new(Some(named_by), "", message));
+                }
                 Ok(text) => said = read_document(&path, &text, &mut reader),
                 Err(problem) => {
                     let message = format!("{} {problem}", path.display());
@@ -126,6 +147,55 @@ impl Config {
         validate(self, 0, &mut findings);
         if findings.faults.is_empty() { Ok(findings.warnings) } else { Err(ConfigErrors(findings.faults)) }
     }
+}
+
+/// Loads the configuration of a node that is started like `redis-server`.
+fn load_redis(
+    arguments: &redis_conf::Arguments,
+    flags: &Overrides,
+    mut environment: Environment,
+) -> Result<Loaded, ConfigErrors> {
+    let has_flag = |key: &str| flags.settings.iter().any(|setting| setting.key == key);
+    let mut redis = redis_conf::translate(arguments, environment.redis_dir.take().unwrap_or_default().into());
+    redis.set_default("telemetry.log.files", has_flag("telemetry.log.dir").to_string());
+    let mut warnings = std::mem::take(&mut redis.warnings);
+    warnings.append(&mut environment.warnings);
+    let usual_data_dir = environment.settings.iter().find(|setting| setting.key == "node.data_dir");
+    let usual_data_dir =
+        usual_data_dir.map_or_else(|| Config::default().node.data_dir, |it| it.text.clone().into());
+    if !has_flag("node.data_dir") && usual_data_dir.join("manifest.json").exists() {
+        let shown = usual_data_dir.display();
+        let message =
+            format!("{shown} has data, but is not used with Redis directives; add --data-dir {shown}");
+        warnings.push(Notice::new(None, "node.data_dir", message));
+    }
+    warnings.extend(drop_image_variables(&mut environment.settings));
+    let mut reader =
+        Reader { faults: [environment.faults, redis.faults].concat(), places: Default::default() };
+    if flags.config.is_some() || environment.config.is_some() {
+        let message =
+            format!("Redis directives cannot be combined with a YAML file (--config, {CONFIG_VARIABLE})");
+        reader.faults.push(Notice::new(None, "", message));
+    }
+    let mut said = File::default();
+    for layer in [&redis.defaults, &environment.settings, &redis.settings, &flags.settings] {
+        said = put_over(layer, said, &mut reader);
+    }
+    said.cache.get_or_insert_default().parameters = Some(Parameters(redis.parameters));
+    said.security.get_or_insert_default().users = Some(redis.users);
+    let (config, warnings) = finish(said, reader, warnings)?;
+    Ok(Loaded { config, warnings, source: arguments.file.clone().map_or(Source::Defaults, Source::File) })
+}
+
+/// Removes the variables that choose the addresses and the data directory. The container image sets them, and they
+/// would move the port, expose the data over HTTP despite `bind`, and put it outside the volume.
+fn drop_image_variables(settings: &mut Vec<Setting>) -> Option<Notice> {
+    const KEYS: [&str; 3] = ["network.resp_addr", "network.http_addr", "node.data_dir"];
+    let dropped = settings.extract_if(.., |setting| KEYS.contains(&setting.key));
+    let names = dropped.map(|setting| setting.place.to_string()).collect::<Vec<_>>().join(", ");
+    let message =
+        format!("these variables have no effect with Redis directives, but their flags do: {names}");
+    (!names.is_empty()).then(|| Notice::new(None, "", message))
 }
 
 fn read_document(path: &Path, text: &str, reader: &mut Reader) -> File {

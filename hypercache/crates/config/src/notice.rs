@@ -20,6 +20,8 @@ pub enum Place {
     Variable(String),
     /// A flag of the command line, with its dashes.
     Flag(&'static str),
+    /// A flag of `redis-server`, with its dashes, or its defaults.
+    Argument(String),
 }
 
 impl fmt::Display for Place {
@@ -27,7 +29,7 @@ impl fmt::Display for Place {
         match self {
             Self::Line { file, line } => write!(f, "{file}:{line}"),
             Self::File(file) => f.write_str(file),
-            Self::Variable(name) => f.write_str(name),
+            Self::Variable(name) | Self::Argument(name) => f.write_str(name),
             Self::Flag(name) => f.write_str(name),
         }
     }

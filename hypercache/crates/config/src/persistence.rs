@@ -1,6 +1,7 @@
 //! What of a store is kept on disk, and how carefully.
 
 use std::fmt;
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 use std::time::UNIX_EPOCH;
@@ -181,6 +182,8 @@ pub struct DataFolder {
     pub rewrite_min_size: u64,
     /// Recover only what was there at this moment, and begin anew from there; none: all.
     pub recover_to: Option<RecoverTo>,
+    /// Redis data to import at the first start.
+    pub import_from: Option<PathBuf>,
 }
 
 impl Default for DataFolder {
@@ -193,6 +196,7 @@ impl Default for DataFolder {
             rewrite_percentage: 100,
             rewrite_min_size: 64 << 20,
             recover_to: None,
+            import_from: None,
         }
     }
 }

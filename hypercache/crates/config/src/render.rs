@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::Config;
 use super::Persistence;
+use super::User;
 use super::units::HumanDuration;
 use super::units::Size;
 use super::words::Word;
@@ -24,6 +25,12 @@ impl Config {
             None => page.key(2, "requirepass", quoted("")),
         }
         page.key(2, "users_file", file(self.security.users_file.as_deref()));
+        let users = &self.security.users;
+        if users.iter().any(User::has_passwords) {
+            page.text
+                .push_str("  # The passwords of these users are not shown; `resetpass` stands for each.\n");
+        }
+        page.key(2, "users", serde_json::Value::from_iter(users.iter().map(User::without_passwords)));
         page.key(2, "protected_mode", self.security.protected_mode);
         page.key(2, "allowed_hosts", serde_json::Value::from(self.security.allowed_hosts.clone()));
         page.key(2, "max_auth_failures", self.security.max_auth_failures);
@@ -88,6 +95,12 @@ impl Config {
         page.key(2, "default_ttl", time(self.cache.default_ttl));
         page.key(2, "keyspace_events", quoted(&self.cache.keyspace_events));
         page.key(2, "miss_ratio_curves", self.cache.miss_ratio_curves);
+        if self.cache.parameters.is_empty() {
+            page.key(2, "parameters", "{}");
+        } else {
+            page.section(2, "parameters");
+            self.cache.parameters.iter().for_each(|(name, value)| page.key(4, name, quoted(value)));
+        }
         page.section(0, "scripts");
         page.key(2, "busy_after", time(self.scripts.busy_after));
         page.section(0, "persistence");
@@ -98,6 +111,7 @@ impl Config {
         page.key(2, "segment_size", Size(self.persistence.segment_size));
         page.key(2, "rewrite_percentage", self.persistence.rewrite_percentage);
         page.key(2, "rewrite_min_size", Size(self.persistence.rewrite_min_size));
+        page.key(2, "import_from", file(self.persistence.import_from.as_deref()));
     }
 
     fn render_cluster(&self, page: &mut Page) {

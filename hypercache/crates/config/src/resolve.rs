@@ -67,6 +67,7 @@ pub fn resolve(file: File, findings: &mut Findings) -> Config {
     set(&mut config.security.max_auth_failures, security.max_auth_failures);
     set_time(&mut config.security.auth_timeout, security.auth_timeout);
     config.security.users_file = security.users_file.clone().filter(|path| !path.as_os_str().is_empty());
+    set(&mut config.security.users, security.users.take());
     tls::resolve(&mut config.security.tls, security.tls.take().unwrap_or_default());
     config.security.requirepass = password(security, findings);
     telemetry(&mut config, file.telemetry.unwrap_or_default(), findings);
@@ -137,6 +138,7 @@ fn cache(config: &mut Config, said: CacheSection) {
     set_time(&mut config.cache.default_ttl, said.default_ttl);
     set(&mut config.cache.keyspace_events, said.keyspace_events);
     set(&mut config.cache.miss_ratio_curves, said.miss_ratio_curves);
+    set(&mut config.cache.parameters, said.parameters.map(|parameters| parameters.0));
 }
 
 fn telemetry(config: &mut Config, said: TelemetrySection, findings: &Findings) {
@@ -200,6 +202,7 @@ fn data_folder(folder: &mut DataFolder, said: PersistenceSection) {
     set(&mut folder.enabled, said.enabled);
     set(&mut folder.recovery, said.recovery);
     folder.recover_to = said.recover_to;
+    folder.import_from = said.import_from.filter(|path| !path.as_os_str().is_empty());
     set(&mut folder.segment_size, said.segment_size.map(|Size(bytes)| bytes));
     set(&mut folder.rewrite_percentage, said.rewrite_percentage);
     set(&mut folder.rewrite_min_size, said.rewrite_min_size.map(|Size(bytes)| bytes));

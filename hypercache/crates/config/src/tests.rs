@@ -11,6 +11,7 @@ use super::*;
 mod cluster;
 mod forms;
 mod persistence;
+mod redis;
 mod tls;
 
 const REFERENCE: &str = include_str!("../../../../configs/node1-config.yaml");

@@ -29,8 +29,8 @@ pub fn no_break_space_hint(text: &[u8]) -> Option<String> {
     Some(format!("line {} contains a no-break space (U+00A0); replace it with an ordinary space", index + 1))
 }
 
-/// The text of a file of at most `bytes_max` bytes. An error message follows the file's name.
-pub(super) fn read(path: &Path, bytes_max: u64) -> Result<String, String> {
+/// The content of a file of at most `bytes_max` bytes. An error message follows the file's name.
+pub(super) fn read_bytes(path: &Path, bytes_max: u64) -> Result<Vec<u8>, String> {
     let cannot = |error: std::io::Error| format!("cannot be read: {error}");
     let file = std::fs::File::open(path).map_err(cannot)?;
     let mut bytes = Vec::new();
@@ -38,7 +38,12 @@ pub(super) fn read(path: &Path, bytes_max: u64) -> Result<String, String> {
     if bytes.len() as u64 > bytes_max {
         return Err(format!("is longer than {bytes_max} bytes"));
     }
-    String::from_utf8(without_byte_order_mark(bytes)?).map_err(|error| {
+    without_byte_order_mark(bytes)
+}
+
+/// As `read_bytes`, for a file that must be text throughout.
+pub(super) fn read(path: &Path, bytes_max: u64) -> Result<String, String> {
+    String::from_utf8(read_bytes(path, bytes_max)?).map_err(|error| {
         let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
         let line = valid.split(|byte| *byte == b'\n').count();
         format!("is not valid UTF-8 (line {line}); save it as UTF-8")

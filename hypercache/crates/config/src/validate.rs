@@ -11,6 +11,7 @@ use super::MemoryLimit;
 use super::Network;
 use super::OutputLimits;
 use super::Persistence;
+use super::PersistenceMode;
 use super::SizeOrShare;
 use super::Store;
 use super::address::overlap;
@@ -278,6 +279,7 @@ pub fn validate(config: &Config, unlisted: usize, findings: &mut Findings) {
         findings.fault("cache.keyspace_events", message);
     }
     stores(config, unlisted, findings);
+    first_import(config, findings);
     cluster::validate(config, unlisted, findings);
     security(config, findings);
     tls::validate(config, findings);
@@ -463,11 +465,34 @@ fn more_than_all(config: &Config, store: &Store, path: &str, findings: &mut Find
     }
 }
 
+fn first_import(config: &Config, findings: &mut Findings) {
+    const KEY: &str = "persistence.import_from";
+    let Some(path) = &config.persistence.import_from else { return };
+    if config.cluster.enabled {
+        findings
+            .fault(KEY, "requires a standalone node; import into a cluster with `hypercache import --url`");
+    } else if !config.persistence.enabled {
+        findings.fault(KEY, "requires persistence.enabled");
+    } else if config.stores.iter().any(|store| store.persistence.mode == PersistenceMode::Disabled) {
+        let message = format!(
+            "{} is imported at the first start only, and a restart loses the keys that are not persisted",
+            path.display()
+        );
+        findings.warn(KEY, message);
+    }
+}
+
 fn security(config: &Config, findings: &mut Findings) {
     let rules = &config.security;
     within("security.max_auth_failures", rules.max_auth_failures.into(), AUTH_FAILURES, findings);
     let patience = time(SECOND, DAY).or_zero();
     within("security.auth_timeout", nanoseconds(rules.auth_timeout), patience, findings);
+    if rules.users_file.is_some() && !rules.users.is_empty() {
+        findings.fault(
+            "security.users_file",
+            "cannot be combined with users in the configuration; move them there",
+        );
+    }
     if let Some(password) = &config.security.requirepass {
         if password.0.is_empty() || password.0.len() > PASSWORD_BYTES_MAX {
             let message = format!("has {} bytes, must have 1 to {PASSWORD_BYTES_MAX}", password.0.len());
@@ -476,7 +501,7 @@ fn security(config: &Config, findings: &mut Findings) {
         return;
     }
     // Whether the default user has a password stands in there.
-    if config.security.users_file.is_some() {
+    if rules.users_file.is_some() || rules.users.iter().any(|user| user.name == "default") {
         return;
     }
     let network = &config.network;

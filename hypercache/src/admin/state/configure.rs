@@ -1,6 +1,7 @@
 //! Applies the configured initial values of the settings that `CONFIG SET` can change.
 
 use crate::admin::NodeState;
+use crate::admin::config::initial;
 use crate::client::limits;
 use crate::client::limits::ClientClass;
 use crate::config::OutputLimit;
@@ -35,6 +36,7 @@ impl NodeState {
         // A configuration that was checked has no other letters.
         let events = Selection::parse(self.config.cache.keyspace_events.as_bytes());
         self.registry.interests().select(events.unwrap_or_default());
+        initial::apply(self);
         self.shared_settings.note_configured(self);
     }
 }

@@ -158,6 +158,15 @@ events! {
         bytes: u64 as "hypercache.bytes",
     };
 
+    /// The first start has imported the data of a Redis server.
+    INFO Node ["database"] ["info"] success "recovery.imported" "Redis data imported"
+    RedisDataImported<'a> {
+        /// The RDB file, append-only file or AOF manifest.
+        file: &'a str as "file.path",
+        /// How long it took.
+        duration_ns: u64 as "event.duration",
+    };
+
     /// A file is damaged. By `recovery: strict` the node does not start, else what is whole is kept.
     ERROR Node ["database"] ["error"] failure "recovery.damage_found" "corrupt data file found"
     DamageFound<'a> {

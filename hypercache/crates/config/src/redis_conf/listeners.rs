@@ -1,0 +1,163 @@
+//! The directives about addresses, TLS and client buffers.
+
+use crate::Config;
+use crate::notice::Place;
+use crate::redis_conf::Translation;
+use crate::redis_conf::translation::default_place;
+use crate::redis_conf::translation::list;
+use crate::redis_conf::translation::unsupported;
+use crate::redis_conf::values::Kind;
+use crate::redis_conf::values::integer;
+
+const DEFAULT_PORT: &str = "6379";
+const DEFAULT_BIND: &str = "* -::*";
+const NO_TCP: &str =
+    "a node always listens on a TCP port; use `bind 127.0.0.1` and a password to restrict it";
+const TLS_FILES: [(&str, &str); 3] = [
+    ("tls-cert-file", "security.tls.cert_file"),
+    ("tls-key-file", "security.tls.key_file"),
+    ("tls-ca-cert-file", "security.tls.ca_cert_file"),
+];
+
+/// `bind ADDRESS...`.
+pub fn bind(translation: &mut Translation, place: &Place, values: &[String]) -> Result<(), String> {
+    let hosts = list(values);
+    if hosts.is_empty() {
+        return Err(unsupported(NO_TCP));
+    }
+    translation.deferred.insert("bind", (place.clone(), hosts.join(" ")));
+    Ok(())
+}
+
+/// `tls-protocols VERSION...`. Also accepting TLS 1.3 weakens nothing, but accepting TLS 1.2 may.
+pub fn tls_protocols(translation: &mut Translation, _: &Place, values: &[String]) -> Result<(), String> {
+    let versions = list(values);
+    if !versions.is_empty() && !versions.iter().any(|version| version.eq_ignore_ascii_case("TLSv1.2")) {
+        return Err(unsupported("TLS 1.2 and TLS 1.3 are always enabled"));
+    }
+    translation.ignored.insert("tls-protocols");
+    Ok(())
+}
+
+/// `client-output-buffer-limit CLASS HARD SOFT SECONDS...`.
+pub fn output_limits(translation: &mut Translation, place: &Place, values: &[String]) -> Result<(), String> {
+    let words = list(values);
+    let (groups @ [_, ..], []) = words.as_chunks::<4>() else {
+        return Err("expected a class, a hard limit, a soft limit and a number of seconds".to_owned());
+    };
+    for [class, hard, soft, seconds] in groups {
+        let keys = match Kind::Word(&["normal", "pubsub", "replica", "slave"]).check(class)?.as_str() {
+            "normal" => [
+                "network.output_limits.normal.hard",
+                "network.output_limits.normal.soft",
+                "network.output_limits.normal.soft_time",
+            ],
+            "pubsub" => [
+                "network.output_limits.pubsub.hard",
+                "network.output_limits.pubsub.soft",
+                "network.output_limits.pubsub.soft_time",
+            ],
+            _ => {
+                translation.ignored.insert("client-output-buffer-limit replica");
+                continue;
+            }
+        };
+        let seconds = format!("{}s", integer(seconds, 0, i64::MAX)?);
+        for (key, text) in keys.into_iter().zip([*hard, *soft, seconds.as_str()]) {
+            translation.set(place, key, text);
+        }
+    }
+    Ok(())
+}
+
+/// Combines the deferred directives.
+pub fn resolve(translation: &mut Translation) {
+    let given_port = translation.take("port");
+    let bind = translation.take("bind");
+    let place = bind.as_ref().or(given_port.as_ref()).map_or_else(default_place, |(place, _)| place.clone());
+    let (port_place, port) = given_port.unwrap_or_else(|| (default_place(), DEFAULT_PORT.to_owned()));
+    let mut ports = Vec::from_iter(Some(port).filter(|port| port != "0"));
+    if let Some((tls_place, tls_port)) = translation.take("tls-port").filter(|(_, port)| port != "0") {
+        tls(translation, &tls_place, !ports.is_empty());
+        ports.push(tls_port);
+    }
+    for name in TLS_FILES.map(|(name, _)| name).into_iter().chain(["tls-auth-clients"]) {
+        if translation.take(name).is_some() {
+            translation.ignored.insert(name);
+        }
+    }
+    if ports.is_empty() {
+        translation.fail(Some(&port_place), "port", unsupported(NO_TCP));
+    } else {
+        let hosts = bind.as_ref().map_or(DEFAULT_BIND, |(_, hosts)| hosts);
+        translation.set(&place, "network.resp_addr", addresses(hosts, &ports));
+    }
+    // `bind` lists every address.
+    translation.set_default("network.ipv6_loopback", "false");
+    translation.set_path("unixsocket", "network.unix_socket");
+    if let Some((place, mode)) = translation.take("unixsocketperm").filter(|(_, mode)| mode != "0") {
+        translation.set(&place, "network.unix_socket_permissions", mode);
+    }
+    input_limits(translation);
+}
+
+/// Every host with every port. The first address is never optional.
+fn addresses(hosts: &str, ports: &[String]) -> String {
+    let mut hosts: Vec<&str> = hosts.split(' ').collect();
+    hosts.sort_by_key(|host| host.starts_with('-'));
+    let address = |host: &str, port: &str| {
+        let (sign, host) = host.strip_prefix('-').map_or(("", host), |host| ("-", host));
+        match host {
+            "::*" => format!("{sign}[::]:{port}"),
+            _ if host.contains(':') => format!("{sign}[{host}]:{port}"),
+            _ => format!("{sign}{host}:{port}"),
+        }
+    };
+    let all: Vec<String> =
+        ports.iter().flat_map(|port| hosts.iter().map(move |host| address(host, port))).collect();
+    let text = all.join(",");
+    text.strip_prefix('-').unwrap_or(&text).to_owned()
+}
+
+/// A node accepts TLS on all its ports, and plaintext on all or none.
+fn tls(translation: &mut Translation, place: &Place, has_plaintext_port: bool) {
+    if translation.deferred.get("tls-cert-file").is_none_or(|(_, path)| path.is_empty()) {
+        return translation.fail(Some(place), "tls-port", "requires tls-cert-file and tls-key-file");
+    }
+    for (name, key) in TLS_FILES {
+        translation.set_path(name, key);
+    }
+    let (auth_place, auth) =
+        translation.take("tls-auth-clients").unwrap_or_else(|| (place.clone(), "yes".to_owned()));
+    match (has_plaintext_port, auth == "yes") {
+        (true, true) => {
+            let reason = "while `port` is open, this port would also accept plaintext clients without a certificate; \
+                          set `port 0`, or `tls-auth-clients no`";
+            translation.fail(Some(place), "tls-port", unsupported(reason));
+        }
+        (true, false) => {
+            translation.warn(place, "tls-port", "also accepts plaintext while `port` is open; set `port 0`");
+        }
+        // Plaintext HTTP would be a way in without a certificate.
+        (false, true) => translation.set(place, "security.tls.require", "all"),
+        (false, false) => translation.set(place, "security.tls.require", "resp"),
+    }
+    translation.set(&auth_place, "security.tls.auth_clients", auth);
+}
+
+/// Redis allows a query buffer that is smaller than the longest argument, and the buffer is then the limit.
+fn input_limits(translation: &mut Translation) {
+    let defaults = Config::default().network;
+    let (bulk, buffer) =
+        (translation.take("proto-max-bulk-len"), translation.take("client-query-buffer-limit"));
+    let bytes = |given: &Option<(Place, String)>, default: usize| {
+        given.as_ref().and_then(|(_, bytes)| bytes.parse().ok()).unwrap_or(default)
+    };
+    let limit = bytes(&bulk, defaults.max_bulk_bytes).min(bytes(&buffer, defaults.max_query_buffer));
+    if let Some((place, _)) = bulk.as_ref().or(buffer.as_ref()) {
+        translation.set(place, "network.max_bulk_bytes", limit.to_string());
+    }
+    if let Some((place, bytes)) = buffer {
+        translation.set(&place, "network.max_query_buffer", bytes);
+    }
+}

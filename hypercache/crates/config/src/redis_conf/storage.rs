@@ -1,0 +1,115 @@
+//! The directives about persistence, and the data file that Redis would load.
+
+use std::path::Path;
+use std::path::PathBuf;
+
+use crate::notice::Place;
+use crate::redis_conf::Translation;
+use crate::redis_conf::translation::default_place;
+use crate::redis_conf::translation::list;
+use crate::redis_conf::translation::single;
+use crate::redis_conf::values::integer;
+
+/// The name of the node's data directory in `dir`.
+const DATA_DIRECTORY: &str = "hypercache-data";
+/// The shortest interval of Redis's default rules, `save 3600 1 300 100 60 10000`.
+const DEFAULT_SAVE_SECONDS: i64 = 60;
+/// The limit of `persistence.snapshot_interval`.
+const SAVE_SECONDS_MAX: i64 = 30 * 86_400;
+
+/// `dir PATH`. Redis changes to it immediately, which affects a later `include` or `dir`.
+pub fn dir(translation: &mut Translation, place: &Place, values: &[String]) -> Result<(), String> {
+    let path = single(values)?;
+    if path.is_empty() {
+        return Err("is empty, must name a directory".to_owned());
+    }
+    translation.directory.push(path);
+    translation.deferred.insert("dir", (place.clone(), path.to_owned()));
+    Ok(())
+}
+
+/// `save SECONDS CHANGES...`. Rules accumulate, and `save ""` removes them. A node takes a snapshot after any
+/// change, so the shortest interval satisfies every rule.
+pub fn save(translation: &mut Translation, place: &Place, values: &[String]) -> Result<(), String> {
+    let words = list(values);
+    let (rules, []) = words.as_chunks::<2>() else {
+        return Err("expected pairs of seconds and changes, or \"\"".to_owned());
+    };
+    if rules.is_empty() && !values.is_empty() {
+        translation.save_interval = None;
+    }
+    for [seconds, changes] in rules {
+        let seconds = integer(seconds, 1, i64::MAX)?;
+        integer(changes, 0, i64::MAX)?;
+        translation.save_interval = Some(seconds.min(translation.save_interval.unwrap_or(SAVE_SECONDS_MAX)));
+    }
+    translation.deferred.insert("save", (place.clone(), String::new()));
+    Ok(())
+}
+
+/// Combines the deferred directives.
+pub fn resolve(translation: &mut Translation) {
+    let appendonly = translation.take("appendonly");
+    let has_aof = appendonly.as_ref().is_some_and(|(_, value)| value == "yes");
+    let save = translation.deferred.remove("save");
+    translation.set_default("persistence.mode", "snapshot_only");
+    translation.set_default("persistence.snapshot_interval", format!("{DEFAULT_SAVE_SECONDS}s"));
+    if let (Some((place, _)), Some(seconds)) = (&save, translation.save_interval) {
+        translation.set(place, "persistence.snapshot_interval", format!("{seconds}s"));
+    }
+    let mode = match (has_aof, save.is_none() || translation.save_interval.is_some()) {
+        (true, true) => "aof+snapshot",
+        (true, false) => "aof_only",
+        (false, true) => "snapshot_only",
+        (false, false) => "disabled",
+    };
+    if let Some((place, _)) = appendonly.or(save) {
+        translation.set(&place, "persistence.mode", mode);
+    }
+    let place = translation.take("dir").map_or_else(default_place, |(place, _)| place);
+    let directory = translation.directory.clone();
+    if !directory.as_os_str().is_empty() && !directory.is_dir() {
+        let message = format!("{} is not an accessible directory", directory.display());
+        return translation.fail(Some(&place), "dir", message);
+    }
+    translation.set(&place, "node.data_dir", directory.join(DATA_DIRECTORY).display().to_string());
+    if let Err(message) = choose_import(translation, &place, has_aof) {
+        translation.fail(Some(&place), "dir", message);
+    }
+}
+
+/// Redis loads the AOF if `appendonly` is on and the RDB file if not, and never falls back to the other.
+fn choose_import(translation: &mut Translation, place: &Place, has_aof: bool) -> Result<(), String> {
+    let directory = translation.directory.clone();
+    let mut name = |directive, default: &str| {
+        translation.take(directive).map_or_else(|| default.to_owned(), |(_, name)| name)
+    };
+    let rdb = directory.join(name("dbfilename", "dump.rdb"));
+    let aof_directory = directory.join(name("appenddirname", "appendonlydir"));
+    let aof_name = name("appendfilename", "appendonly.aof");
+    let manifest = aof_directory.join(format!("{aof_name}.manifest"));
+    let single_aof = directory.join(aof_name);
+    let chosen = if has_aof { first_existing(&[&manifest, &single_aof]) } else { first_existing(&[&rdb]) };
+    if let Some(path) = chosen? {
+        translation.set(place, "persistence.import_from", path.display().to_string());
+    } else if let Ok(Some(other)) = first_existing(&[&aof_directory, &single_aof, &rdb]) {
+        let wanted = if has_aof { manifest } else { rdb };
+        let message = format!(
+            "{} is not imported, because with `appendonly {}` Redis would load only {}",
+            other.display(),
+            if has_aof { "yes" } else { "no" },
+            wanted.display()
+        );
+        translation.warn(place, "dir", message);
+    }
+    Ok(())
+}
+
+fn first_existing(paths: &[&Path]) -> Result<Option<PathBuf>, String> {
+    for path in paths {
+        if path.try_exists().map_err(|error| format!("{} cannot be read: {error}", path.display()))? {
+            return Ok(Some(path.to_path_buf()));
+        }
+    }
+    Ok(None)
+}

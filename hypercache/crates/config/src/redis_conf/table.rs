@@ -1,0 +1,255 @@
+//! Every directive of Redis 7.0 to 8.8 and Valkey 9.1, and what it means here.
+
+use crate::notice::Place;
+use crate::redis_conf::Translation;
+use crate::redis_conf::include;
+use crate::redis_conf::listeners;
+use crate::redis_conf::storage;
+use crate::redis_conf::translation;
+use crate::redis_conf::values::Kind;
+
+/// Applies a directive that has its own rules.
+pub type Handler = fn(&mut Translation, &Place, &[String]) -> Result<(), String>;
+
+/// What a directive does.
+#[derive(Clone, Copy)]
+pub enum Action {
+    /// Sets this key, which checks the value.
+    Key(&'static str),
+    /// Sets this key to an integer followed by this unit.
+    Duration(&'static str, &'static str),
+    /// Sets the entry of the same name in `cache.parameters`.
+    Parameter(Kind),
+    /// Sets this key, with this unit, if the key allows the value. Other values, such as -1, become a parameter.
+    Threshold(&'static str, &'static str, (i64, i64)),
+    /// Is combined with other directives after the last one has been read.
+    Deferred(Kind),
+    /// Has its own rules.
+    Special(Handler),
+    /// Affects security or durability. Only these values are honoured; the text says why.
+    Only(&'static [&'static str], &'static str),
+    /// Affects security or durability and is never honoured; the text says why.
+    Refused(&'static str),
+    /// Has no effect, and takes one value.
+    Ignored,
+    /// Has no effect, and takes a list of values.
+    IgnoredList,
+}
+
+use Action::*;
+
+const COUNT: Kind = Kind::Integer(0, i64::MAX);
+const PORT: Kind = Kind::Integer(0, 65_535);
+const INT: Kind = Kind::Integer(i32::MIN as i64, i32::MAX as i64);
+const SIZES: (i64, i64) = (0, 1 << 50);
+
+/// Names, separated by spaces, and their action. Names that share a setting start with the canonical one.
+const DIRECTIVES: &[(&str, Action)] = &[
+    ("include", Special(include::include)),
+    // Listeners and clients.
+    ("bind", Special(listeners::bind)),
+    ("port", Deferred(PORT)),
+    ("unixsocket", Deferred(Kind::Text)),
+    ("unixsocketperm", Deferred(Kind::Text)),
+    ("tcp-backlog", Key("network.tcp_backlog")),
+    ("tcp-keepalive", Duration("network.tcp_keepalive", "s")),
+    ("timeout", Duration("network.idle_timeout", "s")),
+    ("maxclients", Key("network.max_connections")),
+    ("io-threads", Key("network.io_threads")),
+    ("proto-max-bulk-len", Deferred(Kind::Memory)),
+    ("client-query-buffer-limit", Deferred(Kind::Memory)),
+    ("client-output-buffer-limit", Special(listeners::output_limits)),
+    ("maxmemory-clients", Key("network.max_client_memory")),
+    ("tracking-table-max-keys", Key("network.tracking_max_keys")),
+    // Security.
+    ("requirepass", Deferred(Kind::Text)),
+    ("user", Special(translation::user)),
+    ("aclfile", Deferred(Kind::Text)),
+    ("acl-pubsub-default", Parameter(Kind::Word(&["allchannels", "resetchannels"]))),
+    ("acllog-max-len", Parameter(COUNT)),
+    ("protected-mode", Key("security.protected_mode")),
+    ("enable-debug-command", Key("security.enable_debug_command")),
+    ("tls-port", Deferred(PORT)),
+    ("tls-cert-file", Deferred(Kind::Text)),
+    ("tls-key-file", Deferred(Kind::Text)),
+    ("tls-ca-cert-file", Deferred(Kind::Text)),
+    ("tls-auth-clients", Deferred(Kind::Word(&["yes", "no", "optional"]))),
+    ("tls-protocols", Special(listeners::tls_protocols)),
+    // Data.
+    ("databases", Key("cache.databases")),
+    ("maxmemory", Key("cache.max_memory")),
+    ("maxmemory-policy", Key("cache.eviction_policy")),
+    ("maxmemory-samples", Parameter(Kind::Integer(1, 64))),
+    ("maxmemory-eviction-tenacity", Parameter(Kind::Integer(0, 100))),
+    ("notify-keyspace-events", Key("cache.keyspace_events")),
+    ("busy-reply-threshold lua-time-limit", Duration("scripts.busy_after", "ms")),
+    ("hz", Parameter(Kind::Integer(0, i32::MAX as i64))),
+    ("hash-max-listpack-entries hash-max-ziplist-entries", Parameter(COUNT)),
+    ("hash-max-listpack-value hash-max-ziplist-value", Parameter(Kind::Memory)),
+    ("list-max-listpack-size list-max-ziplist-size", Parameter(INT)),
+    ("set-max-intset-entries", Parameter(COUNT)),
+    ("set-max-listpack-entries", Parameter(COUNT)),
+    ("set-max-listpack-value", Parameter(Kind::Memory)),
+    ("zset-max-listpack-entries zset-max-ziplist-entries", Parameter(COUNT)),
+    ("zset-max-listpack-value zset-max-ziplist-value", Parameter(Kind::Memory)),
+    ("hll-sparse-max-bytes", Parameter(Kind::Memory)),
+    ("stream-node-max-bytes", Parameter(Kind::Memory)),
+    ("stream-node-max-entries", Parameter(COUNT)),
+    // Persistence.
+    ("dir", Special(storage::dir)),
+    ("save", Special(storage::save)),
+    ("appendonly", Deferred(Kind::YesNo)),
+    ("dbfilename", Deferred(Kind::FileName)),
+    ("appendfilename", Deferred(Kind::FileName)),
+    ("appenddirname", Deferred(Kind::FileName)),
+    ("appendfsync", Key("persistence.fsync")),
+    ("rdbcompression", Key("persistence.compression")),
+    ("auto-aof-rewrite-percentage", Key("persistence.rewrite_percentage")),
+    ("auto-aof-rewrite-min-size", Key("persistence.rewrite_min_size")),
+    ("stop-writes-on-bgsave-error", Parameter(Kind::YesNo)),
+    // Diagnostics.
+    ("loglevel", Key("telemetry.log.level")),
+    (
+        "slowlog-log-slower-than commandlog-execution-slower-than",
+        Threshold("telemetry.slow_command", "us", (1, 60_000_000)),
+    ),
+    ("slowlog-max-len commandlog-slow-execution-max-len", Key("telemetry.command_logs.slow_entries")),
+    ("commandlog-request-larger-than", Threshold("telemetry.command_logs.large_request", "", SIZES)),
+    ("commandlog-reply-larger-than", Threshold("telemetry.command_logs.large_reply", "", SIZES)),
+    ("commandlog-large-request-max-len", Key("telemetry.command_logs.large_request_entries")),
+    ("commandlog-large-reply-max-len", Key("telemetry.command_logs.large_reply_entries")),
+    ("latency-monitor-threshold", Parameter(COUNT)),
+    ("latency-tracking", Parameter(Kind::YesNo)),
+    ("latency-tracking-info-percentiles", Parameter(Kind::Percentiles)),
+    // What cannot be honoured.
+    ("replicaof slaveof", Only(&["no one"], "a node cannot replicate a Redis server; see docs/migration.md")),
+    (
+        "min-replicas-to-write min-slaves-to-write",
+        Only(&["0"], "a standalone node has no replicas; see docs/cluster.md"),
+    ),
+    (
+        "cluster-enabled",
+        Only(
+            &["no", "false"],
+            "a node cannot join a Redis Cluster; configure a cluster as in docs/cluster.md",
+        ),
+    ),
+    ("sentinel", Refused("a cluster serves Sentinel clients itself; see docs/sentinel.md")),
+    ("loadmodule", Refused("modules cannot be loaded")),
+    (
+        "rename-command",
+        Refused(
+            "deny the command with an ACL rule, such as `user default on >PASSWORD ~* &* +@all -flushall`",
+        ),
+    ),
+    ("aof-load-truncated", Only(&["yes"], "an incomplete last record is always discarded")),
+    (
+        "shutdown-on-sigint shutdown-on-sigterm",
+        Only(&["default", "now"], "a signal always saves the persistent data, and nothing else"),
+    ),
+    ("import-mode", Only(&["no"], "expiry and eviction cannot be suspended")),
+    ("tls-ciphers tls-ciphersuites", Only(&[""], "the cipher suites are fixed")),
+    ("tls-key-file-pass", Only(&[""], "the private key must not have a passphrase")),
+    ("tls-ca-cert-dir", Only(&[""], "put all CA certificates in tls-ca-cert-file")),
+    ("tls-auth-clients-user", Only(&["off"], "a certificate does not select a user")),
+    ("unixsocketgroup", Only(&[""], "the socket belongs to the group of the process")),
+    ("socket-mark-id", Only(&["0"], "sockets cannot be marked")),
+    ("rdma-port", Only(&["0"], "RDMA is not available")),
+    // The process and its log.
+    (
+        "daemonize supervised pidfile logfile log-format log-timestamp-format syslog-enabled syslog-ident \
+         syslog-facility always-show-logo set-proc-title proc-title-template locale-collate crash-log-enabled \
+         crash-memcheck-enabled hide-user-data-from-log oom-score-adj disable-thp jemalloc-bg-thread \
+         server-cpulist server_cpulist bio-cpulist bio_cpulist aof-rewrite-cpulist aof_rewrite_cpulist \
+         bgsave-cpulist bgsave_cpulist shutdown-timeout watchdog-period use-exit-on-panic enable-debug-assert \
+         debug-context req-res-logfile availability-zone extended-redis-compatibility",
+        Ignored,
+    ),
+    ("oom-score-adj-values ignore-warnings rdma-bind", IgnoredList),
+    // Settings for which the node is always at least as strict.
+    (
+        "enable-protected-configs enable-module-command sanitize-dump-payload rdbchecksum rdb-version-check \
+         no-appendfsync-on-rewrite aof-load-corrupt-tail-max-size aof-timestamp-enabled",
+        Ignored,
+    ),
+    // Redis's internals.
+    (
+        "activedefrag active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us \
+         active-defrag-ignore-bytes active-defrag-max-scan-fields active-defrag-threshold-lower \
+         active-defrag-threshold-upper active-expire-effort activerehashing dynamic-hz hash-seed lfu-decay-time \
+         lfu-log-factor lazyfree-lazy-eviction lazyfree-lazy-expire lazyfree-lazy-server-del lazyfree-lazy-user-del \
+         lazyfree-lazy-user-flush list-compress-depth list-max-ziplist-entries list-max-ziplist-value \
+         lua-replicate-commands array-slice-size array-sparse-kmax array-sparse-kmin stream-idmp-duration \
+         stream-idmp-maxsize vset-force-single-threaded-execution key-memory-histograms slowlog-entry-max-argc \
+         slowlog-entry-max-string-len aof-use-rdb-preamble aof-rewrite-incremental-fsync aof-disable-auto-gc \
+         rdb-save-incremental-fsync rdb-key-save-delay key-load-delay loading-process-events-interval-bytes \
+         io-threads-do-reads events-per-io-thread lookahead prefetch-batch-max-size max-new-connections-per-cycle \
+         max-new-tls-connections-per-cycle mptcp rdma-completion-vector rdma-rx-size tls-dh-params-file \
+         tls-prefer-server-ciphers tls-session-caching tls-session-cache-size tls-session-cache-timeout \
+         tls-auto-reload-interval",
+        Ignored,
+    ),
+    // These matter only with a primary or a replica.
+    (
+        "masterauth masteruser primaryauth primaryuser bind-source-addr min-replicas-max-lag min-slaves-max-lag \
+         dual-channel-replication-enabled propagation-error-behavior rdb-del-sync-files repl-backlog-size \
+         repl-backlog-ttl repl-disable-tcp-nodelay repl-diskless-load repl-diskless-sync repl-diskless-sync-delay \
+         repl-diskless-sync-max-replicas repl-mptcp repl-ping-replica-period repl-ping-slave-period repl-timeout \
+         replica-announce-ip replica-announce-port replica-announced replica-full-sync-buffer-limit \
+         replica-ignore-disk-write-errors replica-ignore-maxmemory replica-lazy-flush replica-priority \
+         replica-read-only replica-serve-stale-data slave-announce-ip slave-announce-port slave-ignore-maxmemory \
+         slave-lazy-flush slave-priority slave-read-only slave-serve-stale-data tls-replication \
+         tls-client-cert-file tls-client-key-file tls-client-key-file-pass",
+        Ignored,
+    ),
+    // These matter only with `cluster-enabled yes`.
+    (
+        "cluster-allow-pubsubshard-when-down cluster-allow-reads-when-down cluster-allow-replica-migration \
+         cluster-announce-bus-port cluster-announce-client-ipv4 cluster-announce-client-ipv6 \
+         cluster-announce-client-port cluster-announce-client-tls-port cluster-announce-hostname \
+         cluster-announce-human-nodename cluster-announce-ip cluster-announce-port cluster-announce-tls-port \
+         cluster-blacklist-ttl cluster-compatibility-sample-ratio cluster-config-file cluster-config-save-behavior \
+         cluster-databases cluster-link-sendbuf-limit cluster-manual-failover-timeout cluster-migration-barrier \
+         cluster-node-timeout cluster-ping-interval cluster-port cluster-preferred-endpoint-type \
+         cluster-replica-no-failover cluster-replica-validity-factor cluster-require-full-coverage \
+         cluster-slave-no-failover cluster-slave-validity-factor cluster-slot-migration-handoff-max-lag-bytes \
+         cluster-slot-migration-log-max-len cluster-slot-migration-write-pause-timeout cluster-slot-stats-enabled \
+         slot-migration-max-failover-repl-bytes tls-cluster",
+        Ignored,
+    ),
+];
+
+/// A directive in the table.
+#[derive(Clone, Copy)]
+pub struct Directive {
+    /// Its name, in lower case.
+    pub name: &'static str,
+    /// The name under which its value is stored.
+    pub canonical: &'static str,
+    /// What it does.
+    pub action: Action,
+}
+
+impl Directive {
+    /// The type of its value, if it can be an entry of `cache.parameters`.
+    pub fn parameter_kind(&self) -> Option<Kind> {
+        match self.action {
+            Parameter(kind) => Some(kind),
+            Threshold(..) => Some(Kind::Integer(-1, i64::MAX)),
+            _ => None,
+        }
+    }
+}
+
+/// Every directive.
+pub fn all() -> impl Iterator<Item = Directive> {
+    DIRECTIVES.iter().flat_map(|&(names, action)| {
+        let canonical = names.split_once(' ').map_or(names, |(first, _)| first);
+        names.split(' ').map(move |name| Directive { name, canonical, action })
+    })
+}
+
+/// The directive of this name, in any letter case.
+pub fn find(name: &str) -> Option<Directive> {
+    all().find(|directive| directive.name.eq_ignore_ascii_case(name))
+}

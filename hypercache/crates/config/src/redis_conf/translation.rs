@@ -1,0 +1,218 @@
+//! Applies directives in order, and collects the settings that they stand for.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use crate::Secret;
+use crate::User;
+use crate::environment::Setting;
+use crate::notice::Notice;
+use crate::notice::Place;
+use crate::notice::hint;
+use crate::redis_conf::syntax;
+use crate::redis_conf::table;
+use crate::redis_conf::table::Action;
+use crate::redis_conf::table::Directive;
+use crate::redis_conf::values::Kind;
+use crate::redis_conf::values::integer;
+use crate::text::no_break_space_hint;
+
+/// What the directives come to.
+#[derive(Default)]
+pub struct Translation {
+    /// Redis's defaults, which environment variables override.
+    pub defaults: Vec<Setting>,
+    /// What the directives set, which overrides environment variables. The last setting of a key wins.
+    pub settings: Vec<Setting>,
+    /// `cache.parameters`.
+    pub parameters: BTreeMap<String, String>,
+    /// `security.users`.
+    pub users: Vec<User>,
+    /// The errors.
+    pub faults: Vec<Notice>,
+    /// The warnings.
+    pub warnings: Vec<Notice>,
+    /// The directory that Redis would be in now.
+    pub(super) directory: PathBuf,
+    /// The last value of each directive that is combined with others.
+    pub(super) deferred: BTreeMap<&'static str, (Place, String)>,
+    /// The shortest interval of the `save` rules so far, in seconds.
+    pub(super) save_interval: Option<i64>,
+    /// The files that are being read, outermost first.
+    pub(super) open_files: Vec<PathBuf>,
+    /// The directives that have no effect.
+    pub(super) ignored: BTreeSet<&'static str>,
+}
+
+impl Translation {
+    pub(super) fn new(directory: PathBuf) -> Self {
+        Self { directory, ..Self::default() }
+    }
+
+    /// Applies the directive in `line`, with `more` as further values.
+    pub(super) fn apply(&mut self, place: &Place, line: &[u8], more: &[Vec<u8>]) {
+        let name = syntax::leading_name(line.strip_prefix(b"\"").unwrap_or(line));
+        // The place of a flag is its name.
+        let key = if matches!(place, Place::Argument(_)) { "" } else { name };
+        let words = syntax::split(line).and_then(|words| syntax::to_text([words, more.to_vec()].concat()));
+        let applied = words.map_err(str::to_owned).and_then(|words| {
+            let found = words.split_first().and_then(|(first, values)| Some((table::find(first)?, values)));
+            let (directive, values) = found.ok_or_else(|| unknown(name, line))?;
+            self.run(directive, place, values)
+        });
+        if let Err(message) = applied {
+            self.fail(Some(place), key, message);
+        }
+    }
+
+    fn run(&mut self, directive: Directive, place: &Place, values: &[String]) -> Result<(), String> {
+        let Directive { name, canonical, action } = directive;
+        match action {
+            Action::Key(key) => self.set(place, key, single(values)?),
+            Action::Duration(key, unit) => {
+                self.set(place, key, format!("{}{unit}", integer(single(values)?, 0, i64::MAX)?));
+            }
+            Action::Parameter(kind @ Kind::Percentiles) => {
+                self.parameters.insert(canonical.to_owned(), kind.check(&values.join(" "))?);
+            }
+            Action::Parameter(kind) => {
+                self.parameters.insert(canonical.to_owned(), kind.check(single(values)?)?);
+            }
+            Action::Threshold(key, unit, (least, most)) => {
+                let number = integer(single(values)?, -1, i64::MAX)?;
+                if (least..=most).contains(&number) {
+                    self.parameters.remove(canonical);
+                    self.set(place, key, format!("{number}{unit}"));
+                } else {
+                    self.parameters.insert(canonical.to_owned(), number.to_string());
+                }
+            }
+            Action::Deferred(kind) => {
+                self.deferred.insert(canonical, (place.clone(), kind.check(single(values)?)?));
+            }
+            Action::Special(handler) => handler(self, place, values)?,
+            Action::Only(accepted, reason) => {
+                // A later line may still override it.
+                self.faults.retain(|fault| fault.key != name);
+                let value = values.join(" ");
+                if !accepted.iter().any(|word| word.eq_ignore_ascii_case(&value)) {
+                    self.fail(Some(place), name, unsupported(reason));
+                }
+            }
+            Action::Refused(reason) => return Err(unsupported(reason)),
+            Action::Ignored => {
+                single(values)?;
+                self.ignored.insert(name);
+            }
+            Action::IgnoredList if values.iter().any(|value| value.starts_with("--")) => {
+                return Err("has no value".to_owned());
+            }
+            Action::IgnoredList => {
+                self.ignored.insert(name);
+            }
+        }
+        Ok(())
+    }
+
+    /// Resolves the password and the users, and reports the ignored directives.
+    pub(super) fn finish(&mut self) {
+        // An empty value is Redis's default, and must not remove a password that a variable sets.
+        if let Some((place, password)) = self.take("requirepass") {
+            if self.users.iter().any(|user| user.name == "default") {
+                self.warn(&place, "requirepass", "has no effect, because `user default` replaces it");
+            }
+            self.set(&place, "security.requirepass", password);
+        }
+        self.set_path("aclfile", "security.users_file");
+        if !self.ignored.is_empty() {
+            let names = Vec::from_iter(self.ignored.iter().copied()).join(", ");
+            self.warnings.push(Notice::new(
+                None,
+                "",
+                format!("these directives have no effect here: {names}"),
+            ));
+        }
+    }
+
+    pub(super) fn set(&mut self, place: &Place, key: &'static str, text: impl Into<String>) {
+        self.settings.push(Setting { place: place.clone(), key, text: text.into() });
+    }
+
+    /// Sets a value that holds unless a directive, a variable or a flag sets another.
+    pub(crate) fn set_default(&mut self, key: &'static str, text: impl Into<String>) {
+        self.defaults.push(Setting { place: default_place(), key, text: text.into() });
+    }
+
+    /// Removes the value of a deferred directive. An empty value counts as none.
+    pub(super) fn take(&mut self, name: &str) -> Option<(Place, String)> {
+        self.deferred.remove(name).filter(|(_, value)| !value.is_empty())
+    }
+
+    /// Sets `key` to the path that a deferred directive names, relative to the final `dir`.
+    pub(super) fn set_path(&mut self, name: &str, key: &'static str) {
+        if let Some((place, path)) = self.take(name) {
+            self.set(&place, key, self.directory.join(path).display().to_string());
+        }
+    }
+
+    pub(super) fn fail(&mut self, place: Option<&Place>, name: &str, message: impl Into<String>) {
+        self.faults.push(Notice::new(place.cloned(), name, message));
+    }
+
+    pub(super) fn warn(&mut self, place: &Place, name: &str, message: impl Into<String>) {
+        self.warnings.push(Notice::new(Some(place.clone()), name, message));
+    }
+}
+
+/// The place of a value that no directive has set.
+pub(super) fn default_place() -> Place {
+    Place::Argument("Redis's defaults".to_owned())
+}
+
+/// The message for a directive that cannot be honoured.
+pub(super) fn unsupported(reason: &str) -> String {
+    format!("not supported: {reason}")
+}
+
+fn unknown(name: &str, line: &[u8]) -> String {
+    if no_break_space_hint(line).is_some() {
+        return "contains a no-break space (U+00A0); replace it with an ordinary space".to_owned();
+    }
+    if table::find(name).is_some() {
+        return "the name must be followed by a space and the value".to_owned();
+    }
+    let advice = hint(name, table::all().map(|directive| directive.name));
+    if advice.ends_with('?') {
+        format!("unknown directive; {advice}")
+    } else {
+        "unknown directive".to_owned()
+    }
+}
+
+/// The value of a directive that takes exactly one.
+pub(super) fn single(values: &[String]) -> Result<&str, String> {
+    match values {
+        [value] => Ok(value),
+        [] => Err("has no value".to_owned()),
+        [_, next, ..] if next.starts_with('#') => {
+            Err("takes one value; a comment needs its own line".to_owned())
+        }
+        _ => Err(format!("takes one value, but has {}; quote a value that contains spaces", values.len())),
+    }
+}
+
+/// The values of a directive that takes a list, which may also be quoted as a whole: `--save "60 1"`.
+pub(super) fn list(values: &[String]) -> Vec<&str> {
+    values.iter().flat_map(|value| value.split_ascii_whitespace()).collect()
+}
+
+/// `user NAME RULE...`.
+pub(super) fn user(translation: &mut Translation, _: &Place, values: &[String]) -> Result<(), String> {
+    let (name, rules) = values.split_first().ok_or("has no user name")?;
+    if translation.users.iter().any(|user| user.name == *name) {
+        return Err(format!("{name:?} is already defined"));
+    }
+    translation.users.push(User { name: name.clone(), rules: rules.iter().cloned().map(Secret).collect() });
+    Ok(())
+}

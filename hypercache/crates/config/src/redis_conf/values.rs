@@ -1,0 +1,65 @@
+//! The types of values that the configuration keys do not check themselves.
+
+use crate::read::boolean;
+use crate::units::Size;
+use crate::yaml::Value;
+
+/// What a directive accepts.
+#[derive(Debug, Clone, Copy)]
+pub enum Kind {
+    /// `yes` or `no`.
+    YesNo,
+    /// An integer from the first bound to the second.
+    Integer(i64, i64),
+    /// Bytes, with or without a unit.
+    Memory,
+    /// One of these words.
+    Word(&'static [&'static str]),
+    /// Numbers from 0 to 100, separated by spaces.
+    Percentiles,
+    /// A file name without a directory.
+    FileName,
+    /// Anything.
+    Text,
+}
+
+impl Kind {
+    /// Checks a value, and returns it in its canonical form.
+    pub fn check(self, text: &str) -> Result<String, String> {
+        let invalid = |expected: &str| format!("{text:?} is not valid: expected {expected}");
+        match self {
+            Self::YesNo => boolean(&Value::Untyped(text.to_owned()))
+                .map(|is_on| if is_on { "yes" } else { "no" }.to_owned())
+                .ok_or_else(|| invalid("yes or no")),
+            Self::Integer(least, most) => integer(text, least, most).map(|number| number.to_string()),
+            Self::Memory => {
+                let Size(bytes) = text.parse()?;
+                i64::try_from(bytes).map(|bytes| bytes.to_string()).map_err(|_| invalid("a smaller size"))
+            }
+            Self::Word(words) => {
+                let found = words.iter().find(|word| word.eq_ignore_ascii_case(text));
+                found.map(|word| (*word).to_owned()).ok_or_else(|| invalid(&words.join(" or ")))
+            }
+            Self::Percentiles => {
+                let parse = |word: &str| word.parse().ok().filter(|it: &f64| (0.0..=100.0).contains(it));
+                let numbers: Option<Vec<String>> =
+                    text.split_ascii_whitespace().map(|word| parse(word).map(|it| it.to_string())).collect();
+                let numbers = numbers.filter(|numbers| numbers.len() <= 64);
+                numbers.map(|it| it.join(" ")).ok_or_else(|| invalid("up to 64 numbers from 0 to 100"))
+            }
+            Self::FileName if text.is_empty() || text.contains('/') => {
+                Err(invalid("a file name without a directory"))
+            }
+            Self::FileName | Self::Text => Ok(text.to_owned()),
+        }
+    }
+}
+
+/// An integer from `least` to `most`.
+pub fn integer(text: &str, least: i64, most: i64) -> Result<i64, String> {
+    let number = text.parse().ok().filter(|number| (least..=most).contains(number));
+    number.ok_or_else(|| match most {
+        i64::MAX => format!("{text:?} is not valid: expected an integer of at least {least}"),
+        _ => format!("{text:?} is not valid: expected an integer from {least} to {most}"),
+    })
+}
