@@ -17,6 +17,7 @@ use hypercache::node::first_import;
 use hypercache::node::mending;
 use hypercache::node::start_telemetry;
 use hypercache::node::transfer;
+use hypercache::node::transfer::ImportOptions;
 use hypercache::node::transfer::Transfer;
 use hypercache::node::transfer::TransferError;
 use hypercache::security::acl;
@@ -54,9 +55,17 @@ fn main() -> ExitCode {
         Invocation::CheckConfig { file, print } => cli::check_config(&file, print, acl::configured::check),
         Invocation::CheckRedisConfig(flags) => cli::check_redis_config(&flags, acl::configured::check),
         Invocation::Healthcheck { url, tls, timeout } => cli::healthcheck(url.as_deref(), &tls, timeout),
-        Invocation::Remote(task) => cli::remote(&task, transfer::replay_in_memory),
+        Invocation::Remote(task) => {
+            transfer::limit_memory();
+            cli::remote(&task, transfer::replay_in_memory)
+        }
         Invocation::Import { from, allow_partial, flags } => {
-            transfer(&flags, allow_partial, |config, telemetry| transfer::import(config, telemetry, &from))
+            transfer(&flags, allow_partial, |config, telemetry| {
+                let display = cli::ProgressDisplay::default();
+                let progress = |phase, done, total| display.show(phase, done, total);
+                let options = ImportOptions { allow_truncated: allow_partial, progress: &progress };
+                transfer::import_with(config, telemetry, &from, options)
+            })
         }
         Invocation::Export { to, server, allow_partial, flags } => {
             transfer(&flags, allow_partial, |config, telemetry| {

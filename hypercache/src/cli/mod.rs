@@ -5,6 +5,7 @@ pub mod cluster;
 mod healthcheck;
 mod http;
 pub mod log;
+mod progress;
 mod redis_server;
 pub mod remote;
 pub mod top;
@@ -31,6 +32,7 @@ pub use cluster::cluster;
 pub use healthcheck::healthcheck;
 pub use http::TlsFlags;
 pub use log::log;
+pub use progress::ProgressDisplay;
 pub use remote::remote;
 pub use top::top;
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::cli::ProgressDisplay;
 use crate::cli::http::AuthFlags;
 use crate::cli::positive_duration;
 use crate::cli::remote::client::Client;
@@ -22,10 +23,11 @@ use crate::persistence::backup::ArchiveFile;
 use crate::persistence::backup::Dataset;
 use crate::persistence::backup::OutputFile;
 use crate::persistence::backup::RdbFile;
+use crate::persistence::redis_files::Progress;
 use crate::rdb::Format;
 
 /// Replays an append-only file in memory.
-pub type Replay = fn(&Path) -> Result<Box<dyn Dataset>, String>;
+pub type Replay = fn(&Path, Progress<'_>) -> Result<Box<dyn Dataset>, String>;
 
 /// How to connect to a node.
 #[derive(Debug, Clone, Args)]
@@ -127,11 +129,16 @@ fn run(task: &Task, replay: Replay) -> Result<String, String> {
             restore::restore(&mut client, &mut archive, &survey, *options)
         }
         Task::Import(path, node, options) => {
-            let (mut file, mut client) = (RdbFile::new(path), Client::new(node)?);
+            let display = ProgressDisplay::default();
+            let progress = |phase, done, total| display.show(phase, done, total);
+            let (mut file, mut client) = (RdbFile::new(path, &progress), Client::new(node)?);
             let target = client.inventory()?;
-            match Survey::of(&mut file, Some(&target)) {
+            let survey = Survey::of(&mut file, Some(&target));
+            display.clear();
+            match survey {
                 Err(_) if file.has_commands() => {
-                    let mut replayed = replay(path)?;
+                    let mut replayed = replay(path, &progress)?;
+                    display.clear();
                     let survey = Survey::of(&mut *replayed, Some(&target))?;
                     restore::restore(&mut client, &mut *replayed, &survey, *options)
                 }

@@ -116,7 +116,7 @@ pub(super) struct Import {
     /// With --url: check the file and the target, but change nothing
     #[arg(long, requires = "url", conflicts_with = "NodeFlags")]
     dry_run: bool,
-    /// Succeed even if some keys, such as module values, cannot be imported
+    /// Succeed even if some keys, such as module values, cannot be imported, or the last command of an AOF is truncated
     #[arg(long)]
     allow_partial: bool,
     #[command(flatten)]

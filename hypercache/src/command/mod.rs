@@ -23,6 +23,7 @@ pub mod table;
 pub(crate) mod test_bench;
 #[cfg(test)]
 mod test_model;
+pub mod translate;
 
 pub use call::Call;
 pub use call::Execution;

@@ -1,12 +1,21 @@
 //! Takes over the data of a Redis or a Valkey, and gives it back: without doors, on a data folder that no node uses.
 
+mod databases;
+mod import;
+mod placeholders;
 mod replayed;
+mod replayer;
+mod staging;
 mod stopped;
 
+pub use import::ImportOptions;
+pub use import::import;
+pub use import::import_with;
+pub use replayed::limit_memory;
 pub use replayed::replay_in_memory;
+pub use replayer::Replayer;
 pub(super) use stopped::cluster_partitions;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::io::BufWriter;
 use std::path::Path;
@@ -22,47 +31,24 @@ use crate::backup::Source;
 use crate::backup::rpc::Responder;
 use crate::clock::unix_millis;
 use crate::cluster::View;
-use crate::cluster::identity;
 use crate::cluster::peers::Respond;
-use crate::command::Context;
 use crate::command::ReplyError;
-use crate::command::context::Stamp;
-use crate::command::families::database::store_arguments;
-use crate::command::spec::Run;
-use crate::command::table::table;
 use crate::config::Config;
-use crate::config::PersistenceMode;
-use crate::engine::replay;
+use crate::config::ProcessLimit;
 use crate::engine::replay::ReplayError;
 use crate::keyspace::key::HashSeed;
 use crate::node::NodeError;
 use crate::node::Parts;
-use crate::node::persistence;
 use crate::node::transfer::stopped::StoppedNode;
-use crate::persistence::DataDir;
 use crate::persistence::backup::OutputFile;
-use crate::persistence::disk::RealDisk;
-use crate::persistence::record::Circumstances;
-use crate::persistence::record::Request;
 use crate::persistence::redis_files;
-use crate::persistence::redis_files::Record;
-use crate::persistence::redis_files::RedisFiles;
 use crate::rdb::Format;
-use crate::rdb::file::Entry;
 use crate::rdb::file::EntryRef;
 use crate::rdb::file::FileWriter;
-use crate::rdb::file::Item;
 use crate::rdb::file::WriteError;
-use crate::recovery::Opening;
-use crate::recovery::Reason;
 use crate::recovery::SnapshotError;
-use crate::resp::Protocol;
-use crate::resp::ReplyWriter;
-use crate::store::Store;
 use crate::store::lifecycle::Refusal;
 use crate::telemetry::Telemetry;
-use crate::value::limits::Limits;
-use crate::value::number;
 
 /// Why data is not taken over or given back.
 #[derive(Debug, Error)]
@@ -95,8 +81,19 @@ pub enum TransferError {
     #[error("{0}: no data to import")]
     Nothing(PathBuf),
     /// A command of an append-only file cannot be run here.
-    #[error("cannot replay a command from the append-only file: {0}")]
+    #[error(
+        "cannot replay a command from the append-only file: {0}; import an RDB file of the source instead"
+    )]
     Command(#[from] ReplayError),
+    /// An append-only file ends in the middle of a command.
+    #[error("{0}; use --allow-partial to import the commands before it. Nothing was changed")]
+    Truncated(redis_files::Torn),
+    /// The data does not fit in memory.
+    #[error("the data does not fit in the memory limit of {0}. Nothing was changed")]
+    Memory(ProcessLimit),
+    /// A key cannot be written.
+    #[error("cannot write a key: {0}")]
+    Keyspace(ReplyError),
     /// A store for a database cannot be made.
     #[error("cannot create a store for database {database}: {refusal}")]
     Store {
@@ -152,150 +149,6 @@ fn assemble(config: Config, telemetry: &Telemetry, seed: HashSeed) -> Result<Arc
     let (stop, _) = mpsc::channel(1);
     let (_, stopping) = watch::channel(false);
     Ok(Parts::assemble(config, None, telemetry.clone(), seed, (stop, stopping), Arc::default(), None)?.state)
-}
-
-/// Imports an RDB file, an append-only file or an AOF directory into an empty data directory. Each database keeps its number.
-/// One whose number is beyond the store limit becomes the store `dbN` at the highest free index.
-///
-/// # Errors
-/// Something cannot be taken over. The folder may have a part of it then.
-pub fn import(config: Config, telemetry: &Telemetry, from: &Path) -> Result<Transfer, TransferError> {
-    let directory = config.node.data_dir.clone();
-    let is_member = identity::is_member(&RealDisk, &directory.join(identity::DIRECTORY));
-    if is_member.map_err(|error| TransferError::Unreadable(error.to_string()))? {
-        return Err(TransferError::Member(directory));
-    }
-    let _lock = DataDir::open(&directory).map_err(NodeError::from)?;
-    if Opening::manifest(&RealDisk, &directory).map_err(NodeError::from)?.is_some() {
-        return Err(TransferError::Occupied(directory));
-    }
-    let state = assemble(config, telemetry, HashSeed(rand::random()))?;
-    let first = state.registry.all().find(|store| store.persistence_mode() == PersistenceMode::Disabled);
-    if let Some(store) = first {
-        return Err(TransferError::NotKept(store.name()));
-    }
-    // A misspelt name must not leave a manifest behind, which would make the next attempt fail.
-    RedisFiles::open(&RealDisk, from, &Limits::default())?;
-    telemetry.scope(|| persistence::recover(&state, None)).map_err(NodeError::from)?;
-    let transfer = load(&state, from)?;
-    if let Some(storage) = state.durability.storage() {
-        storage.take_snapshots(&storage.kept_stores(), Reason::Command)?;
-        storage.close().map_err(|reason| SnapshotError::Disk(io::Error::other(reason)))?;
-    }
-    Ok(transfer)
-}
-
-/// Loads Redis data files into a node's memory.
-fn load(state: &NodeState, from: &Path) -> Result<Transfer, TransferError> {
-    let files = RedisFiles::open(&RealDisk, from, &Limits::default())?;
-    let mut import = Import {
-        state,
-        transfer: Transfer::default(),
-        reply: ReplyWriter::new(Protocol::Resp3),
-        indexes: BTreeMap::new(),
-    };
-    let mut is_empty = true;
-    for record in files {
-        is_empty = false;
-        import.take(record?)?;
-    }
-    if is_empty {
-        return Err(TransferError::Nothing(from.to_owned()));
-    }
-    let mut transfer = import.transfer;
-    transfer.functions = state.scripting.census().libraries as u64;
-    transfer.keys = state.registry.all().map(|store| store.census().keys as u64).sum();
-    Ok(transfer)
-}
-
-struct Import<'a> {
-    state: &'a NodeState,
-    transfer: Transfer,
-    reply: ReplyWriter,
-    /// The store index of each database that has been seen.
-    indexes: BTreeMap<u32, usize>,
-}
-
-impl Import<'_> {
-    fn take(&mut self, record: Record) -> Result<(), TransferError> {
-        match record {
-            Record::Rdb(Item::Entry(entry)) => self.put(entry)?,
-            Record::Rdb(Item::Function(code)) => {
-                self.state.scripting.load_library(&code).map_err(TransferError::Function)?;
-            }
-            Record::Rdb(Item::Foreign(foreign)) => self.transfer.left_out.push(foreign.to_string()),
-            Record::Rdb(Item::Aux { .. } | Item::Sizes { .. }) => {}
-            Record::Command(command) => self.run(&command)?,
-            Record::Transaction(commands) => {
-                commands.iter().try_for_each(|command| self.run(command))?;
-            }
-            Record::Torn(torn) => self.transfer.warnings.push(torn.to_string()),
-        }
-        Ok(())
-    }
-
-    fn put(&mut self, entry: Entry) -> Result<(), TransferError> {
-        let now = unix_millis();
-        if entry.deadline.is_some_and(|deadline| deadline <= now) {
-            self.transfer.expired += 1;
-            return Ok(());
-        }
-        let index = self.store(entry.database)?;
-        let Some(store) = self.state.registry.get(index) else { return Ok(()) };
-        let Entry { key, value, deadline, idle, frequency, .. } = entry;
-        let stamp = Stamp { now, seed: 0 };
-        let keys = std::iter::once((index, key.as_slice()));
-        let context = Context::lock(stamp, &self.state.registry, store, keys);
-        let mut context = context.map_err(TransferError::Function)?;
-        context.put_anew(index, &key, value, deadline);
-        if let Some(count) = frequency {
-            context.raise_frequency(&key, count);
-        }
-        if let Some(seconds) = idle {
-            context.set_idle(&key, seconds);
-        }
-        Ok(())
-    }
-
-    fn run(&mut self, command: &redis_files::Command) -> Result<(), TransferError> {
-        self.transfer.commands += 1;
-        let args = command.args.view();
-        if let Run::Script(change) = table().resolve(args).spec.run
-            && change.changes_libraries()
-        {
-            let changed = self.state.scripting.change_libraries_again(change, args, &mut self.reply);
-            return changed.map_err(TransferError::Function);
-        }
-        let index = self.store(command.database)?;
-        for at in store_arguments(table().resolve(args), args) {
-            if let Some(database) = number::decimal(&args[at]).and_then(|number| u32::try_from(number).ok()) {
-                self.store(database)?;
-            }
-        }
-        let now = command.written.map_or_else(unix_millis, |seconds| seconds.saturating_mul(1000));
-        let circumstances = Circumstances { now, ..Circumstances::default() };
-        let request = Request { circumstances, args };
-        Ok(replay::run(&self.state.registry, index, &request, &mut self.reply)?)
-    }
-
-    /// The index of the store for a database, which is created on first use.
-    fn store(&mut self, database: u32) -> Result<usize, TransferError> {
-        if let Some(index) = self.indexes.get(&database) {
-            return Ok(*index);
-        }
-        let (registry, number) = (&self.state.registry, database as usize);
-        let failed = |refusal| TransferError::Store { database, refusal };
-        let configured = registry.find_by_name(&format!("db{database}")).map(Store::index);
-        let is_free = |index: &usize| !self.indexes.values().any(|taken| taken == index);
-        let own = Some(number).filter(|index| registry.indexes().contains(index) && is_free(index));
-        let index = configured.or(own).or_else(|| registry.highest_vacancy());
-        let index = index.ok_or_else(|| failed(Refusal::Full))?;
-        let meters = self.state.telemetry.meters();
-        let named = |index, name: &str| meters.name_store(index, Some(name));
-        registry.create_database((number, index), named).map_err(failed)?;
-        self.indexes.insert(database, index);
-        Ok(index)
-    }
 }
 
 /// Writes all data of a folder to an RDB file that servers of this format read. Each store becomes the database of its index.

@@ -42,7 +42,9 @@ pub fn read(payload: &[u8]) -> Result<Vec<Vec<u8>>, ReplyError> {
     let (mut rest, footer) = payload.split_at(body);
     let version = u16::from_le_bytes([footer[0], footer[1]]);
     let checksum = u64::from_le_bytes(footer[2..].try_into().expect("the footer has ten bytes"));
-    if version > VERSION || checksum != crc64(0, &payload[..body + 2]) {
+    if (version > VERSION && !crate::rdb::version::is_known(version))
+        || checksum != crc64(0, &payload[..body + 2])
+    {
         return Err(WRONG);
     }
     let (mut sources, mut room) = (Vec::new(), DECOMPRESSED_BYTES_MAX);

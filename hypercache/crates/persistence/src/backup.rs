@@ -36,6 +36,8 @@ pub struct Contents {
     pub skipped: Vec<String>,
     /// Anything else that the operator should know.
     pub warnings: Vec<String>,
+    /// Describes the incomplete end of an append-only file, if there is one.
+    pub truncation: Option<String>,
 }
 
 /// Data that can be restored into a running node. It can be scanned more than once.

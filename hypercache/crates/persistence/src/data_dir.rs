@@ -57,6 +57,11 @@ impl DataDir {
         Ok(Self { path: path.to_owned(), _lock: lock })
     }
 
+    /// Deletes the lock file, so that the directory can be removed. A failure shows when that is tried.
+    pub fn remove_lock_file(&self) {
+        drop(fs::remove_file(self.path.join(LOCK_FILE)));
+    }
+
     /// The folder.
     pub fn path(&self) -> &Path {
         &self.path

@@ -3,6 +3,7 @@
 
 pub mod commands;
 mod manifest;
+mod report;
 
 use std::collections::VecDeque;
 use std::io;
@@ -14,16 +15,27 @@ use std::sync::Arc;
 use crate::disk::Disk;
 use crate::disk::DiskFile;
 pub use crate::redis_files::commands::Command;
+pub use crate::redis_files::report::Report;
 use hypercache_data::rdb::file;
 use hypercache_data::rdb::file::FileReader;
 use hypercache_data::rdb::file::Item;
 use hypercache_data::rdb::file::window::Window;
 use hypercache_data::value::limits::Limits;
+use hypercache_protocol::budget::BUDGET;
+use hypercache_protocol::budget::Purpose;
 
 use crate::redis_files::commands::Commands;
 use crate::redis_files::commands::Fault;
 use crate::redis_files::commands::Step;
 use crate::redis_files::manifest::Manifest;
+
+/// The most that is read between two checks of the memory budget.
+const READ_BYTES_MAX: usize = 64 << 10;
+/// Memory that must be free before a read: compressed input expands up to 88 times.
+const HEADROOM_BYTES: usize = 88 * READ_BYTES_MAX;
+
+/// Receives the name of a phase, its finished bytes and its total bytes. A total of 0 is unknown.
+pub type Progress<'a> = &'a dyn Fn(&'static str, u64, u64);
 
 /// What is found, in the order in which it has to be taken over.
 #[derive(Debug, Clone, PartialEq)]
@@ -105,11 +117,31 @@ pub enum ReadError {
     TornBetween(Torn),
 }
 
+impl ReadError {
+    /// Whether the memory budget has stopped the reading.
+    pub fn is_out_of_memory(&self) -> bool {
+        matches!(
+            self,
+            Self::Disk { error, .. } | Self::Rdb { error: file::ReadError::Source(error), .. }
+                if error.kind() == io::ErrorKind::OutOfMemory
+        )
+    }
+}
+
+/// Fails unless the process's memory budget has this much free.
+fn check_memory(bytes: usize) -> io::Result<()> {
+    let refused = |_| io::Error::new(io::ErrorKind::OutOfMemory, "the data exceeds the memory limit");
+    BUDGET.check(Purpose::Write, bytes).map_err(refused)
+}
+
 /// The records of all files. After an error there are no more.
 #[derive(Debug)]
 pub struct RedisFiles {
     /// The files that are still to be read.
-    files: VecDeque<(PathBuf, Arc<dyn DiskFile>)>,
+    files: VecDeque<(PathBuf, Arc<dyn DiskFile>, u64)>,
+    total_bytes: u64,
+    /// The bytes of the files before the present one.
+    finished_bytes: u64,
     path: PathBuf,
     stage: Stage,
     limits: Limits,
@@ -155,12 +187,29 @@ impl RedisFiles {
         } else {
             vec![path]
         };
-        let open = |path: PathBuf| match disk.open_to_read(&path) {
-            Ok(file) => Ok((path, file)),
+        let open = |path: PathBuf| match disk.open_to_read(&path).and_then(|file| Ok((file.length()?, file)))
+        {
+            Ok((bytes, file)) => Ok((path, file, bytes)),
             Err(error) => Err(fail(&path, error)),
         };
-        let files = paths.into_iter().map(open).collect::<Result<_, _>>()?;
-        Ok(Self { files, path: PathBuf::new(), stage: Stage::Between, limits: *limits })
+        let files: VecDeque<_> = paths.into_iter().map(open).collect::<Result<_, _>>()?;
+        let total_bytes = files.iter().map(|(_, _, bytes)| bytes).sum();
+        let (path, stage) = (PathBuf::new(), Stage::Between);
+        Ok(Self { files, total_bytes, finished_bytes: 0, path, stage, limits: *limits })
+    }
+
+    /// Reports how much of the files has been read.
+    pub fn report(&self, phase: &'static str, progress: Progress<'_>) {
+        let done = match &self.stage {
+            Stage::Between => self.total_bytes - self.unopened_bytes(),
+            Stage::Rdb(reader) => self.finished_bytes + reader.offset(),
+            Stage::Commands(commands) => self.finished_bytes + commands.whole(),
+        };
+        progress(phase, done.min(self.total_bytes), self.total_bytes);
+    }
+
+    fn unopened_bytes(&self) -> u64 {
+        self.files.iter().map(|(_, _, bytes)| bytes).sum()
     }
 
     /// The next record; none at the end.
@@ -168,7 +217,8 @@ impl RedisFiles {
         loop {
             self.stage = match std::mem::replace(&mut self.stage, Stage::Between) {
                 Stage::Between => {
-                    let Some((path, file)) = self.files.pop_front() else { return Ok(None) };
+                    self.finished_bytes = self.total_bytes - self.unopened_bytes();
+                    let Some((path, file, _)) = self.files.pop_front() else { return Ok(None) };
                     self.path = path;
                     self.begin(Window::new(Source { file, offset: 0 }))?
                 }
@@ -245,7 +295,9 @@ struct Source {
 
 impl Read for Source {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        let read = self.file.read_at(self.offset, bytes)?;
+        check_memory(HEADROOM_BYTES)?;
+        let count = bytes.len().min(READ_BYTES_MAX);
+        let read = self.file.read_at(self.offset, &mut bytes[..count])?;
         self.offset += read as u64;
         Ok(read)
     }

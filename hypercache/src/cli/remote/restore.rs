@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 
+use crate::cli::ProgressDisplay;
 use crate::cli::remote::Options;
 use crate::cli::remote::client::Client;
 use crate::cli::remote::client::Failure;
@@ -41,7 +42,7 @@ pub fn restore(
     let before = client.inventory()?;
     let clock = Clock { start: before.catalog.time, began: Instant::now() };
     let plan = check(survey, &before, options).map_err(|reason| format!("{reason}. Nothing was changed"))?;
-    for warning in survey.contents.warnings.iter().chain(&plan.warnings) {
+    for warning in survey.contents.warnings.iter().chain(&survey.contents.truncation).chain(&plan.warnings) {
         eprintln!("warning: {warning}");
     }
     if options.dry_run {
@@ -50,10 +51,16 @@ pub fn restore(
     prepare(client, survey, &plan, &before, options)?;
     let mut upload =
         Upload { client, clock, stores: BTreeMap::new(), expired: 0, accepts_parts: before.accepts_parts };
-    let written = dataset.scan(&mut |store, key| match plan.destinations.get(&store) {
-        Some(index) => upload.add(*index, &key),
-        None => Err("the file has changed while it was read".to_owned()),
+    let (display, mut sent) = (ProgressDisplay::default(), 0);
+    let written = dataset.scan(&mut |store, key| {
+        sent += key.bytes;
+        display.show("uploading", sent, survey.scanned_bytes);
+        match plan.destinations.get(&store) {
+            Some(index) => upload.add(*index, &key),
+            None => Err("the file has changed while it was read".to_owned()),
+        }
     });
+    display.clear();
     let keys = written.and_then(|_| upload.finish(&before)).map_err(|reason| {
         format!("{reason}. The target has only part of the data; fix the cause and run again with --replace")
     })?;
@@ -62,6 +69,9 @@ pub fn restore(
 }
 
 fn check(survey: &Survey, target: &Inventory, options: Options) -> Result<Plan, String> {
+    if let Some(truncation) = survey.contents.truncation.as_ref().filter(|_| !options.allow_partial) {
+        return Err(format!("{truncation}; use --allow-partial to import the commands before it"));
+    }
     let skipped = &survey.contents.skipped;
     for reason in skipped {
         eprintln!("skipped: {reason}");

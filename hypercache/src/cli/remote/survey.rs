@@ -35,6 +35,8 @@ pub struct Survey {
     pub contents: Contents,
     /// The size of each store that has keys, by index.
     pub usage: BTreeMap<usize, Usage>,
+    /// The memory of all keys, including expired ones.
+    pub scanned_bytes: u64,
     /// Describes a value that is too large for the target, if there is one.
     pub oversized: Option<String>,
 }
@@ -58,6 +60,7 @@ impl Survey {
             target.map_or((0, u64::MAX), |target| (target.catalog.time, target.max_value_bytes));
         let mut survey = Self::default();
         survey.contents = dataset.scan(&mut |store, key| {
+            survey.scanned_bytes += key.bytes;
             if !has_expired(&key, now) {
                 survey.add(store, &key, limit, target.is_some_and(|target| target.accepts_parts));
             }

@@ -104,8 +104,15 @@ fn restore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     let _reserved = cx.memory().data(key, footprint::of_payload(&args[3]).saturating_sub(args[3].len()))?;
     let value = payload::value_of(&args[3], &limits).map_err(|refused| match refused {
         Refused::VersionOrChecksum => WRONG_CHECKSUM,
+        Refused::Malformed(fault @ (payload::UNSUPPORTED_ARRAY | payload::UNSUPPORTED_METADATA)) => {
+            ReplyError::err(fault.0)
+        }
         Refused::Malformed(_) => BAD_FORMAT,
     })?;
+    let recodes = payload::needs_recoding(&args[3]);
+    if recodes {
+        cx.reserve_record(cx.store().index(), key, value.heap_bytes())?;
+    }
     let base = if options.absolute { 0 } else { cx.now() };
     let deadline = (ttl > 0).then(|| base.saturating_add(ttl).min(i64::MAX.unsigned_abs()));
     if deadline.is_some_and(|deadline| deadline <= cx.now()) {
@@ -121,6 +128,9 @@ fn restore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
             cx.set_idle(key, seconds);
         }
         cx.notify(EventClass::Generic, "restore", key);
+    }
+    if recodes && cx.effects().changes > 0 {
+        cx.keep_value(cx.store().index(), key);
     }
     reply.ok();
     Ok(())

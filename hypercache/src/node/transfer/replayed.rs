@@ -7,36 +7,46 @@ use std::sync::Arc;
 use crate::admin::NodeState;
 use crate::clock::unix_millis;
 use crate::config::Config;
+use crate::config::MemoryLimit;
 use crate::config::database;
 use crate::keyspace::key::HashSeed;
+use crate::node::memory_budget;
 use crate::node::start_telemetry;
 use crate::node::transfer::Transfer;
 use crate::node::transfer::assemble;
-use crate::node::transfer::load;
+use crate::node::transfer::import::load;
 use crate::persistence::backup::Contents;
 use crate::persistence::backup::Dataset;
 use crate::persistence::backup::Key;
 use crate::persistence::backup::StoreInfo;
 use crate::persistence::backup::Visit;
+use crate::persistence::redis_files::Progress;
+use crate::persistence::redis_files::Torn;
 use crate::telemetry::TelemetryGuard;
 
 struct Replayed {
     state: Arc<NodeState>,
     transfer: Transfer,
+    torn: Option<Torn>,
     _telemetry: TelemetryGuard,
+}
+
+/// Makes the reading of Redis data files fail before it exceeds the memory of the cgroup or the machine.
+pub fn limit_memory() {
+    memory_budget::limit(MemoryLimit::Auto.resolve().bytes);
 }
 
 /// Loads Redis data files into a temporary node that has no listeners and no data directory.
 ///
 /// # Errors
 /// A file is unreadable, or a command cannot be replayed.
-pub fn replay_in_memory(from: &Path) -> Result<Box<dyn Dataset>, String> {
+pub fn replay_in_memory(from: &Path, progress: Progress<'_>) -> Result<Box<dyn Dataset>, String> {
     let mut config = Config::default();
     (config.telemetry.log.stdout, config.telemetry.log.files) = (false, false);
     let (telemetry, guard) = start_telemetry(&config).map_err(|error| error.to_string())?;
     let state = assemble(config, &telemetry, HashSeed(rand::random())).map_err(|error| error.to_string())?;
-    let transfer = load(&state, from).map_err(|error| error.to_string())?;
-    Ok(Box::new(Replayed { state, transfer, _telemetry: guard }))
+    let (transfer, torn) = load(&state, from, progress).map_err(|error| error.to_string())?;
+    Ok(Box::new(Replayed { state, transfer, torn, _telemetry: guard }))
 }
 
 impl Dataset for Replayed {
@@ -59,6 +69,7 @@ impl Dataset for Replayed {
             libraries: self.state.scripting.libraries().map_err(|error| error.to_string())?,
             skipped: self.transfer.left_out.clone(),
             warnings: self.transfer.warnings.clone(),
+            truncation: self.torn.as_ref().map(Torn::to_string),
         })
     }
 }

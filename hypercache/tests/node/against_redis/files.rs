@@ -85,6 +85,7 @@ fn given(records: &[Record]) -> Redis {
             Item::Sizes { database, keys, expiring } => writer.database(*database, *keys, *expiring).unwrap(),
             Item::Entry(entry) => writer.entry(&entry.into()).unwrap(),
             Item::Foreign(foreign) => panic!("{foreign}"),
+            Item::Loss { subject, loss } => panic!("{subject}: {loss}"),
         }
     }
     let folder = tempfile::tempdir().unwrap();

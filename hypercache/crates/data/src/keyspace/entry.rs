@@ -26,6 +26,9 @@ pub type Ticks = u32;
 
 const TICKS_PER_SECOND: Ticks = 16;
 
+/// The period of `Ticks`. Times that differ by a multiple of it give a key the same idle time and age.
+pub const TICKS_PERIOD_MS: u64 = (1 << Ticks::BITS) / TICKS_PER_SECOND as u64 * 1000;
+
 /// A value that takes more is not moved: others would have to wait for it, and most of it has pages of its own.
 const MOVED_BYTES_MAX: usize = 16 * 1024;
 

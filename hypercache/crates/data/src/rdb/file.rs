@@ -12,13 +12,17 @@ pub use write::EntryRef;
 pub use write::FileWriter;
 pub use write::WriteError;
 
+use std::fmt;
 use std::io;
 
+use crate::rdb::Loss;
 use crate::rdb::Malformed;
 use crate::value::Value;
 
 /// Bytes of the header: who has written the file, and the version in digits.
 pub const HEADER_BYTES: usize = 9;
+/// The type name of an array.
+pub const ARRAY: &str = "array";
 const REDIS: &[u8] = b"REDIS";
 const VALKEY: &[u8] = b"VALKEY";
 /// The first version with a checksum.
@@ -28,6 +32,8 @@ const SHOWN_BYTES_MAX: usize = 100;
 
 /// The bytes that stand where the type of a value may stand.
 mod mark {
+    /// In Valkey: the name and the slot ranges of an unfinished slot migration to this node.
+    pub const SLOT_IMPORT: u8 = 243;
     /// Slot, number of keys and of those with a deadline, for the keys that follow, of one slot of a cluster.
     pub const SLOT: u8 = 244;
     /// The code of a library of functions.
@@ -79,6 +85,13 @@ pub enum Item {
     Entry(Entry),
     /// A key whose value this server cannot hold.
     Foreign(Foreign),
+    /// Something that is not represented exactly. If it concerns a key, it follows that key's entry.
+    Loss {
+        /// The key, module or slots, as a message names them.
+        subject: String,
+        /// What is dropped or changed.
+        loss: Loss,
+    },
 }
 
 /// A key with its value and what belongs to it.
@@ -98,9 +111,8 @@ pub struct Entry {
     pub frequency: Option<u8>,
 }
 
-/// A key whose value a module keeps that this server lacks.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{}: the value has the unsupported module type {type_name}", shown(.key))]
+/// A key whose type HyperCache does not have: an array or a module type.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Foreign {
     /// The number of its database.
     pub database: u32,
@@ -108,6 +120,16 @@ pub struct Foreign {
     pub key: Vec<u8>,
     /// The type, as `TYPE` told it.
     pub type_name: String,
+    /// When it expires, in milliseconds since the Unix epoch.
+    pub deadline: Option<u64>,
+}
+
+impl fmt::Display for Foreign {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (key, name) = (describe_key(self.database, &self.key), &self.type_name);
+        let module = if name == ARRAY { "" } else { "module " };
+        write!(f, "{key}: the value has the unsupported {module}type {name}")
+    }
 }
 
 /// Why a file cannot be read on.
@@ -141,6 +163,11 @@ pub enum ReadError {
 /// Whether bytes begin as an RDB file does.
 pub fn is_rdb(bytes: &[u8]) -> bool {
     bytes.starts_with(REDIS) || bytes.starts_with(VALKEY)
+}
+
+/// Names a key in a message.
+pub fn describe_key(database: u32, key: &[u8]) -> String {
+    if database == 0 { shown(key) } else { format!("{} in database {database}", shown(key)) }
 }
 
 /// A key for people to read.

@@ -66,11 +66,16 @@ fn write<'a>(id: u64, header: &'a [u8], parts: impl Iterator<Item = Cow<'a, [u8]
     writer.length(END);
 }
 
-/// The name of the type of what a module keeps, where it is no filter of this server.
+/// The name of the module type that comes next, unless it is a filter of this server.
 pub fn foreign_type(mut reader: Reader<'_>) -> Result<Option<String>, Malformed> {
     let id = reader.length()?;
+    Ok(if matches!(id, BLOOM | CUCKOO) { None } else { Some(type_name(id)) })
+}
+
+/// The name in a module type's number.
+pub fn type_name(id: u64) -> String {
     let digit = |place: u32| char::from(DIGITS[(id >> (VERSION_BITS + 6 * place) & 0x3f) as usize]);
-    Ok(if matches!(id, BLOOM | CUCKOO) { None } else { Some((0..9).rev().map(digit).collect()) })
+    (0..9).rev().map(digit).collect()
 }
 
 /// Reads a filter.

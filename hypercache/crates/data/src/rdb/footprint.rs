@@ -5,6 +5,7 @@ use crate::rdb::kind;
 use crate::rdb::reader::Length;
 use crate::rdb::reader::Reader;
 use crate::rdb::reader::string_length;
+use crate::rdb::skip;
 use crate::rdb::version;
 
 /// The most that LZF expands its input.
@@ -36,7 +37,12 @@ struct Scan<'a> {
 
 impl Scan<'_> {
     fn value(&mut self, version: u16) -> Result<(), Malformed> {
-        match self.reader.byte()? {
+        let mut kind = self.reader.byte()?;
+        if kind == kind::KEY_METADATA {
+            skip::key_metadata(&mut self.reader)?;
+            kind = self.reader.byte()?;
+        }
+        match kind {
             kind::VALKEY_HASH_TIMED if version >= version::VALKEY_9 => self.each(2, |scan| {
                 scan.pair(1)?;
                 scan.reader.number().map(drop)
@@ -57,7 +63,11 @@ impl Scan<'_> {
                 }
                 self.each(2, |scan| scan.reader.length().and_then(|_| scan.pair(1)))
             }
-            kind::STREAM_EARLY | kind::STREAM_REMEMBERING | kind::STREAM | kind::STREAM_IDEMPOTENT => {
+            kind::STREAM_EARLY
+            | kind::STREAM_REMEMBERING
+            | kind::STREAM
+            | kind::STREAM_IDEMPOTENT
+            | kind::STREAM_RELEASED => {
                 self.each(2, |scan| scan.pair(2))?;
                 self.total += GROUPS_RATIO_MAX * self.reader.remaining();
                 Ok(())

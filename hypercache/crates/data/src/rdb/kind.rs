@@ -52,6 +52,12 @@ pub const HASH_TIMED: u8 = 24;
 pub const HASH_TIMED_LISTPACK: u8 = 25;
 /// As `STREAM`, with the requests that its producers are not to repeat.
 pub const STREAM_IDEMPOTENT: u8 = 26;
+/// As `STREAM_IDEMPOTENT`, with the pending entries of each group that `XNACK` has released.
+pub const STREAM_RELEASED: u8 = 27;
+/// A sparse array, which HyperCache does not have.
+pub const ARRAY: u8 = 28;
+/// Not a type: the metadata that modules have attached to a key. The type follows it.
+pub const KEY_METADATA: u8 = 243;
 
 /// In Valkey's versions of the format: fields, values and absolute deadlines one by one.
 pub const VALKEY_HASH_TIMED: u8 = 22;

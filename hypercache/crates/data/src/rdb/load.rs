@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use crate::rdb::Loss;
 use crate::rdb::Malformed;
 use crate::rdb::Reader;
 use crate::rdb::filter;
@@ -73,6 +74,9 @@ pub fn read_value_of(
         | kind::HASH_TIMED_LISTPACK_EARLY => read_timed_hash(kind, reader, limits)?.into(),
         kind::MODULE => filter::read_filter(reader)?,
         kind::STREAM_EARLY | kind::STREAM_REMEMBERING | kind::STREAM | kind::STREAM_IDEMPOTENT => {
+            read_stream(kind, reader)?.into()
+        }
+        kind::STREAM_RELEASED if version::is_redis_since(version, version::REDIS_8_8) => {
             read_stream(kind, reader)?.into()
         }
         _ => return Err(UNKNOWN),
@@ -293,6 +297,10 @@ fn read_valkey_hash(reader: &mut Reader<'_>, limits: &Limits) -> Result<Hash, Ma
         let (field, value) = (reader.string()?, reader.string()?);
         let deadline = match reader.number()? {
             u64::MAX => 0,
+            deadline if deadline > DEADLINE_MAX && i64::try_from(deadline).is_ok() => {
+                reader.note(Loss::FieldTtl);
+                DEADLINE_MAX
+            }
             deadline => deadline,
         };
         add(&mut hash, (&field, &value), deadline, limits)?;

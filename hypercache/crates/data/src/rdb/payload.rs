@@ -1,10 +1,15 @@
 //! What `DUMP` gives and `RESTORE` takes: a value, the version of the format in 2 bytes, and a checksum in 8.
 
+use crate::rdb::Loss;
 use crate::rdb::Malformed;
 use crate::rdb::Reader;
 use crate::rdb::Writer;
 use crate::rdb::crc64::crc64;
+use crate::rdb::file::ARRAY;
+use crate::rdb::filter;
+use crate::rdb::kind;
 use crate::rdb::read_value_of;
+use crate::rdb::skip;
 use crate::rdb::version;
 use crate::rdb::write_value;
 use crate::value::Value;
@@ -16,6 +21,11 @@ pub const VERSION: u16 = version::REDIS_7_2;
 
 const VERSION_BYTES: usize = 2;
 const CHECKSUM_BYTES: usize = 8;
+
+/// Why an array is refused.
+pub const UNSUPPORTED_ARRAY: Malformed = Malformed("the value has the unsupported type array");
+/// Why a value with metadata that must not be dropped is refused.
+pub const UNSUPPORTED_METADATA: Malformed = Malformed("the value has unsupported module metadata");
 
 /// Why a payload is not taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -40,12 +50,64 @@ pub fn of_value(value: ValueRef<'_>) -> Vec<u8> {
 pub fn value_of(payload: &[u8], limits: &Limits) -> Result<Value, Refused> {
     let (content, version) = open(payload).ok_or(Refused::VersionOrChecksum)?;
     let mut reader = Reader::new(content);
-    let kind = reader.byte()?;
+    let kind = read_kind(version, &mut reader)?;
+    if is_array(version, kind) {
+        return Err(UNSUPPORTED_ARRAY.into());
+    }
     let value = read_value_of(version, kind, &mut reader, limits)?;
     if reader.remaining() > 0 {
         return Err(Malformed("trailing bytes after the value").into());
     }
     Ok(value)
+}
+
+/// Reads the type, and skips the key metadata before it.
+fn read_kind(version: u16, reader: &mut Reader<'_>) -> Result<u8, Malformed> {
+    let kind = reader.byte()?;
+    if kind != kind::KEY_METADATA || !version::is_redis_since(version, version::REDIS_8_6) {
+        return Ok(kind);
+    }
+    match skip::key_metadata(reader)? {
+        Loss::RequiredMetadata => return Err(UNSUPPORTED_METADATA),
+        loss => reader.note(loss),
+    }
+    reader.byte()
+}
+
+pub(super) fn is_array(version: u16, kind: u8) -> bool {
+    kind == kind::ARRAY && version::is_redis_since(version, version::REDIS_8_8)
+}
+
+/// The name of a payload's type, if HyperCache does not have that type.
+pub fn unsupported_type(payload: &[u8]) -> Option<String> {
+    let (content, version) = open(payload)?;
+    let mut reader = Reader::new(content);
+    match read_kind(version, &mut reader).ok()? {
+        kind::MODULE => filter::foreign_type(reader).ok()?,
+        kind => is_array(version, kind).then(|| ARRAY.to_owned()),
+    }
+}
+
+/// What `value_of` drops or changes.
+pub fn losses(payload: &[u8], limits: &Limits) -> Vec<Loss> {
+    let Some((content, version)) = open(payload) else { return Vec::new() };
+    let mut reader = Reader::new(content);
+    if let Ok(kind @ (kind::VALKEY_HASH_TIMED | kind::STREAM_IDEMPOTENT | kind::STREAM_RELEASED)) =
+        read_kind(version, &mut reader)
+    {
+        // `value_of` reports the error.
+        drop(read_value_of(version, kind, &mut reader, limits));
+    }
+    reader.take_losses()
+}
+
+/// Whether an earlier release may refuse a payload that `value_of` accepts. Such a payload must not reach the WAL or a
+/// replica as it is.
+pub fn needs_recoding(payload: &[u8]) -> bool {
+    let Some((content, footer)) = payload.split_last_chunk::<10>() else { return false };
+    let version = u16::from_le_bytes([footer[0], footer[1]]);
+    version::is_redis_since(version, version::REDIS_8_8)
+        || matches!(content.first(), Some(&(kind::KEY_METADATA | kind::VALKEY_HASH_TIMED)))
 }
 
 /// Adds version and checksum.

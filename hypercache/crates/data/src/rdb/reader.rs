@@ -6,6 +6,7 @@ use std::io;
 use std::io::Read;
 
 use crate::rdb::CUT_OFF;
+use crate::rdb::Loss;
 use crate::rdb::Malformed;
 use crate::rdb::kind;
 use crate::rdb::lzf;
@@ -24,6 +25,7 @@ pub struct Reader<'a> {
     source: Option<&'a mut dyn Read>,
     error: Option<io::Error>,
     allows_lzf: bool,
+    losses: Vec<Loss>,
 }
 
 impl fmt::Debug for Reader<'_> {
@@ -44,7 +46,7 @@ pub(super) enum Length {
 impl<'a> Reader<'a> {
     /// Reads these bytes from the first on.
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, source: None, error: None, allows_lzf: true }
+        Self { rest: bytes, source: None, error: None, allows_lzf: true, losses: Vec::new() }
     }
 
     /// As `new`, but refuses compressed strings, which could need far more memory than their input.
@@ -57,9 +59,21 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// The source failed. If it only ends early, `read` gets a `Malformed` error, as with a slice.
     pub fn stream<T>(source: &'a mut dyn Read, read: impl FnOnce(&mut Self) -> T) -> io::Result<T> {
-        let mut reader = Self { rest: &[], source: Some(source), error: None, allows_lzf: true };
+        let mut reader = Self { source: Some(source), ..Self::new(&[]) };
         let result = read(&mut reader);
         reader.error.map_or(Ok(result), Err)
+    }
+
+    /// Records that the value being read is not represented exactly.
+    pub(super) fn note(&mut self, loss: Loss) {
+        if !self.losses.contains(&loss) {
+            self.losses.push(loss);
+        }
+    }
+
+    /// Returns and clears what `note` has recorded.
+    pub(super) fn take_losses(&mut self) -> Vec<Loss> {
+        std::mem::take(&mut self.losses)
     }
 
     fn fill(&mut self, buffer: &mut [u8]) -> Result<(), Malformed> {
@@ -184,6 +198,25 @@ impl<'a> Reader<'a> {
             }
             Length::Special(_) => Err(NO_STRING),
         }
+    }
+
+    /// Skips a string without decompressing it or holding it in memory.
+    pub(super) fn skip_string(&mut self) -> Result<(), Malformed> {
+        let mut left = match self.length_or_special()? {
+            Length::Plain(length) => string_length(length)?,
+            Length::Special(kind::INTEGER_8) => 1,
+            Length::Special(kind::INTEGER_16) => 2,
+            Length::Special(kind::INTEGER_32) => 4,
+            Length::Special(kind::COMPRESSED) => {
+                let (compressed, _length) = (self.length()?, self.length()?);
+                string_length(compressed)?
+            }
+            Length::Special(_) => return Err(NO_STRING),
+        };
+        while left > 0 {
+            left -= self.take(left.min(PROBE_BYTES))?.len();
+        }
+        Ok(())
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::rdb::Format;
+use crate::rdb::Loss;
 use crate::rdb::Malformed;
 use crate::rdb::Reader;
 use crate::rdb::Writer;
@@ -117,7 +118,7 @@ pub fn read_stream(kind: u8, reader: &mut Reader<'_>) -> Result<Stream, Malforme
     for _ in 0..reader.length()? {
         read_group(kind, &mut stream, reader)?;
     }
-    if kind == kind::STREAM_IDEMPOTENT {
+    if kind >= kind::STREAM_IDEMPOTENT {
         pass_requests(reader)?;
     }
     Ok(stream)
@@ -130,6 +131,7 @@ fn pass_requests(reader: &mut Reader<'_>) -> Result<(), Malformed> {
         let _producer = reader.string()?;
         for _ in 0..reader.length()? {
             let (_request, _entry) = (reader.string()?, read_id(reader)?);
+            reader.note(Loss::Idempotency);
         }
     }
     let (_requests, _repeated) = (reader.length()?, reader.length()?);
@@ -185,7 +187,7 @@ fn fill_group(kind: u8, group: &mut Group, reader: &mut Reader<'_>) -> Result<()
         let name = reader.string()?;
         let seen = read_time(reader)?;
         let active = match kind {
-            kind::STREAM | kind::STREAM_IDEMPOTENT => match reader.number()? {
+            kind::STREAM | kind::STREAM_IDEMPOTENT | kind::STREAM_RELEASED => match reader.number()? {
                 NEVER => None,
                 time => Some(checked_time(time)?),
             },
@@ -198,6 +200,14 @@ fn fill_group(kind: u8, group: &mut Group, reader: &mut Reader<'_>) -> Result<()
             group.give(id, Pending { consumer, delivered, deliveries }, seen);
         }
         group.set_active(consumer, active);
+    }
+    if kind == kind::STREAM_RELEASED {
+        for _ in 0..reader.length()? {
+            let id = id_of(&reader.array::<ID_BYTES>()?).ok_or(NO_GROUP)?;
+            let (_, deliveries) = owned_by_nobody.remove(&id).ok_or(NO_GROUP)?;
+            group.release(id, deliveries);
+            reader.note(Loss::ReleasedEntries);
+        }
     }
     if owned_by_nobody.is_empty() { Ok(()) } else { Err(NO_GROUP) }
 }

@@ -7,10 +7,19 @@ pub const REDIS_7_0: u16 = 10;
 pub const REDIS_7_2: u16 = 11;
 /// The version that Redis 7.4 writes: fields of hashes may have deadlines.
 pub const REDIS_7_4: u16 = 12;
-/// The newest of Redis's versions that is read, which Redis 8.6 writes.
-pub const REDIS_NEWEST: u16 = 13;
+/// The version that Redis 8.6 writes: keys may have metadata.
+pub const REDIS_8_6: u16 = 13;
+/// The version that Redis 8.8 writes: it adds arrays and released stream entries.
+pub const REDIS_8_8: u16 = 14;
+/// The newest Redis version that can be read.
+pub const REDIS_NEWEST: u16 = REDIS_8_8;
 /// The version that Valkey 9 writes: fields of hashes may have deadlines.
 pub const VALKEY_9: u16 = 80;
+
+/// Whether `version` is the Redis version `first` or a later one, and not a Valkey version.
+pub fn is_redis_since(version: u16, first: u16) -> bool {
+    (first..VALKEY_9).contains(&version)
+}
 
 /// Whether values of this version can be read.
 pub fn is_known(version: u16) -> bool {

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::path::PathBuf;
+use std::time::SystemTime;
+use std::time::UNIX_EPOCH;
 
 use hypercache_data::keyspace::entry::Access;
 use hypercache_data::keyspace::entry::Entry;
@@ -16,20 +18,23 @@ use crate::backup::Key;
 use crate::backup::StoreInfo;
 use crate::backup::Visit;
 use crate::disk::RealDisk;
+use crate::redis_files::Progress;
 use crate::redis_files::Record;
 use crate::redis_files::RedisFiles;
+use crate::redis_files::Report;
 
 /// An RDB file, or an append-only file that consists of its RDB preamble.
-#[derive(Debug)]
-pub struct RdbFile {
+pub struct RdbFile<'a> {
     path: PathBuf,
+    /// Receives the progress of the first scan.
+    progress: Option<Progress<'a>>,
     has_commands: bool,
 }
 
-impl RdbFile {
+impl<'a> RdbFile<'a> {
     /// The file or `appendonlydir` at this path.
-    pub fn new(path: &Path) -> Self {
-        Self { path: path.to_owned(), has_commands: false }
+    pub fn new(path: &Path, progress: Progress<'a>) -> Self {
+        Self { path: path.to_owned(), progress: Some(progress), has_commands: false }
     }
 
     /// Whether a scan failed because the file has commands, which must be replayed instead.
@@ -38,12 +43,16 @@ impl RdbFile {
     }
 }
 
-impl Dataset for RdbFile {
+impl Dataset for RdbFile<'_> {
     fn scan(&mut self, visit: Visit<'_>) -> Result<Contents, String> {
         let files = RedisFiles::open(&RealDisk, &self.path, &Limits::default());
         let (mut contents, mut databases, mut is_empty) = (Contents::default(), BTreeSet::new(), true);
-        for record in files.map_err(|error| error.to_string())? {
+        let (mut files, mut report) = (files.map_err(|error| error.to_string())?, Report::default());
+        let progress = self.progress.take().unwrap_or(&|_, _, _| {});
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        while let Some(record) = files.next() {
             is_empty = false;
+            files.report("checking", progress);
             match record.map_err(|error| error.to_string())? {
                 Record::Rdb(Item::Entry(file::Entry { database, key, value, deadline, idle, frequency })) => {
                     databases.insert(database as usize);
@@ -52,9 +61,14 @@ impl Dataset for RdbFile {
                     visit(database as usize, Key { deadline, idle, frequency, ..Key::of(&entry, 0) })?;
                 }
                 Record::Rdb(Item::Function(source)) => contents.libraries.push(source),
-                Record::Rdb(Item::Foreign(foreign)) => contents.skipped.push(foreign.to_string()),
+                Record::Rdb(Item::Foreign(foreign)) => {
+                    if foreign.deadline.is_none_or(|deadline| u128::from(deadline) > now) {
+                        report.left_out.push(foreign.to_string());
+                    }
+                }
+                Record::Rdb(Item::Loss { subject, loss }) => report.note(subject, loss),
                 Record::Rdb(Item::Aux { .. } | Item::Sizes { .. }) => {}
-                Record::Torn(torn) => contents.warnings.push(torn.to_string()),
+                Record::Torn(torn) => contents.truncation = Some(torn.to_string()),
                 Record::Command(_) | Record::Transaction(_) => {
                     self.has_commands = true;
                     return Err(format!("{}: the file contains commands", self.path.display()));
@@ -64,6 +78,9 @@ impl Dataset for RdbFile {
         if is_empty {
             return Err(format!("{}: no data to import", self.path.display()));
         }
+        files.report("checking", progress);
+        contents.warnings = report.warnings();
+        contents.skipped = report.left_out;
         contents.stores = databases.into_iter().map(StoreInfo::of_database).collect();
         Ok(contents)
     }

@@ -10,6 +10,8 @@ use hypercache_data::value::string;
 use hypercache_protocol::resp::OwnedArgs;
 use memchr::memchr;
 
+use crate::redis_files::check_memory;
+
 /// Longest line before an argument and longest annotation, in bytes.
 const LINE_BYTES_MAX: usize = 1024;
 /// Most bytes of the arguments of one command: as many as Redis takes from a client.
@@ -155,6 +157,8 @@ impl<R: Read> Commands<R> {
             let Some(argument) = self.window.ahead(length + 2)?.get(..length + 2) else {
                 return Err(self.cut_off());
             };
+            // Its copy in the command, and in the keyspace.
+            check_memory(2 * length)?;
             args.push(argument.strip_suffix(b"\r\n").ok_or(Fault::Damaged(NO_ARGUMENT))?);
             self.window.take(length + 2);
         }

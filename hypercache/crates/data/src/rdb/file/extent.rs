@@ -1,4 +1,4 @@
-//! Finds where a length, a string or a module's data ends, so that it can be read from a slice or skipped.
+//! Finds where a length or a string ends, so that it can be read from a slice.
 
 use std::io::Read;
 
@@ -13,17 +13,6 @@ use crate::rdb::reader::string_length;
 
 /// Bytes that a length takes at the most.
 pub const LENGTH_BYTES_MAX: usize = 9;
-const NUMBER_BYTES: usize = 8;
-
-/// What a module has written, by the number before it: nothing more, or a part of this kind.
-const MODULE_END: u64 = 0;
-const MODULE_SIGNED: u64 = 1;
-const MODULE_UNSIGNED: u64 = 2;
-const MODULE_FLOAT: u64 = 3;
-const MODULE_DOUBLE: u64 = 4;
-const MODULE_STRING: u64 = 5;
-
-const NO_PART: Malformed = Malformed("corrupt module data");
 
 /// Walks over what is ahead.
 #[derive(Debug)]
@@ -85,20 +74,5 @@ impl<'a, R: Read> Extent<'a, R> {
             Length::Special(_) => return Err(Malformed("unknown string encoding").into()),
         };
         self.skip(count)
-    }
-
-    /// What a module keeps: the number of its type, and parts until an end mark.
-    pub fn module(&mut self) -> Result<(), ReadError> {
-        self.length()?;
-        loop {
-            match self.length()? {
-                MODULE_END => return Ok(()),
-                MODULE_SIGNED | MODULE_UNSIGNED => self.length().map(|_| ())?,
-                MODULE_FLOAT => self.skip(4)?,
-                MODULE_DOUBLE => self.skip(NUMBER_BYTES)?,
-                MODULE_STRING => self.string()?,
-                _ => return Err(NO_PART.into()),
-            }
-        }
     }
 }

@@ -1,11 +1,14 @@
 //! Reads RDB files of all versions that are known.
 
+use std::collections::VecDeque;
 use std::io;
 use std::io::Read;
 
+use crate::rdb::Loss;
 use crate::rdb::Malformed;
 use crate::rdb::Reader;
 use crate::rdb::crc64::crc64;
+use crate::rdb::file::ARRAY;
 use crate::rdb::file::CHECKSUM_SINCE;
 use crate::rdb::file::Entry;
 use crate::rdb::file::Foreign;
@@ -14,6 +17,7 @@ use crate::rdb::file::Item;
 use crate::rdb::file::REDIS;
 use crate::rdb::file::ReadError;
 use crate::rdb::file::VALKEY;
+use crate::rdb::file::describe_key;
 use crate::rdb::file::extent::Extent;
 use crate::rdb::file::extent::LENGTH_BYTES_MAX;
 use crate::rdb::file::mark;
@@ -21,7 +25,9 @@ use crate::rdb::file::window::Window;
 use crate::rdb::filter;
 use crate::rdb::kind;
 use crate::rdb::load::EMPTY;
+use crate::rdb::payload::is_array;
 use crate::rdb::read_value_of;
+use crate::rdb::skip;
 use crate::rdb::version;
 use crate::value::Value;
 use crate::value::limits::Limits;
@@ -42,6 +48,8 @@ pub struct FileReader<R> {
     checksum: u64,
     database: u32,
     over: bool,
+    /// The losses of the last key, which are the next items.
+    queued: VecDeque<Item>,
 }
 
 /// What is told of a key before it comes.
@@ -50,6 +58,7 @@ struct About {
     deadline: Option<u64>,
     idle: Option<u64>,
     frequency: Option<u8>,
+    losses: Vec<Loss>,
 }
 
 impl<R: Read> FileReader<R> {
@@ -70,7 +79,15 @@ impl<R: Read> FileReader<R> {
         let version =
             number.filter(known).ok_or_else(|| ReadError::Version(digits.escape_ascii().to_string()))?;
         window.take(HEADER_BYTES);
-        Ok(Self { window, limits: *limits, version, checksum, database: 0, over: false })
+        Ok(Self {
+            window,
+            limits: *limits,
+            version,
+            checksum,
+            database: 0,
+            over: false,
+            queued: VecDeque::new(),
+        })
     }
 
     /// Where it stands: bytes of the file that have been read.
@@ -108,6 +125,14 @@ impl<R: Read> FileReader<R> {
         Ok(self.part(|extent| extent.string())?.string()?.into_owned())
     }
 
+    /// Lets `read` decode straight from the file.
+    fn decode<T>(
+        &mut self,
+        read: impl FnOnce(&mut Reader<'_>) -> Result<T, Malformed>,
+    ) -> Result<T, ReadError> {
+        Ok(Reader::stream(&mut Checksummed(self), read)??)
+    }
+
     /// The next item; none at the end.
     fn item(&mut self) -> Result<Option<Item>, ReadError> {
         let mut about = About::default();
@@ -130,7 +155,15 @@ impl<R: Read> FileReader<R> {
                 mark::FUNCTION => return Ok(Some(Item::Function(self.string()?))),
                 mark::FUNCTION_EARLY => return Err(FUNCTION_EARLY.into()),
                 mark::MODULE => {
-                    let _kept = self.part(|extent| extent.module())?;
+                    let subject = format!("module {}", filter::type_name(self.length()?));
+                    self.decode(skip::module_items)?;
+                    return Ok(Some(Item::Loss { subject, loss: Loss::ModuleData }));
+                }
+                mark::SLOT_IMPORT if self.version >= version::VALKEY_9 => {
+                    return self.slot_import().map(Some);
+                }
+                kind::KEY_METADATA if self.version >= version::REDIS_8_6 => {
+                    about.losses = vec![self.decode(skip::key_metadata)?];
                 }
                 mark::DEADLINE => {
                     let deadline = self.part(|extent| extent.skip(8))?.number()?;
@@ -152,21 +185,34 @@ impl<R: Read> FileReader<R> {
         }
     }
 
+    fn slot_import(&mut self) -> Result<Item, ReadError> {
+        let _name = self.string()?;
+        let mut ranges = Vec::new();
+        for _ in 0..self.length()? {
+            ranges.push(format!("{}-{}", self.length()?, self.length()?));
+        }
+        Ok(Item::Loss { subject: format!("slots {}", ranges.join(", ")), loss: Loss::SlotImport })
+    }
+
     /// A key; none where its value is a collection without elements, which old versions may have left there.
     fn entry(&mut self, kind: u8, about: About) -> Result<Option<Item>, ReadError> {
         let (database, key) = (self.database, self.string()?);
-        let About { deadline, idle, frequency } = about;
-        match self.value(kind) {
-            Ok(Ok(value)) => Ok(Some(Item::Entry(Entry { database, key, value, deadline, idle, frequency }))),
-            Ok(Err(type_name)) => Ok(Some(Item::Foreign(Foreign { database, key, type_name }))),
+        let About { deadline, idle, frequency, mut losses } = about;
+        match self.value(kind, &mut losses) {
+            Ok(Ok(value)) => {
+                let item = |loss| Item::Loss { subject: describe_key(database, &key), loss };
+                self.queued.extend(losses.into_iter().map(item));
+                Ok(Some(Item::Entry(Entry { database, key, value, deadline, idle, frequency })))
+            }
+            Ok(Err(type_name)) => Ok(Some(Item::Foreign(Foreign { database, key, type_name, deadline }))),
             Err(ReadError::Malformed(EMPTY)) => Ok(None),
             Err(ReadError::Malformed(fault)) => Err(ReadError::Value { key, fault }),
             Err(error) => Err(error),
         }
     }
 
-    /// The value that comes next, or the name of its type where that is a foreign module's.
-    fn value(&mut self, kind: u8) -> Result<Result<Value, String>, ReadError> {
+    /// The value that comes next, or the name of its type if that is unsupported.
+    fn value(&mut self, kind: u8, losses: &mut Vec<Loss>) -> Result<Result<Value, String>, ReadError> {
         let (version, limits) = (self.version, self.limits);
         if kind == kind::MODULE_EARLY {
             return Err(NO_END.into());
@@ -174,12 +220,19 @@ impl<R: Read> FileReader<R> {
         if kind == kind::MODULE
             && let Some(name) = filter::foreign_type(Reader::new(self.window.ahead(LENGTH_BYTES_MAX)?))?
         {
-            self.part(|extent| extent.module())?;
+            self.length()?;
+            self.decode(skip::module_items)?;
             return Ok(Err(name));
         }
-        let value =
-            Reader::stream(&mut Checksummed(self), |reader| read_value_of(version, kind, reader, &limits))?;
-        Ok(Ok(value?))
+        if is_array(version, kind) {
+            self.decode(skip::array)?;
+            return Ok(Err(ARRAY.to_owned()));
+        }
+        self.decode(|reader| {
+            let value = read_value_of(version, kind, reader, &limits)?;
+            losses.extend(reader.take_losses());
+            Ok(Ok(value))
+        })
     }
 
     /// Compares the checksum, if there is one: 0 stands for none.
@@ -214,8 +267,8 @@ impl<R: Read> Iterator for FileReader<R> {
     type Item = Result<Item, ReadError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.over {
-            return None;
+        if self.over || !self.queued.is_empty() {
+            return self.queued.pop_front().map(Ok);
         }
         let item = self.item().transpose();
         self.over = !matches!(item, Some(Ok(_)));

@@ -1,4 +1,5 @@
 mod golden;
+mod unsupported;
 
 use proptest::prelude::*;
 
@@ -65,6 +66,7 @@ fn written(items: &[Item], format: Format) -> (Vec<u8>, Vec<&Entry>) {
                 Err(error) => panic!("{error}"),
             },
             Item::Foreign(foreign) => panic!("{foreign}"),
+            Item::Loss { subject, loss } => panic!("{subject}: {loss}"),
         }
     }
     (writer.finish().unwrap(), refused)
@@ -140,7 +142,7 @@ fn what_cannot_be_read_is_told() {
         (&b""[..], "not an RDB file"),
         (b"REDIS001", "not an RDB file"),
         (b"*3\r\n$3\r\nSET\r\n", "not an RDB file"),
-        (b"REDIS0014\xff", "unsupported RDB version 0014"),
+        (b"REDIS0015\xff", "unsupported RDB version 0015"),
         (b"REDIS0080\xff", "unsupported RDB version 0080"),
         (b"VALKEY011\xff", "unsupported RDB version 011"),
         (b"VALKEY08\n\xff", "unsupported RDB version 08\\n"),
@@ -195,7 +197,7 @@ proptest! {
         }
         let reader = FileReader::open(Window::new(&file[..]), &Limits::DEFAULT).unwrap();
         let items: Vec<Item> = reader.map_while(Result::ok).collect();
-        let kept = items.iter().filter(|item| !matches!(item, Item::Foreign(_))).cloned().collect::<Vec<_>>();
+        let kept = items.iter().filter(|item| !matches!(item, Item::Foreign(_) | Item::Loss { .. })).cloned().collect::<Vec<_>>();
         let (file, refused) = written(&kept, Format::Redis7_4);
         let again = read(&file).unwrap();
         prop_assert_eq!(again.len(), kept.len() - refused.len());

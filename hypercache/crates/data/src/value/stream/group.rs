@@ -158,6 +158,22 @@ impl Group {
         consumer.active = Some(now);
     }
 
+    /// Makes an entry pending and immediately claimable, as Redis's `XNACK` does. Every pending entry needs a consumer
+    /// here, so it gets the one with an empty name, which is also what `XPENDING` shows in Redis.
+    pub fn release(&mut self, id: Id, deliveries: u64) {
+        if let Some(consumer) = self.find_consumer(b"").or_else(|| self.create_consumer(b"", 0)) {
+            let active = self.consumer(consumer).active;
+            self.give(id, Pending { consumer, delivered: 0, deliveries }, 0);
+            self.set_active(consumer, active);
+        }
+    }
+
+    /// Whether the consumer that `release` has created exists and has no entries left.
+    pub fn has_unused_release_consumer(&self) -> bool {
+        let consumer = self.find_consumer(b"").map(|number| self.consumer(number));
+        consumer.is_some_and(|consumer| consumer.seen == 0 && consumer.pending.is_empty())
+    }
+
     /// Notes that an entry that is pending was delivered once more to the consumer that has it.
     pub fn deliver_again(&mut self, id: Id, now: u64) {
         if let Some(pending) = self.pending.get_mut(&id) {

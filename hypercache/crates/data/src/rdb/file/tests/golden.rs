@@ -15,6 +15,7 @@ use crate::value::string::Str;
 
 const REDIS_6_0: &[u8] = include_bytes!("../../../../../../tests/golden/redis-6.0.rdb");
 const REDIS_8_6: &[u8] = include_bytes!("../../../../../../tests/golden/redis-8.6.rdb");
+const REDIS_8_8: &[u8] = include_bytes!("../../../../../../tests/golden/redis-8.8.rdb");
 const VALKEY_9_1: &[u8] = include_bytes!("../../../../../../tests/golden/valkey-9.1.rdb");
 
 /// The keys that all servers have, but for the stream.
@@ -115,7 +116,8 @@ fn redis_8_6() {
     let rest = check(REDIS_8_6, expected, &["requests"]);
     assert!(has_function(&rest));
     let foreign: Vec<_> = rest.iter().filter(|item| matches!(item, Item::Foreign(_))).collect();
-    let vector = Foreign { database: 0, key: b"vector".to_vec(), type_name: "vectorset".to_owned() };
+    let vector =
+        Foreign { database: 0, key: b"vector".to_vec(), type_name: "vectorset".to_owned(), deadline: None };
     assert_eq!(vector.to_string(), "key \"vector\": the value has the unsupported module type vectorset");
     assert_eq!(foreign, [&Item::Foreign(vector)]);
     let requests = rest.iter().find_map(|item| match item {
@@ -123,6 +125,39 @@ fn redis_8_6() {
         _ => None,
     });
     assert_eq!(requests.unwrap().log().len(), 2);
+}
+
+/// This file also has the keys of `tests/golden/rdb-8.8.txt`.
+#[test]
+fn redis_8_8() {
+    let rest = check(REDIS_8_8, [common(), timed()].concat(), &["requests", "released"]);
+    assert!(has_function(&rest));
+    let mut reported: Vec<_> = rest
+        .iter()
+        .filter_map(|item| match item {
+            Item::Foreign(foreign) => Some(foreign.to_string()),
+            Item::Loss { subject, loss } => Some(format!("{subject}: {loss:?}")),
+            _ => None,
+        })
+        .collect();
+    reported.sort();
+    let expected = [
+        "key \"array\": the value has the unsupported type array",
+        "key \"released\": ReleasedEntries",
+        "key \"requests\": Idempotency",
+        "key \"vector\": the value has the unsupported module type vectorset",
+    ];
+    assert_eq!(reported, expected);
+    let released = rest.iter().find_map(|item| match item {
+        Item::Entry(entry) if entry.key == b"released" => entry.value.as_stream()?.group(b"g"),
+        _ => None,
+    });
+    let group = released.unwrap();
+    let pending = group.pending().values();
+    let pending: Vec<_> = pending
+        .map(|it| (text(group.consumer(it.consumer).name()), it.delivered > 0, it.deliveries))
+        .collect();
+    assert_eq!(pending, [(String::new(), false, 7), ("c".to_owned(), true, 1)]);
 }
 
 #[test]

@@ -1,0 +1,27 @@
+//! The parts of Redis and Valkey data that HyperCache cannot represent exactly.
+
+/// Something that is dropped or changed while the value itself is loaded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+pub enum Loss {
+    /// The IDs by which `XADD IDMP` detects duplicates.
+    #[error("the duplicate detection records of XADD IDMP are not imported")]
+    Idempotency,
+    /// Pending stream entries without a consumer.
+    #[error("entries released by XNACK are pending with a consumer whose name is empty")]
+    ReleasedEntries,
+    /// Valkey allows later expiration times than Redis and HyperCache.
+    #[error("hash field TTLs of thousands of years are shortened")]
+    FieldTtl,
+    /// Key metadata that Redis also drops when its module is absent.
+    #[error("optional module metadata is not imported")]
+    OptionalMetadata,
+    /// Key metadata without which Redis refuses to load the key.
+    #[error("required module metadata cannot be imported")]
+    RequiredMetadata,
+    /// Module state outside the keyspace.
+    #[error("module data outside keys, such as search indexes, is not imported")]
+    ModuleData,
+    /// A Valkey cluster node was receiving slots.
+    #[error("the source was receiving slots from another node, so their keys may be incomplete")]
+    SlotImport,
+}

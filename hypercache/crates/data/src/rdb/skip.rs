@@ -1,0 +1,70 @@
+//! Reads past the data that HyperCache cannot hold: arrays, module data and key metadata.
+
+use crate::rdb::Loss;
+use crate::rdb::Malformed;
+use crate::rdb::Reader;
+
+/// The tags of the items that a module writes.
+const MODULE_END: u64 = 0;
+const MODULE_SIGNED: u64 = 1;
+const MODULE_UNSIGNED: u64 = 2;
+const MODULE_FLOAT: u64 = 3;
+const MODULE_DOUBLE: u64 = 4;
+const MODULE_STRING: u64 = 5;
+
+/// The tags of array elements.
+const ARRAY_STRING: u64 = 0;
+const ARRAY_INTEGER: u64 = 1;
+const ARRAY_DOUBLE: u64 = 2;
+const ARRAY_SHORT_STRING: u64 = 3;
+
+/// The flag of a metadata class that a server without its module may ignore.
+const MAY_IGNORE: u32 = 1;
+
+const CORRUPT_MODULE: Malformed = Malformed("corrupt module data");
+const CORRUPT_ARRAY: Malformed = Malformed("corrupt array");
+
+/// Skips a module's items, including the end marker.
+pub(super) fn module_items(reader: &mut Reader<'_>) -> Result<(), Malformed> {
+    loop {
+        match reader.length()? {
+            MODULE_END => return Ok(()),
+            MODULE_SIGNED | MODULE_UNSIGNED => reader.length().map(drop)?,
+            MODULE_FLOAT => reader.array::<4>().map(drop)?,
+            MODULE_DOUBLE => reader.array::<8>().map(drop)?,
+            MODULE_STRING => reader.skip_string()?,
+            _ => return Err(CORRUPT_MODULE),
+        }
+    }
+}
+
+/// Skips an array: its length, an optional insert position, and an index, a tag and a value for each element.
+pub(super) fn array(reader: &mut Reader<'_>) -> Result<(), Malformed> {
+    let elements = reader.length()?;
+    match reader.length()? {
+        0 => {}
+        1 => reader.length().map(drop)?,
+        _ => return Err(CORRUPT_ARRAY),
+    }
+    for _ in 0..elements {
+        let _index = reader.length()?;
+        match reader.length()? {
+            ARRAY_STRING | ARRAY_SHORT_STRING => reader.skip_string()?,
+            ARRAY_INTEGER | ARRAY_DOUBLE => reader.array::<8>().map(drop)?,
+            _ => return Err(CORRUPT_ARRAY),
+        }
+    }
+    Ok(())
+}
+
+/// Skips the metadata that modules have attached to a key: a 32-bit descriptor and module items for each class.
+pub(super) fn key_metadata(reader: &mut Reader<'_>) -> Result<Loss, Malformed> {
+    let mut loss = Loss::OptionalMetadata;
+    for _ in 0..reader.length()? {
+        if u32::from_le_bytes(reader.array()?) & MAY_IGNORE == 0 {
+            loss = Loss::RequiredMetadata;
+        }
+        module_items(reader)?;
+    }
+    Ok(loss)
+}

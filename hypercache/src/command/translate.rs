@@ -1,0 +1,173 @@
+//! Translates the commands that Redis and Valkey write to an append-only file or send to a replica.
+//!
+//! The source propagates a command only if it had an effect, and reports each expiry as a deletion. The translation
+//! relies on both. Commands and options that clients of this server cannot use become commands of the table, or run in
+//! handlers that are not in the table.
+
+mod computed;
+mod expiry;
+mod polygon;
+mod stream;
+mod unsupported;
+
+pub use expiry::Clock;
+pub use unsupported::filter_type;
+
+use std::ops::RangeInclusive;
+
+use crate::command::ReplyError;
+use crate::command::args::Cursor;
+use crate::command::error;
+use crate::command::spec::Handler;
+use crate::command::spec::Keys;
+use crate::rdb::Loss;
+use crate::rdb::payload;
+use crate::resp::Args;
+use crate::resp::OwnedArgs;
+use crate::value::limits::Limits;
+
+/// No translated command has a longer name.
+const NAME_BYTES_MAX: usize = 32;
+
+/// One step of applying a command.
+#[derive(Debug, Clone)]
+pub enum Action {
+    /// Run the original command from the table.
+    Original,
+    /// Run this command from the table.
+    Command(OwnedArgs),
+    /// Run a handler that is not in the table, with the shards of its keys locked.
+    Emulated {
+        /// The handler.
+        handler: Handler,
+        /// The positions of its keys.
+        keys: Keys,
+        /// Its arguments.
+        args: OwnedArgs,
+    },
+    /// The source has written a key of a type that HyperCache does not have.
+    Unsupported {
+        /// The key.
+        key: Vec<u8>,
+        /// The name of the type.
+        type_name: String,
+        /// Whether the command may have removed the last element, and with it the key.
+        may_delete: bool,
+    },
+    /// Delete the keys of these hash slots from all databases.
+    DeleteSlots(Vec<RangeInclusive<u16>>),
+    /// Report that part of the command's effect cannot be represented.
+    Loss(Loss),
+}
+
+/// The steps of one command.
+pub type Translation = Result<Vec<Action>, ReplyError>;
+
+/// Translates a command. One that needs no translation, or is unknown, gives `Action::Original`.
+///
+/// # Errors
+/// The arguments are malformed.
+pub fn translate(args: Args<'_>, clock: Clock) -> Translation {
+    let name = args.get(0).filter(|name| name.len() <= NAME_BYTES_MAX).unwrap_or_default();
+    let name = name.to_ascii_uppercase();
+    match &name[..] {
+        b"SET" if args.len() > 3 => expiry::set(args, clock),
+        b"SETEX" | b"PSETEX" => expiry::setex(&name, args, clock),
+        b"MSETEX" => expiry::msetex(args, clock),
+        b"GETEX" => expiry::getex(args, clock),
+        b"EXPIRE" | b"PEXPIRE" | b"EXPIREAT" | b"PEXPIREAT" => expiry::expire(&name, args, clock),
+        b"HEXPIRE" | b"HPEXPIRE" | b"HEXPIREAT" | b"HPEXPIREAT" => expiry::hexpire(&name, args, clock),
+        b"HSETEX" | b"HGETEX" => expiry::hsetex(&name, args, clock),
+        b"RESTORE" | b"RESTORE-ASKING" => restore(args, clock),
+        // With a condition it is propagated as `DEL`.
+        b"DELEX" if args.len() == 2 => Ok(vec![command([b"DEL", &args[1]])]),
+        b"XADD" => stream::xadd(args),
+        b"XTRIM" => stream::xtrim(args),
+        b"XDELEX" => emulated(stream::xdelex, Keys::ONE, args, 5),
+        b"XACKDEL" => emulated(stream::xackdel, Keys::ONE, args, 6),
+        b"XNACK" => stream::xnack(args),
+        b"XCFGSET" | b"XIDMPRECORD" => Ok(vec![Action::Loss(Loss::Idempotency)]),
+        b"BITOP" if computed::is_new_bitop(args) => {
+            emulated(computed::bitop, Keys::Range { first: 2, last: -1, step: 1 }, args, 4)
+        }
+        b"ZUNIONSTORE" | b"ZINTERSTORE" if computed::aggregates_count(args) => {
+            emulated(computed::store_counts, Keys::DestinationAndNumkeys, args, 4)
+        }
+        b"GEOSEARCHSTORE" if polygon::is_polygon(args) => emulated(polygon::store, Keys::TWO, args, 4),
+        b"TRIMSLOTS" => trim_slots(args),
+        b"CLUSTER" => cluster(args),
+        b"PING" | b"PUBLISH" | b"SPUBLISH" => Ok(Vec::new()),
+        _ => Ok(unsupported::translate(&name, args).unwrap_or_else(|| vec![Action::Original])),
+    }
+}
+
+fn command<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> Action {
+    Action::Command(OwnedArgs::new(parts))
+}
+
+/// A handler may index the first `arguments_min` arguments.
+fn emulated(handler: Handler, keys: Keys, args: Args<'_>, arguments_min: usize) -> Translation {
+    if args.len() < arguments_min {
+        return Err(error::SYNTAX);
+    }
+    Ok(vec![Action::Emulated { handler, keys, args: args.to_owned() }])
+}
+
+/// Reads a count, and then that many groups of `width` arguments.
+fn counted<'a>(args: Args<'a>, cursor: &mut Cursor<'a>, width: usize) -> Result<Args<'a>, ReplyError> {
+    let count = usize::try_from(cursor.integer()?).ok().and_then(|count| count.checked_mul(width));
+    let count = count.filter(|count| (1..=cursor.remaining()).contains(count)).ok_or(error::SYNTAX)?;
+    let start = args.len() - cursor.remaining();
+    *cursor = Cursor::at(args, start + count);
+    Ok(args.from(start).first(count))
+}
+
+fn restore(args: Args<'_>, clock: Clock) -> Translation {
+    let (Some(key), Some(ttl), Some(value)) = (args.get(1), args.get(2), args.get(3)) else {
+        return Err(error::SYNTAX);
+    };
+    let options = args.from(4);
+    let is_absolute = options.iter().any(|option| option.eq_ignore_ascii_case(b"ABSTTL"));
+    let deadline = expiry::restore_deadline(ttl, is_absolute, clock)?;
+    if let Some(type_name) = payload::unsupported_type(value) {
+        let unsupported = Action::Unsupported { key: key.to_vec(), type_name, may_delete: false };
+        let mut actions = vec![command([b"DEL", key]), unsupported];
+        actions.extend(deadline.map(|deadline| command([b"PEXPIREAT", key, deadline.as_bytes()])));
+        return Ok(actions);
+    }
+    let deadline = deadline.as_deref().unwrap_or("0").as_bytes();
+    let restore = command([b"RESTORE", key, deadline, value, b"ABSTTL"].into_iter().chain(options.iter()));
+    let losses = payload::losses(value, &Limits::DEFAULT).into_iter().map(Action::Loss);
+    Ok(std::iter::once(restore).chain(losses).collect())
+}
+
+fn slot(cursor: &mut Cursor<'_>) -> Result<u16, ReplyError> {
+    u16::try_from(cursor.integer()?).map_err(|_| error::SYNTAX)
+}
+
+/// Redis's `TRIMSLOTS RANGES count first last ...`.
+fn trim_slots(args: Args<'_>) -> Translation {
+    let mut cursor = Cursor::at(args, 1);
+    if !cursor.word("RANGES") {
+        return Err(error::SYNTAX);
+    }
+    let mut bounds = Cursor::at(counted(args, &mut cursor, 2)?, 0);
+    let mut ranges = Vec::new();
+    while bounds.remaining() > 0 {
+        ranges.push(slot(&mut bounds)?..=slot(&mut bounds)?);
+    }
+    Ok(vec![Action::DeleteSlots(ranges)])
+}
+
+/// Valkey's `CLUSTER FLUSHSLOT`, and the messages of its slot migration.
+fn cluster(args: Args<'_>) -> Translation {
+    let mut cursor = Cursor::at(args, 1);
+    Ok(vec![if cursor.word("FLUSHSLOT") {
+        let slot = slot(&mut cursor)?;
+        Action::DeleteSlots(vec![slot..=slot])
+    } else if cursor.word("SYNCSLOTS") {
+        Action::Loss(Loss::SlotImport)
+    } else {
+        Action::Original
+    }])
+}
