@@ -2,7 +2,8 @@
 """Copies all keys from a running Redis or Valkey server to a node, then keeps copying changes.
 
 When the script reports "up to date", point the applications at the node and press Ctrl-C. With
---once it exits by itself at that point.
+--once it exits by itself at that point. While the node refuses any key, it reports "incomplete"
+instead. The exit status is 1 if the node lacks keys.
 
 The script follows changes through keyspace notifications. It sets notify-keyspace-events on the
 source and restores the old value on exit. Database N is copied to the store with index N. Keys that
@@ -40,14 +41,12 @@ def databases(source):
 class Changes(threading.Thread):
     """Gathers which keys the source says were changed."""
 
-    def __init__(self, connection, wanted):
+    def __init__(self, connection):
         super().__init__(daemon=True)
-        self.connection, self.keys, self.ended = connection, {database: set() for database in wanted}, None
-        patterns = [f"__keyspace@{database}__:*".encode() for database in wanted]
+        self.connection, self.keys, self.ended = connection, {}, None
         connection.socket.settimeout(None)
-        connection.send([b"PSUBSCRIBE", *patterns])
-        for _ in patterns:
-            connection.reply()
+        connection.send([b"PSUBSCRIBE", b"__keyspace@*__:*"])
+        connection.reply()
         self.start()
 
     def run(self):
@@ -55,7 +54,7 @@ class Changes(threading.Thread):
             while True:
                 _, _, channel, _ = self.connection.reply()
                 place, key = channel.split(b"__:", 1)
-                self.keys[int(place.split(b"@")[1])].add(key)
+                self.keys.setdefault(int(place.split(b"@")[1]), set()).add(key)
         except (OSError, Refused) as error:
             self.ended = error
 
@@ -63,7 +62,7 @@ class Changes(threading.Thread):
         """Some of the keys that are to be copied again."""
         if self.ended:
             raise ConnectionError(f"lost the keyspace notifications of the source ({self.ended}); run the script again")
-        keys = self.keys[database]
+        keys = self.keys.get(database, set())
         return [keys.pop() for _ in range(min(BATCH, len(keys)))]
 
 
@@ -82,7 +81,7 @@ class Copy:
         for key in keys:
             value, left = self.source.reply(), int(self.source.reply())
             gone = value is None or left == -2
-            requests.append([b"DEL", key] if gone else [b"RESTORE", key, b"%d" % max(left, 0), value, b"REPLACE"])
+            requests.append([b"DEL", key] if gone else [b"RESTORE", key, b"%d" % (0 if left < 0 else max(left, 1)), value, b"REPLACE"])
         self.target.send(*requests)
         for request in requests:
             try:
@@ -101,19 +100,24 @@ class Copy:
         return True
 
 
-def follow(copies, changes, once):
+def follow(copies, changes, once, wanted, begin):
     """Copies until nothing is left, or until Ctrl-C."""
     told, was_busy = 0, True
     while True:
+        # A database may get its first key at any time.
+        known = {copy.database for copy in copies}
+        copies.extend(begin(database) for database in sorted({*wanted, *list(changes.keys)} - known))
         busy = any([copy.copy_next_page() for copy in copies])
         for copy in copies:
             changed = changes.take(copy.database)
             copy.copy(changed)
             busy = busy or bool(changed)
+        copied, refused = sum(copy.copied for copy in copies), sum(len(copy.refused) for copy in copies)
         if busy != was_busy or (busy and time.monotonic() - told > 1):
             told, was_busy = time.monotonic(), busy
-            print(f"{sum(copy.copied for copy in copies)} keys copied, {'in progress' if busy else 'up to date'}", flush=True)
-        if not busy and once:
+            idle = f"incomplete: the node refused {refused} keys" if refused else "up to date"
+            print(f"{copied} keys copied, {'in progress' if busy else idle}", flush=True)
+        if not busy and (once or (refused and not copied)):
             return
         if not busy:
             time.sleep(0.05)
@@ -130,16 +134,17 @@ def main():
 
     control = connect(chosen.source, chosen.source_password_file)
     before = control.ask("CONFIG", "GET", "notify-keyspace-events")[1].decode()
-    wanted = databases(control) or [0]
     copies = []
+
+    def begin(database):
+        source = connect(chosen.source, chosen.source_password_file, database)
+        return Copy(source, connect(chosen.target, chosen.target_password_file, database), database)
+
     try:
         control.ask("CONFIG", "SET", "notify-keyspace-events", "".join(sorted(set(before + EVENTS))))
         # Before the first key is read: so no change is missed.
-        changes = Changes(connect(chosen.source, chosen.source_password_file), wanted)
-        for database in wanted:
-            source = connect(chosen.source, chosen.source_password_file, database)
-            copies.append(Copy(source, connect(chosen.target, chosen.target_password_file, database), database))
-        follow(copies, changes, chosen.once)
+        changes = Changes(connect(chosen.source, chosen.source_password_file))
+        follow(copies, changes, chosen.once, databases(control) or [0], begin)
     except KeyboardInterrupt:
         print()
     finally:
@@ -147,6 +152,9 @@ def main():
     for copy in copies:
         for key, refusal in copy.refused.items():
             print(f"database {copy.database}, {os.fsdecode(key)}: {refusal}", file=sys.stderr)
+    if not copies or any(copy.cursor != b"0" for copy in copies):
+        print("copy_from_redis.py: stopped before all keys were copied", file=sys.stderr)
+        return 1
     return 1 if any(copy.refused for copy in copies) else 0
 
 

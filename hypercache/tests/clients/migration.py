@@ -82,6 +82,10 @@ def check(source, target):
     wait_for("changes are followed", lambda: target.ask("GET", "many:7") == b"new" and target.ask("EXISTS", "many:8", "many:9") == b"0")
     target.ask("SELECT", "1")
     assert target.ask("GET", "second") == b"database"
+    source.ask("SELECT", "2")
+    source.ask("SET", "late", "database")
+    target.ask("SELECT", "2")
+    wait_for("a database that was empty is followed", lambda: target.ask("GET", "late") == b"database")
 
 
 def main():
