@@ -35,8 +35,8 @@ if [ ${#packages[@]} -gt 0 ]; then
 fi
 
 # Each package has its own prefix, and only the named programs are linked: Valkey must not shadow redis-server.
-from_conda() { # package=version, program ...
-  local package=$1 prefix=$tools/${1%%=*} program
+from_conda() { # package=version, program ...; with `suffix` set, it is appended to the prefix and to the links
+  local package=$1 prefix=$tools/${1%%=*}${suffix:-} program
   shift
   command -v micromamba >/dev/null 2>&1 || { echo "error: installing $package needs micromamba" >&2; return 1; }
   echo "installing from conda-forge: $package"
@@ -44,7 +44,7 @@ from_conda() { # package=version, program ...
   micromamba create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "$package" >"$prefix.log" 2>&1 ||
     { tail -n 5 "$prefix.log" >&2; return 1; }
   for program in "$@"; do
-    ln --symbolic --force "$prefix/bin/$program" "$tools/bin/$program"
+    ln --symbolic --force "$prefix/bin/$program" "$tools/bin/$program${suffix:-}"
   done
 }
 at_least() { # version, command that prints its version
@@ -57,5 +57,6 @@ at_least 0.19 cargo-deny --version || from_conda cargo-deny=0.19 cargo-deny
 [[ $(redis-server --version) == *" v=7.0."* ]] || from_conda redis-server=7.0 redis-server
 { at_least 20.19 node --version && at_least 10.0 npm --version; } || from_conda nodejs=22 node npm npx
 at_least 1.26 go version || from_conda go-nocgo=1.26 go
-# Valkey only adds a column to the table of hit ratios; hit-ratio.sh reports its absence.
-at_least 9.0 valkey-server --version || from_conda valkey-server=9 valkey-server || true
+# The import tests read the files of these two.
+[[ $(redis-server-8.8 --version 2>&1) == *" v=8.8."* ]] || suffix=-8.8 from_conda redis-server=8.8 redis-server
+[[ $(valkey-server --version 2>&1) == *" v=9.1."* ]] || from_conda valkey-server=9.1 valkey-server

@@ -16,6 +16,7 @@ mod payloads;
 mod requests;
 mod seeds;
 mod source;
+mod translated;
 
 use std::panic::AssertUnwindSafe;
 use std::panic::catch_unwind;
@@ -163,7 +164,8 @@ fn spoiled(random: &mut SmallRng, values: &[Vec<u8>]) -> Vec<u8> {
 
 #[test]
 fn payloads_are_read_or_refused() {
-    let values = dumped::values();
+    let mut values = dumped::values();
+    values.extend(dumped::REDIS_8_8.map(<[u8]>::to_vec));
     let counter = tikv_jemalloc_ctl::thread::allocatedp::read().expect("the allocator counts");
     on_seeds(20_000, |random| spoiled(random, &values), |data| payloads::run(data, || counter.get()));
 }
@@ -181,11 +183,19 @@ fn files_are_read_or_refused() {
     let files = [
         include_bytes!("../golden/redis-6.0.rdb").to_vec(),
         include_bytes!("../golden/redis-8.6.rdb").to_vec(),
+        include_bytes!("../golden/redis-8.8.rdb").to_vec(),
+        b"REDIS0014\xf7\x01\x02\x02\0\xf3\x01\x01\0\0\x10\x05\x01x\0\0\x01k\x01v\xff".to_vec(),
+        b"VALKEY080\xf3\x03job\x02\0\x05\x07\x09\0\x01k\x01v\xff".to_vec(),
         include_bytes!("../golden/valkey-9.1.rdb").to_vec(),
         commands.concat().into_bytes(),
     ];
     let counter = tikv_jemalloc_ctl::thread::allocatedp::read().expect("the allocator counts");
     on_seeds(20_000, |random| spoiled(random, &files), |data| files::run(data, || counter.get()));
+}
+
+#[test]
+fn commands_of_other_servers_are_replayed_or_refused() {
+    on_seeds(300, translated::input, translated::run);
 }
 
 #[test]

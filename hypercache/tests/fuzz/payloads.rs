@@ -1,6 +1,7 @@
 //! The reader of values that `RESTORE` takes, fed with anything under a right checksum.
 
 use hypercache::rdb::payload;
+use hypercache::rdb::version;
 use hypercache::value::limits::Limits;
 
 /// Bytes that a value may ask the allocator for, for each byte of its payload: compression has its limits, and a place in
@@ -12,12 +13,14 @@ const ALLOCATED_AT_ONCE: u64 = 1 << 20;
 /// A value is read or refused; one that is read is written, and read again as one that is written in the same length.
 /// `allocated` counts the bytes that this thread has asked for since it began.
 pub fn run(data: &[u8], allocated: impl Fn() -> u64) {
+    let sealed = payload::sealed(data.to_vec(), version::REDIS_NEWEST);
+    let is_unsupported = payload::unsupported_type(&sealed).is_some();
     let before = allocated();
-    let Ok(value) = payload::value_of(&payload::sealed(data.to_vec(), payload::VERSION), &Limits::DEFAULT)
-    else {
+    let Ok(value) = payload::value_of(&sealed, &Limits::DEFAULT) else {
         return check_allocated(data, allocated() - before);
     };
     check_allocated(data, allocated() - before);
+    assert!(!is_unsupported, "a value of an unsupported type was read");
     let written = payload::of_value(value.view());
     drop(value);
     let again = payload::value_of(&written, &Limits::DEFAULT).expect("what is written can be read");

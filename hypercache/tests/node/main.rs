@@ -22,6 +22,7 @@ mod eviction;
 mod filters;
 mod guard;
 mod hostile;
+mod import;
 mod insight;
 mod lifecycle;
 mod limits;

@@ -1,0 +1,130 @@
+//! Files and `DUMP` payloads of Redis 8.8.
+
+use super::source::REDIS_8;
+use super::source::Source;
+use super::*;
+
+#[test]
+fn the_files_of_a_random_load_give_what_a_restart_gives() {
+    load::compare_files(REDIS_8);
+}
+
+#[test]
+fn an_aof_without_a_preamble_gives_what_a_restart_gives() {
+    load::compare_aof_without_preamble(REDIS_8);
+}
+
+fn dump(client: &mut Client, key: &str) -> Vec<u8> {
+    let Frame::Bulk(payload) = client.run(&format!("DUMP {key}")) else { panic!("{key} is missing") };
+    payload.to_vec()
+}
+
+#[test]
+fn the_keys_of_unsupported_types_that_remain_are_listed() {
+    let mut source = Source::start(REDIS_8);
+    let mut client = source.client();
+    run_all(
+        &mut client,
+        &["ARSET base 0 text 1 2.5", "ARSET deleted 0 x", "ARSET emptied 0 x", "ARSET old 0 x"],
+    );
+    source.rewrite("yes");
+    let payload = dump(&mut client, "base");
+    client.command(&[&b"RESTORE"[..], b"restored", b"0", &payload[..]]);
+    run_all(
+        &mut client,
+        &["DEL deleted", "ARDEL emptied 0", "RPUSH emptied a", "SET old text", "RENAME base new"],
+    );
+    run_all(&mut client, &["VADD vector VALUES 2 1 0 e", "MOVE vector 2", "SWAPDB 2 5"]);
+    run_all(&mut client, &["ARINSERT expired x", "PEXPIRE expired 1"]);
+    crate::telemetry_support::wait_for("the key has expired", || {
+        (client.text("EXISTS expired") == "0").then_some(())
+    });
+    source.stop();
+    let expected = [
+        "skipped: key \"new\": the value has the unsupported type array",
+        "skipped: key \"restored\": the value has the unsupported type array",
+        "skipped: key \"vector\" in database 5: the value has the unsupported module type vectorset",
+    ];
+    let check = |outcome: Outcome, code| {
+        let mut listed: Vec<_> = outcome.text.lines().filter(|line| line.starts_with("skipped:")).collect();
+        listed.sort_unstable();
+        assert_eq!((outcome.code, &listed[..]), (Some(code), &expected[..]), "{}", outcome.text);
+    };
+    for file in [source.aof(), source.rdb()] {
+        let directory = directory();
+        check(import(&directory, &file, &[]), 1);
+        let node = start(&directory);
+        let replies = [("DBSIZE", "2"), ("GET old", "text"), ("LLEN emptied", "1")];
+        expect(&mut node.client(), &replies);
+        check(import_into(&node, &file, &[]), 1);
+        check(import_into(&node, &file, &["--allow-partial"]), 0);
+        expect(&mut node.client(), &replies);
+        let reply = node.client().command(&[&b"RESTORE"[..], b"array", b"0", &payload[..]]);
+        assert_eq!(crate::client::text(&reply), "ERR the value has the unsupported type array");
+    }
+}
+
+#[test]
+fn stream_state_without_an_equivalent_gives_warnings() {
+    let mut source = Source::start(REDIS_8);
+    let mut client = source.client();
+    run_all(
+        &mut client,
+        &["XADD s 1 f v", "XADD s 2 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >"],
+    );
+    run_all(&mut client, &["XACKDEL s g IDS 1 1", "XNACK s g FAIL IDS 1 2", "MSETEX 1 k v EX 100000"]);
+    run_all(&mut client, &["XADD once IDMP p 1 * f v", "XADD once IDMP p 1 * f v"]);
+    source.stop();
+    for file in [source.aof(), source.rdb()] {
+        let directory = directory();
+        let outcome = import(&directory, &file, &[]);
+        outcome.assert(0, "warning: key \"s\": entries released by XNACK");
+        outcome.assert(0, "warning: key \"once\": the duplicate detection records");
+        let node = start(&directory);
+        expect(&mut node.client(), &[("XLEN s", "1"), ("XLEN once", "1"), ("GET k", "v")]);
+        let claimed = node.client().text("XAUTOCLAIM s g other 86400000 0 JUSTID");
+        assert!(claimed.contains("2-0"), "{claimed}");
+    }
+}
+
+#[test]
+fn the_wal_has_a_restored_value_in_a_format_that_earlier_releases_read() {
+    let source = Source::start(REDIS_8);
+    run_all(&mut source.client(), &["XADD s 1 f v"]);
+    let (payload, directory) = (dump(&mut source.client(), "s"), directory());
+    let mut node = start(&directory);
+    node.client().command(&[&b"RESTORE"[..], b"s", b"100000000", &payload[..]]);
+    let (recoded, deadline) = (dump(&mut node.client(), "s"), node.client().text("PEXPIRETIME s"));
+    node.signal(rustix::process::Signal::TERM);
+    node.ended();
+    let output = Command::new("sh").args(["-c", "cat data/*/log/*/*"]).current_dir(directory.path()).output();
+    let wal = output.unwrap().stdout;
+    let has = |payload: &[u8]| wal.windows(payload.len()).any(|bytes| bytes == payload);
+    assert!(has(&recoded) && !has(&payload));
+    expect(&mut start(&directory).client(), &[("XLEN s", "1"), ("PEXPIRETIME s", &deadline)]);
+}
+
+#[test]
+fn the_copy_script_fails_if_the_target_refuses_keys() {
+    let (source, node) = (Source::start(REDIS_8), TestNode::start());
+    let copy = |options: &[&str]| {
+        let mut command = Command::new("python3");
+        command.arg("-B").arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/copy_from_redis.py"));
+        outcome(
+            command
+                .arg(format!("--source={}", source.address()))
+                .arg(format!("--target={}", node.resp))
+                .args(options),
+        )
+    };
+    run_all(&mut source.client(), &["ARSET array 0 x"]);
+    let all_refused = copy(&[]);
+    run_all(&mut source.client(), &["SET k v"]);
+    for outcome in [all_refused, copy(&["--once"])] {
+        outcome.assert(1, "database 0, array: -ERR the value has the unsupported type array");
+        assert!(!outcome.text.contains("up to date"), "{}", outcome.text);
+    }
+    run_all(&mut source.client(), &["DEL array"]);
+    copy(&["--once"]).assert(0, "1 keys copied, up to date");
+    expect(&mut node.client(), &[("GET k", "v")]);
+}

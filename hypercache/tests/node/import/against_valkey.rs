@@ -1,0 +1,14 @@
+//! Files of Valkey 9.1.
+
+use super::source::VALKEY;
+use super::*;
+
+#[test]
+fn the_files_of_a_random_load_give_what_a_restart_gives() {
+    load::compare_files(VALKEY);
+}
+
+#[test]
+fn an_aof_without_a_preamble_gives_what_a_restart_gives() {
+    load::compare_aof_without_preamble(VALKEY);
+}
