@@ -18,7 +18,6 @@ use crate::admin::Handler;
 use crate::admin::NodeState;
 use crate::admin::handler::ClusterEdit;
 use crate::admin::store::clustered::refusal;
-use crate::client::CloseReason;
 use crate::client::Session;
 use crate::client::Slot;
 use crate::client::parked::Answer;
@@ -131,13 +130,12 @@ pub fn run_in_background(
     }
     let parked = Arc::new(Parked::new(call, None));
     session.park(Waiting::new(Arc::clone(&parked), None, Slot::EMPTY));
-    let (node, editor, client) = (Arc::clone(node), Editor::of(session), Arc::clone(&session.client));
+    let (node, editor) = (Arc::clone(node), Editor::of(session));
     let mut reply = ReplyWriter::new(session.protocol());
     let work = move || {
         let began = Instant::now();
         let flow = node.telemetry.scope(|| execute(&parked.call(), &editor, &node, &mut reply));
-        let closes = matches!(flow, Ok(Flow::Close));
-        let result = flow.map(|_| Execution::default());
+        let result = flow.map(|flow| Execution { flow, ..Execution::default() });
         parked.answer_if(|| {
             Some(Answer::Ran {
                 reply: reply.take(),
@@ -146,11 +144,6 @@ pub fn run_in_background(
                 due: PendingCommit::default(),
             })
         });
-        if closes {
-            // The connection sends the reply in the step in which it stops waiting.
-            wait_until(Instant::now() + PROPOSAL_TIMEOUT, || client.parked().is_none());
-            client.cut(CloseReason::Killed);
-        }
     };
     if let Err(error) = std::thread::Builder::new().name("shared-state".to_owned()).spawn(work) {
         session.unpark();

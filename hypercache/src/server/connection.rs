@@ -9,6 +9,7 @@ mod receiving;
 mod sending;
 #[cfg(test)]
 mod tests;
+mod waiting;
 
 pub(super) use conversation::Admission;
 pub(super) use conversation::Conversation;
@@ -20,21 +21,16 @@ use std::hint::cold_path;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::Context;
 use std::task::Poll;
-use std::time::Duration;
 use std::time::Instant;
 
 use tokio::io::AsyncRead;
-use tokio::io::AsyncReadExt;
 use tokio::io::AsyncWrite;
 
 use crate::client::Activity;
 use crate::client::Client;
 use crate::client::CloseReason;
 use crate::client::Session;
-use crate::client::parked::Answer;
-use crate::client::parked::Parked;
 use crate::client::pause;
 use crate::client::pending_commit::PendingCommit;
 use crate::client::session::ReplyMode;
@@ -44,7 +40,6 @@ use crate::command::Execution;
 use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::context::ahead::Lookahead;
-use crate::command::context::wait::Unserved;
 use crate::command::spec::NodeCommand;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
@@ -56,7 +51,6 @@ use crate::resp::request::Parser;
 use crate::resp::request::ProtocolError;
 use crate::resp::request::is_http_word;
 use crate::resp::written::Written;
-use crate::routing::routed;
 use crate::server::Shared;
 use crate::server::connection::conversation::Closing;
 use crate::server::connection::ending::Ending;
@@ -319,68 +313,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             Progress::Gathering => Box::pin(self.gather()).await,
             Progress::Arrived | Progress::End(_) => progress,
         })
-    }
-
-    /// Waits for the reply to a command, and meanwhile for the client to go; what it sends is kept for later. May be given
-    /// up and begun again.
-    async fn wait(&mut self) -> io::Result<Progress> {
-        let room = self.shared.settings.max_query_buffer();
-        while let Some(waiting) = self.session.waiting() {
-            let has_room = self.pending.len() < room && oversized::may_buffer(self.pending.len());
-            tokio::select! {
-                biased;
-                () = waiting.over() => break,
-                read = self.stream.read_buf(&mut self.pending), if has_room => {
-                    if read? == 0 {
-                        return Ok(Progress::End(Ending::Client));
-                    }
-                }
-            }
-        }
-        Ok(poll_fn(|cx| Poll::Ready(self.go_on(cx))).await)
-    }
-
-    /// Sends the reply that has come. What is pending is a batch of its own.
-    fn go_on(&mut self, cx: &mut Context<'_>) -> Progress {
-        if let Some(waiting) = self.session.unpark() {
-            if routed::resend(&waiting, &mut self.session) {
-                return Progress::Waiting;
-            }
-            if let Some(error) = waiting.parked.error()
-                && routed::closes_connection(&error, &self.session, &self.shared.registry)
-            {
-                self.measure_parked(&waiting.parked, &Err(error), Duration::ZERO, 0);
-                return Progress::End(Ending::NotReplicated);
-            }
-            let buffers = Rc::clone(&self.buffers);
-            let reply = &mut *buffers.reply.borrow_mut();
-            reply.clear(REPLY_BYTES_KEPT);
-            reply.set_protocol(self.session.protocol());
-            self.complete(&waiting.parked, reply);
-        }
-        self.send(cx);
-        self.account();
-        if self.pending.is_empty() { Progress::Read } else { Progress::Run }
-    }
-
-    fn complete(&mut self, parked: &Parked, reply: &mut ReplyWriter) {
-        let (result, took) = match parked.take() {
-            Some(Answer::Ran { reply: written, result, took, due }) => {
-                self.session.await_commit(due);
-                reply.raw(&written);
-                (result, took)
-            }
-            Some(Answer::Unserved) | None => {
-                parked.unserved.unwrap_or(Unserved::Null).write(reply);
-                (Ok(Execution::default()), Duration::ZERO)
-            }
-        };
-        self.measure_parked(parked, &result, took, reply.len());
-        let (call, session) = (parked.call(), &mut self.session);
-        session.client.tracking.set_caching(false);
-        conclude(result, session, 0, reply);
-        session.end_batch(call.position + 1);
-        self.note(call.command.id, 0, (0, 0), reply.len());
     }
 
     /// Runs the commands in `input` one after the other; their replies are in the thread's reply buffer then.

@@ -158,7 +158,9 @@ fn connections_of_a_changed_user_are_treated_alike_on_all_nodes() {
     (0..3).for_each(|index| nodes.assert_refused(index, "app secret"));
     assert_eq!(idle.text("PING"), "PONG", "a disabled user keeps its connections");
 
-    assert_eq!(deleting.text("ACL DELUSER app nobody"), "1");
+    // The command that follows in the pipeline gets no reply.
+    deleting.send("ACL DELUSER app nobody\r\nPING\r\n");
+    assert_eq!(deleting.reply(), Frame::Integer(1));
     assert!(deleting.has_ended() && idle.has_ended());
     assert_eq!(admin.text("ACL GETUSER app"), "(nil)");
 }
