@@ -20,6 +20,7 @@ use crate::command::Call;
 use crate::command::Execution;
 use crate::command::Flow;
 use crate::command::ReplyError;
+use crate::command::error::OUT_OF_MEMORY;
 use crate::command::spec::Flags;
 use crate::command::spec::NodeCommand;
 use crate::command::spec::Run;
@@ -116,12 +117,14 @@ impl<E: Executor> Executor for Observed<E> {
         remote: &Remote,
         reply_bytes: usize,
     ) {
-        session.called = true;
+        // As on the leader, a write that finds no room is rejected rather than failed.
+        session.called = !result.as_ref().is_err_and(|error| *error == OUT_OF_MEMORY);
+        let stage = if session.called { Stage::Executed } else { Stage::Refused };
         let (deferred, execution_ns) = (session.defer(), remote.execution_ns);
         deferred.waited.extend(remote.waited);
         if let Some(observed) = deferred.next_forwarded() {
             (observed.stage, observed.execution_ns, observed.reply_bytes) =
-                (Stage::Executed, execution_ns, reply_bytes);
+                (stage, execution_ns, reply_bytes);
             match result {
                 Ok(done) => observed.effects = done.effects,
                 Err(error) => observed.error = Some(Box::new(error.clone())),
