@@ -1,6 +1,9 @@
 //! Clients in `MONITOR`: each gets a line about every command that is executed.
 
+use std::fmt;
 use std::sync::Arc;
+use std::sync::OnceLock;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -18,19 +21,42 @@ use crate::diagnostics::redaction;
 use crate::resp::Args;
 use crate::resp::quoted::quote;
 
+type SendLine = dyn Fn(&Command, usize, Origin, &[u8]) + Send + Sync;
+
+/// Passes a line to the monitors of other nodes, given its command, store and origin.
+pub struct Mirror(pub Box<SendLine>);
+
+impl fmt::Debug for Mirror {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Mirror")
+    }
+}
+
 /// Who monitors.
 #[derive(Debug, Default)]
 pub struct Monitors {
-    /// The only thing that a command looks at while nobody monitors.
     count: AtomicUsize,
+    /// Whether another node wants the lines.
+    is_mirrored: AtomicBool,
+    mirror: OnceLock<Mirror>,
     clients: RwLock<HashMap<u64, Arc<Client>>>,
 }
 
 impl Monitors {
-    /// Whether anybody monitors.
+    /// Whether a client monitors, here or on another node.
     #[inline]
     pub fn any(&self) -> bool {
-        self.count.load(Relaxed) > 0
+        self.count.load(Relaxed) > 0 || self.is_mirrored.load(Relaxed)
+    }
+
+    /// Sets where lines go while another node wants them.
+    pub fn mirror_to(&self, mirror: Mirror) {
+        self.mirror.get_or_init(|| mirror);
+    }
+
+    /// Sets whether another node wants the lines.
+    pub fn set_mirrored(&self, is_mirrored: bool) {
+        self.is_mirrored.store(is_mirrored, Relaxed);
     }
 
     /// How many monitor.
@@ -64,8 +90,16 @@ impl Monitors {
         }
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let line = line(now, command, args, store, origin);
+        self.deliver(line.as_bytes());
+        if let Some(Mirror(send)) = self.mirror.get().filter(|_| self.is_mirrored.load(Relaxed)) {
+            send(command, store, origin, line.as_bytes());
+        }
+    }
+
+    /// Sends a line to this node's monitors.
+    pub fn deliver(&self, line: &[u8]) {
         for client in self.clients.read().values() {
-            client.deliver(line.as_bytes());
+            client.deliver(line);
         }
     }
 }

@@ -78,11 +78,7 @@ impl Router {
     }
 
     fn send_busy_state(&self) {
-        let (Some(relay), Some(me)) = (self.relay.get(), self.view.me()) else { return };
-        // Without unsharded stores no node needs the message, and one may run a build that rejects it.
-        if self.view.map().placements.keys().all(|group| group.is_sharded()) {
-            return;
-        }
+        let (Some(relay), Some(me)) = (self.unsharded_relay(), self.view.me()) else { return };
         let _sending = self.busy.sending.lock();
         let state: &[u8] = match self.registry.script_gate().overdue() {
             Some(Overdue::Script) => b"SCRIPT",

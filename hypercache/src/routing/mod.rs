@@ -10,6 +10,7 @@ mod busy;
 pub mod forward;
 mod leaderless;
 pub mod merge;
+mod monitors;
 pub mod plan;
 mod redirect;
 pub mod relay;
@@ -51,6 +52,7 @@ use crate::routing::busy::BusyNodes;
 use crate::routing::forward::links::Links;
 use crate::routing::forward::remote_session::RemoteSessions;
 use crate::routing::leaderless::Outage;
+use crate::routing::monitors::RemoteMonitors;
 use crate::routing::plan::Planner;
 use crate::routing::relay::Relay;
 use crate::routing::scripts::ScriptSources;
@@ -75,6 +77,7 @@ pub struct Router {
     tracking_clients: Arc<TrackingClients>,
     scripts: ScriptSources,
     busy: BusyNodes,
+    monitors: RemoteMonitors,
     /// Has one more reference for each client that is blocked on another node.
     blocked: Arc<()>,
 }
@@ -96,6 +99,7 @@ impl Router {
             tracking_clients: Arc::default(),
             scripts: ScriptSources::default(),
             busy: BusyNodes::default(),
+            monitors: RemoteMonitors::default(),
             blocked: Arc::default(),
         }
     }
@@ -118,6 +122,11 @@ impl Router {
     /// The number of this node's clients whose blocking command has been forwarded.
     pub fn clients_blocked_elsewhere(&self) -> usize {
         Arc::strong_count(&self.blocked) - 1
+    }
+
+    /// The relay, if the cluster has unsharded stores. Otherwise a node may run a build that rejects messages about them.
+    fn unsharded_relay(&self) -> Option<&Arc<Relay>> {
+        self.relay.get().filter(|_| self.view.map().placements.keys().any(|group| !group.is_sharded()))
     }
 
     /// Whether a store is unsharded.

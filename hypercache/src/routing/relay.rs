@@ -127,6 +127,16 @@ impl Relay {
         }
     }
 
+    /// Queues a message for a node unless its queue is a quarter full, which leaves the rest to more important messages.
+    pub(super) fn send_if_uncongested(&self, node: NodeId, message: &[&[u8]]) {
+        let mut queues = self.queues.lock();
+        let queue = queues.entry(node).or_default();
+        let is_congested = queue.next.as_ref().is_some_and(|batch| batch.body.len() >= QUEUE_BYTES_MAX / 4);
+        if is_congested || self.push(node, queue, message).is_none() {
+            catalogue::CLUSTER_MESSAGES_DROPPED.of(&[]).increment(1);
+        }
+    }
+
     /// Waits until a node has answered all messages that are queued for it now.
     pub async fn delivered_to(&self, node: NodeId) {
         let newest = self.queues.lock().get(&node).and_then(|queue| queue.newest.clone());

@@ -290,6 +290,11 @@ impl<E: Executor> Routed<E> {
             SessionCommand::Ping if session.outbox.is_none() => {
                 router.check_leader_not_busy(call, session)?
             }
+            SessionCommand::Monitor => {
+                if let Some(held) = router.prepare_monitor(session) {
+                    return Ok(held);
+                }
+            }
             SessionCommand::Unwatch => session.remote.clear(),
             SessionCommand::ClientTracking => {
                 if let Some(held) = router.prepare_tracking(call, session)? {

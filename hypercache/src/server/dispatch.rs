@@ -47,10 +47,12 @@ pub struct Dispatch {
 }
 
 impl Dispatch {
-    /// A dispatcher that runs scripts on the calling thread. It connects the node's client-side caching to its router.
+    /// A dispatcher that runs scripts on the calling thread. It connects the node's client-side caching and monitors to its
+    /// router.
     pub fn new(engine: Engine, node: Arc<NodeState>) -> Self {
         if let Some(router) = &node.router {
             router.set_tracking(Arc::clone(node.notifier.tracking()));
+            router.share_monitors(&node.diagnostics);
         }
         Self { engine: Arc::new(engine), node, scripts: None }
     }
@@ -115,7 +117,7 @@ impl Executor for Dispatch {
         if outcome.as_ref().is_err_and(|error| *error == error::OUT_OF_MEMORY) {
             cold_path();
             session.called = false;
-        } else {
+        } else if self.node.diagnostics.monitors.any() && !self.is_shown_by_sender(call, session) {
             self.show(call, store, || session.origin());
         }
         // It holds for one command or one transaction; one that waits has yet to run.
@@ -198,6 +200,14 @@ impl Dispatch {
             cold_path();
             monitors.show(call.command, call.args, store, origin());
         }
+    }
+
+    /// Whether the node that forwarded a command has already shown it to the monitors of all nodes.
+    #[cold]
+    fn is_shown_by_sender(&self, call: &Call<'_>, session: &Session) -> bool {
+        session.for_peer
+            && matches!(call.command.spec.run, Run::Session(SessionCommand::Multi))
+            && self.node.router.as_ref().is_some_and(|router| router.is_unsharded(session.store))
     }
 
     fn may_debug(&self, session: &Session) -> bool {

@@ -44,7 +44,7 @@ const MODULES: &[(&str, &str)] = &[
     ("accounting", "COMMON allocator client pubsub durability"),
     ("backup", "COMMON persistence cluster client durability"),
     ("migration", "COMMON rdb persistence cluster client engine durability"),
-    ("routing", "COMMON cluster client pubsub engine recovery durability"),
+    ("routing", "COMMON cluster client pubsub diagnostics engine recovery durability"),
     ("security", "COMMON client engine recovery"),
     (
         "admin",

@@ -525,6 +525,7 @@ async fn keep_visits(handler: Weak<ForwardHandler>) {
         let router = Arc::clone(&handler.router);
         drop(handler);
         router.renew_busy_state();
+        router.renew_monitors();
         router.confirm_visits().await;
     }
 }

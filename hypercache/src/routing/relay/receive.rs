@@ -13,6 +13,8 @@ use crate::resp::request::Limits;
 use crate::resp::request::Parser;
 use crate::routing::Router;
 use crate::routing::busy::BUSY;
+use crate::routing::monitors::MONITOR;
+use crate::routing::monitors::MONITORED;
 use crate::routing::scripts::FORGET_SCRIPTS;
 
 /// `READ client key ...`
@@ -42,6 +44,9 @@ pub fn receive(body: &[u8], limits: &Limits, broker: &Broker, router: &Router) -
             0
         } else if args.get(0) == Some(BUSY) {
             router.busy.apply(args).ok_or("malformed BUSY message")?;
+            0
+        } else if matches!(args.get(0), Some(MONITOR | MONITORED)) {
+            router.monitors.apply(args).ok_or("malformed monitor message")?;
             0
         } else {
             let applied = router.tracking.get().and_then(|tracking| apply(args, tracking));

@@ -1,6 +1,7 @@
 //! Through any node, an unsharded store behaves like a standalone one.
 
 mod busy;
+mod monitor;
 mod tracking;
 
 use hypercache::resp::frame::Frame;
@@ -68,6 +69,7 @@ fn every_node_serves_an_unsharded_store_like_one_server() {
         messages(node, &cluster.nodes);
     }
     tracking::in_every_mode(&cluster);
+    monitor::on_every_node(&cluster);
     cluster_port(&cluster);
     other_placement_groups(&cluster);
     memory_limits(&cluster);
@@ -242,7 +244,12 @@ fn memory_limits(cluster: &Cluster) {
     let load = "FUNCTION LOAD `#!lua name=late\nredis.register_function('late', function() end)`";
     check(&mut cluster.nodes[0].client(), &[("CONFIG SET maxmemory-policy noeviction maxmemory 1", "OK")]);
     for node in &cluster.nodes {
-        check_error(&mut node.client(), load, "OOM command not allowed");
+        let mut client = node.client();
+        check_error(&mut client, load, "OOM command not allowed");
+        check_error(&mut client, "SETNX refused 1", "OOM command not allowed");
+        let statistics = client.text("INFO commandstats");
+        let line = statistics.lines().find(|line| line.starts_with("cmdstat_setnx:")).unwrap();
+        assert!(line.contains(":calls=0,") && line.ends_with("rejected_calls=1,failed_calls=0"), "{line}");
     }
 }
 
