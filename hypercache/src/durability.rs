@@ -165,6 +165,7 @@ impl Durability {
     ///
     /// # Errors
     /// As `admit`.
+    #[inline]
     pub fn admit_to(&self, store: &Store) -> Result<(), ReplyError> {
         self.admit(|mode| store.persistence_mode() == mode)
     }

@@ -33,6 +33,7 @@ pub struct Caller<'a> {
 
 impl Caller<'_> {
     /// The same as what is remembered with each key that it changes.
+    #[inline(always)]
     pub fn author(&self) -> Author {
         let mut author = Author::new(self.client.id, self.client.address, self.via, self.trace);
         (author.user, author.name) = (self.user, self.client.name_number());

@@ -116,8 +116,19 @@ impl Diagnostics {
     }
 
     /// Notes a command that was executed, where somebody wants to know of it.
-    #[inline]
+    #[inline(always)]
     pub fn executed(&self, call: &Call<'_>, session: &Session, measured: Measured) {
+        if self.latency.wants(measured.execution_ns)
+            || self.hot_keys.active()
+            || self.log.wants(call.args.extent(), measured)
+            || call.command.spec.keys == Keys::None
+        {
+            self.note(call, session, measured);
+        }
+    }
+
+    #[inline(never)]
+    fn note(&self, call: &Call<'_>, session: &Session, measured: Measured) {
         if self.latency.wants(measured.execution_ns) {
             let fast = call.command.spec.flags.has(Flags::FAST);
             self.latency.add(if fast { "fast-command" } else { "command" }, measured.execution_ns);

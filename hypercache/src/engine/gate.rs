@@ -31,8 +31,13 @@ fn misshapen(command: &Command, args: Args<'_>) -> ReplyError {
 /// Whether a client that has subscribed may run this: in RESP2 its replies could not be told from messages.
 ///
 /// Nor may one that monitors work on data: Redis takes it for a kind of replica.
-#[inline]
+#[inline(always)]
 pub fn subscriber(command: &Command, session: &Session) -> Result<(), ReplyError> {
+    if session.monitoring.is_some() || session.has_subscribed() { listener(command, session) } else { Ok(()) }
+}
+
+#[inline(never)]
+fn listener(command: &Command, session: &Session) -> Result<(), ReplyError> {
     let flags = command.spec.flags;
     if session.monitoring.is_some() && (flags.has(Flags::READONLY) || flags.has(Flags::WRITE)) {
         return Err(ReplyError::err("Replica can't interact with the keyspace"));

@@ -26,15 +26,21 @@ pub(super) fn observe(store: &Store, call: &Call<'_>, reply_bytes: usize) {
 }
 
 /// Whether this command is one that is looked at: by chance, so that no rhythm of commands hides a key.
-#[inline]
+#[inline(always)]
 fn is_due() -> bool {
     let left = LEFT.get() - 1;
     if left > 0 {
         LEFT.set(left);
         return false;
     }
-    LEFT.set(rand::rng().random_range(1..2 * INTERVAL));
+    draw_interval();
     true
+}
+
+#[cold]
+#[inline(never)]
+fn draw_interval() {
+    LEFT.set(rand::rng().random_range(1..2 * INTERVAL));
 }
 
 /// Counts a command that has moved so many bytes for the keys that it names: one of them stands for all.
