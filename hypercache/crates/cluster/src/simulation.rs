@@ -387,7 +387,9 @@ fn what_nodes_do_wrong_is_found() {
         "lacks acknowledged writes",
     ]) {
         // With some seeds, an assertion in openraft fails before the simulation's own check can.
-        let mut failures = (1..20).filter_map(|seed| run_alone(seed, Some(flaw)).err());
+        // Each run takes seconds, and the low seeds do not expose `Forgets`.
+        let first = if matches!(flaw, Flaw::Forgets) { 13 } else { 1 };
+        let mut failures = (first..first + 20).filter_map(|seed| run_alone(seed, Some(flaw)).err());
         assert!(failures.any(|output| output.contains(found)), "no seed reports {flaw:?} as {found:?}");
     }
 }
