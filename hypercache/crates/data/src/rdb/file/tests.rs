@@ -125,7 +125,8 @@ fn old_marks_are_read() {
     // A slot, what a module keeps beside its keys, and a checksum that was not made.
     let others = b"REDIS0012\xf7\x05\x02\x01\x01\x07\x03abcd\x04abcdefgh\x05\x01x\x00\xf4\x01\x02\x03\x00\x01c\x01d\xff\
         \0\0\0\0\0\0\0\0";
-    assert_eq!(read(others).unwrap(), [text("c", b"d", None)]);
+    let module = Item::Loss { subject: "module AAAAAAAAA".to_owned(), loss: Loss::ModuleData };
+    assert_eq!(read(others).unwrap(), [module, text("c", b"d", None)]);
 }
 
 /// Redis passes over them, too.
