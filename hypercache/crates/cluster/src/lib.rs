@@ -3,6 +3,7 @@
 //! Nodes find each other by `gossip`, and the `controller` forms them into a Raft group (`raft`). The group replicates the
 //! `metadata`: the members, each partition's leader and replicas, and the stores. Every node reads its own `ClusterMap`.
 
+mod blocking;
 pub mod capacity;
 pub mod controller;
 pub mod features;
@@ -289,29 +290,6 @@ impl Cluster {
             shared.catch_up(&decided).await;
             decided
         }
-    }
-
-    /// As `decide`, and waits until it holds on all nodes that can be reached. Blocks its thread.
-    ///
-    /// # Errors
-    /// As `decide`.
-    pub fn change(&self, change: Change, within: Duration) -> Result<u64, ProposeError> {
-        let (deciding, shared) = (self.decide(change, within), Arc::clone(&self.shared));
-        let (sender, changed) = std::sync::mpsc::sync_channel(1);
-        let changing = async move {
-            let proposed = deciding.await;
-            if let Ok(version) = proposed {
-                // Where a node is slow the change holds all the same.
-                drop(tokio::time::timeout(within, shared.followed_by_all(version, within)).await);
-            }
-            // Who has asked may have gone.
-            drop(sender.send(proposed));
-        };
-        match self.runtime.lock().as_ref() {
-            Some(runtime) => drop(runtime.spawn(changing)),
-            None => return Err(ProposeError::NoLeader),
-        }
-        changed.recv().unwrap_or(Err(ProposeError::NoLeader))
     }
 
     /// Whether every member supports the features of a level.

@@ -217,6 +217,7 @@ fn answer(
     match &asked.change {
         Change::MakeStore(_) => {
             StoreCreated { store, new, user, client, client_id }.emit();
+            await_replicas(cluster, registry, store);
             let agreement = Arc::clone(&cluster.agreed().borrow());
             let made = agreement.stores.iter().find(|(_, made)| made.name == *store);
             reply.count(made.map_or(0, |(index, _)| *index));
@@ -242,6 +243,24 @@ fn answer(
         }
     }
     Ok(())
+}
+
+/// Waits until a new store accepts writes. The partitions of a new placement group start with only their leader in sync.
+fn await_replicas(cluster: &Cluster, registry: &Registry, store: &str) {
+    let Some(group) = registry.find_by_name(store).map(|store| store.group()) else { return };
+    let is_short = || {
+        let agreement = Arc::clone(&cluster.agreed().borrow());
+        agreement
+            .map
+            .partitions()
+            .any(|(id, partition)| id.group == group && id.is_short(partition.in_sync.len()))
+    };
+    let deadline = Instant::now() + TIME;
+    while is_short() && Instant::now() < deadline {
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    let version = cluster.agreed().borrow().version;
+    cluster.await_members(version, deadline.saturating_duration_since(Instant::now()));
 }
 
 /// The error reply for a change that the cluster has not made.

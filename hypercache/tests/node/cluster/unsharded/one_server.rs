@@ -70,9 +70,22 @@ fn every_node_serves_an_unsharded_store_like_one_server() {
     }
     tracking::in_every_mode(&cluster);
     monitor::on_every_node(&cluster);
+    new_stores_accept_writes(&cluster);
     cluster_port(&cluster);
     other_placement_groups(&cluster);
     memory_limits(&cluster);
+}
+
+fn new_stores_accept_writes(cluster: &Cluster) {
+    for (node, sharded) in cluster.nodes.iter().zip(["NO", "YES", "NO"]) {
+        let create = format!("STORE CREATE fresh SHARDED {sharded} REPLICAS 3");
+        let mut client = node.client();
+        pipeline(&mut client, &create);
+        check(
+            &mut client,
+            &[("SELECT fresh; MSET a 1 b 2 c 3 d 4", "OK"), ("SELECT 0; STORE DROP fresh", "OK")],
+        );
+    }
 }
 
 fn transactions_and_scripts(node: &TestNode) {
