@@ -75,7 +75,7 @@ mod tests {
     const CATEGORIES: &[&str] =
         &["database", "network", "session", "configuration", "process", "authentication", "web", "iam"];
     /// The only capitalized words that a message may start with.
-    const PROPER_NAMES: &[&str] = &["ACL", "HTTP", "OTLP", "Raft", "RESP", "TLS", "WAL"];
+    const PROPER_NAMES: &[&str] = &["ACL", "HTTP", "OTLP", "Raft", "Redis", "RESP", "TLS", "WAL"];
     const TYPES: &[&str] = &[
         "access",
         "change",
