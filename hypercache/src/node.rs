@@ -287,7 +287,11 @@ impl Opened {
         }
         if let Some(cluster) = &cluster {
             founding::offer(&state, cluster);
-            tokio::spawn(agreed_stores::follow(Arc::clone(&state), Arc::clone(cluster)));
+            tokio::spawn(agreed_stores::follow(
+                Arc::clone(&state),
+                Arc::clone(cluster),
+                parts.replication.clone(),
+            ));
             tokio::spawn(sentinel::run(Arc::clone(&state), Arc::clone(cluster.view())));
             if let Some(replication) = &parts.replication {
                 tokio::spawn(replication::begin(Arc::clone(replication), Arc::clone(cluster)));

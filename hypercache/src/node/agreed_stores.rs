@@ -6,6 +6,7 @@ mod switches;
 
 use std::sync::Arc;
 use std::time::Duration;
+use std::time::Instant;
 
 use crate::admin::NodeState;
 use crate::admin::store::local;
@@ -14,6 +15,7 @@ use crate::cluster::metadata::ClusterMetadata;
 use crate::cluster::stores::Rules;
 use crate::config;
 use crate::node::membership::shared_state;
+use crate::replication::Replication;
 use crate::store::Store;
 use crate::telemetry::Event;
 use crate::telemetry::events::cluster::StoreFollowed;
@@ -21,12 +23,15 @@ use crate::telemetry::events::cluster::StoreNotFollowed;
 
 /// The time between two attempts at a change that failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The longest wait for the partitions that this node leads to apply a new map.
+const ROLES_TIMEOUT: Duration = Duration::from_secs(1);
+const ROLES_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The name of the store that could not be changed, and the reason.
 type Failure = (String, String);
 
 /// Applies each change to the metadata for as long as the node runs. The node's data must be loaded.
-pub async fn follow(state: Arc<NodeState>, cluster: Arc<Cluster>) {
+pub async fn follow(state: Arc<NodeState>, cluster: Arc<Cluster>, replication: Option<Arc<Replication>>) {
     migrations::start(&state, &cluster);
     // A store without a WAL may have lost acknowledged writes.
     cluster.ready(state.registry.all().all(|store| store.promise().is_some()));
@@ -51,12 +56,23 @@ pub async fn follow(state: Arc<NodeState>, cluster: Arc<Cluster>) {
             }
             logged.clear();
             shared_state::applied(&state, &agreement).await;
+            if let Some(replication) = &replication {
+                await_roles(replication, &cluster).await;
+            }
             cluster.note_followed(agreement.version);
             applied = Some(agreement);
         }
         if agreed.changed().await.is_err() {
             return;
         }
+    }
+}
+
+/// Waits until each partition accepts the writes that the map allows. Every partition applies the map in its own task.
+async fn await_roles(replication: &Replication, cluster: &Cluster) {
+    let (agreed, deadline) = (cluster.agreed(), Instant::now() + ROLES_TIMEOUT);
+    while replication.has_stale_replica_count(&agreed.borrow().map) && Instant::now() < deadline {
+        tokio::time::sleep(ROLES_POLL_INTERVAL).await;
     }
 }
 

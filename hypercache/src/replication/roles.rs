@@ -334,6 +334,14 @@ pub fn id(partition: Partition) -> map::PartitionId {
 }
 
 impl Replication {
+    /// Whether this node still refuses writes to a partition that has enough in-sync replicas in `map`.
+    pub fn has_stale_replica_count(&self, map: &ClusterMap) -> bool {
+        self.open_streams().filter(|stream| stream.is_short()).any(|stream| {
+            let id = id(stream.partition);
+            map.get(id).is_some_and(|partition| !id.is_short(partition.in_sync.len()))
+        })
+    }
+
     /// Lets no command run on a partition, and waits until all have ended that have begun.
     pub(super) async fn retire(self: &Arc<Self>, partition: Partition) {
         let replication = Arc::clone(self);
