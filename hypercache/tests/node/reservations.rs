@@ -94,6 +94,7 @@ pub fn amplifying() -> Vec<String> {
     ];
     let built = [
         format!("MGET{}", " medium".repeat(5000)),
+        format!("MGET{}", " big".repeat(5000)),
         format!("HMGET hash{}", " f".repeat(500)),
         format!("HGETEX hash PX 1 FIELDS 500{}", " f".repeat(500)),
         format!("XREAD STREAMS{}{}", " stream".repeat(500), " 0".repeat(500)),
@@ -160,10 +161,13 @@ pub fn post(node: &TestNode, path: &str, body: &str) -> u16 {
 fn fill(node: &TestNode, client: &mut Client) {
     for number in 0.. {
         accept(client, &["MEMORY", "PURGE"]);
-        if node.resident_bytes() >> 20 >= 142 {
+        let is_full = node.resident_bytes() >> 20 >= 142;
+        // The pressure level follows a periodic measurement, which may still include the pages that were just purged.
+        let write = format!("SETRANGE filler:{number} {} x", if is_full { 0 } else { MB });
+        wait_for("the node accepts a write that fits", || (!is_oom(&client.run(&write))).then_some(()));
+        if is_full {
             return;
         }
-        accept(client, &words(&format!("SETRANGE filler:{number} {MB} x")));
     }
 }
 

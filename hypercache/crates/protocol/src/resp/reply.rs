@@ -206,7 +206,7 @@ impl ReplyWriter {
     pub fn bulk(&mut self, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
         if self.is_full() {
-            self.cut = Some(Cut::TooLong);
+            self.cut_at_size_limit();
             return;
         }
         if !self.admits(bytes.len()) {

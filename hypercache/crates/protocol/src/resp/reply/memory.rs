@@ -98,6 +98,17 @@ impl ReplyWriter {
         self.cut.is_none()
     }
 
+    /// Marks a reply that has reached its size limit. Only shared strings let it grow past the free memory first. It
+    /// then gets the error that it would get on a node that has to copy them.
+    #[cold]
+    pub(super) fn cut_at_size_limit(&mut self) {
+        if self.cut.is_none() {
+            let shared = self.len() - self.written.own.len();
+            let fits = !self.guarded || BUDGET.check(Purpose::Reply, shared).is_ok();
+            self.cut = Some(if fits { Cut::TooLong } else { Cut::NoMemory });
+        }
+    }
+
     /// Whether output was dropped, so that writing more is useless.
     pub fn is_cut(&self) -> bool {
         self.cut.is_some()
