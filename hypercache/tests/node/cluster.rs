@@ -158,7 +158,10 @@ fn three_nodes_form_a_cluster_and_one_that_was_killed_comes_back() {
     for node in &nodes {
         wait_for("all are well again", || is_well(node));
     }
-    assert_eq!(status(&nodes[2])["id"], before);
+    let restarted = status(&nodes[2]);
+    assert_eq!(restarted["id"], before);
+    let own = restarted["nodes"].as_array().unwrap().iter().find(|it| it["name"] == "node-3").unwrap();
+    assert_eq!(own["addresses"]["http"], nodes[2].http.to_string(), "a healthy node is at its new address");
     let mut back = nodes[2].client();
     wait_for("it has the stores of the cluster", || {
         let list = back.text("STORE LIST");

@@ -178,6 +178,8 @@ struct Shared {
     wire: Wire,
     meta: Arc<RaftGroup>,
     view: Arc<View>,
+    /// The addresses that this process advertises. The map has those of an earlier process until the controller updates it.
+    endpoints: Endpoints,
     gossip: OnceLock<Arc<Gossip>>,
     is_ready: Arc<AtomicBool>,
     /// Whether the node had kept everything, once it has loaded its data.
@@ -306,6 +308,7 @@ impl Cluster {
     /// How the cluster stands.
     pub fn status(&self) -> Status {
         let (view, agreement) = (self.shared.meta.view(), Arc::clone(&self.shared.meta.agreed().borrow()));
+        let own = agreement.map.members.get(&self.me());
         let fault = match () {
             () if !agreement.map.has_formed() && self.shared.founder.has_conflict() => {
                 Some("the cluster cannot form because the nodes hold conflicting data; see the log")
@@ -315,6 +318,9 @@ impl Cluster {
                 Some("a quorum is unreachable")
             }
             () if agreement.map.unserved() > 0 => Some("some partitions have no leader"),
+            () if own.is_some_and(|own| own.endpoints != self.shared.endpoints) => {
+                Some("the cluster map still has this node's previous addresses")
+            }
             () => None,
         };
         let (me, pledge) = (self.me(), self.shared.identity.pledge());
@@ -460,6 +466,7 @@ impl Shared {
             wire: wire.clone(),
             meta: Arc::clone(&meta),
             view,
+            endpoints: endpoints.clone(),
             gossip: OnceLock::new(),
             is_ready: Arc::default(),
             returned: watch::Sender::new(None),
