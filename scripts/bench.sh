@@ -36,6 +36,8 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
   replicated    an unsharded store at replication factor 2 against a Valkey primary with one replica,
                 with and without WAIT, and the CPU use of three idle nodes. 4 min; requires
                 valkey-server and valkey-benchmark 9
+  follower      a full sync of a million keys from a Valkey primary, and its stream under load,
+                against a Valkey replica. 2 min; requires valkey-server
   layouts       the cost of replicas, partitions and forwarding on three nodes. --stalls measures
                 latency during large deletes. 3 min
 
@@ -97,6 +99,10 @@ case $what in
     shift
     smoke=(--rounds 1 --requests 20000 --idle 2)
     ;;
+  follower)
+    shift
+    smoke=(--rounds 1 --requests 20000 --keys 20000)
+    ;;
   --help | -h) usage; exit 0 ;;
   *) echo "bench.sh: name a benchmark (see --help)" >&2; exit 2 ;;
 esac
@@ -130,7 +136,7 @@ case $what in
   speed | scale | processors | latency | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/dist/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/dist/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$target/dist/loadgen" --bare "$target/dist/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
-  families | replicated | telemetry) program=${what}_bench.py ;;
+  families | follower | replicated | telemetry) program=${what}_bench.py ;;
   instructions) program=instruction_counts.py ;;
   flames) program=flame_graph.py ;;
 esac

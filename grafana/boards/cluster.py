@@ -261,6 +261,54 @@ BOARD = board(
             empty="Not clustered",
         ),
     ],
+    "Redis replication",
+    [
+        graph(
+            "Link to the Redis primary",
+            "The state of the link after REPLICAOF, and the progress of a full sync from 0 to 1. "
+            "INFO replication says why a link is down or stopped.",
+            {
+                "{{state}}": "max by (state) (" + select("hypercache_primary_link_state") + ")",
+                "sync progress": select("hypercache_primary_sync_progress_ratio"),
+            },
+            links=[LOG_OF_NODE],
+        ),
+        graph(
+            "Lag behind the Redis primary",
+            "Time since the primary first reported an offset that is not applied yet.",
+            {"{{node}}": select("hypercache_primary_lag_seconds")},
+            unit="s",
+            empty="No primary",
+        ),
+        graph(
+            "Unapplied Redis replication bytes",
+            "How far this cluster is behind its Redis primary, and the slowest Redis replica behind this cluster.",
+            {
+                "from the primary": select("hypercache_primary_lag_bytes"),
+                "to replicas": "max(" + select("hypercache_redis_replica_lag_bytes") + ")",
+            },
+            unit="bytes",
+        ),
+    ],
+    [
+        graph(
+            "Traffic from the Redis primary",
+            "Bytes per second of RDB files and of the command stream.",
+            {"{{kind}}": rate("hypercache_primary_received_bytes_total", "kind")},
+            unit="Bps",
+        ),
+        graph(
+            "Redis synchronizations",
+            "Per second. Repeated full syncs mean that a link keeps failing.",
+            {
+                "{{kind}} from the primary": rate("hypercache_primary_syncs_total", "kind"),
+                "{{kind}} to replicas": rate("hypercache_redis_replica_syncs_total", "kind"),
+            },
+            unit="ops",
+            links=[LOG_OF_NODE],
+        ),
+        graph("Redis replicas", "Redis or Valkey servers that follow each node.", {"{{node}}": select("hypercache_redis_replicas")}),
+    ],
     "Load balance",
     [
         graph(

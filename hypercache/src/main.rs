@@ -47,6 +47,7 @@ fn main() -> ExitCode {
     match cli::parse() {
         Invocation::Log(task) => cli::log(&task, mending::mend),
         Invocation::Cluster(task) => cli::cluster(&task),
+        Invocation::Migrate(args) => cli::migrate(&args),
         Invocation::Top(args) => cli::top(&args),
         Invocation::Completions(shell) => {
             cli::completions(shell);

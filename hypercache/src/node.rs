@@ -20,6 +20,7 @@ mod membership;
 mod memory_budget;
 mod memory_watch;
 pub mod mending;
+mod parts;
 mod persistence;
 mod replication;
 mod sentinel;
@@ -27,41 +28,26 @@ mod surveys;
 mod sweep;
 pub mod transfer;
 
-use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::accounting::Accounting;
-use crate::admin::NodeState;
-use crate::admin::Statistics;
 use crate::admin::certificates;
-use crate::admin::client;
-use crate::admin::config::shared::SharedSettings;
-use crate::admin::io_threads::IoThreads;
 use crate::client::Clients;
-use crate::client::pause::Pause;
-use crate::client::settings::Settings;
 use crate::clock::unix_millis;
 use crate::cluster::Cluster;
 use crate::command::table::table;
 use crate::config::Config;
-use crate::diagnostics::Diagnostics;
-use crate::durability::Durability;
-use crate::engine::Disposal;
-use crate::engine::Engine;
 use crate::engine::Executor;
-use crate::engine::Observed;
 use crate::engine::version::VERSION;
 use crate::http::Door;
-use crate::http::HttpState;
-use crate::http::door::Load;
 use crate::http::routes;
 use crate::keyspace::key::HashSeed;
 use crate::node::defragmentation::DefragmentationThread;
@@ -72,25 +58,17 @@ use crate::node::filters::FilterThread;
 use crate::node::housekeeping::keep_house;
 pub use crate::node::membership::Membership;
 use crate::node::memory_watch::MemoryWatch;
+use crate::node::parts::Parts;
 use crate::node::persistence::ArchiveThread;
 use crate::node::sweep::SweepThread;
 use crate::persistence::DataDir;
 use crate::persistence::Manifest;
-use crate::pubsub::Broker;
-use crate::pubsub::Notifier;
+use crate::redis_replication::follower::Supervisor;
 use crate::replication::Replication;
 use crate::routing::ForwardHandler;
-use crate::routing::Routed;
 use crate::script::Scripting;
-use crate::security::Authenticator;
-use crate::security::Guarded;
-use crate::security::acl::configured;
-use crate::server::Dispatch;
 use crate::server::Listener;
-use crate::server::Shared;
-use crate::server::databases::Databases;
 use crate::server::worker::Worker;
-use crate::store::Registry;
 use crate::telemetry::Event;
 use crate::telemetry::NodeIdentity;
 use crate::telemetry::Telemetry;
@@ -155,6 +133,7 @@ pub struct Node {
     evictor: EvictionThread,
     filters: FilterThread,
     storage: ArchiveThread,
+    follower: Supervisor,
     scripting: Arc<Scripting>,
     cluster: Option<Arc<Cluster>>,
     handler: Option<Arc<ForwardHandler>>,
@@ -257,6 +236,9 @@ impl Opened {
         if persistence::must_load(&parts.state, manifest.as_ref()) {
             // Before the first client: what is on disk is not there yet, and nothing is kept of what changes.
             parts.state.durability.loading.begin(unix_millis() / 1000, 0);
+            if parts.state.cluster.is_none() {
+                parts.state.redis_replication.follower.open_file().map_err(NodeError::ReplicaState)?;
+            }
         }
         Ok(Self {
             resp_address,
@@ -297,6 +279,7 @@ impl Opened {
                 tokio::spawn(replication::begin(Arc::clone(replication), Arc::clone(cluster)));
             }
         }
+        state.redis_replication.local.start(&parts.shared.executor, Handle::current());
         Ok(Node {
             resp_address: self.resp_address,
             http_address: self.http_address,
@@ -313,6 +296,8 @@ impl Opened {
             evictor: EvictionThread::start(&state)?,
             filters: FilterThread::start(&state)?,
             storage: ArchiveThread::start(&state)?,
+            follower: Supervisor::start(&state.redis_replication.follower, Handle::current())
+                .map_err(NodeError::Thread)?,
             resp: self.resp,
             http: self.http,
             housekeeping: tokio::spawn(keep_house(state)),
@@ -367,6 +352,7 @@ impl Node {
         let began = Instant::now();
         NodeStopping { reason, connections: self.clients.len() }.emit();
         let running = operation::NODE_STOP.start();
+        drop(tokio::task::spawn_blocking(move || self.follower.stop()).await);
         if let Some(replication) = self.replication.as_ref().filter(|_| self.cluster.is_some()) {
             // While clients are still answered.
             replication.retire_all().await;
@@ -404,171 +390,4 @@ impl Node {
         running.succeed();
         NodeStopped { duration_ns: nanoseconds(began.elapsed()), connections_cut: self.clients.len() }.emit();
     }
-}
-
-/// The parts of a node, put together and not yet running.
-struct Parts {
-    state: Arc<NodeState>,
-    shared: Arc<Shared>,
-    http: Arc<HttpState>,
-    handler: Option<Arc<ForwardHandler>>,
-    replication: Option<Arc<Replication>>,
-}
-
-impl Parts {
-    fn assemble(
-        config: Config,
-        config_file: Option<PathBuf>,
-        telemetry: Telemetry,
-        seed: HashSeed,
-        (stop, stopping): (mpsc::Sender<&'static str>, watch::Receiver<bool>),
-        tls: Arc<Tls>,
-        membership: Option<&Membership>,
-    ) -> Result<Self, NodeError> {
-        let partitions = membership.map_or(1, |membership| membership.partitions);
-        let registry = Registry::in_partitions(&config.stores, &config.cache, seed, partitions);
-        let registry =
-            registry.with_wal_partitions(membership.map_or(config.cluster.partitions, |_| partitions));
-        let registry = Arc::new(registry.under(config.node.memory_limit.resolve()));
-        let broker = Arc::<Broker>::default();
-        let scripting = Scripting::new(Arc::clone(&registry), 0)
-            .map_err(|error| NodeError::Scripts(error.to_string()))?;
-        let scripting = Arc::new(scripting);
-        broker.set_subscriptions_max(config.network.max_subscriptions);
-        let clients = Arc::<Clients>::default();
-        let authenticator = authenticator(&config, &registry).map_err(NodeError::Users)?;
-        let notifier = Notifier::new(Arc::clone(&registry), Arc::clone(&broker), Arc::clone(&clients));
-        let notifier = Arc::new(notifier);
-        let durability = Arc::<Durability>::default();
-        let accounting =
-            accounting(&registry, &clients, &notifier, &broker, &durability, &telemetry, &scripting);
-        let router = membership.map(|membership| membership.router(&registry));
-        let state = Arc::new(NodeState {
-            io_threads: Arc::new(IoThreads::new(config.network.io_threads)),
-            accounting,
-            config_file,
-            run_id: run_id(),
-            started: Instant::now(),
-            started_unix: unix_millis() / 1000,
-            notifier,
-            registry,
-            clients,
-            settings: Arc::new(Settings::new(&config.network)),
-            pause: Arc::new(Pause::default()),
-            tls,
-            authenticator: Arc::new(authenticator),
-            telemetry,
-            broker,
-            waiters: Arc::default(),
-            disposal: Disposal::start().map_err(NodeError::Thread)?,
-            scripting,
-            durability,
-            stop,
-            router,
-            statistics: Statistics::default(),
-            shared_settings: SharedSettings::default(),
-            diagnostics: Arc::new(Diagnostics::new(config.telemetry.slow_command)),
-            cluster: membership.and_then(|membership| membership.cluster.clone()),
-            config,
-        });
-        state.configure();
-        let replication = membership.map(|membership| membership.replication(&state)).transpose();
-        let replication = replication.map_err(NodeError::Thread)?;
-        let (executor, handler) = executors(&state).map_err(NodeError::Thread)?;
-        let http = Arc::new(http_state(&state, &executor, &stopping));
-        let shared = Arc::new(Shared::of(&state, executor, stopping));
-        gauges::set_at_each_scrape(&state, &http);
-        surveys::start(&state, &http);
-        Ok(Self { state, shared, http, handler, replication })
-    }
-}
-
-/// The users of the configuration and of the ACL file.
-fn authenticator(config: &Config, registry: &Arc<Registry>) -> Result<Authenticator, String> {
-    let authenticator = Authenticator::new(config.security.requirepass.clone())
-        .describing(client::line)
-        .with_allowed_hosts(config.security.allowed_hosts.clone())
-        .over(Arc::clone(registry))
-        .with_users(configured::accounts(config)?, configured::all_channels(config))
-        .with_file(config.security.users_file.clone())?;
-    authenticator.set_protected(config.security.protected_mode);
-    authenticator.attempts().set_most(config.security.max_auth_failures);
-    Ok(authenticator)
-}
-
-/// What the HTTP door works with.
-fn http_state(
-    state: &NodeState,
-    executor: &Arc<dyn Executor>,
-    stopping: &watch::Receiver<bool>,
-) -> HttpState {
-    HttpState {
-        node: state.config.node.id.clone(),
-        executor: Arc::clone(executor),
-        registry: Arc::clone(&state.registry),
-        clients: Arc::clone(&state.clients),
-        authenticator: Arc::clone(&state.authenticator),
-        settings: Arc::clone(&state.settings),
-        pause: Arc::clone(&state.pause),
-        durability: Arc::clone(&state.durability),
-        accounting: Arc::clone(&state.accounting),
-        diagnostics: Arc::clone(&state.diagnostics),
-        tls: Arc::clone(&state.tls),
-        telemetry: state.telemetry.clone(),
-        max_body: state.config.network.http_max_body,
-        started: state.started,
-        stopping: stopping.clone(),
-        load: Load::default(),
-        cluster: state.cluster.clone(),
-    }
-}
-
-/// Who knows where memory goes.
-fn accounting(
-    registry: &Arc<Registry>,
-    clients: &Arc<Clients>,
-    notifier: &Arc<Notifier>,
-    broker: &Arc<Broker>,
-    durability: &Arc<Durability>,
-    telemetry: &Telemetry,
-    scripting: &Arc<Scripting>,
-) -> Arc<Accounting> {
-    let scripting = Arc::clone(scripting);
-    let (registry, clients) = (Arc::clone(registry), Arc::clone(clients));
-    let (notifier, broker, durability) = (Arc::clone(notifier), Arc::clone(broker), Arc::clone(durability));
-    let scripts = move || scripting.census().held_bytes();
-    Arc::new(Accounting::new(registry, clients, notifier, broker, durability, telemetry.clone(), scripts))
-}
-
-/// What runs the commands of clients, and who runs those of other nodes, where there are any.
-type Executors = (Arc<dyn Executor>, Option<Arc<ForwardHandler>>);
-
-fn executors(state: &Arc<NodeState>) -> io::Result<Executors> {
-    let dispatch = dispatch(state)?;
-    let handler = membership::forward_handler(state, &dispatch)?;
-    let routed = Routed::new(dispatch.clone(), state.router.clone());
-    let guarded = Guarded::new(Databases::new(routed, &dispatch), Arc::clone(&state.authenticator));
-    let observed = Observed::new(guarded, state.telemetry.clone(), Arc::clone(&state.diagnostics));
-    Ok((Arc::new(observed), handler))
-}
-
-/// What answers commands, with the threads for what is freed and for scripts.
-fn dispatch(state: &Arc<NodeState>) -> std::io::Result<Dispatch> {
-    Dispatch::new(engine(state)?, Arc::clone(state)).start_scripts()
-}
-
-/// What runs data commands, with the thread for what is freed.
-fn engine(state: &NodeState) -> std::io::Result<Engine> {
-    Ok(Engine::new(
-        Arc::clone(&state.registry),
-        state.disposal.clone(),
-        state.telemetry.clone(),
-        Arc::clone(&state.notifier),
-        Arc::clone(&state.waiters),
-        Arc::clone(&state.diagnostics),
-    ))
-}
-
-fn run_id() -> String {
-    (0..5).map(|_| format!("{:08x}", rand::random::<u32>())).collect()
 }

@@ -132,11 +132,11 @@ fn user_lines_define_the_users() {
 #[test]
 fn a_directive_that_cannot_be_honoured_stops_the_start() {
     let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join("redis.conf"), "replicaof 127.0.0.1 1\n\nmaxmemroy 1gb\n").unwrap();
+    fs::write(directory.path().join("redis.conf"), "min-replicas-to-write 1\n\nmaxmemroy 1gb\n").unwrap();
     assert_eq!(
         refusal(&mut server(directory.path(), "redis.conf --loadmodule a.so")),
-        "hypercache: redis.conf:1: replicaof: not supported: a node cannot replicate a Redis server; see \
-         docs/migration.md\n\
+        "hypercache: redis.conf:1: min-replicas-to-write: not supported: a standalone node has no replicas; see \
+         docs/cluster.md\n\
          redis.conf:3: maxmemroy: unknown directive; did you mean maxmemory?\n\
          --loadmodule: not supported: modules cannot be loaded\n"
     );

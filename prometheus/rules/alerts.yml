@@ -34,6 +34,16 @@ groups:
           runbook: docs/runbooks.md#replicalags
           dashboard: "http://localhost:3000/d/hc-cluster?var-node={{ $labels.node }}"
 
+      - alert: PrimaryLinkDown
+        expr: max by (cluster) (hypercache_primary_link_state{state=~"connect|connecting|stopped"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.cluster }} has lost the link to its Redis primary"
+          description: "Reads return stale data, and writes fail with READONLY. The field master_link_error of INFO replication gives the reason."
+          runbook: docs/runbooks.md#primarylinkdown
+          dashboard: "http://localhost:3000/d/hc-cluster"
+
       - alert: ReplicaMissing
         expr: quantile by (cluster) (0.5, hypercache_cluster_replicas{state="missing"}) > 0
         for: 2m

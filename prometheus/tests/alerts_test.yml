@@ -478,6 +478,23 @@ tests:
               runbook: docs/runbooks.md#replicalags
               dashboard: "http://localhost:3000/d/hc-cluster?var-node=node-2"
 
+  - name: a stopped link to a Redis primary alerts and a long full sync does not
+    interval: 5s
+    input_series:
+      - { series: 'hypercache_primary_link_state{cluster="c",node="node-1",state="stopped"}', values: "1x30" }
+      - { series: 'hypercache_primary_link_state{cluster="d",node="node-1",state="sync"}', values: "1x30" }
+    alert_rule_test:
+      - { eval_time: 30s, alertname: PrimaryLinkDown, exp_alerts: [] }
+      - eval_time: 2m
+        alertname: PrimaryLinkDown
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: c }
+            exp_annotations:
+              summary: "c has lost the link to its Redis primary"
+              description: "Reads return stale data, and writes fail with READONLY. The field master_link_error of INFO replication gives the reason."
+              runbook: docs/runbooks.md#primarylinkdown
+              dashboard: "http://localhost:3000/d/hc-cluster"
+
   - name: only a diverged replica alerts
     interval: 1m
     input_series:

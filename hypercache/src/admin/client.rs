@@ -167,9 +167,13 @@ enum Kind {
 }
 
 impl Kind {
-    /// Nobody is a master or replica of ours. Whoever monitors is a normal client.
+    /// The link to a primary is not a client. A monitor is a normal one.
     fn of(client: &Client) -> Self {
-        if client.subscriptions.any() { Self::Pubsub } else { Self::Normal }
+        match () {
+            () if client.is_replica() => Self::Replica,
+            () if client.subscriptions.any() => Self::Pubsub,
+            () => Self::Normal,
+        }
     }
 
     fn read(word: &[u8]) -> Result<Self, ReplyError> {

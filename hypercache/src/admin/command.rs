@@ -128,6 +128,7 @@ fn describe(command: &Command, reply: &mut ReplyWriter) {
     let (first, last, step) = match spec.keys {
         Keys::DestinationAndNumkeys | Keys::OneAndStored { .. } | Keys::Sorted { .. } => (1, 1, 1),
         Keys::AfterStreams | Keys::None | Keys::Numkeys { .. } => (0, 0, 0),
+        Keys::Migrated => (3, 3, 1),
         Keys::Range { first, last, step } => (first, last, step),
     };
     reply.count(first);
@@ -160,6 +161,10 @@ fn key_specifications(command: &Command, reply: &mut ReplyWriter) {
             vec![(Begin::Word("STREAMS", 1), "range", halved)]
         }
         Keys::DestinationAndNumkeys => vec![one(Begin::Index(1)), keynum(2)],
+        Keys::Migrated => {
+            let rest = vec![("lastkey", -1), ("keystep", 1), ("limit", 0)];
+            vec![one(Begin::Index(3)), (Begin::Word("KEYS", 6), "range", rest)]
+        }
         Keys::None => Vec::new(),
         Keys::Range { first, last, step } => {
             // The first key stands alone where something else is done to it than to the rest.

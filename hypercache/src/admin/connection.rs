@@ -156,11 +156,11 @@ fn hello(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     }
     cx.session.set_protocol(protocol);
     reply.set_protocol(protocol);
-    greet(cx.session, reply);
+    greet(cx.session, cx.node, reply);
     Ok(Flow::Continue)
 }
 
-fn greet(session: &Session, reply: &mut ReplyWriter) {
+fn greet(session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
     reply.map(7);
     reply.bulk("server");
     reply.bulk("redis");
@@ -173,7 +173,7 @@ fn greet(session: &Session, reply: &mut ReplyWriter) {
     reply.bulk("mode");
     reply.bulk(if session.redirected { "cluster" } else { "standalone" });
     reply.bulk("role");
-    reply.bulk("master");
+    reply.bulk(if node.registry.following().is_active() { "replica" } else { "master" });
     reply.bulk("modules");
     reply.array(0);
 }

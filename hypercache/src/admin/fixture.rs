@@ -35,6 +35,8 @@ use crate::engine::version::VERSION;
 use crate::keyspace::key::HashSeed;
 use crate::pubsub::Broker;
 use crate::pubsub::Notifier;
+use crate::redis_replication;
+use crate::redis_replication::RedisReplication;
 use crate::resp::OwnedArgs;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
@@ -139,7 +141,18 @@ impl Fixture {
             telemetry.clone(),
             || 0,
         );
+        let scripting = Arc::new(Scripting::new(Arc::clone(&registry), 0).expect("Lua states can be made"));
+        let dependencies = redis_replication::Dependencies {
+            registry: Arc::clone(&registry),
+            durability: Arc::clone(&durability),
+            waiters: Arc::default(),
+            scripting: Arc::clone(&scripting),
+            telemetry: telemetry.clone(),
+            cluster: None,
+        };
         let node = Arc::new(NodeState {
+            waiters: Arc::clone(&dependencies.waiters),
+            redis_replication: RedisReplication::new(&config, dependencies),
             io_threads: Arc::new(IoThreads::new(2)),
             tls: Arc::default(),
             cluster: None,
@@ -158,9 +171,8 @@ impl Fixture {
             durability,
             stop: stop_sender,
             broker,
-            waiters: Arc::default(),
             disposal,
-            scripting: Arc::new(Scripting::new(Arc::clone(&registry), 0).expect("Lua states can be made")),
+            scripting,
             router: None,
             statistics: Statistics::default(),
             shared_settings: SharedSettings::default(),

@@ -5,6 +5,7 @@ mod keyspace;
 mod measurements;
 mod node;
 mod persistence;
+mod replication;
 
 pub use keyspace::CensusResponder;
 pub use measurements::Memory;
@@ -114,7 +115,7 @@ const SECTIONS: [Section; 14] = [
     section("Memory", true, measurements::memory),
     section("Persistence", true, persistence::persistence),
     section("Stats", true, measurements::stats),
-    section("Replication", true, node::replication),
+    section("Replication", true, replication::replication),
     section("CPU", true, measurements::cpu),
     section("Modules", true, |_, _| ()),
     section("Commandstats", false, commands::command_stats),

@@ -5,6 +5,7 @@
 //! what handlers can reach.
 
 pub mod acl;
+mod background;
 pub mod certificates;
 pub mod client;
 pub mod cluster;
@@ -23,11 +24,14 @@ pub mod io_threads;
 pub mod latency;
 pub mod lolwut;
 pub mod memory;
+pub mod migrate;
 pub mod module;
 pub mod monitor;
 pub mod persistence;
 pub mod pubsub;
+pub mod redis_replication;
 pub mod replication;
+mod role;
 pub mod sentinel;
 pub mod server;
 pub mod shared_state;

@@ -1,4 +1,4 @@
-//! `WAIT` and `WAITAOF`, and the Redis replication commands, which HyperCache does not support.
+//! `WAIT`, `WAITAOF` and `FAILOVER`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,38 +43,6 @@ pub const COMMANDS: &[Spec] = &[
         "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]",
         "O(1)",
     ),
-    admin("PSYNC", -3, &Handler::new(link)).with(Flags::NO_MULTI).doc(
-        "2.8.0",
-        "Not supported: HyperCache does not use the Redis replication protocol.",
-        "replicationid offset",
-        "O(1)",
-    ),
-    admin("REPLCONF", -1, &Handler::new(link))
-        .with(Flags::LOADING.and(Flags::STALE).and(Flags::ALLOW_BUSY))
-        .doc(
-            "3.0.0",
-            "Not supported: HyperCache does not use the Redis replication protocol.",
-            "[option value [option value ...]]",
-            "O(1)",
-        ),
-    admin("REPLICAOF", 3, &Handler::new(replica_of)).with(Flags::STALE).doc(
-        "5.0.0",
-        "Accepts NO ONE, which has no effect. Replicating from another server is not supported.",
-        "<host port | NO ONE>",
-        "O(1)",
-    ),
-    admin("SLAVEOF", 3, &Handler::new(replica_of)).with(Flags::STALE).doc(
-        "1.0.0",
-        "Accepts NO ONE, which has no effect. Replicating from another server is not supported.",
-        "<host port | NO ONE>",
-        "O(1)",
-    ),
-    admin("SYNC", 1, &Handler::new(link)).with(Flags::NO_MULTI).doc(
-        "1.0.0",
-        "Not supported: HyperCache does not use the Redis replication protocol.",
-        "",
-        "O(1)",
-    ),
     waiting("WAIT", 3, &Handler::new(wait))
         .node_tag(NodeCommand::Wait)
         .route(Route::Holders(Merge::Least))
@@ -98,7 +66,7 @@ pub const COMMANDS: &[Spec] = &[
         ),
 ];
 
-const fn admin(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
+pub(super) const fn admin(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
     Spec::node(name, arity, handler)
         .without(Flags::LOADING.and(Flags::STALE))
         .with(Flags::ADMIN.and(Flags::NOSCRIPT))
@@ -114,11 +82,10 @@ const fn waiting(name: &'static str, arity: i16, handler: &'static Handler) -> S
 /// Time between two looks how many replicas have something.
 const LOOK: Duration = Duration::from_millis(5);
 
-const NOT_PROVIDED: ReplyError =
-    ReplyError::err("Redis replication is not supported; run a cluster and set replication_factor instead");
-const INVALID_PORT: ReplyError = ReplyError::err("Invalid master port");
 const NO_FAILOVER: ReplyError = ReplyError::err("No failover in progress.");
 const NO_REPLICAS: ReplyError = ReplyError::err("FAILOVER requires connected replicas.");
+const NOT_SUPPORTED: ReplyError =
+    ReplyError::err("FAILOVER is not supported; use REPLICAOF NO ONE on the replica");
 const WRONG_TIMEOUT: ReplyError = ReplyError::err("FAILOVER timeout must be greater than 0");
 const NOT_LOCAL: ReplyError = ReplyError::err("value is out of range, value must between 0 and 1");
 const NEGATIVE: ReplyError = ReplyError::err("value is out of range, must be positive");
@@ -135,11 +102,18 @@ fn wait(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     let replication = node.durability.replication();
     let marks =
         replication.and_then(|replication| Some((Arc::clone(replication), replication.marks(group)?)));
-    let Some((replication, marks)) = marks else {
+    // In a cluster only members count, because a Redis replica plays no part in a failover.
+    let primary = Arc::clone(&node.redis_replication.primary);
+    let position = replication.is_none().then(|| primary.request_acknowledgements()).flatten();
+    if marks.is_none() && position.is_none() {
         return Ok(wait_for(replicas > 0, timeout, Unserved::Zero, call, session, reply));
+    }
+    let count = move || match (&marks, &position) {
+        (Some((replication, marks)), _) => replication.reached(marks),
+        (None, position) => position.as_ref().map_or(0, |position| primary.acknowledgements(position)),
     };
     let wanted = usize::try_from(replicas).unwrap_or(0);
-    let reached = replication.reached(&marks);
+    let reached = count();
     if reached >= wanted || !may_block(session) {
         reply.count(reached);
         return Ok(Flow::Continue);
@@ -151,7 +125,7 @@ fn wait(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
         let mut look = tokio::time::interval(LOOK);
         // Its client may go, or have somebody end its wait.
         while waiting.while_waiting(|| ()).is_some() {
-            let reached = replication.reached(&marks);
+            let reached = count();
             if reached >= wanted || deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 waiting.answer_if(|| {
                     let mut reply = ReplyWriter::new(protocol);
@@ -274,33 +248,13 @@ fn wait_for(
     Flow::Wait
 }
 
-/// `REPLICAOF` and `SLAVEOF`: a master may be told to be one.
-fn replica_of(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    if args[1].eq_ignore_ascii_case(b"NO") && args[2].eq_ignore_ascii_case(b"ONE") {
-        reply.ok();
-        return Ok(Flow::Continue);
-    }
-    let port = Cursor::at(args, 2).integer().map_err(|_| INVALID_PORT)?;
-    if !(0..=65535).contains(&port) {
-        return Err(INVALID_PORT);
-    }
-    Err(NOT_PROVIDED)
-}
-
-/// `REPLCONF`, `PSYNC` and `SYNC`: why nobody becomes a replica of this node.
-fn link(_: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {
-    // Options come in pairs.
-    let unpaired = args[0].eq_ignore_ascii_case(b"REPLCONF") && args.len().is_multiple_of(2);
-    Err(if unpaired { error::SYNTAX } else { NOT_PROVIDED })
-}
-
 /// `FAILOVER`: why there is none.
-fn failover(_: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {
+fn failover(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {
     if args.len() == 2 && args[1].eq_ignore_ascii_case(b"ABORT") {
         return Err(NO_FAILOVER);
     }
     read_failover(args)?;
-    Err(NO_REPLICAS)
+    Err(if cx.node.redis_replication.primary.replicas().is_empty() { NO_REPLICAS } else { NOT_SUPPORTED })
 }
 
 fn read_failover(args: Args<'_>) -> Result<(), ReplyError> {
@@ -421,34 +375,8 @@ mod tests {
     }
 
     #[test]
-    fn a_master_stays_one() {
-        let mut fixture = Fixture::new();
-        assert_eq!(fixture.raw("REPLICAOF NO ONE"), "+OK\r\n");
-        assert_eq!(fixture.raw("slaveof no one"), "+OK\r\n");
+    fn there_is_no_failover() {
         refused(&[
-            (
-                "REPLICAOF 10.0.0.1 6379",
-                "Redis replication is not supported; run a cluster and set replication_factor instead",
-            ),
-            ("SLAVEOF 10.0.0.1 65536", "Invalid master port"),
-            ("REPLICAOF NO TWO", "Invalid master port"),
-        ]);
-        assert_eq!(fixture.raw("ROLE"), "*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n");
-    }
-
-    #[test]
-    fn there_are_no_replicas_to_be_or_to_hand_over_to() {
-        refused(&[
-            ("SYNC", "Redis replication is not supported; run a cluster and set replication_factor instead"),
-            (
-                "PSYNC ? -1",
-                "Redis replication is not supported; run a cluster and set replication_factor instead",
-            ),
-            (
-                "REPLCONF listening-port 6380",
-                "Redis replication is not supported; run a cluster and set replication_factor instead",
-            ),
-            ("REPLCONF listening-port", "syntax error"),
             ("FAILOVER", "FAILOVER requires connected replicas."),
             ("FAILOVER TO h 1 FORCE TIMEOUT 5", "FAILOVER requires connected replicas."),
             ("FAILOVER ABORT", "No failover in progress."),

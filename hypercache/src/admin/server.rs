@@ -1,11 +1,11 @@
 //! `ROLE`, `SHUTDOWN` and `TIME`.
 
-use std::sync::Arc;
 use std::time::SystemTime;
 
 use crate::admin::Context;
 use crate::admin::Handler;
 use crate::admin::Outcome;
+use crate::admin::role;
 use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
@@ -52,30 +52,9 @@ fn time(_: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     Ok(Flow::Continue)
 }
 
-/// `ROLE`: the master of what the node leads, and who has copies; offsets count changes.
 fn role(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let node = cx.node;
-    let replication = node.durability.replication();
-    let followers = replication.map(|replication| replication.standing()).unwrap_or_default();
-    let map = node.router.as_ref().map(|router| Arc::clone(&router.view().map()));
-    let members = map.as_ref().map(|map| &map.members);
-    let known: Vec<_> =
-        followers.iter().filter_map(|(node, follower)| Some((members?.get(node)?, follower.has))).collect();
-    reply.array(3);
-    reply.bulk("master");
-    reply.integer(replication.map_or(0, |replication| whole(replication.entries().0)));
-    reply.array(known.len());
-    for (member, has) in known {
-        reply.array(3);
-        reply.bulk(&member.endpoints.resp.host);
-        reply.bulk(member.endpoints.resp.port.to_string());
-        reply.bulk(has.to_string());
-    }
+    role::write(cx.node, reply);
     Ok(Flow::Continue)
-}
-
-fn whole(number: u64) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
 }
 
 /// `SHUTDOWN`: asks the node to stop. There is no reply, the connection closes.

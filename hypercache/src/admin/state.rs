@@ -30,6 +30,7 @@ use crate::pubsub::Broker;
 use crate::pubsub::Notifier;
 use crate::recovery::Opening;
 use crate::recovery::RecoveryError;
+use crate::redis_replication::RedisReplication;
 use crate::routing::Router;
 use crate::script::Scripting;
 use crate::security::Authenticator;
@@ -87,6 +88,8 @@ pub struct NodeState {
     pub scripting: Arc<Scripting>,
     /// Knows who has which keys; none: the node stands for itself.
     pub router: Option<Arc<Router>>,
+    /// Replication from and to Redis servers.
+    pub redis_replication: RedisReplication,
     /// What `INFO` counts.
     pub statistics: Statistics,
     /// Where memory goes.

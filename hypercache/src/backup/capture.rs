@@ -57,7 +57,7 @@ impl Source {
 
     async fn send_pages(&self, partition: Partition, sender: &Sender) -> Result<(), ImageError> {
         let source = self.clone();
-        let begun = tokio::task::spawn_blocking(move || source.begin(partition)).await;
+        let begun = tokio::task::spawn_blocking(move || source.begin(partition, || {})).await;
         let (mut capture, due) = begun.map_err(ImageError::failed)??;
         // Like a reply, the image must not contain a write that a failover could undo.
         let committed = tokio::time::timeout(STALL_TIMEOUT, self.durability.committed(&due)).await;
@@ -76,8 +76,12 @@ impl Source {
         Ok(())
     }
 
-    /// Starts the capture of every shard of the partition at one moment.
-    fn begin(&self, partition: Partition) -> Result<(Capture, PendingCommit), ImageError> {
+    /// Starts the capture of every shard of the partition at one moment, at which `at_start` runs.
+    pub(super) fn begin(
+        &self,
+        partition: Partition,
+        at_start: impl FnOnce(),
+    ) -> Result<(Capture, PendingCommit), ImageError> {
         let registry = &*self.registry;
         if self.durability.loading.is_active() {
             return Err(ImageError::failed("the node is loading its data"));
@@ -113,6 +117,7 @@ impl Source {
                 due.add_replicated(awaited);
             }
         }
+        at_start();
         Ok((capture, due))
     }
 
@@ -140,7 +145,7 @@ struct CapturedShard {
 }
 
 /// A capture in progress. It stays valid if the node stops leading the partition.
-struct Capture {
+pub(super) struct Capture {
     registry: Arc<Registry>,
     packing: Packing,
     time: u64,
@@ -169,21 +174,33 @@ impl Capture {
     /// Returns the next frames, about a page of them. The pages that a large value fills are sent directly.
     /// Blocks the thread.
     fn fill(&mut self, sender: &Sender) -> Result<Vec<u8>, ImageError> {
-        let (mut frames, mut progressed) = (Vec::new(), Instant::now());
+        let mut frames = Vec::new();
         while frames.len() < PAGE_BYTES {
-            if let Some(parcel) = self.packing.next() {
-                self.encode(parcel, &mut frames, sender)?;
-                progressed = Instant::now();
-                continue;
-            }
-            while self.shards.get(self.current).is_some_and(|shard| shard.is_complete) {
-                self.current += 1;
-            }
-            let Some(shard) = self.shards.get(self.current) else {
+            let Some(parcel) = self.next_parcel()? else {
                 self.encoder.push(Kind::End, &[], &mut frames);
                 self.is_complete = true;
                 break;
             };
+            self.encode(parcel, &mut frames, sender)?;
+        }
+        Ok(frames)
+    }
+
+    /// The next parcel that has entries; none at the end. Blocks the thread.
+    pub(super) fn next_parcel(&mut self) -> Result<Option<Parcel>, ImageError> {
+        let mut progressed = Instant::now();
+        loop {
+            while let Some(parcel) = self.packing.next() {
+                match parcel {
+                    Parcel::Finished(shard) => self.shards[shard as usize].is_complete = true,
+                    Parcel::Lost(_) => return Err(store_dropped()),
+                    entries => return Ok(Some(entries)),
+                }
+            }
+            while self.shards.get(self.current).is_some_and(|shard| shard.is_complete) {
+                self.current += 1;
+            }
+            let Some(shard) = self.shards.get(self.current) else { return Ok(None) };
             if self.step(shard.place) {
                 progressed = Instant::now();
             } else if progressed.elapsed() > STALL_TIMEOUT {
@@ -193,7 +210,19 @@ impl Capture {
                 std::thread::sleep(Duration::from_millis(1));
             }
         }
-        Ok(frames)
+    }
+
+    /// The index that a parcel's store had when the capture began.
+    pub(super) fn store_index(&self, shard: u32) -> usize {
+        self.shards[shard as usize].place.store
+    }
+
+    /// Fails if the old values that writes have set aside take too much memory.
+    pub(super) fn check_buffer(&self) -> Result<(), ImageError> {
+        if self.packing.waiting_bytes() > self.buffer_limit {
+            return Err(ImageError::failed("keys change faster than the backup reads them"));
+        }
+        Ok(())
     }
 
     fn encode(&mut self, parcel: Parcel, frames: &mut Vec<u8>, sender: &Sender) -> Result<(), ImageError> {
@@ -215,8 +244,7 @@ impl Capture {
                 sent.map_err(ImageError::failed)?;
                 self.encoder = encoder;
             }
-            Parcel::Finished(shard) => self.shards[shard as usize].is_complete = true,
-            Parcel::Lost(_) => return Err(store_dropped()),
+            Parcel::Finished(_) | Parcel::Lost(_) => {}
         }
         Ok(())
     }
@@ -233,9 +261,7 @@ impl Capture {
     async fn send(&mut self, page: Bytes, sender: &Sender) -> Result<(), ImageError> {
         let began = Instant::now();
         loop {
-            if self.packing.waiting_bytes() > self.buffer_limit {
-                return Err(ImageError::failed("keys change faster than the backup reads them"));
-            }
+            self.check_buffer()?;
             match tokio::time::timeout(POLL_INTERVAL, sender.reserve()).await {
                 Ok(permit) => {
                     permit.map_err(|_| ImageError::failed("the reader has disconnected"))?.send(Ok(page));

@@ -5,6 +5,9 @@
 
 mod capture;
 pub mod rpc;
+mod visit;
+
+pub use visit::Visit;
 
 use std::sync::Arc;
 

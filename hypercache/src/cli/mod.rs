@@ -5,6 +5,7 @@ pub mod cluster;
 mod healthcheck;
 mod http;
 pub mod log;
+pub mod migrate;
 mod progress;
 mod redis_server;
 pub mod remote;
@@ -32,6 +33,7 @@ pub use cluster::cluster;
 pub use healthcheck::healthcheck;
 pub use http::TlsFlags;
 pub use log::log;
+pub use migrate::migrate;
 pub use progress::ProgressDisplay;
 pub use remote::remote;
 pub use top::top;
@@ -63,6 +65,8 @@ pub enum Invocation {
     },
     /// Move data into or out of a running node.
     Remote(remote::Task),
+    /// Move the data of a running Redis into a running node.
+    Migrate(Box<migrate::MigrateArgs>),
     /// Check a configuration file.
     CheckConfig {
         /// The file.
@@ -143,6 +147,7 @@ const EXAMPLES: &str = "Examples:
   hypercache log verify --data-dir data/node-1        verify the WAL and snapshots
   hypercache cluster status                           show the status of a cluster
   hypercache backup monday.hcb                        back up a running node or cluster
+  hypercache migrate --from redis://redis:6379        move the data of a running Redis
   hypercache top                                      monitor a running node in the terminal
 
 What to do next:
@@ -188,6 +193,10 @@ enum Command {
     /// Export a running cluster or node, an archive or a data directory to an RDB file for Redis or Valkey
     #[command(after_help = transfer::EXPORT_HELP)]
     Export(transfer::Export),
+    /// Move the data of a running Redis, Valkey or Redis Cluster into a running cluster or node
+    #[command(after_help = migrate::HELP)]
+    Migrate(Box<migrate::MigrateArgs>),
+
     /// Check that a running node is ready; exits with 0 if it is, or prints the reason and exits with 1
     #[command(after_help = HEALTH_EXAMPLES)]
     Healthcheck {
@@ -333,6 +342,21 @@ struct NodeFlags {
     /// File containing the shared secret that authenticates nodes to each other
     #[arg(long, value_name = "FILE")]
     cluster_secret_file: Option<String>,
+    /// Follow a Redis or Valkey primary, whose data replaces all data [default: none]
+    #[arg(long, value_name = "HOST:PORT", num_args = 1..=2)]
+    replicaof: Option<Vec<String>>,
+    /// User on that primary [default: its default user]
+    #[arg(long, value_name = "NAME")]
+    replicaof_user: Option<String>,
+    /// File containing that user's password
+    #[arg(long, value_name = "FILE")]
+    replicaof_password_file: Option<String>,
+    /// Connect to the primary with TLS: true or false [default: false]
+    #[arg(long, value_name = "BOOL")]
+    replicaof_tls: Option<String>,
+    /// CA certificates for verifying the primary, in PEM
+    #[arg(long, value_name = "FILE")]
+    replicaof_ca_cert_file: Option<String>,
     /// File containing the default user's password
     #[arg(long, value_name = "FILE")]
     requirepass_file: Option<String>,
@@ -416,6 +440,11 @@ impl NodeFlags {
             ("--rpc-addr", "cluster.rpc_addr", self.rpc_addr),
             ("--cluster-secret-file", "cluster.secret_file", self.cluster_secret_file),
             ("--requirepass-file", "security.requirepass_file", self.requirepass_file),
+            ("--replicaof", "replicaof.address", self.replicaof.map(|words| words.join(" "))),
+            ("--replicaof-user", "replicaof.user", self.replicaof_user),
+            ("--replicaof-password-file", "replicaof.password_file", self.replicaof_password_file),
+            ("--replicaof-tls", "replicaof.tls", self.replicaof_tls),
+            ("--replicaof-ca-cert-file", "replicaof.ca_cert_file", self.replicaof_ca_cert_file),
             ("--users-file", "security.users_file", self.users_file),
             ("--tls-cert-file", "security.tls.cert_file", self.tls_cert_file),
             ("--tls-key-file", "security.tls.key_file", self.tls_key_file),
@@ -451,6 +480,7 @@ impl From<CommandLine> for Invocation {
             Some(Command::Export(args)) => args.into(),
             Some(Command::CheckConfig { file, print }) => Self::CheckConfig { file, print },
             Some(Command::Healthcheck { url, tls, timeout }) => Self::Healthcheck { url, tls, timeout },
+            Some(Command::Migrate(args)) => Self::Migrate(args),
             Some(Command::Log(task)) => Self::Log(task),
             Some(Command::Cluster(task)) => Self::Cluster(task),
             Some(Command::Top(args)) => Self::Top(args),
@@ -483,7 +513,7 @@ mod tests {
             .filter(|flag| *flag != "config")
             .map(|flag| format!("--{flag}"))
             .collect();
-        assert_eq!(flags.len(), 42);
+        assert_eq!(flags.len(), 47);
         for flag in flags {
             let Ok(Invocation::Run(overrides)) = parse(&[&flag, "\u{1}"]) else { panic!("{flag}") };
             match Config::load(&overrides, std::iter::empty()) {

@@ -27,6 +27,8 @@ pub struct Caller<'a> {
     pub arrival: Option<&'a Arc<Vec<u8>>>,
     /// Whether a copy of the keys will do for what only reads them.
     pub reads_copies: bool,
+    /// Whether it is the link to a Redis primary.
+    pub is_primary: bool,
     /// See `Session::pinned`.
     pub pinned: &'a [Partition],
 }

@@ -35,6 +35,13 @@ impl Identity {
         }
     }
 
+    /// The identity of the link to a Redis primary, which no ACL rule restricts. No user can have its name.
+    pub fn of_primary() -> Arc<Self> {
+        let identity = Self::new("(Redis primary)");
+        identity.set_standing(Standing::Unrestricted);
+        Arc::new(identity)
+    }
+
     /// The user's name.
     pub fn name(&self) -> &Arc<str> {
         &self.name

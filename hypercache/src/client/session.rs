@@ -19,6 +19,7 @@ use crate::client::watch::WatchList;
 use crate::clock::unix_millis;
 use crate::command::Call;
 use crate::command::context::Stamp;
+use crate::command::translate::Clock;
 use crate::config::Fsync;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::journal::Via;
@@ -135,6 +136,10 @@ pub struct Session {
     pub subscriptions: Slot,
     /// `diagnostics::monitors::Monitoring`, after `MONITOR`.
     pub monitoring: Slot,
+    /// `admin::redis_replication::Handshake`, after `REPLCONF`, `SYNC` or `PSYNC`.
+    pub replica: Slot,
+    /// The number of the link whose commands it applies, from a Redis primary; 0 for a client.
+    pub link: u32,
     /// It came by the cluster port: it is told who has a key instead of being answered for others.
     pub redirected: bool,
     /// It has sent `READONLY`: copies of keys that another node leads will do for what only reads them.
@@ -168,6 +173,7 @@ impl Session {
             self.user.clone(),
             seed,
         );
+        acting.link = self.link;
         acting.select(self.selected());
         acting.set_trace(self.trace.clone());
         acting
@@ -211,6 +217,8 @@ impl Session {
             tracked: Slot::EMPTY,
             subscriptions: Slot::EMPTY,
             monitoring: Slot::EMPTY,
+            replica: Slot::EMPTY,
+            link: 0,
             redirected: false,
             reads_copies: false,
             outbox: Slot::EMPTY,
@@ -250,7 +258,7 @@ impl Session {
 
     /// Whether something may come to it without being asked for.
     pub fn receives(&self) -> bool {
-        self.listens() || self.monitoring.is_some()
+        self.listens() || self.monitoring.is_some() || self.replica.is_some() && self.client.is_replica()
     }
 
     /// Where its commands come from, as `MONITOR` shows it.
@@ -277,6 +285,7 @@ impl Session {
             arrival: self.arrival.as_ref(),
             unrestricted: self.user.as_ref().is_some_and(|user| user.is_unrestricted()),
             reads_copies: self.reads_copies && !self.in_transaction && !self.in_script,
+            is_primary: self.link != 0,
             pinned: &self.pinned,
         }
     }
@@ -333,6 +342,10 @@ impl Session {
     pub fn begin_batch(&mut self, received: Instant) {
         self.laps = BatchTimer::new(received);
         self.now = unix_millis();
+        if self.link != 0 {
+            // Nothing has expired for the primary until it says so.
+            self.now = Clock::at(self.now).frozen;
+        }
     }
 
     /// The time of day at a moment of this batch. Moments are asked for in their order; the clock is read at the first one alone.

@@ -72,6 +72,7 @@ pub struct Client {
     no_evict: AtomicBool,
     no_touch: AtomicBool,
     monitor: AtomicBool,
+    replica: AtomicBool,
     /// What it makes the node hold for it.
     pub holdings: Holdings,
     /// What it shares with the others.
@@ -131,6 +132,7 @@ impl Client {
             no_evict: AtomicBool::new(false),
             no_touch: AtomicBool::new(false),
             monitor: AtomicBool::new(false),
+            replica: AtomicBool::new(false),
             holdings: Holdings::default(),
             pool: Arc::default(),
             mailbox: Mailbox::default(),
@@ -263,6 +265,16 @@ impl Client {
     /// Notes whether it is shown all commands.
     pub fn set_monitor(&self, on: bool) {
         self.monitor.store(on, Relaxed);
+    }
+
+    /// Whether it has sent `SYNC` or `PSYNC`.
+    pub fn is_replica(&self) -> bool {
+        self.replica.load(Relaxed)
+    }
+
+    /// Marks it as a replica, for the rest of its connection.
+    pub fn set_replica(&self) {
+        self.replica.store(true, Relaxed);
     }
 
     /// Notes how many commands it has queued since `MULTI`, and how many keys it watches.

@@ -14,6 +14,7 @@ pub mod memory;
 mod past;
 mod patch;
 mod pending_writes;
+mod primary;
 mod recorded;
 mod session;
 mod shards;
@@ -73,6 +74,7 @@ pub struct Context<'a> {
     touches: bool,
     may_wait: bool,
     in_script: bool,
+    is_from_primary: bool,
     /// Whether the memory budget may refuse the command.
     budgeted: bool,
     author: Option<Author>,
@@ -121,6 +123,7 @@ impl<'a> Context<'a> {
             touches: true,
             may_wait: false,
             in_script: false,
+            is_from_primary: false,
             budgeted: false,
             author: None,
             shows_authors: false,
@@ -466,8 +469,8 @@ impl<'a> Context<'a> {
     #[inline(never)]
     fn remove_lapsed(&mut self, key: HashedKey<'_>, at: usize, met: Met) -> bool {
         let (now, store) = (self.stamp.now, self.locks[at].store());
-        let data = &mut self.locks[at].data;
         let part_over = match met {
+            _ if self.leaves_expiry_to_primary() => return matches!(met, Met::Live { .. }),
             Met::Absent => {
                 // It may be about to join others whose time is over.
                 self.expire_session(key, at);
@@ -478,7 +481,7 @@ impl<'a> Context<'a> {
         };
         if let Some(part_over) = part_over {
             if part_over {
-                let removed = data.remove_due_fields(key, now);
+                let removed = self.remove_due_fields(key, at);
                 self.effects.expired_fields += u32::try_from(removed).unwrap_or(u32::MAX);
                 self.note_fields_expired(store, key.bytes, false);
             }

@@ -54,7 +54,7 @@ pub fn of(command: &Command) -> &'static [KeyFlags] {
             &[DELETE]
         }
         "BLMPOP" | "BLPOP" | "BRPOP" | "BZMPOP" | "BZPOPMAX" | "BZPOPMIN" | "GETDEL" | "LMPOP" | "LPOP"
-        | "RPOP" | "SPOP" | "ZMPOP" | "ZPOPMAX" | "ZPOPMIN" => &[READ_AND_DELETE],
+        | "MIGRATE" | "RPOP" | "SPOP" | "ZMPOP" | "ZPOPMAX" | "ZPOPMIN" => &[READ_AND_DELETE],
         "BLMOVE" | "BRPOPLPUSH" | "LMOVE" | "RPOPLPUSH" | "SMOVE" => &[READ_AND_DELETE, INSERT],
         "MSET" | "PSETEX" | "RESTORE" | "SETEX" => &[OVERWRITE],
         "MSETNX" | "SETNX" => &[CREATE],

@@ -14,6 +14,7 @@ pub mod docs;
 pub mod error;
 pub mod families;
 pub mod key_flags;
+pub mod propagate;
 #[cfg(test)]
 pub(crate) mod properties;
 pub mod spec;

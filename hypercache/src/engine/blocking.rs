@@ -146,6 +146,15 @@ impl Waiters {
         }
     }
 
+    /// Ends the wait of every command that would change data, because the node has become a replica.
+    pub fn refuse_writers(&self) {
+        let writes = |waiter: &&Arc<Waiter>| waiter.parked.command.spec.flags.has(Flags::WRITE);
+        let waiters: Vec<_> = self.by_id.lock().values().filter(writes).cloned().collect();
+        for waiter in waiters {
+            waiter.parked.refuse(&MOVED_AWAY);
+        }
+    }
+
     fn get(&self, id: u64) -> Option<Arc<Waiter>> {
         self.by_id.lock().get(&id).cloned()
     }
@@ -221,6 +230,7 @@ impl Waiter {
             arrival: None,
             unrestricted: self.user.as_ref().is_some_and(|user| user.is_unrestricted()),
             reads_copies: false,
+            is_primary: false,
             pinned: &[],
         }
     }

@@ -471,6 +471,10 @@ fn introduce(
     }
     if command.spec.flags.has(Flags::WRITE) {
         context.on_behalf_of(caller.author());
+        if caller.is_primary {
+            cold_path();
+            context.serve_primary();
+        }
         if let Some(arrival) = caller.arrival {
             cold_path();
             context.keep_in(arrival);

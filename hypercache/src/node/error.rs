@@ -15,6 +15,9 @@ use crate::tls::TlsError;
 /// Why a node does not start.
 #[derive(Debug, Error)]
 pub enum NodeError {
+    /// The file that names the Redis primary is unreadable.
+    #[error("cannot read the replication state: {0}; delete the file to start as a primary")]
+    ReplicaState(std::io::Error),
     /// Its data folder cannot be used.
     #[error(transparent)]
     DataDir(#[from] DataDirError),

@@ -2,6 +2,7 @@
 
 mod cluster;
 pub mod persistence;
+mod redis_replication;
 mod zeros;
 
 use std::sync::Arc;
@@ -58,6 +59,7 @@ fn set(state: &NodeState, http: &HttpState) {
     catalogue::MEMORY_LIMIT.of(&[]).set(state.registry.limit_bytes() as f64);
     memory(state);
     persistence::set(state);
+    redis_replication::set(state);
     cluster::set(state);
     zeros::create(state);
     catalogue::CONNECTIONS.of(&["resp"]).set(state.clients.len() as f64);

@@ -30,7 +30,9 @@ pub async fn keep_house(state: Arc<NodeState>) {
         }
         if let Some(timeout) = state.settings.idle_timeout() {
             // Whoever has subscribed or waits for a reply waits for others and is not idle.
-            let waits = |client: &Client| client.subscriptions.any() || client.parked().is_some();
+            let waits = |client: &Client| {
+                client.subscriptions.any() || client.is_replica() || client.parked().is_some()
+            };
             cut(CloseReason::Idle, &|client| client.idle() > timeout && !waits(client));
         }
     }

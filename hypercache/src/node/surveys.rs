@@ -10,12 +10,14 @@ use crate::command::families::top_keys::TopKeys;
 use crate::http;
 use crate::http::HttpState;
 use crate::node::key_hash;
+use crate::redis_replication::follower::StatusQuery;
 use crate::survey::Responder;
 
 /// Starts to answer, if the node is in a cluster.
 pub fn start(state: &NodeState, http: &Arc<HttpState>) {
     let Some(cluster) = &state.cluster else { return };
     let responder = Responder::default()
+        .with::<StatusQuery>(&state.redis_replication.follower)
         .with::<TopKeys>(&state.registry)
         .with::<LogQuery>(&state.diagnostics)
         .with::<tracking::Control>(&state.diagnostics)

@@ -24,7 +24,7 @@ impl SweepThread {
         let (stop, stopped) = std::sync::mpsc::channel();
         let registry = Arc::clone(&state.registry);
         let listener = Arc::clone(&state.notifier);
-        let attendant = Arc::new(super::engine(state).map_err(NodeError::Thread)?);
+        let attendant = Arc::new(super::parts::engine(state).map_err(NodeError::Thread)?);
         let (diagnostics, settings) = (Arc::clone(&state.diagnostics), Arc::clone(&state.settings));
         let mut sweeper = Sweeper::new(Arc::clone(&registry), state.telemetry.clone(), listener, attendant);
         let run = move || {

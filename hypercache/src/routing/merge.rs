@@ -19,7 +19,7 @@ use crate::routing::plan::Part;
 const LIMITS: FrameLimits =
     FrameLimits { depth: 32, elements: usize::MAX, bulk_bytes: usize::MAX, line_bytes: usize::MAX };
 
-pub(super) const UNREADABLE: ReplyError = ReplyError::err("malformed reply from another node");
+pub(crate) const UNREADABLE: ReplyError = ReplyError::err("malformed reply from another node");
 
 /// Prefixes of errors that nodes answer with.
 const PREFIXES: &[&str] = &[

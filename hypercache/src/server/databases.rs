@@ -27,6 +27,7 @@ use crate::resp::ReplyWriter;
 use crate::server::Dispatch;
 use crate::server::databases::creation::Creations;
 use crate::server::databases::creation::Requester;
+use crate::server::read_only;
 use crate::store::Selected;
 
 /// Creates the databases that a command names, then passes the command to `inner`.
@@ -153,6 +154,7 @@ impl<E> Databases<E> {
         {
             return Err(ReplyError::busy(overdue));
         }
+        read_only::admit(&self.node.registry, call, session)?;
         if let Some(router) = &self.node.router {
             router.check_leader_not_busy(call, session)?;
         }

@@ -34,8 +34,8 @@ use crate::engine::transaction::aborted;
 use crate::recovery::loading::LOADING;
 use crate::resp::ReplyWriter;
 use crate::security::acl::log::Scene;
+use crate::server::read_only;
 use crate::server::scripting::Job;
-use crate::store::Selected;
 
 /// Answers for sessions and the node, hands data commands to the engine, and has scripts run.
 #[derive(Clone)]
@@ -146,7 +146,7 @@ impl Dispatch {
             (Run::Session(SessionCommand::Exec), Some(transaction)) if !transaction.spoiled => {
                 self.admit_all(transaction, call, session)
             }
-            _ => self.admit(call, session.selected()),
+            _ => self.admit(call, session),
         }
     }
 
@@ -164,15 +164,16 @@ impl Dispatch {
             if anywhere && queued.command.spec.flags.has(Flags::WRITE) {
                 self.node.durability.admit_to_any(self.engine.registry())?;
             }
-            self.admit(&inner, session.selected())?;
+            self.admit(&inner, session)?;
         }
         Ok(())
     }
 
     /// Whether a command of a client that has selected a store may change what it changes: not where that could not be kept.
     /// As in Redis, `PING` tells that something is wrong.
-    pub(super) fn admit(&self, call: &Call<'_>, selected: Selected) -> Result<(), ReplyError> {
+    pub(super) fn admit(&self, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
         let (spec, durability, registry) = (call.command.spec, &self.node.durability, self.engine.registry());
+        read_only::admit(registry, call, session)?;
         let pings = matches!(spec.run, Run::Session(SessionCommand::Ping));
         if !spec.flags.has(Flags::WRITE) && !pings {
             return Ok(());
@@ -180,7 +181,7 @@ impl Dispatch {
         if pings || spec.keys == Keys::None || spec.other_store.is_some() {
             return durability.admit_to_any(registry);
         }
-        registry.selected(selected).map_or(Ok(()), |store| durability.admit_to(store))
+        registry.selected(session.selected()).map_or(Ok(()), |store| durability.admit_to(store))
     }
 
     /// Lets the reply to a command wait for what it may have read, where the store promises that that is on disk.

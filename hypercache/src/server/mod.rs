@@ -12,6 +12,7 @@ pub mod dispatch;
 pub mod listener;
 #[cfg(test)]
 mod moving_tests;
+mod read_only;
 mod round;
 pub mod scripting;
 pub mod seating;

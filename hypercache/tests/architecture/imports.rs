@@ -31,6 +31,7 @@ const COMMON: &str = "budget clock command config keyspace resp store telemetry 
 /// The modules of the `hypercache` crate, lowest first, and what each may import.
 const MODULES: &[(&str, &str)] = &[
     ("clock", "keyspace"),
+    ("resp_client", "config resp"),
     ("command", "budget keyspace rdb resp store value"),
     ("script", "budget command keyspace rdb resp store telemetry value"),
     ("client", "COMMON persistence"),
@@ -47,9 +48,13 @@ const MODULES: &[(&str, &str)] = &[
     ("routing", "COMMON cluster client pubsub diagnostics engine recovery durability"),
     ("security", "COMMON client engine recovery"),
     (
+        "redis_replication",
+        "COMMON tls rdb persistence cluster resp_client script client survey engine durability backup routing",
+    ),
+    (
         "admin",
         "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine recovery \
-         durability accounting migration routing security survey",
+         durability accounting migration routing security survey resp_client redis_replication",
     ),
     ("command_list", "command admin"),
     (
@@ -61,11 +66,11 @@ const MODULES: &[(&str, &str)] = &[
         "COMMON tls persistence cluster client diagnostics engine recovery durability accounting backup routing security \
          survey",
     ),
-    ("cli", "command config tls persistence cluster rdb resp value"),
+    ("cli", "command config tls persistence cluster keyspace rdb resp resp_client value"),
     (
         "node",
         "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine replication \
-         recovery durability accounting backup migration routing security survey admin server http",
+         recovery durability accounting backup migration routing security survey redis_replication admin server http",
     ),
 ];
 

@@ -11,8 +11,9 @@ use hypercache::rdb::payload;
 use crate::source::Source;
 
 /// Commands that end or break the process, or hold it up, because that is what they are for; and the one that, as in
-/// Redis, leaves its place in the answer of `EXEC` empty.
-const LEFT_OUT: [&str; 3] = ["SHUTDOWN", "DEBUG", "CLIENT|REPLY"];
+/// Redis, leaves its place in the answer of `EXEC` empty. Also those that connect to another server, or take the connection over.
+const LEFT_OUT: [&str; 8] =
+    ["SHUTDOWN", "DEBUG", "CLIENT|REPLY", "REPLICAOF", "SLAVEOF", "MIGRATE", "SYNC", "PSYNC"];
 
 /// Keys: each holds mostly one type, so that commands meet what they are for, and now and then what they are not for.
 const KEYS: [&str; 9] = ["string", "list", "set", "zset", "hash", "stream", "geo", "other", ""];

@@ -33,14 +33,14 @@ use crate::process::TestNode;
 use crate::telemetry_support::wait_for;
 
 /// Where each node of a cluster to be has its gossip.
-struct Plan {
+pub struct Plan {
     gossip: Vec<String>,
     name: &'static str,
     secret: &'static str,
 }
 
 impl Plan {
-    fn new(nodes: usize) -> Self {
+    pub fn new(nodes: usize) -> Self {
         // All at the same time, so that no port is drawn twice.
         let sockets: Vec<UdpSocket> = (0..nodes).map(|_| UdpSocket::bind("127.0.0.1:0").unwrap()).collect();
         let gossip = sockets.iter().map(|socket| socket.local_addr().unwrap().to_string()).collect();
@@ -53,7 +53,7 @@ impl Plan {
     }
 
     /// The same, with a command line that `change` completes.
-    fn start_with(
+    pub fn start_with(
         &self,
         index: usize,
         folder: &Arc<tempfile::TempDir>,
@@ -79,7 +79,7 @@ impl Plan {
     }
 }
 
-fn folder() -> Arc<tempfile::TempDir> {
+pub fn folder() -> Arc<tempfile::TempDir> {
     Arc::new(tempfile::tempdir().unwrap())
 }
 
@@ -87,7 +87,7 @@ fn status(node: &TestNode) -> Value {
     serde_json::from_str(&node.curl("/api/cluster", &[])).unwrap()
 }
 
-fn is_well(node: &TestNode) -> Option<Value> {
+pub fn is_well(node: &TestNode) -> Option<Value> {
     Some(status(node)).filter(|status| status["state"] == "ok")
 }
 

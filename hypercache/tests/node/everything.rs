@@ -15,8 +15,17 @@ use crate::telemetry_support::attribute;
 use crate::telemetry_support::wait_for;
 
 /// Commands after which a connection, or the node, is no use to the ones that follow: sent with an argument that they refuse.
-const LAST: &[&str] =
-    &["SHUTDOWN", "QUIT", "RESET", "CLIENT|REPLY", "CLIENT|PAUSE", "CLIENT|KILL", "MONITOR", "DEBUG|SLEEP"];
+const LAST: &[&str] = &[
+    "SHUTDOWN",
+    "QUIT",
+    "RESET",
+    "CLIENT|REPLY",
+    "CLIENT|PAUSE",
+    "CLIENT|KILL",
+    "MONITOR",
+    "DEBUG|SLEEP",
+    "SYNC",
+];
 
 fn all_told(collector: &Collector) -> TestNode {
     TestNode::start_with(|command| {

@@ -5,10 +5,10 @@ mod against_redis;
 mod against_redis_8;
 mod against_valkey;
 mod failures;
-mod image;
-mod load;
+pub mod image;
+pub mod load;
 mod replay;
-mod source;
+pub mod source;
 
 use std::path::Path;
 use std::process::Command;
@@ -80,7 +80,7 @@ fn aof(lines: &[&str]) -> Vec<u8> {
 }
 
 #[track_caller]
-fn run_all(client: &mut Client, lines: &[&str]) {
+pub fn run_all(client: &mut Client, lines: &[&str]) {
     for line in lines {
         let reply = client.run(line);
         assert!(!matches!(reply, Frame::Error(_)), "{line}: {reply:?}");

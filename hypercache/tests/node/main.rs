@@ -33,6 +33,7 @@ mod persistence;
 mod process;
 mod protocol;
 mod pubsub;
+mod redis_replication;
 mod released;
 mod repair;
 mod reservations;

@@ -241,7 +241,7 @@ fn every_command_is_measured_under_its_own_name() {
         !matches!(name.as_str(), "SHUTDOWN" | "QUIT" | "CLIENT|REPLY" | "CLIENT|PAUSE" | "RESET")
     }) {
         // Arguments that fit nothing: refused or not, it counts.
-        client.run(&name.replace('|', " "));
+        client.run(&if name == "SYNC" { "SYNC never".to_owned() } else { name.replace('|', " ") });
         if name == "MULTI" {
             // What is only queued does not count.
             client.run("DISCARD");

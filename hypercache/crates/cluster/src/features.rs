@@ -33,6 +33,9 @@ pub const CLUSTER_TELEMETRY: Level = 4;
 /// Sends large values in pieces, and places replicas by free memory.
 pub const MEMORY_LIMITS: Level = 4;
 
+/// Lets a cluster follow a Redis primary.
+pub const REDIS_REPLICATION: Level = 4;
+
 /// The highest level that this build supports.
 pub const SUPPORTED: Level = 4;
 

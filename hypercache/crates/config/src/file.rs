@@ -51,6 +51,7 @@ section! {
         persistence: PersistenceSection,
         stores: Stores,
         cluster: ClusterSection,
+        replicaof: ReplicaOfSection,
         security: SecuritySection,
         telemetry: TelemetrySection,
     }
@@ -207,6 +208,20 @@ section! {
         persistence: StorePersistence,
         replication_factor: Copies,
         sharded: bool,
+    }
+}
+
+section! {
+    /// `replicaof`.
+    ReplicaOfSection {
+        address: String,
+        user: String,
+        password: Secret,
+        password_file: PathBuf,
+        tls: bool,
+        ca_cert_file: PathBuf,
+        cert_file: PathBuf,
+        key_file: PathBuf,
     }
 }
 

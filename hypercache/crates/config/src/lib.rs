@@ -19,6 +19,7 @@ mod placement_group;
 mod read;
 pub mod redis_conf;
 mod render;
+mod replicaof;
 mod resolve;
 mod security;
 pub mod shadow;
@@ -59,6 +60,8 @@ pub use persistence::PersistenceMode;
 pub use persistence::RecoverTo;
 pub use persistence::Recovery;
 pub use placement_group::PlacementGroup;
+pub use replicaof::ReplicaOf;
+pub use replicaof::ServerAddress;
 pub use security::DebugCommand;
 pub use security::Secret;
 pub use security::Security;
@@ -94,6 +97,8 @@ pub struct Config {
     pub stores: Vec<Store>,
     /// How it stands together with others.
     pub cluster: Cluster,
+    /// The Redis primary to follow.
+    pub replicaof: ReplicaOf,
     /// Who may come in.
     pub security: Security,
     /// What is told, where, and at what cost.
@@ -502,6 +507,7 @@ impl Default for Config {
             persistence: DataFolder::default(),
             stores: vec![Store::named("default".to_owned())],
             cluster: Cluster::default(),
+            replicaof: ReplicaOf::default(),
             security: Security::default(),
             telemetry: Telemetry::default(),
         }

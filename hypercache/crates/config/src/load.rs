@@ -245,6 +245,12 @@ fn put_over(settings: &[Setting], mut said: File, reader: &mut Reader) -> File {
         cluster.secret = None;
         cluster.secret_file = None;
     }
+    let gives_primary_password =
+        layer.replicaof.as_ref().is_some_and(|it| it.password.is_some() || it.password_file.is_some());
+    if let Some(replicaof) = said.replicaof.as_mut().filter(|_| gives_primary_password) {
+        replicaof.password = None;
+        replicaof.password_file = None;
+    }
     layer.over(said)
 }
 

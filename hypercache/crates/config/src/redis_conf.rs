@@ -5,6 +5,7 @@
 
 mod include;
 mod listeners;
+mod replicaof;
 mod storage;
 pub(crate) mod syntax;
 pub(crate) mod table;
@@ -74,6 +75,7 @@ pub(crate) fn translate(arguments: &Arguments, directory: PathBuf) -> Translatio
         let place = Place::Argument(format!("--{}", syntax::leading_name(head)));
         translation.apply(&place, head, values);
     }
+    replicaof::resolve(&mut translation);
     listeners::resolve(&mut translation);
     storage::resolve(&mut translation);
     translation.finish();

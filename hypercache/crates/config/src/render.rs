@@ -19,6 +19,7 @@ impl Config {
         self.render_node(&mut page);
         self.render_stores(&mut page);
         self.render_cluster(&mut page);
+        self.render_replicaof(&mut page);
         page.section(0, "security");
         match self.security.requirepass {
             Some(_) => page.text.push_str("  # requirepass: set, but not shown\n"),
@@ -112,6 +113,25 @@ impl Config {
         page.key(2, "rewrite_percentage", self.persistence.rewrite_percentage);
         page.key(2, "rewrite_min_size", Size(self.persistence.rewrite_min_size));
         page.key(2, "import_from", file(self.persistence.import_from.as_deref()));
+    }
+
+    fn render_replicaof(&self, page: &mut Page) {
+        let replicaof = &self.replicaof;
+        page.section(0, "replicaof");
+        page.key(
+            2,
+            "address",
+            quoted(&replicaof.address.as_ref().map(ToString::to_string).unwrap_or_default()),
+        );
+        page.key(2, "user", quoted(&replicaof.user));
+        match replicaof.password {
+            Some(_) => page.text.push_str("  # password: set, but not shown\n"),
+            None => page.key(2, "password", quoted("")),
+        }
+        page.key(2, "tls", replicaof.tls);
+        page.key(2, "ca_cert_file", file(replicaof.ca_cert_file.as_deref()));
+        page.key(2, "cert_file", file(replicaof.cert_file.as_deref()));
+        page.key(2, "key_file", file(replicaof.key_file.as_deref()));
     }
 
     fn render_cluster(&self, page: &mut Page) {

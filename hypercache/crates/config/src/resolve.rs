@@ -30,6 +30,7 @@ use super::file::TracingSection;
 use super::notice::Findings;
 use super::otlp;
 use super::read::join;
+use super::replicaof;
 use super::tls;
 use super::units::HumanDuration;
 use super::units::Size;
@@ -60,6 +61,7 @@ pub fn resolve(file: File, findings: &mut Findings) -> Config {
     config.stores = stores(listed, &config.new_store(String::new()), findings);
     ignore_replication_when_standalone(&mut config, replicated, findings);
     keep_nothing_where_disabled(&mut config, findings);
+    config.replicaof = replicaof::resolve(file.replicaof.unwrap_or_default(), findings);
     let mut security = file.security.unwrap_or_default();
     set(&mut config.security.enable_debug_command, security.enable_debug_command);
     set(&mut config.security.protected_mode, security.protected_mode);

@@ -190,6 +190,7 @@ impl Registry {
             taken
         };
         let shards = held.iter_mut().map(take).collect();
+        self.feed().append_to(store, [&b"FLUSHDB"[..]]);
         self.empty(store);
         told(store);
         Ok(Dropped { index: store.index(), rules: store.rules(), census, shards })

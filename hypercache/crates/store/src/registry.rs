@@ -28,6 +28,8 @@ use crate::Store;
 use crate::capacity::Capacity;
 use crate::events::Interests;
 use crate::eviction;
+use crate::feed::Feed;
+use crate::following::Following;
 use crate::recorder::Recorder;
 use crate::streams::Streams;
 
@@ -74,6 +76,8 @@ pub struct Registry {
     streams: OnceLock<Arc<dyn Streams>>,
     /// Stores of numbers below this that are not here were dropped.
     followed: AtomicU64,
+    following: Following,
+    feed: Feed,
 }
 
 impl Registry {
@@ -119,6 +123,8 @@ impl Registry {
             recorder: OnceLock::new(),
             streams: OnceLock::new(),
             followed: AtomicU64::new(0),
+            following: Following::default(),
+            feed: Feed::default(),
         };
         for (slot, rules) in registry.slots.iter().zip(stores) {
             registry.fill(slot, rules.clone(), &mut []);
@@ -154,6 +160,7 @@ impl Registry {
 
     /// Has kept that a key has left a shard, which is locked, beside commands, where its deadline alone does not tell it; see `Recorder`.
     pub fn keep_departure(&self, (store, shard): (&Store, usize), key: &[u8], now: UnixMillis) {
+        self.feed.append_to(store, [b"DEL", key]);
         if let Some(streams) = self.passes_on(store, shard) {
             streams.commit_departure(self.section(store, shard), store, key, now);
         } else if store.promise().is_some()
@@ -161,6 +168,18 @@ impl Registry {
         {
             recorder.keep_departure(store, key, now);
         }
+    }
+
+    /// Whether the stores follow a Redis primary.
+    #[inline]
+    pub fn following(&self) -> &Following {
+        &self.following
+    }
+
+    /// The stream for Redis replicas.
+    #[inline]
+    pub fn feed(&self) -> &Feed {
+        &self.feed
     }
 
     /// Has changes kept from now on; to be called once, before there are clients.

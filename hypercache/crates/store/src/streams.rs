@@ -195,6 +195,7 @@ impl Registry {
 
     /// Tells other nodes that a key has left a shard, which is locked, because its time was over: they do not look at the clock.
     pub fn pass_on_departure(&self, store: &Store, shard: usize, key: &[u8], now: UnixMillis) {
+        self.feed().append_to(store, [b"DEL", key]);
         if let Some(streams) = self.passes_on(store, shard) {
             streams.commit_departure(self.section(store, shard), store, key, now);
         }

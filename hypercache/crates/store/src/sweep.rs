@@ -122,7 +122,7 @@ impl Sweeper {
         self.unattended.retain(|(store, shard)| !attendant.attend(*store, *shard));
         let due = |store: &&Store| store.census().expiring + store.census().expiring_in_part > 0;
         let registry = Arc::clone(&self.registry);
-        if !registry.all().any(|store| due(&store)) {
+        if registry.following().is_active() || !registry.all().any(|store| due(&store)) {
             return Sweep::default();
         }
         let running = operation::EXPIRY_CYCLE.start();
@@ -164,14 +164,15 @@ impl Sweeper {
     fn sweep_shard(&mut self, store: &Store, shard: usize, now: UnixMillis) -> Swept {
         let (mut notices, mut garbage) = (Notices::default(), Vec::new());
         let mut data = store.keyspace().lock(shard);
-        if !self.registry.leads(store, shard) {
+        if !self.registry.leads(store, shard) || self.registry.following().is_active() {
             // Who leads it tells when a key is over: a change that gives it more time may be on its way.
             return Swept::default();
         }
         let interest = self.registry.interests().now();
         // When a session is over depends on reads, of which no record tells.
         let is_kept = store.keyspace().by_session() && store.promise().is_some();
-        let swept = data.sweep_telling(
+        let mut expired_fields = self.registry.feed().is_active().then(Vec::new);
+        let swept = data.sweep_naming(
             now,
             KEYS_PER_HOLD,
             &mut |key, lapse| {
@@ -188,7 +189,11 @@ impl Sweeper {
                 }
             },
             &mut garbage,
+            expired_fields.as_mut(),
         );
+        for expired in expired_fields.iter().flatten() {
+            self.registry.feed().append_expired_fields(store, &expired.key, &expired.fields);
+        }
         if !notices.is_empty() {
             self.listener.hear(notices);
         }

@@ -3,6 +3,13 @@
 //! The list drives the descriptions and buckets of the exporter, the rendering of the hot meters, the table in
 //! `docs/telemetry.md` and the tests that hold dashboards and alert rules to it.
 
+mod listing;
+
+pub use listing::aliases;
+pub(super) use listing::deprecated_markdown;
+pub(super) use listing::describe;
+pub use listing::markdown;
+
 use crate::buckets::COUNTS;
 use crate::buckets::LAG_SECONDS;
 use crate::buckets::LATENCY_SECONDS;
@@ -10,11 +17,7 @@ use crate::buckets::POWERS;
 use crate::definition::CounterDef;
 use crate::definition::GaugeDef;
 use crate::definition::HistogramDef;
-use crate::definition::Kind;
-use crate::definition::MetricInfo;
-use crate::definition::Source;
 use crate::definition::catalogue;
-use std::fmt::Write;
 
 catalogue! {
     HistogramDef COMMAND_DURATION ["command", "store", "outcome"] Meters
@@ -182,6 +185,33 @@ catalogue! {
 
     GaugeDef REPLICATION_LAG ["peer"] Facade "hypercache_replication_lag_seconds";
     "Replication lag of a peer: the maximum over the partitions this node leads."
+
+    GaugeDef PRIMARY_LINK ["state"] Facade "hypercache_primary_link_state";
+    "1 for the state of the link to a Redis primary, on the node that owns it: connect, connecting, sync, connected or stopped."
+
+    CounterDef PRIMARY_SYNCS ["kind"] Facade "hypercache_primary_syncs_total";
+    "Completed synchronizations with a Redis primary; kind is full or partial."
+
+    CounterDef PRIMARY_RECEIVED ["kind"] Facade "hypercache_primary_received_bytes_total";
+    "Bytes received from a Redis primary; kind is rdb or stream."
+
+    GaugeDef PRIMARY_SYNC_PROGRESS [] Facade "hypercache_primary_sync_progress_ratio";
+    "Loaded share of the RDB file during a full sync from a Redis primary, if its size is known."
+
+    GaugeDef PRIMARY_LAG_BYTES [] Facade "hypercache_primary_lag_bytes";
+    "Bytes of the Redis primary's stream that are not applied yet, by its INFO replication."
+
+    GaugeDef PRIMARY_LAG [] Facade "hypercache_primary_lag_seconds";
+    "Time since the Redis primary first reported an offset that is not applied yet."
+
+    GaugeDef REDIS_REPLICAS [] Facade "hypercache_redis_replicas";
+    "Redis replicas that follow this node."
+
+    GaugeDef REDIS_REPLICA_LAG [] Facade "hypercache_redis_replica_lag_bytes";
+    "Bytes of the stream that the slowest Redis replica has not acknowledged."
+
+    CounterDef REDIS_REPLICA_SYNCS ["kind"] Facade "hypercache_redis_replica_syncs_total";
+    "Synchronizations served to Redis replicas and backups; kind is full or partial."
 
     GaugeDef LOG_STATE ["state"] Facade
     "hypercache_wal_state" was "hypercache_log_state";
@@ -551,44 +581,6 @@ catalogue! {
 
     GaugeDef SERIES [] Facade "hypercache_telemetry_series";
     "Time series in the previous /metrics response."
-}
-
-/// Describes the facade's metrics to a recorder.
-pub(super) fn describe(recorder: &dyn metrics::Recorder) {
-    for metric in CATALOGUE.iter().filter(|metric| metric.source == Source::Facade) {
-        let (name, help) = (metrics::KeyName::from(metric.name), metrics::SharedString::from(metric.help));
-        match metric.kind {
-            Kind::Counter => recorder.describe_counter(name, None, help),
-            Kind::Gauge => recorder.describe_gauge(name, None, help),
-            Kind::Histogram => recorder.describe_histogram(name, None, help),
-        }
-    }
-}
-
-/// The table of metrics for `docs/telemetry.md`, as Markdown. Deprecated names are in `deprecated_markdown`.
-pub fn markdown() -> String {
-    let mut text = String::from("| Metric | Type | Labels | Description |\n| --- | --- | --- | --- |\n");
-    let current = CATALOGUE.iter().filter(|metric| metric.replacement().is_none());
-    for MetricInfo { name, help, labels, kind, .. } in current {
-        let labels = labels.iter().map(|label| format!("`{label}`")).collect::<Vec<_>>().join(", ");
-        writeln!(text, "| `{name}` | {} | {labels} | {help} |", kind.as_str())
-            .expect("a String takes all writes");
-    }
-    text
-}
-
-/// Each deprecated alias, with the name that replaces it.
-pub fn aliases() -> impl Iterator<Item = (&'static MetricInfo, &'static str)> {
-    CATALOGUE.iter().filter_map(|metric| Some((metric, metric.replacement()?)))
-}
-
-/// The table of deprecated metric names for `docs/telemetry.md`, as Markdown.
-pub(super) fn deprecated_markdown() -> String {
-    let mut text = String::from("| Deprecated name | Replacement |\n| --- | --- |\n");
-    for (alias, replacement) in aliases() {
-        writeln!(text, "| `{}` | `{replacement}` |", alias.name).expect("writing to a String cannot fail");
-    }
-    text
 }
 
 #[cfg(test)]

@@ -127,6 +127,12 @@ operations! {
 
     REPLICATION_COPY "replication.copy" 0 None;
     "Full sync of a partition to a replica."
+
+    PRIMARY_SYNC "primary.sync" 0 None;
+    "Full sync from a Redis primary: receiving and loading its RDB file."
+
+    REDIS_REPLICA_SYNC "redis_replica.sync" 0 None;
+    "Full sync to a Redis replica or to `redis-cli --rdb`: writing and sending the RDB file."
 }
 
 events! {

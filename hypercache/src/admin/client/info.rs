@@ -57,6 +57,7 @@ pub(super) fn shown(client: &Client, address: SocketAddr) -> String {
 fn flags(client: &Client) -> String {
     let set = [
         (client.is_monitor(), 'O'),
+        (client.is_replica(), 'S'),
         (client.subscriptions.any(), 'P'),
         (client.transaction().0.is_some(), 'x'),
         (client.parked().is_some(), 'b'),

@@ -6,6 +6,7 @@ use crate::admin::NodeState;
 use crate::admin::config::diagnostics;
 use crate::admin::config::eviction;
 use crate::admin::config::persistence;
+use crate::admin::config::replicaof;
 use crate::admin::config::tls;
 use crate::admin::config::values::Apply;
 use crate::admin::config::values::Encrypt;
@@ -93,7 +94,13 @@ const INPUT_BYTES_MAX: i64 = 3 << 30;
 
 /// All parameters, table by table.
 pub fn all() -> impl Iterator<Item = &'static Parameter> {
-    let others = [persistence::PARAMETERS, eviction::PARAMETERS, diagnostics::PARAMETERS, tls::PARAMETERS];
+    let others = [
+        persistence::PARAMETERS,
+        eviction::PARAMETERS,
+        diagnostics::PARAMETERS,
+        tls::PARAMETERS,
+        replicaof::PARAMETERS,
+    ];
     PARAMETERS.iter().chain(others.into_iter().flatten())
 }
 

@@ -75,6 +75,9 @@ pub const CLUSTER_WIDE: &[ClusterWide] = &[
     plain("stream-node-max-bytes"),
     plain("stream-node-max-entries"),
     plain("hll-sparse-max-bytes"),
+    plain("masterauth"),
+    plain("masteruser"),
+    plain("tls-replication"),
 ];
 
 /// The cluster-wide parameter with this name or alias, in any letter case.
@@ -104,7 +107,7 @@ mod tests {
             let value = match parameter.name {
                 "notify-keyspace-events" => "KEA",
                 "maxmemory-policy" => "allkeys-lru",
-                "appendonly" | "rdbcompression" => "yes",
+                "appendonly" | "rdbcompression" | "tls-replication" => "yes",
                 "appendfsync" => "always",
                 "save" => "60 1",
                 "maxmemory" | "proto-max-bulk-len" => "100mb",

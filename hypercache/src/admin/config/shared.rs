@@ -212,6 +212,7 @@ pub fn start_from(node: &NodeState, metadata: &ClusterMetadata) {
     let is_setting = |it: &ClusterWide| matches!(it.target, Target::Setting(_));
     settings.entries.retain(|name, _| scope::find(name.as_bytes()).is_some_and(is_setting));
     apply_settings(node, &mut node.shared_settings.state.lock(), settings);
+    node.redis_replication.follower.adopt(metadata);
 }
 
 /// Applies what has changed since the last call. The node's stores must match `metadata`. May block.
@@ -221,6 +222,7 @@ pub fn follow(node: &NodeState, metadata: &ClusterMetadata) {
         state.version = metadata.version;
         apply_settings(node, &mut state, metadata.shared.settings.clone())
     };
+    node.redis_replication.follower.adopt(metadata);
     for parameter in rules {
         if let Err(message) = databases::reset(node, metadata, parameter.target) {
             not_applied(parameter, &message);

@@ -143,8 +143,6 @@ pub const UNSUPPORTED: &[Unsupported] = &[
     unsupported("lazyfree-lazy-user-flush", Takes::YesOrNo, "yes", BIG_VALUES),
     unsupported("list-compress-depth", COUNT, "0", "lists are not compressed"),
     unsupported("logfile", Takes::Nothing, "", AT_START),
-    unsupported("masterauth", Takes::Text, "", NO_REPLICAS),
-    unsupported("masteruser", Takes::Text, "", NO_REPLICAS),
     unsupported("min-replicas-max-lag", COUNT, "0", NO_REPLICAS),
     unsupported("min-replicas-to-write", COUNT, "0", NO_REPLICAS),
     unsupported("min-slaves-max-lag", COUNT, "0", NO_REPLICAS),
@@ -173,7 +171,6 @@ pub const UNSUPPORTED: &[Unsupported] = &[
     unsupported("replica-announced", Takes::YesOrNo, "no", NO_REPLICAS),
     unsupported("replica-priority", COUNT, "100", NO_REPLICAS),
     unsupported("replica-serve-stale-data", Takes::YesOrNo, "yes", NO_REPLICAS),
-    unsupported("replicaof", Takes::Nothing, "", AT_START),
     unsupported("set-proc-title", Takes::Nothing, "no", AT_START),
     unsupported(
         "shutdown-on-sigint",
@@ -189,7 +186,6 @@ pub const UNSUPPORTED: &[Unsupported] = &[
     ),
     unsupported("slave-priority", COUNT, "100", NO_REPLICAS),
     unsupported("slave-serve-stale-data", Takes::YesOrNo, "yes", NO_REPLICAS),
-    unsupported("slaveof", Takes::Nothing, "", AT_START),
     unsupported("supervised", Takes::Nothing, "no", AT_START),
     unsupported("syslog-enabled", Takes::Nothing, "no", AT_START),
     unsupported("tls-ca-cert-dir", Takes::Text, "", "put all CA certificates in one file (tls-ca-cert-file)"),
@@ -206,7 +202,6 @@ pub const UNSUPPORTED: &[Unsupported] = &[
     unsupported("tls-key-file-pass", Takes::Text, "", "the key must not be protected by a passphrase"),
     unsupported("tls-prefer-server-ciphers", Takes::YesOrNo, "no", NO_TLS_CHOICE),
     unsupported("tls-protocols", Takes::Text, "TLSv1.2 TLSv1.3", "TLS 1.2 and TLS 1.3 are always enabled"),
-    unsupported("tls-replication", Takes::YesOrNo, "no", NO_REPLICAS),
     unsupported("tls-session-caching", Takes::YesOrNo, "yes", NO_TLS_CHOICE),
     hidden("watchdog-period", "the software watchdog is not implemented"),
 ];

@@ -1,5 +1,6 @@
 //! The `Memory`, `Stats` and `CPU` sections of `INFO`.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use crate::accounting::Area;
@@ -184,9 +185,10 @@ pub fn stats(facts: &Facts<'_>, page: &mut Page) {
     page.line("instantaneous_input_repl_kbps", "0.00");
     page.line("instantaneous_output_repl_kbps", "0.00");
     page.line("rejected_connections", counts.refused);
-    page.line("sync_full", 0);
-    page.line("sync_partial_ok", 0);
-    page.line("sync_partial_err", 0);
+    let syncs = &facts.node.redis_replication.primary.syncs;
+    page.line("sync_full", syncs.full.load(Relaxed));
+    page.line("sync_partial_ok", syncs.partial.load(Relaxed));
+    page.line("sync_partial_err", syncs.partial_refused.load(Relaxed));
     page.line("expired_keys", counts.expired);
     page.line("expired_subkeys", counts.expired_fields);
     page.line("expired_time_cap_reached_count", overruns);

@@ -1,7 +1,6 @@
 //! The `INFO` sections that describe the node, its clients and its stores. A feature that HyperCache lacks is reported
 //! as disabled.
 
-use std::sync::Arc;
 use std::sync::LazyLock;
 use std::time::SystemTime;
 
@@ -11,9 +10,6 @@ use crate::engine::version::COMPATIBLE_REDIS_VERSION;
 use crate::engine::version::VERSION;
 use crate::keyspace::filter::standing::Standing;
 use crate::store::Store;
-
-/// An id that belongs to nothing.
-const NO_ID: &str = "0000000000000000000000000000000000000000";
 
 static OPERATING_SYSTEM: LazyLock<String> = LazyLock::new(operating_system);
 static EXECUTABLE: LazyLock<String> = LazyLock::new(|| shown(std::env::current_exe().ok()));
@@ -81,34 +77,6 @@ pub fn clients(facts: &Facts<'_>, page: &mut Page) {
     page.line("clients_in_timeout_table", 0);
     page.line("total_blocking_keys", facts.node.waiters.keys());
     page.line("total_blocking_keys_on_nokey", facts.node.waiters.keys_with_end());
-}
-
-/// `# Replication`: the node as the master of what it leads; offsets count changes. As in Redis, a master has no `master_host` and its
-/// like.
-pub fn replication(facts: &Facts<'_>, page: &mut Page) {
-    let replication = facts.node.durability.replication();
-    let followers = replication.map(|replication| replication.standing()).unwrap_or_default();
-    let (entries, bytes) = replication.map(|replication| replication.entries()).unwrap_or_default();
-    page.line("role", "master");
-    page.line("connected_slaves", followers.len());
-    let map = facts.node.router.as_ref().map(|router| Arc::clone(&router.view().map()));
-    for (number, (node, follower)) in followers.iter().enumerate() {
-        let member = map.as_ref().and_then(|map| map.members.get(node));
-        let Some(endpoint) = member.map(|member| &member.endpoints.resp) else { continue };
-        let state = if follower.is_in_sync { "online" } else { "wait_bgsave" };
-        let (host, port, lag) = (&endpoint.host, endpoint.port, follower.late.as_secs());
-        let line = format!("ip={host},port={port},state={state},offset={},lag={lag}", follower.has);
-        page.line(&format!("slave{number}"), line);
-    }
-    page.line("master_failover_state", "no-failover");
-    page.line("master_replid", NO_ID);
-    page.line("master_replid2", NO_ID);
-    page.line("master_repl_offset", entries);
-    page.line("second_repl_offset", -1);
-    page.line("repl_backlog_active", u8::from(!followers.is_empty()));
-    page.line("repl_backlog_size", bytes);
-    page.line("repl_backlog_first_byte_offset", 0);
-    page.line("repl_backlog_histlen", bytes);
 }
 
 /// `# Cluster`

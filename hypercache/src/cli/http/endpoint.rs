@@ -30,6 +30,14 @@ pub struct TlsFlags {
     key: Option<PathBuf>,
 }
 
+impl TlsFlags {
+    /// Whom to trust and who to be, for a server whose name is verified.
+    pub(in crate::cli) fn credentials(&self) -> Credentials {
+        let identity = self.cert.clone().zip(self.key.clone());
+        Credentials { ca_cert_files: self.cacert.iter().cloned().collect(), identity, any_name: false }
+    }
+}
+
 /// The flags of every command that authenticates to a node.
 #[derive(Debug, Clone, Args)]
 pub struct AuthFlags {

@@ -5,6 +5,8 @@ use std::cell::Cell;
 use smallvec::SmallVec;
 
 use crate::budget::Reservation;
+use crate::store::feed::Batch;
+use crate::store::feed::Feed;
 use crate::store::recorder::Promise;
 use crate::store::recorder::Recorder;
 use crate::store::recorder::Sequence;
@@ -37,6 +39,8 @@ struct Work<'a> {
     /// What other nodes are to be told.
     passing: SmallVec<[Entry; 1]>,
     streams: Option<&'a dyn Streams>,
+    /// The commands for Redis replicas.
+    feed: Option<Box<(&'a Feed, Batch)>>,
     /// Memory for the copies that submitting makes.
     reservation: Reservation<'static>,
 }
@@ -89,6 +93,16 @@ impl<'a> PendingWrites<'a> {
         }
     }
 
+    /// Removes the commands for Redis replicas, so that more can be added.
+    pub fn take_batch(&mut self) -> Batch {
+        self.0.as_mut().and_then(|work| work.feed.take()).map(|feed| feed.1).unwrap_or_default()
+    }
+
+    /// Sets the commands for Redis replicas.
+    pub fn put_batch(&mut self, feed: &'a Feed, batch: Batch) {
+        self.0.get_or_insert_default().feed = Some(Box::new((feed, batch)));
+    }
+
     /// Lets `write` add to the WAL record, if there is one. Returns whether there is.
     pub fn extend_record(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> bool {
         let work = self.0.as_mut().filter(|work| work.recorder.is_some());
@@ -98,7 +112,8 @@ impl<'a> PendingWrites<'a> {
     /// The size of the records so far.
     pub fn bytes(&self) -> usize {
         let entries = |work: &Work<'_>| work.passing.iter().map(|entry| entry.record.len()).sum::<usize>();
-        self.0.as_ref().map_or(0, |work| work.record.len() + entries(work))
+        let commands = |work: &Work<'_>| work.feed.as_ref().map_or(0, |feed| feed.1.bytes());
+        self.0.as_ref().map_or(0, |work| work.record.len() + entries(work) + commands(work))
     }
 
     /// Holds a reservation, instead of the previous one, until the writes are submitted.
@@ -121,6 +136,9 @@ impl<'a> PendingWrites<'a> {
 
 impl Work<'_> {
     fn hand_over(&mut self) -> Option<(Sequence, Promise)> {
+        if let Some(feed) = &self.feed {
+            feed.0.append(&feed.1);
+        }
         let (record, store) = (&mut self.record, self.store);
         let wal = self.recorder.zip(self.promise);
         let wal = wal.map(|(recorder, promise)| WalRecord { recorder, record, store, promise });

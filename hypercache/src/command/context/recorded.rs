@@ -21,6 +21,7 @@ impl Context<'_> {
     /// Whether each change to a store is kept on disk, or other nodes may have to be told.
     pub fn is_kept(&self, store: usize) -> bool {
         self.registry.streams().is_some()
+            || self.registry.feed().is_active()
             || self.registry.recorder().is_some()
                 && self.registry.get(store).is_some_and(|store| store.promise().is_some())
     }
@@ -28,7 +29,7 @@ impl Context<'_> {
     /// Tells other nodes that a key's time was over, if they have copies.
     pub(super) fn pass_on_departure(&self, key: &[u8], at: usize) {
         let (store, shard) = (self.locks[at].store(), self.locks[at].shard());
-        if self.registry.streams().is_some()
+        if (self.registry.streams().is_some() || self.registry.feed().is_active())
             && let Some(store) = self.registry.get(store)
         {
             self.registry.pass_on_departure(store, shard, key, self.stamp.now);
@@ -88,7 +89,10 @@ impl Context<'_> {
     /// The time to live that the store gives, in milliseconds; 0: none.
     pub(super) fn given_ttl_ms(&self) -> u64 {
         let of_store = |store: &Store| {
-            store.default_ttl().map_or(0, |ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX))
+            store
+                .default_ttl()
+                .filter(|_| !self.is_from_primary)
+                .map_or(0, |ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX))
         };
         self.replayed_ttl_ms.unwrap_or_else(|| of_store(self.store))
     }

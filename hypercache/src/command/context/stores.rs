@@ -153,6 +153,9 @@ impl Context<'_> {
         let lowers = lowers.iter_mut().filter(|lock| lock.store() == lower);
         let uppers = uppers.iter_mut().filter(|lock| lock.store() == upper);
         lowers.zip(uppers).for_each(|(lower, upper)| lower.data.exchange(&mut upper.data, now));
+        if let Some(propagation) = self.propagation(lower) {
+            propagation.swap(upper);
+        }
         self.note_emptied();
         Ok(true)
     }

@@ -25,6 +25,7 @@ pub mod list_element;
 pub mod list_move;
 pub mod memory_usage;
 pub mod miss_ratio;
+pub mod primary;
 pub mod scan;
 pub mod scripting;
 pub mod set;

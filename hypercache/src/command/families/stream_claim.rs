@@ -51,6 +51,8 @@ const LOOKS_PER_CLAIM: usize = 10;
 struct Done {
     changes: usize,
     consumer_created: bool,
+    /// The pending entries that it has taken or dropped.
+    touched: Vec<Id>,
 }
 
 /// Somebody who claims.
@@ -107,10 +109,10 @@ impl Claimant {
 /// Lets `change` work on a group that is there, and tells what it did.
 fn change_group(
     cx: &mut Context<'_>,
-    key: &[u8],
-    name: &[u8],
+    args: Args<'_>,
     change: impl FnOnce(&mut group::Group, &Log, &mut Done),
 ) -> Outcome {
+    let (key, name) = (&args[1], &args[2]);
     let mut done = Done::default();
     cx.change_present_collection(key, |stream: &mut Stream| {
         stream.change_group(name, |group, log| change(group, log, &mut done))
@@ -120,6 +122,11 @@ fn change_group(
         cx.announce(EventClass::Stream, "xgroup-createconsumer", key);
     }
     cx.changed(done.changes);
+    if (done.changes > 0 || done.consumer_created)
+        && let Some(mut propagation) = cx.propagation(cx.store().index())
+    {
+        propagation.claims(key, name, &args[3], &done.touched);
+    }
     Ok(())
 }
 
@@ -142,7 +149,7 @@ fn xclaim(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     if let Some(stream) = cx.seen_collection::<Stream>(key) {
         cx.memory().reply_of(reply, reply_bytes(stream.log(), claim.ids.iter(), claim.just_id))?;
     }
-    change_group(cx, key, name, |group, log, done| {
+    change_group(cx, args, |group, log, done| {
         let skipped = group.skip_to(claim.last_id);
         let settings = (now, claim.idle_min, claim.just_id);
         let Some(claimant) = Claimant::enter(group, &args[3], settings, done) else { return };
@@ -167,6 +174,7 @@ fn claim_one(
 ) -> bool {
     if !log.contains(id) {
         done.changes += usize::from(group.acknowledge(id));
+        done.touched.push(id);
         return false;
     }
     let before = match group.pending().get(&id) {
@@ -179,6 +187,7 @@ fn claim_one(
     let deliveries = claim.deliveries.unwrap_or_else(|| claimant.deliveries(before));
     claimant.take(group, log, id, (claim.delivered, deliveries), reply);
     done.changes += 1;
+    done.touched.push(id);
     true
 }
 
@@ -194,7 +203,7 @@ fn xautoclaim(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
         let ids = idle.take(claim.count).map(|(id, _)| id);
         cx.memory().reply_of(reply, reply_bytes(stream.log(), ids, claim.just_id))?;
     }
-    change_group(cx, key, name, |group, log, done| {
+    change_group(cx, args, |group, log, done| {
         let settings = (now, claim.idle_min, claim.just_id);
         let Some(claimant) = Claimant::enter(group, &args[3], settings, done) else { return };
         let (mut claimed, mut told) = (0, reply.part());
@@ -208,10 +217,12 @@ fn xautoclaim(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
             if !log.contains(id) {
                 group.acknowledge(id);
                 gone.push(id);
+                done.touched.push(id);
             } else if claimant.may_take(pending) {
                 let delivery = (now, claimant.deliveries(pending.deliveries));
                 claimant.take(group, log, id, delivery, &mut told);
                 claimed += 1;
+                done.touched.push(id);
             }
         }
         done.changes += claimed + gone.len();

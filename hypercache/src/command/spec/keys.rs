@@ -37,6 +37,8 @@ pub enum Keys {
         /// Whether `STORE` is an option.
         stores: bool,
     },
+    /// The third argument of `MIGRATE`, or all that follow its option `KEYS`.
+    Migrated,
 }
 
 impl Keys {
@@ -83,6 +85,9 @@ impl Keys {
                 (first, first + half, 1)
             }
             Self::DestinationAndNumkeys => counted(2),
+            Self::Migrated => {
+                migrated(args).map_or((3, 4.min(args.len()), 1), |first| (first, args.len(), 1))
+            }
             Self::None => (0, 0, 1),
             Self::Range { first, last, step } => {
                 let end = match usize::try_from(last) {
@@ -152,4 +157,17 @@ fn sorted_key(args: Args<'_>) -> Option<usize> {
         };
     }
     found
+}
+
+/// Index of the first argument after the option `KEYS` of `MIGRATE`.
+fn migrated(args: Args<'_>) -> Option<usize> {
+    let mut at = 6;
+    loop {
+        at += match args.get(at)?.to_ascii_uppercase().as_slice() {
+            b"KEYS" => return Some(at + 1),
+            b"AUTH" => 2,
+            b"AUTH2" => 3,
+            _ => 1,
+        };
+    }
 }

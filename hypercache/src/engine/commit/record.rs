@@ -1,4 +1,4 @@
-//! Encodes a write for the WAL and for the replication stream of each partition that it changes.
+//! Encodes a write for the WAL, for the replication stream of each partition that it changes, and for Redis replicas.
 
 use smallvec::SmallVec;
 
@@ -6,6 +6,7 @@ use crate::command::Call;
 use crate::command::Context;
 use crate::command::context::Locks;
 use crate::command::context::Place;
+use crate::command::propagate::Propagation;
 use crate::command::table::table;
 use crate::engine::Engine;
 use crate::persistence::record;
@@ -26,7 +27,11 @@ impl Engine {
         (call, store): (&Call<'_>, &Store),
         seed: u64,
     ) {
-        if store.promise().is_some() || context.keeps_instead() || self.registry.streams().is_some() {
+        if store.promise().is_some()
+            || context.keeps_instead()
+            || self.registry.streams().is_some()
+            || self.registry.feed().is_active()
+        {
             self.keep(context, (call, store), seed);
         }
     }
@@ -45,6 +50,9 @@ impl Engine {
             }
             if let Some(streams) = streams {
                 self.pass_on(locks, (streams, store), with, args);
+            }
+            if let Some(propagation) = Propagation::begin(&self.registry, store, locks) {
+                propagation.command(args, with.now, with.default_ttl != 0);
             }
         };
         let with = Circumstances { default_ttl: recorded.default_ttl_ms, ..Circumstances::default() };

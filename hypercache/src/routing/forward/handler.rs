@@ -385,10 +385,11 @@ impl ForwardHandler {
     }
 
     fn session(&self, client: Arc<Client>, head: &BatchHeader) -> Session {
-        let user = (self.means.identify)(&head.user, head.unrestricted);
+        let primary = (head.link != 0).then(Identity::of_primary);
+        let user = primary.or_else(|| (self.means.identify)(&head.user, head.unrestricted));
         let mut session = Session::new(client, head.door, user, rand::random());
         session.set_protocol(head.protocol);
-        (session.for_peer, session.defers) = (true, true);
+        (session.for_peer, session.defers, session.link) = (true, true, head.link);
         session
     }
 

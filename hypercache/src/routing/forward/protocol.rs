@@ -84,6 +84,8 @@ pub struct BatchHeader {
     pub leadership: u32,
     /// How long the sender's lease still lasts, if a remote session begins.
     pub lease: Duration,
+    /// See `Session::link`. It is written only if it is not 0, which needs `features::REDIS_REPLICATION`.
+    pub link: u32,
 }
 
 /// What a letter is about.
@@ -130,6 +132,7 @@ impl BatchHeader {
             begins: false,
             leadership: 0,
             lease: Duration::ZERO,
+            link: session.link,
         }
     }
 
@@ -154,7 +157,7 @@ impl BatchHeader {
     }
 
     fn read(args: Args<'_>) -> Option<Self> {
-        if args.len() != 8 {
+        if !(8..=9).contains(&args.len()) {
             return None;
         }
         let text = |index: usize| std::str::from_utf8(&args[index]).ok();
@@ -166,6 +169,7 @@ impl BatchHeader {
             user: text(5)?.to_owned(),
             store: text(6)?.to_owned(),
             visit: unsigned(&args[7])?,
+            link: args.get(8).map_or(Some(0), |link| unsigned(link)?.try_into().ok())?,
             unrestricted: flags & UNRESTRICTED != 0,
             door: if flags & HTTP == 0 { Frontend::Resp } else { Frontend::Http },
             protocol: if flags & RESP3 == 0 { Protocol::Resp2 } else { Protocol::Resp3 },
@@ -210,20 +214,26 @@ impl ForwardRequest {
     /// Begins a letter.
     pub fn write(&self, letter: &mut Vec<u8>) {
         match self {
-            Self::Run(head) => push(
-                letter,
-                [
-                    &b"RUN"[..],
-                    head.flags().to_string().as_bytes(),
-                    head.client.to_string().as_bytes(),
-                    head.address.to_string().as_bytes(),
-                    head.name.as_bytes(),
-                    head.user.as_bytes(),
-                    head.store.as_bytes(),
-                    head.visit.to_string().as_bytes(),
-                ]
-                .into_iter(),
-            ),
+            Self::Run(head) => {
+                let (flags, client, visit) =
+                    (head.flags().to_string(), head.client.to_string(), head.visit.to_string());
+                let (address, mut digits) = (head.address.to_string(), itoa::Buffer::new());
+                let parts = [
+                    "RUN",
+                    &flags,
+                    &client,
+                    &address,
+                    &head.name,
+                    &head.user,
+                    &head.store,
+                    &visit,
+                    digits.format(head.link),
+                ];
+                push(
+                    letter,
+                    parts[..parts.len() - usize::from(head.link == 0)].iter().map(|part| part.as_bytes()),
+                );
+            }
             Self::Stay(remote_sessions) => {
                 let numbers: Vec<String> = remote_sessions.iter().map(u64::to_string).collect();
                 let parts = std::iter::once(&b"STAY"[..]).chain(numbers.iter().map(String::as_bytes));
@@ -346,6 +356,7 @@ mod tests {
         )
             .prop_map(|((client, visit), (port, v6, leadership), (name, user, store), flags)| {
                 BatchHeader {
+                    link: 7,
                     answer_limit: AnswerLimit::current(),
                     client,
                     visit,

@@ -11,7 +11,7 @@ const COMMANDS: &str = "\
     cluster|failover cluster|flushslot cluster|flushslots cluster|forget cluster|getslotmigrations cluster|meet \
     cluster|migrateslots cluster|migration cluster|replicate cluster|saveconfig cluster|set-config-epoch \
     cluster|setslot cluster|slaves cluster|slot-stats cluster|syncslots delex delifeq digest himport increx lmovem \
-    migrate msetex restore-asking script|show sdiffcard sflush sunioncard trimslots vadd vcard vdim vemb vgetattr \
+    msetex restore-asking script|show sdiffcard sflush sunioncard trimslots vadd vcard vdim vemb vgetattr \
     vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim xackdel xcfgset xdelex xidmprecord xnack";
 
 /// Prefixes of the modules that Redis 8 bundles, none of whose commands exist here.

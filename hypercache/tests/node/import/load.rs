@@ -21,16 +21,16 @@ const SHAPES: &str = include_str!("load.txt");
 const BURSTS: usize = 150;
 const BURST_COMMANDS: usize = 20;
 /// Every short TTL has passed before anything is compared, and no long one passes.
-const SHORT_TTL_MS: u64 = 20;
+pub const SHORT_TTL_MS: u64 = 20;
 
-struct Load {
+pub struct Load {
     random: StdRng,
     /// The name and the command shapes of each group.
     groups: Vec<(&'static str, Vec<&'static str>)>,
 }
 
 impl Load {
-    fn new(kind: Kind, seed: u64) -> Self {
+    pub fn new(kind: Kind, seed: u64) -> Self {
         let group = |text: &'static str| {
             let (name, lines) = text.split_once('\n').unwrap();
             let lines = lines.lines().map(|line| line.split_once(' ').unwrap());
@@ -63,8 +63,12 @@ impl Load {
         })
     }
 
-    fn run(&mut self, client: &mut Client) {
-        for _ in 0..BURSTS {
+    pub fn run(&mut self, client: &mut Client) {
+        self.run_bursts(client, BURSTS);
+    }
+
+    pub fn run_bursts(&mut self, client: &mut Client, bursts: usize) {
+        for _ in 0..bursts {
             let (group, shapes) = self.groups.choose(&mut self.random).unwrap().clone();
             let mut lines = vec!["SELECT d"];
             // Larger groups get more commands.

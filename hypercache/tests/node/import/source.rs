@@ -62,7 +62,16 @@ impl Source {
         Self::start_in(kind, super::directory(), "yes")
     }
 
+    /// An empty server without persistence. In `flags`, `{port}` stands for another free port.
+    pub fn start_with(kind: Kind, flags: &[&str]) -> Self {
+        Self::spawn(kind, super::directory(), flags)
+    }
+
     fn start_in(kind: Kind, directory: Arc<TempDir>, append_only: &str) -> Self {
+        Self::spawn(kind, directory, &["--appendonly", append_only])
+    }
+
+    fn spawn(kind: Kind, directory: Arc<TempDir>, flags: &[&str]) -> Self {
         let log = directory.path().join("server.log");
         loop {
             let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
@@ -72,7 +81,9 @@ impl Source {
                 .stdout(std::fs::File::create(&log).unwrap())
                 .stderr(Stdio::null());
             command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string(), "--save", ""]);
-            command.args(["--appendonly", append_only, "--appendfsync", "no", "--hz", "100"]);
+            command.args(["--appendfsync", "no", "--hz", "100", "--repl-diskless-sync-delay", "0"]);
+            let second = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port().to_string();
+            command.args(flags.iter().map(|flag| flag.replace("{port}", &second)));
             let mut source =
                 Self { kind, child: command.spawn().unwrap(), address, directory: Arc::clone(&directory) };
             let read_log = || std::fs::read_to_string(&log).unwrap();
@@ -95,6 +106,10 @@ impl Source {
 
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.directory.path().join("server.log")).unwrap()
     }
 
     pub fn aof(&self) -> PathBuf {

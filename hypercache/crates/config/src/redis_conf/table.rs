@@ -4,6 +4,7 @@ use crate::notice::Place;
 use crate::redis_conf::Translation;
 use crate::redis_conf::include;
 use crate::redis_conf::listeners;
+use crate::redis_conf::replicaof;
 use crate::redis_conf::storage;
 use crate::redis_conf::translation;
 use crate::redis_conf::values::Kind;
@@ -121,8 +122,14 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("latency-monitor-threshold", Parameter(COUNT)),
     ("latency-tracking", Parameter(Kind::YesNo)),
     ("latency-tracking-info-percentiles", Parameter(Kind::Percentiles)),
+    // Following a primary.
+    ("replicaof slaveof", Special(replicaof::address)),
+    ("masteruser primaryuser", Key("replicaof.user")),
+    ("masterauth primaryauth", Key("replicaof.password")),
+    ("tls-replication", Deferred(Kind::YesNo)),
+    ("tls-client-cert-file", Deferred(Kind::Text)),
+    ("tls-client-key-file", Deferred(Kind::Text)),
     // What cannot be honoured.
-    ("replicaof slaveof", Only(&["no one"], "a node cannot replicate a Redis server; see docs/migration.md")),
     (
         "min-replicas-to-write min-slaves-to-write",
         Only(&["0"], "a standalone node has no replicas; see docs/cluster.md"),
@@ -189,17 +196,16 @@ const DIRECTIVES: &[(&str, Action)] = &[
          tls-auto-reload-interval",
         Ignored,
     ),
-    // These matter only with a primary or a replica.
+    // Tuning of Redis replication.
     (
-        "masterauth masteruser primaryauth primaryuser bind-source-addr min-replicas-max-lag min-slaves-max-lag \
+        "bind-source-addr min-replicas-max-lag min-slaves-max-lag \
          dual-channel-replication-enabled propagation-error-behavior rdb-del-sync-files repl-backlog-size \
          repl-backlog-ttl repl-disable-tcp-nodelay repl-diskless-load repl-diskless-sync repl-diskless-sync-delay \
          repl-diskless-sync-max-replicas repl-mptcp repl-ping-replica-period repl-ping-slave-period repl-timeout \
          replica-announce-ip replica-announce-port replica-announced replica-full-sync-buffer-limit \
          replica-ignore-disk-write-errors replica-ignore-maxmemory replica-lazy-flush replica-priority \
          replica-read-only replica-serve-stale-data slave-announce-ip slave-announce-port slave-ignore-maxmemory \
-         slave-lazy-flush slave-priority slave-read-only slave-serve-stale-data tls-replication \
-         tls-client-cert-file tls-client-key-file tls-client-key-file-pass",
+         slave-lazy-flush slave-priority slave-read-only slave-serve-stale-data tls-client-key-file-pass",
         Ignored,
     ),
     // These matter only with `cluster-enabled yes`.

@@ -157,8 +157,6 @@ fn errors_name_the_file_the_line_and_the_directive() {
 #[test]
 fn what_affects_security_or_durability_is_refused() {
     for line in [
-        "replicaof 127.0.0.1 6380",
-        "slaveof 127.0.0.1 6380",
         "min-replicas-to-write 1",
         "cluster-enabled yes",
         "rename-command FLUSHALL \"\"",
@@ -328,7 +326,7 @@ proptest! {
             Err(errors) => prop_assert!(errors.starts_with("redis.conf:"), "{errors}"),
             Ok(Loaded { mut config, .. }) => {
                 let again = loaded(&config.to_yaml());
-                config.security.requirepass = None;
+                (config.security.requirepass, config.replicaof.password) = (None, None);
                 prop_assume!(!config.security.users.iter().any(User::has_passwords));
                 prop_assert_eq!(again, config);
             }

@@ -55,9 +55,18 @@ pub fn of_entry(entry: &Entry, expires: bool, now: UnixMillis) -> Digest {
 
 /// Of a value without the parts whose time is over, and whether it has a deadline.
 pub fn of_value(entry: &Entry, expires: bool, now: UnixMillis) -> Digest {
+    let mut digest = of_content(entry.value(), now);
+    if expires {
+        digest.add(DEADLINE);
+    }
+    digest
+}
+
+/// Of a value without its expired parts.
+pub fn of_content(value: ValueRef<'_>, now: UnixMillis) -> Digest {
     let mut digest = Digest::default();
-    digest.mix(entry.value().type_name().as_bytes());
-    match entry.value() {
+    digest.mix(value.type_name().as_bytes());
+    match value {
         ValueRef::Bloom(filter) => {
             digest.mix(&filter.header());
             filter.links().iter().for_each(|link| digest.mix(&link.data().contiguous()));
@@ -93,9 +102,6 @@ pub fn of_value(entry: &Entry, expires: bool, now: UnixMillis) -> Digest {
             one.mix(&pair.score.to_be_bytes());
             digest.join(one);
         }),
-    }
-    if expires {
-        digest.add(DEADLINE);
     }
     digest
 }

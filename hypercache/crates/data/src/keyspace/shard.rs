@@ -10,6 +10,7 @@ mod noted;
 pub mod relocating;
 mod sampling;
 mod session;
+mod sweep;
 
 use crate::keyspace::biggest::Biggest;
 use crate::keyspace::capture::Capture;
@@ -322,12 +323,18 @@ impl Shard {
     }
 
     /// Removes fields of `key` whose time is over at `now`, which are not all; how many. That is no access.
-    pub fn remove_due_fields(&mut self, key: HashedKey<'_>, now: UnixMillis) -> usize {
+    pub fn remove_due_fields(
+        &mut self,
+        key: HashedKey<'_>,
+        now: UnixMillis,
+        names: Option<&mut Vec<Vec<u8>>>,
+    ) -> usize {
         self.about_to_change(key.hash);
         let Some(entry) = self.table.find_mut(key.hash, key.bytes) else { return 0 };
         let before = Noted::of(entry);
-        let removed =
-            entry.change(|value| value.as_hash_mut().map_or(0, |hash| hash.remove_due(now, usize::MAX)));
+        let removed = entry.change(|value| {
+            value.as_hash_mut().map_or(0, |hash| hash.remove_due_naming(now, usize::MAX, names))
+        });
         let after = Noted::of(entry);
         self.note_change(key.hash, before, after);
         removed
@@ -363,85 +370,6 @@ impl Shard {
     /// Removes `key`.
     pub fn remove(&mut self, key: HashedKey<'_>, why: Departure) -> Option<Entry> {
         self.remove_by(key.hash, why, |entry| entry.key() == key.bytes)
-    }
-
-    /// Removes up to `budget` keys and fields that have expired by `now`, the longest overdue first.
-    pub fn sweep(&mut self, now: UnixMillis, budget: u64) -> Swept {
-        self.sweep_telling(now, budget, &mut |_, _| {}, &mut Vec::new())
-    }
-
-    /// As `sweep`; tells each key that lost something, and what, and puts what is to be dropped once the lock is given back
-    /// into `garbage`.
-    pub fn sweep_telling(
-        &mut self,
-        now: UnixMillis,
-        budget: u64,
-        tell: &mut dyn FnMut(&[u8], Lapse),
-        garbage: &mut Vec<Entry>,
-    ) -> Swept {
-        let now = self.time(now);
-        self.set_time(now);
-        let mut swept = Swept::default();
-        while let Some((deadline, hash)) = self.table.first_due(now) {
-            if swept.keys >= budget {
-                swept.more = true;
-                return swept;
-            }
-            let entry = self
-                .let_go(hash, Departure::Expired, now, |entry| entry.deadline() == Some(deadline))
-                .expect("a deadline that is due was read from its entry");
-            tell(entry.key(), Lapse::Key);
-            swept.expired(&entry, now - deadline);
-            garbage.push(entry);
-        }
-        self.sweep_sessions(now, budget, &mut swept, tell, garbage);
-        self.sweep_fields(now, budget, &mut swept, tell);
-        swept
-    }
-
-    fn sweep_fields(
-        &mut self,
-        now: UnixMillis,
-        budget: u64,
-        swept: &mut Swept,
-        tell: &mut dyn FnMut(&[u8], Lapse),
-    ) {
-        while let Some((deadline, hash)) = self.field_deadlines.first_due(now) {
-            let left = budget.saturating_sub(swept.keys + swept.fields);
-            if left == 0 {
-                swept.more = true;
-                return;
-            }
-            self.about_to_change(hash);
-            let due = |entry: &Entry| entry.earliest_part() == Some(deadline);
-            let Some(entry) = self.table.find_by_mut(hash, due) else {
-                self.field_deadlines.remove(deadline, hash);
-                continue;
-            };
-            let before = Noted::of(entry);
-            let budget = usize::try_from(left).unwrap_or(usize::MAX);
-            let fields =
-                entry.change(|value| value.as_hash_mut().map_or(0, |hash| hash.remove_due(now, budget)));
-            let (after, emptied) = (Noted::of(entry), entry.value().is_empty_collection());
-            tell(entry.key(), Lapse::Fields { emptied });
-            self.watches.note(hash);
-            self.note_change(hash, before, after);
-            swept.fields += fields as u64;
-            swept.bytes += before.bytes.saturating_sub(after.bytes) as u64;
-            swept.lag_max = swept.lag_max.max(now - deadline);
-            if emptied {
-                let removed =
-                    self.remove_by(hash, Departure::Expired, |entry| entry.value().is_empty_collection());
-                if let Some(entry) = removed {
-                    self.journal.left(hash, &entry, Departure::Expired, now);
-                    swept.bytes += entry.footprint() as u64;
-                }
-            }
-            // Two hashes may agree in their key's hash and the deadline; one note stands for both.
-            if self.table.find_by(hash, due).is_some() {
-                self.field_deadlines.insert(deadline, hash);
-            }
-        }
     }
 
     /// Where a key with this hash lies, to be brought into the caches.

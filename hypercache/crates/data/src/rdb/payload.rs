@@ -1,5 +1,6 @@
 //! What `DUMP` gives and `RESTORE` takes: a value, the version of the format in 2 bytes, and a checksum in 8.
 
+use crate::rdb::Format;
 use crate::rdb::Loss;
 use crate::rdb::Malformed;
 use crate::rdb::Reader;
@@ -12,6 +13,7 @@ use crate::rdb::read_value_of;
 use crate::rdb::skip;
 use crate::rdb::version;
 use crate::rdb::write_value;
+use crate::rdb::write_value_for;
 use crate::value::Value;
 use crate::value::limits::Limits;
 use crate::value::view::ValueRef;
@@ -44,6 +46,13 @@ pub fn of_value(value: ValueRef<'_>) -> Vec<u8> {
     write_value(value, &mut writer);
     let version = if value.earliest_part().is_some() { version::REDIS_7_4 } else { VERSION };
     sealed(writer.into_bytes(), version)
+}
+
+/// A value as a payload for servers of this format, which must not refuse it.
+pub fn of_value_for(format: Format, value: ValueRef<'_>) -> Vec<u8> {
+    let mut writer = Writer::new();
+    write_value_for(format, value, &mut writer);
+    sealed(writer.into_bytes(), format.version())
 }
 
 /// The value of a payload; a collection has at least one element.

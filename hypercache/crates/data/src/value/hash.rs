@@ -181,9 +181,22 @@ impl Hash {
 
     /// Removes fields whose time is over at `now`, the longest overdue first, `budget` of them at most; how many.
     pub fn remove_due(&mut self, now: u64, budget: usize) -> usize {
+        self.remove_due_naming(now, budget, None)
+    }
+
+    /// As `remove_due`, and adds the removed fields to `names`.
+    pub fn remove_due_naming(
+        &mut self,
+        now: u64,
+        budget: usize,
+        mut names: Option<&mut Vec<Vec<u8>>>,
+    ) -> usize {
         let mut removed = 0;
         while removed < budget && self.earliest().is_some_and(|earliest| earliest <= now) {
             let place = self.first_timed().expect("there is an earliest deadline");
+            if let Some(names) = &mut names {
+                names.push(Pair::read(self.records().get(place)).field.to_vec());
+            }
             self.remove_at(place);
             removed += 1;
         }

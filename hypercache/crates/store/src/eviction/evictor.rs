@@ -257,7 +257,9 @@ impl Evictor {
     }
 
     fn may_evict_from(&self, (store, among): (&Store, Among<'_>), shard: usize) -> bool {
-        self.registry.leads(store, shard) && among.is_none_or(|among| among(store, shard))
+        !self.registry.following().is_active()
+            && self.registry.leads(store, shard)
+            && among.is_none_or(|among| among(store, shard))
     }
 
     /// As `free`, from some shards only.

@@ -1,6 +1,7 @@
 //! The naming rules for metrics and their deprecated aliases.
 
 use super::*;
+use crate::definition::Kind;
 use std::collections::HashSet;
 
 const UNITS: &[&str] = &["seconds", "bytes", "ratio", "total", "info"];
@@ -32,6 +33,8 @@ const COUNTED: &[&str] = &[
     "hypercache_cluster_term",
     "hypercache_cluster_replicas",
     "hypercache_replication_lag_entries",
+    "hypercache_primary_link_state",
+    "hypercache_redis_replicas",
     "hypercache_evicted_hits",
     "hypercache_connections",
     "hypercache_io_threads_active",

@@ -8,6 +8,7 @@ pub mod http;
 pub mod lifecycle;
 pub mod memory;
 pub mod persistence;
+pub mod redis_replication;
 pub mod replication;
 pub mod routing;
 pub mod script;
@@ -30,6 +31,7 @@ pub fn catalogue() -> impl Iterator<Item = &'static EventInfo> {
         lifecycle::CATALOGUE,
         memory::CATALOGUE,
         persistence::CATALOGUE,
+        redis_replication::CATALOGUE,
         replication::CATALOGUE,
         routing::CATALOGUE,
         script::CATALOGUE,

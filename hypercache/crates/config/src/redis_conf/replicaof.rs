@@ -1,0 +1,37 @@
+//! The directives of a replica.
+
+use crate::notice::Place;
+use crate::redis_conf::Translation;
+
+/// `replicaof HOST PORT`, or `replicaof no one`.
+pub(super) fn address(translation: &mut Translation, place: &Place, values: &[String]) -> Result<(), String> {
+    if values.is_empty() {
+        return Err("has no value".to_owned());
+    }
+    translation.set(place, "replicaof.address", values.join(" "));
+    Ok(())
+}
+
+/// With `tls-replication yes`, the link uses the TLS files even if there is no `tls-port`.
+pub(super) fn resolve(translation: &mut Translation) {
+    let directive = translation.take("tls-replication");
+    let uses_tls = directive.as_ref().is_some_and(|(_, value)| value == "yes");
+    if let Some((place, value)) = directive {
+        translation.set(&place, "replicaof.tls", value);
+    }
+    for (names, key) in [
+        (&["tls-ca-cert-file"][..], "replicaof.ca_cert_file"),
+        (&["tls-client-cert-file", "tls-cert-file"], "replicaof.cert_file"),
+        (&["tls-client-key-file", "tls-key-file"], "replicaof.key_file"),
+    ] {
+        let mut given = names.iter().filter_map(|name| translation.deferred.get(name).cloned());
+        if let Some((place, path)) = given.find(|(_, path)| uses_tls && !path.is_empty()) {
+            translation.set(&place, key, translation.directory.join(path).display().to_string());
+        }
+    }
+    for name in ["tls-client-cert-file", "tls-client-key-file"] {
+        if translation.take(name).is_some() && !uses_tls {
+            translation.ignored.insert(name);
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Commands that a replica applies atomically, encoded in RESP.
+
+use std::io::Write as _;
+
+/// The commands of one write, transaction or script.
+#[derive(Debug, Default)]
+pub struct Batch {
+    bytes: Vec<u8>,
+    commands: usize,
+    /// The database that must be selected at its start, and the one that is selected at its end.
+    databases: Option<(usize, usize)>,
+}
+
+impl Batch {
+    /// Adds a command for a database, or one that concerns none.
+    pub fn push<'a>(
+        &mut self,
+        database: Option<usize>,
+        args: impl IntoIterator<Item = &'a [u8], IntoIter: Clone>,
+    ) {
+        if let Some(database) = database {
+            let (_, last) = self.databases.get_or_insert((database, database));
+            if std::mem::replace(last, database) != database {
+                select(database, &mut self.bytes);
+            }
+        }
+        encode(args.into_iter(), &mut self.bytes);
+        self.commands += 1;
+    }
+
+    /// Its size.
+    pub fn bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Passes its bytes to `out`, for a stream in which the database `selected` is selected.
+    pub(super) fn write(&self, selected: &mut Option<usize>, mut out: impl FnMut(&[u8])) {
+        if let Some((first, last)) = self.databases
+            && selected.replace(last) != Some(first)
+        {
+            let mut command = Vec::new();
+            select(first, &mut command);
+            out(&command);
+        }
+        if self.commands > 1 {
+            out(b"*1\r\n$5\r\nMULTI\r\n");
+        }
+        out(&self.bytes);
+        if self.commands > 1 {
+            out(b"*1\r\n$4\r\nEXEC\r\n");
+        }
+    }
+}
+
+fn select(database: usize, out: &mut Vec<u8>) {
+    encode([b"SELECT", database.to_string().as_bytes()].into_iter(), out);
+}
+
+fn encode<'a>(args: impl Iterator<Item = &'a [u8]> + Clone, out: &mut Vec<u8>) {
+    const INFALLIBLE: &str = "writing to a Vec cannot fail";
+    write!(out, "*{}\r\n", args.clone().count()).expect(INFALLIBLE);
+    for arg in args {
+        write!(out, "${}\r\n", arg.len()).expect(INFALLIBLE);
+        out.extend_from_slice(arg);
+        out.extend_from_slice(b"\r\n");
+    }
+}

@@ -1,0 +1,46 @@
+//! Runs the slow part of an admin command on its own thread, while the client is parked.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::admin::Context;
+use crate::admin::Outcome;
+use crate::admin::survey::can_wait;
+use crate::client::Slot;
+use crate::client::parked::Answer;
+use crate::client::parked::Parked;
+use crate::client::parked::Waiting;
+use crate::client::pending_commit::PendingCommit;
+use crate::command::Execution;
+use crate::command::Flow;
+use crate::command::ReplyError;
+use crate::resp::Args;
+use crate::resp::ReplyWriter;
+
+/// Replies with what `work` writes, given the command's arguments.
+pub(super) fn run(
+    cx: &mut Context<'_>,
+    work: impl FnOnce(Args<'_>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
+) -> Outcome {
+    let name = &cx.call.command.name;
+    if !can_wait(cx.session) {
+        return Err(ReplyError::text(format!("{name} cannot be used in a transaction or a script")));
+    }
+    if cx.session.outbox.is_some() {
+        // The forwarded commands before it in the pipeline finish first.
+        return Ok(Flow::Hold);
+    }
+    let parked = Arc::new(Parked::new(cx.call, None));
+    cx.session.park(Waiting::new(Arc::clone(&parked), None, Slot::EMPTY));
+    let (telemetry, mut reply) = (cx.node.telemetry.clone(), ReplyWriter::new(cx.session.protocol()));
+    let spawned = std::thread::Builder::new().name(name.to_ascii_lowercase()).spawn(move || {
+        let began = Instant::now();
+        let result = telemetry.scope(|| work(parked.args.view(), &mut reply)).map(|()| Execution::default());
+        let (took, due) = (began.elapsed(), PendingCommit::default());
+        parked.answer_if(|| Some(Answer::Ran { reply: reply.take(), result, took, due }));
+    });
+    spawned.map(|_| Flow::Wait).map_err(|error| {
+        cx.session.unpark();
+        ReplyError { prefix: "TRYAGAIN", text: error.to_string().into() }
+    })
+}

@@ -1,0 +1,45 @@
+//! Reads a capture key by key, for a writer of another format.
+
+use crate::backup::ImageError;
+use crate::backup::Source;
+use crate::backup::capture::Capture;
+use crate::keyspace::capture::Captured;
+use crate::keyspace::entry::Entry;
+use crate::persistence::snapshot::large;
+use crate::persistence::snapshot::parcel::Parcel;
+use crate::persistence::snapshot::parcel::unpack;
+use crate::store::streams::Partition;
+use crate::value::limits::Limits;
+
+/// The keys of a partition, as they were at one moment.
+pub struct Visit {
+    capture: Capture,
+    limits: Limits,
+}
+
+impl Source {
+    /// Begins a capture. `at_start` runs at its moment, while all its shards are locked.
+    ///
+    /// # Errors
+    /// The partition cannot be captured now.
+    pub fn visit(&self, partition: Partition, at_start: impl FnOnce()) -> Result<Visit, ImageError> {
+        let (capture, _) = self.begin(partition, at_start)?;
+        Ok(Visit { capture, limits: self.registry.limits() })
+    }
+}
+
+impl Visit {
+    /// Some more entries, and the index of their store. Blocks the thread.
+    ///
+    /// # Errors
+    /// The capture cannot be completed.
+    pub fn next_entries(&mut self) -> Result<Option<(usize, Vec<Captured<Entry>>)>, ImageError> {
+        self.capture.check_buffer()?;
+        let (shard, bytes) = match self.capture.next_parcel()? {
+            Some(Parcel::Entries { shard, bytes }) => (shard, bytes),
+            Some(Parcel::Large { shard, entry }) => (shard, large::to_bytes(&entry)),
+            _ => return Ok(None),
+        };
+        Ok(Some((self.capture.store_index(shard), unpack(&bytes, &self.limits).map_err(ImageError::failed)?)))
+    }
+}

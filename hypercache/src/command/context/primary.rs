@@ -1,0 +1,46 @@
+//! What differs for the commands of a Redis primary, and for those that Redis replicas receive.
+
+use crate::command::Context;
+use crate::command::propagate::Propagation;
+use crate::keyspace::entry::UnixMillis;
+use crate::keyspace::key::HashedKey;
+
+impl<'a> Context<'a> {
+    /// Marks the command as one of the primary. The store's default TTL does not apply to it.
+    pub fn serve_primary(&mut self) {
+        self.is_from_primary = true;
+    }
+
+    /// Whether the command comes from the primary.
+    pub fn is_from_primary(&self) -> bool {
+        self.is_from_primary
+    }
+
+    /// Runs `work` as if it were `now`.
+    pub fn at_time<T>(&mut self, now: UnixMillis, work: impl FnOnce(&mut Self) -> T) -> T {
+        let before = std::mem::replace(&mut self.stamp.now, now);
+        let result = work(self);
+        self.stamp.now = before;
+        result
+    }
+
+    /// Whether expired keys must stay, because a command that extends their TTL may be on its way from the primary.
+    pub(super) fn leaves_expiry_to_primary(&self) -> bool {
+        self.registry.following().is_active() && !self.replays()
+    }
+
+    /// Returns none if no Redis replica follows the store with this index.
+    pub fn propagation(&mut self, store: usize) -> Option<Propagation<'_, 'a>> {
+        Propagation::begin(self.registry, self.registry.get(store)?, &mut self.locks)
+    }
+
+    /// Removes the expired fields of a hash, here and on Redis replicas. Returns their number.
+    pub(super) fn remove_due_fields(&mut self, key: HashedKey<'_>, at: usize) -> usize {
+        let mut names = self.registry.feed().is_active().then(Vec::new);
+        let removed = self.locks[at].data.remove_due_fields(key, self.stamp.now, names.as_mut());
+        if let Some((store, names)) = self.registry.get(self.locks[at].store()).zip(names) {
+            self.registry.feed().append_expired_fields(store, key.bytes, &names);
+        }
+        removed
+    }
+}

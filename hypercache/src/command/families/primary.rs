@@ -1,0 +1,86 @@
+//! `REPLAPPLY`: applies a command of a Redis primary that the table cannot run as it is.
+//!
+//! Being in the table, it is forwarded, logged and replicated like any other write.
+
+use crate::command::Context;
+use crate::command::Outcome;
+use crate::command::ReplyError;
+use crate::command::args::integer;
+use crate::command::error;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::Handler;
+use crate::command::spec::Keys;
+use crate::command::spec::Run;
+use crate::command::spec::Spec;
+use crate::command::table::table;
+use crate::command::translate::Action;
+use crate::command::translate::Clock;
+use crate::command::translate::translate;
+use crate::keyspace::entry::UnixMillis;
+use crate::resp::Args;
+use crate::resp::OwnedArgs;
+use crate::resp::ReplyWriter;
+
+const KEYS: Keys = Keys::Numkeys { at: 1 };
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[Spec::write("REPLAPPLY", -5, Group::Server, apply)
+    .with(Flags::ADMIN.and(Flags::NOSCRIPT).and(Flags::DENYOOM).and(Flags::MOVABLEKEYS))
+    .keys(KEYS)
+    .doc(
+        "7.2.0",
+        "Internal: applies a command of the Redis primary. Clients cannot use it.",
+        "numkeys key [key ...] unix-time-milliseconds command [arg [arg ...]]",
+        "O(N) where N is the cost of the command",
+    )];
+
+const INTERNAL: ReplyError = ReplyError::err("REPLAPPLY is an internal command");
+
+/// Wraps a command whose keys are at `keys`. `now` is the real time.
+pub fn wrap(args: Args<'_>, keys: Keys, now: UnixMillis) -> OwnedArgs {
+    let mut wrapped = OwnedArgs::new(["REPLAPPLY", &keys.positions(args).count().to_string()]);
+    keys.positions(args).for_each(|at| wrapped.push(&args[at]));
+    wrapped.push(now.to_string().as_bytes());
+    wrapped.extend(args);
+    wrapped
+}
+
+fn apply(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    if !cx.is_from_primary() && !cx.replays() {
+        return Err(INTERNAL);
+    }
+    let keys = args.from(2).first(KEYS.positions(args).count());
+    let (time, inner) = (args.get(2 + keys.len()).ok_or(error::SYNTAX)?, args.from(3 + keys.len()));
+    let now = u64::try_from(integer(time)?).map_err(|_| error::SYNTAX)?;
+    if let Some(Action::Emulated { handler, args, .. }) = translate(inner, Clock::at(now))?.first() {
+        return handler(cx, args.view(), reply);
+    }
+    let spec = table().resolve(inner).spec;
+    match spec.run {
+        Run::Data(handler) if spec.group == Group::Stream && spec.takes(inner.len()) => {
+            in_real_time(cx, (keys, now), handler, inner, reply)
+        }
+        _ => Err(ReplyError::unknown_command(inner)),
+    }
+}
+
+/// Consumer groups record the time, so their commands need the real one. A TTL that has passed is suspended meanwhile.
+fn in_real_time(
+    cx: &mut Context<'_>,
+    (keys, now): (Args<'_>, UnixMillis),
+    handler: Handler,
+    args: Args<'_>,
+    reply: &mut ReplyWriter,
+) -> Outcome {
+    let passed = |key| Some((key, cx.deadline(key).filter(|deadline| *deadline <= now)?));
+    let suspended: Vec<_> = keys.iter().filter_map(passed).collect();
+    for (key, _) in &suspended {
+        cx.set_deadline(key, None);
+    }
+    let outcome = cx.at_time(now, |cx| handler(cx, args, reply));
+    for (key, deadline) in suspended {
+        cx.set_deadline(key, Some(deadline));
+    }
+    outcome
+}

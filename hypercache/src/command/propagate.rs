@@ -1,0 +1,271 @@
+//! Rewrites a write as commands that have the same effect on a Redis replica.
+//!
+//! A replica has its own clock, randomness and floating-point arithmetic, and may be as old as Redis 7.0. A command that
+//! depends on one of them is replaced by a description of its result, read from the locked shards.
+
+use crate::command::context::Locks;
+use crate::command::context::Place;
+use crate::command::spec::Group;
+use crate::command::spec::Keys;
+use crate::command::table::table;
+use crate::keyspace::entry::UnixMillis;
+use crate::keyspace::key::HashedKey;
+use crate::rdb::Format;
+use crate::rdb::part;
+use crate::rdb::payload;
+use crate::resp::Args;
+use crate::store::Registry;
+use crate::store::Store;
+use crate::store::feed::Batch;
+use crate::value::hash::Hash;
+use crate::value::stream::Stream;
+use crate::value::stream::id::Id;
+use crate::value::view::ValueRef;
+
+const FILTER: &str = "a Bloom or cuckoo filter was written, which other servers cannot read";
+/// A command of a later version is replaced by the values of its keys.
+const OLDEST_REPLICA: &str = "7.0.0";
+
+/// Adds the writes to one store to the pending commands of its locks.
+pub struct Propagation<'l, 'a> {
+    registry: &'a Registry,
+    store: &'l Store,
+    locks: &'l mut Locks<'a>,
+    batch: Batch,
+}
+
+/// A key as it is after the write.
+struct Found<'s> {
+    value: ValueRef<'s>,
+    deadline: Option<UnixMillis>,
+}
+
+/// Writes commands for one database.
+struct Out<'b> {
+    batch: &'b mut Batch,
+    database: usize,
+}
+
+impl<'l, 'a> Propagation<'l, 'a> {
+    /// Returns none if no replica follows the store.
+    #[inline]
+    pub fn begin(registry: &'a Registry, store: &'l Store, locks: &'l mut Locks<'a>) -> Option<Self> {
+        registry.feed().covers(store).then(|| Self {
+            registry,
+            store,
+            batch: locks.writes.take_batch(),
+            locks,
+        })
+    }
+
+    /// Adds a command that has just changed data at `now`. `has_default_ttl` says whether the store gave a TTL to its keys.
+    #[cold]
+    pub fn command(mut self, args: Args<'_>, now: UnixMillis, has_default_ttl: bool) {
+        let command = table().resolve(args);
+        let keys = || command.spec.keys.positions(args).map(|at| &args[at]);
+        match command.name.as_str() {
+            _ if matches!(command.spec.group, Group::Bloom | Group::Cuckoo) => {
+                self.registry.feed().end(FILTER)
+            }
+            "SET" | "SETEX" | "PSETEX" | "INCRBYFLOAT" => self.value(&args[1]),
+            "EXPIRE" | "PEXPIRE" | "EXPIREAT" | "PEXPIREAT" | "GETEX" => self.deadline(&args[1]),
+            // The earlier parts of a large value are sent with the last one.
+            "RESTORE"
+                if part::is_part(&args[3]) && part::Part::read(&args[3]).is_ok_and(|it| !it.is_last()) => {}
+            "RESTORE" | "GEOSEARCHSTORE" => self.value(&args[1]),
+            "GEORADIUS" | "GEORADIUSBYMEMBER" => keys().skip(1).for_each(|key| self.value(key)),
+            "HINCRBYFLOAT" => self.fields(&args[1], [&args[2]]),
+            "HSETEX" => self.fields(&args[1], after_fields(args).iter().step_by(2)),
+            "HEXPIRE" | "HPEXPIRE" | "HEXPIREAT" | "HPEXPIREAT" | "HPERSIST" | "HGETEX" | "HGETDEL" => {
+                self.fields(&args[1], after_fields(args).iter());
+            }
+            "XADD" => self.xadd(args),
+            "XREADGROUP" => self.deliveries(args, now),
+            // Their handlers call `claims`.
+            "XCLAIM" | "XAUTOCLAIM" => {}
+            "FLUSHDB" => self.out().push([&b"FLUSHDB"[..]]),
+            name if name == "PFDEBUG" || command.spec.since > OLDEST_REPLICA => {
+                keys().for_each(|key| self.value(key))
+            }
+            _ => self.out().push(args.iter()),
+        }
+        if has_default_ttl {
+            keys().for_each(|key| self.deadline(key));
+        }
+    }
+
+    /// Adds the exchange of this store's keys with those of another.
+    pub fn swap(mut self, other: usize) {
+        let (own, other) = (self.store.index().to_string(), other.to_string());
+        self.batch.push(None, [b"SWAPDB", own.as_bytes(), other.as_bytes()]);
+        // The deletion of an expired key is appended immediately, and must not overtake this.
+        self.registry.feed().append(&std::mem::take(&mut self.batch));
+    }
+
+    /// Adds the result of a claim by `consumer`, which has taken or dropped these pending entries.
+    pub fn claims(&mut self, key: &[u8], group: &[u8], consumer: &[u8], ids: &[Id]) {
+        let (mut out, found) = self.find(key);
+        let Some(state) = found.and_then(|found| found.value.as_stream()?.group(group)) else { return };
+        out.push([b"XGROUP", &b"CREATECONSUMER"[..], key, group, consumer]);
+        for id in ids {
+            let text = id.text();
+            let Some(pending) = state.pending().get(id) else {
+                out.push([b"XACK", key, group, &text]);
+                continue;
+            };
+            let (time, count) = (pending.delivered.to_string(), pending.deliveries.to_string());
+            let options = [b"TIME", time.as_bytes(), b"RETRYCOUNT", count.as_bytes(), b"FORCE", b"JUSTID"];
+            out.push([b"XCLAIM", key, group, consumer, b"0", &text].into_iter().chain(options));
+        }
+        let (last, read) = (state.last_id().text(), state.entries_read().unwrap_or(-1).to_string());
+        out.push([b"XGROUP", &b"SETID"[..], key, group, &last, b"ENTRIESREAD", read.as_bytes()]);
+    }
+
+    /// Adds the result of `XREADGROUP` as claims of the entries that it has delivered.
+    fn deliveries(&mut self, args: Args<'_>, now: UnixMillis) {
+        let Some((group, consumer)) = group_and_consumer(args) else { return };
+        let streams = Keys::AfterStreams.positions(args).count();
+        for at in Keys::AfterStreams.positions(args) {
+            let delivered = |stream: &Stream| {
+                let state = stream.group(group)?;
+                let pending = state.consumer(state.find_consumer(consumer)?).pending().iter().copied();
+                let is_new = |id: &Id| state.pending().get(id).is_some_and(|it| it.delivered == now);
+                // New entries are the consumer's last. A claim of a deleted entry would drop it.
+                Some(match &args[at + streams] {
+                    b">" => {
+                        pending.rev().take_while(is_new).filter(|id| stream.log().contains(*id)).collect()
+                    }
+                    _ => pending.filter(|id| is_new(id) && stream.log().contains(*id)).collect::<Vec<_>>(),
+                })
+            };
+            if let Some(ids) = self.find(&args[at]).1.and_then(|found| delivered(found.value.as_stream()?)) {
+                self.claims(&args[at], group, consumer, &ids);
+            }
+        }
+    }
+
+    fn out(&mut self) -> Out<'_> {
+        Out { batch: &mut self.batch, database: self.store.index() }
+    }
+
+    fn find(&mut self, key: &[u8]) -> (Out<'_>, Option<Found<'_>>) {
+        let place = Place::within(self.store, key);
+        let found = self.locks.shard(place).and_then(|shard| {
+            let shard = &*shard;
+            let entry = shard.get(HashedKey { bytes: key, hash: place.hash })?;
+            Some(Found { value: entry.value(), deadline: shard.deadline(entry) })
+        });
+        (Out { batch: &mut self.batch, database: self.store.index() }, found)
+    }
+
+    /// Makes a key what it is now.
+    fn value(&mut self, key: &[u8]) {
+        let feed = self.registry.feed();
+        let (mut out, found) = self.find(key);
+        let Some(Found { value, deadline }) = found else { return out.push([b"DEL", key]) };
+        let time = deadline.unwrap_or(0).to_string();
+        match value {
+            ValueRef::Bloom(_) | ValueRef::Cuckoo(_) => feed.end(FILTER),
+            ValueRef::Str(text) => {
+                let ttl = deadline.map(|_| [b"PXAT", time.as_bytes()]);
+                out.push([b"SET", key, &text.bytes()].into_iter().chain(ttl.into_iter().flatten()));
+            }
+            // Redis and Valkey encode field TTLs differently, but have the same commands.
+            ValueRef::Hash(hash) if hash.earliest().is_some() => {
+                out.push([b"DEL", key]);
+                hash.iter().for_each(|pair| out.field(key, hash, pair.field));
+                deadline.into_iter().for_each(|_| out.push([b"PEXPIREAT", key, time.as_bytes()]));
+            }
+            _ => {
+                let payload = payload::of_value_for(Format::Redis7_0, value);
+                out.push([b"RESTORE", key, time.as_bytes(), &payload, b"REPLACE", b"ABSTTL"]);
+            }
+        }
+    }
+
+    /// Gives a key the expiration time that it has now.
+    fn deadline(&mut self, key: &[u8]) {
+        let (mut out, found) = self.find(key);
+        match found.map(|found| found.deadline) {
+            None => out.push([b"DEL", key]),
+            Some(None) => out.push([b"PERSIST", key]),
+            Some(Some(deadline)) => out.push([b"PEXPIREAT", key, deadline.to_string().as_bytes()]),
+        }
+    }
+
+    /// Makes fields of a hash what they are now.
+    fn fields<'f>(&mut self, key: &[u8], fields: impl IntoIterator<Item = &'f [u8]>) {
+        let (mut out, found) = self.find(key);
+        let Some((hash, deadline)) = found.and_then(|it| Some((it.value.as_hash()?, it.deadline))) else {
+            return out.push([b"DEL", key]);
+        };
+        fields.into_iter().for_each(|field| out.field(key, hash, field));
+        // The replica's hash may have been empty in between, and lost its TTL.
+        if let Some(deadline) = deadline {
+            out.push([b"PEXPIREAT", key, deadline.to_string().as_bytes()]);
+        }
+    }
+
+    /// Replaces the ID, which may be `*`, by the one that was assigned.
+    fn xadd(&mut self, args: Args<'_>) {
+        let (mut out, found) = self.find(&args[1]);
+        let Some(id) = found.and_then(|found| Some(found.value.as_stream()?.log().last_id().text())) else {
+            return;
+        };
+        let mut at = 2;
+        loop {
+            let is = |at: usize, words: &[&str]| {
+                words.iter().any(|it| args[at].eq_ignore_ascii_case(it.as_bytes()))
+            };
+            at += match () {
+                () if is(at, &["NOMKSTREAM"]) => 1,
+                () if is(at, &["MAXLEN", "MINID"]) && is(at + 1, &["=", "~"]) => 3,
+                () if is(at, &["MAXLEN", "MINID", "LIMIT"]) => 2,
+                () => break,
+            };
+        }
+        out.push(args.first(at).iter().chain([&id[..]]).chain(args.from(at + 1).iter()));
+    }
+}
+
+impl Drop for Propagation<'_, '_> {
+    fn drop(&mut self) {
+        self.locks.writes.put_batch(self.registry.feed(), std::mem::take(&mut self.batch));
+    }
+}
+
+impl Out<'_> {
+    fn push<'a>(&mut self, args: impl IntoIterator<Item = &'a [u8], IntoIter: Clone>) {
+        self.batch.push(Some(self.database), args);
+    }
+
+    fn field(&mut self, key: &[u8], hash: &Hash, field: &[u8]) {
+        let Some(pair) = hash.pair(field) else { return self.push([b"HDEL", key, field]) };
+        self.push([b"HSET", key, field, pair.value]);
+        if let Some(deadline) = pair.deadline {
+            self.push([b"HPEXPIREAT", key, deadline.to_string().as_bytes(), b"FIELDS", b"1", field]);
+        }
+    }
+}
+
+/// The arguments after `FIELDS count`.
+fn after_fields(args: Args<'_>) -> Args<'_> {
+    let word = args.iter().skip(2).position(|word| word.eq_ignore_ascii_case(b"FIELDS"));
+    args.from(word.map_or(args.len(), |word| word + 4))
+}
+
+/// The group and the consumer of `XREADGROUP`.
+fn group_and_consumer(args: Args<'_>) -> Option<(&[u8], &[u8])> {
+    let (mut at, mut found) = (1, None);
+    loop {
+        at += match &args.get(at)?.to_ascii_uppercase()[..] {
+            b"STREAMS" => return found,
+            b"GROUP" => {
+                found = args.get(at + 1).zip(args.get(at + 2));
+                3
+            }
+            b"BLOCK" | b"COUNT" => 2,
+            _ => 1,
+        };
+    }
+}

@@ -1,0 +1,228 @@
+//! Builds the parts of a node and connects them. Nothing is bound or started here.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Instant;
+
+use tokio::sync::mpsc;
+use tokio::sync::watch;
+
+use crate::accounting::Accounting;
+use crate::admin::NodeState;
+use crate::admin::Statistics;
+use crate::admin::client;
+use crate::admin::config::shared::SharedSettings;
+use crate::admin::io_threads::IoThreads;
+use crate::client::Clients;
+use crate::client::pause::Pause;
+use crate::client::settings::Settings;
+use crate::clock::unix_millis;
+use crate::config::Config;
+use crate::diagnostics::Diagnostics;
+use crate::durability::Durability;
+use crate::engine::Disposal;
+use crate::engine::Engine;
+use crate::engine::Executor;
+use crate::engine::Observed;
+use crate::http::HttpState;
+use crate::http::door::Load;
+use crate::keyspace::key::HashSeed;
+use crate::node::Membership;
+use crate::node::NodeError;
+use crate::node::gauges;
+use crate::node::membership;
+use crate::node::surveys;
+use crate::pubsub::Broker;
+use crate::pubsub::Notifier;
+use crate::redis_replication;
+use crate::redis_replication::RedisReplication;
+use crate::replication::Replication;
+use crate::routing::ForwardHandler;
+use crate::routing::Routed;
+use crate::script::Scripting;
+use crate::security::Authenticator;
+use crate::security::Guarded;
+use crate::security::acl::configured;
+use crate::server::Dispatch;
+use crate::server::Shared;
+use crate::server::databases::Databases;
+use crate::store::Registry;
+use crate::telemetry::Telemetry;
+use crate::tls::Tls;
+
+/// The parts of a node, put together and not yet running.
+pub(super) struct Parts {
+    pub state: Arc<NodeState>,
+    pub shared: Arc<Shared>,
+    pub http: Arc<HttpState>,
+    pub handler: Option<Arc<ForwardHandler>>,
+    pub replication: Option<Arc<Replication>>,
+}
+
+impl Parts {
+    pub(super) fn assemble(
+        config: Config,
+        config_file: Option<PathBuf>,
+        telemetry: Telemetry,
+        seed: HashSeed,
+        (stop, stopping): (mpsc::Sender<&'static str>, watch::Receiver<bool>),
+        tls: Arc<Tls>,
+        membership: Option<&Membership>,
+    ) -> Result<Self, NodeError> {
+        let partitions = membership.map_or(1, |membership| membership.partitions);
+        let registry = Registry::in_partitions(&config.stores, &config.cache, seed, partitions);
+        let registry =
+            registry.with_wal_partitions(membership.map_or(config.cluster.partitions, |_| partitions));
+        let registry = Arc::new(registry.under(config.node.memory_limit.resolve()));
+        let broker = Arc::<Broker>::default();
+        let scripting = Scripting::new(Arc::clone(&registry), 0)
+            .map_err(|error| NodeError::Scripts(error.to_string()))?;
+        let scripting = Arc::new(scripting);
+        broker.set_subscriptions_max(config.network.max_subscriptions);
+        let clients = Arc::<Clients>::default();
+        let authenticator = authenticator(&config, &registry).map_err(NodeError::Users)?;
+        let notifier = Notifier::new(Arc::clone(&registry), Arc::clone(&broker), Arc::clone(&clients));
+        let notifier = Arc::new(notifier);
+        let durability = Arc::<Durability>::default();
+        let accounting =
+            accounting(&registry, &clients, &notifier, &broker, &durability, &telemetry, &scripting);
+        let router = membership.map(|membership| membership.router(&registry));
+        let dependencies = redis_replication::Dependencies {
+            registry: Arc::clone(&registry),
+            durability: Arc::clone(&durability),
+            waiters: Arc::default(),
+            scripting: Arc::clone(&scripting),
+            telemetry: telemetry.clone(),
+            cluster: membership.and_then(|membership| membership.cluster.clone()),
+        };
+        let state = Arc::new(NodeState {
+            io_threads: Arc::new(IoThreads::new(config.network.io_threads)),
+            accounting,
+            config_file,
+            run_id: run_id(),
+            started: Instant::now(),
+            started_unix: unix_millis() / 1000,
+            notifier,
+            registry,
+            clients,
+            settings: Arc::new(Settings::new(&config.network)),
+            pause: Arc::new(Pause::default()),
+            tls,
+            authenticator: Arc::new(authenticator),
+            telemetry,
+            broker,
+            waiters: Arc::clone(&dependencies.waiters),
+            disposal: Disposal::start().map_err(NodeError::Thread)?,
+            scripting,
+            durability,
+            stop,
+            router,
+            statistics: Statistics::default(),
+            shared_settings: SharedSettings::default(),
+            diagnostics: Arc::new(Diagnostics::new(config.telemetry.slow_command)),
+            cluster: dependencies.cluster.clone(),
+            redis_replication: RedisReplication::new(&config, dependencies),
+            config,
+        });
+        state.configure();
+        let replication = membership.map(|membership| membership.replication(&state)).transpose();
+        let replication = replication.map_err(NodeError::Thread)?;
+        let (executor, handler) = executors(&state).map_err(NodeError::Thread)?;
+        let http = Arc::new(http_state(&state, &executor, &stopping));
+        let shared = Arc::new(Shared::of(&state, executor, stopping));
+        gauges::set_at_each_scrape(&state, &http);
+        surveys::start(&state, &http);
+        Ok(Self { state, shared, http, handler, replication })
+    }
+}
+
+/// The users of the configuration and of the ACL file.
+fn authenticator(config: &Config, registry: &Arc<Registry>) -> Result<Authenticator, String> {
+    let authenticator = Authenticator::new(config.security.requirepass.clone())
+        .describing(client::line)
+        .with_allowed_hosts(config.security.allowed_hosts.clone())
+        .over(Arc::clone(registry))
+        .with_users(configured::accounts(config)?, configured::all_channels(config))
+        .with_file(config.security.users_file.clone())?;
+    authenticator.set_protected(config.security.protected_mode);
+    authenticator.attempts().set_most(config.security.max_auth_failures);
+    Ok(authenticator)
+}
+
+/// What the HTTP door works with.
+fn http_state(
+    state: &NodeState,
+    executor: &Arc<dyn Executor>,
+    stopping: &watch::Receiver<bool>,
+) -> HttpState {
+    HttpState {
+        node: state.config.node.id.clone(),
+        executor: Arc::clone(executor),
+        registry: Arc::clone(&state.registry),
+        clients: Arc::clone(&state.clients),
+        authenticator: Arc::clone(&state.authenticator),
+        settings: Arc::clone(&state.settings),
+        pause: Arc::clone(&state.pause),
+        durability: Arc::clone(&state.durability),
+        accounting: Arc::clone(&state.accounting),
+        diagnostics: Arc::clone(&state.diagnostics),
+        tls: Arc::clone(&state.tls),
+        telemetry: state.telemetry.clone(),
+        max_body: state.config.network.http_max_body,
+        started: state.started,
+        stopping: stopping.clone(),
+        load: Load::default(),
+        cluster: state.cluster.clone(),
+    }
+}
+
+/// Who knows where memory goes.
+fn accounting(
+    registry: &Arc<Registry>,
+    clients: &Arc<Clients>,
+    notifier: &Arc<Notifier>,
+    broker: &Arc<Broker>,
+    durability: &Arc<Durability>,
+    telemetry: &Telemetry,
+    scripting: &Arc<Scripting>,
+) -> Arc<Accounting> {
+    let scripting = Arc::clone(scripting);
+    let (registry, clients) = (Arc::clone(registry), Arc::clone(clients));
+    let (notifier, broker, durability) = (Arc::clone(notifier), Arc::clone(broker), Arc::clone(durability));
+    let scripts = move || scripting.census().held_bytes();
+    Arc::new(Accounting::new(registry, clients, notifier, broker, durability, telemetry.clone(), scripts))
+}
+
+/// What runs the commands of clients, and who runs those of other nodes, where there are any.
+type Executors = (Arc<dyn Executor>, Option<Arc<ForwardHandler>>);
+
+fn executors(state: &Arc<NodeState>) -> io::Result<Executors> {
+    let dispatch = dispatch(state)?;
+    let handler = membership::forward_handler(state, &dispatch)?;
+    let routed = Routed::new(dispatch.clone(), state.router.clone());
+    let guarded = Guarded::new(Databases::new(routed, &dispatch), Arc::clone(&state.authenticator));
+    let observed = Observed::new(guarded, state.telemetry.clone(), Arc::clone(&state.diagnostics));
+    Ok((Arc::new(observed), handler))
+}
+
+/// What answers commands, with the threads for what is freed and for scripts.
+fn dispatch(state: &Arc<NodeState>) -> std::io::Result<Dispatch> {
+    Dispatch::new(engine(state)?, Arc::clone(state)).start_scripts()
+}
+
+/// What runs data commands, with the thread for what is freed.
+pub(super) fn engine(state: &NodeState) -> std::io::Result<Engine> {
+    Ok(Engine::new(
+        Arc::clone(&state.registry),
+        state.disposal.clone(),
+        state.telemetry.clone(),
+        Arc::clone(&state.notifier),
+        Arc::clone(&state.waiters),
+        Arc::clone(&state.diagnostics),
+    ))
+}
+
+fn run_id() -> String {
+    (0..5).map(|_| format!("{:08x}", rand::random::<u32>())).collect()
+}

@@ -1,0 +1,222 @@
+//! Follows a Redis or Valkey primary.
+//!
+//! `state` is what all nodes agree on. The `supervisor` thread of one node claims the `link`, which loads the primary's
+//! `snapshot` and passes its stream to the `applier`.
+
+mod applier;
+mod lag;
+mod link;
+mod problem;
+mod scratch;
+mod snapshot;
+mod state;
+mod status;
+mod supervisor;
+mod wire;
+
+pub use status::Phase;
+pub use status::Status;
+pub use status::StatusQuery;
+pub use supervisor::Supervisor;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use std::time::Instant;
+
+use parking_lot::Condvar;
+use parking_lot::Mutex;
+
+use crate::cluster::features::REDIS_REPLICATION;
+use crate::cluster::features::Support;
+use crate::command::ReplyError;
+use crate::config::Config;
+use crate::config::ReplicaOf;
+use crate::config::ServerAddress;
+use crate::redis_replication::Dependencies;
+use crate::redis_replication::follower::state::State;
+use crate::redis_replication::local::LocalClients;
+use crate::resp_client::Server;
+use crate::telemetry::Event;
+use crate::telemetry::events::redis_replication::LinkReleased;
+use crate::tls::client::Credentials;
+
+/// How long `REPLICAOF NO ONE` waits for the link's owner to finish what it has received.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// A node's role as a replica.
+pub struct Follower {
+    node: Dependencies,
+    local: Arc<LocalClients>,
+    name: String,
+    /// The port that the primary shows for this replica.
+    port: u16,
+    data_dir: PathBuf,
+    /// The `replicaof` section, as `CONFIG SET` has changed it.
+    pub settings: Mutex<ReplicaOf>,
+    /// The state that this node has applied.
+    state: Mutex<State>,
+    changed: Condvar,
+    /// Held while a standalone node changes the state. It names the file that has it, if the node persists data.
+    file: Mutex<Option<PathBuf>>,
+    status: Mutex<Status>,
+    is_stopping: AtomicBool,
+}
+
+/// What `INFO` and `ROLE` show of a replica.
+#[derive(Debug)]
+pub struct Report {
+    /// The primary.
+    pub primary: ServerAddress,
+    /// The link, as its owner has last reported it.
+    pub status: Status,
+    /// The name of the node that owns the link.
+    pub owner: Option<String>,
+}
+
+impl Follower {
+    pub(super) fn new(config: &Config, node: Dependencies, local: Arc<LocalClients>) -> Self {
+        let (mut settings, tls) = (config.replicaof.clone(), &config.security.tls);
+        settings.ca_cert_file = settings.ca_cert_file.or_else(|| tls.ca_cert_file.clone());
+        if settings.cert_file.is_none() {
+            (settings.cert_file, settings.key_file) = (tls.cert_file.clone(), tls.key_file.clone());
+        }
+        Self {
+            node,
+            local,
+            name: config.node.id.clone(),
+            port: config.network.resp_addr.port(),
+            data_dir: config.node.data_dir.clone(),
+            settings: Mutex::new(settings),
+            state: Mutex::default(),
+            changed: Condvar::new(),
+            file: Mutex::default(),
+            status: Mutex::default(),
+            is_stopping: AtomicBool::new(false),
+        }
+    }
+
+    /// The primary, if there is one.
+    pub fn primary(&self) -> Option<ServerAddress> {
+        self.state.lock().primary()
+    }
+
+    /// Returns none if there is no primary.
+    pub fn report(&self) -> Option<Report> {
+        let state = self.state.lock().clone();
+        let (primary, mut status) = (state.primary()?, self.status.lock().clone());
+        if status.epoch != state.epoch {
+            status = Status::default();
+        }
+        if let Some(error) = state.error.clone() {
+            (status.phase, status.error) = (Phase::Stopped, Some(error));
+        }
+        Some(Report { primary, status, owner: self.owner_name(&state) })
+    }
+
+    /// As `report`, but only on the node that owns the link.
+    pub fn own_report(&self) -> Option<Report> {
+        self.report().filter(|report| report.owner.as_ref() == Some(&self.name))
+    }
+
+    fn owner_name(&self, state: &State) -> Option<String> {
+        let owner = state.owner?;
+        match &self.node.cluster {
+            None => Some(self.name.clone()),
+            Some(cluster) => cluster.view().map().members.get(&owner).map(|member| member.name.clone()),
+        }
+    }
+
+    /// Follows a primary. Returns false if it does already. May block.
+    ///
+    /// # Errors
+    /// The change cannot be committed.
+    pub fn follow(&self, primary: &ServerAddress) -> Result<bool, ReplyError> {
+        self.check_support()?;
+        let mut is_new = true;
+        self.update(|state| {
+            is_new = state.primary().as_ref() != Some(primary) || state.error.is_some() || state.is_ending;
+            is_new.then(|| state.following(primary))
+        })?;
+        Ok(is_new)
+    }
+
+    fn check_support(&self) -> Result<(), ReplyError> {
+        match self.node.cluster.as_ref().map(|cluster| cluster.support(REDIS_REPLICATION)) {
+            None | Some(Support::Active) => Ok(()),
+            Some(Support::Outdated(node)) => {
+                Err(ReplyError::text(format!("node {node} runs an older build; upgrade it first")))
+            }
+            Some(Support::Pending) => Err(ReplyError::new("TRYAGAIN", "the cluster is not ready yet")),
+        }
+    }
+
+    /// Ends the link after what it has received is applied, and accepts writes. Blocks.
+    ///
+    /// # Errors
+    /// The change cannot be committed. Or it is, but the data is known to be incomplete.
+    pub fn release(&self) -> Result<(), ReplyError> {
+        let mut was_following = false;
+        let state = self.update(|state| {
+            was_following = state.primary.is_some();
+            was_following.then(|| State { is_ending: true, ..state.clone() })
+        })?;
+        if !was_following {
+            return Ok(());
+        }
+        let is_up = |owner| self.node.cluster.as_ref().is_none_or(|it| it.view().map().is_there(owner));
+        if state.error.is_none() && state.owner.is_some_and(is_up) {
+            let deadline = Instant::now() + HANDOVER_TIMEOUT;
+            self.changed.wait_while_until(&mut self.state.lock(), |now| now.is_ending, deadline);
+        }
+        let state = self.finish_release()?;
+        if let Some(cluster) = &self.node.cluster {
+            // The owner may have made the change, so this node has not waited for the others yet.
+            let version = cluster.agreed().borrow().version;
+            cluster.await_members(version, HANDOVER_TIMEOUT);
+        }
+        let reason =
+            state.error.or_else(|| state.is_loading.then(|| "the full sync had not finished".to_owned()));
+        reason.map_or(Ok(()), |reason| {
+            Err(ReplyError::text(format!(
+                "replication has ended and writes are accepted, but data is missing: {reason}"
+            )))
+        })
+    }
+
+    /// The second step of `release`.
+    fn finish_release(&self) -> Result<State, ReplyError> {
+        let mut released = None;
+        let state = self.update(|state| {
+            released = state.primary().filter(|_| state.is_ending);
+            released.is_some().then(|| State {
+                primary: None,
+                owner: None,
+                is_ending: false,
+                ..state.clone()
+            })
+        })?;
+        if let Some(primary) = released {
+            LinkReleased { primary: &primary.to_string() }.emit();
+        }
+        Ok(state)
+    }
+
+    /// How to connect to another server: with TLS if `tls-replication` says so, and without credentials.
+    ///
+    /// # Errors
+    /// A TLS file cannot be used.
+    pub fn server(&self, address: ServerAddress) -> Result<Server, String> {
+        let settings = self.settings.lock().clone();
+        let credentials = Credentials {
+            // As in Redis, a private authority vouches for the server whatever its name.
+            any_name: settings.ca_cert_file.is_some(),
+            ca_cert_files: settings.ca_cert_file.into_iter().collect(),
+            identity: settings.cert_file.zip(settings.key_file),
+        };
+        let tls =
+            settings.tls.then(|| credentials.client()).transpose().map_err(|error| error.to_string())?;
+        Ok(Server { address, tls, user: Vec::new(), password: None })
+    }
+}

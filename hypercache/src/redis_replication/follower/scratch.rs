@@ -1,0 +1,100 @@
+//! Applies a command whose keys belong to different nodes, such as `RENAME` in a sharded store.
+//!
+//! The keys are copied to a private store, the command runs there, and the keys that it has changed are copied back. The
+//! link is the only writer, so nothing can change them in between. The cost grows with the size of the values.
+
+use crate::command::ReplyError;
+use crate::command::families::database::store_arguments;
+use crate::command::table::table;
+use crate::command::translate::Clock;
+use crate::config;
+use crate::config::Config;
+use crate::engine::replay;
+use crate::engine::replay::ReplayError;
+use crate::keyspace::key::HashSeed;
+use crate::persistence::record::Circumstances;
+use crate::persistence::record::Request;
+use crate::redis_replication::local::Failure;
+use crate::redis_replication::local::LocalClient;
+use crate::resp::Args;
+use crate::resp::OwnedArgs;
+use crate::resp::Protocol;
+use crate::resp::ReplyWriter;
+use crate::resp::frame::Frame;
+use crate::resp::frame::FrameLimits;
+use crate::resp::frame::decode;
+use crate::store::Registry;
+
+pub(super) struct Scratch(Registry);
+
+impl Scratch {
+    pub(super) fn new() -> Self {
+        let cache = config::Cache { shards: 1, miss_ratio_curves: false, ..Config::default().cache };
+        Self(Registry::new(&[config::Store::named("scratch".to_owned())], &cache, HashSeed(rand::random())))
+    }
+
+    /// Applies a command to the selected database of `client`.
+    pub(super) fn apply(
+        &self,
+        client: &mut LocalClient,
+        (database, clock): (usize, Clock),
+        args: Args<'_>,
+    ) -> Result<(), Failure> {
+        let command = table().resolve(args);
+        if let Some(target) = store_arguments(command, args).next().filter(|_| command.name == "COPY") {
+            let write = describe(&args[1], &args[2], |args| client.call(args.view().iter()))?;
+            let here = OwnedArgs::new(["SELECT", &database.to_string()]);
+            return [OwnedArgs::new([b"SELECT", &args[target]]), write, here]
+                .iter()
+                .try_for_each(|it| client.send(it.view()));
+        }
+        let mut run = |args: OwnedArgs| {
+            self.run(args.view(), clock).map_err(|error| Failure { command: &command.name, error })
+        };
+        let mut keys: Vec<&[u8]> = command.spec.keys.positions(args).map(|at| &args[at]).collect();
+        keys.sort_unstable();
+        keys.dedup();
+        let mut before = Vec::new();
+        for key in &keys {
+            run(describe(key, key, |args| client.call(args.view().iter()))?)?;
+            before.push(describe(key, key, &mut run)?);
+        }
+        run(args.to_owned())?;
+        for (key, before) in keys.into_iter().zip(before) {
+            let after = describe(key, key, &mut run)?;
+            run(OwnedArgs::new([b"DEL", key]))?;
+            if !after.view().iter().eq(before.view().iter()) {
+                client.send(after.view())?;
+            }
+        }
+        Ok(())
+    }
+
+    fn run(&self, args: Args<'_>, clock: Clock) -> Result<Frame, ReplyError> {
+        let request =
+            Request { circumstances: Circumstances { now: clock.frozen, ..Circumstances::default() }, args };
+        let mut reply = ReplyWriter::new(Protocol::Resp2);
+        replay::run(&self.0, 0, &request, &mut reply).map_err(|error| match error {
+            ReplayError::Refused { reason, .. } => reason,
+            error => ReplyError::text(error.to_string()),
+        })?;
+        let limits = FrameLimits { bulk_bytes: reply.len(), elements: reply.len(), ..FrameLimits::default() };
+        Ok(decode(reply.bytes(), &limits).ok().flatten().map_or(Frame::Null, |(frame, _)| frame))
+    }
+}
+
+/// The command that makes `target` what `key` is where `run` runs commands.
+fn describe(
+    key: &[u8],
+    target: &[u8],
+    mut run: impl FnMut(OwnedArgs) -> Result<Frame, Failure>,
+) -> Result<OwnedArgs, Failure> {
+    let Frame::Bulk(payload) = run(OwnedArgs::new([b"DUMP", key]))? else {
+        return Ok(OwnedArgs::new([b"DEL", target]));
+    };
+    let deadline = match run(OwnedArgs::new([b"PEXPIRETIME", key]))? {
+        Frame::Integer(deadline) => deadline.max(0),
+        _ => 0,
+    };
+    Ok(OwnedArgs::new([b"RESTORE", target, deadline.to_string().as_bytes(), &payload, b"REPLACE", b"ABSTTL"]))
+}

@@ -1,0 +1,164 @@
+//! The full sync: replaces all data by the primary's RDB file.
+//!
+//! Empty stores are filled while the file arrives. Otherwise the file is first saved and checked, so that a failed transfer
+//! or an unsupported type leaves the old data in place.
+
+use std::io;
+use std::io::BufWriter;
+use std::io::Read;
+use std::io::Seek as _;
+use std::io::Write as _;
+use std::time::Duration;
+use std::time::Instant;
+
+use crate::rdb::Loss;
+use crate::rdb::file::FileReader;
+use crate::rdb::file::Item;
+use crate::rdb::file::describe_key;
+use crate::rdb::file::window::Window;
+use crate::redis_replication::follower::Phase;
+use crate::redis_replication::follower::applier::Applier;
+use crate::redis_replication::follower::link::Link;
+use crate::redis_replication::follower::link::Socket;
+use crate::redis_replication::follower::problem::Problem;
+use crate::redis_replication::follower::problem::Remedy;
+use crate::redis_replication::follower::wire::RdbTransfer;
+use crate::redis_replication::spool;
+use crate::telemetry::Event;
+use crate::telemetry::catalogue;
+use crate::telemetry::events::redis_replication::LinkSynced;
+use crate::telemetry::nanoseconds;
+use crate::telemetry::operation;
+use crate::value::number;
+
+/// While a saved file loads, the primary gets a sign of life this often.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Calls `observe` with each piece that is read.
+struct Observed<R, F>(R, F);
+
+impl<R: Read, F: FnMut(&[u8]) -> io::Result<()>> Read for Observed<R, F> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.0.read(buffer)?;
+        (self.1)(&buffer[..count]).map(|()| count)
+    }
+}
+
+/// Receives and loads the file. Returns the database that is selected at the start of the stream.
+pub(super) fn full_sync(
+    link: &Link<'_>,
+    socket: &mut Socket<'_>,
+    applier: &mut Applier<'_>,
+) -> Result<usize, Problem> {
+    let (began, running) = (Instant::now(), operation::PRIMARY_SYNC.start());
+    let mut status = link.follower.status.lock();
+    (status.phase, status.sync_total_bytes, status.sync_read_bytes, status.sync_keys) =
+        (Phase::Sync, None, 0, 0);
+    drop(status);
+    let result = running.scope(|| transfer(link, socket, applier));
+    match &result {
+        Ok(_) => {
+            let status = link.follower.status.lock().clone();
+            let (keys, bytes, duration_ns) =
+                (status.sync_keys, status.sync_read_bytes, nanoseconds(began.elapsed()));
+            running.scope(|| LinkSynced { primary: &link.primary, keys, bytes, duration_ns }.emit());
+            running.succeed();
+        }
+        Err(problem) => running.fail("sync_failed", &problem.summary),
+    }
+    result
+}
+
+fn transfer(link: &Link<'_>, socket: &mut Socket<'_>, applier: &mut Applier<'_>) -> Result<usize, Problem> {
+    let follower = link.follower;
+    let received = catalogue::PRIMARY_RECEIVED.of(&["rdb"]);
+    let progress = |bytes: &[u8]| follower.status.lock().sync_read_bytes += bytes.len() as u64;
+    let transfer = RdbTransfer::open(socket)?;
+    follower.status.lock().sync_total_bytes = transfer.length();
+    let transfer = Observed(transfer, |bytes: &[u8]| {
+        received.increment(bytes.len() as u64);
+        progress(bytes);
+        Ok(())
+    });
+    if follower.node.registry.following().is_loading() || applier.is_empty()? {
+        return load(link, transfer, applier);
+    }
+    let mut file = BufWriter::new(spool::create(&follower.data_dir)?);
+    read(link, Observed(transfer, |bytes: &[u8]| file.write_all(bytes)), |item| match item {
+        Item::Entry(entry) => applier.check_database(entry.database as usize),
+        _ => Ok(()),
+    })?;
+    let mut file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
+    file.rewind()?;
+    let mut status = follower.status.lock();
+    status.sync_total_bytes = Some(std::mem::take(&mut status.sync_read_bytes));
+    drop(status);
+    let mut last_sent = Instant::now();
+    let file = Observed(file, |bytes: &[u8]| {
+        progress(bytes);
+        if last_sent.elapsed() >= KEEPALIVE_INTERVAL {
+            last_sent = Instant::now();
+            socket.connection.send_newline();
+            // The file is complete, so it is loaded even if the primary is gone.
+            drop(socket.connection.flush());
+        }
+        link.check_wanted()
+    });
+    load(link, file, applier)
+}
+
+fn load(link: &Link<'_>, file: impl Read, applier: &mut Applier<'_>) -> Result<usize, Problem> {
+    link.change(|state| state.is_loading = true)?;
+    applier.clear()?;
+    let (mut database, mut keys) = (0, 0_u64);
+    read(link, file, |item| match item {
+        Item::Entry(entry) => {
+            keys += 1;
+            if keys.is_multiple_of(1024) {
+                link.follower.status.lock().sync_keys = keys;
+            }
+            applier.put(&entry)
+        }
+        Item::Function(code) => applier.load_library(&code),
+        // A primary that is a replica itself passes its own primary's stream on, without a `SELECT` at the start.
+        Item::Aux { name, value } if name == b"repl-stream-db" => {
+            database = number::decimal(&value).and_then(|number| usize::try_from(number).ok()).unwrap_or(0);
+            Ok(())
+        }
+        _ => Ok(()),
+    })?;
+    applier.flush()?;
+    link.follower.status.lock().sync_keys = keys;
+    link.change(|state| state.is_loading = false)?;
+    Ok(database)
+}
+
+/// Reads a whole file, and passes on the items that this server can hold.
+fn read(
+    link: &Link<'_>,
+    file: impl Read,
+    mut each: impl FnMut(Item) -> Result<(), Problem>,
+) -> Result<(), Problem> {
+    let mut reader = FileReader::open(Window::new(file), &link.follower.node.registry.limits())?;
+    for item in &mut reader {
+        match item? {
+            Item::Foreign(key) => {
+                let summary = format!("the primary has a key of the unsupported type {}", key.type_name);
+                return Err(
+                    Problem::new(Remedy::Stop, summary).with_detail(describe_key(key.database, &key.key))
+                );
+            }
+            Item::Loss { subject, loss: loss @ (Loss::RequiredMetadata | Loss::SlotImport) } => {
+                return Err(Problem::new(Remedy::Stop, loss.to_string()).with_detail(subject));
+            }
+            Item::Loss { loss, .. } => link.warn(loss),
+            item => each(item)?,
+        }
+    }
+    // Reading to the end also consumes the mark of a diskless sync.
+    if reader.into_window().ahead(1)?.is_empty() {
+        Ok(())
+    } else {
+        Err(Problem::new(Remedy::Stop, "the primary's RDB file has bytes after its end"))
+    }
+}

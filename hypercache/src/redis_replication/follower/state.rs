@@ -1,0 +1,171 @@
+//! Which primary is followed, and by which link. A cluster keeps this in its metadata, and a standalone node that persists
+//! data keeps it in a file.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use serde::Deserialize;
+use serde::Serialize;
+
+use crate::cluster::Cluster;
+use crate::cluster::NodeId;
+use crate::cluster::metadata::Change;
+use crate::cluster::metadata::ClusterMetadata;
+use crate::cluster::metadata::Refused;
+use crate::cluster::metadata::shared::settings::Edit;
+use crate::cluster::raft::ProposeError;
+use crate::command::ReplyError;
+use crate::config::ServerAddress;
+use crate::persistence::disk::RealDisk;
+use crate::persistence::manifest;
+use crate::redis_replication::follower::Follower;
+
+/// The name of the state among the cluster's settings.
+const SETTING: &str = "replicaof";
+const FILE: &str = "replicaof.json";
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The state. It is stored as JSON, so a new field needs a default.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct State {
+    /// The primary's host and port.
+    pub primary: Option<(String, u16)>,
+    /// Increases with each new primary or owner. Only a link with this number may write.
+    pub epoch: u32,
+    /// The node that has claimed the link.
+    pub owner: Option<NodeId>,
+    /// The old data is gone, and the primary's is not complete.
+    pub is_loading: bool,
+    /// `REPLICAOF NO ONE` waits for the owner.
+    pub is_ending: bool,
+    /// Why the link has stopped.
+    pub error: Option<String>,
+    /// The `replicaof.address` that was last applied. A restart with the same value must not undo a cut-over.
+    pub configured: Option<String>,
+    /// The revision of the cluster's settings that it comes from.
+    #[serde(skip)]
+    pub revision: u64,
+}
+
+impl State {
+    pub(super) fn primary(&self) -> Option<ServerAddress> {
+        self.primary.clone().map(|(host, port)| ServerAddress { host, port })
+    }
+
+    pub(super) fn next_epoch(&self) -> u32 {
+        self.epoch.wrapping_add(1).max(1)
+    }
+
+    /// The state after `REPLICAOF host port`.
+    pub(super) fn following(&self, primary: &ServerAddress) -> Self {
+        Self {
+            primary: Some((primary.host.clone(), primary.port)),
+            epoch: self.next_epoch(),
+            is_loading: self.is_loading && self.primary.is_some(),
+            configured: self.configured.clone(),
+            ..Self::default()
+        }
+    }
+
+    fn of(metadata: &ClusterMetadata) -> Self {
+        let Some(entry) = metadata.shared.settings.entries.get(SETTING) else { return Self::default() };
+        let state = entry.value.as_deref().and_then(|text| serde_json::from_str(text).ok());
+        Self { revision: entry.revision, ..state.unwrap_or_default() }
+    }
+
+    fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("the state has only plain fields")
+    }
+}
+
+impl Follower {
+    /// Applies the state in the cluster's metadata, unless a newer one is applied.
+    pub fn adopt(&self, metadata: &ClusterMetadata) {
+        self.apply(State::of(metadata));
+    }
+
+    /// Reads the state of a standalone node that persists data, and writes each change from then on.
+    ///
+    /// # Errors
+    /// The file exists and cannot be read.
+    pub fn open_file(&self) -> io::Result<()> {
+        let path = self.data_dir.join(FILE);
+        let explain = |error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
+        match std::fs::read(&path) {
+            Ok(bytes) => self.apply(serde_json::from_slice(&bytes).map_err(|error| explain(error.into()))?),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(explain(error)),
+        }
+        *self.file.lock() = Some(self.data_dir.clone());
+        Ok(())
+    }
+
+    fn apply(&self, new: State) {
+        let mut state = self.state.lock();
+        if new.revision < state.revision || new == *state {
+            return;
+        }
+        let following = self.node.registry.following();
+        if new.primary.is_some() {
+            following.start(new.epoch, new.is_loading);
+            self.node.waiters.refuse_writers();
+            self.node.registry.feed().end("this server has become a replica");
+        } else {
+            following.stop();
+        }
+        *state = new;
+        self.changed.notify_all();
+    }
+
+    /// Changes the state atomically, unless `change` returns none. Returns the result. `change` may be called again if
+    /// another node was faster. Blocks.
+    pub(super) fn update(
+        &self,
+        mut change: impl FnMut(&State) -> Option<State>,
+    ) -> Result<State, ReplyError> {
+        if let Some(cluster) = &self.node.cluster {
+            return self.update_cluster(cluster, change);
+        }
+        let file = self.file.lock();
+        let old = self.state.lock().clone();
+        let Some(new) = change(&old) else { return Ok(old) };
+        if let Some(directory) = &*file {
+            manifest::replace(&RealDisk, directory, FILE, new.to_json().as_bytes()).map_err(|error| {
+                ReplyError { prefix: "MISCONF", text: format!("cannot write {FILE}: {error}").into() }
+            })?;
+        }
+        self.apply(new.clone());
+        Ok(new)
+    }
+
+    fn update_cluster(
+        &self,
+        cluster: &Cluster,
+        mut change: impl FnMut(&State) -> Option<State>,
+    ) -> Result<State, ReplyError> {
+        let deadline = Instant::now() + COMMIT_TIMEOUT;
+        loop {
+            let metadata = Arc::clone(&cluster.agreed().borrow());
+            let (old, revision) = (State::of(&metadata), metadata.shared.settings.revision);
+            let Some(new) = change(&old) else { return Ok(old) };
+            let values = [(SETTING.to_owned(), Some(new.to_json()))].into();
+            let edit = Edit { node: cluster.me(), revision: Some(revision), values, databases: [].into() };
+            match cluster.change(Change::Configure(edit), COMMIT_TIMEOUT) {
+                Ok(_) => {
+                    self.apply(State { revision: revision + 1, ..new.clone() });
+                    return Ok(new);
+                }
+                Err(ProposeError::Refused(Refused::Superseded)) if Instant::now() < deadline => {
+                    std::thread::sleep(Duration::from_millis(10));
+                }
+                Err(error) => {
+                    let text = format!("the change to the replication state is not confirmed: {error}");
+                    return Err(ReplyError { prefix: "CLUSTERDOWN", text: text.into() });
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Redis's replication protocol, in both directions. `replication` is the protocol between the nodes of a cluster.
+//!
+//! `follower` makes a node or a cluster the replica of a Redis or Valkey server. `primary` serves `SYNC` and `PSYNC`.
+//! `docs/design/redis-replication.md` explains both.
+
+pub mod follower;
+pub mod local;
+pub mod primary;
+mod spool;
+
+use std::sync::Arc;
+
+use crate::cluster::Cluster;
+use crate::config::Config;
+use crate::durability::Durability;
+use crate::engine::blocking::Waiters;
+use crate::redis_replication::follower::Follower;
+use crate::redis_replication::local::LocalClients;
+use crate::redis_replication::primary::Primary;
+use crate::script::Scripting;
+use crate::store::Registry;
+use crate::telemetry::Telemetry;
+
+/// The parts of the node that replication works with.
+#[derive(Clone)]
+pub struct Dependencies {
+    /// The stores.
+    pub registry: Arc<Registry>,
+    /// Commits writes.
+    pub durability: Arc<Durability>,
+    /// The blocked clients.
+    pub waiters: Arc<Waiters>,
+    /// The function libraries.
+    pub scripting: Arc<Scripting>,
+    /// Metrics, logs and traces.
+    pub telemetry: Telemetry,
+    /// None on a standalone node.
+    pub cluster: Option<Arc<Cluster>>,
+}
+
+/// The node's two roles.
+pub struct RedisReplication {
+    /// As a replica.
+    pub follower: Arc<Follower>,
+    /// As a primary.
+    pub primary: Arc<Primary>,
+    /// Runs commands inside the node.
+    pub local: Arc<LocalClients>,
+}
+
+impl RedisReplication {
+    /// A node that has neither a primary nor replicas yet.
+    pub fn new(config: &Config, node: Dependencies) -> Self {
+        let local = Arc::new(LocalClients::new(&node));
+        Self {
+            follower: Arc::new(Follower::new(config, node.clone(), Arc::clone(&local))),
+            primary: Arc::new(Primary::new(config, node)),
+            local,
+        }
+    }
+}

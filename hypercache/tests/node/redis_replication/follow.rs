@@ -1,0 +1,139 @@
+//! Follows a primary under a seeded random load, and compares every key, value and TTL.
+
+use rustix::process::Signal;
+
+use crate::client::Client;
+use crate::cluster::folder;
+use crate::import::image::Image;
+use crate::import::image::image;
+use crate::import::load::Load;
+use crate::import::run_all;
+use crate::import::source::Kind;
+use crate::import::source::Source;
+use crate::process::TestNode;
+use crate::redis_replication::Cluster;
+use crate::redis_replication::LIBRARY;
+use crate::redis_replication::catch_up;
+use crate::redis_replication::info;
+use crate::redis_replication::replica_of;
+use crate::redis_replication::seed;
+use crate::redis_replication::settled_image;
+use crate::telemetry_support::wait_for;
+
+const READ_ONLY: &str = "READONLY You can't write against a read only replica.";
+
+/// A primary with data, and the load that wrote it.
+fn loaded(kind: Kind, diskless: &str) -> (Source, Client, Load) {
+    let flags =
+        ["--repl-diskless-sync", diskless, "--stream-node-max-entries", "3", "--repl-backlog-size", "16mb"];
+    let (source, mut load) = (Source::start_with(kind, &flags), Load::new(kind, seed()));
+    let mut primary = source.client();
+    load.run_bursts(&mut primary, 60);
+    primary.command(&["FUNCTION", "LOAD", LIBRARY]);
+    (source, primary, load)
+}
+
+/// Compares all that a primary propagates. None propagates a consumer that an empty `XCLAIM` has created, and Redis 7.0 does not
+/// propagate a group's count of read entries. Consumers with pending entries are still compared.
+#[track_caller]
+fn assert_same(kind: Kind, what: &str, client: &mut Client, expected: &Image) {
+    let propagated = |content: &String| {
+        let is_local = |part: &&str| {
+            part.starts_with("consumer ") || kind.mark == '7' && part.starts_with("entries-read")
+        };
+        content
+            .trim_end_matches("\"]")
+            .split("\", \"")
+            .filter(|part| !is_local(part))
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
+    let found = image(client);
+    for key in expected.keys().chain(found.keys()) {
+        assert_eq!(found.get(key).map(propagated), expected.get(key).map(propagated), "{what}: {key:?}");
+    }
+}
+
+fn assert_read_only(client: &mut Client) {
+    for line in
+        ["SET k v", "FLUSHALL", "BLPOP k 0", "FUNCTION FLUSH", "SWAPDB 0 2", "MIGRATE 127.0.0.1 1 k 0 1"]
+    {
+        assert_eq!(client.text(line), READ_ONLY, "{line}");
+    }
+    assert!(client.text("EVAL return(redis.call('set',KEYS[1],1)) 1 k").starts_with("READONLY"));
+    assert!(client.text("ROLE").contains("slave") && client.text("HELLO 2").contains("replica"));
+}
+
+/// Full sync, stream, a dropped link, the cut-over, and a restart from the WAL.
+pub fn standalone(kind: Kind, diskless: &str) {
+    let (source, mut primary, mut load) = loaded(kind, diskless);
+    let directory = folder();
+    let start = || {
+        TestNode::start_in(&directory, |command| {
+            command.args(["--persistence", "aof_only"]);
+        })
+    };
+    let mut node = start();
+    let mut client = node.client();
+    // A node with data saves the RDB file before it loads it.
+    run_all(&mut client, &[if diskless == "yes" { "PING" } else { "SET stale 1" }]);
+    replica_of(&mut client, source.address());
+    load.run(&mut primary);
+    catch_up(&mut client, &mut primary);
+    assert_eq!(primary.text("CLIENT KILL TYPE replica"), "1");
+    load.run(&mut primary);
+    primary.command(&["FUNCTION", "LOAD", &LIBRARY.replace("lib", "second").replace("one", "two")]);
+    let expected = settled_image(&mut client, &mut primary);
+    assert_same(kind, "while following", &mut client, &expected);
+    assert_eq!([info(&mut primary, "sync_full"), info(&mut primary, "sync_partial_ok")], ["1", "1"]);
+    assert_eq!(primary.text("WAIT 1 30000"), "1");
+    assert_read_only(&mut client);
+    wait_for("the lag is measured", || {
+        node.curl("/metrics", &[]).contains("hypercache_primary_lag_bytes 0\n").then_some(())
+    });
+    assert!(node.curl("/metrics", &[]).contains("hypercache_primary_link_state{state=\"connected\"} 1\n"));
+
+    assert_eq!(client.text("REPLICAOF NO ONE"), "OK");
+    run_all(&mut client, &["SET k v", "DEL k"]);
+    assert_same(kind, "after the cut-over", &mut client, &expected);
+    wait_for("the cut-over is logged", || {
+        node.lines("node").iter().any(|line| line["event.action"] == "primary-released").then_some(())
+    });
+    node.signal(Signal::KILL);
+    node.ended();
+    let node = start();
+    assert_eq!(info(&mut node.client(), "role"), "master");
+    assert_same(kind, "after a restart", &mut node.client(), &expected);
+}
+
+/// The same in a cluster, where the owner of the link is killed. Its replicas then serve its keys.
+pub fn clustered(kind: Kind, is_sharded: bool) {
+    let (source, mut primary, mut load) = loaded(kind, "yes");
+    let mut cluster = Cluster::start(is_sharded);
+    let mut client = cluster.nodes[0].client();
+    replica_of(&mut client, source.address());
+    catch_up(&mut client, &mut primary);
+    load.run_bursts(&mut primary, 60);
+    let expected = settled_image(&mut client, &mut primary);
+    assert_same(kind, "before the failure", &mut client, &expected);
+    cluster.nodes.iter().for_each(|node| assert_read_only(&mut node.client()));
+
+    let name = info(&mut client, "master_link_owner");
+    let owner = name.strip_prefix("node-").unwrap().parse::<usize>().unwrap() - 1;
+    cluster.nodes[owner].signal(Signal::KILL);
+    cluster.nodes[owner].ended();
+    let mut client = cluster.nodes[(owner + 1) % 3].client();
+    load.run_bursts(&mut primary, 30);
+    wait_for("another node owns the link", || (info(&mut client, "master_link_owner") != name).then_some(()));
+    catch_up(&mut client, &mut primary);
+    cluster.nodes[owner] = cluster.start_node(owner);
+    load.run_bursts(&mut primary, 30);
+    let mut returned = cluster.nodes[owner].client();
+    wait_for("the node is back", || crate::cluster::is_well(&cluster.nodes[owner]));
+    let expected = settled_image(&mut returned, &mut primary);
+    assert_eq!(returned.text("REPLICAOF NO ONE"), "OK");
+    for node in &cluster.nodes {
+        run_all(&mut node.client(), &["SET k v", "DEL k"]);
+    }
+    assert_same(kind, "after the cut-over", &mut client, &expected);
+}

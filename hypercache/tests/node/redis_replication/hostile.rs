@@ -1,0 +1,171 @@
+//! A primary that sends damaged or unexpected data.
+
+use std::io::BufRead as _;
+use std::io::BufReader;
+use std::io::Write as _;
+use std::net::TcpListener;
+use std::net::TcpStream;
+
+use hypercache::rdb::Format;
+use hypercache::rdb::file::EntryRef;
+use hypercache::rdb::file::FileWriter;
+use hypercache::value::string::StrRef;
+use hypercache::value::view::ValueRef;
+use rand::RngExt as _;
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
+
+use crate::client::Client;
+use crate::client::wire;
+use crate::import::run_all;
+use crate::process::TestNode;
+use crate::redis_replication::info;
+use crate::redis_replication::replica_of;
+use crate::redis_replication::seed;
+use crate::redis_replication::stopped;
+use crate::telemetry_support::wait_for;
+
+/// A mock primary.
+struct Mock(TcpListener);
+
+impl Mock {
+    fn followed_by(client: &mut Client) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        replica_of(client, listener.local_addr().unwrap());
+        Self(listener)
+    }
+
+    /// Accepts the next link. Returns it with the arguments of its `PSYNC`.
+    fn accept(&self) -> (TcpStream, String) {
+        loop {
+            let (mut stream, _) = wait_for("the node connects", || self.0.accept().ok());
+            stream.set_nonblocking(false).unwrap();
+            let lines = BufReader::new(stream.try_clone().unwrap()).lines().map_while(Result::ok);
+            let mut words = lines.filter(|line| !line.starts_with(['*', '$']));
+            while let Some(word) = words.next().filter(|word| word != "INFO") {
+                match word.as_str() {
+                    "REPLCONF" => stream.write_all(b"+OK\r\n").unwrap(),
+                    "PSYNC" => return (stream, words.take(2).collect::<Vec<_>>().join(" ")),
+                    _ => {}
+                }
+            }
+        }
+    }
+}
+
+/// A full sync with the key `synced`, after which the stream begins at offset 100.
+fn full_sync() -> Vec<u8> {
+    let mut file = FileWriter::new(Vec::new(), Format::Redis7_0);
+    file.database(0, 1, 0).unwrap();
+    let value = ValueRef::Str(StrRef::Int(1));
+    file.entry(&EntryRef { key: b"synced", value, deadline: None, idle: None, frequency: None }).unwrap();
+    let file = file.finish().unwrap();
+    [format!("+FULLRESYNC abc 100\r\n${}\r\n", file.len()).into_bytes(), file].concat()
+}
+
+fn commands(lines: &[&str]) -> Vec<u8> {
+    lines.iter().flat_map(|line| wire(&line.split(' ').collect::<Vec<_>>())).collect()
+}
+
+#[test]
+fn an_interrupted_transfer_keeps_the_old_data_or_is_reported() {
+    let (node, sync) = (TestNode::start(), full_sync());
+    let mut client = node.client();
+    run_all(&mut client, &["SET own 1"]);
+    let mock = Mock::followed_by(&mut client);
+    mock.accept().0.write_all(&sync[..sync.len() - 3]).unwrap();
+    assert_eq!(mock.accept().1, "? -1");
+    assert_eq!([client.text("GET own"), client.text("REPLICAOF NO ONE")], ["1", "OK"]);
+
+    // An empty node loads while it receives.
+    run_all(&mut client, &["FLUSHALL"]);
+    let mock = Mock::followed_by(&mut client);
+    let (mut link, _) = mock.accept();
+    link.write_all(&sync[..sync.len() - 3]).unwrap();
+    wait_for("reads are refused", || client.text("GET synced").starts_with("LOADING").then_some(()));
+    assert!(client.text("REPLICAOF NO ONE").ends_with("data is missing: the full sync had not finished"));
+    assert_eq!(client.text("SET own 1"), "OK");
+}
+
+#[test]
+fn a_link_resumes_before_an_unfinished_transaction_and_in_its_database() {
+    let node = TestNode::start();
+    let mut client = node.client();
+    let mock = Mock::followed_by(&mut client);
+    // The TTL has passed, but the primary has extended it in time.
+    let whole = commands(&["SELECT 3", "SET late 1 PXAT 1700000000000", "INCR late"]);
+    let rest = commands(&["MULTI", "INCR late", "PERSIST late", "EXEC"]);
+    let (mut link, _) = mock.accept();
+    link.write_all(&[&full_sync()[..], &whole, &rest[..rest.len() - 2]].concat()).unwrap();
+    let offset = 100 + whole.len();
+    wait_for("the commands are applied", || {
+        (info(&mut client, "slave_repl_offset") == offset.to_string()).then_some(())
+    });
+    run_all(&mut client, &["SELECT 3"]);
+    assert_eq!(client.text("EXISTS late"), "0");
+    link.shutdown(std::net::Shutdown::Both).unwrap();
+    let (mut link, position) = mock.accept();
+    assert_eq!(position, format!("abc {}", offset + 1));
+    link.write_all(&[b"+CONTINUE def\r\n", &rest[..]].concat()).unwrap();
+    wait_for("the transaction is applied", || (client.text("GET late") == "3").then_some(()));
+    assert_eq!(info(&mut client, "master_replid"), "def");
+}
+
+#[test]
+fn what_cannot_be_applied_stops_the_link() {
+    let node = TestNode::start();
+    let mut client = node.client();
+    for (lines, error) in [
+        (&["NOSUCH k"][..], "cannot apply NOSUCH: the command is not supported"),
+        (&["SHUTDOWN"], "cannot apply SHUTDOWN: the command is not supported"),
+        (&["FT.CREATE index"], "cannot apply FT.CREATE: modules are not supported"),
+        (&["SELECT 99"], "cannot hold database 99 of the primary; raise cache.databases"),
+        (&["LPUSH synced a"], "cannot apply LPUSH: WRONGTYPE"),
+        (&["MULTI", "LPUSH synced a", "EXEC"], "cannot apply a command in a transaction: WRONGTYPE"),
+    ] {
+        let (mut link, _) = Mock::followed_by(&mut client).accept();
+        link.write_all(&[full_sync(), commands(lines)].concat()).unwrap();
+        let found = stopped(&mut client);
+        assert!(found.starts_with(error), "{found}");
+    }
+}
+
+#[test]
+fn damaged_input_never_crashes_the_node_or_leaves_it_stuck() {
+    let (node, mut random) = (TestNode::start(), StdRng::seed_from_u64(seed()));
+    let mut client = node.client();
+    let lines = [
+        "SELECT 1",
+        "MULTI",
+        "SET a 1 PX 9",
+        "XADD s 1-1 f v",
+        "EXEC",
+        "XGROUP CREATE s g 0",
+        "XCLAIM s g c 0 1-1 FORCE",
+    ];
+    let valid =
+        [full_sync(), commands(&lines), commands(&["XDELEX s IDS 1 1-1", "REPLCONF GETACK *"])].concat();
+    for _ in 0..40 {
+        let mut bytes = valid.clone();
+        for _ in 0..random.random_range(1..4) {
+            let at = random.random_range(0..bytes.len());
+            bytes[at] =
+                if random.random_bool(0.5) { random.random() } else { random.random_range(b'0'..=b'9') };
+        }
+        let (mut link, _) = Mock::followed_by(&mut client).accept();
+        link.write_all(&bytes).unwrap();
+        link.shutdown(std::net::Shutdown::Write).unwrap();
+        wait_for("the link has ended", || {
+            Some(info(&mut client, "master_link_error")).filter(|it| !it.is_empty())
+        });
+        client.run("REPLICAOF NO ONE");
+        assert_eq!(client.text("SET own 1"), "OK");
+    }
+    assert!(
+        !node
+            .lines("node")
+            .iter()
+            .any(|line| line["event.action"].as_str().is_some_and(|it| it.contains("panic")))
+    );
+}

@@ -1,0 +1,74 @@
+//! A real server follows a node under a seeded random load.
+
+use crate::client::Client;
+use crate::import::image::assert_same;
+use crate::import::load::Load;
+use crate::import::run_all;
+use crate::import::source::Kind;
+use crate::import::source::REDIS_7;
+use crate::import::source::Source;
+use crate::process::TestNode;
+use crate::redis_replication::LIBRARY;
+use crate::redis_replication::catch_up;
+use crate::redis_replication::info;
+use crate::redis_replication::replica_of;
+use crate::redis_replication::seed;
+use crate::redis_replication::settled_image;
+use crate::telemetry_support::wait_for;
+
+/// Writes whose effect depends on the node's clock or on its settings.
+fn write_ttls(primary: &mut Client, kind: Kind, key: &str) {
+    run_all(primary, &["SELECT 0", &format!("HSET {key} a 1 b 2 c 3 d 4")]);
+    if kind.mark != '7' {
+        let lines = [
+            "HPEXPIRE K 1 FIELDS 1 a",
+            "HEXPIRE K 9000 FIELDS 2 b c",
+            "HPERSIST K FIELDS 1 c",
+            "HSETEX K EX 800 FIELDS 1 e 5",
+        ];
+        lines.iter().for_each(|line| run_all(primary, &[&line.replace(" K ", &format!(" {key} "))]));
+        run_all(primary, &[&format!("HINCRBYFLOAT {key} b 0.1"), &format!("COPY {key} {key} DB 2")]);
+    }
+    run_all(
+        primary,
+        &[
+            "STORE ALTER 0 TTL 2h",
+            &format!("RPUSH {key}:list a"),
+            &format!("INCR {key}:count"),
+            "STORE ALTER 0 TTL 0",
+        ],
+    );
+}
+
+/// Full sync, stream, a dropped link, and the promotion of the replica.
+pub fn compare(node: &TestNode, kind: Kind) {
+    let (mut primary, mut load) = (node.client(), Load::new(REDIS_7, seed()));
+    load.run_bursts(&mut primary, 60);
+    write_ttls(&mut primary, kind, "before");
+    primary.command(&["FUNCTION", "LOAD", LIBRARY]);
+    let server = Source::start_with(kind, &["--propagation-error-behavior", "panic"]);
+    let mut replica = server.client();
+    replica_of(&mut replica, node.resp);
+    load.run(&mut primary);
+    catch_up(&mut replica, &mut primary);
+    assert_eq!(primary.text("CLIENT KILL TYPE replica"), "1");
+    load.run_bursts(&mut primary, 60);
+    write_ttls(&mut primary, kind, "after");
+    primary.command(&["FUNCTION", "LOAD", &LIBRARY.replace("lib", "second").replace("one", "two")]);
+    wait_for("the library has arrived", || replica.text("FUNCTION LIST").contains("second").then_some(()));
+    let expected = settled_image(&mut replica, &mut primary);
+    assert_eq!(
+        [info(&mut primary, "sync_full"), info(&mut primary, "sync_partial_ok")],
+        ["1", "1"],
+        "{}",
+        server.log()
+    );
+    assert!(
+        primary.text("INFO replication").contains(&format!("port={},state=online", server.address().port()))
+    );
+    run_all(&mut replica, &["SELECT 0"]);
+    run_all(&mut primary, &["SELECT 0"]);
+    assert_eq!(replica.text("HLEN after"), primary.text("HLEN after"), "the expired field is deleted");
+    run_all(&mut replica, &["REPLICAOF NO ONE"]);
+    assert_same("the promoted replica", &mut replica, &expected);
+}
