@@ -72,6 +72,21 @@ impl io::Write for Console {
     }
 }
 
+fn replication_dependencies(
+    registry: &Arc<Registry>,
+    durability: &Arc<Durability>,
+    telemetry: &Telemetry,
+) -> redis_replication::Dependencies {
+    redis_replication::Dependencies {
+        registry: Arc::clone(registry),
+        durability: Arc::clone(durability),
+        waiters: Arc::default(),
+        scripting: Arc::new(Scripting::new(Arc::clone(registry), 0).expect("Lua states can be made")),
+        telemetry: telemetry.clone(),
+        cluster: None,
+    }
+}
+
 /// A node's executors and one client that runs commands on them.
 pub struct Fixture {
     /// What node commands work on.
@@ -141,17 +156,10 @@ impl Fixture {
             telemetry.clone(),
             || 0,
         );
-        let scripting = Arc::new(Scripting::new(Arc::clone(&registry), 0).expect("Lua states can be made"));
-        let dependencies = redis_replication::Dependencies {
-            registry: Arc::clone(&registry),
-            durability: Arc::clone(&durability),
-            waiters: Arc::default(),
-            scripting: Arc::clone(&scripting),
-            telemetry: telemetry.clone(),
-            cluster: None,
-        };
+        let dependencies = replication_dependencies(&registry, &durability, &telemetry);
         let node = Arc::new(NodeState {
             waiters: Arc::clone(&dependencies.waiters),
+            scripting: Arc::clone(&dependencies.scripting),
             redis_replication: RedisReplication::new(&config, dependencies),
             io_threads: Arc::new(IoThreads::new(2)),
             tls: Arc::default(),
@@ -172,7 +180,6 @@ impl Fixture {
             stop: stop_sender,
             broker,
             disposal,
-            scripting,
             router: None,
             statistics: Statistics::default(),
             shared_settings: SharedSettings::default(),

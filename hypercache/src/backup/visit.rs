@@ -11,6 +11,8 @@ use crate::persistence::snapshot::parcel::unpack;
 use crate::store::streams::Partition;
 use crate::value::limits::Limits;
 
+type Entries = Vec<Captured<Entry>>;
+
 /// The keys of a partition, as they were at one moment.
 pub struct Visit {
     capture: Capture,
@@ -33,7 +35,7 @@ impl Visit {
     ///
     /// # Errors
     /// The capture cannot be completed.
-    pub fn next_entries(&mut self) -> Result<Option<(usize, Vec<Captured<Entry>>)>, ImageError> {
+    pub fn next_entries(&mut self) -> Result<Option<(usize, Entries)>, ImageError> {
         self.capture.check_buffer()?;
         let (shard, bytes) = match self.capture.next_parcel()? {
             Some(Parcel::Entries { shard, bytes }) => (shard, bytes),
