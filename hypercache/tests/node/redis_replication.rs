@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hypercache::resp::frame::Frame;
 use tempfile::TempDir;
 
 use crate::client::Client;
@@ -21,6 +22,7 @@ use crate::import::load::SHORT_TTL_MS;
 use crate::process::TestNode;
 use crate::telemetry_support::wait_for;
 
+const STABLE_LEADERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/cluster/stable_leaders.yaml");
 const LIBRARY: &str = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
 
 fn seed() -> u64 {
@@ -61,6 +63,14 @@ fn settled_image(replica: &mut Client, primary: &mut Client) -> image::Image {
     std::thread::sleep(Duration::from_millis(2 * SHORT_TTL_MS));
     let expected = image::image(primary);
     assert!(expected.len() > 30, "{expected:?}");
+    // A primary hides an expired field before it deletes it, and a replica waits for the deletion.
+    for (database, key) in expected.iter().filter(|(_, it)| it.contains(", hash [")).map(|(key, _)| key) {
+        primary.run(&format!("SELECT {database}"));
+        wait_for("the primary has deleted its expired fields", || {
+            let Frame::Array(fields) = primary.run(&format!("HKEYS {key}")) else { panic!("{key}") };
+            (primary.text(&format!("HLEN {key}")) == fields.len().to_string()).then_some(())
+        });
+    }
     catch_up(replica, primary);
     expected
 }
@@ -94,6 +104,7 @@ impl Cluster {
 
     fn start_node(&self, index: usize) -> TestNode {
         self.plan.start_with(index, &self.directories[index], |command| {
+            command.args(["--config", STABLE_LEADERS]);
             command.args(["--replication-factor", "2", "--cluster-sharded", &self.is_sharded.to_string()]);
         })
     }

@@ -16,6 +16,14 @@ use crate::resp::frame::Frame;
 use crate::resp_client::Connection;
 
 const SUPPORTED_TYPES: [&str; 6] = ["string", "list", "set", "zset", "hash", "stream"];
+/// The parts of `used_memory` that do not hold keys.
+const NOT_DATA: [&str; 5] = [
+    "used_memory_startup",
+    "mem_replication_backlog",
+    "mem_clients_slaves",
+    "mem_clients_normal",
+    "mem_aof_buffer",
+];
 /// The newest versions whose formats are known, with the field of `INFO` that has the version.
 const NEWEST: [(&str, &str, [u32; 2]); 2] =
     [("Valkey", "valkey_version", [9, 1]), ("Redis", "redis_version", [8, 8])];
@@ -54,7 +62,7 @@ pub(super) fn check(migration: &mut Migration, primary: &ServerAddress, replaces
     }
     let limit = info.number("maxmemory").filter(|bytes| *bytes > 0).or(info.number("process_memory_limit"));
     let limit = limit.filter(|bytes| *bytes > 0).map(|bytes| bytes.saturating_mul(members(target)));
-    if let Some(needed) = source.total("memory", "used_memory_dataset")? {
+    if let Some(needed) = data_bytes(source)? {
         let room =
             limit.map_or_else(|| "no limit".to_owned(), |limit| format!("at most {}", HumanBytes(limit)));
         println!("memory: the source's data takes {}; the target has {room}", HumanBytes(needed));
@@ -63,6 +71,15 @@ pub(super) fn check(migration: &mut Migration, primary: &ServerAddress, replaces
         }
     }
     finish(&problems).map(|()| false)
+}
+
+/// The memory of the source's keys. `used_memory_dataset` would leave out the overhead of each key.
+fn data_bytes(source: &mut Source) -> io::Result<Option<u64>> {
+    let mut other = 0;
+    for field in NOT_DATA {
+        other += source.total("memory", field)?.unwrap_or(0);
+    }
+    Ok(source.total("memory", "used_memory")?.map(|used| used.saturating_sub(other)))
 }
 
 fn finish(problems: &[String]) -> io::Result<()> {

@@ -54,7 +54,7 @@ fn only_the_primary_expires_keys() {
     let consumers = client.text("XINFO CONSUMERS s g");
     let has_real_time = consumers.split(|it: char| !it.is_ascii_digit()).all(|number| number.len() < 7);
     assert!(consumers.contains("ada") && has_real_time, "{consumers}");
-    assert_eq!(primary.text("EXISTS short"), "0");
+    wait_for("the primary expires the key", || (primary.text("EXISTS short") == "0").then_some(()));
     catch_up(&mut client, &mut primary);
     assert_eq!(client.text("DBSIZE"), "2");
 }
@@ -172,8 +172,11 @@ fn a_replica_receives_evictions_and_is_dropped_instead_of_missing_a_write() {
     catch_up(&mut replica, &mut primary);
     (0..60).for_each(|number| run_all(&mut primary, &[&format!("SETRANGE k{number} 50000 x")]));
     run_all(&mut primary, &["CONFIG SET maxmemory 0"]);
-    assert_eq!(primary.text("WAIT 1 30000"), "1");
-    let keys = primary.text("DBSIZE");
+    let keys = wait_for("no eviction is under way", || {
+        let keys = primary.text("DBSIZE");
+        assert_eq!(primary.text("WAIT 1 20000"), "1");
+        (primary.text("DBSIZE") == keys).then_some(keys)
+    });
     assert!(keys.parse::<u32>().unwrap() < 30 && replica.text("DBSIZE") == keys, "{keys}");
     run_all(&mut primary, &["BF.ADD filter a"]);
     wait_for("the replica is dropped", || {

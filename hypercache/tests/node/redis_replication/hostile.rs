@@ -124,7 +124,8 @@ fn what_cannot_be_applied_stops_the_link() {
         (&["LPUSH synced a"], "cannot apply LPUSH: WRONGTYPE"),
         (&["MULTI", "LPUSH synced a", "EXEC"], "cannot apply a command in a transaction: WRONGTYPE"),
     ] {
-        let (mut link, _) = Mock::followed_by(&mut client).accept();
+        let mock = Mock::followed_by(&mut client);
+        let (mut link, _) = mock.accept();
         link.write_all(&[full_sync(), commands(lines)].concat()).unwrap();
         let found = stopped(&mut client);
         assert!(found.starts_with(error), "{found}");
@@ -153,12 +154,14 @@ fn damaged_input_never_crashes_the_node_or_leaves_it_stuck() {
             bytes[at] =
                 if random.random_bool(0.5) { random.random() } else { random.random_range(b'0'..=b'9') };
         }
-        let (mut link, _) = Mock::followed_by(&mut client).accept();
+        let mock = Mock::followed_by(&mut client);
+        let (mut link, _) = mock.accept();
         link.write_all(&bytes).unwrap();
         link.shutdown(std::net::Shutdown::Write).unwrap();
         wait_for("the link has ended", || {
             Some(info(&mut client, "master_link_error")).filter(|it| !it.is_empty())
         });
+        drop(mock);
         client.run("REPLICAOF NO ONE");
         assert_eq!(client.text("SET own 1"), "OK");
     }

@@ -96,6 +96,11 @@ fn a_source_that_forbids_psync_is_scanned() {
         1,
         "the target may be evicting them",
     );
+
+    // Most of the memory of small keys is overhead, which counts too.
+    run_all(&mut primary, &["FLUSHALL", "DEBUG POPULATE 20000"]);
+    run_all(&mut client, &["CONFIG SET maxmemory 1mb"]);
+    expect(migrate(source.address(), node.resp, &["--replace"]), 1, "the data does not fit");
 }
 
 #[test]
