@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares a node that follows a Valkey primary with a Valkey replica of the same primary.
 
-Each round starts both replicas anew, one after the other. A replica first makes a full sync, and
+Each round starts two new replicas, one after the other. A replica first makes a full sync, and
 then follows while redis-benchmark writes to the primary at pipeline depth 16. No server persists
 data. A ratio compares runs of the same round.
 """
