@@ -32,18 +32,22 @@ struct File {
 const PAGE: File =
     File { name: "", kind: "text/html; charset=utf-8", text: include_str!("console/index.html") };
 
-const FILES: [File; 18] = [
+const FILES: [File; 22] = [
     File { name: "console.css", kind: "text/css; charset=utf-8", text: include_str!("console/console.css") },
     File { name: "icon.svg", kind: "image/svg+xml", text: include_str!("console/icon.svg") },
     File { name: "chart.js", kind: SCRIPT, text: include_str!("console/chart.js") },
     File { name: "choice.js", kind: SCRIPT, text: include_str!("console/choice.js") },
+    File { name: "clients.js", kind: SCRIPT, text: include_str!("console/clients.js") },
     File { name: "console.js", kind: SCRIPT, text: include_str!("console/console.js") },
+    File { name: "diagnosis.js", kind: SCRIPT, text: include_str!("console/diagnosis.js") },
     File { name: "elements.js", kind: SCRIPT, text: include_str!("console/elements.js") },
     File { name: "instruments.js", kind: SCRIPT, text: include_str!("console/instruments.js") },
     File { name: "keys.js", kind: SCRIPT, text: include_str!("console/keys.js") },
     File { name: "log.js", kind: SCRIPT, text: include_str!("console/log.js") },
     File { name: "node.js", kind: SCRIPT, text: include_str!("console/node.js") },
     File { name: "nodes.js", kind: SCRIPT, text: include_str!("console/nodes.js") },
+    File { name: "prefixes.js", kind: SCRIPT, text: include_str!("console/prefixes.js") },
+    File { name: "ranking.js", kind: SCRIPT, text: include_str!("console/ranking.js") },
     File { name: "readings.js", kind: SCRIPT, text: include_str!("console/readings.js") },
     File { name: "rounds.js", kind: SCRIPT, text: include_str!("console/rounds.js") },
     File { name: "scope.js", kind: SCRIPT, text: include_str!("console/scope.js") },

@@ -1,12 +1,15 @@
 // Puts the page together: what the node is asked for, how often, and who shows the answers.
 
 import { whenChosen } from './choice.js';
+import { clearClients, clientsRefused, readClients } from './clients.js';
+import { clearDiagnosis, diagnosisRefused, latestDiagnosis, readDiagnosis, showDiagnosis } from './diagnosis.js';
 import { byId, heedOverflow, make, refusal, say } from './elements.js';
 import { showInstruments } from './instruments.js';
 import { startKeys } from './keys.js';
 import { clearEvents, readEvents, readSlowCommands } from './log.js';
 import { Refusal, ask, heedClock, isSignedIn, signIn, signOut } from './node.js';
 import { readCluster, showDisk, showNode } from './nodes.js';
+import { clearPrefixes, prefixesRefused, readPrefixes, startPrefixes } from './prefixes.js';
 import { Readings } from './readings.js';
 import { Rounds } from './rounds.js';
 import { askEach, forNode, setCovered } from './scope.js';
@@ -23,10 +26,13 @@ const rounds = new Rounds(
   [
     { every: 1, ask: readStatistics },
     { every: 5, ask: readHealth },
+    { every: 5, ask: readDiagnosis, refused: diagnosisRefused },
     { every: 5, ask: readDisk, refused: refusal('disk') },
     { every: 5, ask: readHotKeys, refused: refusal('hot-keys') },
     { every: 5, ask: readCurves, refused: refusal('curve') },
     { every: 5, ask: readSlowCommands, refused: refusal('slow') },
+    { every: 5, ask: readPrefixes, refused: prefixesRefused },
+    { every: 5, ask: readClients, refused: clientsRefused },
     { every: 10, ask: readCluster, refused: refusal('nodes') },
     { every: 2, ask: readEvents, refused: refusal('events') },
   ],
@@ -63,12 +69,18 @@ function judge(failure) {
   if (failure?.status === 401) {
     signOut();
     askWhoLooks();
+    clearDiagnosis();
+    clearPrefixes();
+    clearClients();
+    showDiagnosis(null);
     tellVerdict('Sign-in required', ['This node requires a password.']);
   } else if (failure !== null) {
     const words = failure instanceof Refusal ? failure.message : 'The node is not responding.';
+    showDiagnosis(null);
     tellVerdict('Unavailable', [`${words} Retrying every second.`]);
   } else {
-    const found = findings(known);
+    const found = findings({ ...known, diagnosis: latestDiagnosis() });
+    showDiagnosis(summary(found));
     tellVerdict(summary(found), found.map((finding) => finding.text));
   }
   byId('sign-out').hidden = !isSignedIn();
@@ -116,9 +128,11 @@ byId('pause').addEventListener('click', () => {
   rounds.pause(paused);
 });
 byId('hot-keys-by').addEventListener('change', () => rounds.restart());
+byId('clients-by').addEventListener('change', () => rounds.restart());
 byId('scope').addEventListener('change', () => rounds.restart());
 whenChosen(() => rounds.restart());
 
 startKeys();
+startPrefixes(() => rounds.restart());
 heedOverflow();
 rounds.restart();

@@ -8,10 +8,11 @@ const FAILED_SHARE = 0.01;
 const FREE_SHARE = 0.05;
 
 /** What is the matter, what is grave first, from the last answers of the node; those that are not there yet are null. */
-export function findings({ health, stats, recent, disks = [] }) {
+export function findings({ health, stats, recent, disks = [], diagnosis = null }) {
   const nodes = stats?.nodes ?? [{ node: '', health, process: stats?.memory.process }];
   const found = [
-    ...missingNodes(stats).map(worthALook),
+    ...ofDiagnosis(diagnosis),
+    ...missingNodes({ missing_nodes: missingFromEither(stats, diagnosis) }).map(worthALook),
     ...byNode(nodes.map((each) => [each.node, [...ofHealth(each.health), ...ofMemory(each.process)]])),
     ...ofTraffic(recent),
     ...byNode(disks.map(([node, disk]) => [node, ofDisk(disk)])),
@@ -35,6 +36,20 @@ function byNode(reports) {
     for (const finding of found) distinct.set(finding.text, { ...finding, nodes: [...(distinct.get(finding.text)?.nodes ?? []), node] });
   }
   return Array.from(distinct.values(), ({ nodes, ...finding }) => ({ ...finding, text: labelled(nodes.join(', '), finding.text) }));
+}
+
+/** The nodes that either response leaves out, once each. */
+function missingFromEither(stats, diagnosis) {
+  const missing = [...(diagnosis?.missing_nodes ?? []), ...(stats?.missing_nodes ?? [])];
+  return [...new Map(missing.map((each) => [each.node, each])).values()];
+}
+
+function ofDiagnosis(diagnosis) {
+  if (diagnosis === null) return [];
+  const total = diagnosis.findings.length + diagnosis.hidden_findings;
+  if (total === 0 && diagnosis.status === 'healthy') return [];
+  const text = total === 0 ? diagnosis.summary : `The diagnosis found ${total} ${total === 1 ? 'problem' : 'problems'}.`;
+  return [diagnosis.status === 'critical' ? grave(text) : worthALook(text)];
 }
 
 function ofHealth(health) {

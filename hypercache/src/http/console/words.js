@@ -13,6 +13,21 @@ export function count(number) {
   return (Math.abs(number) < 1000 ? plain : compact).format(number);
 }
 
+/** A rate per second. Unlike `count`, it does not round a small rate to 0. */
+export function rate(number) {
+  return number > 0 && number < 0.1 ? '<0.1' : count(number);
+}
+
+/** CPU usage in cores: 0.004, 1.250. */
+export function cores(number) {
+  return number > 0 && number < 0.001 ? '<0.001' : number.toFixed(number === 0 ? 0 : 3);
+}
+
+/** CPU time, which may be zero. */
+export function cpuTime(seconds) {
+  return seconds === 0 ? '0' : duration(seconds);
+}
+
 /** A number to its last digit: 1,204,533. */
 export function exactly(number) {
   return whole.format(number);

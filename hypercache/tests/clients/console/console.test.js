@@ -2,11 +2,14 @@
 // The console in a browser, over nodes under a little load.
 
 const assert = require('node:assert/strict');
+const { once } = require('node:events');
+const { connect } = require('node:net');
 const { join } = require('node:path');
 const { after, afterEach, before, describe, it } = require('node:test');
 const axe = require('axe-core');
 const { chromium } = require('playwright-core');
-const { eventually, password } = require('../node/support');
+const { address, eventually, password } = require('../node/support');
+const { HEALTHY, UNTRUSTED, client, finding, prefix, sampleResponses } = require('./responses');
 
 const node = `http://${process.env.COMPAT_HTTP}`;
 const guarded = `http://${process.env.COMPAT_GUARDED_HTTP}`;
@@ -25,26 +28,53 @@ async function run(...commands) {
   return (await answer.json()).results;
 }
 
-describe('the console', { timeout: 180_000 }, () => {
+describe('the console', { timeout: 600_000 }, () => {
   const faults = [];
   const asked = new Set();
   let browser;
   let busy = true;
   let load;
 
+  /**
+   * Answers /api/NAME with the current `responses[NAME]`: a body, or a function of the query. A numeric `status` is the HTTP status.
+   * The real diagnosis depends on the machine's load, so it is healthy unless a test says otherwise.
+   */
+  async function stub(page, responses = { diagnose: HEALTHY }) {
+    for (const name of Object.keys(responses)) {
+      await page.route((url) => url.pathname === `/api/${name}`, (route) => {
+        const response = responses[name];
+        const json = typeof response === 'function' ? response(new URL(route.request().url()).searchParams) : response;
+        return route.fulfill({ json, status: Number.isInteger(json.status) ? json.status : 200 });
+      });
+    }
+  }
+
   /** The page, as somebody sees it who has never been there. */
-  async function open(url = node, options = {}) {
+  async function open(url = node, options = {}, responses = undefined) {
     const context = await browser.newContext(options);
     const page = await context.newPage();
     page.setDefaultTimeout(20_000);
     page.on('request', (request) => asked.add(new URL(request.url()).origin));
     page.on('pageerror', (error) => faults.push(String(error)));
     page.on('console', (message) => message.type() === 'error' && faults.push(message.text()));
+    await stub(page, responses);
     await page.goto(url);
     return page;
   }
   const reads = (page, selector, wanted) =>
     eventually(`${selector} to read ${wanted}`, async () => wanted.test(await page.locator(selector).textContent()));
+  /** Waits until the matching elements have exactly these texts. */
+  async function lists(page, selector, wanted) {
+    let found;
+    const read = async () => {
+      found = (await page.locator(selector).allTextContents()).map((text) => text.replaceAll('\u00a0', ' '));
+      return JSON.stringify(found) === JSON.stringify(wanted);
+    };
+    await eventually(selector, read).catch((error) => assert.deepEqual(found, wanted, error));
+  }
+  /** Makes the page request everything now, instead of at its next poll. */
+  const refresh = (page) => page.locator('#scope').dispatchEvent('change');
+  const sortBy = (page, table, name) => page.locator(table).getByRole('button', { name, exact: true }).click();
 
   before(async () => {
     browser = await chromium.launch({ executablePath: process.env.COMPAT_CHROMIUM, args: ['--no-first-run', rebinding, ...quiet] });
@@ -150,8 +180,9 @@ describe('the console', { timeout: 180_000 }, () => {
   for (const [colorScheme, width] of [['light', 360], ['dark', 1440]]) {
     it(`is accessible in ${colorScheme} colours, ${width} pixels wide`, async () => {
       // The checker itself is no file of the page.
-      const page = await open(node, { colorScheme, viewport: { width, height: 900 }, bypassCSP: true });
+      const page = await open(node, { colorScheme, viewport: { width, height: 900 }, bypassCSP: true }, sampleResponses());
       await reads(page, '#hot-keys-found', /user:\d+/);
+      await reads(page, '#findings', /What to do/);
       await page.locator('#key').fill('user:1');
       await page.locator('#key').press('Enter');
       await reads(page, '#story-words', /The key exists/);
@@ -169,6 +200,7 @@ describe('the console', { timeout: 180_000 }, () => {
     const context = await browser.newContext();
     const page = await context.newPage();
     await page.clock.install();
+    await stub(page);
     let requests = 0;
     page.on('request', () => { requests += 1; });
     await page.goto(node);
@@ -209,6 +241,8 @@ describe('the console', { timeout: 180_000 }, () => {
     const [first] = process.env.COMPAT_NODES_HTTP.split(',');
     const page = await (await browser.newContext()).newPage();
     page.on('pageerror', (error) => faults.push(String(error)));
+    const paths = [];
+    page.on('response', (response) => response.ok() && paths.push(response.url()));
     await page.goto(`http://${first}`);
     await reads(page, '#node', /^3 of 3 nodes$/);
     const { nodes } = await (await fetch(`http://${first}/api/hotkeys`)).json();
@@ -217,6 +251,144 @@ describe('the console', { timeout: 180_000 }, () => {
     await page.getByLabel('Nodes to show').selectOption(nodes[2]);
     await reads(page, '#node', new RegExp(`^${nodes[2]}$`));
     await reads(page, '#events-told', new RegExp(`${nodes[2]}: `));
+    for (const name of ['diagnose', 'prefixes', 'clients']) {
+      const ofNode = (url) => url.pathname === `/api/${name}` && url.searchParams.get('node') === nodes[2];
+      await eventually(`${name} of one node`, () => paths.some((path) => ofNode(new URL(path))));
+    }
+  });
+
+  it('lists the findings first, and agrees with the verdict', async () => {
+    const responses = { diagnose: HEALTHY };
+    const page = await open(node, {}, responses);
+    const shows = async (diagnose, verdict, note) => {
+      responses.diagnose = { ...HEALTHY, ...diagnose };
+      await refresh(page);
+      await lists(page, '#verdict > *, #diagnosis-note', [...verdict, note]);
+    };
+    await shows({}, ['Healthy'], 'Healthy: no problems found.');
+    assert.equal(await page.locator('main > :first-child').getAttribute('id'), 'diagnosis');
+
+    const [worst, next] = [finding({ severity: 'critical', culprit: 'reports', trace_id: 'ab'.repeat(16) }), finding({ store: null })];
+    await shows({ status: 'critical', findings: [worst, next] }, ['Critical', 'The diagnosis found 2 problems.'], '');
+    await lists(page, '#findings :is(.severity, .kind, h3, dd):visible', [
+      ...['Critical', 'big value in store default', 'reports', worst.evidence, worst.action, worst.trace_id],
+      ...['Warning', 'big value', next.culprit, next.evidence, next.action],
+    ]);
+
+    await shows({ status: 'warning', hidden_findings: 1 }, ['Warning', 'The diagnosis found 1 problem.'], 'Your ACL rules hide 1 finding.');
+    await lists(page, '#findings li', []);
+    const missing = 'node-3 is missing from these figures: timeout.';
+    await shows({ missing_nodes: [{ node: 'node-3', reason: 'timeout' }] }, ['Warning', missing], `No culprit found for the status above. ${missing}`);
+    await page.route('**/health', (route) => route.fulfill({ json: { status: 'stopping' } }));
+    await shows({}, ['Critical', 'The node is not ready: stopping.'], 'No culprit found for the status above.');
+  });
+
+  it('sorts prefixes and states their errors', async () => {
+    const rows = [
+      prefix({ prefix: 'a:*', keys: 900, memory_bytes: 2048, reads: 10, no_ttl_ratio: null, errors: { keys: 0, memory_bytes: 0.0411, reads: 0.2 } }),
+      prefix({ prefix: 'b:*', keys: 50, memory_bytes: 4096, reads: 30, no_ttl_ratio: 0, label: '5e1f', pinned: true, store: 'sessions' }),
+      prefix({ prefix: 'c:*', keys: 1000, memory_bytes: 1024, reads: 20, no_ttl_ratio: 1 }),
+    ];
+    const orders = new Set();
+    const prefixes = (query) => {
+      orders.add(query.get('by'));
+      return { age_seconds: 0, prefixes: rows.filter(({ store }) => store === (query.get('store') ?? store)) };
+    };
+    const page = await open(node, {}, { diagnose: HEALTHY, prefixes });
+    const order = (...names) => lists(page, '#prefix-table tbody th span', names.map((name) => `${name}:*`));
+    const first = '#prefix-table tr:has-text("a:*") td';
+    await order('b', 'a', 'c');
+    await lists(page, '#prefix-table tbody th small', ['sessions · pinned · label 5e1f', 'default', 'default']);
+    await lists(page, first, ['900', '2 KB±4.2 %', '–', '≈120', '<0.1', '0', '4 KB', '0.012', '90 %', '40±3 % · 75 % expired, 25 % never seen']);
+    for (const [column, direction, ...names] of [
+      ['Keys', 'descending', 'c', 'a', 'b'],
+      ['Keys', 'ascending', 'b', 'a', 'c'],
+      ['No TTL', 'descending', 'c', 'b', 'a'],
+      ['No TTL', 'ascending', 'b', 'c', 'a'],
+      ['Prefix', 'ascending', 'a', 'b', 'c'],
+    ]) {
+      await sortBy(page, '#prefix-table', column);
+      await order(...names);
+      await lists(page, `#prefix-table [aria-sort=${direction}]`, [column]);
+    }
+    await page.getByLabel('Traffic', { exact: true }).selectOption('total');
+    await sortBy(page, '#prefix-table', 'Reads');
+    await order('b', 'c', 'a');
+    await lists(page, `${first}:nth-child(5)`, ['10±20 %']);
+    await eventually('the node to be asked for the most read prefixes', () => orders.has('reads'));
+    await page.getByLabel('Only store').check();
+    await order('c', 'a');
+  });
+
+  it('sorts and groups clients', async () => {
+    const clients = (query) => ({
+      clients: query.get('by') === 'user'
+        ? [client({ name: null, library: null, user: 'app' })]
+        : [client({ name: 'reports' }), client({ name: '', errors: 7, recent: { cpu_ratio: 0 } })],
+    });
+    const page = await open(node, {}, { diagnose: HEALTHY, clients });
+    const names = '#client-table tbody th span';
+    await lists(page, names, ['reports', '(unnamed)']);
+    await lists(page, '#client-table tbody tr:first-child > *', [
+      ...['reportsuser default · redis-py · 10.0.0.7', '0.250', '1.5K', '2 KB', '0.5'],
+      ...['90K', '12.5 s', '1 MB', '3 MB', '2', '4', '6'],
+    ]);
+    await sortBy(page, '#client-table', 'Errors');
+    await lists(page, names, ['(unnamed)', 'reports']);
+    await page.getByLabel('Group by').selectOption('user');
+    await lists(page, names, ['app']);
+  });
+
+  it('shows untrusted patterns, keys and client names as text', async () => {
+    const responses = {
+      diagnose: { ...HEALTHY, status: 'warning', findings: UNTRUSTED.map((text) => finding({ culprit: text, evidence: text, action: text })) },
+      // Each name appears twice, as two binary names with the same text would.
+      prefixes: { age_seconds: 0, prefixes: [...UNTRUSTED, ...UNTRUSTED].map((text) => prefix({ prefix: text, label: text })) },
+      clients: { clients: UNTRUSTED.map((text) => client({ name: text, user: text, library: text })) },
+    };
+    // Without the content security policy, markup would take effect if the page inserted any.
+    const page = await open(node, { bypassCSP: true, viewport: { width: 360, height: 900 } }, responses);
+    for (const part of ['h3', '.evidence', '.action']) await lists(page, `#findings ${part}`, UNTRUSTED);
+    await lists(page, '#prefix-table tbody th span', [...UNTRUSTED, ...UNTRUSTED]);
+    await lists(page, '#client-table tbody th span', UNTRUSTED);
+    await lists(page, '#client-table tbody th small', UNTRUSTED.map((text) => `user ${text} · ${text} · 10.0.0.7`));
+    await sortBy(page, '#prefix-table', 'Prefix');
+    assert.deepEqual((await page.locator('#prefix-table tbody th span').allTextContents()).sort(), [...UNTRUSTED, ...UNTRUSTED].sort());
+    assert.equal(await page.locator('main :is(img, script, b, [onmouseover])').count(), 0);
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth), 0);
+  });
+
+  it('removes what the user may no longer see', async () => {
+    const responses = sampleResponses();
+    const page = await open(node, {}, responses);
+    // The browser logs each 403 as an error.
+    page.removeAllListeners('console');
+    await reads(page, '#verdict', /^Critical/);
+    for (const name of Object.keys(responses)) responses[name] = { status: 403, detail: `no permission for ${name}` };
+    await refresh(page);
+    await lists(page, '.refused:visible', ['diagnose', 'clients', 'prefixes'].map((name) => `no permission for ${name}`));
+    await lists(page, '#findings li, .ranking tbody tr', []);
+    await lists(page, '#verdict, #diagnosis-note', ['Healthy', '']);
+  });
+
+  it('names a real big value, its prefix and its client', async (test) => {
+    const [name, pattern] = ['<b>"job\'(.*', '<b>"big\'(.+'];
+    const socket = connect(address('COMPAT_RESP'));
+    test.after(() => socket.destroy());
+    const send = async (...words) => {
+      socket.write(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`);
+      assert.equal(String(await once(socket, 'data')), '+OK\r\n');
+    };
+    await send('CLIENT', 'SETNAME', name);
+    await send('SET', `${pattern}:1`, 'x'.repeat(2 << 20));
+    const page = await open(node, { bypassCSP: true }, {});
+    const appears = (selector, text) => page.locator(selector).filter({ hasText: text }).first().waitFor({ timeout: 120_000 });
+    await appears('#findings h3', `${pattern}:1`);
+    await appears('#verdict', 'The diagnosis found');
+    await appears('#client-table tbody th', name);
+    await appears('#prefix-table tbody th', 'user:*');
+    assert.equal(await page.locator('main b').count(), 0);
+    await run(['DEL', `${pattern}:1`]);
   });
 
   it('works out rates, latencies and what is the matter', async () => {

@@ -1,0 +1,144 @@
+// Memory and traffic by key prefix.
+
+import { chosenStore } from './choice.js';
+import { byId, refusal, say } from './elements.js';
+import { ask } from './node.js';
+import { Ranking } from './ranking.js';
+import { forNode, missingNodes } from './scope.js';
+import { bytes, cores, count, cpuTime, duration, percent, rate, text } from './words.js';
+
+/** @typedef {import('./ranking.js').Column & {by?: string}} Column `by` is the nearest order that the API offers. */
+
+const ROWS_MAX = 200;
+const REASONS = { evicted: 'evicted', expired: 'expired', deleted: 'deleted', never_seen: 'never seen' };
+
+/**
+ * Rounds up, so that a margin is never understated.
+ * @param {number} error A relative error; 0 for an exact figure.
+ * @returns {string}
+ */
+function margin(error) {
+  const steps = error < 0.1 ? 1000 : 100;
+  return error > 0 ? `±${percent(Math.ceil(error * steps - 1e-9) / steps)}` : '';
+}
+
+/**
+ * A column for a field that the API reports with an error.
+ * @param {string} field
+ * @param {string} by
+ * @param {string} title
+ * @param {(value: number) => string} format
+ * @returns {Column}
+ */
+function total(field, by, title, format) {
+  return { id: by, by, title, format, value: (row) => row[field], detail: (row) => margin(row.errors[field]) };
+}
+
+/**
+ * A column for a recent rate. The API has no error for it, so it is only marked as an estimate.
+ * @param {string} field
+ * @param {string} counter The total that the rate is derived from.
+ * @param {string} by
+ * @param {string} title
+ * @param {(value: number) => string} format
+ * @returns {Column}
+ */
+function recent(field, counter, by, title, format) {
+  const marked = (value, row) => `${value > 0 && row.errors[counter] > 0 ? '≈' : ''}${format(value)}`;
+  return { id: by, by, title, format: marked, value: (row) => row.recent[field] };
+}
+
+/**
+ * @param {{misses_by_reason: Object<string, number>}} row
+ * @returns {string} The share of each reason, largest first.
+ */
+function missReasons({ misses_by_reason: misses }) {
+  const reasons = Object.keys(REASONS).filter((reason) => misses[reason] > 0).sort((one, other) => misses[other] - misses[one]);
+  const all = reasons.reduce((sum, reason) => sum + misses[reason], 0);
+  return reasons.map((reason) => `${percent(misses[reason] / all)}\u00a0${REASONS[reason]}`).join(', ');
+}
+
+/**
+ * @param {{store: string, prefix: string, label: ?string, pinned: boolean}} row
+ * @returns {string} The store, and the metric label if it is not the pattern itself.
+ */
+function origin({ store, prefix, label, pinned }) {
+  return [store, pinned && 'pinned', label && label !== prefix && `label ${text(label)}`].filter(Boolean).join(' · ');
+}
+
+/** @type {Column[]} */
+const CONTENT = [
+  { id: 'prefix', title: 'Prefix', value: (row) => text(row.prefix), detail: origin, ascending: true },
+  total('keys', 'keys', 'Keys', count),
+  total('memory_bytes', 'memory', 'Memory', bytes),
+  { id: 'no-ttl', by: 'keys', title: 'No TTL', value: (row) => row.no_ttl_ratio, format: percent },
+];
+const HIT_RATIO = { id: 'hit-ratio', by: 'misses', title: 'Hit ratio', format: percent, ascending: true };
+const MISSES = {
+  ...total('misses', 'misses', 'Total misses', count),
+  detail: (row) => [margin(row.errors.misses), missReasons(row)].filter(Boolean).join(' · '),
+};
+
+/** @type {Object<string, Column[]>} */
+const COLUMNS = {
+  recent: [
+    ...CONTENT,
+    recent('reads_per_second', 'reads', 'reads', 'Reads/s', rate),
+    recent('writes_per_second', 'writes', 'writes', 'Writes/s', rate),
+    recent('evictions_per_second', 'evictions', 'evictions', 'Evictions/s', rate),
+    recent('bytes_per_second', 'transferred_bytes', 'bytes', 'Transferred/s', bytes),
+    recent('cpu_ratio', 'cpu_seconds', 'cpu', 'CPU cores', cores),
+    { ...HIT_RATIO, value: (row) => row.recent.hit_ratio },
+    MISSES,
+  ],
+  total: [
+    ...CONTENT,
+    total('reads', 'reads', 'Reads', count),
+    total('writes', 'writes', 'Writes', count),
+    total('evictions', 'evictions', 'Evictions', count),
+    total('transferred_bytes', 'bytes', 'Transferred', bytes),
+    total('cpu_seconds', 'cpu', 'CPU time', cpuTime),
+    { ...HIT_RATIO, value: (row) => row.hit_ratio },
+    MISSES,
+  ],
+};
+
+/** @type {Ranking} */
+let table;
+
+/** @param {() => void} refresh Requests the page's data again. */
+export function startPrefixes(refresh) {
+  const columns = () => COLUMNS[byId('prefixes-period').value];
+  const identify = ({ store, prefix }) => [store, prefix];
+  table = new Ranking(byId('prefix-table'), { columns: columns(), sortId: 'memory', identify, onSort: refresh });
+  byId('prefixes-period').addEventListener('change', () => table.setColumns(columns()));
+  byId('prefixes-of-store').addEventListener('change', refresh);
+}
+
+/** Requests the prefixes and shows them. */
+export async function readPrefixes() {
+  const by = table.sortColumn.by ?? 'memory';
+  const query = new URLSearchParams({ by, count: ROWS_MAX });
+  if (byId('prefixes-of-store').checked) query.set('store', chosenStore());
+  const response = await ask(forNode(`/api/prefixes?${query}`));
+  const { prefixes, age_seconds: age } = response;
+  table.show(prefixes);
+  const notes = [
+    prefixes.length === 0 ? 'No prefixes yet.' : '± is the sampling error at 95\u00a0% confidence, and ≈ marks a sampled rate.',
+    prefixes.length >= ROWS_MAX && `Only the top ${ROWS_MAX} by ${by} are listed.`,
+    prefixes.length > 0 && age >= 1 && `The figures are ${duration(Math.round(age))} old.`,
+  ];
+  say(byId('prefixes-note'), [...notes.filter(Boolean), ...missingNodes(response)].join(' '));
+}
+
+/** Removes the rows, which the current user may not be allowed to see. */
+export function clearPrefixes() {
+  table.show([]);
+  say(byId('prefixes-note'), '');
+}
+
+/** @param {?string} reason Why the node refused the request, or null if it did not. */
+export function prefixesRefused(reason) {
+  refusal('prefixes')(reason);
+  if (reason !== null) clearPrefixes();
+}

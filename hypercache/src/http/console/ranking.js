@@ -1,0 +1,116 @@
+// A table that the user sorts by clicking a column header.
+
+import { make, say, showRows } from './elements.js';
+import { NOTHING } from './words.js';
+
+/**
+ * @typedef {object} Column
+ * @property {string} id
+ * @property {string} title
+ * @property {(item: object) => string | number | null} value The sort key. Null is shown as a dash and sorts last.
+ * @property {(value: any, item: object) => string} [format]
+ * @property {(item: object) => string} [detail] A second, smaller line.
+ * @property {boolean} [ascending] Whether the first click puts the smallest value first.
+ */
+
+export class Ranking {
+  #table;
+  #identify;
+  #onSort;
+  /** @type {Column[]} */
+  #columns = [];
+  #items = [];
+  #sortId;
+  #reversed = false;
+
+  /**
+   * @param {HTMLTableElement} table
+   * @param {object} options
+   * @param {Column[]} options.columns
+   * @param {string} options.sortId The column that is sorted initially.
+   * @param {(item: object) => unknown[]} options.identify The values that identify an item across refreshes.
+   * @param {() => void} [options.onSort] Called when the user sorts by another column.
+   */
+  constructor(table, { columns, sortId, identify, onSort }) {
+    this.#table = table;
+    this.#sortId = sortId;
+    this.#identify = identify;
+    this.#onSort = onSort;
+    this.setColumns(columns);
+  }
+
+  /** @returns {Column} */
+  get sortColumn() {
+    return this.#columns.find(({ id }) => id === this.#sortId);
+  }
+
+  /** @param {Column[]} columns They must have the same ids as the previous columns. */
+  setColumns(columns) {
+    this.#columns = columns;
+    const header = ({ id, title }) => make('th', { scope: 'col' }, make('button', { type: 'button', click: () => this.#sort(id) }, title));
+    this.#table.tHead.replaceChildren(make('tr', {}, ...columns.map(header)));
+    this.show(this.#items);
+  }
+
+  /** @param {object[]} items */
+  show(items) {
+    this.#items = items;
+    const column = this.sortColumn;
+    const ascending = Boolean(column.ascending) !== this.#reversed;
+    this.#columns.forEach((each, at) => {
+      this.#table.tHead.rows[0].cells[at].ariaSort = each !== column ? null : ascending ? 'ascending' : 'descending';
+    });
+    const rows = this.#keyed(items).sort(([, one], [, other]) => compare(column.value(one), column.value(other), ascending));
+    const [body] = this.#table.tBodies;
+    const emptyCell = () => make('div', {}, make('span'), make('small'));
+    showRows(body, rows, ([key]) => key, () => this.#columns.map(() => emptyCell));
+    rows.forEach(([, item], row) => this.#columns.forEach((each, at) => fill(body.rows[row].cells[at], each, item)));
+  }
+
+  /**
+   * Pairs each item with a unique key. Binary names that differ can be displayed as the same text.
+   * @param {object[]} items
+   * @returns {[string, object][]}
+   */
+  #keyed(items) {
+    const seen = new Map();
+    return items.map((item) => {
+      const key = JSON.stringify(this.#identify(item));
+      seen.set(key, (seen.get(key) ?? 0) + 1);
+      return [`${key}${seen.get(key)}`, item];
+    });
+  }
+
+  /** @param {string} id */
+  #sort(id) {
+    const same = id === this.#sortId;
+    this.#reversed = same && !this.#reversed;
+    this.#sortId = id;
+    this.show(this.#items);
+    if (!same) this.#onSort?.();
+  }
+}
+
+/**
+ * @param {string | number | null} one
+ * @param {string | number | null} other
+ * @param {boolean} ascending
+ * @returns {number}
+ */
+function compare(one, other, ascending) {
+  if (one === null || other === null) return Number(one === null) - Number(other === null);
+  const order = typeof one === 'string' ? one.localeCompare(other, 'en', { numeric: true }) : one - other;
+  return ascending ? order : -order;
+}
+
+/**
+ * @param {HTMLTableCellElement} cell
+ * @param {Column} column
+ * @param {object} item
+ */
+function fill(cell, { value, format = String, detail }, item) {
+  const [main, second] = cell.firstElementChild.children;
+  const shown = value(item);
+  say(main, shown === null ? NOTHING : format(shown, item));
+  say(second, detail?.(item) ?? '');
+}
