@@ -96,6 +96,16 @@ class DashboardFiles(unittest.TestCase):
         for board in boards:
             self.assertLessEqual(set(re.findall(r"/d/(hc-[a-z]+)", json.dumps(board))), known, board["title"])
 
+    def test_no_query_or_link_can_take_text_that_applications_choose(self):
+        labels = "prefix|client|user|library"
+        for board in self.boards():
+            for variable in board["templating"]["list"]:
+                self.assertNotRegex(json.dumps(variable["query"]), rf"\b({labels})\)", board["title"])
+            for panel in check_dashboards.panels_of(board["panels"]):
+                if any(re.search(rf"by \([^)]*\b({labels})\b", target.get("expr", "")) for target in panel["targets"]):
+                    used = set(re.findall(r"\$\{(__(?:field|series|data|value)[^}]*)\}", json.dumps(panel)))
+                    self.assertLessEqual(used, {"__field.labels.store", "__field.labels.node"}, panel["title"])
+
 
 class Alerts(unittest.TestCase):
     """Where an alert sends whoever it calls."""

@@ -10,6 +10,7 @@ BOARDS = {
     "performance": "performance",
     "errors": "errors",
     "cache-effectiveness": "effectiveness",
+    "keyspace": "keyspace",
     "capacity-planning": "capacity",
     "persistence": "persistence",
     "cluster": "cluster",

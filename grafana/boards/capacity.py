@@ -125,7 +125,7 @@ BOARD = board(
             },
             unit="bytes",
             overrides=[limit()],
-            links=[to("effectiveness", "store")],
+            links=[to("effectiveness", "store"), to("keyspace", "store")],
         ),
         graph(
             "Memory growth per day",
@@ -160,7 +160,7 @@ BOARD = board(
                 "{{store}}": gauge("hypercache_store_keys", "store", where='kind="all"'),
                 "{{store}} with TTL": gauge("hypercache_store_keys", "store", where='kind="expiring"'),
             },
-            links=[to("effectiveness", "store")],
+            links=[to("effectiveness", "store"), to("keyspace", "store")],
         ),
         graph(
             "Average bytes per key",

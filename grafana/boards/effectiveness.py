@@ -62,7 +62,7 @@ BOARD = board(
             {"{{store}}": share(LOOKUPS, 'result="hit"', "store")},
             unit="percentunit",
             largest=1,
-            links=[MISSED_KEYS],
+            links=[MISSED_KEYS, to("keyspace", "store")],
         ),
         graph(
             "Misses by reason",

@@ -14,6 +14,7 @@ BOARDS = {
     "performance": "Performance dashboard",
     "errors": "Errors dashboard",
     "effectiveness": "Cache Effectiveness dashboard",
+    "keyspace": "Keyspace dashboard",
     "capacity": "Capacity Planning dashboard",
     "persistence": "Persistence dashboard",
     "cluster": "Cluster dashboard",

@@ -184,7 +184,7 @@ BOARD = board(
             "CPU usage",
             "CPU cores in use.",
             {"{{node}}": rate("process_cpu_seconds_total", "node")},
-            links=[to("cluster", "node")],
+            links=[to("cluster", "node"), to("keyspace", "node")],
         ),
         graph(
             "Pub/Sub",

@@ -72,6 +72,24 @@ class Tiles(unittest.TestCase):
                 self.assertEqual(display(tile, value)[1] == "green", text == "HEALTHY")
                 self.expect(running | inputs, {query(tile, store="default"): value})
 
+    def test_prefix_figures_combine_nodes(self):
+        inputs = {series("up"): "1x10"}
+        for node, memory, margin, hits, misses in [("a", 300, 30, 60, 120), ("b", 700, 40, 0, 60)]:
+            labels = {"node": node, "store": "s", "prefix": "a(.*[<b>$node"}
+            inputs[series("hypercache_prefix_memory_bytes", **labels)] = f"{memory}x10"
+            inputs[series("hypercache_prefix_memory_error_bytes", **labels)] = f"{margin}x10"
+            inputs[series("hypercache_prefix_hits_total", **labels)] = f"0+{hits}x10"
+            inputs[series("hypercache_prefix_misses_total", reason="expired", **labels)] = f"0+{misses}x10"
+        inputs[series("hypercache_prefix_memory_bytes", store="t", prefix="other")] = "250x10"
+        table, largest = panel("keyspace", "All prefixes"), panel("keyspace", "Largest prefix")
+        results = {
+            query(table, "Memory error"): 0.05,
+            query(table, "Hit ratio"): 0.25,
+            query(largest): 0.8,
+            query(largest, store="t"): 1,
+        }
+        self.expect(inputs, results)
+
 
 if __name__ == "__main__":
     unittest.main()
