@@ -10,7 +10,7 @@ import { bytes, cores, count, cpuTime, duration, percent, rate, text } from './w
 /** @typedef {import('./ranking.js').Column & {by?: string}} Column `by` is the nearest order that the API offers. */
 
 const ROWS_MAX = 200;
-const REASONS = { evicted: 'evicted', expired: 'expired', deleted: 'deleted', never_seen: 'never seen' };
+const REASONS = { evicted: 'evicted', expired: 'expired', deleted: 'deleted', never_seen: 'never\u00a0seen' };
 
 /**
  * Rounds up, so that a margin is never understated.
