@@ -25,6 +25,7 @@ Suites (default: all):
   cluster        the cluster clients of redis-py, ioredis, node-redis and redis-cli, and curl
   console        the web console in Chromium
   migration      live migration from Redis
+  hooks          the tracing hooks in deploy/hooks with the OpenTelemetry instrumentations, also against Redis
 
 Each suite runs once. A suite whose runtime is missing is reported as skipped. In CI (CI=true) it
 fails instead.
@@ -42,12 +43,12 @@ wanted=()
 for argument in "$@"; do
   case $argument in
     redis-py | ioredis | node-redis | go | java | applications | django | cli | cluster | console | migration) wanted+=("$argument") ;;
-    sidekiq | unsharded | failover | sentinel) wanted+=("$argument") ;;
+    sidekiq | unsharded | failover | sentinel | hooks) wanted+=("$argument") ;;
     --help | -h) usage; exit 0 ;;
     *) echo "compat.sh: unknown argument $argument (see --help)" >&2; exit 2 ;;
   esac
 done
-[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java applications sidekiq unsharded failover sentinel django cli cluster console migration)
+[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java applications sidekiq unsharded failover sentinel django cli cluster console migration hooks)
 
 source scripts/ci/client-libraries.sh
 clients=$root/hypercache/tests/clients
@@ -208,6 +209,52 @@ run_console() { COMPAT_CHROMIUM=$(command -v chromium) run_node "$home/console" 
 prepare_migration() { :; }
 run_migration() { "$clients/migration.py"; }
 
+# The hooks are installed as a user would install them, and again whenever one of their files changes.
+prepare_hooks() {
+  local list=$folder/hooks.sums python=$home/hooks-python javascript=$home/hooks-node
+  install_python "$clients/hooks/requirements.txt" "$python"
+  install_node "$clients/hooks" "$javascript"
+  find deploy/hooks -type f -exec cksum {} + | sort >"$list"
+  if ! cmp -s "$list" "$python/hooks.sums"; then
+    "$python/bin/python" -m pip install --quiet --disable-pip-version-check --no-index --no-build-isolation \
+      ./deploy/hooks/python
+    cp "$list" "$python/hooks.sums"
+  fi
+  if ! cmp -s "$list" "$javascript/hooks.sums"; then
+    rm -rf "$javascript/node_modules/hypercache-otel"
+    npm install --prefix "$javascript" --install-links --no-save --offline --no-audit --no-fund --loglevel error \
+      "$root/deploy/hooks/node"
+    cp "$list" "$javascript/hooks.sums"
+  fi
+}
+hooks_tests() { # what is enabled first, pytest's selection, node's selection
+  export COMPAT_ENABLED_FIRST=$1
+  (cd "$clients/hooks" && "$home/hooks-python/bin/python" -m pytest -q --tb=short -p no:cacheprovider -k "$2")
+  NODE_PATH=$home/hooks-node/node_modules node --test-reporter=spec --test-name-pattern="$3" "$clients/hooks/ioredis.test.js"
+}
+run_hooks() {
+  local python=$home/hooks-python/bin/python port
+  processes=()
+  own_folder hooks
+  export COMPAT_SPANS=$folder/spans.ndjson PYTHONDONTWRITEBYTECODE=1
+  : >"$COMPAT_SPANS"
+  coproc receiver { exec "$python" scripts/ci/otlp_receiver.py "$COMPAT_SPANS"; }
+  processes+=($!)
+  read -r -t 120 port <&"${receiver[0]}"
+  echo "telemetry: {log: {keys: plain}, tracing: {endpoint: 'http://127.0.0.1:$port', mode: parent, flush_interval: 10ms}}" \
+    >"$folder/node.yaml"
+  start_node traced
+  export COMPAT_RESP=$resp
+  start_cluster traced "$folder/node.yaml"
+  port=$(PYTHONPATH=$root/scripts/lib python3 -c 'from local_server import free_port; print(free_port())')
+  redis-server --bind 127.0.0.1 --port "$port" --dir "$folder" --save '' >"$folder/redis.stdout" &
+  processes+=($!)
+  export COMPAT_REDIS=127.0.0.1:$port
+  PYTHONPATH=$root/scripts/lib "$python" "$clients/hooks/wait_for_servers.py"
+  hooks_tests instrumentation '' .
+  hooks_tests hook 'test_standalone or test_cluster_client' 'standalone|cluster client|queued|disabled'
+}
+
 # shellcheck disable=SC2317 # run_suites calls it
 absent() { # suite: what it lacks
   local lack runtime
@@ -235,6 +282,11 @@ absent() { # suite: what it lacks
       echo "$lack"
       ;;
     migration) missing python3 redis-server ;;
+    hooks)
+      lack=$(absent applications)
+      [ -n "$lack" ] || lack=$(missing redis-server)
+      echo "$lack"
+      ;;
     cli) missing redis-cli redis-benchmark curl timeout stdbuf ;;
     cluster)
       lack=$(absent applications)
