@@ -37,8 +37,8 @@ def _prepare(connection: Any, chunks: Any, check_health: bool) -> tuple[Any, Seq
     state = _state(connection)
     sending, state.sending = state.sending, None
     commands = getattr(chunks, "commands", [sending] if sending else None)
-    # redis-py turns check_health off for its own requests, such as the PING of a health check.
-    prefix = state.prefix(connection, commands) if check_health else None
+    is_health_check = not check_health and commands is not None and len(commands) == 1 and commands[0][0] == "PING"
+    prefix = None if is_health_check else state.prefix(connection, commands)
     if prefix is None:
         return chunks, commands, False
     chunks = [prefix, *chunks]
