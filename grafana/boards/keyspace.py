@@ -108,12 +108,12 @@ BOARD = board(
     [
         by_prefix(
             "Memory by prefix",
-            "Estimated from a sample of the keys. The table above shows the error.",
+            "Without replicas. Estimated in a large store; the table above shows the error.",
             largest(MEMORY),
             "bytes",
             links=[to("capacity", "store")],
         ),
-        by_prefix("Keys by prefix", "Estimated from a sample of the keys.", largest(KEYS), "short"),
+        by_prefix("Keys by prefix", "Without replicas. Estimated in a large store.", largest(KEYS), "short"),
         by_prefix(
             "Keys without a TTL by prefix",
             "A line that only rises can mean that an application leaks keys.",
@@ -124,10 +124,10 @@ BOARD = board(
     ],
     "Traffic by prefix (top 10)",
     [
-        by_prefix("Reads by prefix", "Reads per second.", top(rate(READS, *PREFIX)), "ops"),
+        by_prefix("Reads by prefix", "Key accesses per second by read-only commands.", top(rate(READS, *PREFIX)), "ops"),
         by_prefix(
             "Writes by prefix",
-            "Writes per second. A prefix with writes and no reads wastes memory.",
+            "Key accesses per second by write commands. A prefix with writes and no reads wastes memory.",
             top(rate(WRITES, *PREFIX)),
             "ops",
         ),

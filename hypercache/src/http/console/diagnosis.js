@@ -15,7 +15,7 @@ import { text } from './words.js';
  * @property {string} action
  * @property {?string} trace_id
  */
-/** @typedef {{status: string, findings: Finding[], hidden_findings: number}} Diagnosis */
+/** @typedef {{status: string, summary: string, findings: Finding[], hidden_findings: number}} Diagnosis */
 
 /** @type {?Diagnosis} */
 let latest = null;

@@ -45,11 +45,8 @@ function missingFromEither(stats, diagnosis) {
 }
 
 function ofDiagnosis(diagnosis) {
-  if (diagnosis === null) return [];
-  const total = diagnosis.findings.length + diagnosis.hidden_findings;
-  if (total === 0 && diagnosis.status === 'healthy') return [];
-  const text = total === 0 ? diagnosis.summary : `The diagnosis found ${total} ${total === 1 ? 'problem' : 'problems'}.`;
-  return [diagnosis.status === 'critical' ? grave(text) : worthALook(text)];
+  if (diagnosis === null || diagnosis.status === 'healthy') return [];
+  return [(diagnosis.status === 'critical' ? grave : worthALook)(diagnosis.summary)];
 }
 
 function ofHealth(health) {

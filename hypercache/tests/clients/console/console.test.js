@@ -70,7 +70,7 @@ describe('the console', { timeout: 600_000 }, () => {
       found = (await page.locator(selector).allTextContents()).map((text) => text.replaceAll('\u00a0', ' '));
       return JSON.stringify(found) === JSON.stringify(wanted);
     };
-    await eventually(selector, read).catch((error) => assert.deepEqual(found, wanted, error));
+    await eventually(selector, read).catch((error) => assert.deepEqual(found, wanted, error.message));
   }
   /** Makes the page request everything now, instead of at its next poll. */
   const refresh = (page) => page.locator('#scope').dispatchEvent('change');
@@ -269,13 +269,13 @@ describe('the console', { timeout: 600_000 }, () => {
     assert.equal(await page.locator('main > :first-child').getAttribute('id'), 'diagnosis');
 
     const [worst, next] = [finding({ severity: 'critical', culprit: 'reports', trace_id: 'ab'.repeat(16) }), finding({ store: null })];
-    await shows({ status: 'critical', findings: [worst, next] }, ['Critical', 'The diagnosis found 2 problems.'], '');
+    await shows({ status: 'critical', summary: '2 problems found.', findings: [worst, next] }, ['Critical', '2 problems found.'], '');
     await lists(page, '#findings :is(.severity, .kind, h3, dd):visible', [
       ...['Critical', 'big value in store default', 'reports', worst.evidence, worst.action, worst.trace_id],
       ...['Warning', 'big value', next.culprit, next.evidence, next.action],
     ]);
 
-    await shows({ status: 'warning', hidden_findings: 1 }, ['Warning', 'The diagnosis found 1 problem.'], 'Your ACL rules hide 1 finding.');
+    await shows({ status: 'warning', summary: '1 problem found.', hidden_findings: 1 }, ['Warning', '1 problem found.'], 'Your ACL rules hide 1 finding.');
     await lists(page, '#findings li', []);
     const missing = 'node-3 is missing from these figures: timeout.';
     await shows({ missing_nodes: [{ node: 'node-3', reason: 'timeout' }] }, ['Warning', missing], `No culprit found for the status above. ${missing}`);
@@ -384,7 +384,7 @@ describe('the console', { timeout: 600_000 }, () => {
     const page = await open(node, { bypassCSP: true }, {});
     const appears = (selector, text) => page.locator(selector).filter({ hasText: text }).first().waitFor({ timeout: 120_000 });
     await appears('#findings h3', `${pattern}:1`);
-    await appears('#verdict', 'The diagnosis found');
+    await appears('#verdict', /\d+ problems? found/);
     await appears('#client-table tbody th', name);
     await appears('#prefix-table tbody th', 'user:*');
     assert.equal(await page.locator('main b').count(), 0);

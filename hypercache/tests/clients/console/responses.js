@@ -1,7 +1,7 @@
 'use strict';
 // Fixed responses of /api/diagnose, /api/prefixes and /api/clients, for tests that need exact figures.
 
-const HEALTHY = { status: 'healthy', summary: 'No problems found.', findings: [], hidden_findings: 0 };
+const HEALTHY = { status: 'healthy', summary: 'Healthy: no problems found.', findings: [], hidden_findings: 0 };
 
 /** Names that would break markup, attributes, selectors, regular expressions, object lookups or the layout. */
 const UNTRUSTED = [
@@ -16,7 +16,7 @@ const UNTRUSTED = [
 
 function finding(fields) {
   return {
-    kind: 'big_value',
+    kind: 'big-value',
     severity: 'warning',
     store: 'default',
     culprit: 'report:2031',
@@ -71,7 +71,7 @@ function client({ recent, ...fields }) {
 function sampleResponses() {
   const findings = [finding({ severity: 'critical', trace_id: '4bf92f3577b34da6a3ce929d0e0e4736' }), finding({ store: null })];
   return {
-    diagnose: { ...HEALTHY, status: 'critical', findings },
+    diagnose: { ...HEALTHY, status: 'critical', summary: '2 problems found, 1 critical.', findings },
     prefixes: { age_seconds: 2, prefixes: [prefix({ prefix: 'user:*:profile', label: '9c1e44d0', pinned: true }), prefix({ prefix: 'other' })] },
     clients: { clients: [client({ name: 'reports' }), client({ name: '' })] },
   };
