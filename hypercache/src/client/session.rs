@@ -420,13 +420,19 @@ impl Session {
         if self.due.is_nothing() { None } else { Some(std::mem::take(&mut self.due)) }
     }
 
-    /// Ends a batch of `size` commands: a trace context that was used is used up, unless the last of them still waits.
+    /// Ends a batch of `size` commands: a trace context that was used is used up, unless the last of them still waits
+    /// or a transaction is open.
     pub fn end_batch(&mut self, size: u32) {
         self.batch_size = size;
-        if self.trace_state == TraceState::Used && self.waiting.is_none() {
+        if self.trace_state == TraceState::Used && self.waiting.is_none() && self.transaction.is_none() {
             self.trace = None;
             self.trace_state = TraceState::Waiting;
         }
+    }
+
+    /// Lets the trace context last for another batch, because the pipeline goes on.
+    pub fn extend_trace(&mut self) {
+        self.trace_state = TraceState::Waiting;
     }
 
     /// Tells what was kept of a batch, now that its replies have gone out.

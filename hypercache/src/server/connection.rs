@@ -385,8 +385,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.note_backlog(progress, input, arrived);
         }
         let progress = self.ask_others(progress, commands, reply);
+        let unread = self.parser.unread(input);
+        if unread > 0 {
+            self.session.extend_trace();
+        }
         self.session.end_batch(commands);
-        self.note(last, commands, (received, self.parser.unread(input)), reply.len());
+        self.note(last, commands, (received, unread), reply.len());
         progress
     }
 

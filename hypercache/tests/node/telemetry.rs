@@ -152,6 +152,28 @@ fn a_trace_given_by_itself_is_for_the_next_command_only() {
 }
 
 #[test]
+fn a_trace_covers_a_whole_transaction_and_no_other_caller() {
+    let collector = Collector::start();
+    let node = TestNode::start_with(|command| {
+        command.args(["--otlp-endpoint", &collector.endpoint()]).env("HYPERCACHE_TRACING_MODE", "all");
+    });
+    let (mut client, context) = (node.client(), format!("CLIENT TRACECONTEXT 00-{TRACE}-{PARENT}-01"));
+    // The second write completes a command of the first.
+    client.send(format!("{context}\r\nGET k\r\nTT"));
+    (0..2).for_each(|_| drop(client.reply()));
+    client.send("L k\r\nCLIENT TRACECONTEXT OFF\r\nSTRLEN k\r\n");
+    (0..3).for_each(|_| drop(client.reply()));
+    for line in [&context, "MULTI", "INCR n", "EXEC", "TYPE k"] {
+        client.run(line);
+    }
+    for (name, joins) in [("TTL", true), ("STRLEN", false), ("EXEC", true), ("TYPE", false)] {
+        let span =
+            wait_for("the span has arrived", || collector.spans().into_iter().find(|it| it.name == name));
+        assert_eq!(hex(&span.trace_id) == TRACE, joins, "{name}");
+    }
+}
+
+#[test]
 fn a_trace_given_over_http_goes_down_to_the_command() {
     let collector = Collector::start();
     let node = TestNode::start_with(|command| {

@@ -134,7 +134,7 @@ impl Worker {
         courtesy: &mut Courtesy,
     ) -> Option<Ids> {
         let ratio = record.keep.span_ratio.filter(|_| self.spans.is_some());
-        let parent = pipeline.map(|pipeline| pipeline.above(record)).or(record.parent.as_deref());
+        let parent = pipeline.map_or(record.parent.as_deref(), |pipeline| pipeline.above(record));
         let ids = ratio.map(|ratio| Ids::choose(parent, ratio));
         if let (Some(ids), Some(spans)) = (ids, &self.spans) {
             let store = self.meters.store_name(record.store);

@@ -57,9 +57,11 @@ impl Pipeline {
         })
     }
 
-    /// What the span of one of its commands has above it: another trace that the client gave in between goes first.
-    pub(crate) fn above<'a>(&'a self, record: &'a CommandRecord) -> &'a TraceContext {
-        record.parent.as_deref().filter(|own| Some(*own) != self.parent.as_ref()).unwrap_or(&self.context)
+    /// The parent of a command's span. A command joins the pipeline's trace only if the client gave it the same context:
+    /// one connection can carry the commands of many callers.
+    pub(crate) fn above<'a>(&'a self, record: &'a CommandRecord) -> Option<&'a TraceContext> {
+        let own = record.parent.as_deref();
+        if own == self.parent.as_ref() { Some(&self.context) } else { own }
     }
 
     /// The ids of its span.
