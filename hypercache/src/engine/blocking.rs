@@ -138,18 +138,16 @@ impl Waiters {
         if self.is_empty() {
             return;
         }
-        let concerns =
-            |waiter: &&Arc<Waiter>| waiter.keys.iter().any(|(place, _)| holds((place.store, place.shard)));
-        let waiters: Vec<_> = self.by_id.lock().values().filter(concerns).cloned().collect();
-        for waiter in waiters {
-            waiter.parked.refuse(&MOVED_AWAY);
-        }
+        self.refuse(|waiter| waiter.keys.iter().any(|(place, _)| holds((place.store, place.shard))));
     }
 
     /// Ends the wait of every command that would change data, because the node has become a replica.
     pub fn refuse_writers(&self) {
-        let writes = |waiter: &&Arc<Waiter>| waiter.parked.command.spec.flags.has(Flags::WRITE);
-        let waiters: Vec<_> = self.by_id.lock().values().filter(writes).cloned().collect();
+        self.refuse(|waiter| waiter.parked.command.spec.flags.has(Flags::WRITE));
+    }
+
+    fn refuse(&self, concerns: impl Fn(&Waiter) -> bool) {
+        let waiters: Vec<_> = self.by_id.lock().values().filter(|waiter| concerns(waiter)).cloned().collect();
         for waiter in waiters {
             waiter.parked.refuse(&MOVED_AWAY);
         }

@@ -79,7 +79,8 @@ impl Scratch {
             error => ReplyError::text(error.to_string()),
         })?;
         let limits = FrameLimits { bulk_bytes: reply.len(), elements: reply.len(), ..FrameLimits::default() };
-        Ok(decode(reply.bytes(), &limits).ok().flatten().map_or(Frame::Null, |(frame, _)| frame))
+        let decoded = decode(reply.bytes(), &limits).ok().flatten();
+        decoded.map(|(frame, _)| frame).ok_or(ReplyError::err("cannot decode a command's reply"))
     }
 }
 
