@@ -55,13 +55,14 @@ in_background() { # name, time limit, command ...
 
 # Waits for all background checks, and fails if any has failed.
 await_background() {
-  local index code status=0
+  local index code excerpt status=0 failures=''
   for index in "${!background_pids[@]}"; do
     step "waiting for: ${background_names[index]}"
     code=0
     wait "${background_pids[index]}" || code=$?
     unset 'background_pids[index]'
     cat "${background_logs[index]}"
+    excerpt=$({ grep --text --max-count 10 '^FAIL' "${background_logs[index]}" || true; tail --lines 10 "${background_logs[index]}"; } | cut -c 1-300)
     rm -f "${background_logs[index]}"
     case $code in
       0) continue ;;
@@ -69,7 +70,10 @@ await_background() {
       *) echo "error: ${background_names[index]} failed with status $code" >&2 ;;
     esac
     status=$code
+    failures+=$'\n'"== ${background_names[index]} failed; its FAIL lines and its last lines"$'\n'$excerpt
   done
+  # Repeated, because whoever reads only the end of a long log would not see them.
+  [ -z "$failures" ] || printf '%s\n' "$failures"
   background_names=() background_logs=()
   return "$status"
 }
@@ -109,7 +113,8 @@ list_skips() {
   end_checks
   print_and_flush "== skipped checks"
   skipped=$(sed -n 's/^skipped: /- /p' "$CHECKS_LOG" | awk '!seen[$0]++')
-  echo "${skipped:-none}"
+  # After a failure the list is incomplete, and would push the cause out of sight.
+  if [ "$code" = 0 ] || [ -z "$skipped" ]; then echo "${skipped:-none}"; else echo "$(wc --lines <<<"$skipped"), listed above"; fi
   if [ "$code" = 0 ]; then
     print_and_flush "PASSED in $SECONDS s"
   else
