@@ -12,6 +12,8 @@ pub mod diagnostics;
 pub mod durability;
 pub mod engine;
 pub mod http;
+mod human;
+pub mod insight;
 pub mod migration;
 pub mod node;
 pub mod pubsub;

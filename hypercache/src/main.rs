@@ -48,6 +48,7 @@ fn main() -> ExitCode {
         Invocation::Log(task) => cli::log(&task, mending::mend),
         Invocation::Cluster(task) => cli::cluster(&task),
         Invocation::Migrate(args) => cli::migrate(&args),
+        Invocation::Diagnose(args) => cli::diagnose(&args),
         Invocation::Top(args) => cli::top(&args),
         Invocation::Completions(shell) => {
             cli::completions(shell);

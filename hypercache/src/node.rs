@@ -49,6 +49,7 @@ use crate::engine::Executor;
 use crate::engine::version::VERSION;
 use crate::http::Door;
 use crate::http::routes;
+use crate::insight::MonitorThread;
 use crate::keyspace::key::HashSeed;
 use crate::node::defragmentation::DefragmentationThread;
 pub use crate::node::directories::fall_back_to_stdout;
@@ -132,6 +133,7 @@ pub struct Node {
     defragmentation: DefragmentationThread,
     evictor: EvictionThread,
     filters: FilterThread,
+    insight: MonitorThread,
     storage: ArchiveThread,
     follower: Supervisor,
     scripting: Arc<Scripting>,
@@ -295,6 +297,7 @@ impl Opened {
             defragmentation: DefragmentationThread::start(Arc::clone(&state)).map_err(NodeError::Thread)?,
             evictor: EvictionThread::start(&state)?,
             filters: FilterThread::start(&state)?,
+            insight: MonitorThread::start(&state.insight).map_err(NodeError::Thread)?,
             storage: ArchiveThread::start(&state)?,
             follower: Supervisor::start(&state.redis_replication.follower, Handle::current())
                 .map_err(NodeError::Thread)?,
@@ -381,6 +384,7 @@ impl Node {
         self.memory_watch.stop();
         self.evictor.stop();
         self.filters.stop();
+        self.insight.stop();
         let places = self.replication.map(|replication| {
             replication.stop();
             replication.seal()

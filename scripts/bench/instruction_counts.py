@@ -23,6 +23,9 @@ VARIANTS = {
     "no miss-ratio curves": {"cache": {"miss_ratio_curves": False}},
     "no log lines and spans": {"telemetry": QUIET},
 }
+# A new node counts every command by key pattern, and reaches its lowest sampling rate after 50 million. This budget reaches it
+# while the keys are loaded.
+WARM = {"parameters": {"prefix-samples": 100}}
 FIELDS = [word for number in range(10) for word in (f"field:{number}", "value")]
 # What is there before; collections have ten items.
 FILL = [
@@ -58,6 +61,7 @@ class Counted:
             "valgrind", "--tool=callgrind", "--separate-threads=yes", f"--callgrind-out-file={folder}/counts",
             "--main-stacksize=33554432", "--quiet", node, "--io-threads=1",
         ]
+        sections = {**sections, "cache": {**WARM, **sections.get("cache", {})}}
         self.folder, self.server = folder, Server("hypercache", command, folder / "node", sections=sections)
 
     def __enter__(self):

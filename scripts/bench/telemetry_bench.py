@@ -13,12 +13,15 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import race
 from local_server import Server
 
-# Metrics are always there: what can be switched off are spans and lines.
-OFF = {"log": {"stdout": False, "files": False, "command_log": "off"}, "tracing": {"mode": "off"}}
+# Metrics are always there: what can be switched off are spans, lines and the statistics by key pattern.
+OFF = {
+    "telemetry": {"log": {"stdout": False, "files": False, "command_log": "off"}, "tracing": {"mode": "off"}},
+    "cache": {"parameters": {"prefix-samples": 0}},
+}
 SETTINGS = {
     "telemetry off": OFF,
-    "defaults": {"log": {"stdout": False}},
-    "every command logged": {"log": {"stdout": False, "command_log": "all"}},
+    "defaults": {"telemetry": {"log": {"stdout": False}}},
+    "every command logged": {"telemetry": {"log": {"stdout": False, "command_log": "all"}}},
 }
 
 
@@ -32,8 +35,8 @@ def main():
     loads = [race.Load(name, command, pipeline) for pipeline in chosen.pipelines for name, command in commands.items()]
     with tempfile.TemporaryDirectory(prefix="hypercache-telemetry-bench.") as folder:
         servers = {
-            name: Server("hypercache", [chosen.node], pathlib.Path(folder) / name.replace(" ", "-"), sections={"telemetry": telemetry})
-            for name, telemetry in SETTINGS.items()
+            name: Server("hypercache", [chosen.node], pathlib.Path(folder) / name.replace(" ", "-"), sections=sections)
+            for name, sections in SETTINGS.items()
         }
         with race.ready(servers):
             bench = race.Race(servers, "telemetry off", chosen.requests)

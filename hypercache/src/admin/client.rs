@@ -14,6 +14,7 @@ use crate::admin::Handler;
 use crate::admin::NodeState;
 use crate::admin::Outcome;
 use crate::admin::client::info::shown;
+use crate::admin::insight;
 use crate::client::Client;
 use crate::client::CloseReason;
 use crate::client::Session;
@@ -43,6 +44,7 @@ pub(super) const CLIENT: Spec = Spec::container("CLIENT", Group::Connection, SUB
 
 const SUBCOMMANDS: &[Spec] = &[
     tracking::CACHING,
+    insight::CLIENT_COSTS,
     Spec::session("GETNAME", 2, &Handler::new(get_name)).doc(
         "2.6.9",
         "Returns the name of the connection.",

@@ -6,6 +6,7 @@ pub mod eviction;
 pub(super) mod initial;
 mod parameters;
 mod persistence;
+mod prefixes;
 mod replicaof;
 pub mod scope;
 pub mod shared;

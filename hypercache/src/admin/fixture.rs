@@ -32,6 +32,7 @@ use crate::engine::Engine;
 use crate::engine::Executor;
 use crate::engine::observed::Observed;
 use crate::engine::version::VERSION;
+use crate::insight::Insight;
 use crate::keyspace::key::HashSeed;
 use crate::pubsub::Broker;
 use crate::pubsub::Notifier;
@@ -157,7 +158,9 @@ impl Fixture {
             || 0,
         );
         let dependencies = replication_dependencies(&registry, &durability, &telemetry);
+        let diagnostics = Arc::new(Diagnostics::new(config.telemetry.slow_command));
         let node = Arc::new(NodeState {
+            insight: Insight::fixture((&registry, &clients), &diagnostics, &telemetry),
             waiters: Arc::clone(&dependencies.waiters),
             scripting: Arc::clone(&dependencies.scripting),
             redis_replication: RedisReplication::new(&config, dependencies),
@@ -183,7 +186,7 @@ impl Fixture {
             router: None,
             statistics: Statistics::default(),
             shared_settings: SharedSettings::default(),
-            diagnostics: Arc::new(Diagnostics::new(config.telemetry.slow_command)),
+            diagnostics,
             config,
         });
         node.configure();

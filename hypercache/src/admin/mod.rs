@@ -20,6 +20,7 @@ mod handler;
 mod help;
 pub mod hot_keys;
 pub mod info;
+pub mod insight;
 pub mod io_threads;
 pub mod latency;
 pub mod lolwut;

@@ -24,6 +24,7 @@ use crate::diagnostics::Diagnostics;
 use crate::durability::Durability;
 use crate::engine::Disposal;
 use crate::engine::blocking::Waiters;
+use crate::insight::Insight;
 use crate::persistence::Manifest;
 use crate::persistence::disk::RealDisk;
 use crate::pubsub::Broker;
@@ -96,6 +97,8 @@ pub struct NodeState {
     pub accounting: Arc<Accounting>,
     /// What operators may ask afterwards or watch live.
     pub diagnostics: Arc<Diagnostics>,
+    /// The reports by key pattern and by client, and the diagnosis.
+    pub insight: Arc<Insight>,
     /// The cluster that the node stands in; none: it stands for itself.
     pub cluster: Option<Arc<Cluster>>,
 }

@@ -55,21 +55,36 @@ pub(super) fn run<Q: Query>(
     reply: &mut ReplyWriter,
     write: impl FnOnce(Survey<Q::Reply>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
 ) -> Outcome {
-    let own_name = &cx.node.config.node.id;
-    let asks_others = can_wait(cx.session) && (node.is_some() || !cx.session.redirected);
-    let Some(cluster) = cx.node.cluster.as_deref().filter(|_| asks_others) else {
-        if node.is_some() {
-            return Err(NO_NODE_FILTER);
-        }
-        let own = query.answer(source).map_err(ReplyError::text)?;
-        write(Survey { replies: vec![(own_name.clone(), own)], missing: Vec::new() }, reply)?;
-        return Ok(Flow::Continue);
-    };
+    if cx.node.cluster.is_some() && can_wait(cx.session) && (node.is_some() || !cx.session.redirected) {
+        return run_parked(cx, (query, source), node, reply, write);
+    }
+    if node.is_some() {
+        return Err(NO_NODE_FILTER);
+    }
+    let own = query.answer(source).map_err(ReplyError::text)?;
+    write(Survey { replies: vec![(cx.node.config.node.id.clone(), own)], missing: Vec::new() }, reply)?;
+    Ok(Flow::Continue)
+}
+
+/// As `run`, but it asks every node on any port, and never answers on the client's thread.
+pub(super) fn run_parked<Q: Query>(
+    cx: &mut Context<'_>,
+    (query, source): (Q, &Arc<Q::Source>),
+    node: Option<&str>,
+    reply: &mut ReplyWriter,
+    write: impl FnOnce(Survey<Q::Reply>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
+) -> Outcome {
+    if !can_wait(cx.session) {
+        return Err(ReplyError::text(format!(
+            "{} cannot be used in a transaction or a script",
+            cx.call.command.name
+        )));
+    }
     if cx.session.outbox.is_some() {
         // The forwarded commands before it in the pipeline finish first.
         return Ok(Flow::Hold);
     }
-    let scope = Scope::all(own_name, Some(cluster)).filter(node);
+    let scope = Scope::all(&cx.node.config.node.id, cx.node.cluster.as_deref()).filter(node);
     let asking = scope.map_err(|error| ReplyError::text(error.to_string()))?.ask(query, Arc::clone(source));
     let parked = Arc::new(Parked::new(cx.call, None));
     cx.session.park(Waiting::new(Arc::clone(&parked), None, Slot::EMPTY));

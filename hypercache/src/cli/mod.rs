@@ -2,6 +2,7 @@
 
 mod check_config;
 pub mod cluster;
+pub mod diagnose;
 mod healthcheck;
 mod http;
 pub mod log;
@@ -30,6 +31,7 @@ use crate::rdb::Format;
 pub use check_config::check_config;
 pub use check_config::check_redis_config;
 pub use cluster::cluster;
+pub use diagnose::diagnose;
 pub use healthcheck::healthcheck;
 pub use http::TlsFlags;
 pub use log::log;
@@ -89,6 +91,8 @@ pub enum Invocation {
     Log(log::Task),
     /// Ask how a cluster stands.
     Cluster(cluster::Task),
+    /// Print what is wrong with a running cluster or node.
+    Diagnose(diagnose::DiagnoseArgs),
     /// Watch a node in the terminal.
     Top(top::TopArgs),
     /// Print what a shell needs to complete the command line.
@@ -148,6 +152,7 @@ const EXAMPLES: &str = "Examples:
   hypercache cluster status                           show the status of a cluster
   hypercache backup monday.hcb                        back up a running node or cluster
   hypercache migrate --from redis://redis:6379        move the data of a running Redis
+  hypercache diagnose                                 list what is wrong, and what to do
   hypercache top                                      monitor a running node in the terminal
 
 What to do next:
@@ -216,6 +221,9 @@ enum Command {
     /// Inspect and manage a cluster
     #[command(subcommand)]
     Cluster(cluster::Task),
+    /// List what is wrong with a running cluster or node, with the culprit and what to do
+    #[command(after_help = diagnose::HELP)]
+    Diagnose(diagnose::DiagnoseArgs),
     /// Monitor a cluster or a node: traffic, latency, memory, hit ratio, hot keys, slow commands and cluster status
     #[command(after_help = top::EXAMPLES)]
     Top(top::TopArgs),
@@ -483,6 +491,7 @@ impl From<CommandLine> for Invocation {
             Some(Command::Migrate(args)) => Self::Migrate(args),
             Some(Command::Log(task)) => Self::Log(task),
             Some(Command::Cluster(task)) => Self::Cluster(task),
+            Some(Command::Diagnose(args)) => Self::Diagnose(args),
             Some(Command::Top(args)) => Self::Top(args),
             Some(Command::Completions { shell }) => Self::Completions(shell),
         }

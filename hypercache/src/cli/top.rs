@@ -1,10 +1,10 @@
 //! `hypercache top`: a cluster or a node in the terminal. It asks the HTTP API for the same as the console, with the rights of whoever looks.
 
 mod asking;
+mod costs;
 mod page;
 mod readings;
 mod view;
-mod words;
 
 use std::io::IsTerminal as _;
 use std::process::ExitCode;

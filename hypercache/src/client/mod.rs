@@ -10,6 +10,7 @@ pub mod identity;
 pub mod limits;
 pub mod mailbox;
 pub mod memory;
+pub mod meter;
 pub mod overload;
 pub mod parked;
 pub mod pause;
@@ -24,6 +25,7 @@ pub mod timing;
 pub mod topics;
 pub mod tracking_mode;
 pub mod transaction;
+pub mod usage;
 pub mod watch;
 
 pub use limits::CloseReason;

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use crate::client::Client;
 use crate::client::CloseReason;
 use crate::client::limits::ClientPool;
+use crate::client::usage::Ledger;
 
 /// All connected clients.
 #[derive(Debug, Default)]
@@ -20,6 +21,7 @@ pub struct Clients {
     refused: AtomicU64,
     connected: Mutex<HashMap<u64, Arc<Client>>>,
     pool: Arc<ClientPool>,
+    ledger: Ledger,
 }
 
 /// A client's place among the connected; given up when dropped.
@@ -59,6 +61,16 @@ impl Clients {
     /// What they share.
     pub fn pool(&self) -> &ClientPool {
         &self.pool
+    }
+
+    /// What they have cost.
+    pub fn ledger(&self) -> &Ledger {
+        &self.ledger
+    }
+
+    /// Brings the ledger up to date.
+    pub fn collect_usage(&self) {
+        self.in_any_order().iter().for_each(|client| self.ledger.collect(client));
     }
 
     /// Counts what a client holds now; too much of it costs the largest their place.
@@ -146,6 +158,7 @@ impl Registration {
 impl Drop for Registration {
     fn drop(&mut self) {
         self.clients.connected.lock().remove(&self.client.id);
+        self.clients.ledger.collect(&self.client);
         self.client.leave_pool();
     }
 }

@@ -21,6 +21,7 @@ use crate::client::CloseReason;
 use crate::client::limits::ClientPool;
 use crate::client::limits::Holdings;
 use crate::client::mailbox::Mailbox;
+use crate::client::meter::Meter;
 use crate::client::parked::Parked;
 use crate::client::topics::SubscriptionCounts;
 use crate::client::tracking_mode::ClientTracking;
@@ -75,6 +76,8 @@ pub struct Client {
     replica: AtomicBool,
     /// What it makes the node hold for it.
     pub holdings: Holdings,
+    /// Its execution time, errors and slow commands.
+    pub meter: Meter,
     /// What it shares with the others.
     pub pool: Arc<ClientPool>,
     /// Messages that it has not asked for just now.
@@ -134,6 +137,7 @@ impl Client {
             monitor: AtomicBool::new(false),
             replica: AtomicBool::new(false),
             holdings: Holdings::default(),
+            meter: Meter::default(),
             pool: Arc::default(),
             mailbox: Mailbox::default(),
             subscriptions: SubscriptionCounts::default(),

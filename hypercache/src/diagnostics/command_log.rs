@@ -110,6 +110,9 @@ impl CommandLog {
         // A deferred command reaches the slow log through `note_slow`, when its waits are known.
         let slow =
             (!session.defers || session.in_script).then_some((&self.slow, measured.execution_ns / 1000));
+        if !session.in_script && slow.is_some_and(|(log, micros)| log.wants(micros)) {
+            session.client.meter.was_slow();
+        }
         for (log, value) in slow.into_iter().chain([
             (&self.large_request, call.args.extent() as u64),
             (&self.large_reply, measured.reply_bytes as u64),

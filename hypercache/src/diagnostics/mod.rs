@@ -3,12 +3,14 @@
 //! A command that none of them records costs a few comparisons with relaxed loads.
 
 pub mod command_log;
+mod costs;
 pub mod hot_keys;
 pub mod latency;
 pub mod monitors;
 pub mod redaction;
 
 pub use command_log::CommandLog;
+pub use costs::Costs;
 pub use hot_keys::HotKeys;
 pub use latency::LatencyMonitor;
 pub use monitors::Monitors;
@@ -32,6 +34,8 @@ pub struct Diagnostics {
     pub log: CommandLog,
     /// Keys that cost most.
     pub hot_keys: HotKeys,
+    /// Execution time by key pattern and by client.
+    pub costs: Costs,
     /// Steps of the node that took long.
     pub latency: LatencyMonitor,
     /// Clients that watch what all others do.
@@ -108,6 +112,7 @@ impl Diagnostics {
         Self {
             log: CommandLog::new(slow),
             hot_keys: HotKeys::default(),
+            costs: Costs::default(),
             latency: LatencyMonitor::default(),
             monitors: Monitors::default(),
             sweeps: Sweeps::default(),
@@ -118,6 +123,7 @@ impl Diagnostics {
     /// Notes a command that was executed, where somebody wants to know of it.
     #[inline(always)]
     pub fn executed(&self, call: &Call<'_>, session: &Session, measured: Measured) {
+        self.costs.executed(call, session, measured.execution_ns);
         if self.latency.wants(measured.execution_ns)
             || self.hot_keys.active()
             || self.log.wants(call.args.extent(), measured)

@@ -9,6 +9,7 @@ pub mod disposal;
 pub mod gate;
 pub(crate) mod leadership;
 pub mod observed;
+mod prefixes;
 mod released_paths;
 pub mod replay;
 mod replica_room;
@@ -377,7 +378,9 @@ impl Engine {
         reply.guard(!call.command.spec.flags.has(Flags::WRITE));
         context.apply_budget();
         let mut outcome = handler(context, call.args, reply);
-        traffic::observe(store, call, reply.len().saturating_sub(mark));
+        let reply_bytes = reply.len().saturating_sub(mark);
+        traffic::observe(store, call, reply_bytes);
+        prefixes::observe(context, call, caller.client, reply_bytes);
         if let Err(cut) = reply.end_guard(mark) {
             cold_path();
             outcome = outcome.and(Err(cut.into()));

@@ -22,6 +22,7 @@ pub mod filter_keys;
 pub mod hashes;
 pub mod health;
 pub mod hot_keys;
+mod insight;
 pub mod item;
 pub mod keys;
 pub mod lists;
@@ -68,6 +69,7 @@ use crate::cluster::Cluster;
 use crate::diagnostics::Diagnostics;
 use crate::durability::Durability;
 use crate::engine::Executor;
+use crate::insight::Insight;
 use crate::security::Authenticator;
 use crate::store::Registry;
 use crate::telemetry::Telemetry;
@@ -95,6 +97,8 @@ pub struct HttpState {
     pub accounting: Arc<Accounting>,
     /// Commands that were slow.
     pub diagnostics: Arc<Diagnostics>,
+    /// The reports by key pattern and by client, and the diagnosis.
+    pub insight: Arc<Insight>,
     /// How connections are encrypted.
     pub tls: Arc<Tls>,
     /// Measures and tells.

@@ -3,6 +3,7 @@
 mod admin;
 mod backup;
 mod filters;
+mod insight;
 mod lately;
 mod nodes;
 mod schemas;
@@ -111,7 +112,7 @@ fn paths() -> Value {
     let others = stores::paths(&string(&[])).into_iter();
     let others =
         others.chain(filters::paths()).chain(admin::paths()).chain(backup::paths()).chain(lately::paths());
-    for (path, operations) in others {
+    for (path, operations) in others.chain(insight::paths()) {
         paths[path] = operations;
     }
     paths
@@ -259,8 +260,14 @@ fn schemes() -> Value {
 /// Schemas of requests and answers.
 fn schemas() -> Value {
     let mut schemas = requests();
-    for more in [answers(), schemas::about_stores(), filters::schemas(), admin::schemas(), lately::schemas()]
-    {
+    for more in [
+        answers(),
+        schemas::about_stores(),
+        filters::schemas(),
+        admin::schemas(),
+        lately::schemas(),
+        insight::schemas(),
+    ] {
         for (name, schema) in more.as_object().into_iter().flatten() {
             schemas[name] = schema.clone();
         }

@@ -34,6 +34,7 @@ use crate::http::filter_keys;
 use crate::http::hashes;
 use crate::http::health;
 use crate::http::hot_keys;
+use crate::http::insight;
 use crate::http::keys;
 use crate::http::lists;
 use crate::http::members;
@@ -75,16 +76,19 @@ pub fn all() -> Routes {
             &["PUT", "GET", "HEAD", "DELETE"],
             put(strings::put).get(strings::get).delete(strings::delete),
         ),
+        ("/api/clients", &["GET"], get(insight::clients)),
         ("/api/cluster", &["GET"], get(cluster::get)),
         ("/api/cluster/nodes/{node}", &["DELETE"], delete(members::remove)),
         ("/api/cluster/nodes/{node}/drain", &["POST"], post(members::drain)),
         ("/api/cluster/nodes/{node}/join", &["POST"], post(members::join)),
         ("/api/cluster/recover", &["POST"], post(recover::post)),
         ("/api/command", &["POST"], post(command::run)),
+        ("/api/diagnose", &["GET"], get(insight::diagnose)),
         ("/api/events", &["GET"], get(events::recent)),
         ("/api/hotkeys", &["GET"], get(hot_keys::get)),
         ("/api/filter/{store}", &["GET", "POST"], get(filter::get).post(filter::keys)),
         ("/api/filter/{store}/{key}", &["GET"], get(filter::key)),
+        ("/api/prefixes", &["GET"], get(insight::prefixes)),
         ("/api/slowlog", &["GET"], get(slow_log::get)),
         ("/api/why/{key}", &["GET"], get(why::of_query)),
         ("/api/openapi.json", &["GET"], get(openapi::document)),
@@ -191,12 +195,15 @@ fn links() -> Json<serde_json::Value> {
             "api": "/api/openapi.json",
             "cache": "/api/cache/{key}",
             "cache_statistics": "/api/cache/stats",
+            "clients": "/api/clients",
             "cluster": "/api/cluster",
             "command": "/api/command",
+            "diagnosis": "/api/diagnose",
             "events": "/api/events",
             "filter": "/api/filter/{store}",
             "health": "/health",
             "metrics": "/metrics",
+            "prefixes": "/api/prefixes",
             "slow_commands": "/api/slowlog",
             "statistics": "/stats",
             "stores": "/api/stores",

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use axum::http::StatusCode;
 
+use crate::client::Activity;
 use crate::client::Client;
 use crate::client::Session;
 use crate::client::identity::Identity;
@@ -54,6 +55,8 @@ pub struct Runner<'a> {
     session: Session,
     received: Instant,
     commands: u32,
+    /// The bytes of their arguments and of their replies.
+    bytes: (usize, usize),
     /// Bytes that replies may still have.
     reply_bytes_left: usize,
     memory: ResponseMemory,
@@ -74,6 +77,7 @@ impl<'a> Runner<'a> {
             session,
             received,
             commands: 0,
+            bytes: (0, 0),
             reply_bytes_left: usize::MAX,
             memory: ResponseMemory::default(),
         }
@@ -218,10 +222,12 @@ impl<'a> Runner<'a> {
         self.commands += 1;
         let flow = self.state.executor.execute(&call, &mut self.session, reply)?.flow;
         self.commands -= u32::from(flow == Flow::Hold);
+        self.bytes.0 += if flow == Flow::Hold { 0 } else { call.args.bytes() };
         Ok(flow)
     }
 
     fn read(&mut self, reply: &ReplyWriter) -> Result<Frame, Problem> {
+        self.bytes.1 += reply.len();
         self.reply_bytes_left = self
             .reply_bytes_left
             .checked_sub(reply.len())
@@ -244,5 +250,13 @@ impl Drop for Runner<'_> {
         // Bytes are counted where they pass, at the socket.
         let proto = self.session.proto();
         telemetry.meters().batch(BatchSample { proto, commands: self.commands, bytes_in: 0, bytes_out: 0 });
+        let (client, commands) = (&self.session.client, self.commands.into());
+        let (bytes_in, bytes_out) = (self.bytes.0 as u64, self.bytes.1 as u64);
+        client.labels().library = Some("http".into());
+        client.note(
+            self.session.laps.last(),
+            Activity { command: 0, commands, bytes_in, bytes_out, query_bytes: 0 },
+        );
+        self.state.clients.ledger().collect_request(client);
     }
 }

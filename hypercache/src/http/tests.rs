@@ -43,6 +43,7 @@ use crate::engine::Observed;
 use crate::http::door::Load;
 use crate::http::run::Caller;
 use crate::http::run::Runner;
+use crate::insight::Insight;
 use crate::keyspace::key::HashSeed;
 use crate::pubsub::Notifier;
 use crate::resp::frame::Frame;
@@ -109,6 +110,7 @@ impl Bench {
         let guarded = Guarded::new(engine, Arc::clone(&authenticator));
         let (stopping, seen) = watch::channel(false);
         let state = HttpState {
+            insight: Insight::fixture((&registry, &Arc::default()), &diagnostics, &telemetry),
             tls: Arc::default(),
             node: "node-1".to_owned(),
             executor: executor.unwrap_or_else(|| {

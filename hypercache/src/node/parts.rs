@@ -27,6 +27,8 @@ use crate::engine::Executor;
 use crate::engine::Observed;
 use crate::http::HttpState;
 use crate::http::door::Load;
+use crate::insight::Insight;
+use crate::insight::Sources;
 use crate::keyspace::key::HashSeed;
 use crate::node::Membership;
 use crate::node::NodeError;
@@ -96,7 +98,9 @@ impl Parts {
             telemetry: telemetry.clone(),
             cluster: membership.and_then(|membership| membership.cluster.clone()),
         };
+        let diagnostics = Arc::new(Diagnostics::new(config.telemetry.slow_command));
         let state = Arc::new(NodeState {
+            insight: insight(&dependencies, &clients, &diagnostics),
             io_threads: Arc::new(IoThreads::new(config.network.io_threads)),
             accounting,
             config_file,
@@ -120,7 +124,7 @@ impl Parts {
             router,
             statistics: Statistics::default(),
             shared_settings: SharedSettings::default(),
-            diagnostics: Arc::new(Diagnostics::new(config.telemetry.slow_command)),
+            diagnostics,
             cluster: dependencies.cluster.clone(),
             redis_replication: RedisReplication::new(&config, dependencies),
             config,
@@ -135,6 +139,21 @@ impl Parts {
         surveys::start(&state, &http);
         Ok(Self { state, shared, http, handler, replication })
     }
+}
+
+fn insight(
+    node: &redis_replication::Dependencies,
+    clients: &Arc<Clients>,
+    diagnostics: &Arc<Diagnostics>,
+) -> Arc<Insight> {
+    Insight::new(Sources {
+        registry: Arc::clone(&node.registry),
+        clients: Arc::clone(clients),
+        diagnostics: Arc::clone(diagnostics),
+        durability: Arc::clone(&node.durability),
+        telemetry: node.telemetry.clone(),
+        cluster: node.cluster.clone(),
+    })
 }
 
 /// The users of the configuration and of the ACL file.
@@ -167,6 +186,7 @@ fn http_state(
         durability: Arc::clone(&state.durability),
         accounting: Arc::clone(&state.accounting),
         diagnostics: Arc::clone(&state.diagnostics),
+        insight: Arc::clone(&state.insight),
         tls: Arc::clone(&state.tls),
         telemetry: state.telemetry.clone(),
         max_body: state.config.network.http_max_body,

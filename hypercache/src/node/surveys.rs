@@ -22,6 +22,7 @@ pub fn start(state: &NodeState, http: &Arc<HttpState>) {
         .with::<LogQuery>(&state.diagnostics)
         .with::<tracking::Control>(&state.diagnostics)
         .with::<tracking::Read>(&state.diagnostics);
+    let responder = state.insight.register(responder);
     cluster.answer(Kind::Survey, Arc::new(http::survey::register(responder, http)));
     key_hash::start(&state.config.node.id, cluster, &state.telemetry);
 }

@@ -31,6 +31,7 @@ const COMMON: &str = "budget clock command config keyspace resp store telemetry 
 /// The modules of the `hypercache` crate, lowest first, and what each may import.
 const MODULES: &[(&str, &str)] = &[
     ("clock", "keyspace"),
+    ("human", ""),
     ("resp_client", "config resp"),
     ("command", "budget keyspace rdb resp store value"),
     ("script", "budget command keyspace rdb resp store telemetry value"),
@@ -48,13 +49,17 @@ const MODULES: &[(&str, &str)] = &[
     ("routing", "COMMON cluster client pubsub diagnostics engine recovery durability"),
     ("security", "COMMON client engine recovery"),
     (
+        "insight",
+        "COMMON background human persistence cluster client diagnostics survey replication durability security",
+    ),
+    (
         "redis_replication",
         "COMMON tls rdb persistence cluster resp_client script client survey engine durability backup routing",
     ),
     (
         "admin",
         "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine recovery \
-         durability accounting migration routing security survey resp_client redis_replication",
+         durability accounting migration routing security survey resp_client redis_replication insight",
     ),
     ("command_list", "command admin"),
     (
@@ -64,13 +69,14 @@ const MODULES: &[(&str, &str)] = &[
     (
         "http",
         "COMMON tls persistence cluster client diagnostics engine recovery durability accounting backup routing security \
-         survey",
+         survey insight",
     ),
-    ("cli", "command config tls persistence cluster keyspace rdb resp resp_client value"),
+    ("cli", "command config human tls persistence cluster keyspace rdb resp resp_client value"),
     (
         "node",
         "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine replication \
-         recovery durability accounting backup migration routing security survey redis_replication admin server http",
+         recovery durability accounting backup migration routing security survey redis_replication insight admin \
+         server http",
     ),
 ];
 

@@ -8,6 +8,7 @@ use std::time::Instant;
 use hypercache::resp::frame::Frame;
 use hypercache::telemetry::catalogue::CATALOGUE;
 use hypercache::telemetry::definition::Kind;
+use hypercache::telemetry::definition::Source;
 
 use crate::client::Client;
 use crate::client::text;
@@ -25,6 +26,11 @@ const CREATED_ON_USE: [&str; 5] = [
     "http_server_request_duration_seconds",
 ];
 
+/// Whether a metric's label values are discovered at runtime, like key patterns and client names.
+fn is_discovered(name: &str) -> bool {
+    CATALOGUE.iter().any(|metric| metric.name == name && metric.source == Source::Collected)
+}
+
 /// The series of one scrape.
 pub struct Metrics(BTreeMap<String, f64>);
 
@@ -41,8 +47,10 @@ impl Metrics {
         let mut now = Self::of(node);
         for (series, value) in &mut now.0 {
             let name = series.split('{').next().unwrap();
-            let is_required =
-                name.ends_with("_total") && name != "hypercache_command_errors_total" && *value > 0.0;
+            let is_required = name.ends_with("_total")
+                && name != "hypercache_command_errors_total"
+                && !is_discovered(name)
+                && *value > 0.0;
             assert!(!is_required || self.0.contains_key(series), "{series} did not start at zero");
             *value -= self.0.get(series).unwrap_or(&0.0);
         }
@@ -73,7 +81,7 @@ pub fn assert_queried_series_exist(node: &TestNode, store: &str, applies: impl F
     let queries = read_all("prometheus/rules") + &read_all("grafana/dashboards");
     let (metrics, mut missing, mut checked) = (Metrics::of(node), Vec::new(), 0);
     for metric in CATALOGUE.iter().filter(|it| it.kind != Kind::Gauge && queries.contains(it.name)) {
-        if CREATED_ON_USE.contains(&metric.name) || !applies(metric.name) {
+        if CREATED_ON_USE.contains(&metric.name) || is_discovered(metric.name) || !applies(metric.name) {
             continue;
         }
         let mut wanted =

@@ -14,6 +14,7 @@ mod client;
 mod clock;
 mod cluster;
 mod commands;
+mod costs;
 mod counting;
 mod databases;
 mod emitted;

@@ -50,6 +50,7 @@ pub use memory_limit::ProcessLimit;
 pub use notice::ConfigErrors;
 pub use notice::Notice;
 pub use notice::Place;
+pub use parameters::key_patterns;
 pub use parameters::parameter_names;
 pub use persistence::Compression;
 pub use persistence::DataFolder;

@@ -16,11 +16,13 @@ pub mod lifecycle;
 mod migration;
 pub mod names;
 pub mod prediction;
+pub mod prefixes;
 pub mod pressure;
 pub mod recorder;
 pub mod registry;
 pub mod script_gate;
 pub mod slices;
+pub mod stampedes;
 pub mod streams;
 pub mod sweep;
 pub mod traffic;
@@ -50,7 +52,9 @@ use hypercache_data::keyspace::key::HashSeed;
 use hypercache_data::keyspace::setup::Setup;
 
 use crate::eviction::Evictions;
+use crate::prefixes::Prefixes;
 use crate::recorder::Promise;
+use crate::stampedes::Stampedes;
 use crate::traffic::Traffic;
 
 /// Limits of fewer bytes are compared with exact sums.
@@ -84,6 +88,8 @@ pub struct Store {
     evictions: Evictions,
     keyspace: OnceLock<Keyspace>,
     traffic: Traffic,
+    prefixes: Prefixes,
+    stampedes: Stampedes,
 }
 
 /// A store as somebody has selected it: when it is dropped, this is the end of it, whatever takes its slot.
@@ -125,6 +131,8 @@ impl Store {
             evictions: Evictions::default(),
             keyspace: OnceLock::new(),
             traffic: Traffic::default(),
+            prefixes: Prefixes::default(),
+            stampedes: Stampedes::default(),
         }
     }
 
@@ -252,6 +260,16 @@ impl Store {
     /// Which of its keys have most of its accesses.
     pub fn traffic(&self) -> &Traffic {
         &self.traffic
+    }
+
+    /// Its statistics by key pattern.
+    pub fn prefixes(&self) -> &Prefixes {
+        &self.prefixes
+    }
+
+    /// The expired keys that many clients have missed at the same time.
+    pub fn stampedes(&self) -> &Stampedes {
+        &self.stampedes
     }
 
     /// What it remembers of making room.

@@ -30,6 +30,7 @@ use crate::events::Interests;
 use crate::eviction;
 use crate::feed::Feed;
 use crate::following::Following;
+use crate::prefixes;
 use crate::recorder::Recorder;
 use crate::streams::Streams;
 
@@ -78,6 +79,7 @@ pub struct Registry {
     followed: AtomicU64,
     following: Following,
     feed: Feed,
+    prefix_settings: prefixes::Settings,
 }
 
 impl Registry {
@@ -125,6 +127,7 @@ impl Registry {
             followed: AtomicU64::new(0),
             following: Following::default(),
             feed: Feed::default(),
+            prefix_settings: prefixes::Settings::default(),
         };
         for (slot, rules) in registry.slots.iter().zip(stores) {
             registry.fill(slot, rules.clone(), &mut []);
@@ -242,6 +245,12 @@ impl Registry {
     /// What holds for evicting from all stores.
     pub fn eviction(&self) -> &eviction::Settings {
         &self.eviction
+    }
+
+    /// The settings of the statistics by key pattern.
+    #[inline]
+    pub fn prefix_settings(&self) -> &prefixes::Settings {
+        &self.prefix_settings
     }
 
     /// All stores in the order of their indexes.
@@ -380,6 +389,8 @@ impl Registry {
             keyspace.start_sample(held);
         }
         slot.traffic.clear();
+        slot.prefixes.clear();
+        slot.stampedes.clear();
         slot.evictions.begin();
         slot.set_rules(rules);
         self.advance();

@@ -49,6 +49,8 @@ pub struct Top {
     pub total: u64,
     /// The most first.
     pub keys: Vec<Counted>,
+    /// How often the counts have been halved.
+    pub halvings: u64,
 }
 
 /// The traffic of one store.
@@ -108,6 +110,7 @@ impl Traffic {
         let found = hitters.top_confirmed(count, SAMPLES_MIN).into_iter().filter(|(_, count)| *count > 0);
         Top {
             total: hitters.total(),
+            halvings: state.seconds / HALF_LIFE_SECONDS,
             keys: found.map(|(key, count)| Counted { key: key.into(), count }).collect(),
         }
     }
@@ -197,7 +200,7 @@ mod tests {
         let top = traffic.top(Measure::Count, 1);
         assert_eq!((top.total, top.share(1)), (6400, 0.5));
         traffic.clear();
-        assert_eq!(traffic.top(Measure::Count, 1), Top { total: 0, keys: Vec::new() });
+        assert_eq!(traffic.top(Measure::Count, 1), Top { total: 0, keys: Vec::new(), halvings: 1 });
     }
 
     #[test]

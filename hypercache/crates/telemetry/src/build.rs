@@ -167,6 +167,7 @@ impl<'a> Builder<'a> {
             set_filter,
             level: Mutex::new(config.log.level.clone()),
             sources: Mutex::new(Vec::new()),
+            collected: Mutex::new(Vec::new()),
         };
         set_capacities(&inner);
         start_worker(worker, inner, exports)

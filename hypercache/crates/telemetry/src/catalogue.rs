@@ -1,8 +1,9 @@
-//! Every metric of the program: the only file with metric names.
+//! Every metric of the program: only this module has metric names.
 //!
 //! The list drives the descriptions and buckets of the exporter, the rendering of the hot meters, the table in
 //! `docs/telemetry.md` and the tests that hold dashboards and alert rules to it.
 
+pub mod costs;
 mod listing;
 
 pub use listing::aliases;
@@ -17,7 +18,13 @@ use crate::buckets::POWERS;
 use crate::definition::CounterDef;
 use crate::definition::GaugeDef;
 use crate::definition::HistogramDef;
+use crate::definition::MetricInfo;
 use crate::definition::catalogue;
+use crate::definition::join;
+
+/// Every metric of the program, including deprecated aliases.
+pub static CATALOGUE: &[MetricInfo] =
+    &join::<{ DEFINED.len() + costs::DEFINED.len() }>(DEFINED, costs::DEFINED);
 
 catalogue! {
     HistogramDef COMMAND_DURATION ["command", "store", "outcome"] Meters

@@ -299,6 +299,11 @@ impl CommandTelemetry {
         self.redaction.key(key)
     }
 
+    /// The label value for a key pattern; none if patterns get no series. A name that is not `private` is never hashed.
+    pub fn pattern_label(&self, pattern: &str, is_private: bool) -> Option<String> {
+        self.redaction.pattern(pattern, is_private)
+    }
+
     /// Whether anybody wants to know about this finished command; a few ns when nobody does.
     ///
     /// A command over the threshold is counted as slow here, kept or not.

@@ -33,6 +33,8 @@ pub enum Source {
     Meters,
     /// Read from the operating system and the allocator at each scrape; rendered by `page`.
     Process,
+    /// Listed by its owner at each scrape, through a `Collector`.
+    Collected,
     /// A deprecated name of the metric with this name; `page` repeats that metric's samples under it.
     AliasOf(&'static str),
 }
@@ -153,7 +155,7 @@ impl<const N: usize> HistogramDef<N> {
     }
 }
 
-/// Declares metrics as statics and lists them all in `CATALOGUE`, so that none can be left out of it.
+/// Declares metrics as statics and lists them all in `DEFINED`, so that none can be left out of it.
 ///
 /// `was "old_name"` keeps a renamed metric's old name as a deprecated alias with its own catalogue entry.
 macro_rules! catalogue {
@@ -173,8 +175,7 @@ macro_rules! catalogue {
                     buckets: catalogue!(@buckets $($buckets)?),
                 });
         )*
-        /// Every metric of the program, including deprecated aliases.
-        pub static CATALOGUE: &[$crate::definition::MetricInfo] = &[$(
+        pub(super) const DEFINED: &[$crate::definition::MetricInfo] = &[$(
             $ident.info(),
             $($ident.info().alias($old, concat!("Deprecated: use ", $name, ". ", $help)),)?
         )*];
@@ -183,3 +184,13 @@ macro_rules! catalogue {
     (@buckets $buckets:expr) => { $buckets };
 }
 pub(super) use catalogue;
+
+/// Joins two lists of `N` metrics together.
+pub(super) const fn join<const N: usize>(first: &[MetricInfo], second: &[MetricInfo]) -> [MetricInfo; N] {
+    let (mut all, mut at) = ([first[0]; N], 0);
+    while at < N {
+        all[at] = if at < first.len() { first[at] } else { second[at - first.len()] };
+        at += 1;
+    }
+    all
+}

@@ -66,6 +66,7 @@ pub use meters::Meters;
 pub use meters::Proto;
 pub use operation::Operation;
 pub use own::Reason;
+pub use page::Collector;
 pub use page::Format;
 pub use recent::RecentLines;
 pub use redaction::ShownKey;
@@ -116,6 +117,9 @@ pub struct Telemetry {
 /// Sets gauges from state before a page is rendered.
 type ScrapeSource = Box<dyn Fn() + Send + Sync>;
 
+/// Lists the series of collected metrics.
+type CollectedSource = Box<dyn Fn(&mut Collector<'_>) + Send + Sync>;
+
 struct Inner {
     meters: Arc<Meters>,
     commands: Arc<CommandTelemetry>,
@@ -134,6 +138,7 @@ struct Inner {
     set_filter: build::SetFilter,
     level: Mutex<String>,
     sources: Mutex<Vec<ScrapeSource>>,
+    collected: Mutex<Vec<CollectedSource>>,
 }
 
 impl Telemetry {
@@ -186,6 +191,11 @@ impl Telemetry {
         self.inner.sources.lock().push(source);
     }
 
+    /// Adds a function that writes the metrics of `Source::Collected` into each page.
+    pub fn collect_on_scrape(&self, source: CollectedSource) {
+        self.inner.collected.lock().push(source);
+    }
+
     /// The latest lines of the log about the node, and with `audit` about who did what: those after the one of this number.
     pub fn recent_lines(&self, after: u64, audit: bool) -> RecentLines {
         self.inner.recent.after(after, audit)
@@ -223,6 +233,7 @@ impl Telemetry {
         courtesy.step();
         let mut page = Page::after(&exported, &stores, format);
         page.meters(&inner.meters, &inner.exemplars);
+        inner.collected.lock().iter().for_each(|source| source(&mut Collector(&mut page)));
         page.process(&ProcessStats::read());
         let (text, series) = page.finish();
         inner.own.series.set(series as f64);

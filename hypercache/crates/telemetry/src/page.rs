@@ -1,8 +1,11 @@
 //! The Prometheus page: what the exporter renders, then the hot meters and the process, each family in one piece.
 
 mod aliases;
+mod collected;
 mod commands;
 mod open_metrics;
+
+pub use collected::Collector;
 
 use std::fmt::Display;
 use std::fmt::Write;

@@ -53,6 +53,17 @@ impl Redaction {
         self.secret.iter().zip(secret).for_each(|(half, new)| half.store(new, Relaxed));
     }
 
+    /// What may be shown of a key pattern.
+    pub(super) fn pattern(&self, pattern: &str, is_private: bool) -> Option<String> {
+        match self.mode {
+            KeyRedaction::Off => None,
+            KeyRedaction::Hashed if is_private => {
+                self.key(Some(pattern.as_bytes())).field().map(|(_, hash)| hash.into_owned())
+            }
+            _ => Some(pattern.to_owned()),
+        }
+    }
+
     /// What may be shown of this key. A prefix ends before the first `:`; a key without one shows nothing of itself.
     pub(super) fn key(&self, key: Option<&[u8]>) -> ShownKey {
         let Some(key) = key else { return ShownKey::Nothing };

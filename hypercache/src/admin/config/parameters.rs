@@ -6,6 +6,7 @@ use crate::admin::NodeState;
 use crate::admin::config::diagnostics;
 use crate::admin::config::eviction;
 use crate::admin::config::persistence;
+use crate::admin::config::prefixes;
 use crate::admin::config::replicaof;
 use crate::admin::config::tls;
 use crate::admin::config::values::Apply;
@@ -98,6 +99,7 @@ pub fn all() -> impl Iterator<Item = &'static Parameter> {
         persistence::PARAMETERS,
         eviction::PARAMETERS,
         diagnostics::PARAMETERS,
+        prefixes::PARAMETERS,
         tls::PARAMETERS,
         replicaof::PARAMETERS,
     ];

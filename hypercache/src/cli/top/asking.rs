@@ -45,6 +45,12 @@ pub enum News {
     HotKeys(Result<Value, String>),
     /// `/api/slowlog`.
     Slow(Result<Value, String>),
+    /// `/api/diagnose`.
+    Diagnosis(Result<Value, String>),
+    /// `/api/prefixes`.
+    Prefixes(Result<Value, String>),
+    /// `/api/clients`.
+    Clients(Result<Value, String>),
     /// `/api/cluster`.
     Cluster(Result<Value, String>),
 }
@@ -78,6 +84,9 @@ impl Order {
         }
         let _all_told = tell(News::HotKeys(self.get(&hot_keys)))
             && tell(News::Slow(self.get(&format!("/api/slowlog?count={LISTED}"))))
+            && tell(News::Diagnosis(self.get("/api/diagnose?")))
+            && tell(News::Prefixes(self.get(&format!("/api/prefixes?count={LISTED}"))))
+            && tell(News::Clients(self.get(&format!("/api/clients?count={LISTED}"))))
             && tell(News::Cluster(connection.ask("GET", "/api/cluster")));
     }
 }

@@ -14,16 +14,17 @@ use ratatui::widgets::Sparkline;
 use ratatui::widgets::Table;
 use ratatui::widgets::Widget as _;
 
+use super::costs;
 use super::readings::Recent;
 use super::view::View;
-use super::words::NOTHING;
-use super::words::bytes;
-use super::words::count;
-use super::words::duration;
-use super::words::percent;
+use crate::human::NOTHING;
+use crate::human::bytes;
+use crate::human::count;
+use crate::human::duration;
+use crate::human::percent;
 
 /// Size of the page as text.
-const PAGE: (u16, u16) = (110, 44);
+const PAGE: (u16, u16) = (110, 64);
 
 const KEYS: &str = "q quit  p pause  s sort  n next node  h hot keys by count/bytes  t next store";
 
@@ -48,6 +49,14 @@ pub fn draw(view: &View, area: Rect, buffer: &mut Buffer) {
     let lines = |entries: usize| Constraint::Length(if entries == 0 { 0 } else { entries.min(6) as u16 + 2 });
     let stores = view.readings.last().map_or(0, |stats| stats.stores.len());
     let [tables, stores] = Layout::vertical([Constraint::Fill(1), lines(stores)]).spacing(1).areas(tables);
+    // A small terminal has no room for them beside the commands.
+    let room = tables.height.saturating_sub(10) / 2;
+    let heights =
+        [&view.prefixes, &view.clients].map(|rows| Constraint::Length(costs::height(rows).min(room)));
+    let [tables, prefixes, clients] =
+        Layout::vertical([Constraint::Fill(1), heights[0], heights[1]]).spacing(room.min(1)).areas(tables);
+    costs::draw_prefixes(&view.prefixes, prefixes, buffer);
+    costs::draw_clients(&view.clients, clients, buffer);
     let [left, right] = Layout::horizontal([Constraint::Fill(1); 2]).spacing(2).areas(tables);
     let [commands, slow] =
         Layout::vertical([Constraint::Fill(2), Constraint::Fill(1)]).spacing(1).areas(left);
@@ -215,7 +224,7 @@ fn draw_nodes(view: &View, area: Rect, buffer: &mut Buffer) {
 }
 
 /// A table whose columns are so wide; the first takes what is left, the others stand at the right.
-fn table(
+pub(super) fn table(
     titles: &[String],
     widths: &[u16],
     rows: impl Iterator<Item = Vec<String>>,
@@ -256,6 +265,10 @@ mod tests {
             "KEYS *",
             "node-2",
             "up, leader",
+            "hot-key: user:1 (store web). The key is hot.",
+            "user:*:cart (web)",
+            "1.5 KB",
+            "billing / - / redis-py",
         ] {
             assert!(text.contains(part), "{part} is missing in\n{text}");
         }

@@ -5,12 +5,18 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::asking::News;
+use super::costs::Rows;
 use super::readings::OfCommand;
 use super::readings::Readings;
 use crate::cli::cluster::text;
+use crate::cli::diagnose::headline;
 
 /// The store that every node has.
 pub const FIRST_STORE: &str = "default";
+
+/// The findings of the diagnosis that are shown, and the kinds that the page already reports in its own words.
+const DIAGNOSED_MAX: usize = 5;
+const REPORTED: [&str; 4] = ["node-missing", "cluster-fault", "memory-pressure", "store-full"];
 
 /// What the commands are sorted by, the greatest first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -70,6 +76,12 @@ pub struct View {
     pub hot_keys: Result<Vec<(String, f64)>, String>,
     /// Slow commands: seconds and what was asked.
     pub slow: Result<Vec<(f64, String)>, String>,
+    /// The findings of the diagnosis, as sentences.
+    pub diagnosed: Vec<String>,
+    /// The key patterns with the most memory.
+    pub prefixes: Rows,
+    /// The clients with the most CPU time.
+    pub clients: Rows,
     /// The nodes that `hot_keys` leaves out.
     pub missing_from_hot_keys: Vec<Value>,
     /// The nodes that `slow` leaves out.
@@ -95,6 +107,9 @@ impl Default for View {
             health: Value::Null,
             hot_keys: Ok(Vec::new()),
             slow: Ok(Vec::new()),
+            diagnosed: Vec::new(),
+            prefixes: Ok(Vec::new()),
+            clients: Ok(Vec::new()),
             missing_from_hot_keys: Vec::new(),
             missing_from_slow: Vec::new(),
             members: Vec::new(),
@@ -125,6 +140,15 @@ impl View {
                 self.missing_from_slow = missing_nodes(&answer);
                 self.slow = answer.map(|answer| listed(&answer["commands"], slow_command));
             }
+            News::Diagnosis(answer) => {
+                let findings =
+                    answer.map(|answer| listed(&answer["findings"], Value::clone)).unwrap_or_default();
+                let new = findings.iter().filter(|it| !REPORTED.iter().any(|kind| it["kind"] == *kind));
+                let sentence = |it: &Value| format!("{}. {}", headline(it), text(&it["evidence"]));
+                self.diagnosed = new.take(DIAGNOSED_MAX).map(sentence).collect();
+            }
+            News::Prefixes(answer) => self.prefixes = answer.map(|it| listed(&it["prefixes"], Value::clone)),
+            News::Clients(answer) => self.clients = answer.map(|it| listed(&it["clients"], Value::clone)),
             News::Cluster(answer) => {
                 self.members = answer.map(|answer| listed(&answer["nodes"], member)).unwrap_or_default();
             }
@@ -146,6 +170,7 @@ impl View {
             }
         }
         found.extend(affected.into_iter().map(|(finding, nodes)| format!("{}: {finding}", nodes.join(", "))));
+        found.extend(self.diagnosed.iter().cloned());
         found
     }
 
@@ -247,6 +272,13 @@ pub mod tests {
         view.take(News::Health(json!({ "status": "ok", "checks": { "stores_at_their_limit": ["web"] } })));
         view.take(News::HotKeys(Ok(json!({ "keys": [{ "key": "user:1\u{1b}", "share": 0.5 }, { "key": { "base64": "/w==" }, "share": 0.25 }] }))));
         view.take(News::Slow(Ok(json!({ "commands": [{ "seconds": 0.02, "command": ["KEYS", "*"] }] }))));
+        let hot =
+            json!({ "kind": "hot-key", "store": "web", "culprit": "user:1", "evidence": "The key is hot." });
+        view.take(News::Diagnosis(Ok(json!({ "findings": [{ "kind": "store-full" }, hot] }))));
+        let prefix = json!({ "store": "web", "prefix": "user:*:cart", "memory_bytes": 1536 });
+        view.take(News::Prefixes(Ok(json!({ "prefixes": [prefix] }))));
+        let client = json!({ "name": "billing", "user": "", "library": "redis-py" });
+        view.take(News::Clients(Ok(json!({ "clients": [client] }))));
         let node = |name: &str, leads: bool| json!({ "name": name, "standing": "up", "leads": leads, "partitions": 8, "addresses": { "http": format!("{name}:9080") } });
         view.take(News::Cluster(Ok(json!({ "nodes": [node("node-1", true), node("node-2", false)] }))));
         view
@@ -258,7 +290,13 @@ pub mod tests {
         assert_eq!(view.hot_keys, Ok(vec![("user:1".to_owned(), 0.5), ("/w==".to_owned(), 0.25)]));
         assert_eq!(view.slow, Ok(vec![(0.02, "KEYS *".to_owned())]));
         assert_eq!((view.members.len(), view.members[0].standing.as_str()), (2, "up, leader"));
-        assert_eq!(view.findings(), ["Store web is at its memory limit and is rejecting writes."]);
+        assert_eq!(
+            view.findings(),
+            [
+                "Store web is at its memory limit and is rejecting writes.",
+                "hot-key: user:1 (store web). The key is hot."
+            ]
+        );
         view.take(News::Stats(Err("no answer in time".to_owned())));
         assert_eq!(view.failure.as_deref(), Some("no answer in time"));
         view.take(News::HotKeys(Err("no".to_owned())));

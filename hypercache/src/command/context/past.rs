@@ -49,6 +49,17 @@ impl Context<'_> {
         Past { departure: departure.or_else(|| (!present).then(|| recorded(&facts, flush))?), facts, flush }
     }
 
+    /// Whether a key exists, or else why it was removed, if that is known. It has no effects, and needs no lock: a key
+    /// whose shard is not locked counts as never seen.
+    pub fn presence(&self, key: &[u8]) -> Result<(), Option<Departure>> {
+        let keyspace = self.store.keyspace();
+        let hashed = keyspace.hashed(key);
+        let at =
+            self.locks.position((self.store.index(), keyspace.shard_of(hashed.hash))).map_err(|_| None)?;
+        let data = &self.locks[at].data;
+        data.get(hashed).map(drop).ok_or_else(|| data.departure(hashed.hash))
+    }
+
     /// Counts a read that did not find its key, by why the key has left; `lapsed`: this read has removed it, its time being
     /// over.
     #[inline(never)]

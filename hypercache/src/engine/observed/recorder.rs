@@ -80,7 +80,7 @@ impl Recorder<'_> {
         } else {
             meters.command(CommandSample { command, store, failed, service_ns: execution_ns, execution_ns });
             if let Some(error) = &nested.error {
-                self.count_error(call.command, error, false);
+                self.count_error(call.command, error, false, session);
             }
         }
     }
@@ -150,7 +150,7 @@ impl Recorder<'_> {
             meters.command(CommandSample { command: command.id, store, failed, service_ns, execution_ns });
         }
         if let Some(error) = &observed.error {
-            self.count_error(command, error, stage == Stage::Refused);
+            self.count_error(command, error, stage == Stage::Refused, session);
         }
         // Without queue time: one slow command must not fill the log with the rest of its pipeline.
         let own_ns = execution_ns + waited.total_ns();
@@ -160,6 +160,7 @@ impl Recorder<'_> {
                 Arguments::Excerpt(excerpt) => excerpt.args.clone(),
             };
             let peer = observed.peer.clone().unwrap_or_else(|| session.peer());
+            session.client.meter.was_slow();
             self.diagnostics.log.note_slow(observed, own_ns, args, &peer);
         }
         let parent = observed.parent.as_deref();
@@ -177,7 +178,8 @@ impl Recorder<'_> {
     }
 
     #[cold]
-    pub(super) fn count_error(self, command: &Command, error: &ReplyError, refused: bool) {
+    pub(super) fn count_error(self, command: &Command, error: &ReplyError, refused: bool, session: &Session) {
+        session.client.meter.failed();
         self.telemetry.meters().error(command.id, fault::code(error), fault::of(command, error));
         if refused {
             self.telemetry.meters().refused(command.id);

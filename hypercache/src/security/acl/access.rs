@@ -116,6 +116,23 @@ impl Selector {
         })
     }
 
+    /// Whether it may read a key.
+    pub fn reads_key(&self, key: &[u8]) -> bool {
+        self.all_keys || self.allows_key(key, true, false)
+    }
+
+    /// Whether it may read every key that matches a glob pattern. Only a rule's `*` can cover a wildcard of the pattern.
+    pub fn reads_pattern(&self, pattern: &str) -> bool {
+        let is_simple = |glob: &[u8]| !glob.iter().any(|byte| b"?[\\".contains(byte));
+        let covers = |rule: &[u8]| match pattern.find(['[', '\\']) {
+            Some(at) => {
+                rule.strip_suffix(b"*").is_some_and(|start| pattern.as_bytes()[..at].starts_with(start))
+            }
+            None => glob::matches(rule, pattern.as_bytes()),
+        };
+        self.all_keys || self.keys.iter().any(|it| it.read && is_simple(&it.pattern) && covers(&it.pattern))
+    }
+
     fn reads_all_keys(&self) -> bool {
         self.all_keys || self.keys.iter().any(|known| known.read && &*known.pattern == b"*")
     }

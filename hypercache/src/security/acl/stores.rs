@@ -104,6 +104,10 @@ impl Stores {
                     return stores.try_for_each(named);
                 }
             }
+            "PREFIXES" => {
+                let is_store = |at: &usize| args[at - 1].eq_ignore_ascii_case(b"STORE");
+                return (2..args.len()).step_by(2).filter(is_store).try_for_each(named);
+            }
             "CLIENT|TRACKING" if args.iter().any(|word| word.eq_ignore_ascii_case(b"BCAST")) => {
                 return Err(None);
             }

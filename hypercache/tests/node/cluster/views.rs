@@ -13,6 +13,7 @@ use crate::cluster::Plan;
 use crate::cluster::folder;
 use crate::cluster::is_well;
 use crate::cluster::status;
+use crate::costs;
 use crate::insight::check_noise_floor;
 use crate::process::TestNode;
 use crate::telemetry_support::wait_for;
@@ -60,6 +61,35 @@ fn check(client: &mut Client, cases: &[(&str, &str, bool)]) {
         let reply = client.text(command);
         assert_eq!(reply.contains(part), *is_expected, "{command}: {part} in {reply}");
     }
+}
+
+#[test]
+fn costs_and_findings_cover_the_cluster() {
+    let mut nodes = start(&Plan::new(3), &["--log-keys", "prefix"]);
+    costs::check_prefixes(&nodes);
+    costs::check_clients(&nodes);
+    costs::check_findings(&nodes);
+    assert_eq!(nodes[1].client().text("CONFIG SET prefix-patterns user:1*"), "OK");
+    wait_for("every node has the pinned pattern", || {
+        let rows = get(&nodes[0], "/api/prefixes");
+        rows["prefixes"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|row| row["pinned"] == true && row["keys"] == 111)
+            .cloned()
+    });
+    assert!(costs::words(&cluster_client(&nodes[0]).run("PREFIXES")).contains("user:1* keys 111 "));
+    nodes[2].signal(Signal::KILL);
+    nodes[2].ended();
+    let diagnosis = get(&nodes[0], "/api/diagnose");
+    let mut findings = diagnosis["findings"].as_array().unwrap().iter();
+    let missing = findings.find(|it| it["kind"] == "node-missing").unwrap();
+    assert_eq!(missing["culprit"], diagnosis["missing_nodes"][0]["node"], "{diagnosis}");
+    check(
+        &mut nodes[0].client(),
+        &[("PREFIXES", "missing-nodes", true), ("CLIENT COSTS", "missing-nodes", true)],
+    );
 }
 
 #[test]

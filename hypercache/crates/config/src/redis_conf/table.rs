@@ -122,6 +122,9 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("latency-monitor-threshold", Parameter(COUNT)),
     ("latency-tracking", Parameter(Kind::YesNo)),
     ("latency-tracking-info-percentiles", Parameter(Kind::Percentiles)),
+    ("prefix-patterns", Parameter(Kind::Patterns)),
+    ("prefix-max-patterns", Parameter(Kind::Integer(1, 256))),
+    ("prefix-samples", Parameter(Kind::Integer(0, 1_000_000_000))),
     // Following a primary.
     ("replicaof slaveof", Special(replicaof::address)),
     ("masteruser primaryuser", Key("replicaof.user")),

@@ -1,5 +1,6 @@
 //! The types of values that the configuration keys do not check themselves.
 
+use crate::parameters::key_patterns;
 use crate::read::boolean;
 use crate::units::Size;
 use crate::yaml::Value;
@@ -17,6 +18,8 @@ pub enum Kind {
     Word(&'static [&'static str]),
     /// Numbers from 0 to 100, separated by spaces.
     Percentiles,
+    /// Glob patterns of keys, separated by spaces.
+    Patterns,
     /// A file name without a directory.
     FileName,
     /// Anything.
@@ -47,6 +50,7 @@ impl Kind {
                 let numbers = numbers.filter(|numbers| numbers.len() <= 64);
                 numbers.map(|it| it.join(" ")).ok_or_else(|| invalid("up to 64 numbers from 0 to 100"))
             }
+            Self::Patterns => key_patterns(text).map(|patterns| patterns.join(" ")),
             Self::FileName if text.is_empty() || text.contains('/') => {
                 Err(invalid("a file name without a directory"))
             }

@@ -477,6 +477,9 @@ impl Evictor {
     /// Tells who is interested, while the shard is locked.
     fn tell(&self, (store, shard): (&Store, usize), entry: &Entry, overdue: bool, now: UnixMillis) {
         self.registry.keep_departure((store, shard), entry.key(), now);
+        if !overdue {
+            store.prefixes().evicted(self.registry.prefix_settings(), entry.key(), now);
+        }
         let interest = self.registry.interests().now();
         if interest.is_none() {
             return;

@@ -8,6 +8,8 @@ const UNITS: &[&str] = &["seconds", "bytes", "ratio", "total", "info"];
 /// Gauges and histograms that count things have no unit.
 const COUNTED: &[&str] = &[
     "hypercache_store_keys",
+    "hypercache_prefix_keys",
+    "hypercache_prefix_keys_without_ttl",
     "hypercache_filter_keys",
     "hypercache_filter_slots",
     "hypercache_pipeline_commands",

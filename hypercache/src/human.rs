@@ -1,4 +1,4 @@
-//! Numbers and times as the console shows them.
+//! Numbers and times for people to read, as the console shows them.
 
 /// What stands where there is nothing to tell.
 pub const NOTHING: &str = "-";

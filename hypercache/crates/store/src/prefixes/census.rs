@@ -1,0 +1,249 @@
+//! Measures the stored keys of each pattern, on the shards that this node leads.
+//!
+//! A large store is sampled: the first keys of a shard in hash order are a uniform sample, and nearly the same one each
+//! time, so differences between two censuses have little noise. The largest keys are counted exactly.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use hashbrown::HashMap;
+use hashbrown::HashSet;
+use hypercache_data::keyspace::Census;
+use hypercache_data::keyspace::Keyspace;
+use hypercache_data::keyspace::biggest::BYTES_MIN;
+use hypercache_data::keyspace::entry::Entry;
+use hypercache_data::keyspace::entry::UnixMillis;
+use hypercache_data::keyspace::shard::Shard;
+use hypercache_data::value::view::TYPE_NAMES;
+use hypercache_system::background::Courtesy;
+
+use crate::Registry;
+use crate::Store;
+use crate::prefixes::Figure;
+use crate::prefixes::Figures;
+use crate::prefixes::classifier::Classifier;
+use crate::prefixes::vocabulary::Origin;
+
+/// A client waits for a census of up to this many keys.
+pub(super) const ON_DEMAND_KEYS_MAX: usize = 20_000;
+/// A census is abandoned if a shard stays locked for this long.
+pub(super) const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The smallest sample. It doubles while a significant pattern's error is above `ERROR_MAX`.
+const SAMPLE_MIN: usize = 200_000;
+const ERROR_MAX: f64 = 0.05;
+const SIGNIFICANT_SHARE: f64 = 0.01;
+/// The pause after a census limits its average speed, to about 0.5 % of a core.
+const KEYS_PER_MS: usize = 20;
+const PAUSE_MIN_MS: u64 = 2_000;
+/// Reads change nothing that `Fingerprint` sees, so an unchanged store is measured this often too.
+const UNCHANGED_PAUSE_MS: u64 = 60_000;
+/// Keys per hold of a shard lock.
+const CHUNK: usize = 128;
+/// Longer keys are classified and reported by their first bytes.
+const KEY_BYTES_MAX: usize = 1024;
+const PATTERNS_MAX: usize = 2048;
+const BIG_KEYS: usize = 8;
+
+/// One of the largest keys of a store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BigKey {
+    /// Its name, which may be truncated.
+    pub key: Box<[u8]>,
+    /// Its type.
+    pub kind: &'static str,
+    /// Its memory.
+    pub bytes: u64,
+}
+
+/// A census is needed when this changes: the sizes, the writes and the settings.
+type Fingerprint = (Census, f64, u64);
+
+/// When a store's next census is due.
+#[derive(Debug, Default)]
+pub(super) struct Schedule {
+    fingerprint: Fingerprint,
+    taken: UnixMillis,
+    pause_ms: u64,
+    /// The sample is `SAMPLE_MIN` doubled this many times.
+    doublings: u32,
+}
+
+impl Schedule {
+    /// Ends the pause.
+    pub(super) fn expedite(&mut self) {
+        self.pause_ms = 0;
+    }
+
+    /// Takes a census if one is due.
+    pub(super) fn refresh(&mut self, store: &Store, registry: &Registry, now: UnixMillis) {
+        let (prefixes, settings) = (store.prefixes(), registry.prefix_settings());
+        if settings.samples() == 0 {
+            return;
+        }
+        let (selected, sizes) = (store.selected(), registry.own_census(store));
+        let (writes, is_new) =
+            prefixes.with_table(settings, |table| (table.writes(), table.measured.is_none()));
+        let (fingerprint, elapsed) = ((sizes, writes, settings.version()), now.abs_diff(self.taken));
+        if !is_new && fingerprint == self.fingerprint && elapsed < UNCHANGED_PAUSE_MS.max(self.pause_ms) {
+            return prefixes.with_table(settings, |table| table.confirm(now));
+        }
+        let has_doubled =
+            sizes.keys > 2 * self.fingerprint.0.keys || 2 * sizes.keys < self.fingerprint.0.keys;
+        if !is_new && !has_doubled && elapsed < self.pause_ms {
+            return;
+        }
+        // The table's lock must not be held by this thread, which has a low priority, so it learns on a clone.
+        let classifier = prefixes.with_table(settings, |table| table.classifier.clone());
+        let (version, sample) = (classifier.vocabulary.version(), SAMPLE_MIN << self.doublings);
+        let share = sample as f64 / sizes.keys.max(1) as f64;
+        let Some(mut count) = Count::take(store, registry, classifier, share, now) else { return };
+        let has_learned = count.classifier.vocabulary.version() != version;
+        if has_learned {
+            // The first keys were classified without what the later ones taught.
+            let Some(again) = Count::take(store, registry, count.classifier, share, now) else { return };
+            count = again;
+        }
+        let error = count.worst_error();
+        if error > ERROR_MAX {
+            self.doublings += 1;
+        } else if error < ERROR_MAX / 2.0 {
+            self.doublings = self.doublings.saturating_sub(1);
+        }
+        let visited = sample.min(sizes.keys) * if has_learned { 2 } else { 1 };
+        (self.fingerprint, self.taken) = (fingerprint, now);
+        self.pause_ms = PAUSE_MIN_MS.max((visited / KEYS_PER_MS) as u64);
+        if store.selected() == selected {
+            prefixes.with_table(settings, |table| {
+                if has_learned {
+                    table.classifier.vocabulary.adopt(&count.classifier.vocabulary);
+                }
+                table.set_stored(count.found, count.unlisted, count.big_keys, now);
+            });
+        }
+    }
+}
+
+/// What is copied from an entry while its shard is locked.
+struct Copied {
+    /// Where its key ends in `Count::keys`.
+    end: usize,
+    bytes: usize,
+    has_ttl: bool,
+    was_read: bool,
+    weight: f64,
+}
+
+/// One census.
+#[derive(Default)]
+struct Count {
+    classifier: Classifier,
+    found: HashMap<String, Figures>,
+    unlisted: Figures,
+    big_keys: Vec<BigKey>,
+    keys: Vec<u8>,
+    copied: Vec<Copied>,
+}
+
+impl Count {
+    /// Visits `share` of the keys. Returns none if a shard stays locked.
+    fn take(
+        store: &Store,
+        registry: &Registry,
+        classifier: Classifier,
+        share: f64,
+        now: UnixMillis,
+    ) -> Option<Self> {
+        let (mut count, mut courtesy) = (Self { classifier, ..Self::default() }, Courtesy::begin());
+        let keyspace = store.keyspace();
+        for at in (0..keyspace.shards()).filter(|at| registry.leads(store, *at)) {
+            let sizes = keyspace.census_of(at);
+            if sizes.keys == 0 {
+                continue;
+            }
+            let wanted = ((sizes.keys as f64 * share).ceil() as usize).max(CHUNK);
+            let weight = (sizes.keys as f64 / wanted as f64).max(1.0);
+            let mut left = if weight > 1.0 { wanted } else { 2 * sizes.keys + CHUNK };
+            let exact = count.copy_biggest(keyspace, &*keyspace.try_lock_for(at, LOCK_TIMEOUT)?, now);
+            let mut position = Some(keyspace.first_position(at));
+            while let Some(from) = position.filter(|_| left > 0) {
+                position = keyspace.try_lock_for(at, LOCK_TIMEOUT)?.scan(from, left.min(CHUNK), |seen| {
+                    left = left.saturating_sub(1);
+                    if seen.footprint() < BYTES_MIN || !exact.contains(&keyspace.hashed(seen.key()).hash) {
+                        count.copy(&seen, seen.deadline().is_some(), weight);
+                    }
+                });
+                count.classify(sizes.table_bytes as f64 / sizes.keys as f64, &mut courtesy);
+            }
+        }
+        Some(count)
+    }
+
+    /// Counts a shard's largest keys exactly, and returns their hashes.
+    fn copy_biggest(&mut self, keyspace: &Keyspace, shard: &Shard, now: UnixMillis) -> HashSet<u64> {
+        let mut hashes = HashSet::new();
+        for (index, kind) in TYPE_NAMES.into_iter().enumerate() {
+            shard.visit_biggest(index, now, |entry| {
+                let bytes = entry.footprint();
+                if bytes < BYTES_MIN || !hashes.insert(keyspace.hashed(entry.key()).hash) {
+                    return;
+                }
+                self.copy(entry, shard.deadline(entry).is_some(), 1.0);
+                if self.big_keys.get(BIG_KEYS - 1).is_none_or(|smallest| smallest.bytes < bytes as u64) {
+                    self.big_keys.push(BigKey { key: name(entry).into(), kind, bytes: bytes as u64 });
+                    self.big_keys.sort_unstable_by_key(|key| Reverse(key.bytes));
+                    self.big_keys.truncate(BIG_KEYS);
+                }
+            });
+        }
+        hashes
+    }
+
+    fn copy(&mut self, entry: &Entry, has_ttl: bool, weight: f64) {
+        self.keys.extend_from_slice(name(entry));
+        let (end, bytes, was_read) = (self.keys.len(), entry.footprint(), entry.hits() > 0);
+        self.copied.push(Copied { end, bytes, has_ttl, was_read, weight });
+    }
+
+    /// Counts the copied entries. `overhead` is a key's share of its shard's tables.
+    fn classify(&mut self, overhead: f64, courtesy: &mut Courtesy) {
+        let mut start = 0;
+        for Copied { end, bytes, has_ttl, was_read, weight } in self.copied.drain(..) {
+            let pattern = self.classifier.pattern(&self.keys[start..end], Origin::Survey);
+            let figures = if self.found.len() < PATTERNS_MAX {
+                self.found.entry_ref(pattern).or_default()
+            } else {
+                self.found.get_mut(pattern).unwrap_or(&mut self.unlisted)
+            };
+            let memory = bytes as f64 + overhead;
+            figures[Figure::Keys].add(1.0, weight, 1);
+            figures[Figure::Memory].add(memory, weight, 1);
+            if !has_ttl {
+                figures[Figure::KeysWithoutTtl].add(1.0, weight, 1);
+                figures[Figure::MemoryWithoutTtl].add(memory, weight, 1);
+            }
+            if !was_read {
+                figures[Figure::UnreadKeys].add(1.0, weight, 1);
+            }
+            start = end;
+        }
+        self.keys.clear();
+        courtesy.step();
+    }
+
+    /// The largest relative error among the significant patterns.
+    fn worst_error(&self) -> f64 {
+        let worst = |figure: Figure| {
+            let estimates = self.found.values().map(|figures| figures[figure]);
+            let total = self.unlisted[figure].value + estimates.clone().map(|it| it.value).sum::<f64>();
+            let significant = estimates.filter(|estimate| estimate.value >= total * SIGNIFICANT_SHARE);
+            significant.map(|estimate| estimate.relative_error()).fold(0.0, f64::max)
+        };
+        worst(Figure::Keys).max(worst(Figure::Memory))
+    }
+}
+
+fn name(entry: &Entry) -> &[u8] {
+    let key = entry.key();
+    &key[..key.len().min(KEY_BYTES_MAX)]
+}

@@ -1,0 +1,155 @@
+//! What is counted for a pattern.
+
+use std::ops::Index;
+use std::ops::IndexMut;
+
+/// The time constant of recent rates, in seconds. Seven eighths of a rate come from the last two of these periods.
+const SMOOTHING_SECONDS: f64 = 10.0;
+
+/// One number about a pattern.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Figure {
+    /// Stored keys.
+    Keys,
+    /// Their memory, with their share of the hash tables.
+    Memory,
+    /// Stored keys that never expire.
+    KeysWithoutTtl,
+    /// Their memory.
+    MemoryWithoutTtl,
+    /// Stored keys that were not read since they were written.
+    UnreadKeys,
+    /// Accesses by read-only commands.
+    Reads,
+    /// Accesses by write commands.
+    Writes,
+    /// The writes whose reply says nothing about the key's value.
+    BlindWrites,
+    /// Lookups that found their key.
+    Hits,
+    /// Lookups of keys that are not known to have existed.
+    MissesNeverSeen,
+    /// Lookups of deleted keys.
+    MissesDeleted,
+    /// Lookups of expired keys.
+    MissesExpired,
+    /// Lookups of evicted keys.
+    MissesEvicted,
+    /// Evicted keys.
+    Evictions,
+    /// Bytes of requests and replies.
+    Bytes,
+    /// Execution time in seconds.
+    Cpu,
+}
+
+impl Figure {
+    /// The number of figures.
+    pub const COUNT: usize = Self::Cpu as usize + 1;
+    /// The misses, in the order of the telemetry's miss reasons.
+    pub const MISSES: [Self; 4] =
+        [Self::MissesNeverSeen, Self::MissesDeleted, Self::MissesExpired, Self::MissesEvicted];
+    /// The figures before this index come from the census. The others only grow.
+    pub(super) const STORED: usize = Self::Reads as usize;
+}
+
+/// A Horvitz-Thompson estimate of a sum.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Estimate {
+    /// The sum.
+    pub value: f64,
+    /// Its estimated variance; 0 if every event was counted.
+    pub variance: f64,
+}
+
+impl Estimate {
+    /// Adds an amount that was sampled with probability `1 / weight`, together with `group - 1` others.
+    #[inline]
+    pub fn add(&mut self, amount: f64, weight: f64, group: usize) {
+        self.value += amount * weight;
+        self.variance += amount * amount * weight * (weight - 1.0) * group as f64;
+    }
+
+    /// Adds an independent estimate.
+    pub fn merge(&mut self, other: Self) {
+        self.value += other.value;
+        self.variance += other.variance;
+    }
+
+    /// Half the width of the 95 % confidence interval.
+    pub fn margin(self) -> f64 {
+        1.96 * self.variance.sqrt()
+    }
+
+    /// The margin as a share of the value.
+    pub fn relative_error(self) -> f64 {
+        if self.value > 0.0 { self.margin() / self.value } else { 0.0 }
+    }
+}
+
+/// A `T` for each figure.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct ByFigure<T>(pub [T; Figure::COUNT]);
+
+/// The figures of a pattern.
+pub type Figures = ByFigure<Estimate>;
+/// Their recent growth per second; 0 for the figures of the census.
+pub type Rates = ByFigure<f64>;
+
+impl Figures {
+    /// Adds the figures of other keys.
+    pub fn merge(&mut self, other: &Self) {
+        self.0.iter_mut().zip(other.0).for_each(|(sum, more)| sum.merge(more));
+    }
+
+    /// The misses for all reasons.
+    pub fn misses(&self) -> Estimate {
+        let mut sum = Estimate::default();
+        Figure::MISSES.into_iter().for_each(|figure| sum.merge(self[figure]));
+        sum
+    }
+}
+
+impl Rates {
+    /// Adds the rates of other keys.
+    pub fn merge(&mut self, other: &Self) {
+        self.0.iter_mut().zip(other.0).for_each(|(sum, more)| *sum += more);
+    }
+
+    /// Reads and writes.
+    pub fn accesses(&self) -> f64 {
+        self[Figure::Reads] + self[Figure::Writes]
+    }
+
+    /// The misses for all reasons.
+    pub fn misses(&self) -> f64 {
+        Figure::MISSES.into_iter().map(|figure| self[figure]).sum()
+    }
+
+    /// Hits and misses.
+    pub fn lookups(&self) -> f64 {
+        self[Figure::Hits] + self.misses()
+    }
+}
+
+impl<T> Index<Figure> for ByFigure<T> {
+    type Output = T;
+
+    #[inline]
+    fn index(&self, figure: Figure) -> &T {
+        &self.0[figure as usize]
+    }
+}
+
+impl<T> IndexMut<Figure> for ByFigure<T> {
+    #[inline]
+    fn index_mut(&mut self, figure: Figure) -> &mut T {
+        &mut self.0[figure as usize]
+    }
+}
+
+/// The moving average of a rate, after `amount` was counted in the last `seconds`, which must be positive.
+pub fn smooth(rate: f64, amount: f64, seconds: f64) -> f64 {
+    let rate = rate + (amount / seconds - rate) * (1.0 - (-seconds / SMOOTHING_SECONDS).exp());
+    if rate < 1e-9 { 0.0 } else { rate }
+}

@@ -1,0 +1,73 @@
+//! The settings of the statistics by pattern, which apply to all stores.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Acquire;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::Release;
+
+use arc_swap::ArcSwap;
+
+/// The settings, which can change at runtime.
+#[derive(Debug)]
+pub struct Settings {
+    pinned: ArcSwap<Vec<Box<str>>>,
+    patterns_max: AtomicUsize,
+    samples: AtomicU64,
+    /// Changes with `pinned` and `patterns_max`; never 0.
+    version: AtomicU64,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            pinned: ArcSwap::default(),
+            patterns_max: 64.into(),
+            samples: Self::SAMPLES.into(),
+            version: 1.into(),
+        }
+    }
+}
+
+impl Settings {
+    /// The default sampling budget, which gives a pattern with 1 % of the traffic an error under 5 %.
+    pub const SAMPLES: u64 = 200_000;
+
+    /// The operator's glob patterns. The first that matches a key replaces its discovered pattern.
+    pub fn pinned(&self) -> Arc<Vec<Box<str>>> {
+        self.pinned.load_full()
+    }
+
+    /// Replaces the pinned patterns.
+    pub fn pin(&self, patterns: Vec<Box<str>>) {
+        self.pinned.store(Arc::new(patterns));
+        self.version.fetch_add(1, Release);
+    }
+
+    /// The most patterns that a store lists.
+    pub fn patterns_max(&self) -> usize {
+        self.patterns_max.load(Relaxed)
+    }
+
+    /// Changes the most patterns that a store lists.
+    pub fn set_patterns_max(&self, patterns: usize) {
+        self.patterns_max.store(patterns, Relaxed);
+        self.version.fetch_add(1, Release);
+    }
+
+    /// The budget of each `Sampler`. 0 disables sampling and the census.
+    #[inline]
+    pub fn samples(&self) -> u64 {
+        self.samples.load(Relaxed)
+    }
+
+    /// Changes the sampling budget.
+    pub fn set_samples(&self, samples: u64) {
+        self.samples.store(samples, Relaxed);
+    }
+
+    pub(super) fn version(&self) -> u64 {
+        self.version.load(Acquire)
+    }
+}

@@ -1,0 +1,245 @@
+//! What clients cost, by client name, ACL user and library.
+//!
+//! A connection counts in its own `Meter`. The `Ledger` collects the meters once per second and when a connection
+//! closes, so the figures are exact. Usage goes to the identity that the connection has at that moment.
+
+use std::net::IpAddr;
+use std::time::Duration;
+use std::time::Instant;
+
+use hashbrown::HashMap;
+use parking_lot::Mutex;
+use serde::Deserialize;
+use serde::Serialize;
+
+use crate::client::Client;
+use crate::client::meter::Amounts;
+use crate::client::meter::Measure;
+use crate::store::prefixes::OTHER;
+use crate::store::prefixes::smooth;
+
+/// The identities that are listed. The rest count under the name `other`.
+pub const ACCOUNTS_MAX: usize = 64;
+/// An account is not replaced before this age, which limits how fast metric series can change.
+const PROTECTED: Duration = Duration::from_secs(300);
+/// The execution time that a command or a new connection is worth when accounts are compared, in nanoseconds.
+const COMMAND_NS: f64 = 1e3;
+const CONNECTION_NS: f64 = 50e3;
+const LABEL_BYTES_MAX: usize = 128;
+const EXPENSIVE_COMMANDS_MAX: usize = 8;
+
+/// Who a client is. A part that it has not set is empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Owner {
+    /// `CLIENT SETNAME`.
+    pub name: String,
+    /// The ACL user.
+    pub user: String,
+    /// `CLIENT SETINFO LIB-NAME`.
+    pub library: String,
+}
+
+impl Owner {
+    fn of(client: &Client) -> Self {
+        let label = |text: Option<&str>| {
+            text.map_or("", |text| &text[..text.floor_char_boundary(LABEL_BYTES_MAX)]).to_owned()
+        };
+        let user = label(client.user().as_deref());
+        let labels = client.labels();
+        Self { name: label(labels.name.as_deref()), user, library: label(labels.library.as_deref()) }
+    }
+
+    fn other() -> Self {
+        Self { name: OTHER.to_owned(), ..Self::default() }
+    }
+}
+
+/// The executions of one command that took long.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Expensive {
+    /// The command's name.
+    pub command: String,
+    /// Recent nanoseconds per second.
+    pub execution_rate: f64,
+    /// Recent executions per second.
+    pub call_rate: f64,
+    /// Nanoseconds and executions since the last tick.
+    #[serde(skip)]
+    pending: (u64, u64),
+}
+
+/// The usage of one `Owner` on one node.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Account {
+    /// The totals since the owner was listed.
+    pub totals: Amounts<u64>,
+    /// Their recent growth per second.
+    pub rates: Amounts<f64>,
+    /// Where the latest connection or expensive command came from.
+    pub address: Option<IpAddr>,
+    /// The commands that recently took long.
+    pub expensive: Vec<Expensive>,
+    #[serde(skip)]
+    previous: Amounts<u64>,
+    #[serde(skip)]
+    since: Option<Instant>,
+}
+
+/// The accounts of one node.
+#[derive(Debug, Default)]
+pub struct Ledger(Mutex<Accounts>);
+
+#[derive(Debug, Default)]
+struct Accounts {
+    listed: HashMap<Owner, Account>,
+    ticked: Option<Instant>,
+}
+
+impl Ledger {
+    /// Adds what a connection has used since the last call.
+    pub fn collect(&self, client: &Client) {
+        self.add(client, 1);
+    }
+
+    /// Adds what an HTTP request has used. Its client is not a connection.
+    pub fn collect_request(&self, client: &Client) {
+        self.add(client, 0);
+    }
+
+    fn add(&self, client: &Client, connections: u64) {
+        let mut collected = client.meter.collected.lock();
+        let (traffic, [execution, errors, slow]) = (client.traffic(), client.meter.read());
+        let now =
+            [traffic.commands, execution, traffic.bytes_in, traffic.bytes_out, errors, slow, connections];
+        let before = std::mem::replace(&mut *collected, now);
+        if before == now {
+            return;
+        }
+        let new: Amounts<u64> = std::array::from_fn(|at| now[at].saturating_sub(before[at]));
+        let (owner, mut accounts) = (Owner::of(client), self.0.lock());
+        let account = accounts.of(owner, cost(new.map(|amount| amount as f64)), PROTECTED);
+        account.totals.iter_mut().zip(new).for_each(|(total, amount)| *total += amount);
+        if new[Measure::Connections as usize] > 0 || account.address.is_none() {
+            account.address = Some(client.address.ip());
+        }
+    }
+
+    /// Notes a command that took long. Its time is also in the client's meter.
+    #[cold]
+    pub fn note_expensive(&self, client: &Client, command: &str, ns: u64) {
+        let (owner, mut accounts) = (Owner::of(client), self.0.lock());
+        let account = accounts.of(owner, ns as f64, Duration::ZERO);
+        account.address = Some(client.address.ip());
+        let known = &mut account.expensive;
+        let at = known.iter().position(|it| it.command == command).unwrap_or_else(|| {
+            let weight = |it: &Expensive| it.execution_rate + it.pending.0 as f64;
+            known.sort_unstable_by(|left, right| weight(right).total_cmp(&weight(left)));
+            known.truncate(EXPENSIVE_COMMANDS_MAX - 1);
+            known.push(Expensive { command: command.to_owned(), ..Expensive::default() });
+            known.len() - 1
+        });
+        known[at].pending = (known[at].pending.0 + ns, known[at].pending.1 + 1);
+    }
+
+    /// Updates the rates. Call it once per second, after collecting all connections.
+    pub fn tick(&self, now: Instant) {
+        let mut accounts = self.0.lock();
+        let seconds =
+            accounts.ticked.replace(now).map_or(1.0, |before| (now - before).as_secs_f64().max(1e-3));
+        for account in accounts.listed.values_mut() {
+            let previous = std::mem::replace(&mut account.previous, account.totals);
+            for ((rate, total), previous) in account.rates.iter_mut().zip(account.totals).zip(previous) {
+                *rate = smooth(*rate, (total - previous) as f64, seconds);
+            }
+            account.expensive.retain_mut(|it| {
+                let (ns, calls) = std::mem::take(&mut it.pending);
+                it.execution_rate = smooth(it.execution_rate, ns as f64, seconds);
+                it.call_rate = smooth(it.call_rate, calls as f64, seconds);
+                it.call_rate > 0.0
+            });
+        }
+    }
+
+    /// All accounts, in no order.
+    pub fn accounts(&self) -> Vec<(Owner, Account)> {
+        self.0.lock().listed.iter().map(|(owner, account)| (owner.clone(), account.clone())).collect()
+    }
+}
+
+/// One number for the load that usage causes, in nanoseconds.
+fn cost(amounts: Amounts<f64>) -> f64 {
+    amounts[Measure::Execution as usize]
+        + amounts[Measure::Commands as usize] * COMMAND_NS
+        + amounts[Measure::Connections as usize] * CONNECTION_NS
+}
+
+impl Accounts {
+    /// The account for usage of this cost. In a full list, it replaces an account that costs less than half as much per
+    /// second and is older than `protected`.
+    fn of(&mut self, mut owner: Owner, new_cost: f64, protected: Duration) -> &mut Account {
+        if !self.listed.contains_key(&owner) {
+            let other = Owner::other();
+            if self.listed.len() - usize::from(self.listed.contains_key(&other)) >= ACCOUNTS_MAX {
+                let has_rates = |since: Instant| self.ticked.is_some_and(|ticked| since + protected < ticked);
+                let old = self
+                    .listed
+                    .iter()
+                    .filter(|(owner, it)| **owner != other && it.since.is_some_and(has_rates));
+                let weakest =
+                    old.map(|(owner, it)| (cost(it.rates), owner)).min_by(|a, b| a.0.total_cmp(&b.0));
+                match weakest.filter(|(cost, _)| cost * 2.0 < new_cost).map(|(_, owner)| owner.clone()) {
+                    Some(weakest) => drop(self.listed.remove(&weakest)),
+                    None => owner = other,
+                }
+            }
+        }
+        self.listed
+            .entry(owner)
+            .or_insert_with(|| Account { since: Some(Instant::now()), ..Account::default() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use super::*;
+
+    fn client(name: &str) -> Client {
+        let address = SocketAddr::from(([127, 0, 0, 1], 1));
+        let client = Client::new(1, address, address);
+        client.set_name(Some(name.into()));
+        client
+    }
+
+    fn totals(ledger: &Ledger, name: &str) -> Option<Amounts<u64>> {
+        ledger.accounts().into_iter().find(|(owner, _)| owner.name == name).map(|(_, account)| account.totals)
+    }
+
+    #[test]
+    fn usage_is_counted_once_and_follows_a_renamed_client() {
+        let (ledger, client) = (Ledger::default(), client("web"));
+        client.meter.executed(500);
+        client.meter.failed();
+        ledger.collect(&client);
+        ledger.collect(&client);
+        client.set_name(Some("worker".into()));
+        client.meter.was_slow();
+        ledger.collect(&client);
+        assert_eq!(totals(&ledger, "web"), Some([0, 500, 0, 0, 1, 0, 1]));
+        assert_eq!(totals(&ledger, "worker"), Some([0, 0, 0, 0, 0, 1, 0]));
+    }
+
+    #[test]
+    fn the_list_is_bounded_and_an_expensive_client_gets_a_place() {
+        let ledger = Ledger::default();
+        (0..1000).for_each(|number| ledger.collect(&client(&format!("job-{number}"))));
+        assert_eq!(ledger.accounts().len(), ACCOUNTS_MAX + 1);
+        assert_eq!(totals(&ledger, OTHER).unwrap()[Measure::Connections as usize], 1000 - 64);
+        ledger.tick(Instant::now() + Duration::from_secs(1));
+        ledger.collect(&client("late"));
+        ledger.note_expensive(&client("report"), "KEYS", 80_000_000);
+        assert_eq!(ledger.accounts().len(), ACCOUNTS_MAX + 1);
+        assert!(totals(&ledger, "late").is_none() && totals(&ledger, "report").is_some());
+    }
+}

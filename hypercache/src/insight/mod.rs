@@ -1,0 +1,102 @@
+//! Names the culprit: costs by key pattern and by client, and the findings of `DIAGNOSE`.
+//!
+//! Each node measures its own part all the time. A request surveys the nodes, merges their parts, and removes what its
+//! user may not see. RESP and HTTP share the result, a `Document`.
+
+pub mod clients;
+pub mod diagnosis;
+mod document;
+mod evidence;
+mod metrics;
+mod monitor;
+pub mod prefixes;
+mod rules;
+mod viewer;
+
+pub use document::Document;
+pub use monitor::MonitorThread;
+pub use viewer::Viewer;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::client::Clients;
+use crate::cluster::Cluster;
+use crate::diagnostics::Diagnostics;
+use crate::durability::Durability;
+use crate::insight::monitor::Readings;
+use crate::store::Registry;
+use crate::store::Store;
+use crate::survey::Query;
+use crate::survey::Responder;
+use crate::survey::Survey;
+use crate::telemetry::Telemetry;
+
+/// The components that the reports read.
+pub struct Sources {
+    /// The stores.
+    pub registry: Arc<Registry>,
+    /// The connected clients and their ledger.
+    pub clients: Arc<Clients>,
+    /// The slow log.
+    pub diagnostics: Arc<Diagnostics>,
+    /// The WAL and the replicas.
+    pub durability: Arc<Durability>,
+    /// The traces of slow commands, and the redaction of keys.
+    pub telemetry: Telemetry,
+    /// None on a standalone node.
+    pub cluster: Option<Arc<Cluster>>,
+}
+
+/// One node's part of the reports.
+pub struct Insight {
+    sources: Sources,
+    readings: Mutex<Readings>,
+}
+
+impl Insight {
+    /// Starts to attribute execution time and to export metrics. Rates need a `MonitorThread`.
+    pub fn new(sources: Sources) -> Arc<Self> {
+        sources.diagnostics.costs.attribute_to(&sources.registry, &sources.clients);
+        let insight = Arc::new(Self { sources, readings: Mutex::default() });
+        metrics::export(&insight);
+        insight
+    }
+
+    /// For a standalone node without a WAL.
+    #[cfg(test)]
+    pub fn fixture(
+        (registry, clients): (&Arc<Registry>, &Arc<Clients>),
+        diagnostics: &Arc<Diagnostics>,
+        telemetry: &Telemetry,
+    ) -> Arc<Self> {
+        Self::new(Sources {
+            registry: Arc::clone(registry),
+            clients: Arc::clone(clients),
+            diagnostics: Arc::clone(diagnostics),
+            durability: Arc::default(),
+            telemetry: telemetry.clone(),
+            cluster: None,
+        })
+    }
+
+    /// Adds the queries that other nodes send.
+    pub fn register(self: &Arc<Self>, responder: Responder) -> Responder {
+        responder
+            .with::<prefixes::Request>(self)
+            .with::<clients::Request>(self)
+            .with::<diagnosis::Request>(self)
+    }
+
+    /// The stores that clients can see.
+    fn stores(&self) -> impl Iterator<Item = &Store> {
+        self.sources.registry.all().filter(|store| !store.is_shadow())
+    }
+}
+
+/// A request that every node answers, and whose answers merge into one document.
+pub trait Report: Query<Source = Insight> {
+    /// Merges the answers. The caller adds which nodes are missing.
+    fn document(&self, survey: &Survey<Self::Reply>, viewer: &Viewer) -> Document;
+}

@@ -1,0 +1,47 @@
+//! What the user of a request may see of a report.
+
+use std::sync::Arc;
+
+use crate::client::identity::Identity;
+use crate::security::Authenticator;
+use crate::security::acl::selector::Selector;
+use crate::security::acl::users::User;
+use crate::store::Registry;
+use crate::store::prefixes::OTHER;
+
+/// A user's rules when the request began.
+pub struct Viewer {
+    user: Arc<User>,
+    registry: Arc<Registry>,
+}
+
+impl Viewer {
+    /// The viewer of a session or an HTTP request.
+    pub fn new(
+        authenticator: &Authenticator,
+        user: Option<&Arc<Identity>>,
+        registry: &Arc<Registry>,
+    ) -> Self {
+        Self { user: authenticator.users().of(user), registry: Arc::clone(registry) }
+    }
+
+    pub(super) fn sees_store(&self, store: &str) -> bool {
+        self.any(store, |_| true)
+    }
+
+    pub(super) fn sees_key(&self, store: &str, key: &[u8]) -> bool {
+        self.any(store, |selector| selector.reads_key(key))
+    }
+
+    /// Whether the user may read every key of a pattern.
+    pub(super) fn sees_pattern(&self, store: &str, pattern: &str) -> bool {
+        self.any(store, |selector| selector.reads_pattern(if pattern == OTHER { "*" } else { pattern }))
+    }
+
+    fn any(&self, store: &str, allows: impl Fn(&Selector) -> bool) -> bool {
+        let store = self.registry.find_by_name(store);
+        let has_store =
+            |it: &&Selector| it.allows_all_stores() || store.is_some_and(|store| it.allows_store(store));
+        self.user.account.selectors().iter().filter(has_store).any(allows)
+    }
+}
