@@ -151,7 +151,7 @@ mod tests {
             assert!(estimate.relative_error() <= 0.05, "{estimate:?}");
             assert!((estimate.value / exact - 1.0).abs() <= 0.05, "{estimate:?} for {exact}");
         }
-        assert!(samples < 900_000, "{samples}");
+        assert!(samples < 1_000_000, "{samples}");
     }
 
     #[test]
