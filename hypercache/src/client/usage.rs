@@ -22,6 +22,8 @@ use crate::store::prefixes::smooth;
 pub const ACCOUNTS_MAX: usize = 64;
 /// An account is not replaced before this age, which limits how fast metric series can change.
 const PROTECTED: Duration = Duration::from_secs(300);
+/// Unless the new client costs this much at once, in nanoseconds.
+const URGENT_NS: f64 = 50e6;
 /// The execution time that a command or a new connection is worth when accounts are compared, in nanoseconds.
 const COMMAND_NS: f64 = 1e3;
 const CONNECTION_NS: f64 = 50e3;
@@ -54,7 +56,7 @@ impl Owner {
     }
 }
 
-/// The executions of one command that took long.
+/// The executions of one command that were expensive.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Expensive {
     /// The command's name.
@@ -77,7 +79,7 @@ pub struct Account {
     pub rates: Amounts<f64>,
     /// Where the latest connection or expensive command came from.
     pub address: Option<IpAddr>,
-    /// The commands that recently took long.
+    /// The commands that were recently expensive; only in `Ledger::expensive`.
     pub expensive: Vec<Expensive>,
     #[serde(skip)]
     previous: Amounts<u64>,
@@ -87,7 +89,13 @@ pub struct Account {
 
 /// The accounts of one node.
 #[derive(Debug, Default)]
-pub struct Ledger(Mutex<Accounts>);
+pub struct Ledger {
+    /// The usage of the clients that are connected to this node.
+    usage: Mutex<Accounts>,
+    /// The expensive commands that have run on this node. A forwarded command does not carry its client's library, so
+    /// these owners have none.
+    expensive: Mutex<Accounts>,
+}
 
 #[derive(Debug, Default)]
 struct Accounts {
@@ -116,19 +124,22 @@ impl Ledger {
             return;
         }
         let new: Amounts<u64> = std::array::from_fn(|at| now[at].saturating_sub(before[at]));
-        let (owner, mut accounts) = (Owner::of(client), self.0.lock());
-        let account = accounts.of(owner, cost(new.map(|amount| amount as f64)), PROTECTED);
+        let (owner, mut accounts) = (Owner::of(client), self.usage.lock());
+        let cost = cost(new.map(|amount| amount as f64));
+        let account = accounts.of(owner, cost, if cost >= URGENT_NS { Duration::ZERO } else { PROTECTED });
         account.totals.iter_mut().zip(new).for_each(|(total, amount)| *total += amount);
         if new[Measure::Connections as usize] > 0 || account.address.is_none() {
             account.address = Some(client.address.ip());
         }
     }
 
-    /// Notes a command that took long. Its time is also in the client's meter.
+    /// Notes a command that has used much CPU time on this node.
     #[cold]
     pub fn note_expensive(&self, client: &Client, command: &str, ns: u64) {
-        let (owner, mut accounts) = (Owner::of(client), self.0.lock());
+        let (owner, mut accounts) =
+            (Owner { library: String::new(), ..Owner::of(client) }, self.expensive.lock());
         let account = accounts.of(owner, ns as f64, Duration::ZERO);
+        account.totals[Measure::Execution as usize] += ns;
         account.address = Some(client.address.ip());
         let known = &mut account.expensive;
         let at = known.iter().position(|it| it.command == command).unwrap_or_else(|| {
@@ -143,10 +154,32 @@ impl Ledger {
 
     /// Updates the rates. Call it once per second, after collecting all connections.
     pub fn tick(&self, now: Instant) {
-        let mut accounts = self.0.lock();
-        let seconds =
-            accounts.ticked.replace(now).map_or(1.0, |before| (now - before).as_secs_f64().max(1e-3));
-        for account in accounts.listed.values_mut() {
+        self.usage.lock().tick(now);
+        self.expensive.lock().tick(now);
+    }
+
+    /// The usage of each owner, in no order.
+    pub fn accounts(&self) -> Vec<(Owner, Account)> {
+        self.usage.lock().listed.clone().into_iter().collect()
+    }
+
+    /// The expensive commands of each owner, in no order.
+    pub fn expensive(&self) -> Vec<(Owner, Account)> {
+        self.expensive.lock().listed.clone().into_iter().collect()
+    }
+}
+
+/// One number for the load that usage causes, in nanoseconds.
+fn cost(amounts: Amounts<f64>) -> f64 {
+    amounts[Measure::Execution as usize]
+        + amounts[Measure::Commands as usize] * COMMAND_NS
+        + amounts[Measure::Connections as usize] * CONNECTION_NS
+}
+
+impl Accounts {
+    fn tick(&mut self, now: Instant) {
+        let seconds = self.ticked.replace(now).map_or(1.0, |before| (now - before).as_secs_f64().max(1e-3));
+        for account in self.listed.values_mut() {
             let previous = std::mem::replace(&mut account.previous, account.totals);
             for ((rate, total), previous) in account.rates.iter_mut().zip(account.totals).zip(previous) {
                 *rate = smooth(*rate, (total - previous) as f64, seconds);
@@ -160,20 +193,6 @@ impl Ledger {
         }
     }
 
-    /// All accounts, in no order.
-    pub fn accounts(&self) -> Vec<(Owner, Account)> {
-        self.0.lock().listed.iter().map(|(owner, account)| (owner.clone(), account.clone())).collect()
-    }
-}
-
-/// One number for the load that usage causes, in nanoseconds.
-fn cost(amounts: Amounts<f64>) -> f64 {
-    amounts[Measure::Execution as usize]
-        + amounts[Measure::Commands as usize] * COMMAND_NS
-        + amounts[Measure::Connections as usize] * CONNECTION_NS
-}
-
-impl Accounts {
     /// The account for usage of this cost. In a full list, it replaces an account that costs less than half as much per
     /// second and is older than `protected`.
     fn of(&mut self, mut owner: Owner, new_cost: f64, protected: Duration) -> &mut Account {
@@ -238,7 +257,9 @@ mod tests {
         assert_eq!(totals(&ledger, OTHER).unwrap()[Measure::Connections as usize], 1000 - 64);
         ledger.tick(Instant::now() + Duration::from_secs(1));
         ledger.collect(&client("late"));
-        ledger.note_expensive(&client("report"), "KEYS", 80_000_000);
+        let report = client("report");
+        report.meter.executed(80_000_000);
+        ledger.collect(&report);
         assert_eq!(ledger.accounts().len(), ACCOUNTS_MAX + 1);
         assert!(totals(&ledger, "late").is_none() && totals(&ledger, "report").is_some());
     }

@@ -120,8 +120,7 @@ impl<E: Executor> Executor for Observed<E> {
         // As on the leader, a write that finds no room is rejected rather than failed.
         session.called = !result.as_ref().is_err_and(|error| *error == OUT_OF_MEMORY);
         let stage = if session.called { Stage::Executed } else { Stage::Refused };
-        let lock_wait_ns = || result.as_ref().map_or(0, |done| done.effects.lock_wait_ns);
-        self.diagnostics.costs.charge(call, session, remote.execution_ns, lock_wait_ns);
+        session.client.meter.executed(remote.execution_ns);
         let (deferred, execution_ns) = (session.defer(), remote.execution_ns);
         deferred.waited.extend(remote.waited);
         if let Some(observed) = deferred.next_forwarded() {
@@ -159,8 +158,8 @@ impl<E> Observed<E> {
         took: &Took,
         reply_bytes: usize,
     ) {
-        let lock_wait_ns = || result.as_ref().map_or(0, |done| done.effects.lock_wait_ns);
-        self.diagnostics.costs.charge(call, session, took.execution_ns, lock_wait_ns);
+        session.client.meter.executed(took.execution_ns);
+        self.diagnostics.costs.judge(call, session, took.execution_ns);
         if session.defers {
             return self.defer(call, session, result, took, reply_bytes);
         }

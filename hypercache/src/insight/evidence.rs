@@ -31,6 +31,7 @@ const TRACE_AGE_MS: u64 = 60_000;
 pub struct Evidence {
     pub(super) patterns: Vec<Pattern>,
     pub(super) clients: Vec<(Owner, Account)>,
+    pub(super) expensive: Vec<(Owner, Account)>,
     pub(super) stores: Vec<StoreEvidence>,
     pub(super) disk: Disk,
     pub(super) replicas: Vec<Replica>,
@@ -110,6 +111,7 @@ impl Insight {
         let level = sources.registry.pressure().level();
         let mut evidence = Evidence {
             clients: sources.clients.ledger().accounts(),
+            expensive: sources.clients.ledger().expensive(),
             cluster_fault: sources.cluster.as_ref().and_then(|it| it.status().fault).map(str::to_owned),
             pressure: matches!(level, Level::High | Level::Critical).then(|| level.word().to_owned()),
             traces: self.traces(now),

@@ -55,6 +55,7 @@ use crate::security::acl::log::Scene;
 use crate::server::Dispatch;
 use crate::server::databases::creation;
 use crate::server::databases::creation::Requester;
+use crate::telemetry::nanoseconds;
 
 pub use crate::script::STACK_BYTES;
 
@@ -140,11 +141,13 @@ impl Dispatch {
 
     fn run_job(&self, job: Job) {
         let Job { command, parked, mut session, mut reply } = job;
-        let began = Instant::now();
+        let (began, costs) = (Instant::now(), &self.node.diagnostics.costs);
+        costs.start_cpu_clock();
         let run = || self.run_in_turn(command, &parked.call(), &mut session, &mut reply);
         // The panic hook tells of it; the thread goes on for the others.
         let result = catch_unwind(AssertUnwindSafe(run)).unwrap_or(Err(PANICKED));
         let took = began.elapsed();
+        costs.judge(&parked.call(), &session, nanoseconds(took));
         let due = session.take_pending_commit().unwrap_or_default();
         parked.answer_if(|| Some(Answer::Ran { reply: reply.take(), result, took, due }));
     }

@@ -166,6 +166,21 @@ fn an_expensive_client_is_named_with_its_command() {
 }
 
 #[test]
+fn a_command_that_only_waits_is_not_expensive() {
+    let node = TestNode::start_with(|command| {
+        command.env("HYPERCACHE_ENABLE_DEBUG_COMMAND", "yes");
+    });
+    let mut client = node.client();
+    assert_eq!(client.text("CLIENT SETNAME sleeper"), "OK");
+    wait_for("the client's execution time shows", || {
+        assert_eq!(client.text("DEBUG SLEEP 0.5"), "OK");
+        let row = find(&node, "/api/clients", "clients", ("name", "sleeper"))?;
+        (row["recent"]["cpu_ratio"].as_f64() > Some(0.15)).then_some(())
+    });
+    assert_eq!(find(&node, "/api/diagnose", "findings", ("kind", "expensive-client")), None);
+}
+
+#[test]
 fn evictions_and_their_misses_count_for_their_pattern() {
     let node = TestNode::configured("stores:\n  - name: default\n    max_memory: 1MB\n    eviction: lru\n");
     let mut client = node.client();

@@ -19,10 +19,10 @@ const CONNECTIONS_PER_SECOND_MAX: f64 = 20.0;
 const COMMANDS_PER_CONNECTION: f64 = 10.0;
 
 pub(super) fn judge(nodes: &Nodes) -> Vec<Finding> {
-    let accounts = merge(nodes.iter().flat_map(|(_, node)| &node.clients), [true; 3]);
-    let judge =
-        |(owner, account): &(Owner, Account)| [expensive(owner, account, nodes), churn(owner, account)];
-    accounts.iter().flat_map(judge).flatten().collect()
+    let usage = merge(nodes.iter().flat_map(|(_, node)| &node.clients), [true; 3]);
+    let spenders = merge(nodes.iter().flat_map(|(_, node)| &node.expensive), [true; 3]);
+    let expensive = spenders.iter().filter_map(|(owner, account)| expensive(owner, account, nodes));
+    expensive.chain(usage.iter().filter_map(|(owner, account)| churn(owner, account))).collect()
 }
 
 /// The client's name, or else its address; and the words that tell it from others.
@@ -42,8 +42,7 @@ fn identify(owner: &Owner, account: &Account) -> (Culprit, String) {
 fn expensive(owner: &Owner, account: &Account, nodes: &Nodes) -> Option<Finding> {
     let worst = account.expensive.iter().max_by(|a, b| a.execution_rate.total_cmp(&b.execution_rate))?;
     let cores = account.expensive.iter().map(|it| it.execution_rate).sum::<f64>() / 1e9;
-    // On a busy machine, a few of many cheap commands take long too.
-    if cores < CORES_MAX || cores < account.rates[Measure::Execution as usize] / 2e9 {
+    if cores < CORES_MAX {
         return None;
     }
     let (culprit, client) = identify(owner, account);

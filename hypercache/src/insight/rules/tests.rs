@@ -108,13 +108,13 @@ fn more_memory_is_recommended_only_if_it_would_help() {
 }
 
 #[test]
-fn a_few_interrupted_commands_do_not_make_a_client_expensive() {
-    for (kinds, all_ns) in [(&["expensive-client"][..], 1.1e8), (&[], 9e8)] {
+fn clients_are_judged_by_cpu_time_and_connection_use() {
+    for (kinds, ns) in [(&["expensive-client"][..], 1e8), (&[], 1e7)] {
         expect(kinds, |it| {
-            let mut keys = Expensive::default();
-            (keys.command, keys.execution_rate, keys.call_rate) = ("KEYS".into(), 1e8, 2.0);
-            it.clients[0].1.expensive.push(keys);
-            it.clients[0].1.rates[Measure::Execution as usize] = all_ns;
+            let (mut keys, mut account) = (Expensive::default(), Account::default());
+            (keys.command, keys.execution_rate, keys.call_rate) = ("KEYS".into(), ns, 2.0);
+            account.expensive.push(keys);
+            it.expensive.push((Owner::default(), account));
         });
     }
     expect(&["connection-churn"], |it| it.clients[0].1.rates[Measure::Connections as usize] = 300.0);
