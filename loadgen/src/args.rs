@@ -25,6 +25,7 @@ Examples:
   loadgen --scenario page-cache --target 127.0.0.1:8080 --target 127.0.0.1:8081
   loadgen --rate 1000..100000 --duration 2m --html report.html
   loadgen --scenario failover --target 127.0.0.1:8080 --target 127.0.0.1:8081
+  loadgen --scenario incident-hot-key --seed 7     plant an incident for DIAGNOSE to find
   loadgen --protocol http --mix get=80,set=20 --rate 2000
   loadgen --scenario tour --http-target 127.0.0.1:9080 --repeat forever --metrics-addr 0.0.0.0:9100
 
@@ -164,7 +165,7 @@ pub struct RunArgs {
     #[arg(long, value_name = "NAME", help_heading = "Load")]
     pub scenario: Option<String>,
     /// Total requests per second (open loop), a linear ramp such as 1000..50000, or max (closed loop); each
-    /// phase of the tour uses a fraction of this rate
+    /// phase of the tour uses a fraction of this rate; in an incident scenario, the rate of the background traffic
     #[arg(long, value_name = "N|N..M|max", help_heading = "Load")]
     pub rate: Option<Pace>,
     /// Distribution of request start times in open-loop mode
@@ -355,7 +356,7 @@ mod tests {
         for flag in of_replay.chain(of_compare).filter_map(|argument| argument.get_long()) {
             assert!(page.contains(&format!("--{flag}")), "--{flag}");
         }
-        for (name, _) in crate::scenario::ALL {
+        for name in crate::scenario::names().split(", ") {
             assert!(page.contains(&format!("| `{name}` |")), "{name}");
         }
     }

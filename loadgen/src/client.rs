@@ -149,7 +149,8 @@ impl RespConnection {
             self.require("PING", &[b"PING"], deadline).await?;
         }
         // So that the server can say who its clients are; a user who may not do that may still do the rest.
-        self.ask(&[b"CLIENT", b"SETNAME", b"loadgen"], deadline).await?;
+        let name = admission.name.as_deref().unwrap_or("loadgen");
+        self.ask(&[b"CLIENT", b"SETNAME", name.as_bytes()], deadline).await?;
         Ok(())
     }
 

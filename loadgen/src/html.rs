@@ -48,6 +48,9 @@ fn write(page: &mut String, report: &Report) -> std::fmt::Result {
         "<p>{targets} over {protocol}, ended {ended_at}, loadgen {version}, seed {}</p>",
         report.seed
     )?;
+    if let Some(planted) = &report.incident {
+        writeln!(page, "<p>{}</p>", escape(&planted.to_string()))?;
+    }
     if report.interrupted {
         writeln!(page, "<p class=\"missed\">The run ended early.</p>")?;
     }

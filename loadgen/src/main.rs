@@ -16,6 +16,7 @@ mod histogram;
 mod history;
 mod html;
 mod http;
+mod incident;
 mod keys;
 mod ledger;
 mod link;
@@ -70,6 +71,10 @@ fn main() -> ExitCode {
         Some(Command::Scenarios) => {
             for (name, about) in scenario::ALL {
                 println!("{name:<19}{about}");
+            }
+            println!("\nIncidents for DIAGNOSE, with names generated from --seed:");
+            for (name, _, about) in incident::ALL {
+                println!("{name:<27}{about}");
             }
             println!("\n`loadgen replay FILE` replays MONITOR output or a command log.");
             return ExitCode::SUCCESS;

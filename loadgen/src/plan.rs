@@ -11,6 +11,9 @@ use crate::args::ProtocolArg;
 use crate::args::Repeat;
 use crate::args::RunArgs;
 use crate::goals::Goals;
+use crate::incident;
+use crate::incident::Planted;
+use crate::incident::services::Service;
 use crate::keys;
 use crate::keys::KeyChoice;
 use crate::keys::KeySpace;
@@ -49,6 +52,8 @@ pub struct Admission {
     pub store: Option<String>,
     /// Whether the nodes of a cluster are asked for their own keys.
     pub cluster: bool,
+    /// The client name, if not `loadgen`.
+    pub name: Option<String>,
 }
 
 /// When a phase ends.
@@ -99,6 +104,10 @@ pub struct Phase {
     pub traced: f64,
     /// Connections that hear what is published.
     pub subscribers: usize,
+    /// Simulated applications that send their own commands instead of the workload.
+    pub services: Vec<Arc<Service>>,
+    /// The incident that one of them causes.
+    pub planted: Option<Planted>,
 }
 
 /// A whole run.
@@ -146,6 +155,9 @@ pub struct Plan {
 /// When flags contradict each other; the text says what to change.
 pub fn resolve(args: RunArgs) -> Result<Plan, String> {
     let name = args.scenario.clone().unwrap_or_else(|| "steady".to_owned());
+    if let Some(plan) = incident::scenario::resolve(&name, &args) {
+        return plan;
+    }
     let drafts = scenario::drafts(&name)
         .ok_or_else(|| format!("unknown scenario `{name}`; use one of {}", scenario::names()))?;
     decide(name, drafts, args, Vec::new())
@@ -173,7 +185,8 @@ pub fn replay(recording: Recording, speed: f64, args: RunArgs) -> Result<Plan, S
     decide("replay".to_owned(), vec![Draft::replay(Arc::new(recording))], run, notes)
 }
 
-fn decide(
+/// Applies the flags to a scenario's phases, or explains why they do not fit.
+pub fn decide(
     scenario: String,
     mut drafts: Vec<Draft>,
     args: RunArgs,
@@ -225,6 +238,7 @@ fn decide(
             login: args.password.map(|password| (args.user, password)),
             store: args.store,
             cluster: args.cluster,
+            name: None,
         },
         threads,
         timeout: args.timeout,
@@ -242,7 +256,7 @@ fn decide(
 }
 
 /// Refuses the first flag that is given.
-fn refuse(flags: &[(&str, bool)], reason: &str) -> Result<(), String> {
+pub fn refuse(flags: &[(&str, bool)], reason: &str) -> Result<(), String> {
     match flags.iter().find(|(_, given)| *given) {
         Some((flag, _)) => Err(format!("{flag} cannot be used {reason}")),
         None => Ok(()),
@@ -275,7 +289,7 @@ fn recorded_flags(args: &RunArgs) -> Vec<(&'static str, bool)> {
 }
 
 /// What decides the requests one by one.
-fn request_flags(args: &RunArgs) -> Vec<(&'static str, bool)> {
+pub fn request_flags(args: &RunArgs) -> Vec<(&'static str, bool)> {
     vec![
         ("--mix", args.mix.is_some()),
         ("--keys", args.keys.is_some()),
@@ -356,6 +370,8 @@ fn phase(draft: Draft, args: &RunArgs, total: Duration, notes: &mut Vec<String>)
         snapshot: draft.snapshot,
         traced: args.traced.unwrap_or(draft.traced),
         subscribers: args.subscribers.map_or(draft.subscribers, usize::from),
+        services: Vec::new(),
+        planted: None,
     })
 }
 

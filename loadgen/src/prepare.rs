@@ -10,6 +10,7 @@ use tokio::time::timeout;
 
 use crate::client::LinkError;
 use crate::client::RespConnection;
+use crate::incident;
 use crate::plan::Admission;
 use crate::plan::Door;
 use crate::plan::Phase;
@@ -52,6 +53,7 @@ pub async fn admission(
     phase: &Phase,
     interrupted: &watch::Receiver<bool>,
 ) -> Result<Admission, LinkError> {
+    incident::setup::create_stores(plan, phase, interrupted).await?;
     let usual = &plan.admission;
     let mut own = phase.store.filter(|_| usual.store.is_none());
     if phase.door == Door::Http || (own.is_none() && !phase.snapshot) {
@@ -66,7 +68,7 @@ pub async fn admission(
             accepts(&mut connection, &["BGSAVE"], deadline).await?;
         }
         if let Some(store) = own {
-            let there = provide(&mut connection, store, deadline).await?;
+            let there = provide(&mut connection, store.name, store.rules, deadline).await?;
             own = own.filter(|_| there);
         }
     }
@@ -75,7 +77,7 @@ pub async fn admission(
 }
 
 /// Connects as soon as the server lets it, if that is before `until`.
-async fn open(
+pub async fn open(
     target: &str,
     plan: &Plan,
     until: Instant,
@@ -92,13 +94,14 @@ async fn open(
 }
 
 /// Makes a store where it is missing; false: the server has no stores by name.
-async fn provide(
+pub async fn provide(
     connection: &mut RespConnection,
-    store: OwnStore,
+    name: &str,
+    rules: &[&str],
     deadline: Instant,
 ) -> Result<bool, LinkError> {
-    let create: Vec<&str> = ["STORE", "CREATE", store.name].iter().chain(store.rules).copied().collect();
-    while !accepts(connection, &["SELECT", store.name], deadline).await? {
+    let create: Vec<&str> = ["STORE", "CREATE", name].iter().chain(rules).copied().collect();
+    while !accepts(connection, &["SELECT", name], deadline).await? {
         match ask(connection, &create, deadline).await {
             Ok(()) => break,
             // It was made by another node of the cluster, and this one is about to hear of it.

@@ -9,6 +9,7 @@ use serde::Serialize;
 use crate::goals;
 use crate::goals::Status;
 use crate::histogram::Latency;
+use crate::incident::Planted;
 use crate::operation::Operation;
 use crate::plan::Door;
 use crate::plan::Plan;
@@ -36,6 +37,8 @@ pub struct Report {
     pub threads: usize,
     /// Whether the run was stopped before its end.
     pub interrupted: bool,
+    /// The incident that an `incident-…` scenario planted.
+    pub incident: Option<Planted>,
     /// All phases together.
     pub total: Section,
     /// Each phase.
@@ -215,6 +218,7 @@ impl Report {
             seed: plan.seed,
             threads: plan.threads,
             interrupted,
+            incident: plan.phases.iter().find_map(|phase| phase.planted.clone()),
             met: goals::status(&goals) == Status::Met,
             total,
             phases,

@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use tokio::sync::watch;
 
 use crate::args::Repeat;
+use crate::incident;
 use crate::plan::Phase;
 use crate::plan::Plan;
 use crate::plan::Stop;
@@ -165,6 +166,9 @@ async fn run_phase(
     let subscribers = subscriber::start(job).await;
     let (mut elapsed, mut timeline) = (Duration::ZERO, Vec::new());
     if error.is_none() && !*interrupted.borrow() {
+        if let Some(planted) = &phase.planted {
+            progress.note(&planted.to_string());
+        }
         let start = Instant::now() + LEAD;
         signal.send_replace(Signal::Start(start));
         let measured_from = start + phase.warmup;
@@ -227,6 +231,7 @@ async fn fill(
     let phase = &job.phase;
     let failed = |error| RunError::Unreachable(format!("could not preload keys: {error}"));
     prepare_errors(phase, &job.admission, job.timeout).await.map_err(failed)?;
+    incident::setup::preload(job, interrupted).await.map_err(failed)?;
     if !phase.preload {
         return Ok(());
     }

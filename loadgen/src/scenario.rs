@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::incident;
 use crate::keys::KeyChoice;
 use crate::keys::KeyPattern;
 use crate::ledger::Strictness;
@@ -55,7 +56,8 @@ pub const ALL: &[(&str, &str)] = &[
 
 /// The names, for messages.
 pub fn names() -> String {
-    ALL.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
+    let incidents = incident::ALL.iter().map(|(name, ..)| *name);
+    ALL.iter().map(|(name, _)| *name).chain(incidents).collect::<Vec<_>>().join(", ")
 }
 
 /// A phase as its scenario sets it.
@@ -151,6 +153,11 @@ impl Draft {
     pub fn replay(recording: Arc<Recording>) -> Self {
         let connections = recording.clients().clamp(1, REPLAY_CONNECTIONS_MAX);
         Self { connections, recording: Some(recording), ..Self::new("replay", "ping").bare() }
+    }
+
+    /// A phase whose commands come from simulated services.
+    pub fn simulated(name: &'static str, connections: usize, duration: Duration) -> Self {
+        Self { connections, duration, ..Self::new(name, "ping").keys("#", 1).bare() }
     }
 
     fn keys(mut self, pattern: &str, count: u64) -> Self {

@@ -26,6 +26,9 @@ fn write(text: &mut String, report: &Report) -> Result<(), std::fmt::Error> {
     if report.phases.len() > 1 {
         section(text, &report.total)?;
     }
+    if let Some(planted) = &report.incident {
+        writeln!(text, "{planted}")?;
+    }
     if report.interrupted {
         writeln!(text, "interrupted: the run ended early")?;
     }

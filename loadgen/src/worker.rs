@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::client::LinkError;
+use crate::incident;
 use crate::ledger::Before;
 use crate::link::Exchange;
 use crate::link::Link;
@@ -116,19 +117,21 @@ impl Job {
         }
     }
 
-    fn connected(&self) {
+    /// Counts a new connection.
+    pub fn connected(&self) {
         self.standing.fetch_add(1, Ordering::Relaxed);
         *self.all_lost.lock() = None;
     }
 
-    fn disconnected(&self) {
+    /// Counts a closed connection.
+    pub fn disconnected(&self) {
         if self.standing.fetch_sub(1, Ordering::Relaxed) == 1 {
             *self.all_lost.lock() = Some(Instant::now());
         }
     }
 
     /// Whether no connection has stood for too long.
-    fn hopeless(&self) -> bool {
+    pub fn hopeless(&self) -> bool {
         self.all_lost.lock().is_some_and(|lost| lost.elapsed() > self.give_up)
     }
 
@@ -166,8 +169,12 @@ pub fn spawn(
         runtime.block_on(async {
             let mut connections = JoinSet::new();
             for number in (worker..job.phase.connections).step_by(threads) {
-                let job = Arc::clone(&job);
-                connections.spawn(connection(job, worker, number, signal.clone(), events.clone()));
+                let (job, signal, events) = (Arc::clone(&job), signal.clone(), events.clone());
+                if job.phase.services.is_empty() {
+                    connections.spawn(connection(job, worker, number, signal, events));
+                } else {
+                    connections.spawn(incident::connection::run(job, worker, number, signal, events));
+                }
             }
             while let Some(ended) = connections.join_next().await {
                 if let Err(error) = ended {
@@ -195,7 +202,7 @@ async fn connection(
         }
     };
     let link = tokio::select! {
-        link = first_link(&job, number) => link,
+        link = first_link(&job, &job.admission, number) => link,
         _ = signal.wait_for(|signal| *signal == Signal::Stop) => return,
     };
     let link = match link {
@@ -276,12 +283,12 @@ impl Clock {
 }
 
 /// Connects before the phase starts: patient with servers that are not up yet, not with ones that refuse.
-async fn first_link(job: &Job, number: usize) -> Result<Link, String> {
+pub async fn first_link(job: &Job, admission: &Admission, number: usize) -> Result<Link, String> {
     let target = &job.phase.targets[number % job.phase.targets.len()];
     let mut pause = BACK_OFF.0;
     loop {
         let deadline = Instant::now() + job.timeout;
-        let error = match Link::open(job.phase.door, target, &job.admission, deadline).await {
+        let error = match Link::open(job.phase.door, target, admission, deadline).await {
             Ok(link) => return Ok(link),
             Err(error) => error,
         };

@@ -3,6 +3,7 @@
 mod cluster;
 mod history;
 mod http;
+mod incidents;
 mod redis;
 mod replay;
 mod report;

@@ -9,9 +9,9 @@ use std::time::Duration;
 use std::time::Instant;
 
 /// A redis-server on a free port, ended with the test.
-struct Redis {
+pub struct Redis {
     child: Child,
-    port: u16,
+    pub port: u16,
     _folder: tempfile::TempDir,
 }
 
@@ -22,7 +22,7 @@ impl Drop for Redis {
     }
 }
 
-fn start() -> Redis {
+pub fn start() -> Redis {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = free.local_addr().expect("a bound socket has an address").port();

@@ -1,0 +1,81 @@
+//! Creates the stores and keys that the services need before a run.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use hypercache_protocol::resp::frame::Kind;
+use tokio::sync::watch;
+
+use super::services::SMALL_STORE;
+use super::services::Service;
+use super::traffic::Pipeline;
+use super::traffic::Traffic;
+use crate::client::LinkError;
+use crate::client::RespConnection;
+use crate::plan::Admission;
+use crate::plan::Phase;
+use crate::plan::Plan;
+use crate::prepare;
+use crate::worker::Job;
+
+/// Keys per pipeline of the preload.
+const PRELOAD_PIPELINE: u64 = 50;
+
+/// The run's connection settings, with the service's client name and store.
+pub fn admission(service: &Service, usual: &Admission) -> Admission {
+    let store = service.own_store.clone().or_else(|| usual.store.clone());
+    Admission { store, name: Some(service.client.clone()), ..usual.clone() }
+}
+
+/// Creates the stores that services have to themselves, and waits until every target has them.
+///
+/// # Errors
+/// When a target cannot be reached or cannot create a store.
+pub async fn create_stores(
+    plan: &Plan,
+    phase: &Phase,
+    interrupted: &watch::Receiver<bool>,
+) -> Result<(), LinkError> {
+    let until = Instant::now() + plan.wait;
+    for name in phase.services.iter().filter_map(|service| service.own_store.as_deref()) {
+        for target in phase.targets.iter() {
+            let mut connection = prepare::open(target, plan, until, interrupted).await?;
+            if !prepare::provide(&mut connection, name, SMALL_STORE, Instant::now() + plan.timeout).await? {
+                let reply = "this scenario needs a HyperCache node, a free store index and permission to create a store";
+                return Err(LinkError::Refused { command: "STORE CREATE", reply: reply.to_owned() });
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Writes the initial keys of every service through the first target.
+///
+/// # Errors
+/// When the connection fails or the server rejects a write: the incident would not be the one that is reported.
+pub async fn preload(job: &Job, interrupted: &watch::Receiver<bool>) -> Result<(), LinkError> {
+    let deadline = || Instant::now() + job.timeout;
+    for service in &job.phase.services {
+        let admission = admission(service, &job.admission);
+        let mut connection = RespConnection::open(&job.phase.targets[0], &admission, deadline()).await?;
+        let mut traffic = Traffic::new(Arc::clone(service), 0, job.seed, 0);
+        let end = service.first_id + service.keys;
+        let mut next = service.first_id;
+        while next < end && !*interrupted.borrow() {
+            let mut pipeline = Pipeline::default();
+            (next..end.min(next + PRELOAD_PIPELINE)).for_each(|id| traffic.write(id, &mut pipeline));
+            next += PRELOAD_PIPELINE;
+            let mut rejection = None;
+            let on_reply = |_, raw: &[u8], kind: Kind<'_>, _| {
+                if matches!(kind, Kind::Error(_)) {
+                    rejection.get_or_insert_with(|| String::from_utf8_lossy(&raw[1..]).trim_end().to_owned());
+                }
+            };
+            connection.exchange(&pipeline.bytes, pipeline.requests.len(), deadline(), on_reply).await?;
+            if let Some(reply) = rejection {
+                return Err(LinkError::Refused { command: "a write", reply });
+            }
+        }
+    }
+    Ok(())
+}
