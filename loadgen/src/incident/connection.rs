@@ -150,7 +150,7 @@ impl Client<'_> {
         let size = pipeline.requests.len();
         let mut answers = Vec::with_capacity(size);
         self.slot.move_in_flight(size as i64);
-        let result = self.exchange(pipeline, intended + self.job.timeout, &mut answers).await;
+        let result = self.exchange(pipeline, intended, &mut answers).await;
         self.slot.move_in_flight(-(size as i64));
         let unanswered = &pipeline.requests[answers.len()..];
         if let Err(error) = &result {
@@ -180,12 +180,15 @@ impl Client<'_> {
     async fn exchange(
         &mut self,
         pipeline: &Pipeline,
-        deadline: Instant,
+        intended: Instant,
         answers: &mut Vec<Answer>,
     ) -> Result<(), LinkError> {
-        if Instant::now() >= deadline {
+        if intended.elapsed() >= self.job.timeout {
             return Err(LinkError::Timeout);
         }
+        // A late pipeline gets the whole timeout. Otherwise a backlog would make a healthy service reconnect for
+        // every pipeline, which is an incident of its own.
+        let deadline = Instant::now() + self.job.timeout;
         let connection = match &mut self.connection {
             Some(connection) => connection,
             None => {

@@ -12,7 +12,7 @@ use crate::values::ValueSize;
 pub const BACKGROUND_RATE: u64 = 200;
 
 /// Settings of the store that is too small. It is unsharded, so that its capacity is the same in any cluster.
-pub const SMALL_STORE: &[&str] = &["MAXMEMORY", "2mb", "EVICTION", "lru", "SHARDED", "NO"];
+pub const SMALL_STORE: &[&str] = &["MAXMEMORY", "1mb", "EVICTION", "lru", "SHARDED", "NO"];
 
 const KB: usize = 1024;
 
@@ -129,6 +129,7 @@ pub fn background(names: &mut Names, rate: u64) -> Vec<Service> {
         rate: (rate * percent / 100).max(1),
         // Less traffic uses fewer keys, so that the hit ratio stays high.
         keys: (keys * rate / BACKGROUND_RATE).clamp(5, keys),
+        pipeline: 4,
         ..Service::new(names)
     };
     let sessions = Service { choice: KeyChoice::Zipf(0.8), ..service(updates(0.15), 40, 200) };
@@ -138,7 +139,7 @@ pub fn background(names: &mut Names, rate: u64) -> Vec<Service> {
         ..service(READS, 40, 100)
     };
     let profiles = Service { ttl: Ttl::None, ..service(Behaviour::Records, 10, 100) };
-    let limiter = Service { ttl: seconds(60, 60), pipeline: 2, ..service(Behaviour::Counters, 10, 50) };
+    let limiter = Service { ttl: seconds(60, 60), ..service(Behaviour::Counters, 10, 50) };
     vec![sessions, pages, profiles, limiter]
 }
 
@@ -146,21 +147,22 @@ pub fn background(names: &mut Names, rate: u64) -> Vec<Service> {
 pub fn offender(names: &mut Names, incident: Incident) -> Service {
     let base = Service::new(names);
     let inserts = Service { behaviour: Behaviour::Inserts, keys: 0, ..base.clone() };
-    let large = ValueSize::Uniform { min: 3 * KB, max: 5 * KB };
     match incident {
         Incident::ExpensiveClient => {
             Service { behaviour: Behaviour::Sorts(20_000), keys: 1, ttl: Ttl::None, connections: 1, ..base }
         }
         Incident::MemoryGrowth => {
-            Service { value_size: large, ttl: seconds(3600, 3600), rate: 80, pipeline: 4, ..inserts }
+            let value_size = ValueSize::Uniform { min: 6 * KB, max: 10 * KB };
+            Service { value_size, ttl: seconds(3600, 3600), rate: 40, pipeline: 8, ..inserts }
         }
-        Incident::MissingTtl => Service { ttl: Ttl::None, rate: 200, pipeline: 20, ..inserts },
+        Incident::MissingTtl => Service { ttl: Ttl::None, rate: 200, pipeline: 50, ..inserts },
         Incident::PoorHitRatio => {
             let behaviour = Behaviour::Cache { updates: 0.0, unique: 0.85 };
-            Service { behaviour, keys: 10, ttl: seconds(5, 10), rate: 80, pipeline: 20, ..base }
+            Service { behaviour, keys: 10, ttl: seconds(5, 10), rate: 80, pipeline: 40, ..base }
         }
         Incident::UnreadKeys => {
-            Service { behaviour: updates(1.0), keys: 750, value_size: large, rate: 30, pipeline: 10, ..base }
+            let value_size = ValueSize::Uniform { min: 12 * KB, max: 20 * KB };
+            Service { behaviour: updates(1.0), keys: 150, value_size, rate: 8, pipeline: 4, ..base }
         }
         Incident::HotKey => {
             let choice = KeyChoice::Hot { keys: 1, share: 0.99 };
@@ -174,10 +176,17 @@ pub fn offender(names: &mut Names, incident: Incident) -> Service {
         }
         Incident::NeedsMemory => {
             let own_store = Some(names.pair('-'));
-            Service { own_store, keys: 800, value_size: large, rate: 120, pipeline: 20, ..base }
+            Service {
+                own_store,
+                keys: 360,
+                value_size: ValueSize::Fixed(4 * KB),
+                rate: 80,
+                pipeline: 40,
+                ..base
+            }
         }
         Incident::SlowDisk | Incident::SlowReplica => {
-            Service { behaviour: updates(0.7), connections: 12, ..base }
+            Service { behaviour: updates(0.7), rate: 50, connections: 12, ..base }
         }
         Incident::ConnectionChurn => {
             Service { reconnects: true, keys: 20, rate: 60, connections: 30, ..base }
