@@ -68,7 +68,8 @@ class Incident:
         """Whether the finding blames this incident's node or service, possibly for another symptom."""
         if self.kind in NODE_INCIDENTS:
             return finding.culprit == self.culprit and finding.kind in NODE_INCIDENTS
-        return finding.culprit in (self.culprit, self.client) or finding.culprit.startswith(self.pattern[:-1])
+        # The service's other keys are innocent. So is its store, unless that is the culprit.
+        return finding.culprit in (self.culprit, self.client, self.pattern)
 
 
 class Load:
