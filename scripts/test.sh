@@ -69,17 +69,25 @@ within 30m scripts/compat.sh
 step "examples"
 within 20m scripts/examples.sh
 
-# The next three steps run their nodes in network namespaces of their own, so no port can collide with the drill's.
-if have python3 "alert drill" && have prometheus "alert drill"; then
-  in_background "dashboards and alerts against running nodes" 20m scripts/alert-drill.sh
-fi
+# Without other load, because it compares latencies with a client's.
+step "telemetry against a client's measurements"
 if have python3 "telemetry reconciliation" && have prometheus "telemetry reconciliation"; then
-  in_background "telemetry against a client's measurements" 15m scripts/telemetry-test.sh
+  within 15m scripts/telemetry-test.sh
 fi
 
-step "commands in the documentation"
+# The documented commands, the operations scripts and the deployment run their nodes in network namespaces of their own, so no
+# port can collide with a drill's.
 if have python3 "documented commands" && have redis-cli "documented commands" && have redis-server "documented commands"; then
-  within 20m python3 scripts/ci/documents_test.py
+  in_background "commands in the documentation" 20m python3 scripts/ci/documents_test.py
+fi
+# Its scrapes time out after a second, so little may run beside it.
+step "dashboards and alerts against running nodes"
+if have python3 "alert drill" && have prometheus "alert drill"; then
+  within 20m scripts/alert-drill.sh
+fi
+
+if have python3 "diagnosis drill"; then
+  in_background "DIAGNOSE against planted incidents" 15m scripts/diagnose-drill.sh
 fi
 
 step "operations scripts"
