@@ -385,12 +385,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.note_backlog(progress, input, arrived);
         }
         let progress = self.ask_others(progress, commands, reply);
-        let unread = self.parser.unread(input);
-        if unread > 0 {
-            self.session.extend_trace();
-        }
-        self.session.end_batch(commands);
-        self.note(last, commands, (received, unread), reply.len());
+        self.end_batch(last, commands, (received, self.parser.unread(input)), reply.len());
         progress
     }
 
@@ -428,6 +423,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let client = &self.session.client;
         CrossProtocolBlocked { client: client.address, client_id: client.id }.emit();
         Progress::End(Ending::Protocol)
+    }
+
+    #[inline]
+    fn end_batch(&mut self, command: u16, commands: u32, (received, unread): (usize, usize), sent: usize) {
+        if unread > 0 {
+            self.session.extend_trace();
+        }
+        self.session.end_batch(commands);
+        self.note(command, commands, (received, unread), sent);
     }
 
     fn note(&self, command: u16, commands: u32, (received, unread): (usize, usize), sent: usize) {
