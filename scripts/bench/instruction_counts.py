@@ -23,9 +23,13 @@ VARIANTS = {
     "no miss-ratio curves": {"cache": {"miss_ratio_curves": False}},
     "no log lines and spans": {"telemetry": QUIET},
 }
-# A new node counts every command by key pattern, and reaches its lowest sampling rate after 50 million. This budget reaches it
-# while the keys are loaded.
-WARM = {"parameters": {"prefix-samples": 100}}
+# Makes the sampled share of commands that of a warm node at full speed. The budgets for log lines and spans are per second, so they
+# are divided by Valgrind's slowdown; otherwise the counts would follow the machine's speed. A new node counts every command by key
+# pattern, and reaches its lowest sampling rate after 50 million; with this budget it does so while the keys are loaded.
+FULL_SPEED = {
+    "cache": {"parameters": {"prefix-samples": 100}},
+    "telemetry": {"log": {"stdout": False, "command_budget": 6}, "tracing": {"span_budget": 10}},
+}
 FIELDS = [word for number in range(10) for word in (f"field:{number}", "value")]
 # What is there before; collections have ten items.
 FILL = [
@@ -61,7 +65,7 @@ class Counted:
             "valgrind", "--tool=callgrind", "--separate-threads=yes", f"--callgrind-out-file={folder}/counts",
             "--main-stacksize=33554432", "--quiet", node, "--io-threads=1",
         ]
-        sections = {**sections, "cache": {**WARM, **sections.get("cache", {})}}
+        sections = {name: {**section, **sections.get(name, {})} for name, section in FULL_SPEED.items()}
         self.folder, self.server = folder, Server("hypercache", command, folder / "node", sections=sections)
 
     def __enter__(self):
