@@ -28,6 +28,7 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
   loadgen       loadgen against redis-benchmark, and against memtier_benchmark with --memtier. 1 min
   telemetry     the overhead of spans, logs and sampling on SET and GET, relative to a node with
                 telemetry off. 10 min
+  scrape        the duration of a scrape with a million keys, relative to a thousand. 1 min
   instructions  instructions, allocations and system calls per command, which do not depend on
                 machine load. 5 min; requires valgrind
   flames        a CPU flame graph of one command (default: GET), written to flames.svg. 10 s;
@@ -53,6 +54,10 @@ tools=(python3 redis-benchmark)
 smoke=(--rounds 1 --requests 20000)
 case $what in
   telemetry) shift ;;
+  scrape)
+    shift
+    smoke=(--rounds 1 --keys 20000)
+    ;;
   speed)
     shift
     smoke=(--rounds 1 --requests 20000 --keys 5000)
@@ -136,7 +141,7 @@ case $what in
   speed | scale | processors | latency | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/dist/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/dist/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$target/dist/loadgen" --bare "$target/dist/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
-  families | follower | replicated | telemetry) program=${what}_bench.py ;;
+  families | follower | replicated | scrape | telemetry) program=${what}_bench.py ;;
   instructions) program=instruction_counts.py ;;
   flames) program=flame_graph.py ;;
 esac
