@@ -48,9 +48,8 @@ impl Scratch {
                 .iter()
                 .try_for_each(|it| client.send(it.view()));
         }
-        let mut run = |args: OwnedArgs| {
-            self.run(args.view(), clock).map_err(|error| Failure { command: &command.name, error })
-        };
+        let failed = |error| Failure { command: &command.name, error };
+        let mut run = |args: OwnedArgs| self.run(args.view(), clock).and_then(|it| read(&it)).map_err(failed);
         let mut keys: Vec<&[u8]> = command.spec.keys.positions(args).map(|at| &args[at]).collect();
         keys.sort_unstable();
         keys.dedup();
@@ -59,7 +58,8 @@ impl Scratch {
             run(describe(key, key, |args| client.call(args.view().iter()))?)?;
             before.push(describe(key, key, &mut run)?);
         }
-        run(args.to_owned())?;
+        // `REPLAPPLY` may write no reply.
+        self.run(args, clock).map_err(failed)?;
         for (key, before) in keys.into_iter().zip(before) {
             let after = describe(key, key, &mut run)?;
             run(OwnedArgs::new([b"DEL", key]))?;
@@ -70,7 +70,7 @@ impl Scratch {
         Ok(())
     }
 
-    fn run(&self, args: Args<'_>, clock: Clock) -> Result<Frame, ReplyError> {
+    fn run(&self, args: Args<'_>, clock: Clock) -> Result<ReplyWriter, ReplyError> {
         let request =
             Request { circumstances: Circumstances { now: clock.frozen, ..Circumstances::default() }, args };
         let mut reply = ReplyWriter::new(Protocol::Resp2);
@@ -78,10 +78,14 @@ impl Scratch {
             ReplayError::Refused { reason, .. } => reason,
             error => ReplyError::text(error.to_string()),
         })?;
-        let limits = FrameLimits { bulk_bytes: reply.len(), elements: reply.len(), ..FrameLimits::default() };
-        let decoded = decode(reply.bytes(), &limits).ok().flatten();
-        decoded.map(|(frame, _)| frame).ok_or(ReplyError::err("cannot decode a command's reply"))
+        Ok(reply)
     }
+}
+
+fn read(reply: &ReplyWriter) -> Result<Frame, ReplyError> {
+    let limits = FrameLimits { bulk_bytes: reply.len(), elements: reply.len(), ..FrameLimits::default() };
+    let decoded = decode(reply.bytes(), &limits).ok().flatten();
+    decoded.map(|(frame, _)| frame).ok_or(ReplyError::err("cannot decode a command's reply"))
 }
 
 /// The command that makes `target` what `key` is where `run` runs commands.
