@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use tokio::runtime::Handle;
+
 use crate::admin::Context;
 use crate::admin::Outcome;
 use crate::client::Session;
@@ -58,6 +60,17 @@ pub(super) fn run<Q: Query>(
     if cx.node.cluster.is_some() && can_wait(cx.session) && (node.is_some() || !cx.session.redirected) {
         return run_parked(cx, (query, source), node, reply, write);
     }
+    run_here(cx, (query, source), node, reply, write)
+}
+
+/// Answers for this node, on the client's thread.
+fn run_here<Q: Query>(
+    cx: &Context<'_>,
+    (query, source): (Q, &Arc<Q::Source>),
+    node: Option<&str>,
+    reply: &mut ReplyWriter,
+    write: impl FnOnce(Survey<Q::Reply>, &mut ReplyWriter) -> Result<(), ReplyError>,
+) -> Outcome {
     if node.is_some() {
         return Err(NO_NODE_FILTER);
     }
@@ -66,7 +79,7 @@ pub(super) fn run<Q: Query>(
     Ok(Flow::Continue)
 }
 
-/// As `run`, but it asks every node on any port, and never answers on the client's thread.
+/// As `run`, but it asks every node on any port, and does not hold up an I/O thread.
 pub(super) fn run_parked<Q: Query>(
     cx: &mut Context<'_>,
     (query, source): (Q, &Arc<Q::Source>),
@@ -79,6 +92,10 @@ pub(super) fn run_parked<Q: Query>(
             "{} cannot be used in a transaction or a script",
             cx.call.command.name
         )));
+    }
+    if cx.node.cluster.is_none() && Handle::try_current().is_err() {
+        // `node::executor` needs no runtime.
+        return run_here(cx, (query, source), node, reply, write);
     }
     if cx.session.outbox.is_some() {
         // The forwarded commands before it in the pipeline finish first.

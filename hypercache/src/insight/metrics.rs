@@ -13,22 +13,42 @@ use crate::telemetry::Collector;
 use crate::telemetry::catalogue::costs;
 use crate::telemetry::meters::MISS_REASONS;
 
+/// What the metrics are made of.
+#[derive(Default)]
+pub(super) struct Series {
+    patterns: Vec<Pattern>,
+    accounts: Vec<(Owner, Account)>,
+}
+
 /// Adds the metrics to every scrape. The reference is weak, because telemetry outlives the node.
 pub(super) fn export(insight: &Arc<Insight>) {
-    let weak = Arc::downgrade(insight);
+    let (weak, last) = (Arc::downgrade(insight), Arc::clone(&insight.last_series));
     insight.sources.telemetry.collect_on_scrape(Box::new(move |page| {
-        if let Some(insight) = weak.upgrade() {
-            write_prefixes(&insight, page);
-            write_clients(&insight.sources.clients.ledger().accounts(), page);
+        let current = weak.upgrade().map(|insight| insight.series());
+        if let Some(series) = current.as_ref().or(last.get()) {
+            write_prefixes(&series.patterns, page);
+            write_clients(&series.accounts, page);
         }
     }));
 }
 
-fn write_prefixes(insight: &Insight, page: &mut Collector<'_>) {
-    let (settings, now) = (insight.sources.registry.prefix_settings(), unix_millis());
-    let stores = insight.stores().filter(|_| settings.samples() > 0);
-    let patterns: Vec<Pattern> =
-        stores.flat_map(|store| insight.patterns(store, &store.prefixes().snapshot(settings), now)).collect();
+impl Insight {
+    fn series(&self) -> Series {
+        let (settings, now) = (self.sources.registry.prefix_settings(), unix_millis());
+        let stores = self.stores().filter(|_| settings.samples() > 0);
+        let patterns =
+            stores.flat_map(|store| self.patterns(store, &store.prefixes().snapshot(settings), now));
+        Series { patterns: patterns.collect(), accounts: self.sources.clients.ledger().accounts() }
+    }
+}
+
+impl Drop for Insight {
+    fn drop(&mut self) {
+        self.last_series.get_or_init(|| self.series());
+    }
+}
+
+fn write_prefixes(patterns: &[Pattern], page: &mut Collector<'_>) {
     let labelled = || patterns.iter().filter_map(|it| Some(([it.store.as_str(), it.label.as_deref()?], it)));
     for (info, figure) in [
         (costs::PREFIX_KEYS.info(), Figure::Keys),

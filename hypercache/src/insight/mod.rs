@@ -18,6 +18,7 @@ pub use monitor::MonitorThread;
 pub use viewer::Viewer;
 
 use std::sync::Arc;
+use std::sync::OnceLock;
 
 use parking_lot::Mutex;
 
@@ -25,6 +26,7 @@ use crate::client::Clients;
 use crate::cluster::Cluster;
 use crate::diagnostics::Diagnostics;
 use crate::durability::Durability;
+use crate::insight::metrics::Series;
 use crate::insight::monitor::Readings;
 use crate::store::Registry;
 use crate::store::Store;
@@ -53,13 +55,15 @@ pub struct Sources {
 pub struct Insight {
     sources: Sources,
     readings: Mutex<Readings>,
+    /// Set when the node has stopped, for the last export of its metrics.
+    last_series: Arc<OnceLock<Series>>,
 }
 
 impl Insight {
     /// Starts to attribute execution time and to export metrics. Rates need a `MonitorThread`.
     pub fn new(sources: Sources) -> Arc<Self> {
         sources.diagnostics.costs.attribute_to(&sources.registry, &sources.clients);
-        let insight = Arc::new(Self { sources, readings: Mutex::default() });
+        let insight = Arc::new(Self { sources, readings: Mutex::default(), last_series: Arc::default() });
         metrics::export(&insight);
         insight
     }
