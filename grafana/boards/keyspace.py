@@ -124,7 +124,9 @@ BOARD = board(
     ],
     "Traffic by prefix (top 10)",
     [
-        by_prefix("Reads by prefix", "Key accesses per second by read-only commands.", top(rate(READS, *PREFIX)), "ops"),
+        by_prefix(
+            "Reads by prefix", "Key accesses per second by read-only commands.", top(rate(READS, *PREFIX)), "ops"
+        ),
         by_prefix(
             "Writes by prefix",
             "Key accesses per second by write commands. A prefix with writes and no reads wastes memory.",
