@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -14,6 +15,7 @@ use crate::client::Session;
 use crate::client::pending_commit::PendingCommit;
 use crate::command::ReplyError;
 use crate::config::Fsync;
+use crate::config::Persistence;
 use crate::config::PersistenceMode;
 use crate::engine::commit::wait_for_wal;
 use crate::engine::commit::write_wal;
@@ -282,6 +284,18 @@ impl LocalStorage for Durability {
     fn set_aside(&self) -> Option<Result<PathBuf, String>> {
         Some(self.storage()?.set_aside().map_err(|error| error.to_string()))
     }
+}
+
+/// How long a write may wait for its fsync. None if a store with a WAL never syncs it, or if no store has one.
+pub fn longest_wait(stores: impl Iterator<Item = Persistence>) -> Option<Duration> {
+    let mut longest = None;
+    for store in stores.filter(|store| store.mode.logs()) {
+        if store.fsync == Fsync::Never {
+            return None;
+        }
+        longest = longest.max(Some(store.fsync_interval));
+    }
+    longest
 }
 
 #[cfg(test)]

@@ -20,10 +20,12 @@ mod membership;
 mod memory_budget;
 mod memory_watch;
 pub mod mending;
+mod monitor;
 mod parts;
 mod persistence;
 mod replication;
 mod sentinel;
+mod stoppable;
 mod surveys;
 mod sweep;
 pub mod transfer;
@@ -49,19 +51,15 @@ use crate::engine::Executor;
 use crate::engine::version::VERSION;
 use crate::http::Door;
 use crate::http::routes;
-use crate::insight::MonitorThread;
 use crate::keyspace::key::HashSeed;
-use crate::node::defragmentation::DefragmentationThread;
 pub use crate::node::directories::fall_back_to_stdout;
 pub use crate::node::error::NodeError;
 use crate::node::eviction::EvictionThread;
-use crate::node::filters::FilterThread;
 use crate::node::housekeeping::keep_house;
 pub use crate::node::membership::Membership;
-use crate::node::memory_watch::MemoryWatch;
 use crate::node::parts::Parts;
 use crate::node::persistence::ArchiveThread;
-use crate::node::sweep::SweepThread;
+use crate::node::stoppable::StoppableThread;
 use crate::persistence::DataDir;
 use crate::persistence::Manifest;
 use crate::redis_replication::follower::Supervisor;
@@ -128,12 +126,12 @@ pub struct Node {
     resp: JoinHandle<Vec<Worker>>,
     http: JoinHandle<()>,
     housekeeping: JoinHandle<()>,
-    sweeper: SweepThread,
-    memory_watch: MemoryWatch,
-    defragmentation: DefragmentationThread,
+    sweeper: StoppableThread,
+    memory_watch: StoppableThread,
+    defragmentation: StoppableThread,
     evictor: EvictionThread,
-    filters: FilterThread,
-    insight: MonitorThread,
+    filters: StoppableThread,
+    insight: StoppableThread,
     storage: ArchiveThread,
     follower: Supervisor,
     scripting: Arc<Scripting>,
@@ -292,12 +290,12 @@ impl Opened {
             replication: parts.replication,
             stopping: self.stopping,
             asked_to_stop: self.asked_to_stop,
-            sweeper: SweepThread::start(&state)?,
-            memory_watch: MemoryWatch::start(Arc::clone(&state)).map_err(NodeError::Thread)?,
-            defragmentation: DefragmentationThread::start(Arc::clone(&state)).map_err(NodeError::Thread)?,
+            sweeper: sweep::start(&state)?,
+            memory_watch: memory_watch::start(Arc::clone(&state))?,
+            defragmentation: defragmentation::start(Arc::clone(&state))?,
             evictor: EvictionThread::start(&state)?,
-            filters: FilterThread::start(&state)?,
-            insight: MonitorThread::start(&state.insight).map_err(NodeError::Thread)?,
+            filters: filters::start(&state)?,
+            insight: monitor::start(Arc::clone(&state.insight))?,
             storage: ArchiveThread::start(&state)?,
             follower: Supervisor::start(&state.redis_replication.follower, Handle::current())
                 .map_err(NodeError::Thread)?,

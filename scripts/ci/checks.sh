@@ -72,7 +72,7 @@ await_background() {
     status=$code
     failures+=$'\n'"== ${background_names[index]} failed; its FAIL lines and its last lines"$'\n'$excerpt
   done
-  # Repeated, because whoever reads only the end of a long log would not see them.
+  # Repeat the failures at the end, so that they survive the truncation of a long log.
   [ -z "$failures" ] || printf '%s\n' "$failures"
   background_names=() background_logs=()
   return "$status"

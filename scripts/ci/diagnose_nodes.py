@@ -7,7 +7,6 @@ import pathlib
 import random
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
 import threading
@@ -21,6 +20,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from alert_drill import together
 from cluster_state import Door, wait_until_whole
 from local_server import Server
+from stalled_disk import build_library, node_command
 
 PROTOCOLS = ("RESP", "HTTP")
 STORES: list[dict[str, Any]] = [{"name": "default"}, {"name": "unsharded", "sharded": False}]
@@ -102,13 +102,10 @@ class Nodes:
     def __init__(self, stack: contextlib.ExitStack, binary: str, clustered: bool) -> None:
         directory = pathlib.Path(stack.enter_context(scratch_directory()))
         # /dev/shm is often mounted noexec, so the library goes elsewhere. It also makes fsync free until a stall.
-        library = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())) / "stalled_disk.so"
-        source = pathlib.Path(__file__).parent / "telemetry/stalled_disk.c"
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
+        library = build_library(pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())))
         self.servers: dict[str, Server] = {}
         for name, own in (together("node-1", "node-2", "node-3") if clustered else {"node-1": {}}).items():
-            variables = [f"HYPERCACHE_{key.upper()}={value}" for key, value in {**own, "node_id": name}.items()]
-            command = ["env", *variables, f"LD_PRELOAD={library}", f"DISK_STALL_FILE={directory}/{name}/stall", binary]
+            command = node_command(binary, {**own, "node_id": name}, library, directory / name)
             server = Server("hypercache", command, directory / name, "aof+snapshot", "periodic", sections=SECTIONS)
             self.servers[name] = stack.enter_context(server)
         for server in self.servers.values():

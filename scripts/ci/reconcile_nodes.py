@@ -6,7 +6,6 @@ import json
 import os
 import pathlib
 import signal
-import subprocess
 import sys
 from collections.abc import Iterator
 from typing import Any
@@ -17,6 +16,7 @@ from alert_drill import together
 from cluster_state import Door, wait_until_whole
 from local_server import Server
 from otlp_receiver import receiver
+from stalled_disk import build_library, node_command
 
 # Log lines and spans per second. Sampling 10,000 commands at 60% has a standard error of 0.8%.
 SAMPLING_BUDGET = 600
@@ -38,8 +38,7 @@ class Nodes:
 
     def __init__(self, stack: contextlib.ExitStack, binary: str, directory: pathlib.Path, clustered: bool) -> None:
         self.directory = directory
-        source, library = pathlib.Path(__file__).parent / "telemetry/stalled_disk.c", directory / "stalled_disk.so"
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
+        library = build_library(directory)
         endpoint = stack.enter_context(receiver(directory / "spans.ndjson"))
         sections = {
             "stores": STORES,
@@ -53,8 +52,7 @@ class Nodes:
         self.servers: dict[str, Server] = {}
         for name, own in (together("node-1", "node-2", "node-3") if clustered else {"node-1": {}}).items():
             settings = {**own, "node_id": name, "replication_factor": 3 if clustered else 1}
-            variables = [f"HYPERCACHE_{key.upper()}={value}" for key, value in settings.items()]
-            command = ["env", *variables, f"LD_PRELOAD={library}", f"DISK_STALL_FILE={directory}/{name}/stall", binary]
+            command = node_command(binary, settings, library, directory / name)
             server = Server("hypercache", command, directory / name, "aof+snapshot", "always", sections=sections)
             self.servers[name] = stack.enter_context(server)
 

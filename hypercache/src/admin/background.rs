@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use crate::admin::Context;
 use crate::admin::Outcome;
-use crate::admin::survey::can_wait;
+use crate::admin::survey::require_wait;
 use crate::client::Slot;
 use crate::client::parked::Answer;
 use crate::client::parked::Parked;
@@ -22,10 +22,7 @@ pub(super) fn run(
     cx: &mut Context<'_>,
     work: impl FnOnce(Args<'_>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
 ) -> Outcome {
-    let name = &cx.call.command.name;
-    if !can_wait(cx.session) {
-        return Err(ReplyError::text(format!("{name} cannot be used in a transaction or a script")));
-    }
+    require_wait(cx)?;
     if cx.session.outbox.is_some() {
         // The forwarded commands before it in the pipeline finish first.
         return Ok(Flow::Hold);
@@ -33,7 +30,8 @@ pub(super) fn run(
     let parked = Arc::new(Parked::new(cx.call, None));
     cx.session.park(Waiting::new(Arc::clone(&parked), None, Slot::EMPTY));
     let (telemetry, mut reply) = (cx.node.telemetry.clone(), ReplyWriter::new(cx.session.protocol()));
-    let spawned = std::thread::Builder::new().name(name.to_ascii_lowercase()).spawn(move || {
+    let name = cx.call.command.name.to_ascii_lowercase();
+    let spawned = std::thread::Builder::new().name(name).spawn(move || {
         let began = Instant::now();
         let result = telemetry.scope(|| work(parked.args.view(), &mut reply)).map(|()| Execution::default());
         let (took, due) = (began.elapsed(), PendingCommit::default());

@@ -30,6 +30,14 @@ pub(super) fn can_wait(session: &Session) -> bool {
     session.may_wait() && !session.in_transaction && !session.in_script
 }
 
+/// Fails if the session cannot wait.
+pub(super) fn require_wait(cx: &Context<'_>) -> Result<(), ReplyError> {
+    if can_wait(cx.session) {
+        return Ok(());
+    }
+    Err(ReplyError::text(format!("{} cannot be used in a transaction or a script", cx.call.command.name)))
+}
+
 /// Splits off a trailing `NODE name`. Returns the number of arguments before it, and the name.
 pub(super) fn node_option(args: Args<'_>) -> (usize, Option<String>) {
     match args.len() {
@@ -87,12 +95,7 @@ pub(super) fn run_parked<Q: Query>(
     reply: &mut ReplyWriter,
     write: impl FnOnce(Survey<Q::Reply>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
 ) -> Outcome {
-    if !can_wait(cx.session) {
-        return Err(ReplyError::text(format!(
-            "{} cannot be used in a transaction or a script",
-            cx.call.command.name
-        )));
-    }
+    require_wait(cx)?;
     if cx.node.cluster.is_none() && Handle::try_current().is_err() {
         // `node::executor` needs no runtime.
         return run_here(cx, (query, source), node, reply, write);

@@ -24,7 +24,7 @@ const FINDINGS: u8 = 3;
 /// The command's options.
 #[derive(Debug, Clone, Args)]
 pub struct DiagnoseArgs {
-    /// Whom to ask
+    /// The node to query
     #[command(flatten)]
     connection: Connection,
     /// Examine only this node instead of the whole cluster

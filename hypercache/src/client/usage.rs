@@ -22,7 +22,7 @@ use crate::store::prefixes::smooth;
 pub const ACCOUNTS_MAX: usize = 64;
 /// An account is not replaced before this age, which limits how fast metric series can change.
 const PROTECTED: Duration = Duration::from_secs(300);
-/// Unless the new client costs this much at once, in nanoseconds.
+/// A new client with this much execution time, in nanoseconds, can replace a younger account.
 const URGENT_NS: f64 = 50e6;
 /// The execution time that a command or a new connection is worth when accounts are compared, in nanoseconds.
 const COMMAND_NS: f64 = 1e3;

@@ -19,6 +19,14 @@ pub struct Call<'a> {
     pub position: u32,
 }
 
+impl<'a> Call<'a> {
+    /// The keys among its arguments.
+    pub fn keys(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        let args = self.args;
+        self.command.spec.keys.positions(args).filter_map(move |at| args.get(at))
+    }
+}
+
 /// What the door does after the reply.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Flow {

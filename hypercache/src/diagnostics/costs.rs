@@ -66,8 +66,7 @@ impl Costs {
             return;
         };
         let Some(store) = registry.selected(session.selected()) else { return };
-        let keys =
-            || call.command.spec.keys.positions(call.args).filter_map(|at| call.args.get(at)).take(KEYS_MAX);
+        let keys = || call.keys().take(KEYS_MAX);
         let group = keys().count();
         for key in keys() {
             let amounts = &[(Figure::Cpu, ns as f64 / 1e9 / group as f64)];

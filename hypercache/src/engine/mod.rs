@@ -394,8 +394,7 @@ impl Engine {
         };
         if caller.client.tracking.remembers() && call.command.spec.flags.has(Flags::READONLY) {
             cold_path();
-            let keys = call.command.spec.keys.positions(call.args).filter_map(|at| call.args.get(at));
-            self.notifier.tracking().remember(caller.client, keys);
+            self.notifier.tracking().remember(caller.client, call.keys());
         }
         self.tell(store, context.effects());
         outcome.map(|()| wait)

@@ -34,18 +34,13 @@ pub(super) fn observe(context: &Context<'_>, call: &Call<'_>, client: &Client, r
     }
 }
 
-fn keys<'a>(call: &Call<'a>) -> impl Iterator<Item = &'a [u8]> {
-    let args = call.args;
-    call.command.spec.keys.positions(args).filter_map(move |at| args.get(at))
-}
-
 /// The keys of a command share its bytes equally.
 #[cold]
 #[inline(never)]
 fn count(context: &Context<'_>, call: &Call<'_>, bytes: u64) {
     let (settings, now) = (context.registry().prefix_settings(), context.now());
     let Some(weight) = ACCESSES.with(|sampler| sampler.weigh(bytes, settings.samples(), now)) else { return };
-    let count = keys(call).count();
+    let count = call.keys().count();
     if count == 0 {
         return;
     }
@@ -57,7 +52,7 @@ fn count(context: &Context<'_>, call: &Call<'_>, bytes: u64) {
     let is_blind = is_write && effects.changes > 0 && is_blind_write(call);
     // A write may look up some of its keys, like the sources of `SINTERSTORE`.
     let lookups = (f64::from(effects.hits + effects.misses) / count as f64).min(1.0);
-    for key in keys(call).skip(first).step_by(stride) {
+    for key in call.keys().skip(first).step_by(stride) {
         let outcome = match (effects.misses, count) {
             (0, _) => Figure::Hits,
             (_, 1) => miss(Departure::ALL.into_iter().find(|why| effects.departed[*why as usize] > 0)),
@@ -97,7 +92,7 @@ fn is_blind_write(call: &Call<'_>) -> bool {
 #[inline(never)]
 fn note_expired(context: &Context<'_>, call: &Call<'_>, client: &Client) {
     let store = context.store();
-    for key in keys(call).take(KEYS_MAX).filter(|key| context.presence(key) == Err(Some(Departure::Expired)))
+    for key in call.keys().take(KEYS_MAX).filter(|key| context.presence(key) == Err(Some(Departure::Expired)))
     {
         store.stampedes().missed(store.keyspace().hashed(key), client.id, context.now());
     }

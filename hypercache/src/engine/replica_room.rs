@@ -24,9 +24,8 @@ impl Engine {
         if !self.evictor.must_check_replicas(wanted) {
             return None;
         }
-        let keys = call.command.spec.keys.positions(call.args).filter_map(|at| call.args.get(at));
         let partition_of = |key| self.registry.section(store, Place::within(store, key).shard).partition;
-        let mut partitions: SmallVec<[Partition; 4]> = keys.map(partition_of).collect();
+        let mut partitions: SmallVec<[Partition; 4]> = call.keys().map(partition_of).collect();
         if partitions.is_empty() {
             // A script without declared keys can write to any of them.
             let group = store.group();

@@ -147,13 +147,13 @@ impl Engine {
         {
             return Ok(());
         }
-        let keys = || spec.keys.positions(call.args).filter_map(|at| call.args.get(at));
         let partition = |key| self.registry.section(store, Place::within(store, key).shard).partition;
-        let Some(other) = keys().zip(keys().skip(1)).find(|(one, next)| partition(*one) != partition(*next))
+        let Some(other) =
+            call.keys().zip(call.keys().skip(1)).find(|(one, next)| partition(*one) != partition(*next))
         else {
             return Ok(());
         };
-        let bytes = keys().map(|key| locks.value_bytes(store, key)).sum();
+        let bytes = call.keys().map(|key| locks.value_bytes(store, key)).sum();
         if bytes < WRITE_BYTES_MIN {
             Ok(())
         } else {

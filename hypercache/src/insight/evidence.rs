@@ -7,8 +7,8 @@ use crate::client::usage::Account;
 use crate::client::usage::Owner;
 use crate::clock::unix_millis;
 use crate::cluster::map::Standing;
-use crate::config::Fsync;
 use crate::diagnostics::command_log::LogKind;
+use crate::durability::longest_wait;
 use crate::insight::Insight;
 use crate::insight::monitor::HotKeys;
 use crate::insight::monitor::Readings;
@@ -139,6 +139,7 @@ impl Insight {
     ) -> StoreEvidence {
         let (registry, name) = (&self.sources.registry, store.name());
         let (basis, limit) = Basis::of(store, registry);
+        let census = store.census();
         let predict = |it: Prediction| Some([it.hit_ratio(2)?, it.hit_ratio(4)?, it.hit_ratio(8)?]);
         let stampedes = store.stampedes().recent().into_iter().map(|it| Stampede {
             seconds_ago: now.saturating_sub(it.last) / 1000,
@@ -149,11 +150,9 @@ impl Insight {
         });
         StoreEvidence {
             evicts_any_key: store.evicts() && store.policy().is_none_or(|policy| !policy.expiring_only),
-            used_bytes: store.census().total_bytes() as u64,
+            used_bytes: census.total_bytes() as u64,
             limit_bytes: (basis != Basis::UsedBytes).then_some(limit),
-            rejects_writes: store.census().keys > 0
-                && !store.may_evict()
-                && registry.limit_reached(store).is_some(),
+            rejects_writes: census.keys > 0 && !store.may_evict() && registry.limit_reached(store).is_some(),
             predictions: Prediction::of(store, registry).and_then(predict),
             hot_keys: readings.hot_keys.get(&name).cloned().unwrap_or_default(),
             big_keys: snapshot
@@ -171,18 +170,12 @@ impl Insight {
         let now = log.tally();
         let then = readings.wal.front().unwrap_or(&now);
         let seconds = |now: u64, then: u64| now.saturating_sub(then) as f64 / 1e9;
-        let logged = self.stores().map(Store::rules).filter(|rules| rules.persistence.mode.logs());
-        let allowed = logged.map(|rules| match rules.persistence.fsync {
-            Fsync::Never => f64::INFINITY,
-            _ => rules.persistence.fsync_interval.as_secs_f64(),
-        });
+        let allowed = longest_wait(self.stores().map(|store| store.rules().persistence.clone()));
         let unsynced = log.unsynced_since().and_then(|since| since.elapsed().ok()).unwrap_or_default();
         Disk {
             syncs: (now.syncs.saturating_sub(then.syncs), seconds(now.sync_nanos, then.sync_nanos)),
             writes: (now.writes.saturating_sub(then.writes), seconds(now.write_nanos, then.write_nanos)),
-            overdue_seconds: allowed
-                .reduce(f64::max)
-                .map_or(0.0, |it| (unsynced.as_secs_f64() - it).max(0.0)),
+            overdue_seconds: allowed.map_or(0.0, |allowed| unsynced.saturating_sub(allowed).as_secs_f64()),
             failure: match log.state() {
                 LogState::Whole => None,
                 LogState::Failing(why) | LogState::Broken(why) | LogState::Mending(why) => Some(why),

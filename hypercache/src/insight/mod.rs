@@ -14,7 +14,6 @@ mod rules;
 mod viewer;
 
 pub use document::Document;
-pub use monitor::MonitorThread;
 pub use viewer::Viewer;
 
 use std::sync::Arc;
@@ -60,7 +59,7 @@ pub struct Insight {
 }
 
 impl Insight {
-    /// Starts to attribute execution time and to export metrics. Rates need a `MonitorThread`.
+    /// Starts to attribute execution time and to export metrics. Rates need calls to `tick`.
     pub fn new(sources: Sources) -> Arc<Self> {
         sources.diagnostics.costs.attribute_to(&sources.registry, &sources.clients);
         let insight = Arc::new(Self { sources, readings: Mutex::default(), last_series: Arc::default() });

@@ -1,19 +1,13 @@
-//! The background thread that takes the census, updates rates, and watches the disk, the replicas and hot keys.
+//! The work of each second: takes the census, updates rates, and watches the disk, the replicas and hot keys.
 
 use std::collections::BTreeMap;
 use std::collections::VecDeque;
-use std::sync::Arc;
-use std::sync::mpsc::RecvTimeoutError;
-use std::sync::mpsc::Sender;
-use std::sync::mpsc::channel;
-use std::thread::JoinHandle;
 use std::time::Duration;
 use std::time::Instant;
 
 use serde::Deserialize;
 use serde::Serialize;
 
-use crate::background;
 use crate::clock::unix_millis;
 use crate::cluster::NodeId;
 use crate::insight::Insight;
@@ -32,36 +26,7 @@ pub(super) const LATE: Duration = Duration::from_millis(100);
 const HOT_PERIOD: Duration = Duration::from_secs(8);
 const HOT_KEYS: usize = 8;
 
-/// The running thread.
-pub struct MonitorThread {
-    stop: Sender<()>,
-    thread: JoinHandle<()>,
-}
-
-impl MonitorThread {
-    /// Starts the thread.
-    ///
-    /// # Errors
-    /// The system cannot create one.
-    pub fn start(insight: &Arc<Insight>) -> std::io::Result<Self> {
-        let ((stop, stopped), insight) = (channel(), Arc::clone(insight));
-        let thread = background::spawn("insight", move || {
-            while stopped.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
-                insight.tick();
-            }
-        })?;
-        Ok(Self { stop, thread })
-    }
-
-    /// Waits until the thread has ended.
-    pub fn stop(self) {
-        drop(self.stop);
-        // The panic hook has reported a panic.
-        drop(self.thread.join());
-    }
-}
-
-/// What the thread has seen recently.
+/// What the recent ticks have seen.
 #[derive(Debug, Default)]
 pub(super) struct Readings {
     /// The WAL's counters, the oldest first.
@@ -89,7 +54,8 @@ fn push<T>(window: &mut VecDeque<T>, reading: T) {
 }
 
 impl Insight {
-    fn tick(&self) {
+    /// Updates the rates and takes new readings. Call it once per second on a thread that may sleep.
+    pub fn tick(&self) {
         let sources = &self.sources;
         sources.clients.collect_usage();
         sources.clients.ledger().tick(Instant::now());

@@ -1,19 +1,16 @@
 //! The thread that moves entries together in memory where much of it lies idle between them.
 
 use std::sync::Arc;
-use std::sync::mpsc;
-use std::sync::mpsc::RecvTimeoutError;
-use std::sync::mpsc::TryRecvError;
-use std::thread::JoinHandle;
 use std::time::Duration;
 use std::time::Instant;
 
 use crate::admin::NodeState;
 use crate::allocator;
 use crate::allocator::sparse::Sparse;
-use crate::background;
 use crate::keyspace::relocation::Extent;
 use crate::keyspace::shard::relocating::Relocated;
+use crate::node::NodeError;
+use crate::node::stoppable::StoppableThread;
 use crate::store::defragmentation::defragment;
 use crate::store::pressure::Level;
 use crate::telemetry::Event;
@@ -37,42 +34,21 @@ const MUCH: u64 = 16;
 const MUCH_OF_TABLES: u64 = 512;
 const MUCH_OF_TABLES_BYTES_MIN: u64 = 256 << 10;
 
-/// The thread.
-pub struct DefragmentationThread {
-    stop: mpsc::Sender<()>,
-    thread: JoinHandle<()>,
-}
-
-impl DefragmentationThread {
-    /// Starts it.
-    ///
-    /// # Errors
-    /// The system has no thread.
-    pub fn start(state: Arc<NodeState>) -> std::io::Result<Self> {
-        let (stop, stopped) = mpsc::channel();
-        let run = move || {
-            let Some(mut sparse) = Sparse::finder() else { return };
-            let mut left = Left::default();
-            // The sender's end is also an end: the node is gone then.
-            while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                let pressure = state.registry.pressure();
-                let short_of = (pressure.level() >= Level::Elevated).then(|| pressure.limit().bytes);
-                if let Some(extent) = left.worth(Heap::now(), short_of) {
-                    let goes_on = || stopped.try_recv() == Err(TryRecvError::Empty);
-                    let relocated = run_once(&state, extent, &mut sparse, &goes_on);
-                    left.note(extent, relocated, Heap::now());
-                }
+/// Starts the thread.
+pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
+    StoppableThread::start_in_background("defragmentation", move |stop| {
+        let Some(mut sparse) = Sparse::finder() else { return };
+        let mut left = Left::default();
+        while stop.sleep(INTERVAL) {
+            let pressure = state.registry.pressure();
+            let short_of = (pressure.level() >= Level::Elevated).then(|| pressure.limit().bytes);
+            if let Some(extent) = left.worth(Heap::now(), short_of) {
+                let goes_on = || !stop.is_requested();
+                let relocated = run_once(&state, extent, &mut sparse, &goes_on);
+                left.note(extent, relocated, Heap::now());
             }
-        };
-        Ok(Self { stop, thread: background::spawn("defragmentation", run)? })
-    }
-
-    /// Ends it, and waits for that.
-    pub fn stop(self) {
-        drop(self.stop);
-        // A panic in there has been told by the hook.
-        drop(self.thread.join());
-    }
+        }
+    })
 }
 
 /// What the allocator holds, in bytes.

@@ -1,14 +1,15 @@
 //! Watches the memory of the process against its limit, and has others give way as it comes near.
 
 use std::sync::Arc;
-use std::sync::mpsc;
-use std::thread::JoinHandle;
 use std::time::Duration;
 use std::time::Instant;
 
 use crate::admin::NodeState;
 use crate::allocator;
 use crate::budget::BUDGET;
+use crate::node::NodeError;
+use crate::node::stoppable::Stop;
+use crate::node::stoppable::StoppableThread;
 use crate::store::pressure::Change;
 use crate::store::pressure::Ladder;
 use crate::store::pressure::Level;
@@ -64,28 +65,10 @@ pub fn tell_limit(state: &NodeState) {
     }
 }
 
-/// The thread that watches.
-pub struct MemoryWatch {
-    stop: mpsc::Sender<()>,
-    thread: JoinHandle<()>,
-}
-
-impl MemoryWatch {
-    /// Starts it.
-    pub fn start(state: Arc<NodeState>) -> std::io::Result<Self> {
-        let (stop, stopped) = mpsc::channel();
-        let watch = Watch::new(state);
-        let thread =
-            std::thread::Builder::new().name("memory".to_owned()).spawn(move || watch.run(&stopped))?;
-        Ok(Self { stop, thread })
-    }
-
-    /// Stops it.
-    pub fn stop(self) {
-        drop(self.stop);
-        // A panic in there has been told by the hook.
-        drop(self.thread.join());
-    }
+/// Starts the thread.
+pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
+    let watch = Watch::new(state);
+    StoppableThread::start("memory", move |stop| watch.run(&stop))
 }
 
 struct Watch {
@@ -102,9 +85,8 @@ impl Watch {
         Self { state, ladder, began: Instant::now(), looked: Duration::ZERO, purged: None }
     }
 
-    fn run(mut self, stopped: &mpsc::Receiver<()>) {
-        // The sender's end is also an end: the node is gone then.
-        while stopped.recv_timeout(INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+    fn run(mut self, stop: &Stop) {
+        while stop.sleep(INTERVAL) {
             self.state.accounting.settle();
             self.look();
         }

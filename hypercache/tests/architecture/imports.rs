@@ -48,10 +48,7 @@ const MODULES: &[(&str, &str)] = &[
     ("migration", "COMMON rdb persistence cluster client engine durability"),
     ("routing", "COMMON cluster client pubsub diagnostics engine recovery durability"),
     ("security", "COMMON client engine recovery"),
-    (
-        "insight",
-        "COMMON background human persistence cluster client diagnostics survey replication durability security",
-    ),
+    ("insight", "COMMON human persistence cluster client diagnostics survey replication durability security"),
     (
         "redis_replication",
         "COMMON tls rdb persistence cluster resp_client script client survey engine durability backup routing",

@@ -5,8 +5,7 @@ use std::time::SystemTime;
 use std::time::UNIX_EPOCH;
 
 use crate::admin::NodeState;
-use crate::config;
-use crate::config::Fsync;
+use crate::durability::longest_wait;
 use crate::persistence::Log;
 use crate::persistence::disk::Disk;
 use crate::persistence::disk::RealDisk;
@@ -81,18 +80,6 @@ fn set_tally(tally: &Tally) {
     catalogue::LOG_LAST_SUCCESS.of(&[]).set(last_success.unwrap_or(ABSENT));
 }
 
-/// How long a change may wait to be on disk; none where some may wait for ever, or none is logged.
-fn longest_wait(stores: impl Iterator<Item = config::Persistence>) -> Option<Duration> {
-    let mut longest = None;
-    for store in stores.filter(|store| store.mode.logs()) {
-        if store.fsync == Fsync::Never {
-            return None;
-        }
-        longest = longest.max(Some(store.fsync_interval));
-    }
-    longest
-}
-
 fn unix_seconds(time: SystemTime) -> f64 {
     time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64()
 }
@@ -104,6 +91,7 @@ mod tests {
     use super::*;
     use crate::admin::fixture::Fixture;
     use crate::config::Compression;
+    use crate::config::Fsync;
     use crate::config::Persistence;
     use crate::config::PersistenceMode;
     use crate::persistence::log::Handling;

@@ -1,0 +1,17 @@
+//! The thread that updates the rates and readings behind `PREFIXES`, `CLIENT COSTS` and `DIAGNOSE`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::insight::Insight;
+use crate::node::NodeError;
+use crate::node::stoppable::StoppableThread;
+
+/// Starts the thread.
+pub fn start(insight: Arc<Insight>) -> Result<StoppableThread, NodeError> {
+    StoppableThread::start_in_background("insight", move |stop| {
+        while stop.sleep(Duration::from_secs(1)) {
+            insight.tick();
+        }
+    })
+}
