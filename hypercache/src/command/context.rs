@@ -7,6 +7,7 @@ mod deadlines;
 mod effects;
 mod events;
 mod everything;
+mod features;
 mod filter;
 mod locating;
 mod locks;

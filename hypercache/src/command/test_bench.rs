@@ -84,6 +84,7 @@ fn content(value: ValueRef<'_>, now: UnixMillis) -> Vec<u8> {
             let tables = filter.tables().iter().map(Table::data);
             tables.fold(filter.header(), |text, data| [&text[..], &data.contiguous()].concat())
         }
+        ValueRef::Json(_) | ValueRef::Sketch(_) => crate::rdb::payload::of_value(value),
         ValueRef::Hash(hash) => {
             let live = hash.iter().filter(|pair| pair.deadline.is_none_or(|deadline| deadline > now));
             let text = live.map(|pair| format!("{pair:?} "));

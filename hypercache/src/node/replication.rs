@@ -58,11 +58,13 @@ impl Membership {
 
 /// Begins once the cluster knows that the node was started anew, which its first lease tells.
 pub async fn begin(replication: Arc<Replication>, cluster: Arc<Cluster>) {
+    let metadata: Arc<dyn MetadataClient> = Arc::new(Group(Arc::clone(&cluster)));
+    replication.connect(Arc::clone(&metadata));
     while !cluster.view().may_serve_at(Instant::now()) {
         tokio::time::sleep(LOOK).await;
     }
     replication.start_reporting(cluster.agreed());
-    replication.begin(Arc::new(Group(cluster)));
+    replication.begin(metadata);
 }
 
 /// The nodes that agree.
@@ -80,12 +82,8 @@ impl MetadataClient for Group {
         })
     }
 
-    fn recovers_from_reports(&self) -> bool {
-        self.0.agreed().borrow().feature_level >= features::RECOVERY
-    }
-
-    fn accepts_parts(&self) -> bool {
-        self.0.agreed().borrow().feature_level >= features::MEMORY_LIMITS
+    fn feature_level(&self) -> features::Level {
+        self.0.agreed().borrow().feature_level
     }
 
     fn persistence(&self, group: PlacementGroup) -> Vec<bool> {

@@ -12,6 +12,7 @@ use thiserror::Error;
 
 use crate::clock::unix_millis;
 use crate::cluster::NodeId;
+use crate::cluster::features;
 use crate::cluster::peers::CallError;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
@@ -195,7 +196,9 @@ impl FullSync<'_> {
                 Some(Parcel::Entries { shard, bytes }) => {
                     self.send(Message::CopyGoesOn, store_of(shard)?, bytes)?
                 }
-                Some(Parcel::Large { shard, entry }) if self.replication.council().accepts_parts() => {
+                Some(Parcel::Large { shard, entry })
+                    if self.replication.supports(features::MEMORY_LIMITS) =>
+                {
                     waiting.push_back((store_of(shard)?, RestoreCommands::new(entry, self.time)));
                 }
                 Some(Parcel::Large { shard, entry }) => {

@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
+use crate::cluster::features::Level;
 use crate::cluster::map;
 use crate::cluster::map::Standing;
 use crate::cluster::metadata::Change;
@@ -53,11 +54,8 @@ pub trait MetadataClient: Send + Sync {
     /// See `Decided`.
     fn decide(&self, change: Change) -> Pin<Box<dyn Future<Output = Decided> + Send>>;
 
-    /// Whether the cluster has reached `features::RECOVERY`.
-    fn recovers_from_reports(&self) -> bool;
-
-    /// Whether every node accepts a large value in parts.
-    fn accepts_parts(&self) -> bool;
+    /// The cluster's feature level.
+    fn feature_level(&self) -> Level;
 
     /// For each of the cluster's stores with this replication factor, whether it is persistent. This node may not have
     /// created them all yet.

@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
+use crate::cluster::features;
 use crate::cluster::map;
 use crate::cluster::map::PartitionId;
 use crate::cluster::metadata::Change;
@@ -55,7 +56,7 @@ pub(super) async fn run(replication: Weak<Replication>) {
         let view = replication.view().clone();
         let map = view.map().clone();
         let mut decided = Decided::Made;
-        if let Some(me) = view.me().filter(|_| replication.council().recovers_from_reports()) {
+        if let Some(me) = view.me().filter(|_| replication.supports(features::RECOVERY)) {
             let expired = note_outages(&mut outages, &map, me);
             let change = replication.reports(&map, me).or(expired);
             if let Some(change) = change {

@@ -35,6 +35,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU32;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::AcqRel;
 use std::sync::atomic::Ordering::Acquire;
@@ -54,6 +55,7 @@ use crate::client::pending_commit::PendingCommit;
 use crate::cluster::NodeId;
 use crate::cluster::Peers;
 use crate::cluster::View;
+use crate::cluster::features;
 use crate::cluster::host::Host;
 use crate::cluster::map;
 use crate::cluster::peers::Answer;
@@ -129,6 +131,8 @@ struct Flow {
 pub struct Replication {
     means: Dependencies,
     council: OnceLock<Arc<dyn MetadataClient>>,
+    /// The highest feature level seen so far. A cluster's level never goes down.
+    feature_level: AtomicU32,
     /// By placement group and number; those of a group are made when the map first has them.
     streams: [OnceLock<Box<[Stream]>>; PlacementGroup::COUNT],
     positions: Arc<Positions>,
@@ -183,6 +187,7 @@ impl Replication {
             set_aside: Mutex::default(),
             means,
             council: OnceLock::new(),
+            feature_level: AtomicU32::new(0),
             streams: [const { OnceLock::new() }; PlacementGroup::COUNT],
             has_loaded: AtomicBool::new(false),
             has_begun: AtomicBool::new(false),
@@ -200,9 +205,14 @@ impl Replication {
         self.has_loaded.store(true, Release);
     }
 
+    /// Gives access to the cluster metadata. A store without replicas needs the feature level before `begin`.
+    pub fn connect(&self, council: Arc<dyn MetadataClient>) {
+        self.council.get_or_init(|| council);
+    }
+
     /// Follows the map from now on: the node's data is loaded, and the cluster knows that the node has begun anew.
     pub fn begin(self: &Arc<Self>, council: Arc<dyn MetadataClient>) {
-        self.council.get_or_init(|| council);
+        self.connect(council);
         self.note_loaded();
         if !self.has_begun.swap(true, Release) {
             let (view, replication) = (Arc::clone(&self.means.view), Arc::downgrade(self));
@@ -333,6 +343,15 @@ impl Replication {
 
     fn waiters(&self) -> &Waiters {
         &self.means.waiters
+    }
+
+    fn supports(&self, level: features::Level) -> bool {
+        if self.feature_level.load(Acquire) >= level {
+            return true;
+        }
+        let current = self.council.get().map_or(0, |council| council.feature_level());
+        self.feature_level.fetch_max(current, Release);
+        current >= level
     }
 
     fn council(&self) -> &dyn MetadataClient {
@@ -467,6 +486,10 @@ impl Streams for Replication {
                 .get(roles::id(partition))
                 .is_some_and(|known| me.is_some_and(|me| known.is_current(me)))
             && self.stream(partition).is_some_and(|stream| stream.state().copy.is_none())
+    }
+
+    fn accepts_redis_8(&self) -> bool {
+        self.supports(features::REDIS_8)
     }
 
     fn has_replicas(&self, partition: Partition) -> bool {

@@ -36,8 +36,11 @@ pub const MEMORY_LIMITS: Level = 4;
 /// Lets a cluster follow a Redis primary.
 pub const REDIS_REPLICATION: Level = 4;
 
+/// Adds the write commands of Redis 8 and Valkey 9, JSON documents and sketches.
+pub const REDIS_8: Level = 5;
+
 /// The highest level that this build supports.
-pub const SUPPORTED: Level = 4;
+pub const SUPPORTED: Level = 5;
 
 /// Whether the cluster can use a feature.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -105,6 +105,11 @@ pub trait Streams: Debug + Send + Sync {
         true
     }
 
+    /// Whether every node can replay the writes of Redis 8 and Valkey 9, JSON and the sketches.
+    fn accepts_redis_8(&self) -> bool {
+        true
+    }
+
     /// Adds entries to their partitions' streams, and appends the WAL record of the same changes with the positions that
     /// the entries got. The changed shards are locked.
     fn commit(&self, entries: &mut [Entry], wal: Option<WalRecord<'_>>) -> Option<Sequence>;

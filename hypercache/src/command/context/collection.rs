@@ -11,6 +11,7 @@ use crate::value::Value;
 use crate::value::bloom::Bloom;
 use crate::value::cuckoo::Cuckoo;
 use crate::value::hash::Hash;
+use crate::value::json::Json;
 use crate::value::limits::Limits;
 use crate::value::list::List;
 use crate::value::set::Set;
@@ -67,6 +68,20 @@ impl Collection for Hash {
 
     fn of_mut(value: &mut Value) -> Option<&mut Self> {
         value.as_hash_mut()
+    }
+}
+
+impl Collection for Json {
+    fn empty() -> Self {
+        Self::default()
+    }
+
+    fn of(value: ValueRef<'_>) -> Option<&Self> {
+        value.as_json()
+    }
+
+    fn of_mut(value: &mut Value) -> Option<&mut Self> {
+        value.as_json_mut()
     }
 }
 

@@ -102,13 +102,10 @@ fn restore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     let limits = cx.limits();
     // The engine has reserved as much as the request itself takes.
     let _reserved = cx.memory().data(key, footprint::of_payload(&args[3]).saturating_sub(args[3].len()))?;
-    let value = payload::value_of(&args[3], &limits).map_err(|refused| match refused {
-        Refused::VersionOrChecksum => WRONG_CHECKSUM,
-        Refused::Malformed(fault @ (payload::UNSUPPORTED_ARRAY | payload::UNSUPPORTED_METADATA)) => {
-            ReplyError::err(fault.0)
-        }
-        Refused::Malformed(_) => BAD_FORMAT,
-    })?;
+    let value = payload::value_of(&args[3], &limits).map_err(refusal)?;
+    if value.view().needs_redis_8() {
+        cx.require_redis_8()?;
+    }
     let recodes = payload::needs_recoding(&args[3]);
     if recodes {
         cx.reserve_record(cx.store().index(), key, value.heap_bytes())?;
@@ -134,6 +131,16 @@ fn restore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     }
     reply.ok();
     Ok(())
+}
+
+fn refusal(refused: Refused) -> ReplyError {
+    match refused {
+        Refused::VersionOrChecksum => WRONG_CHECKSUM,
+        Refused::Malformed(fault @ (payload::UNSUPPORTED_ARRAY | payload::UNSUPPORTED_METADATA)) => {
+            ReplyError::err(fault.0)
+        }
+        Refused::Malformed(_) => BAD_FORMAT,
+    }
 }
 
 #[cfg(test)]

@@ -58,12 +58,8 @@ impl MetadataClient for Seat {
         Box::pin(std::future::ready(decided))
     }
 
-    fn recovers_from_reports(&self) -> bool {
-        self.0.agreement.lock().feature_level >= crate::cluster::features::RECOVERY
-    }
-
-    fn accepts_parts(&self) -> bool {
-        self.0.agreement.lock().feature_level >= crate::cluster::features::MEMORY_LIMITS
+    fn feature_level(&self) -> crate::cluster::features::Level {
+        self.0.agreement.lock().feature_level
     }
 
     fn persistence(&self, _: crate::config::PlacementGroup) -> Vec<bool> {

@@ -3,8 +3,8 @@
 use crate::command::Command;
 use crate::command::table::table;
 
-/// All categories, in Redis's order; after Redis 7.2's those of filters, as Redis 8 has them.
-pub const CATEGORIES: [&str; 23] = [
+/// All categories, in Redis's order. Those from `bloom` on belong to the modules of Redis 8.
+pub const CATEGORIES: [&str; 27] = [
     "keyspace",
     "read",
     "write",
@@ -28,6 +28,10 @@ pub const CATEGORIES: [&str; 23] = [
     "scripting",
     "bloom",
     "cuckoo",
+    "cms",
+    "topk",
+    "tdigest",
+    "json",
 ];
 
 /// The category of this name, in any case.

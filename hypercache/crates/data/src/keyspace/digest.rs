@@ -1,10 +1,13 @@
 //! Digests of values: equal for equal values, whatever their encoding and the order of parts that have none.
 
+use xxhash_rust::xxh3::Xxh3;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
+use crate::rdb::Writer;
+use crate::rdb::write_value;
 use crate::value::view::ValueRef;
 
 /// Bytes of a digest, as many as Redis's have.
@@ -75,6 +78,7 @@ pub fn of_content(value: ValueRef<'_>, now: UnixMillis) -> Digest {
             digest.mix(&filter.header());
             filter.tables().iter().for_each(|table| digest.mix(&table.data().contiguous()));
         }
+        ValueRef::Json(_) | ValueRef::Sketch(_) => digest.mix(&hash_encoding(value).to_be_bytes()),
         ValueRef::Str(text) => digest.mix(&text.bytes()),
         ValueRef::List(list) => list.iter().for_each(|element| digest.mix(&element.bytes())),
         ValueRef::Set(set) => set.iter().for_each(|member| digest.add(&member.bytes())),
@@ -104,6 +108,19 @@ pub fn of_content(value: ValueRef<'_>, now: UnixMillis) -> Digest {
         }),
     }
     digest
+}
+
+/// Hashes the RDB encoding of a value, without buffering it.
+fn hash_encoding(value: ValueRef<'_>) -> u128 {
+    let mut hasher = Xxh3::new();
+    let mut sink = |bytes: &[u8]| {
+        hasher.update(bytes);
+        Ok(())
+    };
+    Writer::exact(Vec::new())
+        .stream(&mut sink, |writer| write_value(value, writer))
+        .expect("the sink cannot fail");
+    hasher.digest128()
 }
 
 const DEADLINE: &[u8] = b"deadline";

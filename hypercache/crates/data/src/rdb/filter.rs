@@ -1,48 +1,22 @@
-//! Filters, written in the way in which Redis writes what modules keep: the type as a number, then parts that each begin
-//! with what they are, and an end mark. The types are this server's own, since RedisBloom hashes items in another way and
-//! keeps fingerprints of one width alone: Redis refuses them by name and does not misread them, and RedisBloom's filters are
-//! refused here.
+//! Bloom and cuckoo filters as module types. The type IDs are this server's own, because RedisBloom hashes items
+//! differently and has only one fingerprint width. Each server therefore refuses the other's filters by name.
 
 use std::borrow::Cow;
 
 use crate::rdb::Malformed;
 use crate::rdb::Reader;
 use crate::rdb::Writer;
-use crate::rdb::kind;
+use crate::rdb::module;
 use crate::value::Value;
 use crate::value::bloom::Bloom;
 use crate::value::bloom::form::Header as BloomHeader;
 use crate::value::cuckoo::Cuckoo;
 use crate::value::cuckoo::form::Header as CuckooHeader;
 
-/// The digits of the names of types, 6 bits each.
-const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-/// Bits of the version that follows the name.
-const VERSION_BITS: u32 = 10;
-const VERSION: u64 = 1;
-const BLOOM: u64 = type_of(b"HCbloom--");
-const CUCKOO: u64 = type_of(b"HCcuckoo-");
+const BLOOM: u64 = module::type_id(b"HCbloom--", 1);
+const CUCKOO: u64 = module::type_id(b"HCcuckoo-", 1);
 
-/// What a part is: there is no more, or a string.
-const END: u64 = 0;
-const STRING: u64 = 5;
-
-const UNKNOWN: Malformed = Malformed("unknown module type");
 const DAMAGED: Malformed = Malformed("corrupt filter");
-
-/// The number of a type.
-const fn type_of(name: &[u8; 9]) -> u64 {
-    let (mut number, mut at) = (0, 0);
-    while at < name.len() {
-        let mut digit = 0;
-        while DIGITS[digit] != name[at] {
-            digit += 1;
-        }
-        number = number << 6 | digit as u64;
-        at += 1;
-    }
-    number << VERSION_BITS | VERSION
-}
 
 /// Writes a filter: its header, and the bytes of each link.
 pub fn write_bloom(filter: &Bloom, writer: &mut Writer) {
@@ -57,55 +31,39 @@ pub fn write_cuckoo(filter: &Cuckoo, writer: &mut Writer) {
 }
 
 fn write<'a>(id: u64, header: &'a [u8], parts: impl Iterator<Item = Cow<'a, [u8]>>, writer: &mut Writer) {
-    writer.byte(kind::MODULE);
-    writer.length(id);
+    module::begin(id, writer);
     for part in std::iter::once(Cow::Borrowed(header)).chain(parts) {
-        writer.length(STRING);
-        writer.string(&part);
+        module::write_string(&part, writer);
     }
-    writer.length(END);
+    module::end(writer);
 }
 
-/// The name of the module type that comes next, unless it is a filter of this server.
-pub fn foreign_type(mut reader: Reader<'_>) -> Result<Option<String>, Malformed> {
-    let id = reader.length()?;
-    Ok(if matches!(id, BLOOM | CUCKOO) { None } else { Some(type_name(id)) })
+/// Whether a type ID is that of a filter.
+pub fn is_type(id: u64) -> bool {
+    matches!(id, BLOOM | CUCKOO)
 }
 
-/// The name in a module type's number.
-pub fn type_name(id: u64) -> String {
-    let digit = |place: u32| char::from(DIGITS[(id >> (VERSION_BITS + 6 * place) & 0x3f) as usize]);
-    (0..9).rev().map(digit).collect()
-}
-
-/// Reads a filter.
-pub fn read_filter(reader: &mut Reader<'_>) -> Result<Value, Malformed> {
-    let value = match reader.length()? {
-        BLOOM => read_bloom(reader)?.into(),
-        CUCKOO => read_cuckoo(reader)?.into(),
-        _ => return Err(UNKNOWN),
-    };
-    if reader.length()? == END { Ok(value) } else { Err(DAMAGED) }
-}
-
-fn part<'a>(reader: &mut Reader<'a>) -> Result<Cow<'a, [u8]>, Malformed> {
-    if reader.length()? == STRING { reader.string() } else { Err(DAMAGED) }
+/// Reads a filter whose type ID has been read.
+pub fn read(id: u64, reader: &mut Reader<'_>) -> Result<Value, Malformed> {
+    let value = if id == BLOOM { read_bloom(reader)?.into() } else { read_cuckoo(reader)?.into() };
+    module::read_end(reader).map(|()| value)
 }
 
 /// Parts of these lengths. All are there before a filter is made for them.
 fn parts(reader: &mut Reader<'_>, lengths: impl Iterator<Item = usize>) -> Result<Vec<Vec<u8>>, Malformed> {
     let one = |length| {
-        part(reader).and_then(|part| if part.len() == length { Ok(part.into_owned()) } else { Err(DAMAGED) })
+        module::read_string(reader)
+            .and_then(|part| if part.len() == length { Ok(part.into_owned()) } else { Err(DAMAGED) })
     };
     lengths.map(one).collect()
 }
 
 fn read_bloom(reader: &mut Reader<'_>) -> Result<Bloom, Malformed> {
-    let header = BloomHeader::read(&part(reader)?).ok_or(DAMAGED)?;
+    let header = BloomHeader::read(&module::read_string(reader)?).ok_or(DAMAGED)?;
     Ok(header.with_data(parts(reader, header.link_bytes())?))
 }
 
 fn read_cuckoo(reader: &mut Reader<'_>) -> Result<Cuckoo, Malformed> {
-    let header = CuckooHeader::read(&part(reader)?).ok_or(DAMAGED)?;
+    let header = CuckooHeader::read(&module::read_string(reader)?).ok_or(DAMAGED)?;
     Ok(header.with_data(parts(reader, header.table_bytes())?))
 }

@@ -1,7 +1,9 @@
 //! Estimates the memory that loading a `DUMP` payload takes, without decompressing it.
 
 use crate::rdb::Malformed;
+use crate::rdb::json;
 use crate::rdb::kind;
+use crate::rdb::module;
 use crate::rdb::reader::Length;
 use crate::rdb::reader::Reader;
 use crate::rdb::reader::string_length;
@@ -72,15 +74,23 @@ impl Scan<'_> {
                 self.total += GROUPS_RATIO_MAX * self.reader.remaining();
                 Ok(())
             }
-            kind::MODULE => {
-                self.reader.length()?;
-                while self.reader.length()? != 0 {
-                    self.string(2)?;
-                }
-                Ok(())
-            }
+            kind::MODULE => self.module(),
             kind::HASH_TIMED_LISTPACK => self.reader.number().and_then(|_| self.string(UNPACKED_RATIO_MAX)),
             _ => self.string(UNPACKED_RATIO_MAX),
+        }
+    }
+
+    fn module(&mut self) -> Result<(), Malformed> {
+        let ratio = if json::is_type(self.reader.length()?) { UNPACKED_RATIO_MAX } else { 2 };
+        loop {
+            match self.reader.length()? {
+                module::END => return Ok(()),
+                module::STRING => self.string(ratio)?,
+                tag => {
+                    module::skip_item(tag, &mut self.reader)?;
+                    self.total += INDEX_BYTES;
+                }
+            }
         }
     }
 

@@ -34,6 +34,7 @@ impl Format {
             ValueRef::Bloom(_) | ValueRef::Cuckoo(_) => {
                 Some("other servers cannot read HyperCache's Bloom and cuckoo filters")
             }
+            ValueRef::Sketch(_) => Some("other servers cannot read HyperCache's sketches"),
             ValueRef::Hash(hash) if hash.earliest().is_some() && self.version() < version::REDIS_7_4 => {
                 Some("hash field TTLs require Redis 7.4, Valkey 9 or later")
             }

@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use crate::rdb::Loss;
 use crate::rdb::Malformed;
 use crate::rdb::Reader;
-use crate::rdb::filter;
 use crate::rdb::kind;
 use crate::rdb::listpack;
+use crate::rdb::module;
 use crate::rdb::stream::read_stream;
 use crate::rdb::version;
 use crate::rdb::ziplist;
@@ -72,7 +72,7 @@ pub fn read_value_of(
         | kind::HASH_TIMED_EARLY
         | kind::HASH_TIMED_LISTPACK
         | kind::HASH_TIMED_LISTPACK_EARLY => read_timed_hash(kind, reader, limits)?.into(),
-        kind::MODULE => filter::read_filter(reader)?,
+        kind::MODULE => module::read_value(reader)?,
         kind::STREAM_EARLY | kind::STREAM_REMEMBERING | kind::STREAM | kind::STREAM_IDEMPOTENT => {
             read_stream(kind, reader)?.into()
         }

@@ -3,6 +3,9 @@
 //! The first part replaces the key and the others extend it, so no request, WAL record or replication message holds
 //! the whole value. A part is `MARK`, the value's type, its size before this part, items that each begin with a tag,
 //! and the trailer of a `DUMP` payload. The size detects a missing or repeated part.
+//!
+//! A JSON document or a sketch is sent as a string that holds its `DUMP` payload. One more part, which has only the tag
+//! `DECODE`, replaces the string with the value.
 
 mod group;
 mod split;
@@ -64,6 +67,7 @@ const ELEMENT: u8 = 2;
 const FIELD_TTL: u8 = 3;
 const STREAM_IDS: u8 = 4;
 const GROUP: u8 = 5;
+const DECODE: u8 = 6;
 
 /// The size in the parts that follow a hash's last field. They set TTLs, so fields may expire between them.
 const ANY_SIZE: u64 = u64::MAX;
@@ -87,6 +91,7 @@ pub struct Part<'a> {
     blocks: Log,
     items: Vec<Item<'a>>,
     is_last: bool,
+    decodes: bool,
 }
 
 #[derive(Debug)]
@@ -133,6 +138,10 @@ impl<'a> Part<'a> {
                 self.is_last = true;
                 return Ok(());
             }
+            (DECODE, STRING) if self.begin.is_none() && self.items.is_empty() && reader.remaining() == 0 => {
+                (self.decodes, self.is_last) = (true, true);
+                return Ok(());
+            }
             (ELEMENT, STREAM) => return read_block(&mut self.blocks, reader),
             (ELEMENT, STRING | LIST | SET) => Item::Element(reader.string()?),
             (ELEMENT, ZSET) => Item::Scored(
@@ -167,6 +176,11 @@ impl<'a> Part<'a> {
     /// Whether it completes the value.
     pub fn is_last(&self) -> bool {
         self.is_last
+    }
+
+    /// Whether the string that the earlier parts have built is a `DUMP` payload, which this part decodes.
+    pub fn decodes(&self) -> bool {
+        self.decodes
     }
 
     /// The memory that `create` allocates in advance: all of a string or a filter.

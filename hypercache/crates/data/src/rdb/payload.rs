@@ -7,8 +7,8 @@ use crate::rdb::Reader;
 use crate::rdb::Writer;
 use crate::rdb::crc64::crc64;
 use crate::rdb::file::ARRAY;
-use crate::rdb::filter;
 use crate::rdb::kind;
+use crate::rdb::module;
 use crate::rdb::read_value_of;
 use crate::rdb::skip;
 use crate::rdb::version;
@@ -92,7 +92,7 @@ pub fn unsupported_type(payload: &[u8]) -> Option<String> {
     let (content, version) = open(payload)?;
     let mut reader = Reader::new(content);
     match read_kind(version, &mut reader).ok()? {
-        kind::MODULE => filter::foreign_type(reader).ok()?,
+        kind::MODULE => module::foreign_type(reader).ok()?,
         kind => is_array(version, kind).then(|| ARRAY.to_owned()),
     }
 }

@@ -3,9 +3,11 @@
 use crate::rdb::Format;
 use crate::rdb::Writer;
 use crate::rdb::filter;
+use crate::rdb::json;
 use crate::rdb::kind;
 use crate::rdb::listpack;
 use crate::rdb::listpack::Listpack;
+use crate::rdb::sketch;
 use crate::rdb::stream::write_stream;
 use crate::rdb::writer::PIECE_BYTES;
 use crate::value::Value;
@@ -37,8 +39,10 @@ pub fn write_value_for(format: Format, value: ValueRef<'_>, writer: &mut Writer)
             write_valkey_hash(hash, writer);
         }
         ValueRef::Hash(hash) => write_hash(hash, writer),
+        ValueRef::Json(value) => json::write(value, writer),
         ValueRef::List(list) => write_list(list, writer),
         ValueRef::Set(set) => write_set(format, set, writer),
+        ValueRef::Sketch(value) => sketch::write(value, writer),
         ValueRef::Str(string) => {
             writer.byte(kind::STRING);
             writer.string(&string.bytes());

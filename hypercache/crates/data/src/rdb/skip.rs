@@ -3,14 +3,7 @@
 use crate::rdb::Loss;
 use crate::rdb::Malformed;
 use crate::rdb::Reader;
-
-/// The tags of the items that a module writes.
-const MODULE_END: u64 = 0;
-const MODULE_SIGNED: u64 = 1;
-const MODULE_UNSIGNED: u64 = 2;
-const MODULE_FLOAT: u64 = 3;
-const MODULE_DOUBLE: u64 = 4;
-const MODULE_STRING: u64 = 5;
+use crate::rdb::module;
 
 /// The tags of array elements.
 const ARRAY_STRING: u64 = 0;
@@ -21,19 +14,14 @@ const ARRAY_SHORT_STRING: u64 = 3;
 /// The flag of a metadata class that a server without its module may ignore.
 const MAY_IGNORE: u32 = 1;
 
-const CORRUPT_MODULE: Malformed = Malformed("corrupt module data");
 const CORRUPT_ARRAY: Malformed = Malformed("corrupt array");
 
 /// Skips a module's items, including the end marker.
 pub(super) fn module_items(reader: &mut Reader<'_>) -> Result<(), Malformed> {
     loop {
         match reader.length()? {
-            MODULE_END => return Ok(()),
-            MODULE_SIGNED | MODULE_UNSIGNED => reader.length().map(drop)?,
-            MODULE_FLOAT => reader.array::<4>().map(drop)?,
-            MODULE_DOUBLE => reader.array::<8>().map(drop)?,
-            MODULE_STRING => reader.skip_string()?,
-            _ => return Err(CORRUPT_MODULE),
+            module::END => return Ok(()),
+            tag => module::skip_item(tag, reader)?,
         }
     }
 }

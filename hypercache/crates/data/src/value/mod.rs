@@ -12,12 +12,14 @@ pub mod glob;
 pub mod hash;
 pub mod heavy_hitters;
 pub mod hyperloglog;
+pub mod json;
 pub mod lcs;
 pub mod limits;
 pub mod list;
 pub mod records;
 pub mod set;
 pub mod shareable;
+pub mod sketch;
 pub mod split_mix;
 pub mod stream;
 pub mod varint;
@@ -31,9 +33,11 @@ pub use hypercache_protocol::string;
 use crate::value::bloom::Bloom;
 use crate::value::cuckoo::Cuckoo;
 use crate::value::hash::Hash;
+use crate::value::json::Json;
 use crate::value::list::List;
 use crate::value::set::Set;
 use crate::value::size_class::size_class;
+use crate::value::sketch::Sketch;
 use crate::value::stream::Stream;
 use crate::value::string::Str;
 use crate::value::string::StrRef;
@@ -49,10 +53,14 @@ pub enum Value {
     Cuckoo(Box<Cuckoo>),
     /// Fields with values.
     Hash(Hash),
+    /// A JSON document.
+    Json(Box<Json>),
     /// Elements in the order they were put in.
     List(List),
     /// Members without order.
     Set(Set),
+    /// A count-min sketch, a top-k list or a t-digest.
+    Sketch(Box<Sketch>),
     /// A string of bytes, or a number kept as one.
     Str(Str),
     /// Entries in the order of their IDs, and the groups that read them.
@@ -69,8 +77,10 @@ impl Value {
             Self::Bloom(filter) => ValueRef::Bloom(filter),
             Self::Cuckoo(filter) => ValueRef::Cuckoo(filter),
             Self::Hash(hash) => ValueRef::Hash(hash),
+            Self::Json(json) => ValueRef::Json(json),
             Self::List(list) => ValueRef::List(list),
             Self::Set(set) => ValueRef::Set(set),
+            Self::Sketch(sketch) => ValueRef::Sketch(sketch),
             Self::Str(string) => ValueRef::Str(string.view()),
             Self::Stream(stream) => ValueRef::Stream(stream),
             Self::ZSet(zset) => ValueRef::ZSet(zset),
@@ -93,7 +103,7 @@ impl Value {
             Self::Hash(hash) => hash.dispose(between),
             Self::Set(set) => set.dispose(between),
             Self::ZSet(zset) => zset.dispose(between),
-            Self::Bloom(_) | Self::Cuckoo(_) | Self::List(_) | Self::Str(_) | Self::Stream(_) => {}
+            _ => {}
         }
     }
 
@@ -145,6 +155,19 @@ impl Value {
         }
     }
 
+    /// The JSON document, if it is one.
+    pub fn as_json(&self) -> Option<&Json> {
+        self.view().as_json()
+    }
+
+    /// The JSON document for changing in place, if it is one.
+    pub fn as_json_mut(&mut self) -> Option<&mut Json> {
+        match self {
+            Self::Json(json) => Some(json),
+            _ => None,
+        }
+    }
+
     /// The list, if it is one.
     pub fn as_list(&self) -> Option<&List> {
         self.view().as_list()
@@ -169,6 +192,19 @@ impl Value {
     pub fn as_set_mut(&mut self) -> Option<&mut Set> {
         match self {
             Self::Set(set) => Some(set),
+            _ => None,
+        }
+    }
+
+    /// The sketch, if it is one.
+    pub fn as_sketch(&self) -> Option<&Sketch> {
+        self.view().as_sketch()
+    }
+
+    /// The sketch for changing in place, if it is one.
+    pub fn as_sketch_mut(&mut self) -> Option<&mut Sketch> {
+        match self {
+            Self::Sketch(sketch) => Some(sketch),
             _ => None,
         }
     }
@@ -238,6 +274,12 @@ impl From<Hash> for Value {
     }
 }
 
+impl From<Json> for Value {
+    fn from(json: Json) -> Self {
+        Self::Json(Box::new(json))
+    }
+}
+
 impl From<List> for Value {
     fn from(list: List) -> Self {
         Self::List(list)
@@ -247,6 +289,12 @@ impl From<List> for Value {
 impl From<Set> for Value {
     fn from(set: Set) -> Self {
         Self::Set(set)
+    }
+}
+
+impl From<Sketch> for Value {
+    fn from(sketch: Sketch) -> Self {
+        Self::Sketch(Box::new(sketch))
     }
 }
 

@@ -6,16 +6,30 @@ use crate::value::Value;
 use crate::value::bloom::Bloom;
 use crate::value::cuckoo::Cuckoo;
 use crate::value::hash::Hash;
+use crate::value::json::Json;
 use crate::value::list::List;
 use crate::value::set::Set;
 use crate::value::size_class::size_class;
+use crate::value::sketch::Sketch;
 use crate::value::stream::Stream;
 use crate::value::string::StrRef;
 use crate::value::zset::ZSet;
 
-/// The names of all types, as `TYPE` tells them; the last two are those that RedisBloom brings to Redis.
-pub const TYPE_NAMES: [&str; 8] =
-    ["string", "list", "set", "zset", "hash", "stream", "MBbloom--", "MBbloomCF"];
+/// The names that `TYPE` returns. Those after `stream` are the names that RedisBloom and RedisJSON use.
+pub const TYPE_NAMES: [&str; 12] = [
+    "string",
+    "list",
+    "set",
+    "zset",
+    "hash",
+    "stream",
+    "MBbloom--",
+    "MBbloomCF",
+    "ReJSON-RL",
+    "CMSk-TYPE",
+    "TopK-TYPE",
+    "TDIS-TYPE",
+];
 
 /// Values of fewer bytes are dropped at once: handing them over would cost more.
 const LONG_TO_DROP_BYTES: usize = 1 << 20;
@@ -29,10 +43,14 @@ pub enum ValueRef<'a> {
     Cuckoo(&'a Cuckoo),
     /// Fields with values.
     Hash(&'a Hash),
+    /// A JSON document.
+    Json(&'a Json),
     /// Elements in the order they were put in.
     List(&'a List),
     /// Members without order.
     Set(&'a Set),
+    /// A count-min sketch, a top-k list or a t-digest.
+    Sketch(&'a Sketch),
     /// A string of bytes, or a number kept as one.
     Str(StrRef<'a>),
     /// Entries in the order of their IDs, and the groups that read them.
@@ -59,13 +77,15 @@ impl<'a> ValueRef<'a> {
             Self::Stream(_) => 5,
             Self::Bloom(_) => 6,
             Self::Cuckoo(_) => 7,
+            Self::Json(_) => 8,
+            Self::Sketch(sketch) => 9 + sketch.type_index(),
         }
     }
 
     /// The name that `OBJECT ENCODING` tells.
     pub fn encoding(self) -> &'static str {
         match self {
-            Self::Bloom(_) | Self::Cuckoo(_) => "raw",
+            Self::Bloom(_) | Self::Cuckoo(_) | Self::Json(_) | Self::Sketch(_) => "raw",
             Self::Hash(hash) => hash.encoding(),
             Self::List(list) => list.encoding(),
             Self::Set(set) => set.encoding(),
@@ -82,8 +102,10 @@ impl<'a> ValueRef<'a> {
             Self::Bloom(filter) => size_class(size_of::<Bloom>()) + filter.heap_bytes(),
             Self::Cuckoo(filter) => size_class(size_of::<Cuckoo>()) + filter.heap_bytes(),
             Self::Hash(hash) => hash.heap_bytes(),
+            Self::Json(json) => size_class(size_of::<Json>()) + json.heap_bytes(),
             Self::List(list) => list.heap_bytes(),
             Self::Set(set) => set.heap_bytes(),
+            Self::Sketch(sketch) => size_class(size_of::<Sketch>()) + sketch.heap_bytes(),
             Self::Str(string) => string.heap_bytes(),
             Self::Stream(stream) => size_class(size_of::<Stream>()) + stream.heap_bytes(),
             Self::ZSet(zset) => zset.heap_bytes(),
@@ -96,8 +118,10 @@ impl<'a> ValueRef<'a> {
             Self::Bloom(filter) => Some(from_ref(filter).cast()),
             Self::Cuckoo(filter) => Some(from_ref(filter).cast()),
             Self::Hash(hash) => hash.address(),
+            Self::Json(json) => Some(from_ref(json).cast()),
             Self::List(list) => list.address(),
             Self::Set(set) => set.address(),
+            Self::Sketch(sketch) => Some(from_ref(sketch).cast()),
             Self::Str(_) => None,
             Self::Stream(stream) => Some(from_ref(stream).cast()),
             Self::ZSet(zset) => zset.address(),
@@ -116,8 +140,10 @@ impl<'a> ValueRef<'a> {
             Self::Bloom(filter) => filter.clone().into(),
             Self::Cuckoo(filter) => filter.clone().into(),
             Self::Hash(hash) => hash.clone().into(),
+            Self::Json(json) => json.clone().into(),
             Self::List(list) => list.clone().into(),
             Self::Set(set) => set.clone().into(),
+            Self::Sketch(sketch) => sketch.clone().into(),
             Self::Str(string) => string.to_str().into(),
             Self::Stream(stream) => stream.clone().into(),
             Self::ZSet(zset) => zset.clone().into(),
@@ -149,6 +175,14 @@ impl<'a> ValueRef<'a> {
         }
     }
 
+    /// The JSON document, if it is one.
+    pub fn as_json(self) -> Option<&'a Json> {
+        match self {
+            Self::Json(json) => Some(json),
+            _ => None,
+        }
+    }
+
     /// The list, if it is one.
     #[inline]
     pub fn as_list(self) -> Option<&'a List> {
@@ -163,6 +197,14 @@ impl<'a> ValueRef<'a> {
     pub fn as_set(self) -> Option<&'a Set> {
         match self {
             Self::Set(set) => Some(set),
+            _ => None,
+        }
+    }
+
+    /// The sketch, if it is one.
+    pub fn as_sketch(self) -> Option<&'a Sketch> {
+        match self {
+            Self::Sketch(sketch) => Some(sketch),
             _ => None,
         }
     }
@@ -203,6 +245,11 @@ impl<'a> ValueRef<'a> {
             Self::ZSet(zset) => zset.is_empty(),
             _ => false,
         }
+    }
+
+    /// Whether only a build with the Redis 8 commands can load it.
+    pub fn needs_redis_8(self) -> bool {
+        matches!(self, Self::Json(_) | Self::Sketch(_))
     }
 
     /// The earliest deadline of a part of it, in milliseconds since the Unix epoch.

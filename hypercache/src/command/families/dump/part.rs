@@ -6,9 +6,10 @@ use crate::command::ReplyError;
 use crate::command::context::EventClass;
 use crate::command::families::dump::BAD_FORMAT;
 use crate::command::families::dump::Options;
-use crate::command::families::dump::WRONG_CHECKSUM;
+use crate::command::families::dump::refusal;
+use crate::rdb::footprint;
 use crate::rdb::part::Part;
-use crate::rdb::payload::Refused;
+use crate::rdb::payload;
 use crate::value::view::ValueRef;
 
 const INTERRUPTED: ReplyError =
@@ -22,10 +23,7 @@ pub(super) fn restore(
     ttl: u64,
     options: &Options,
 ) -> Outcome {
-    let part = Part::read(payload).map_err(|refused| match refused {
-        Refused::VersionOrChecksum => WRONG_CHECKSUM,
-        Refused::Malformed(_) => BAD_FORMAT,
-    })?;
+    let part = Part::read(payload).map_err(refusal)?;
     let limits = cx.limits();
     let _reserved = cx.memory().data(key, part.bytes())?;
     if part.is_first() {
@@ -35,6 +33,7 @@ pub(super) fn restore(
             value if !part.continues(value) => return Err(INTERRUPTED),
             // All fields of the hash have expired.
             None => return Ok(()),
+            Some(_) if part.decodes() => decode(cx, key)?,
             Some(ValueRef::Str(_)) => cx.patch_string(key, None, |string| part.extend_string(string))?,
             Some(_) => cx.extend_value(key, |value| part.extend(value, &limits)),
         }
@@ -52,5 +51,15 @@ pub(super) fn restore(
         (None, _, Some(seconds)) => cx.set_idle(key, seconds),
         _ => {}
     }
+    Ok(())
+}
+
+/// Replaces a string that holds a `DUMP` payload with the value in it.
+fn decode(cx: &mut Context<'_>, key: &[u8]) -> Outcome {
+    cx.require_redis_8()?;
+    let encoded = cx.seen_value(key).and_then(ValueRef::as_str).ok_or(INTERRUPTED)?.bytes();
+    let _reserved = cx.memory().data(key, footprint::of_payload(&encoded))?;
+    let value = payload::value_of(&encoded, &cx.limits()).map_err(refusal)?;
+    cx.put_anew(cx.store().index(), key, value, None);
     Ok(())
 }

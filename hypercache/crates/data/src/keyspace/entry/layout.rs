@@ -21,9 +21,11 @@ use crate::value::Value;
 use crate::value::bloom::Bloom;
 use crate::value::cuckoo::Cuckoo;
 use crate::value::hash::Hash;
+use crate::value::json::Json;
 use crate::value::list::List;
 use crate::value::set::Set;
 use crate::value::size_class::size_class;
+use crate::value::sketch::Sketch;
 use crate::value::stream::Stream;
 use crate::value::string::Str;
 use crate::value::string::StrRef;
@@ -79,12 +81,14 @@ const STRING: u16 = 3;
 const BLOOM: u16 = 4;
 const CUCKOO: u16 = 5;
 const STREAM: u16 = 6;
-const HASH: u16 = 7;
-const LIST: u16 = 8;
-const SET: u16 = 9;
-const ZSET: u16 = 10;
+const JSON: u16 = 7;
+const SKETCH: u16 = 8;
+const HASH: u16 = 9;
+const LIST: u16 = 10;
+const SET: u16 = 11;
+const ZSET: u16 = 12;
 /// Nothing, where one of the last four was taken out; reads as the integer 0.
-const VACANT: u16 = 11;
+const VACANT: u16 = 13;
 
 impl Shape {
     fn new(kind: u16, text: usize, deadline: bool) -> Self {
@@ -149,6 +153,8 @@ impl Content<'_> {
             Self::Own(Value::Str(_)) => (STRING, &[]),
             Self::Own(Value::Bloom(_)) => (BLOOM, &[]),
             Self::Own(Value::Cuckoo(_)) => (CUCKOO, &[]),
+            Self::Own(Value::Json(_)) => (JSON, &[]),
+            Self::Own(Value::Sketch(_)) => (SKETCH, &[]),
             Self::Own(Value::Hash(_)) => (HASH, &[]),
             Self::Own(Value::List(_)) => (LIST, &[]),
             Self::Own(Value::Set(_)) => (SET, &[]),
@@ -265,6 +271,8 @@ impl Piece {
                 STRING => ValueRef::Str(self.slot::<Box<Str>>().view()),
                 BLOOM => ValueRef::Bloom(self.slot::<Box<Bloom>>()),
                 CUCKOO => ValueRef::Cuckoo(self.slot::<Box<Cuckoo>>()),
+                JSON => ValueRef::Json(self.slot::<Box<Json>>()),
+                SKETCH => ValueRef::Sketch(self.slot::<Box<Sketch>>()),
                 HASH => ValueRef::Hash(self.slot()),
                 LIST => ValueRef::List(self.slot()),
                 SET => ValueRef::Set(self.slot()),
@@ -308,6 +316,8 @@ impl Piece {
                 STRING => Value::Str(*slot.cast::<Box<Str>>().read()),
                 BLOOM => Value::Bloom(slot.cast().read()),
                 CUCKOO => Value::Cuckoo(slot.cast().read()),
+                JSON => Value::Json(slot.cast().read()),
+                SKETCH => Value::Sketch(slot.cast().read()),
                 HASH => Value::Hash(slot.cast().read()),
                 LIST => Value::List(slot.cast().read()),
                 SET => Value::Set(slot.cast().read()),
@@ -430,6 +440,8 @@ impl Piece {
                 Content::Own(Value::Str(string)) => slot.cast().write(Box::new(string)),
                 Content::Own(Value::Bloom(filter)) => slot.cast().write(filter),
                 Content::Own(Value::Cuckoo(filter)) => slot.cast().write(filter),
+                Content::Own(Value::Json(json)) => slot.cast().write(json),
+                Content::Own(Value::Sketch(sketch)) => slot.cast().write(sketch),
                 Content::Own(Value::Hash(hash)) => slot.cast().write(hash),
                 Content::Own(Value::List(list)) => slot.cast().write(list),
                 Content::Own(Value::Set(set)) => slot.cast().write(set),

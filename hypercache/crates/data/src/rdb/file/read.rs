@@ -22,9 +22,9 @@ use crate::rdb::file::extent::Extent;
 use crate::rdb::file::extent::LENGTH_BYTES_MAX;
 use crate::rdb::file::mark;
 use crate::rdb::file::window::Window;
-use crate::rdb::filter;
 use crate::rdb::kind;
 use crate::rdb::load::EMPTY;
+use crate::rdb::module;
 use crate::rdb::payload::is_array;
 use crate::rdb::read_value_of;
 use crate::rdb::skip;
@@ -155,7 +155,7 @@ impl<R: Read> FileReader<R> {
                 mark::FUNCTION => return Ok(Some(Item::Function(self.string()?))),
                 mark::FUNCTION_EARLY => return Err(FUNCTION_EARLY.into()),
                 mark::MODULE => {
-                    let subject = format!("module {}", filter::type_name(self.length()?));
+                    let subject = format!("module {}", module::type_name(self.length()?));
                     self.decode(skip::module_items)?;
                     return Ok(Some(Item::Loss { subject, loss: Loss::ModuleData }));
                 }
@@ -218,7 +218,7 @@ impl<R: Read> FileReader<R> {
             return Err(NO_END.into());
         }
         if kind == kind::MODULE
-            && let Some(name) = filter::foreign_type(Reader::new(self.window.ahead(LENGTH_BYTES_MAX)?))?
+            && let Some(name) = module::foreign_type(Reader::new(self.window.ahead(LENGTH_BYTES_MAX)?))?
         {
             self.length()?;
             self.decode(skip::module_items)?;

@@ -26,6 +26,8 @@ pub struct Splitter {
     /// The size of the receiver's value.
     size: u64,
     groups: GroupCursor,
+    /// The `DUMP` payload of a value that is sent as a string.
+    encoded: Option<Vec<u8>>,
     has_begun: bool,
     has_ended: bool,
 }
@@ -44,6 +46,7 @@ impl Splitter {
             index: 0,
             size: 0,
             groups: GroupCursor::default(),
+            encoded: None,
             has_begun: false,
             has_ended: false,
         }
@@ -53,6 +56,9 @@ impl Splitter {
     pub fn next_part(&mut self, value: ValueRef<'_>) -> Option<Vec<u8>> {
         if let ValueRef::Str(string) = value {
             return self.string_part(string.len(), |start, count| string.bytes()[start..][..count].to_vec());
+        }
+        if matches!(value, ValueRef::Json(_) | ValueRef::Sketch(_)) {
+            return self.encoded_part(value);
         }
         let mut writer = self.open(value.type_index(), |writer| match value {
             ValueRef::Bloom(filter) => writer.string(&filter.header()),
@@ -108,6 +114,20 @@ impl Splitter {
         writer.string(&read(self.index, count));
         self.index += count;
         (self.size, self.has_ended) = (self.index as u64, self.index == length);
+        Some(self.seal(writer))
+    }
+
+    fn encoded_part(&mut self, value: ValueRef<'_>) -> Option<Vec<u8>> {
+        let encoded = if self.has_begun { self.encoded.take()? } else { payload::of_value(value) };
+        let mut writer = self.open(part::STRING, |writer| writer.count(encoded.len()))?;
+        if let Some(bytes) = encoded[self.index..].chunks(self.part_bytes).next() {
+            writer.byte(part::ELEMENT);
+            writer.string(bytes);
+            self.index += bytes.len();
+            (self.size, self.encoded) = (self.index as u64, Some(encoded));
+        } else {
+            writer.byte(part::DECODE);
+        }
         Some(self.seal(writer))
     }
 

@@ -1,0 +1,6 @@
+//! Bounded counters.
+
+use crate::command::spec::Spec;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[];

@@ -1,0 +1,6 @@
+//! The JSON commands.
+
+use crate::command::spec::Spec;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[];

@@ -1,0 +1,6 @@
+//! Deletion of stream entries.
+
+use crate::command::spec::Spec;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[];

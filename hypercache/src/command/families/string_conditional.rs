@@ -1,0 +1,6 @@
+//! Conditional string commands.
+
+use crate::command::spec::Spec;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[];

@@ -1,0 +1,6 @@
+//! The top-k commands.
+
+use crate::command::spec::Spec;
+
+/// The table entries.
+pub const COMMANDS: &[Spec] = &[];
