@@ -24,6 +24,11 @@ pub enum Keys {
         /// Index of the number.
         at: usize,
     },
+    /// As many pairs of key and value as the argument at `at` says, right after it.
+    NumkeysPairs {
+        /// Index of the number.
+        at: usize,
+    },
     /// The first half of what follows the word `STREAMS`, which stands among options of `XREAD`.
     AfterStreams,
     /// The first argument, which is read, and the one after the last `STORE` or `STOREDIST`, which is written.
@@ -70,12 +75,12 @@ impl Keys {
 
     /// Indexes of the keys in `args`.
     pub fn positions(self, args: Args<'_>) -> impl Iterator<Item = usize> + use<> {
-        let counted = |at: usize| {
+        let counted = |at: usize, step: usize| {
             let after = args.from(at + 1).len();
             let count = args.get(at).and_then(number::decimal).and_then(|count| usize::try_from(count).ok());
             // A number that is wrong names no key; the handler says so.
-            let count = count.filter(|count| *count <= after).unwrap_or(0);
-            (at + 1, at + 1 + count, 1)
+            let count = count.filter(|count| *count <= after / step).unwrap_or(0);
+            (at + 1, at + 1 + count * step, step)
         };
         let destination = (self == Self::DestinationAndNumkeys && args.len() > 1).then_some(1);
         let (first, end, step) = match self {
@@ -84,7 +89,7 @@ impl Keys {
                 let half = args.len().saturating_sub(first) / 2;
                 (first, first + half, 1)
             }
-            Self::DestinationAndNumkeys => counted(2),
+            Self::DestinationAndNumkeys => counted(2, 1),
             Self::Migrated => {
                 migrated(args).map_or((3, 4.min(args.len()), 1), |first| (first, args.len(), 1))
             }
@@ -96,7 +101,8 @@ impl Keys {
                 };
                 (first, end, step)
             }
-            Self::Numkeys { at } => counted(at),
+            Self::Numkeys { at } => counted(at, 1),
+            Self::NumkeysPairs { at } => counted(at, 2),
             Self::OneAndStored { .. } | Self::Sorted { .. } => (1, 2.min(args.len()), 1),
         };
         let stored = match self {
@@ -132,7 +138,7 @@ fn streams(args: Args<'_>) -> Option<usize> {
                 let after = args.from(at + 1).len();
                 return (after > 0 && after.is_multiple_of(2)).then_some(at + 1);
             }
-            b"BLOCK" | b"COUNT" => 2,
+            b"BLOCK" | b"CLAIM" | b"COUNT" => 2,
             b"GROUP" => 3,
             b"NOACK" => 1,
             _ => return None,
