@@ -127,7 +127,7 @@ fn describe(command: &Command, reply: &mut ReplyWriter) {
     words(spec.flags.names(), reply);
     let (first, last, step) = match spec.keys {
         Keys::DestinationAndNumkeys | Keys::OneAndStored { .. } | Keys::Sorted { .. } => (1, 1, 1),
-        Keys::AfterStreams | Keys::None | Keys::Numkeys { .. } => (0, 0, 0),
+        Keys::AfterStreams | Keys::None | Keys::Numkeys { .. } | Keys::NumkeysPairs { .. } => (0, 0, 0),
         Keys::Migrated => (3, 3, 1),
         Keys::Range { first, last, step } => (first, last, step),
     };
@@ -160,7 +160,7 @@ fn key_specifications(command: &Command, reply: &mut ReplyWriter) {
             let halved = vec![("lastkey", -1), ("keystep", 1), ("limit", 2)];
             vec![(Begin::Word("STREAMS", 1), "range", halved)]
         }
-        Keys::DestinationAndNumkeys => vec![one(Begin::Index(1)), keynum(2)],
+        Keys::DestinationAndNumkeys => vec![one(Begin::Index(1)), keynum(2, 1)],
         Keys::Migrated => {
             let rest = vec![("lastkey", -1), ("keystep", 1), ("limit", 0)];
             vec![one(Begin::Index(3)), (Begin::Word("KEYS", 6), "range", rest)]
@@ -178,7 +178,8 @@ fn key_specifications(command: &Command, reply: &mut ReplyWriter) {
             let range = vec![("lastkey", last), ("keystep", step), ("limit", 0)];
             ahead.into_iter().chain([(Begin::Index(rest), "range", range)]).collect()
         }
-        Keys::Numkeys { at } => vec![keynum(at)],
+        Keys::Numkeys { at } => vec![keynum(at, 1)],
+        Keys::NumkeysPairs { at } => vec![keynum(at, 2)],
         Keys::Sorted { stores } => {
             let elsewhere = (Begin::Unknown, "unknown", Vec::new());
             let stored = stores.then(|| elsewhere.clone());
@@ -202,9 +203,9 @@ fn one(begin: Begin) -> Found {
     (begin, "range", vec![("lastkey", 0), ("keystep", 1), ("limit", 0)])
 }
 
-/// As many keys as the argument at `at` says, right after it.
-fn keynum(at: usize) -> Found {
-    (Begin::Index(at), "keynum", vec![("keynumidx", 0), ("firstkey", 1), ("keystep", 1)])
+/// As many keys as the argument at `at` says, right after it and `step` apart.
+fn keynum(at: usize, step: i64) -> Found {
+    (Begin::Index(at), "keynum", vec![("keynumidx", 0), ("firstkey", 1), ("keystep", step)])
 }
 
 /// Where the search for keys begins.
