@@ -2,8 +2,12 @@
 //!
 //! A standalone node returns the same error as Redis without cluster mode, which clients use to detect a single node.
 
+mod slot_stats;
+
 use std::fmt::Write;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
 
 use crate::admin::Context;
 use crate::admin::Handler;
@@ -21,34 +25,33 @@ use crate::command::args::integer;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Spec;
+use crate::keyspace::seen::Seen;
 use crate::keyspace::slot::SLOTS;
 use crate::keyspace::slot::slot_of;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::routing::Router;
-use std::sync::Arc;
 
 /// The table entries.
 pub const COMMANDS: &[Spec] = &[
-    cluster("ASKING", 1, &Handler::new(asking)).with(Flags::FAST).doc(
-        "3.0.0",
-        "Signals that a cluster client is following an -ASK redirect.",
-        "",
-        "O(1)",
-    ),
+    cluster("ASKING", 1, &Handler::new(asking))
+        .category("connection")
+        .without(Flags::LOADING.and(Flags::STALE))
+        .with(Flags::FAST)
+        .doc("3.0.0", "Signals that a cluster client is following an -ASK redirect.", "", "O(1)"),
     Spec::container("CLUSTER", Group::Cluster, CLUSTER).doc(
         "3.0.0",
         "A container for Redis Cluster commands.",
         "",
         "Depends on subcommand.",
     ),
-    cluster("READONLY", 1, &Handler::new(read_only)).with(Flags::FAST).doc(
+    cluster("READONLY", 1, &Handler::new(read_only)).category("connection").with(Flags::FAST).doc(
         "3.0.0",
         "Enables read-only queries for a connection to a cluster replica.",
         "",
         "O(1)",
     ),
-    cluster("READWRITE", 1, &Handler::new(read_write)).with(Flags::FAST).doc(
+    cluster("READWRITE", 1, &Handler::new(read_write)).category("connection").with(Flags::FAST).doc(
         "3.0.0",
         "Enables read-write queries for a connection to a cluster replica.",
         "",
@@ -57,20 +60,20 @@ pub const COMMANDS: &[Spec] = &[
 ];
 
 const CLUSTER: &[Spec] = &[
-    cluster("COUNT-FAILURE-REPORTS", 3, &Handler::new(count_failure_reports)).doc(
+    cluster("COUNT-FAILURE-REPORTS", 3, &Handler::new(count_failure_reports)).with(Flags::ADMIN).doc(
         "3.0.0",
         "Returns the number of active failure reports for a node. Always 0: failure detection does \
          not use them.",
         "node-id",
         "O(1)",
     ),
-    cluster("COUNTKEYSINSLOT", 3, &Handler::new(count_keys_in_slot)).doc(
+    cluster("COUNTKEYSINSLOT", 3, &Handler::new(count_keys_in_slot)).without(Flags::LOADING).doc(
         "3.0.0",
         "Returns the number of keys in a hash slot.",
         "slot",
         "O(N) where N is the number of keys in the slot's partition",
     ),
-    cluster("GETKEYSINSLOT", 4, &Handler::new(keys_in_slot)).doc(
+    cluster("GETKEYSINSLOT", 4, &Handler::new(keys_in_slot)).without(Flags::LOADING).doc(
         "3.0.0",
         "Returns the key names in a hash slot.",
         "slot count",
@@ -103,23 +106,38 @@ const CLUSTER: &[Spec] = &[
         "",
         "O(N) where N is the number of nodes",
     ),
-    cluster("REPLICAS", 3, &Handler::new(replicas)).doc(
+    cluster("REPLICAS", 3, &Handler::new(replicas)).with(Flags::ADMIN).doc(
         "5.0.0",
         "Lists the replica nodes of a master node.",
         "node-id",
         "O(1)",
     ),
-    cluster("RESET", -2, &Handler::new(reset)).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
-        "3.0.0",
-        "Not supported: returns an error.",
-        "[HARD | SOFT]",
-        "O(N) where N is the number of known nodes",
-    ),
+    cluster("RESET", -2, &Handler::new(reset))
+        .without(Flags::LOADING)
+        .with(Flags::ADMIN.and(Flags::NOSCRIPT))
+        .doc(
+            "3.0.0",
+            "Not supported: returns an error.",
+            "[HARD | SOFT]",
+            "O(N) where N is the number of known nodes",
+        ),
     cluster("SHARDS", 2, &Handler::new(shards)).doc(
         "7.0.0",
         "Returns the mapping of cluster slots to shards.",
         "",
         "O(N) where N is the number of nodes",
+    ),
+    cluster("SLAVES", 3, &Handler::new(replicas)).with(Flags::ADMIN).doc(
+        "3.0.0",
+        "Lists the replica nodes of a master node.",
+        "node-id",
+        "O(1)",
+    ),
+    cluster("SLOT-STATS", -4, &Handler::new(slot_stats::slot_stats)).doc(
+        "8.2.0",
+        "Returns usage statistics for the hash slots that the node leads.",
+        "<SLOTSRANGE start-slot end-slot | ORDERBY metric [LIMIT limit] [ASC | DESC]>",
+        "O(N) where N is the number of keys in the slots' partitions",
     ),
     cluster("SLOTS", 2, &Handler::new(slots)).doc(
         "3.0.0",
@@ -141,6 +159,11 @@ const NO_RESET: ReplyError = ReplyError::err(
 );
 const BAD_SLOT: ReplyError = ReplyError::err("Invalid or out of range slot");
 const BAD_COUNT: ReplyError = ReplyError::err("Invalid number of keys");
+const LOCKED: ReplyError =
+    ReplyError::err("The slot's keys are locked; run this command outside the transaction or script");
+
+/// How long a transaction or a script waits for a shard that it may have locked itself.
+const LOCK_PATIENCE: Duration = Duration::from_millis(100);
 
 /// Consecutive slots with the same leader.
 struct SlotRange<'a> {
@@ -393,6 +416,14 @@ fn format_info(map: &ClusterMap, ranges: &[SlotRange<'_>]) -> String {
     lines.iter().map(|(name, value)| format!("{name}:{value}\r\n")).collect()
 }
 
+fn parse_slot(word: &[u8]) -> Result<u16, ReplyError> {
+    integer(word).ok().and_then(|slot| u16::try_from(slot).ok()).filter(|slot| *slot < SLOTS).ok_or(BAD_SLOT)
+}
+
+fn lock_patience(session: &Session) -> Option<Duration> {
+    (session.in_transaction || session.in_script).then_some(LOCK_PATIENCE)
+}
+
 /// Lets `see` have the keys of a slot that are here, until it returns false.
 fn visit(
     slot: &[u8],
@@ -400,11 +431,11 @@ fn visit(
     node: &NodeState,
     mut see: impl FnMut(&[u8]) -> bool,
 ) -> Result<(), ReplyError> {
-    let slot = integer(slot).ok().and_then(|slot| u16::try_from(slot).ok()).filter(|slot| *slot < SLOTS);
-    let slot = slot.ok_or(BAD_SLOT)?;
+    let slot = parse_slot(slot)?;
     if let Some(store) = node.registry.selected(session.selected()) {
         let now = session.now();
-        store.keyspace().visit_slot(slot, |entry| entry.expired(now) || see(entry.key()));
+        let live = |_, entry: Seen<'_>| entry.expired(now) || see(entry.key());
+        store.keyspace().visit_slots(slot..=slot, lock_patience(session), live, || ()).map_err(|_| LOCKED)?;
     }
     Ok(())
 }
@@ -416,7 +447,15 @@ mod tests {
     #[test]
     fn there_is_no_cluster() {
         let mut fixture = Fixture::new();
-        for line in ["CLUSTER INFO", "cluster slots", "CLUSTER KEYSLOT a", "READONLY", "ASKING"] {
+        for line in [
+            "CLUSTER INFO",
+            "cluster slots",
+            "CLUSTER KEYSLOT a",
+            "CLUSTER SLOT-STATS SLOTSRANGE 0 1",
+            "CLUSTER SLAVES a",
+            "READONLY",
+            "ASKING",
+        ] {
             assert_eq!(fixture.raw(line), "-ERR This instance has cluster support disabled\r\n", "{line}");
         }
         assert!(fixture.raw("CLUSTER HELP").contains("+CLUSTER <subcommand>"));

@@ -1,5 +1,7 @@
 //! `INFO`.
 
+mod blocked;
+mod census;
 mod commands;
 mod keyspace;
 mod measurements;
@@ -7,7 +9,7 @@ mod node;
 mod persistence;
 mod replication;
 
-pub use keyspace::CensusResponder;
+pub use census::CensusResponder;
 pub use measurements::Memory;
 
 use std::cell::LazyCell;
@@ -19,8 +21,11 @@ use crate::admin::Context;
 use crate::admin::Handler;
 use crate::admin::NodeState;
 use crate::admin::Outcome;
-use crate::admin::info::keyspace::Survey;
+use crate::admin::info::census::Survey;
+use crate::admin::info::keyspace::Count;
+use crate::admin::info::keyspace::WriteStore;
 use crate::admin::statistics::Counts;
+use crate::admin::survey::can_wait;
 use crate::client::Session;
 use crate::client::Slot;
 use crate::client::parked::Answer;
@@ -40,8 +45,6 @@ pub const COMMANDS: &[Spec] = &[Spec::node("INFO", -1, &Handler::new(info))
     .dangerous()
     .doc("1.0.0", "Returns information and statistics about the server.", "[section [section ...]]", "O(1)")];
 
-/// The section that may need other nodes.
-const KEYSPACE: &str = "Keyspace";
 /// Room for the default sections.
 const PAGE_BYTES: usize = 8 << 10;
 
@@ -101,15 +104,40 @@ struct Facts<'a> {
 struct Section {
     title: &'static str,
     default: bool,
-    write: fn(&Facts<'_>, &mut Page),
+    content: Content,
+}
+
+enum Content {
+    /// Lines about this node.
+    Node(fn(&Facts<'_>, &mut Page)),
+    /// Lines for each store, which may need the counts of other nodes.
+    Keys(WriteStore),
+}
+
+/// The reply without the lines of `Content::Keys`.
+struct Draft {
+    text: String,
+    /// The offsets at which those lines belong, in ascending order.
+    gaps: Vec<(usize, WriteStore)>,
+}
+
+impl Draft {
+    fn complete(mut self, stores: &[(usize, Count)]) -> String {
+        for (offset, write) in self.gaps.into_iter().rev() {
+            let mut page = Page { text: String::new() };
+            stores.iter().for_each(|(index, count)| write(&mut page, *index, count));
+            self.text.insert_str(offset, &page.text);
+        }
+        self.text
+    }
 }
 
 const fn section(title: &'static str, default: bool, write: fn(&Facts<'_>, &mut Page)) -> Section {
-    Section { title, default, write }
+    Section { title, default, content: Content::Node(write) }
 }
 
 /// All sections in the order they are told in. `Stores` is our own: the numbers of `Keyspace` by name, with limits.
-const SECTIONS: [Section; 14] = [
+const SECTIONS: [Section; 15] = [
     section("Server", true, node::server),
     section("Clients", true, node::clients),
     section("Memory", true, measurements::memory),
@@ -122,7 +150,8 @@ const SECTIONS: [Section; 14] = [
     section("Errorstats", true, commands::error_stats),
     section("Latencystats", false, commands::latency_stats),
     section("Cluster", true, node::cluster),
-    section(KEYSPACE, true, keyspace::local),
+    Section { title: "Keyspace", default: true, content: Content::Keys(keyspace::keyspace) },
+    Section { title: "Keysizes", default: true, content: Content::Keys(keyspace::key_sizes) },
     section("Stores", true, node::stores),
 ];
 
@@ -130,55 +159,57 @@ const SECTIONS: [Section; 14] = [
 /// Clients that know clusters find one at the cluster port; for all others a node is as good as a single one.
 fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let began = Instant::now();
-    let (mut text, survey) = render(cx.session, cx.node, args);
-    match survey {
-        None => {}
-        Some((at, survey)) if !cx.session.may_wait() || cx.session.in_transaction || cx.session.in_script => {
-            text.insert_str(at, &survey.wait());
-        }
-        Some((at, survey)) => {
+    let draft = render(cx.session, cx.node, args);
+    if draft.gaps.is_empty() {
+        reply.verbatim("txt", &draft.text);
+        return Ok(Flow::Continue);
+    }
+    let stores = match Survey::plan(cx.node, cx.session) {
+        None => keyspace::local(cx.node, cx.session),
+        Some(survey) if !can_wait(cx.session) => survey.wait(),
+        Some(survey) => {
             let (parked, took) = (Arc::new(Parked::new(cx.call, None)), began.elapsed());
             cx.session.park(Waiting::new(Arc::clone(&parked), None, Slot::EMPTY));
             let mut reply = ReplyWriter::new(cx.session.protocol());
-            survey.start(move |lines| {
-                text.insert_str(at, &lines);
-                reply.verbatim("txt", &text);
+            survey.start(move |stores| {
+                reply.verbatim("txt", &draft.complete(&stores));
                 let (result, due) = (Ok(Execution::default()), PendingCommit::default());
                 parked.answer_if(|| Some(Answer::Ran { reply: reply.take(), result, took, due }));
             });
             return Ok(Flow::Wait);
         }
-    }
-    reply.verbatim("txt", &text);
+    };
+    reply.verbatim("txt", &draft.complete(&stores));
     Ok(Flow::Continue)
 }
 
-/// The text, and if the `Keyspace` section needs other nodes, the offset at which its lines belong.
-fn render(session: &Session, node: &NodeState, args: Args<'_>) -> (String, Option<(usize, Survey)>) {
+fn render(session: &Session, node: &NodeState, args: Args<'_>) -> Draft {
     let named = args.from(1);
     let asked = |name: &str| named.iter().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
     let all = asked("all") || asked("everything");
     let default = named.is_empty() || asked("default");
     let by_command = all || asked("commandstats") || asked("latencystats");
     let counts = move || {
-        let counts = Counts::read(&node.telemetry, &node.clients, &node.registry);
+        let counts = node.counts();
         node.statistics.counts(if by_command { counts.with_commands(&node.telemetry) } else { counts })
     };
     let facts =
         Facts { node, session, in_cluster: session.redirected, counts: LazyCell::new(Box::new(counts)) };
     let mut page = Page { text: String::with_capacity(PAGE_BYTES) };
-    let mut survey = None;
+    let mut gaps = Vec::new();
     for section in &SECTIONS {
         if all || (default && section.default) || asked(section.title) {
             page.section(section.title);
-            match (section.title == KEYSPACE).then(|| Survey::plan(node, session)).flatten() {
-                Some(planned) => survey = Some((page.text.len(), planned)),
-                None => (section.write)(&facts, &mut page),
+            match section.content {
+                Content::Node(write) => write(&facts, &mut page),
+                Content::Keys(write) => gaps.push((page.text.len(), write)),
             }
         }
     }
-    (page.text, survey)
+    Draft { text: page.text, gaps }
 }
 
+#[cfg(test)]
+mod agent_tests;
 #[cfg(test)]
 mod tests;

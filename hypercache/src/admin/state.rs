@@ -107,7 +107,7 @@ impl NodeState {
     /// Notes what rates and peaks in `INFO` are made from, and lets samples age; to be called about once a second.
     pub fn tick(&self) {
         let mut courtesy = Courtesy::begin();
-        let counts = Counts::read(&self.telemetry, &self.clients, &self.registry);
+        let counts = self.counts();
         self.statistics.look(Instant::now(), &counts);
         courtesy.step();
         self.statistics.memory_peak(process::memory().map_or(0, |memory| memory.allocated_bytes));
@@ -121,6 +121,24 @@ impl NodeState {
             courtesy.step();
             client.check_output();
         }
+    }
+
+    /// The counters of `INFO` since the start, without those by command.
+    pub fn counts(&self) -> Counts {
+        let mut counts = Counts::read(&self.telemetry, &self.clients, &self.registry);
+        let (received, sent) =
+            self.durability.replication().map_or((0, 0), |replication| replication.traffic());
+        counts.replication_in += received;
+        counts.replication_out += sent;
+        counts.lazily_freed = self.disposal.freed_objects();
+        counts
+    }
+
+    /// `CONFIG RESETSTAT`.
+    pub fn reset_statistics(&self) {
+        self.statistics.reset(self.counts().with_commands(&self.telemetry));
+        self.authenticator.log().reset_counts();
+        self.diagnostics.slots.reset();
     }
 
     /// Opens the archive below the data folder, with what its manifest tells of, unless that was done before.
@@ -160,11 +178,6 @@ impl NodeState {
     /// The stores whose keys and figures the user of a session may see.
     pub fn visible_stores(&self, session: &Session) -> Vec<&Store> {
         self.registry.all().filter(|store| self.authenticator.may_see(session.user.as_ref(), store)).collect()
-    }
-
-    /// As `blocked_here`, plus this node's clients that are blocked on another node.
-    pub fn blocked_clients(&self) -> usize {
-        self.blocked_here() + self.router.as_ref().map_or(0, |router| router.clients_blocked_elsewhere())
     }
 
     /// How many clients wait for keys or replicas.

@@ -11,6 +11,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 use crate::client::Clients;
+use crate::clock::unix_millis;
 use crate::store::Registry;
 use crate::telemetry::Telemetry;
 use crate::telemetry::meters::LatencyTotals;
@@ -61,6 +62,24 @@ pub struct Counts {
     pub admitted: u64,
     /// Connections turned away because there were too many.
     pub refused: u64,
+    /// Reads from RESP connections.
+    pub reads: u64,
+    /// Batches of replies to RESP connections.
+    pub writes: u64,
+    /// Batches with at least one command.
+    pub batches: u64,
+    /// Commands in those batches.
+    pub batched_commands: u64,
+    /// Expired keys that the background sweep removed.
+    pub expired_active: u64,
+    /// Expired hash fields that the background sweep removed.
+    pub expired_fields_active: u64,
+    /// Bytes received from leaders and from a Redis primary.
+    pub replication_in: u64,
+    /// Bytes sent to replicas.
+    pub replication_out: u64,
+    /// Values that were freed in the background.
+    pub lazily_freed: u64,
     /// By number of the command; none unless they were asked for.
     pub by_command: Vec<CommandCounts>,
     /// Error replies by prefix.
@@ -68,7 +87,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// Reads the counters as they are since the start, without those by command.
+    /// Reads the counters since the start, without those by command. `NodeState::counts` adds those of other modules.
     pub fn read(telemetry: &Telemetry, clients: &Clients, registry: &Registry) -> Self {
         let sums = telemetry.meters().sums();
         Self {
@@ -84,6 +103,15 @@ impl Counts {
             evicted: registry.evicted_keys(),
             admitted: clients.admitted(),
             refused: clients.refused(),
+            reads: sums.reads,
+            writes: sums.writes,
+            batches: sums.batches,
+            batched_commands: sums.batched_commands,
+            expired_active: sums.expired_active,
+            expired_fields_active: sums.expired_fields_active,
+            replication_in: sums.replication_in,
+            replication_out: sums.replication_out,
+            lazily_freed: 0,
             by_command: Vec::new(),
             errors: sums.errors,
         }
@@ -114,6 +142,15 @@ impl Counts {
             (&mut self.evicted, base.evicted),
             (&mut self.admitted, base.admitted),
             (&mut self.refused, base.refused),
+            (&mut self.reads, base.reads),
+            (&mut self.writes, base.writes),
+            (&mut self.batches, base.batches),
+            (&mut self.batched_commands, base.batched_commands),
+            (&mut self.expired_active, base.expired_active),
+            (&mut self.expired_fields_active, base.expired_fields_active),
+            (&mut self.replication_in, base.replication_in),
+            (&mut self.replication_out, base.replication_out),
+            (&mut self.lazily_freed, base.lazily_freed),
         ];
         pairs.into_iter().for_each(|(now, before)| *now = now.saturating_sub(before));
         for (now, before) in self.misses_by_reason.iter_mut().zip(base.misses_by_reason) {
@@ -149,6 +186,10 @@ pub struct Rates {
     pub bytes_in: f64,
     /// Bytes written to clients.
     pub bytes_out: f64,
+    /// Replication bytes received.
+    pub replication_in: f64,
+    /// Replication bytes sent.
+    pub replication_out: f64,
 }
 
 /// A look at the counters.
@@ -158,6 +199,8 @@ struct Look {
     commands: u64,
     bytes_in: u64,
     bytes_out: u64,
+    replication_in: u64,
+    replication_out: u64,
 }
 
 /// Base, rates and peaks.
@@ -165,7 +208,8 @@ struct Look {
 pub struct Statistics {
     base: Mutex<Counts>,
     looks: Mutex<VecDeque<Look>>,
-    memory_peak: Mutex<u64>,
+    /// The bytes, and the Unix time in seconds.
+    memory_peak: Mutex<(u64, u64)>,
     /// What was in use when memory was first looked at.
     startup: OnceLock<u64>,
 }
@@ -188,8 +232,8 @@ impl Statistics {
         while looks.len() >= LOOKS_MAX || looks.get(1).is_some_and(|next| at - next.at >= RATE_WINDOW) {
             looks.pop_front();
         }
-        let Counts { commands, bytes_in, bytes_out, .. } = *counts;
-        looks.push_back(Look { at, commands, bytes_in, bytes_out });
+        let Counts { commands, bytes_in, bytes_out, replication_in, replication_out, .. } = *counts;
+        looks.push_back(Look { at, commands, bytes_in, bytes_out, replication_in, replication_out });
     }
 
     /// The rates between the first and the last note; zero until there are two.
@@ -205,6 +249,8 @@ impl Statistics {
             commands: rate(first.commands, last.commands),
             bytes_in: rate(first.bytes_in, last.bytes_in),
             bytes_out: rate(first.bytes_out, last.bytes_out),
+            replication_in: rate(first.replication_in, last.replication_in),
+            replication_out: rate(first.replication_out, last.replication_out),
         }
     }
 
@@ -217,8 +263,15 @@ impl Statistics {
     pub fn memory_peak(&self, used_bytes: u64) -> u64 {
         self.startup.get_or_init(|| used_bytes);
         let mut peak = self.memory_peak.lock();
-        *peak = used_bytes.max(*peak);
-        *peak
+        if used_bytes > peak.0 {
+            *peak = (used_bytes, unix_millis() / 1000);
+        }
+        peak.0
+    }
+
+    /// When the memory peak was noted, in seconds since the Unix epoch.
+    pub fn memory_peak_time(&self) -> u64 {
+        self.memory_peak.lock().1
     }
 }
 

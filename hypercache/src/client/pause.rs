@@ -1,6 +1,7 @@
 //! `CLIENT PAUSE`: holds commands back for a while.
 
 use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use std::time::Instant;
@@ -29,6 +30,16 @@ pub struct Pause {
     active: AtomicBool,
     state: Mutex<Option<(Held, Instant)>>,
     changed: Notify,
+    held_clients: AtomicUsize,
+}
+
+/// Counts a held client until its wait ends or is cancelled.
+struct HeldClient<'a>(&'a AtomicUsize);
+
+impl Drop for HeldClient<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
 }
 
 impl Pause {
@@ -54,8 +65,15 @@ impl Pause {
         self.active.load(Relaxed) && self.until(writes).is_some()
     }
 
+    /// The number of clients that wait in `released`.
+    pub fn held_clients(&self) -> usize {
+        self.held_clients.load(Relaxed)
+    }
+
     /// Waits until a command may go on.
     pub async fn released(&self, writes: bool) {
+        self.held_clients.fetch_add(1, Relaxed);
+        let _held = HeldClient(&self.held_clients);
         loop {
             let changed = self.changed.notified();
             let Some(until) = self.until(writes) else { return };

@@ -43,6 +43,10 @@ impl Costs {
         self.registry.get_or_init(|| Arc::clone(registry));
     }
 
+    pub(super) fn registry(&self) -> Option<&Arc<Registry>> {
+        self.registry.get()
+    }
+
     /// Counts an executed command for the patterns of its keys, if it is sampled and this node has received it.
     #[inline(always)]
     pub(super) fn executed(&self, call: &Call<'_>, session: &Session, ns: u64) {

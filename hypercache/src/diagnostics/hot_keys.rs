@@ -2,8 +2,6 @@
 //!
 //! While there is none under way, that costs a command one relaxed load.
 
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -16,6 +14,8 @@ use serde::Serialize;
 
 use crate::command::Call;
 use crate::diagnostics::Measured;
+use crate::diagnostics::observers::Observer;
+use crate::diagnostics::observers::Observers;
 use crate::keyspace::entry::UnixMillis;
 use crate::value::heavy_hitters::HeavyHitters;
 
@@ -81,7 +81,7 @@ pub struct Report {
 /// The last session, which may be under way.
 #[derive(Debug, Default)]
 pub struct HotKeys {
-    active: AtomicBool,
+    pub(super) observers: Observers,
     session: Mutex<Option<Collection>>,
 }
 
@@ -104,7 +104,7 @@ impl HotKeys {
     /// Whether a session is under way, as far as anybody has noticed.
     #[inline]
     pub fn active(&self) -> bool {
-        self.active.load(Relaxed)
+        self.observers.has(Observer::HotKeys)
     }
 
     /// Starts a session in place of the one before; false where that is still under way.
@@ -126,14 +126,14 @@ impl HotKeys {
             cpu: wanted.cpu.then(counters),
             net: wanted.net.then(counters),
         });
-        self.active.store(true, Relaxed);
+        self.observers.set(Observer::HotKeys, true);
         true
     }
 
     /// Stops the session and keeps what it found; false where none is under way.
     pub fn stop(&self) -> bool {
         let mut session = self.session.lock();
-        self.active.store(false, Relaxed);
+        self.observers.set(Observer::HotKeys, false);
         let Some(session) = session.as_mut() else { return false };
         if session.is_over() {
             return false;
@@ -163,7 +163,7 @@ impl HotKeys {
         let mut session = self.session.lock();
         let Some(session) = session.as_mut() else { return };
         if session.is_over() {
-            self.active.store(false, Relaxed);
+            self.observers.set(Observer::HotKeys, false);
             return;
         }
         session.note(call, measured);

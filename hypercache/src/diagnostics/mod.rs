@@ -7,7 +7,9 @@ mod costs;
 pub mod hot_keys;
 pub mod latency;
 pub mod monitors;
+mod observers;
 pub mod redaction;
+pub mod slots;
 
 pub use command_log::CommandLog;
 pub use costs::Costs;
@@ -24,6 +26,9 @@ use crate::client::Session;
 use crate::command::Call;
 use crate::command::spec::Flags;
 use crate::command::spec::Keys;
+use crate::diagnostics::observers::Observer;
+use crate::diagnostics::slots::Metrics;
+use crate::diagnostics::slots::SlotUsage;
 use crate::telemetry::Event;
 use crate::telemetry::events::security::KeysFlushed;
 
@@ -36,6 +41,8 @@ pub struct Diagnostics {
     pub hot_keys: HotKeys,
     /// Execution time by key pattern and by client.
     pub costs: Costs,
+    /// Execution time and traffic by hash slot.
+    pub slots: SlotUsage,
     /// Steps of the node that took long.
     pub latency: LatencyMonitor,
     /// Clients that watch what all others do.
@@ -113,6 +120,7 @@ impl Diagnostics {
             log: CommandLog::new(slow),
             hot_keys: HotKeys::default(),
             costs: Costs::default(),
+            slots: SlotUsage::default(),
             latency: LatencyMonitor::default(),
             monitors: Monitors::default(),
             sweeps: Sweeps::default(),
@@ -120,21 +128,39 @@ impl Diagnostics {
         }
     }
 
+    /// Sets `cluster-slot-stats-enabled`.
+    pub fn set_slot_metrics(&self, metrics: Metrics) {
+        let mut current = self.slots.metrics.lock();
+        *current = metrics;
+        self.hot_keys.observers.set(Observer::Slots, metrics.cpu || metrics.net);
+    }
+
     /// Notes a command that was executed, where somebody wants to know of it.
     #[inline(always)]
     pub fn executed(&self, call: &Call<'_>, session: &Session, measured: Measured) {
+        self.ended::<true>(call, session, measured);
+    }
+
+    /// As `executed`, for a command that this node has forwarded.
+    #[inline]
+    pub fn forwarded(&self, call: &Call<'_>, session: &Session, measured: Measured) {
+        self.ended::<false>(call, session, measured);
+    }
+
+    #[inline(always)]
+    fn ended<const RAN_HERE: bool>(&self, call: &Call<'_>, session: &Session, measured: Measured) {
         self.costs.executed(call, session, measured.execution_ns);
         if self.latency.wants(measured.execution_ns)
-            || self.hot_keys.active()
+            || self.hot_keys.observers.any()
             || self.log.wants(call.args.extent(), measured)
             || call.command.spec.keys == Keys::None
         {
-            self.note(call, session, measured);
+            self.note(call, session, measured, RAN_HERE);
         }
     }
 
     #[inline(never)]
-    fn note(&self, call: &Call<'_>, session: &Session, measured: Measured) {
+    fn note(&self, call: &Call<'_>, session: &Session, measured: Measured, ran_here: bool) {
         if self.latency.wants(measured.execution_ns) {
             let fast = call.command.spec.flags.has(Flags::FAST);
             self.latency.add(if fast { "fast-command" } else { "command" }, measured.execution_ns);
@@ -142,6 +168,14 @@ impl Diagnostics {
         // What a script calls is part of what the script costs. A forwarded command is noted by the node that received it.
         if self.hot_keys.active() && !session.in_script && !session.for_peer {
             self.hot_keys.note(call, measured);
+        }
+        if ran_here
+            && self.hot_keys.observers.has(Observer::Slots)
+            && !session.in_script
+            && let Some(registry) = self.costs.registry().filter(|registry| registry.streams().is_some())
+            && let Some(store) = registry.selected(session.selected())
+        {
+            self.slots.count(store, call, measured);
         }
         if self.log.wants(call.args.extent(), measured) {
             self.log.note(call, session, measured);

@@ -130,16 +130,19 @@ impl<E: Executor> Executor for Observed<E> {
                 Ok(done) => observed.effects = done.effects,
                 Err(error) => observed.error = Some(Box::new(error.clone())),
             }
-            return self.diagnostics.executed(call, session, Measured { execution_ns, reply_bytes });
+            return self.diagnostics.forwarded(call, session, Measured { execution_ns, reply_bytes });
         }
         // It was parked and forwarded alone.
         let took =
             Took { service_ns: latency_after_wait(call, session, remote.waited.total_ns()), execution_ns };
         for (args, nested) in &remote.nested {
             let inner = Call { command: table().resolve(args.view()), args: args.view(), ..*call };
-            self.recorder().nested(&inner, session, nested.clone());
+            self.recorder().forwarded_nested(&inner, session, nested.clone());
         }
-        self.defer(call, session, result, &took, reply_bytes);
+        if session.called {
+            self.diagnostics.forwarded(call, session, Measured { execution_ns, reply_bytes });
+        }
+        self.defer_report(call, session, result, &took, reply_bytes);
     }
 
     fn settle(&self, session: &mut Session) {
@@ -227,6 +230,18 @@ impl<E> Observed<E> {
                 Measured { execution_ns: took.execution_ns, reply_bytes },
             );
         }
+        self.defer_report(call, session, result, took, reply_bytes);
+    }
+
+    #[inline(always)]
+    fn defer_report(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        result: &Result<Execution, ReplyError>,
+        took: &Took,
+        reply_bytes: usize,
+    ) {
         let parent = session.use_trace();
         if session.for_peer {
             if !result.as_ref().is_ok_and(|done| done.queued) {

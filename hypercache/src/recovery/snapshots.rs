@@ -129,6 +129,28 @@ pub struct Round {
     pub error: Option<String>,
 }
 
+/// Counts of snapshot rounds, for `INFO`.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct Attempts {
+    /// Failed rounds since the last successful one.
+    pub consecutive_failures: u64,
+    /// WAL rewrites, successful or not.
+    pub rewrites: u64,
+    /// Failed WAL rewrites since the last successful one.
+    pub consecutive_rewrite_failures: u64,
+}
+
+impl Attempts {
+    fn count(&mut self, round: &Round) {
+        let next = |failures: u64| if round.error.is_some() { failures + 1 } else { 0 };
+        self.consecutive_failures = next(self.consecutive_failures);
+        if round.reason == Reason::Rewrite {
+            self.rewrites += 1;
+            self.consecutive_rewrite_failures = next(self.consecutive_rewrite_failures);
+        }
+    }
+}
+
 /// What is remembered of snapshots beside the manifest.
 #[derive(Debug, Default)]
 pub(super) struct Snapshots {
@@ -140,6 +162,7 @@ pub(super) struct Snapshots {
     last: Mutex<Option<Round>>,
     last_rewrite: Mutex<Option<Round>>,
     rounds: Mutex<u64>,
+    attempts: Mutex<Attempts>,
     /// What a client has asked for, and when: it may ask again while that is being done.
     scheduled: Mutex<Option<(Reason, Instant)>>,
     succeeded_at: Mutex<Option<u64>>,
@@ -211,6 +234,7 @@ impl Storage {
         if reason == Reason::Rewrite {
             *self.snapshots.last_rewrite.lock() = Some(round.clone());
         }
+        self.snapshots.attempts.lock().count(&round);
         *self.snapshots.last.lock() = Some(round);
         outcome
     }
@@ -516,6 +540,11 @@ impl Storage {
     /// When a round last succeeded, in milliseconds since the Unix epoch.
     pub fn last_success(&self) -> Option<u64> {
         *self.snapshots.succeeded_at.lock()
+    }
+
+    /// The numbers of WAL rewrites and of recent failures.
+    pub fn attempts(&self) -> Attempts {
+        *self.snapshots.attempts.lock()
     }
 
     /// As `last_round`, of those that were to shorten the log.

@@ -240,6 +240,7 @@ impl FullSync<'_> {
     fn call(&self, message: &Message) -> Result<(), FullSyncError> {
         let request =
             Request { kind: Kind::Copy, body: message.write().into(), deadline: DEADLINE, trace: None };
+        self.replication.sent.add_bytes(request.body.len() as u64);
         let _buffer = self.replication.buffers().hold(request.body.len());
         let answer = self.replication.block_on(self.replication.peers().call(self.to, request))?;
         match message::read_standings(answer).as_deref() {

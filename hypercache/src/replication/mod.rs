@@ -39,6 +39,7 @@ use std::sync::atomic::AtomicU32;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::AcqRel;
 use std::sync::atomic::Ordering::Acquire;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::Ordering::Release;
 use std::time::Duration;
 use std::time::Instant;
@@ -125,6 +126,15 @@ struct Following {
 struct Flow {
     entries: Counter,
     bytes: Counter,
+    /// The value of `bytes`, which cannot be read back.
+    total_bytes: AtomicU64,
+}
+
+impl Flow {
+    fn add_bytes(&self, bytes: u64) {
+        self.bytes.increment(bytes);
+        self.total_bytes.fetch_add(bytes, Relaxed);
+    }
 }
 
 /// See the module.
@@ -174,6 +184,7 @@ impl Replication {
         let flow = |entries, bytes| Flow {
             entries: catalogue::REPLICATION_ENTRIES.of(&[entries]),
             bytes: catalogue::REPLICATION_BYTES.of(&[bytes]),
+            total_bytes: AtomicU64::new(0),
         };
         Ok(Arc::new(Self {
             sent: flow("sent", "sent"),
@@ -197,6 +208,11 @@ impl Replication {
             handle: runtime.handle().clone(),
             runtime: Mutex::new(Some(runtime)),
         }))
+    }
+
+    /// The bytes received from leaders, and the bytes sent to replicas.
+    pub fn traffic(&self) -> (u64, u64) {
+        (self.received.total_bytes.load(Relaxed), self.sent.total_bytes.load(Relaxed))
     }
 
     /// Notes that the node's data is loaded. From here on it leads what has copies only where the map says so.
@@ -433,7 +449,7 @@ impl RespondShared for Replication {
             return refused("the node is still loading its data".to_owned());
         }
         let (bytes, buffer) = (request.body.len() as u64, self.buffers().hold(request.body.len()));
-        self.received.bytes.increment(bytes);
+        self.received.add_bytes(bytes);
         let message = match Message::read(request.body) {
             Ok(message) => message,
             Err(error) => return refused(error.to_string()),

@@ -174,7 +174,7 @@ impl ReplicaSender {
         let entries: usize = portions.iter().map(|portion| portion.run.entries.len()).sum();
         let body = Bytes::from(Message::Entries(portions).write());
         replication.sent.entries.increment(entries as u64);
-        replication.sent.bytes.increment(body.len() as u64);
+        replication.sent.add_bytes(body.len() as u64);
         let sending = self.trace.take().map(|trace| trace.scope(|| operation::REPLICATION_SEND.start()));
         let trace = sending.as_ref().and_then(Operation::context);
         let buffer = replication.buffers().hold(body.len());

@@ -381,3 +381,19 @@ fn whoever_waits_in_a_group_is_told_when_the_streams_time_is_over() {
     assert!(told.contains("NOGROUP"), "{told}");
     assert_eq!(blocked(&mut other), 0);
 }
+
+#[test]
+fn a_paused_client_counts_as_blocked_until_it_is_released_or_killed() {
+    let node = TestNode::start();
+    let mut other = node.client();
+    assert_eq!(other.text("CLIENT PAUSE 600000 WRITE"), "OK");
+    let [mut popping, mut writing, killed] =
+        ["BLPOP l 0", "SET a 1", "SET b 1"].map(|line| waiting(&node, &mut other, line));
+    assert_eq!(other.text(&format!("CLIENT KILL 127.0.0.1:{}", killed.port())), "OK");
+    wait_for("the killed client is gone", || (blocked(&mut other) == 2).then_some(()));
+    assert_eq!(other.text("CLIENT UNPAUSE"), "OK");
+    assert_eq!(text(&writing.reply()), "OK");
+    other.run("RPUSH l x");
+    assert_eq!(texts(&popping.reply()), ["l", "x"]);
+    wait_for("no client is blocked", || (blocked(&mut other) == 0).then_some(()));
+}

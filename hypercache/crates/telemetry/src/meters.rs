@@ -299,6 +299,11 @@ impl Meters {
         self.with(|shard| shard.batch(batch));
     }
 
+    /// Counts bytes received from a Redis primary and sent to Redis replicas.
+    pub fn redis_replication(&self, bytes_in: u64, bytes_out: u64) {
+        self.with(|shard| shard.redis_replication.count(bytes_in, bytes_out));
+    }
+
     /// Counts a wait for locks on data.
     pub fn lock_waited(&self, ns: u64) {
         self.with(|shard| shard.lock_waits.record(ns));

@@ -1,163 +1,112 @@
-//! The `Keyspace` section of `INFO`.
-//!
-//! On the ordinary port of a cluster it counts the keys of all nodes, as `DBSIZE` does. If a partition's leader does not
-//! answer in time, an in-sync replica's count is used. A partition with neither is left out, so `INFO` never fails.
+//! The `Keyspace` and `Keysizes` sections of `INFO`.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::mpsc;
-use std::time::Duration;
-use std::time::Instant;
-
-use bytes::Bytes;
-use futures_util::future::join_all;
-use tokio::runtime::Handle;
-use tokio::runtime::RuntimeFlavor;
+use serde::Deserialize;
+use serde::Serialize;
 
 use crate::admin::NodeState;
-use crate::admin::info::Facts;
 use crate::admin::info::Page;
 use crate::client::Session;
-use crate::cluster::Cluster;
-use crate::cluster::ClusterMap;
-use crate::cluster::NodeId;
-use crate::cluster::features::Level;
-use crate::cluster::peers::Answer;
-use crate::cluster::peers::Kind;
-use crate::cluster::peers::Request;
-use crate::cluster::peers::Respond;
-use crate::config::PlacementGroup;
-use crate::store::Registry;
-use crate::store::Store;
+use crate::keyspace::Keyspace;
+use crate::keyspace::entry::UnixMillis;
+use crate::keyspace::key_stats::KeySizes;
+use crate::keyspace::key_stats::TYPES;
 
-/// The feature level that adds `Kind::Census`.
-const LEVEL: Level = 3;
-/// How long `INFO` waits for the other nodes.
-const TIMEOUT: Duration = Duration::from_secs(1);
-/// The same without a quorum, when failed nodes are never marked as down, and where waiting blocks a thread.
-const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
+/// The names of the histograms, in the order of `TYPE_NAMES`.
+const HISTOGRAMS: [&str; TYPES] =
+    ["strings_sizes", "lists_items", "sets_items", "zsets_items", "hashes_items"];
 
-/// Keys, and keys with a TTL.
-type Count = (usize, usize);
-/// What one node holds: by store number, the count of each of the `cluster.partitions` slot ranges.
-type Counts = BTreeMap<u64, Vec<Count>>;
+/// Writes a section's lines for the store with this index.
+pub(super) type WriteStore = fn(&mut Page, usize, &Count);
 
-/// `# Keyspace`, with the keys that this node leads.
-pub fn local(facts: &Facts<'_>, page: &mut Page) {
-    for store in facts.node.visible_stores(facts.session) {
-        let census = facts.node.registry.own_census(store);
-        line(page, store.index(), (census.keys, census.expiring));
-    }
+/// The keys in some shards of a store. It also deserializes from `[keys, expiring]`, which older nodes send.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Count {
+    pub keys: usize,
+    /// Keys with a TTL.
+    pub expiring: usize,
+    /// None if an older node has counted some of the keys.
+    #[serde(default)]
+    pub details: Option<Details>,
 }
 
-fn line(page: &mut Page, index: usize, (keys, expiring): Count) {
-    if keys > 0 {
-        page.line(&format!("db{index}"), format_args!("keys={keys},expires={expiring},avg_ttl=0"));
-    }
+/// What nodes report from feature level 5 on.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Details {
+    /// Hashes that have a field with a TTL.
+    subexpiry: usize,
+    ttl_sum_ms: u128,
+    sizes: KeySizes,
 }
 
-fn counts(registry: &Registry) -> Counts {
-    let shards = registry.shards_of_partition();
-    let of_store = |store: &Store| {
-        let of_range = |range: usize| {
-            let all = (range * shards..(range + 1) * shards).map(|shard| store.keyspace().census_of(shard));
-            all.fold((0, 0), |sum, census| (sum.0 + census.keys, sum.1 + census.expiring))
-        };
-        (store.shared_as(), (0..registry.partitions()).map(of_range).collect())
-    };
-    registry.all().map(of_store).collect()
-}
-
-/// Answers `Kind::Census`. It takes no lock.
-pub struct CensusResponder(pub Arc<Registry>);
-
-impl Respond for CensusResponder {
-    fn respond(&self, _: NodeId, _: Request) -> Answer<String> {
-        let body = serde_json::to_vec(&counts(&self.0)).map(Bytes::from).map_err(|error| error.to_string());
-        Box::pin(std::future::ready(body))
-    }
-}
-
-/// A count that needs other nodes.
-pub struct Survey {
-    cluster: Arc<Cluster>,
-    registry: Arc<Registry>,
-    map: Arc<ClusterMap>,
-    /// The index, number and group of each store that the client may see.
-    stores: Vec<(usize, u64, PlacementGroup)>,
-    /// The other nodes that are up and have replicas of these stores.
-    peers: BTreeSet<NodeId>,
-}
-
-impl Survey {
-    /// Returns none if `local` is the answer: on the cluster port, if this node leads everything, and while a member runs
-    /// an older build.
-    pub fn plan(node: &NodeState, session: &Session) -> Option<Self> {
-        let cluster = node.cluster.as_ref().filter(|_| !session.redirected)?;
-        if cluster.agreed().borrow().feature_level < LEVEL {
-            return None;
+impl Count {
+    /// Reads the published counts of these shards, without locking them.
+    pub fn of(keyspace: &Keyspace, shards: impl Iterator<Item = usize> + Clone, now: UnixMillis) -> Self {
+        let (mut keys, mut expiring) = (0, 0);
+        let mut details = Details { sizes: keyspace.key_sizes(shards.clone()), ..Details::default() };
+        for shard in shards {
+            let (census, ttl) =
+                (keyspace.census_of(shard), keyspace.mean_deadline(shard).saturating_sub(now));
+            keys += census.keys;
+            expiring += census.expiring;
+            details.subexpiry += census.expiring_in_part;
+            details.ttl_sum_ms += u128::from(ttl) * census.expiring as u128;
         }
-        let (map, me) = (Arc::clone(&cluster.view().map()), cluster.me());
-        let visible = node.visible_stores(session).into_iter();
-        let stores: Vec<_> = visible.map(|store| (store.index(), store.shared_as(), store.group())).collect();
-        let partitions = stores.iter().filter_map(|(_, _, group)| map.placements.get(group)).flatten();
-        let remote: Vec<_> = partitions.filter(|partition| partition.leader != Some(me)).collect();
-        if remote.is_empty() {
-            return None;
-        }
-        let holders = remote.iter().flat_map(|partition| partition.leader.iter().chain(&partition.in_sync));
-        let peers = holders.copied().filter(|peer| *peer != me && map.is_there(*peer)).collect();
-        Some(Self { cluster: Arc::clone(cluster), registry: Arc::clone(&node.registry), map, stores, peers })
+        Self { keys, expiring, details: Some(details) }
     }
 
-    /// Asks the other nodes, and calls `done` with the section's lines on the cluster's runtime.
-    pub fn start(self, done: impl FnOnce(String) + Send + 'static) {
-        let has_lease = self.cluster.view().may_serve_at(Instant::now());
-        self.spawn(if has_lease { TIMEOUT } else { SHORT_TIMEOUT }, done);
-    }
-
-    /// Blocks until it has the section's lines. For `EXEC` and HTTP, which cannot park a request.
-    pub fn wait(self) -> String {
-        let (sender, receiver) = mpsc::sync_channel(1);
-        self.spawn(SHORT_TIMEOUT, move |lines| drop(sender.send(lines)));
-        let wait = || receiver.recv().unwrap_or_default();
-        if Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread) {
-            tokio::task::block_in_place(wait)
-        } else {
-            wait()
-        }
-    }
-
-    fn spawn(self, timeout: Duration, done: impl FnOnce(String) + Send + 'static) {
-        // The cluster's runtime ends only after the node has closed its connections.
-        Arc::clone(&self.cluster).spawn(async move {
-            let peers = self.cluster.peers();
-            let calls = self.peers.iter().map(|&peer| {
-                let request =
-                    Request { kind: Kind::Census, body: Bytes::new(), deadline: timeout, trace: None };
-                let call = tokio::time::timeout(timeout, peers.call(peer, request));
-                async move { Some((peer, serde_json::from_slice::<Counts>(&call.await.ok()?.ok()?).ok()?)) }
+    /// Adds up the counts of disjoint shards.
+    pub fn sum<'a>(parts: impl Iterator<Item = &'a Self>) -> Self {
+        let mut sum = Self { keys: 0, expiring: 0, details: Some(Details::default()) };
+        for part in parts.filter(|part| part.keys > 0) {
+            sum.keys += part.keys;
+            sum.expiring += part.expiring;
+            sum.details = sum.details.zip(part.details.as_ref()).map(|(mut sum, part)| {
+                sum.subexpiry += part.subexpiry;
+                sum.ttl_sum_ms += part.ttl_sum_ms;
+                sum.sizes.add(&part.sizes);
+                sum
             });
-            let calls: Vec<_> = calls.collect();
-            let mut answers: BTreeMap<_, _> = join_all(calls).await.into_iter().flatten().collect();
-            answers.insert(self.cluster.me(), counts(&self.registry));
-            done(self.lines(&answers));
-        });
-    }
-
-    fn lines(&self, answers: &BTreeMap<NodeId, Counts>) -> String {
-        let (mut page, ranges) = (Page { text: String::new() }, self.registry.partitions());
-        for (index, number, group) in &self.stores {
-            let Some(partitions) = self.map.placements.get(group) else { continue };
-            let of_range = |range: usize| {
-                let partition = partitions.get(range * partitions.len() / ranges)?;
-                let mut holders = partition.leader.iter().chain(&partition.in_sync);
-                holders.find_map(|node| answers.get(node)?.get(number)?.get(range).copied())
-            };
-            let total = (0..ranges).filter_map(of_range).fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
-            line(&mut page, *index, total);
         }
-        page.text
+        sum
     }
 }
+
+/// The keys that this node leads, by store index.
+pub fn local(node: &NodeState, session: &Session) -> Vec<(usize, Count)> {
+    let (registry, now) = (&node.registry, session.now());
+    let stores = node.visible_stores(session).into_iter();
+    let counts = stores.map(|store| {
+        let led = (0..store.keyspace().shards()).filter(|shard| registry.leads(store, *shard));
+        (store.index(), Count::of(store.keyspace(), led, now))
+    });
+    counts.collect()
+}
+
+/// `# Keyspace`. As in Redis, an `avg_ttl` of 0 may mean that it is unknown.
+pub fn keyspace(page: &mut Page, index: usize, Count { keys, expiring, details }: &Count) {
+    if *keys == 0 {
+        return;
+    }
+    let ttl = details.as_ref().and_then(|it| it.ttl_sum_ms.checked_div(*expiring as u128)).unwrap_or(0);
+    let subexpiry = details.as_ref().map(|it| format!(",subexpiry={}", it.subexpiry)).unwrap_or_default();
+    page.line(&format!("db{index}"), format_args!("keys={keys},expires={expiring},avg_ttl={ttl}{subexpiry}"));
+}
+
+/// `# Keysizes`
+pub fn key_sizes(page: &mut Page, index: usize, count: &Count) {
+    let Some(details) = &count.details else { return };
+    for (kind, name) in HISTOGRAMS.iter().enumerate() {
+        let bins: Vec<_> = details.sizes.of_type(kind).map(format_bin).collect();
+        if !bins.is_empty() {
+            page.line(&format!("db{index}_distrib_{name}"), bins.join(","));
+        }
+    }
+}
+
+fn format_bin((bound, keys): (u64, u64)) -> String {
+    let unit = bound.checked_ilog2().unwrap_or(0) as usize / 10;
+    format!("{}{}={keys}", bound >> (10 * unit), ["", "K", "M", "G"][unit])
+}
+
+#[cfg(test)]
+mod tests;

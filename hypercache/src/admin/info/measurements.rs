@@ -79,6 +79,7 @@ pub fn memory(facts: &Facts<'_>, page: &mut Page) {
     page.line("used_memory_rss_human", human(memory.resident));
     page.line("used_memory_peak", peak);
     page.line("used_memory_peak_human", human(peak));
+    page.line("used_memory_peak_time", node.statistics.memory_peak_time());
     page.line("used_memory_peak_perc", percent(memory.used, peak));
     // The limit holds for the data alone, so all else is overhead and does not count.
     page.line("used_memory_overhead", memory.used - dataset);
@@ -91,17 +92,7 @@ pub fn memory(facts: &Facts<'_>, page: &mut Page) {
     page.line("total_system_memory", system);
     page.line("total_system_memory_human", human(system));
     let backlog = areas.of(Area::Replication);
-    let scripts = node.scripting.census();
-    page.line("used_memory_vm_eval", scripts.script_state_bytes);
-    page.line("used_memory_lua", scripts.script_state_bytes);
-    page.line("used_memory_scripts_eval", scripts.script_bytes);
-    page.line("number_of_cached_scripts", scripts.scripts);
-    page.line("number_of_functions", scripts.functions);
-    page.line("number_of_libraries", scripts.libraries);
-    page.line("used_memory_vm_functions", scripts.function_state_bytes);
-    page.line("used_memory_vm_total", scripts.script_state_bytes + scripts.function_state_bytes);
-    page.line("used_memory_functions", scripts.function_bytes);
-    page.line("used_memory_scripts", scripts.script_bytes + scripts.function_bytes);
+    script_memory(facts, page);
     page.line("maxmemory", limit);
     page.line("maxmemory_human", human(limit));
     page.line("maxmemory_policy", policy(node));
@@ -116,15 +107,38 @@ pub fn memory(facts: &Facts<'_>, page: &mut Page) {
     page.line("mem_not_counted_for_evict", memory.used - dataset);
     page.line("mem_replication_backlog", backlog);
     page.line("mem_total_replication_buffers", backlog + areas.of(Area::SyncBuffers));
-    page.line("mem_clients_slaves", 0);
-    page.line("mem_clients_normal", node.clients.pool().held_bytes());
+    let replicas =
+        node.redis_replication.primary.client_ids().into_iter().filter_map(|id| node.clients.get(id));
+    let of_replicas: usize = replicas.map(|client| client.memory().total).sum();
+    page.line("mem_clients_slaves", of_replicas);
+    page.line("mem_clients_normal", node.clients.pool().held_bytes().saturating_sub(of_replicas));
     page.line("mem_cluster_links", 0);
     page.line("mem_aof_buffer", areas.of(Area::WalBuffers));
     page.line("mem_allocator", if allocator::is_jemalloc() { "jemalloc" } else { "system" });
     own_memory(facts, &areas, page);
     page.line("active_defrag_running", u8::from(node.diagnostics.defragmentation.is_running()));
-    page.line("lazyfree_pending_objects", 0);
-    page.line("lazyfreed_objects", 0);
+    page.line("lazyfree_pending_objects", node.disposal.pending_objects());
+    page.line("lazyfreed_objects", facts.counts.lazily_freed);
+}
+
+fn script_memory(facts: &Facts<'_>, page: &mut Page) {
+    let scripts = facts.node.scripting.census();
+    page.line("used_memory_vm_eval", scripts.script_state_bytes);
+    page.line("used_memory_lua", scripts.script_state_bytes);
+    page.line("used_memory_scripts_eval", scripts.script_bytes);
+    page.line("number_of_cached_scripts", scripts.scripts);
+    page.line("number_of_functions", scripts.functions);
+    page.line("number_of_libraries", scripts.libraries);
+    page.line("used_memory_vm_functions", scripts.function_state_bytes);
+    page.line("used_memory_vm_total", scripts.script_state_bytes + scripts.function_state_bytes);
+    page.line("used_memory_functions", scripts.function_bytes);
+    page.line("used_memory_scripts", scripts.script_bytes + scripts.function_bytes);
+    page.line("used_memory_lua_human", human(scripts.script_state_bytes as u64));
+    page.line(
+        "used_memory_vm_total_human",
+        human((scripts.script_state_bytes + scripts.function_state_bytes) as u64),
+    );
+    page.line("used_memory_scripts_human", human((scripts.script_bytes + scripts.function_bytes) as u64));
 }
 
 /// What Redis has no names for: where the rest goes, and how near the process is to its limit.
@@ -168,33 +182,25 @@ fn difference(larger: u64, smaller: u64) -> i64 {
 /// `# Stats`
 pub fn stats(facts: &Facts<'_>, page: &mut Page) {
     let counts = &facts.counts;
-    let rates = facts.node.statistics.rates();
     let errors: u64 = counts.errors.values().sum();
     let broker = &facts.node.broker;
     let pool = facts.node.clients.pool();
     let (sweeping_ns, overruns) = facts.node.diagnostics.sweeps.totals();
-    page.line("total_connections_received", counts.admitted);
-    page.line("total_commands_processed", counts.commands);
-    page.line("instantaneous_ops_per_sec", rates.commands.round() as u64);
-    page.line("total_net_input_bytes", counts.bytes_in);
-    page.line("total_net_output_bytes", counts.bytes_out);
-    page.line("total_net_repl_input_bytes", 0);
-    page.line("total_net_repl_output_bytes", 0);
-    page.line("instantaneous_input_kbps", fixed(rates.bytes_in / 1024.0, 2));
-    page.line("instantaneous_output_kbps", fixed(rates.bytes_out / 1024.0, 2));
-    page.line("instantaneous_input_repl_kbps", "0.00");
-    page.line("instantaneous_output_repl_kbps", "0.00");
-    page.line("rejected_connections", counts.refused);
+    traffic(facts, page);
     let syncs = &facts.node.redis_replication.primary.syncs;
     page.line("sync_full", syncs.full.load(Relaxed));
     page.line("sync_partial_ok", syncs.partial.load(Relaxed));
     page.line("sync_partial_err", syncs.partial_refused.load(Relaxed));
     page.line("expired_keys", counts.expired);
+    page.line("expired_keys_active", counts.expired_active);
     page.line("expired_subkeys", counts.expired_fields);
+    page.line("expired_subkeys_active", counts.expired_fields_active);
     page.line("expired_time_cap_reached_count", overruns);
     page.line("expire_cycle_cpu_milliseconds", sweeping_ns / 1_000_000);
     page.line("evicted_keys", counts.evicted);
     page.line("evicted_clients", pool.cut_count(CloseReason::Evicted));
+    // Only `SCRIPT FLUSH` removes cached scripts.
+    page.line("evicted_scripts", 0);
     let eviction = facts.node.registry.eviction();
     page.line("total_eviction_exceeded_time", eviction.exceeded().as_millis());
     page.line("current_eviction_exceeded_time", eviction.exceeded_now().as_millis());
@@ -230,6 +236,30 @@ pub fn stats(facts: &Facts<'_>, page: &mut Page) {
     page.line("acl_access_denied_key", denied.count(Reason::Key));
     page.line("acl_access_denied_channel", denied.count(Reason::Channel));
     page.line("acl_access_denied_db", denied.count(Reason::Database));
+}
+
+fn traffic(facts: &Facts<'_>, page: &mut Page) {
+    let (counts, rates) = (&facts.counts, facts.node.statistics.rates());
+    page.line("total_connections_received", counts.admitted);
+    page.line("total_commands_processed", counts.commands);
+    page.line("instantaneous_ops_per_sec", rates.commands.round() as u64);
+    page.line("total_net_input_bytes", counts.bytes_in);
+    page.line("total_net_output_bytes", counts.bytes_out);
+    page.line("total_net_repl_input_bytes", counts.replication_in);
+    page.line("total_net_repl_output_bytes", counts.replication_out);
+    page.line("instantaneous_input_kbps", fixed(rates.bytes_in / 1024.0, 2));
+    page.line("instantaneous_output_kbps", fixed(rates.bytes_out / 1024.0, 2));
+    page.line("instantaneous_input_repl_kbps", fixed(rates.replication_in / 1024.0, 2));
+    page.line("instantaneous_output_repl_kbps", fixed(rates.replication_out / 1024.0, 2));
+    page.line("rejected_connections", counts.refused);
+    page.line("total_reads_processed", counts.reads);
+    page.line("total_writes_processed", counts.writes);
+    // Every connection is served by an I/O thread.
+    page.line("io_threaded_reads_processed", counts.reads);
+    page.line("io_threaded_writes_processed", counts.writes);
+    page.line("avg_pipeline_length_sum", counts.batched_commands);
+    page.line("avg_pipeline_length_cnt", counts.batches);
+    page.line("avg_pipeline_length", ratio(counts.batched_commands, counts.batches));
 }
 
 /// `# CPU`, in seconds. There are no child processes.

@@ -87,6 +87,14 @@ pub fn persistence(facts: &Facts<'_>, page: &mut Page) {
     page.line("aof_delayed_fsync", tally.delayed_syncs);
     page.line("module_fork_in_progress", 0);
     page.line("module_fork_last_cow_size", 0);
+    attempts(facts, page);
+}
+
+fn attempts(facts: &Facts<'_>, page: &mut Page) {
+    let attempts = facts.node.durability.storage().map(|storage| storage.attempts()).unwrap_or_default();
+    page.line("rdb_saves_consecutive_failures", attempts.consecutive_failures);
+    page.line("aof_rewrites", attempts.rewrites);
+    page.line("aof_rewrites_consecutive_failures", attempts.consecutive_rewrite_failures);
 }
 
 fn status(is_well: bool) -> &'static str {

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use super::*;
 use crate::admin::fixture::Fixture;
+use crate::engine::version::COMPATIBLE_REDIS_VERSION;
 use crate::resp::Protocol;
 
 /// Reads the text as clients do: every line is empty, a title, or `key:value`, and no key stands twice.
@@ -20,7 +21,7 @@ fn parsed(text: &str) -> BTreeMap<String, String> {
     found
 }
 
-fn info(fixture: &mut Fixture, sections: &str) -> BTreeMap<String, String> {
+pub(super) fn info(fixture: &mut Fixture, sections: &str) -> BTreeMap<String, String> {
     parsed(&fixture.text(format!("INFO {sections}").trim_end()))
 }
 
@@ -66,7 +67,7 @@ fn every_field_that_clients_and_exporters_read_is_there() {
         assert!(info.contains_key(field), "{field} is missing");
     }
     for (field, value) in [
-        ("redis_version", "7.2.4"),
+        ("redis_version", COMPATIBLE_REDIS_VERSION),
         ("server_name", "hypercache"),
         ("redis_mode", "standalone"),
         ("run_id", "0123456789012345678901234567890123456789"),
@@ -77,7 +78,7 @@ fn every_field_that_clients_and_exporters_read_is_there() {
         ("maxmemory", "0"),
         ("role", "master"),
         ("loading", "0"),
-        ("db0", "keys=1,expires=0,avg_ttl=0"),
+        ("db0", "keys=1,expires=0,avg_ttl=0,subexpiry=0"),
         ("keyspace_hits", "1"),
         ("keyspace_misses", "1"),
         ("errorstat_ERR", "count=1"),
@@ -157,7 +158,7 @@ fn a_reset_starts_the_counts_anew_and_leaves_the_meters() {
     assert!(info.contains_key("cmdstat_config|resetstat") && !info.contains_key("cmdstat_get"));
     assert_eq!((info["keyspace_hits"].as_str(), info["total_error_replies"].as_str()), ("0", "0"));
     assert!(!info.contains_key("errorstat_ERR"));
-    assert_eq!(info["db0"], "keys=1,expires=0,avg_ttl=0");
+    assert_eq!(info["db0"], "keys=1,expires=0,avg_ttl=0,subexpiry=0");
     assert!(fixture.node.telemetry.meters().totals().commands > before);
 }
 

@@ -76,6 +76,13 @@ impl Garbage {
         self.0.as_ref().is_none_or(|heap| heap.shards.is_empty() && heap.values.is_empty())
     }
 
+    /// The number of values in it, including those in its shards.
+    pub fn objects(&self) -> usize {
+        self.0
+            .as_ref()
+            .map_or(0, |heap| heap.values.len() + heap.shards.iter().map(Shard::len).sum::<usize>())
+    }
+
     /// Drops it in steps, and calls `between` after each.
     pub fn dispose(self, mut between: impl FnMut()) {
         let Some(heap) = self.0 else { return };

@@ -52,8 +52,21 @@ pub struct Recorder<'a> {
 impl Recorder<'_> {
     /// Reports a command that `EXEC` or a script ran.
     pub fn nested(self, call: &Call<'_>, session: &mut Session, nested: Nested) {
-        let Nested { store, execution_ns, reply_bytes, .. } = nested;
+        let Nested { execution_ns, reply_bytes, .. } = nested;
         self.diagnostics.executed(call, session, Measured { execution_ns, reply_bytes });
+        self.report_nested(call, session, nested);
+    }
+
+    /// As `nested`, for a command of a transaction that this node has forwarded.
+    pub(super) fn forwarded_nested(self, call: &Call<'_>, session: &mut Session, nested: Nested) {
+        let Nested { execution_ns, reply_bytes, .. } = nested;
+        self.diagnostics.forwarded(call, session, Measured { execution_ns, reply_bytes });
+        self.report_nested(call, session, nested);
+    }
+
+    #[inline(always)]
+    fn report_nested(self, call: &Call<'_>, session: &mut Session, nested: Nested) {
+        let Nested { store, execution_ns, reply_bytes, .. } = nested;
         let (meters, command, failed) = (self.telemetry.meters(), call.command.id, nested.error.is_some());
         if session.in_script {
             meters.script_command(command, execution_ns, nested.error.as_ref().map(fault::code));

@@ -77,6 +77,7 @@ fn transfer(link: &Link<'_>, socket: &mut Socket<'_>, applier: &mut Applier<'_>)
     follower.status.lock().sync_total_bytes = transfer.length();
     let transfer = Observed(transfer, |bytes: &[u8]| {
         received.increment(bytes.len() as u64);
+        follower.node.telemetry.meters().redis_replication(bytes.len() as u64, 0);
         progress(bytes);
         Ok(())
     });

@@ -146,6 +146,11 @@ impl Primary {
         self.replicas.lock().values().cloned().collect()
     }
 
+    /// The client IDs of the replicas.
+    pub fn client_ids(&self) -> Vec<u64> {
+        self.replicas.lock().keys().copied().collect()
+    }
+
     /// Records a `REPLCONF ACK`.
     pub fn acknowledge(&self, client: u64, offset: u64) {
         self.change(client, |replica| (replica.offset, replica.acknowledged) = (offset, Instant::now()));

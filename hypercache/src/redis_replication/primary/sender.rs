@@ -114,6 +114,7 @@ impl Sender {
     pub(super) fn post(&self, bytes: &[u8]) -> Result<(), Ending> {
         self.await_mailbox(MAILBOX_BYTES)?;
         if !bytes.is_empty() {
+            self.primary.node.telemetry.meters().redis_replication(0, bytes.len() as u64);
             self.client.deliver(bytes);
         }
         Ok(())

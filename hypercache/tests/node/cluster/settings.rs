@@ -1,5 +1,7 @@
 //! One set of settings: cluster-wide `CONFIG SET`, configurations that differ from the cluster's, and `INFO keyspace`.
 
+mod statistics;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -257,20 +259,31 @@ fn config_set_holds_on_all_nodes_and_survives_restarts() {
     assert_eq!(nodes.values("maxmemory-policy"), ["noeviction"; 3]);
 }
 
+/// Removes each `avg_ttl`, after checking that it is close to the TTL that `fill` sets.
+fn without_ttls(info: &str) -> String {
+    for ttl in info.split(',').filter_map(|part| part.strip_prefix("avg_ttl=")) {
+        assert!((9_000_000..10_000_000).contains(&ttl.parse::<u64>().unwrap()), "{info}");
+    }
+    info.split(',').filter(|part| !part.starts_with("avg_ttl=")).collect::<Vec<_>>().join(",")
+}
+
 #[test]
 fn info_keyspace_counts_the_whole_cluster_even_while_a_node_is_frozen() {
     let nodes = Nodes::new("cluster: {replication_factor: 2}\nstores: [{name: jobs, sharded: false}]");
     ["0", "jobs"].iter().for_each(|store| fill(&mut nodes.client(0), store));
-    let wanted = "# Keyspace\r\ndb0:keys=30,expires=10,avg_ttl=0\r\ndb1:keys=30,expires=10,avg_ttl=0\r\n";
+    let wanted = "# Keyspace\r\ndb0:keys=30,expires=10,subexpiry=0\r\ndb1:keys=30,expires=10,subexpiry=0\r\n";
+    let sizes = "# Keysizes\r\ndb0_distrib_strings_sizes:1=30\r\ndb1_distrib_strings_sizes:4=30\r\n";
     let mut led = 0;
     for node in &nodes.running {
         let mut client = node.client();
-        expect(&mut client, &[("INFO keyspace", wanted), ("DBSIZE", "30")]);
-        assert!(client.text("INFO").contains(&format!("{wanted}\r\n# Stores")));
+        assert_eq!(without_ttls(&client.text("INFO keyspace")), wanted);
+        expect(&mut client, &[("INFO keysizes", sizes), ("DBSIZE", "30")]);
+        assert!(without_ttls(&client.text("INFO")).contains(&format!("{wanted}\r\n{sizes}\r\n# Stores")));
         // In a transaction the wait for the other nodes is short.
         wait_for("a transaction gets the same answer", || {
             expect(&mut client, &[("MULTI", "OK"), ("INFO keyspace", "QUEUED")]);
-            matches!(client.run("EXEC"), Frame::Array(replies) if text(&replies[0]) == wanted).then_some(())
+            matches!(client.run("EXEC"), Frame::Array(replies) if without_ttls(&text(&replies[0])) == wanted)
+                .then_some(())
         });
         let status = status(node);
         let own = status["nodes"].as_array().unwrap().iter().find(|it| it["id"] == status["id"]).unwrap();
@@ -282,7 +295,7 @@ fn info_keyspace_counts_the_whole_cluster_even_while_a_node_is_frozen() {
     }
     assert_eq!(led, 2 * KEYS);
     nodes.running[2].signal(Signal::STOP);
-    expect(&mut nodes.client(0), &[("INFO keyspace", wanted)]);
+    assert_eq!(without_ttls(&nodes.client(0).text("INFO keyspace keysizes")), format!("{wanted}\r\n{sizes}"));
     nodes.running[1].signal(Signal::STOP);
     assert!(nodes.client(0).text("INFO keyspace").starts_with("# Keyspace\r\n"));
 }

@@ -85,6 +85,7 @@ pub fn standalone(kind: Kind, diskless: &str) {
     primary.command(&["FUNCTION", "LOAD", &LIBRARY.replace("lib", "second").replace("one", "two")]);
     let expected = settled_image(&mut client, &mut primary);
     assert_same(kind, "while following", &mut client, &expected);
+    assert_ne!(info(&mut client, "total_net_repl_input_bytes"), "0");
     assert_eq!([info(&mut primary, "sync_full"), info(&mut primary, "sync_partial_ok")], ["1", "1"]);
     assert_eq!(primary.text("WAIT 1 30000"), "1");
     assert_read_only(&mut client);

@@ -57,6 +57,8 @@ pub fn compare(node: &TestNode, kind: Kind) {
     primary.command(&["FUNCTION", "LOAD", &LIBRARY.replace("lib", "second").replace("one", "two")]);
     wait_for("the library has arrived", || replica.text("FUNCTION LIST").contains("second").then_some(()));
     let expected = settled_image(&mut replica, &mut primary);
+    assert_ne!(info(&mut primary, "total_net_repl_output_bytes"), "0");
+    assert!(!primary.text("INFO memory").contains("mem_clients_slaves:0"));
     assert_eq!(
         [info(&mut primary, "sync_full"), info(&mut primary, "sync_partial_ok")],
         ["1", "1"],

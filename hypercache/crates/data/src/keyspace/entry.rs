@@ -7,6 +7,7 @@ use std::fmt;
 
 use crate::keyspace::entry::layout::Content;
 use crate::keyspace::entry::layout::Piece;
+use crate::keyspace::key_stats;
 use crate::keyspace::relocation::IsSparse;
 use crate::value::Value;
 use crate::value::hash::Hash;
@@ -130,10 +131,21 @@ impl Entry {
         self.0.bytes() + if self.0.is_whole() { 0 } else { self.own_bytes() }
     }
 
-    /// The place of its value's type among `TYPE_NAMES`.
-    #[inline]
-    pub(super) fn type_index(&self) -> usize {
-        if self.0.is_whole() { ValueRef::Str(StrRef::Int(0)).type_index() } else { self.value().type_index() }
+    /// The index of its type in `TYPE_NAMES`, and its bin in that type's size histogram.
+    #[inline(always)]
+    pub(super) fn type_and_bin(&self) -> (u8, u8) {
+        if self.0.is_whole()
+            && let value @ ValueRef::Str(string) = self.value()
+        {
+            return (value.type_index() as u8, key_stats::bin_of_string(string));
+        }
+        self.own_type_and_bin()
+    }
+
+    #[inline(never)]
+    fn own_type_and_bin(&self) -> (u8, u8) {
+        let value = self.value();
+        (value.type_index() as u8, key_stats::bin_of(value))
     }
 
     /// Bytes of the memory that the value has of its own.

@@ -88,6 +88,7 @@ impl<'a> LockedShard<'a> {
             }
         }
         self.shard.publish_filter(&self.sizes.filter);
+        self.shard.publish_key_stats(&self.sizes.key_stats);
     }
 }
 

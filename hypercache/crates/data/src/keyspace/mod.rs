@@ -15,6 +15,7 @@ pub mod filter;
 pub mod history;
 pub mod journal;
 pub mod key;
+pub mod key_stats;
 pub mod lag;
 mod locked;
 pub mod miss_ratio;
@@ -31,6 +32,7 @@ pub mod waits;
 pub mod watch;
 
 pub use locked::LockedShard;
+pub use partitions::ShardLocked;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -46,6 +48,7 @@ use crate::keyspace::filter::standing::Published;
 use crate::keyspace::key::HashSeed;
 use crate::keyspace::key::HashedKey;
 use crate::keyspace::key::KeyHasher;
+use crate::keyspace::key_stats::PublishedKeyStats;
 use crate::keyspace::miss_ratio::Curve;
 use crate::keyspace::miss_ratio::Sampler;
 use crate::keyspace::miss_ratio::Touches;
@@ -114,6 +117,7 @@ struct Sizes {
     /// What of both together the keyspace's total has been told.
     told: AtomicUsize,
     filter: Published,
+    key_stats: PublishedKeyStats,
 }
 
 /// Sizes of a whole keyspace.

@@ -1,5 +1,8 @@
 //! The keys of a cluster's partition, which is a run of slots: they lie in a run of shards, and a scan comes to them together.
 
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
 use crate::keyspace::Keyspace;
 use crate::keyspace::key::session_of;
 use crate::keyspace::seen::Seen;
@@ -9,6 +12,10 @@ use crate::keyspace::table::Position;
 
 /// Keys that are read under one hold of a shard's lock.
 const KEYS_PER_HOLD: usize = 1000;
+
+/// A shard could not be locked in time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ShardLocked;
 
 impl Keyspace {
     /// How many partitions there are; 1 outside of a cluster.
@@ -43,21 +50,39 @@ impl Keyspace {
         }
     }
 
-    /// Lets `visit` see the keys of a slot, until it returns false. Each shard is locked only while a part of it is read.
-    pub fn visit_slot(&self, slot: u16, mut visit: impl FnMut(Seen<'_>) -> bool) {
+    /// Visits the keys of these slots, each with its slot, until `visit` returns false. It scans their partitions in short
+    /// steps, and calls `between` after each, with no lock held.
+    ///
+    /// # Errors
+    /// A shard stayed locked for `patience`. A caller that holds shard locks must set it, or it could wait for itself.
+    pub fn visit_slots(
+        &self,
+        slots: RangeInclusive<u16>,
+        patience: Option<Duration>,
+        mut visit: impl FnMut(u16, Seen<'_>) -> bool,
+        mut between: impl FnMut(),
+    ) -> Result<(), ShardLocked> {
         let length = self.shards() >> self.partition_bits;
-        let first = slot::partition_of(slot, self.partition_bits) * length;
+        let first_shard = |slot: &u16| slot::partition_of(*slot, self.partition_bits) * length;
         let mut goes_on = true;
-        for shard in first..first + length {
+        for shard in first_shard(slots.start())..first_shard(slots.end()) + length {
             let mut at = Some(self.first_position(shard));
             while let Some(from) = at.filter(|_| goes_on) {
-                at = self.lock(shard).scan(from, KEYS_PER_HOLD, |entry| {
-                    if goes_on && self.slot_of(entry.key()) == slot {
-                        goes_on = visit(entry);
+                let locked = match patience {
+                    Some(patience) => self.try_lock_for(shard, patience).ok_or(ShardLocked)?,
+                    None => self.lock(shard),
+                };
+                at = locked.scan(from, KEYS_PER_HOLD, |entry| {
+                    let slot = self.slot_of(entry.key());
+                    if goes_on && slots.contains(&slot) {
+                        goes_on = visit(slot, entry);
                     }
                 });
+                drop(locked);
+                between();
             }
         }
+        Ok(())
     }
 }
 
@@ -70,6 +95,7 @@ mod tests {
     use crate::keyspace::Keyspace;
     use crate::keyspace::entry::Given;
     use crate::keyspace::key::HashSeed;
+    use crate::keyspace::seen::Seen;
     use crate::keyspace::setup::Setup;
     use crate::keyspace::slot::slot_of;
     use crate::value::string::StrRef;
@@ -117,17 +143,19 @@ mod tests {
             put(&keyspace, format!("{{a}}{number}").as_bytes());
             put(&keyspace, format!("b{number}").as_bytes());
         }
-        let mut found = 0;
-        keyspace.visit_slot(slot_of(b"a"), |entry| {
+        let (slot, mut found) = (slot_of(b"a"), 0);
+        let count = |_, entry: Seen<'_>| {
             found += usize::from(entry.key().starts_with(b"{a}"));
             true
-        });
+        };
+        keyspace.visit_slots(slot..=slot, None, count, || ()).unwrap();
         assert_eq!(found, 3000);
         let mut asked = 0;
-        keyspace.visit_slot(slot_of(b"a"), |_| {
+        let first_ten = |_, _: Seen<'_>| {
             asked += 1;
             asked < 10
-        });
+        };
+        keyspace.visit_slots(slot..=slot, None, first_ten, || ()).unwrap();
         assert_eq!(asked, 10, "it stops when it is told to");
     }
 }

@@ -22,6 +22,7 @@ use crate::keyspace::expiry::FieldDeadlines;
 use crate::keyspace::history::History;
 use crate::keyspace::journal::Journal;
 use crate::keyspace::key::HashedKey;
+use crate::keyspace::key_stats::KeyStats;
 use crate::keyspace::lag::Lags;
 use crate::keyspace::miss_ratio::Touches;
 use crate::keyspace::seen::Seen;
@@ -134,6 +135,7 @@ pub struct Shard {
     /// The keys that a migration has to copy again.
     changes: Option<Box<Changes>>,
     frozen: Vec<freezing::FrozenKey>,
+    key_stats: KeyStats,
 }
 
 impl Shard {
@@ -157,6 +159,7 @@ impl Shard {
             capture: None,
             changes: None,
             frozen: Vec::new(),
+            key_stats: KeyStats::new(),
         }
     }
 
@@ -472,6 +475,7 @@ impl Shard {
     pub fn take(&mut self, empty: Self) -> Self {
         let mut taken = std::mem::replace(self, empty);
         self.clock = taken.clock;
+        self.key_stats.invalidate();
         self.history = std::mem::take(&mut taken.history);
         self.journal = std::mem::take(&mut taken.journal);
         self.watches = std::mem::take(&mut taken.watches);
@@ -488,6 +492,8 @@ impl Shard {
     /// captures them; who watches or waits stays where it is and is told. A key that was not there and whose time is over at `now` where it is put in its place is still not there.
     pub fn exchange(&mut self, other: &mut Self, now: UnixMillis) {
         std::mem::swap(self, other);
+        self.key_stats.invalidate();
+        other.key_stats.invalidate();
         // For the keys of both both times have passed.
         let clock = self.clock.max(other.clock);
         (self.clock, other.clock) = (clock, clock);

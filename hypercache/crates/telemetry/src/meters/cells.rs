@@ -197,6 +197,20 @@ impl StoreCells {
 pub(super) struct Traffic {
     pub(super) bytes_in: AtomicU64,
     pub(super) bytes_out: AtomicU64,
+    /// Batches that received bytes.
+    pub(super) reads: AtomicU64,
+    /// Batches that sent bytes.
+    pub(super) writes: AtomicU64,
+}
+
+impl Traffic {
+    #[inline]
+    pub(super) fn count(&self, bytes_in: u64, bytes_out: u64) {
+        add(&self.bytes_in, bytes_in);
+        add(&self.bytes_out, bytes_out);
+        add(&self.reads, u64::from(bytes_in > 0));
+        add(&self.writes, u64::from(bytes_out > 0));
+    }
 }
 
 /// Error replies of one command, by index of the prefix.
@@ -221,6 +235,7 @@ pub(super) struct Shard {
     pub(super) refused: Box<[AtomicU64]>,
     pub(super) resp: Traffic,
     pub(super) http: Traffic,
+    pub(super) redis_replication: Traffic,
     pub(super) batches: [AtomicU64; COUNT_BUCKETS],
     pub(super) batched_commands: AtomicU64,
     pub(super) lock_waits: Latencies,
@@ -243,6 +258,7 @@ impl Shard {
             refused: (0..commands).map(|_| AtomicU64::default()).collect(),
             resp: Traffic::default(),
             http: Traffic::default(),
+            redis_replication: Traffic::default(),
             batches: Default::default(),
             batched_commands: AtomicU64::default(),
             lock_waits: Latencies::default(),
@@ -305,8 +321,7 @@ impl Shard {
             Proto::Resp2 | Proto::Resp3 => &self.resp,
             Proto::Http => &self.http,
         };
-        add(&traffic.bytes_in, batch.bytes_in);
-        add(&traffic.bytes_out, batch.bytes_out);
+        traffic.count(batch.bytes_in, batch.bytes_out);
         if batch.commands > 0 {
             add(&self.batches[count_bucket(u64::from(batch.commands))], 1);
             add(&self.batched_commands, u64::from(batch.commands));

@@ -29,6 +29,22 @@ pub struct Sums {
     pub expired: u64,
     /// The same of fields of hashes.
     pub expired_fields: u64,
+    /// Reads from RESP connections.
+    pub reads: u64,
+    /// Batches of replies to RESP connections.
+    pub writes: u64,
+    /// Batches with at least one command.
+    pub batches: u64,
+    /// Commands in those batches.
+    pub batched_commands: u64,
+    /// Expired keys that the background sweep removed.
+    pub expired_active: u64,
+    /// Expired hash fields that the background sweep removed.
+    pub expired_fields_active: u64,
+    /// Bytes received from a Redis primary.
+    pub replication_in: u64,
+    /// Bytes sent to Redis replicas.
+    pub replication_out: u64,
     /// Error replies by prefix; only those that occurred.
     pub errors: BTreeMap<&'static str, u64>,
 }
@@ -43,6 +59,12 @@ impl Sums {
     fn add(&mut self, shard: &Shard) {
         self.bytes_in += sum([&shard.resp.bytes_in, &shard.http.bytes_in]);
         self.bytes_out += sum([&shard.resp.bytes_out, &shard.http.bytes_out]);
+        self.reads += shard.resp.reads.load(Relaxed);
+        self.writes += shard.resp.writes.load(Relaxed);
+        self.batches += sum(&shard.batches);
+        self.batched_commands += shard.batched_commands.load(Relaxed);
+        self.replication_in += shard.redis_replication.bytes_in.load(Relaxed);
+        self.replication_out += shard.redis_replication.bytes_out.load(Relaxed);
         shard.stores.iter().for_each(|cells| self.add_store(cells));
         let errors = ERROR_TYPES.into_iter().zip(shard.all_errors.iter().map(|cell| cell.load(Relaxed)));
         errors
@@ -59,6 +81,8 @@ impl Sums {
         self.changes += cells.changes.load(Relaxed);
         self.expired += sum([&cells.expired_lazy, &cells.expired_active]);
         self.expired_fields += sum([&cells.expired_fields_lazy, &cells.expired_fields_active]);
+        self.expired_active += cells.expired_active.load(Relaxed);
+        self.expired_fields_active += cells.expired_fields_active.load(Relaxed);
         self.commands += cells.calls.load(Relaxed);
     }
 }

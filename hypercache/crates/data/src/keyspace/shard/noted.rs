@@ -2,6 +2,8 @@
 
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
+use crate::keyspace::key_stats::NO_BIN;
+use crate::keyspace::key_stats::PublishedKeyStats;
 use crate::keyspace::shard::Shard;
 
 /// What the shard notes of an entry beside it.
@@ -9,18 +11,23 @@ use crate::keyspace::shard::Shard;
 pub(super) struct Noted {
     /// The place of its type among `TYPE_NAMES`.
     pub(super) kind: u8,
+    /// Its bin in the histogram of its type.
+    bin: u8,
     pub(super) bytes: usize,
     pub(super) deadline: Option<UnixMillis>,
     field_deadline: Option<UnixMillis>,
 }
 
 impl Noted {
-    pub(super) const NOTHING: Self = Self { kind: 0, bytes: 0, deadline: None, field_deadline: None };
+    pub(super) const NOTHING: Self =
+        Self { kind: 0, bin: NO_BIN, bytes: 0, deadline: None, field_deadline: None };
 
     #[inline(always)]
     pub(super) fn of(entry: &Entry) -> Self {
+        let (kind, bin) = entry.type_and_bin();
         Self {
-            kind: entry.type_index() as u8,
+            kind,
+            bin,
             bytes: entry.footprint(),
             deadline: entry.deadline(),
             field_deadline: entry.earliest_part(),
@@ -45,5 +52,13 @@ impl Shard {
         self.biggest.note(hash, (before.kind, before.bytes), (after.kind, after.bytes));
         self.entry_bytes = self.entry_bytes - before.bytes + after.bytes;
         self.field_deadlines.retime(hash, before.field_deadline, after.field_deadline);
+        self.key_stats.resize((before.kind, before.bin), (after.kind, after.bin));
+        self.key_stats.retime(before.deadline, after.deadline);
+    }
+
+    /// Publishes the key statistics that have changed.
+    #[inline]
+    pub(in crate::keyspace) fn publish_key_stats(&self, to: &PublishedKeyStats) {
+        self.key_stats.publish(self.table.expiring(), to);
     }
 }

@@ -1,0 +1,188 @@
+//! Counts the keys of all nodes for `INFO` on the ordinary port of a cluster, as `DBSIZE` does.
+//!
+//! If a partition's leader does not answer in time, an in-sync replica's count is used. A partition with neither is left
+//! out, so `INFO` never fails.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::convert::identity;
+use std::sync::Arc;
+use std::sync::mpsc;
+use std::time::Duration;
+use std::time::Instant;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use tokio::runtime::Handle;
+use tokio::runtime::RuntimeFlavor;
+
+use crate::admin::NodeState;
+use crate::admin::info::keyspace::Count;
+use crate::client::Session;
+use crate::clock::unix_millis;
+use crate::cluster::Cluster;
+use crate::cluster::ClusterMap;
+use crate::cluster::NodeId;
+use crate::cluster::features::Level;
+use crate::cluster::peers::Answer;
+use crate::cluster::peers::Kind;
+use crate::cluster::peers::Request;
+use crate::cluster::peers::Respond;
+use crate::config::PlacementGroup;
+use crate::store::Registry;
+use crate::store::Store;
+
+/// The feature level that adds `Kind::Census`.
+const LEVEL: Level = 3;
+/// How long `INFO` waits for the other nodes.
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// The same without a quorum, when failed nodes are never marked as down, and where waiting blocks a thread.
+const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// The body of a request for `Count::details`. Older nodes send an empty body, and ignore the one they receive.
+const DETAILS: &[u8] = b"details";
+
+/// What one node holds: by store number, the count of each of the `cluster.partitions` slot ranges.
+type Counts<T = Count> = BTreeMap<u64, Vec<T>>;
+/// The counts of the whole cluster, by store index.
+type Totals = Vec<(usize, Count)>;
+
+fn counts<T>(registry: &Registry, convert: impl Fn(Count) -> T) -> Counts<T> {
+    let (shards, now) = (registry.shards_of_partition(), unix_millis());
+    let of_store = |store: &Store| {
+        let of_range =
+            |range: usize| convert(Count::of(store.keyspace(), range * shards..(range + 1) * shards, now));
+        (store.shared_as(), (0..registry.partitions()).map(of_range).collect())
+    };
+    registry.all().map(of_store).collect()
+}
+
+fn answer(registry: &Registry, request: &[u8]) -> serde_json::Result<Vec<u8>> {
+    if request == DETAILS {
+        serde_json::to_vec(&counts(registry, identity))
+    } else {
+        serde_json::to_vec(&counts(registry, |count| (count.keys, count.expiring)))
+    }
+}
+
+/// Answers `Kind::Census`. It takes no lock.
+pub struct CensusResponder(pub Arc<Registry>);
+
+impl Respond for CensusResponder {
+    fn respond(&self, _: NodeId, request: Request) -> Answer<String> {
+        let body = answer(&self.0, &request.body).map(Bytes::from).map_err(|error| error.to_string());
+        Box::pin(std::future::ready(body))
+    }
+}
+
+/// A count that needs other nodes.
+pub struct Survey {
+    cluster: Arc<Cluster>,
+    registry: Arc<Registry>,
+    map: Arc<ClusterMap>,
+    /// The index, number and group of each store that the client may see.
+    stores: Vec<(usize, u64, PlacementGroup)>,
+    /// The other nodes that are up and have replicas of these stores.
+    peers: BTreeSet<NodeId>,
+}
+
+impl Survey {
+    /// Returns none if the local count is the answer: on the cluster port, if this node leads everything, and while a member runs
+    /// an older build.
+    pub fn plan(node: &NodeState, session: &Session) -> Option<Self> {
+        let cluster = node.cluster.as_ref().filter(|_| !session.redirected)?;
+        if cluster.agreed().borrow().feature_level < LEVEL {
+            return None;
+        }
+        let (map, me) = (Arc::clone(&cluster.view().map()), cluster.me());
+        let visible = node.visible_stores(session).into_iter();
+        let stores: Vec<_> = visible.map(|store| (store.index(), store.shared_as(), store.group())).collect();
+        let partitions = stores.iter().filter_map(|(_, _, group)| map.placements.get(group)).flatten();
+        let remote: Vec<_> = partitions.filter(|partition| partition.leader != Some(me)).collect();
+        if remote.is_empty() {
+            return None;
+        }
+        let holders = remote.iter().flat_map(|partition| partition.leader.iter().chain(&partition.in_sync));
+        let peers = holders.copied().filter(|peer| *peer != me && map.is_there(*peer)).collect();
+        Some(Self { cluster: Arc::clone(cluster), registry: Arc::clone(&node.registry), map, stores, peers })
+    }
+
+    /// Asks the other nodes, and calls `done` with the totals on the cluster's runtime.
+    pub fn start(self, done: impl FnOnce(Totals) + Send + 'static) {
+        let has_lease = self.cluster.view().may_serve_at(Instant::now());
+        self.spawn(if has_lease { TIMEOUT } else { SHORT_TIMEOUT }, done);
+    }
+
+    /// Blocks until it has the totals. For `EXEC` and HTTP, which cannot park a request.
+    pub fn wait(self) -> Totals {
+        let (sender, receiver) = mpsc::sync_channel(1);
+        self.spawn(SHORT_TIMEOUT, move |totals| drop(sender.send(totals)));
+        let wait = || receiver.recv().unwrap_or_default();
+        if Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread) {
+            tokio::task::block_in_place(wait)
+        } else {
+            wait()
+        }
+    }
+
+    fn spawn(self, timeout: Duration, done: impl FnOnce(Totals) + Send + 'static) {
+        // The cluster's runtime ends only after the node has closed its connections.
+        Arc::clone(&self.cluster).spawn(async move {
+            let peers = self.cluster.peers();
+            let calls = self.peers.iter().map(|&peer| {
+                let request =
+                    Request { kind: Kind::Census, body: DETAILS.into(), deadline: timeout, trace: None };
+                let call = tokio::time::timeout(timeout, peers.call(peer, request));
+                async move { Some((peer, serde_json::from_slice::<Counts>(&call.await.ok()?.ok()?).ok()?)) }
+            });
+            let calls: Vec<_> = calls.collect();
+            let mut answers: BTreeMap<_, _> = join_all(calls).await.into_iter().flatten().collect();
+            answers.insert(self.cluster.me(), counts(&self.registry, identity));
+            done(self.totals(&answers));
+        });
+    }
+
+    fn totals(&self, answers: &BTreeMap<NodeId, Counts>) -> Totals {
+        let (mut totals, ranges) = (Totals::new(), self.registry.partitions());
+        for (index, number, group) in &self.stores {
+            let Some(partitions) = self.map.placements.get(group) else { continue };
+            let of_range = |range: usize| {
+                let partition = partitions.get(range * partitions.len() / ranges)?;
+                let mut holders = partition.leader.iter().chain(&partition.in_sync);
+                holders.find_map(|node| answers.get(node)?.get(number)?.get(range))
+            };
+            totals.push((*index, Count::sum((0..ranges).filter_map(of_range))));
+        }
+        totals
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::fixture::Fixture;
+    use crate::admin::info::Page;
+    use crate::admin::info::keyspace;
+
+    #[test]
+    fn nodes_of_different_versions_understand_each_other() {
+        let mut fixture = Fixture::with(|config| config.stores.truncate(1));
+        fixture.raw("SET a 1");
+        let [old, new] = [&b""[..], DETAILS].map(|request| answer(&fixture.node.registry, request).unwrap());
+        let as_released: Counts<(usize, usize)> = serde_json::from_slice(&old).unwrap();
+        assert_eq!(as_released.into_values().collect::<Vec<_>>(), [[(1, 0)]]);
+        let lines = |answers: [&[u8]; 2]| {
+            let answers = answers.map(|answer| serde_json::from_slice::<Counts>(answer).unwrap());
+            let total = Count::sum(answers.iter().flat_map(BTreeMap::values).flatten());
+            let mut page = Page { text: String::new() };
+            keyspace::keyspace(&mut page, 0, &total);
+            keyspace::key_sizes(&mut page, 0, &total);
+            page.text
+        };
+        assert_eq!(
+            lines([&new, &new]),
+            "db0:keys=2,expires=0,avg_ttl=0,subexpiry=0\r\ndb0_distrib_strings_sizes:1=2\r\n"
+        );
+        assert_eq!(lines([&old, &new]), "db0:keys=2,expires=0,avg_ttl=0\r\n");
+    }
+}
