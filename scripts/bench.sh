@@ -13,7 +13,10 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
                 relative to Valkey. 10 min; requires redis-server and valkey-server (see --redis
                 and --valkey)
   families      about 150 cases from all command families, relative to Valkey, with the worst and
-                best of each family. 5 min; requires valkey-server
+                best of each family. 5 min; requires valkey-server. --recent runs the commands that
+                Redis 8 and Valkey 9 added instead, each against the peer that has it. 3 min;
+                requires Redis 8.8 (--redis) and Valkey 9.1 (--valkey)
+  json          the cost of updating one field of a 1 MB JSON document, relative to a 1 KB one. 1 min
   sockets       the cost of socket I/O alone: the node and Valkey against minimal servers, with and
                 without io_uring. 1 min; requires valkey-server and Linux 6.0
   scale         throughput by pipeline depth, value size, and the number of connections, idle
@@ -65,6 +68,10 @@ case $what in
   families)
     shift
     smoke=(--rounds 1 --window 0.02 --keys 2000)
+    ;;
+  json)
+    shift
+    smoke=(--rounds 1 --window 0.02)
     ;;
   scale)
     shift
@@ -141,7 +148,7 @@ case $what in
   speed | scale | processors | latency | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/dist/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/dist/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$target/dist/loadgen" --bare "$target/dist/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
-  families | follower | replicated | scrape | telemetry) program=${what}_bench.py ;;
+  families | follower | json | replicated | scrape | telemetry) program=${what}_bench.py ;;
   instructions) program=instruction_counts.py ;;
   flames) program=flame_graph.py ;;
 esac

@@ -1,6 +1,9 @@
 #!/usr/bin/env python3
 """Compares commands of all families on a node and on Valkey. Prints the worst and best case of each family, then every case.
 
+With --recent it runs the commands that Redis 8 and Valkey 9 added instead, each against the peer that has it.
+Any error reply fails the run.
+
 Requests are encoded in advance and replies are not parsed, so the client is rarely the bottleneck.
 The node runs with default telemetry.
 """
@@ -21,8 +24,9 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import family_loads
 import race
+import recent_loads
 from local_server import Server
-from resp_client import encoded
+from resp_client import Refused, encoded
 
 # Ends each pipeline: who sees its reply has those of all before it.
 LAST, LAST_REPLY = encoded([b"PING"]), b"+PONG\r\n"
@@ -47,16 +51,22 @@ class FamilyRace(race.Race):
         pipelines = [[command for _ in range(load.pipeline) for command in commands_of(load.command, load.keys, chance)] for _ in range(PIPELINES)]
         for server in self.servers.values():
             with server.connect() as connection:
-                connection.ask_all(pipelines[0])
+                try:
+                    connection.ask_all(pipelines[0])
+                except Refused as error:
+                    raise Refused(f"{load.name} on {server.name}: {error}") from None
         self.prepared = [encoded(*pipeline) + LAST for pipeline in pipelines]
 
     def measure(self, server, load):
         with race.alone(server, self.servers):
             connections = [server.connect() for _ in range(self.connections)]
+            errors = connections[0].info("errorstats")
             self.drive(connections, self.requests / 5)
             before, began = server.processor_seconds(), time.monotonic()
             cases = load.pipeline * self.drive(connections, self.requests)
             figures = {"throughput": cases / (time.monotonic() - began), "processor": 1e6 * (server.processor_seconds() - before) / cases}
+            if (after := connections[0].info("errorstats")) != errors:
+                raise Refused(f"{load.name} on {server.name}: errors went from {errors} to {after}")
             for connection in connections:
                 connection.close()
         return figures
@@ -90,8 +100,8 @@ class FamilyRace(race.Race):
         return answered
 
 
-def fill(servers, keys):
-    commands = ([word.encode() for word in words] for words in family_loads.data(keys))
+def fill(servers, data):
+    commands = ([word.encode() for word in words] for words in data)
     while some := list(itertools.islice(commands, 1000)):
         for server in servers.values():
             with server.connect() as connection:
@@ -108,9 +118,39 @@ def report(bench, families):
         print(f"| {family} | {len(loads)} | {worst.name} | {ratio(worst):.2f} | {middle:.2f} | {best.name} | {ratio(best):.2f} |")
     others = [name for name in bench.servers if name != bench.base]
     columns = [(name, measure) for name in others for measure in ("throughput", "processor")]
-    print(f"\n| case | Valkey, µs | {' | '.join(f'{name}, {measure}' for name, measure in columns)} |\n" + "| --- " * (2 + len(columns)) + "|")
+    print(f"\n| case | {bench.base}, µs | {' | '.join(f'{name}, {measure}' for name, measure in columns)} |\n" + "| --- " * (2 + len(columns)) + "|")
     for load in sorted(itertools.chain(*families.values()), key=ratio):
         print(f"| {load.name} | {bench.middle(load, bench.base, 'processor'):.2f} | {' | '.join(bench.cell(load, *column) for column in columns)} |")
+
+
+def compare(peer, all_families, chosen):
+    """Runs the selected cases against one peer, prints the report, and returns the samples."""
+    words = lambda case: tuple(map(shlex.split, case.split(";")))
+    load = lambda name, case: race.Load(name, words(case), chosen.pipeline, chosen.keys)
+    wanted = lambda *names: any(re.search(chosen.only, name) for name in names)
+    families = {family: [load(*case) for case in cases.items() if wanted(family, case[0])] for family, cases in all_families.items()}
+    families = {family: loads for family, loads in families.items() if loads}
+    if not families:
+        return []
+    programs = {peer: chosen.redis if peer == "Redis" else chosen.valkey, "HyperCache": chosen.node, "earlier build": chosen.earlier}
+    commands = {name: [*race.pinned(chosen)[0], *shlex.split(program)] for name, program in programs.items() if program}
+    with tempfile.TemporaryDirectory(prefix="hypercache-families-bench.") as folder:
+        servers = {name: Server(peer.lower() if name == peer else "hypercache", command, pathlib.Path(folder) / name) for name, command in commands.items()}
+        with race.ready(servers):
+            if chosen.pin:
+                os.sched_setaffinity(0, map(int, chosen.pin.split("/")[1].split(",")))
+            fill(servers, itertools.chain(family_loads.data(chosen.keys), recent_loads.data() if chosen.recent else ()))
+            with servers[peer].connect() as connection:
+                # As it comes, and as a node does for DUMP.
+                connection.ask("CONFIG", "SET", "rdbcompression", "yes")
+            bench = FamilyRace(servers, peer, chosen.window)
+            for one in itertools.chain(*families.values()):
+                bench.prepare(one)
+                bench.run([one], chosen.rounds)
+    print(f"{race.machine()}; {chosen.rounds} rounds; pipeline depth {chosen.pipeline}; throughput and CPU time relative to {peer}: {race.SPREAD}")
+    report(bench, families)
+    print()
+    return bench.rows()
 
 
 def main():
@@ -121,29 +161,14 @@ def main():
     options.add_argument("--pipeline", type=int, default=16, help="pipeline depth, in cases")
     options.add_argument("--only", default="", metavar="PATTERN", help="regular expression that selects families or cases by name")
     options.add_argument("--keys", type=int, default=30_000, help="number of keys of each type")
+    options.add_argument("--recent", action="store_true", help="run only the commands and options that Redis 8 and Valkey 9 added")
+    options.add_argument("--redis", default="redis-server", metavar="COMMAND", help="Redis 8.8 or later, for --recent")
     chosen = options.parse_args()
-    words = lambda case: tuple(map(shlex.split, case.split(";")))
-    load = lambda name, case: race.Load(name, words(case), chosen.pipeline, chosen.keys)
-    wanted = lambda *names: any(re.search(chosen.only, name) for name in names)
-    families = {family: [load(*case) for case in cases.items() if wanted(family, case[0])] for family, cases in family_loads.FAMILIES.items()}
-    families = {family: loads for family, loads in families.items() if loads}
-    commands = race.node_and_valkey(chosen) | ({"earlier build": [*race.pinned(chosen)[0], *shlex.split(chosen.earlier)]} if chosen.earlier else {})
-    with tempfile.TemporaryDirectory(prefix="hypercache-families-bench.") as folder:
-        servers = {name: Server("valkey" if name == "Valkey" else "hypercache", command, pathlib.Path(folder) / name) for name, command in commands.items()}
-        with race.ready(servers):
-            if chosen.pin:
-                os.sched_setaffinity(0, map(int, chosen.pin.split("/")[1].split(",")))
-            fill(servers, chosen.keys)
-            with servers["Valkey"].connect() as connection:
-                # As it comes, and as a node does for DUMP.
-                connection.ask("CONFIG", "SET", "rdbcompression", "yes")
-            bench = FamilyRace(servers, "Valkey", chosen.window)
-            for one in itertools.chain(*families.values()):
-                bench.prepare(one)
-                bench.run([one], chosen.rounds)
-    print(f"{race.machine()}; {chosen.rounds} rounds; pipeline depth {chosen.pipeline}; throughput and CPU time relative to Valkey: {race.SPREAD}")
-    report(bench, families)
-    race.write(chosen, bench.rows())
+    peers = recent_loads.BY_PEER if chosen.recent else {"Valkey": family_loads.FAMILIES}
+    rows = [row for peer, families in peers.items() for row in compare(peer, families, chosen)]
+    if not rows:
+        options.error("--only selects no case")
+    race.write(chosen, rows)
 
 
 if __name__ == "__main__":
