@@ -37,6 +37,7 @@ pub use recorded::Recorded;
 pub use wait::Wait;
 
 use crate::command::ReplyError;
+use crate::command::context::events::overwrite::Order;
 use crate::command::context::locating::Known;
 use crate::command::error;
 use crate::keyspace::departure::Departure;
@@ -289,7 +290,7 @@ impl<'a> Context<'a> {
         if !self.interest.is_none() || self.locks[at].data.sessions().is_some() {
             // Whoever listens hears of the end of what is overwritten, if its time was over; and with a session other keys
             // have to go.
-            self.is_live(hashed, at);
+            self.begin_overwrite(hashed, at, Order::BeforeEvent);
         }
         let mut value = value.into();
         if let Some(arrival) = self.aside.as_ref().and_then(|aside| aside.arrival.as_ref()) {
@@ -484,7 +485,6 @@ impl<'a> Context<'a> {
             if part_over {
                 let removed = self.remove_due_fields(key, at);
                 self.effects.expired_fields += u32::try_from(removed).unwrap_or(u32::MAX);
-                self.note_fields_expired(store, key.bytes, false);
             }
             return true;
         }
@@ -496,7 +496,7 @@ impl<'a> Context<'a> {
             match entry.value().as_hash().filter(|hash| hash.lapsed(now)) {
                 Some(hash) => {
                     self.effects.expired_fields += u32::try_from(hash.len()).unwrap_or(u32::MAX);
-                    self.note_fields_expired(store, key.bytes, true);
+                    self.note_fields_expired(store, key.bytes, hash.iter().map(|pair| pair.field), true);
                 }
                 None => {
                     self.effects.expired += 1;

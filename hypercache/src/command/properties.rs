@@ -203,6 +203,8 @@ fn write_argument(argument: &Argument, chance: &mut impl Iterator<Item = u16>, w
             }
             (Kind::PureToken, _) => continue,
             (_, "numfields" | "numkeys") => &["1", "2", "3"],
+            (_, "num-vertices") => &["3", "4"],
+            (_, "digest") => &["0123456789abcdef", "short"],
             (_, "encoding") => &["u1", "i8", "u16", "i64", "u63"],
             (_, "db" | "destination-db" | "index1" | "index2") => &["0", "1"],
             (_, "group") => &["g", "h"],

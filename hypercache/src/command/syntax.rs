@@ -72,10 +72,9 @@ impl Kind {
             }
             "bit" | "client-id" | "count" | "cursor" | "db" | "decrement" | "destination-db" | "end"
             | "entries-added" | "entries-read" | "increment" | "index" | "index1" | "index2" | "len"
-            | "limit" | "maxage" | "milliseconds" | "min-match-len" | "ms" | "num-matches" | "numkeys"
-            | "offset" | "protover" | "rank" | "seconds" | "start" | "stop" | "timeout" | "version" => {
-                Self::Integer
-            }
+            | "limit" | "maxage" | "milliseconds" | "min-match-len" | "ms" | "num-matches"
+            | "num-vertices" | "numkeys" | "offset" | "protover" | "rank" | "seconds" | "start" | "stop"
+            | "timeout" | "version" => Self::Integer,
             _ => Self::String,
         }
     }

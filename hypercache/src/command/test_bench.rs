@@ -273,11 +273,17 @@ impl Bench {
 
     /// Lets clients be interested in all that happens to keys.
     pub fn listen(&mut self) {
-        self.registry.interests().select(Selection::parse(b"KEAmn").unwrap());
+        self.listen_to("KEAmn");
+    }
+
+    /// As `listen`, with these letters of `notify-keyspace-events`.
+    pub fn listen_to(&mut self, letters: &str) {
+        self.registry.interests().select(Selection::parse(letters.as_bytes()).unwrap());
         self.registry.interests().add_tracker();
     }
 
     /// Runs each line and compares the events that it tells, each as `event:key`, with `@store` where it is another store.
+    /// Each subkey follows as `/field`.
     pub fn events(&mut self, lines: &[(&str, &str)]) {
         for (line, expected) in lines {
             let notices = self.execute(&words(line)).notices;
@@ -286,7 +292,8 @@ impl Bench {
                 let key = String::from_utf8_lossy(&notice.key);
                 let at =
                     if notice.store == self.selected { String::new() } else { format!("@{}", notice.store) };
-                Some(format!("{event}:{key}{at}"))
+                let fields = notice.fields.iter().map(|field| String::from_utf8_lossy(field));
+                Some(fields.fold(format!("{event}:{key}{at}"), |text, field| format!("{text}/{field}")))
             });
             assert_eq!(told.collect::<Vec<_>>().join(" "), *expected, "{line}");
         }

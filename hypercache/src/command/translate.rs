@@ -4,9 +4,7 @@
 //! relies on both. Commands and options that clients of this server cannot use become commands of the table, or run in
 //! handlers that are not in the table.
 
-mod computed;
 mod expiry;
-mod polygon;
 mod stream;
 mod unsupported;
 
@@ -87,13 +85,6 @@ pub fn translate(args: Args<'_>, clock: Clock) -> Translation {
         b"XACKDEL" => emulated(stream::xackdel, Keys::ONE, args, 6),
         b"XNACK" => stream::xnack(args),
         b"XCFGSET" | b"XIDMPRECORD" => Ok(vec![Action::Loss(Loss::Idempotency)]),
-        b"BITOP" if computed::is_new_bitop(args) => {
-            emulated(computed::bitop, Keys::Range { first: 2, last: -1, step: 1 }, args, 4)
-        }
-        b"ZUNIONSTORE" | b"ZINTERSTORE" if computed::aggregates_count(args) => {
-            emulated(computed::store_counts, Keys::DestinationAndNumkeys, args, 4)
-        }
-        b"GEOSEARCHSTORE" if polygon::is_polygon(args) => emulated(polygon::store, Keys::TWO, args, 4),
         b"TRIMSLOTS" => trim_slots(args),
         b"CLUSTER" => cluster(args),
         b"PING" | b"PUBLISH" | b"SPUBLISH" => Ok(Vec::new()),

@@ -1,5 +1,7 @@
 //! Turns changes to keys into keyspace notifications and client-side caching invalidations.
 
+mod subkeys;
+
 use std::io::Write;
 use std::sync::Arc;
 
@@ -10,6 +12,7 @@ use crate::pubsub::tracking::Change;
 use crate::pubsub::tracking::Tracking;
 use crate::store::Registry;
 use crate::store::events::Cause;
+use crate::store::events::Channel;
 use crate::store::events::Listener;
 use crate::store::events::Notice;
 use crate::store::events::Notices;
@@ -55,16 +58,21 @@ impl Notifier {
     fn publish(&self, notice: &Notice, event: &str) {
         let selection = self.registry.interests().now().selection();
         let (store, key) = (notice.store, &notice.key);
-        if selection.by_key() {
+        if selection.has(Channel::Keyspace) {
             let mut channel = Vec::with_capacity(key.len() + 24);
             // Writing to memory does not fail.
             let _written = write!(channel, "__keyspace@{store}__:");
             channel.extend_from_slice(key);
             self.broker.announce(Topic::Channel, &channel, event.as_bytes());
         }
-        if selection.by_event() {
+        if selection.has(Channel::Keyevent) {
             let channel = format!("__keyevent@{store}__:{event}");
             self.broker.announce(Topic::Channel, channel.as_bytes(), key);
+        }
+        if !notice.fields.is_empty() {
+            subkeys::publish(selection, notice, event, |channel, message| {
+                self.broker.announce(Topic::Channel, channel, message);
+            });
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Which nodes answer a command.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use bytes::Bytes;
 
@@ -200,7 +201,7 @@ impl Planner<'_> {
     /// Its keys belong to several nodes and it cannot be split, or nobody has them.
     pub fn plan(&self, call: &Call<'_>, store: usize) -> Result<Plan, ReplyError> {
         let (spec, args) = (call.command.spec, call.args);
-        match spec.answered_by() {
+        match route(call.command, args) {
             Route::Here => Ok(self.plan_on_leader(call, store).unwrap_or(Plan::Here)),
             Route::Keys if spec.roams_with(args) && self.unsharded(store).is_none() => Err(ROAMS),
             Route::Keys => match self.owners(call.command, args, store) {
@@ -243,20 +244,29 @@ impl Planner<'_> {
         }
     }
 
-    /// One part for each node that has some of the keys, which stand at even distances to the end.
+    /// One part for each node that has some of the keys. Every part gets the arguments before and after the keys.
     pub fn split(&self, command: &Command, args: Args<'_>, store: usize) -> Vec<Part> {
-        let Keys::Range { first, step, .. } = command.spec.keys else { return Vec::new() };
+        let keys = command.spec.keys;
+        let Some((span, step)) = key_span(keys, args) else { return Vec::new() };
         let mut parts: Vec<Part> = Vec::new();
-        for (place, at) in command.spec.keys.positions(args).enumerate() {
+        for (place, at) in span.clone().step_by(step).enumerate() {
             let owner = self.owner(store, &args[at]);
             let found = parts.iter().position(|part| part.to == owner).unwrap_or_else(|| {
-                let request = args.first(first).to_owned();
-                parts.push(Part { requests: vec![request], ..Part::new(owner, Anchor::Keys) });
+                parts.push(Part::new(owner, Anchor::Keys));
                 parts.len() - 1
             });
-            let part = &mut parts[found];
-            args.from(at).first(step).iter().for_each(|arg| part.requests[0].push(arg));
-            part.places.push(place);
+            parts[found].places.push(place);
+        }
+        for part in &mut parts {
+            let has_count = matches!(keys, Keys::NumkeysPairs { .. });
+            let mut request = args.first(span.start - usize::from(has_count)).to_owned();
+            if has_count {
+                request.push(itoa::Buffer::new().format(part.places.len()).as_bytes());
+            }
+            let own =
+                part.places.iter().flat_map(|place| args.from(span.start + place * step).first(step).iter());
+            own.chain(args.from(span.end).iter()).for_each(|arg| request.push(arg));
+            part.requests = vec![request];
         }
         parts
     }
@@ -358,7 +368,28 @@ pub fn is_publish(command: &Command) -> bool {
     matches!(command.spec.run, Run::Node(NodeCommand::Publish | NodeCommand::SPublish))
 }
 
-/// Whether each key has all that belongs to it.
-fn is_even(keys: Keys, args: Args<'_>) -> bool {
-    matches!(keys, Keys::Range { first, last: -1, step } if args.from(first).len().is_multiple_of(step))
+/// The route of a command with these arguments. The condition of `MSETEX` covers all keys, so one node must evaluate it.
+pub fn route(command: &Command, args: Args<'_>) -> Route {
+    let keys = command.spec.keys;
+    let is_condition = |word: &[u8]| word.eq_ignore_ascii_case(b"NX") || word.eq_ignore_ascii_case(b"XX");
+    let is_conditional = matches!(keys, Keys::NumkeysPairs { .. })
+        && key_span(keys, args).is_some_and(|(span, _)| args.from(span.end).iter().any(is_condition));
+    if is_conditional { Route::Keys } else { command.spec.answered_by() }
+}
+
+/// Whether each key has all its arguments, so that the command can be split.
+pub fn is_even(keys: Keys, args: Args<'_>) -> bool {
+    key_span(keys, args).is_some()
+}
+
+/// The positions of the keys and their arguments, and the distance between keys. None if the last key lacks arguments.
+fn key_span(keys: Keys, args: Args<'_>) -> Option<(Range<usize>, usize)> {
+    let (span, step) = match keys {
+        Keys::Range { first, last: last @ ..0, step } => {
+            (first..(args.len() + 1).checked_sub(last.unsigned_abs() as usize)?, step)
+        }
+        Keys::NumkeysPairs { at } => (at + 1..keys.positions(args).last()? + 2, 2),
+        _ => return None,
+    };
+    span.len().is_multiple_of(step).then_some((span, step))
 }

@@ -22,9 +22,12 @@ const SEVERAL: &[(&str, Route)] = &[
     ("FUNCTION|KILL", Route::Members(Merge::Success)),
     ("FUNCTION|LOAD", Route::Members(Merge::Alike)),
     ("FUNCTION|RESTORE", Route::Members(Merge::Alike)),
+    ("JSON.MGET", Route::EachKey(Merge::ByKey)),
+    ("JSON.MSET", Route::EachKey(Merge::Alike)),
     ("KEYS", Route::Holders(Merge::Concat)),
     ("MGET", Route::EachKey(Merge::ByKey)),
     ("MSET", Route::EachKey(Merge::Alike)),
+    ("MSETEX", Route::EachKey(Merge::Alike)),
     ("PUBLISH", Route::Members(Merge::Sum)),
     ("PUBSUB|CHANNELS", Route::Members(Merge::Distinct)),
     ("PUBSUB|NUMPAT", Route::Members(Merge::Sum)),
@@ -80,7 +83,10 @@ fn each_command_has_a_stated_way() {
             }
         }
         if let Route::EachKey(_) = spec.answered_by() {
-            assert!(matches!(spec.keys, Keys::Range { last: -1, .. }), "{name} cannot be split");
+            assert!(
+                matches!(spec.keys, Keys::Range { last: ..0, .. } | Keys::NumkeysPairs { .. }),
+                "{name} cannot be split"
+            );
         }
         // Whoever waits is asked for by one node, which can be told when the client goes.
         assert!(!spec.flags.has(Flags::BLOCKING) || spec.answered_by() == Route::Keys, "{name}");

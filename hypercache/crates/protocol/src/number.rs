@@ -113,7 +113,7 @@ pub fn add_decimal(left: &[u8], right: &[u8]) -> Option<String> {
         return Some(sum.to_string());
     }
     let sum = float(left)? + float(right)?;
-    sum.is_finite().then(|| trimmed(format!("{sum:.17}")))
+    sum.is_finite().then(|| plain(sum))
 }
 
 /// `units` divided by ten to the power of `scale`.
@@ -131,7 +131,7 @@ impl Decimal {
             None => (text, 0),
         };
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-        let scale = i32::try_from(fraction.len()).ok()? - exponent;
+        let scale = i32::try_from(fraction.len()).ok()?.checked_sub(exponent)?;
         let units: i128 = format!("{whole}{fraction}").parse().ok()?;
         if scale < 0 {
             let factor = 10_i128.checked_pow(scale.unsigned_abs())?;

@@ -11,6 +11,7 @@ pub use notice::Cause;
 pub use notice::Listener;
 pub use notice::Notice;
 pub use notice::Notices;
+pub use selection::Channel;
 pub use selection::Selection;
 
 /// The class of a keyspace event; `notify-keyspace-events` chooses among them by letter.
@@ -38,4 +39,10 @@ pub enum EventClass {
     KeyMiss,
     /// `n`: keys that were not there before.
     New,
+    /// `d`: types that are modules in Redis, such as JSON.
+    Module,
+    /// `o`: keys whose whole value was replaced.
+    Overwritten,
+    /// `c`: keys whose value was replaced by one of another type.
+    TypeChanged,
 }

@@ -171,7 +171,8 @@ impl Sweeper {
         let interest = self.registry.interests().now();
         // When a session is over depends on reads, of which no record tells.
         let is_kept = store.keyspace().by_session() && store.promise().is_some();
-        let mut expired_fields = self.registry.feed().is_active().then(Vec::new);
+        let feeds = self.registry.feed().is_active();
+        let mut expired_fields = (feeds || interest.hears_fields()).then(Vec::new);
         let swept = data.sweep_naming(
             now,
             KEYS_PER_HOLD,
@@ -191,8 +192,18 @@ impl Sweeper {
             &mut garbage,
             expired_fields.as_mut(),
         );
-        for expired in expired_fields.iter().flatten() {
-            self.registry.feed().append_expired_fields(store, &expired.key, &expired.fields);
+        let expired_fields = expired_fields.unwrap_or_default();
+        for expired in &expired_fields {
+            // A hash that lost its last field has been sent as a deletion.
+            if feeds && data.get(store.keyspace().hashed(&expired.key)).is_some() {
+                self.registry.feed().append_expired_fields(store, &expired.key, &expired.fields);
+            }
+        }
+        if interest.hears_fields() {
+            notices
+                .hash_events()
+                .zip(expired_fields)
+                .for_each(|(notice, expired)| notice.fields = expired.fields);
         }
         if !notices.is_empty() {
             self.listener.hear(notices);
@@ -327,7 +338,7 @@ mod tests {
         assert_eq!(*late.0.lock(), [(0, shard)]);
         assert_eq!(registry.get(0).unwrap().census().keys, 701);
         assert!(heard.0.lock().is_empty(), "nobody has asked for it");
-        registry.interests().select(Selection::parse(b"Khx").unwrap());
+        registry.interests().select(Selection::parse(b"KShx").unwrap());
         assert!(!sweeper.sweep(50_000).left);
         assert_eq!(late.0.lock()[..2], [(0, shard), (0, shard)], "who could not be served is served later");
         assert_eq!(registry.get(0).unwrap().census().keys, 401);
@@ -335,6 +346,8 @@ mod tests {
         let count =
             |name| told.iter().filter(|notice| notice.event.is_some_and(|(_, event)| event == name)).count();
         assert_eq!((told.len(), count("expired"), count("hexpired")), (301, 300, 1));
+        let named: Vec<_> = told.iter().flat_map(|notice| &notice.fields).collect();
+        assert_eq!(named, [b"b"]);
         let totals = telemetry.meters().totals();
         let store = &totals.stores[0];
         assert_eq!((store.expired_active, store.expired_fields_active), (600, 2));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::command::Context;
 use crate::command::context::Garbage;
 use crate::command::context::Wait;
+use crate::command::context::events::overwrite::Overwrite;
 use crate::keyspace::lag::Lags;
 use crate::store::events::Notices;
 use crate::value::Value;
@@ -18,6 +19,8 @@ pub struct Aside {
     pub wait: Option<Wait>,
     /// What happened to keys, as far as somebody is interested in it: to be passed on while the locks are still held.
     pub notices: Notices,
+    /// A replaced value whose events are not in `notices` yet.
+    pub(super) overwrite: Option<Overwrite>,
     /// How late expired keys were met, if any were.
     pub lags: Option<Lags>,
     /// What takes long to drop: to be dropped where that disturbs nobody.
@@ -42,7 +45,7 @@ impl Context<'_> {
 
     /// Drops a value, or puts it aside where that takes long.
     #[inline]
-    pub(super) fn discard_value(&mut self, value: Value) {
+    pub fn discard_value(&mut self, value: Value) {
         if value.view().takes_long_to_drop() {
             self.aside().garbage.add(value);
         }

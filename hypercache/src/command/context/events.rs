@@ -1,7 +1,12 @@
 //! What a command tells of the keys it changes: keyspace events, as Redis names and classes them, and that whoever watches
 //! or has read a key should know.
 
+mod fields;
+pub(super) mod overwrite;
+
 use crate::command::Context;
+use crate::command::context::events::overwrite::Order;
+use crate::keyspace::entry::Entry;
 use crate::store::events::Cause;
 pub use crate::store::events::EventClass;
 
@@ -16,10 +21,16 @@ impl Context<'_> {
     /// As `notify`, for a key of another store that is locked.
     pub fn notify_in(&mut self, store: usize, class: EventClass, event: &'static str, key: &[u8]) {
         let emptied = std::mem::take(&mut self.emptied);
-        if self.interest.is_none() {
-            return;
+        if !self.interest.is_none() {
+            self.note_change(store, key, (class, event), emptied);
         }
-        self.note(store, key, Some(Cause::Command), Some((class, event)));
+    }
+
+    #[cold]
+    fn note_change(&mut self, store: usize, key: &[u8], event: (EventClass, &'static str), emptied: bool) {
+        self.note_overwrite(store, key, Order::BeforeEvent);
+        self.note(store, key, Some(Cause::Command), Some(event));
+        self.note_overwrite(store, key, Order::AfterEvent);
         if emptied {
             self.note(store, key, Some(Cause::Command), Some((EventClass::Generic, "del")));
         }
@@ -47,6 +58,13 @@ impl Context<'_> {
         }
     }
 
+    /// As `read`, without the `keymiss` event.
+    pub fn read_quietly(&mut self, key: &[u8]) -> Option<&Entry> {
+        let (hashed, at) = self.find(key)?;
+        let data = &mut self.locks[at].data;
+        if self.touches { data.read(hashed, self.stamp.now) } else { data.get(hashed) }
+    }
+
     /// Tells that a read has found nothing.
     pub(super) fn note_miss(&mut self, key: &[u8]) {
         self.announce(EventClass::KeyMiss, "keymiss", key);
@@ -60,11 +78,20 @@ impl Context<'_> {
     }
 
     /// Tells that the time of `key`, or of fields of it, was over; `lapsed` is whether the key went with its last field.
-    pub(super) fn note_fields_expired(&mut self, store: usize, key: &[u8], lapsed: bool) {
+    pub(super) fn note_fields_expired<'f>(
+        &mut self,
+        store: usize,
+        key: &[u8],
+        fields: impl Iterator<Item = &'f [u8]>,
+        lapsed: bool,
+    ) {
         if self.interest.is_none() {
             return;
         }
         self.note(store, key, Some(Cause::Time), Some((EventClass::Hash, "hexpired")));
+        if self.interest.hears_fields() {
+            self.name_fields(fields);
+        }
         if lapsed {
             self.note(store, key, Some(Cause::Time), Some((EventClass::Generic, "del")));
         }

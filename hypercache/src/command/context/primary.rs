@@ -34,13 +34,17 @@ impl<'a> Context<'a> {
         Propagation::begin(self.registry, self.registry.get(store)?, &mut self.locks)
     }
 
-    /// Removes the expired fields of a hash, here and on Redis replicas. Returns their number.
+    /// Removes the expired fields of a hash, here and on Redis replicas, and emits the event. Returns their number.
     pub(super) fn remove_due_fields(&mut self, key: HashedKey<'_>, at: usize) -> usize {
-        let mut names = self.registry.feed().is_active().then(Vec::new);
+        let (feed, index) = (self.registry.feed(), self.locks[at].store());
+        let feeds = feed.is_active();
+        let mut names = (feeds || self.interest.hears_fields()).then(Vec::new);
         let removed = self.locks[at].data.remove_due_fields(key, self.stamp.now, names.as_mut());
-        if let Some((store, names)) = self.registry.get(self.locks[at].store()).zip(names) {
-            self.registry.feed().append_expired_fields(store, key.bytes, &names);
+        let names = names.unwrap_or_default();
+        if feeds && let Some(store) = self.registry.get(index) {
+            feed.append_expired_fields(store, key.bytes, &names);
         }
+        self.note_fields_expired(index, key.bytes, names.iter().map(Vec::as_slice), false);
         removed
     }
 }

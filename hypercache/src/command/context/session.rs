@@ -1,6 +1,7 @@
 //! What handlers meet where keys live and go by session.
 
 use crate::command::Context;
+use crate::command::context::events::overwrite::Order;
 use crate::keyspace::departure::Departure;
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::Given;
@@ -32,7 +33,7 @@ impl Context<'_> {
 
     pub(super) fn remove_silently(&mut self, store: usize, key: &[u8]) {
         let (hashed, at) = self.locate(store, key);
-        if self.is_live(hashed, at)
+        if self.begin_overwrite(hashed, at, Order::AfterEvent)
             && let Some(entry) = self.remove_at(hashed, at, Departure::Deleted)
         {
             self.discard_value(entry.into_value());

@@ -1,5 +1,7 @@
 //! Commands on single bits of strings.
 
+mod operator;
+
 use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::ReplyError;
@@ -7,7 +9,7 @@ use crate::command::args::Cursor;
 use crate::command::args::index_range;
 use crate::command::args::integer;
 use crate::command::context::EventClass;
-use crate::command::error;
+use crate::command::families::bit::operator::Operator;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Keys;
@@ -25,7 +27,7 @@ pub const COMMANDS: &[Spec] = &[
     Spec::read("BITCOUNT", -2, Group::Bitmap, bitcount).keys(Keys::ONE).doc(
         "2.6.0",
         "Counts the number of set bits (population counting) in a string.",
-        "key [start end [BYTE | BIT]]",
+        "key [start [end [BYTE | BIT]]]",
         "O(N) where N is the length of the string",
     ),
     Spec::write("BITOP", -4, Group::Bitmap, bitop)
@@ -34,7 +36,7 @@ pub const COMMANDS: &[Spec] = &[
         .doc(
             "2.6.0",
             "Performs bitwise operations on multiple strings, and stores the result.",
-            "<AND | OR | XOR | NOT> destkey key [key ...]",
+            "<AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE> destkey key [key ...]",
             "O(N) where N is the length of the longest string",
         ),
     Spec::read("BITPOS", -3, Group::Bitmap, bitpos).keys(Keys::ONE).doc(
@@ -154,9 +156,6 @@ impl BitRange {
 }
 
 fn bitcount(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    if args.len() == 3 {
-        return Err(error::SYNTAX);
-    }
     let range = BitRange::parse(&mut Cursor::at(args, 2))?;
     let bytes = cx.read_string(&args[1])?.map(StrRef::bytes).unwrap_or_default();
     let count = range.bits(bytes.len()).map_or(0, |(first, last)| bits::count(&bytes, first, last));
@@ -187,37 +186,20 @@ fn bitpos(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
 }
 
 fn bitop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    type Combine = fn(&mut [u8], &[u8]);
-    const OPERATIONS: [(&str, Combine); 3] = [
-        ("AND", |bytes, other| bits::combine(bytes, other, |a, b| a & b)),
-        ("OR", |bytes, other| bits::combine(bytes, other, |a, b| a | b)),
-        ("XOR", |bytes, other| bits::combine(bytes, other, |a, b| a ^ b)),
-    ];
-    let mut cursor = Cursor::at(args, 1);
-    let combine = OPERATIONS.iter().find(|(word, _)| cursor.word(word)).map(|(_, combine)| *combine);
-    if combine.is_none() && !cursor.word("NOT") {
-        return Err(error::SYNTAX);
+    let keys = args.from(3);
+    let operator = Operator::parse(&args[1], keys.len())?;
+    if operator.is_from_redis_8() {
+        cx.require_redis_8()?;
     }
-    if combine.is_none() && args.len() != 4 {
-        return Err(ReplyError::err("BITOP NOT must be called with a single source key."));
+    let mut longest = 0;
+    for key in keys.iter() {
+        longest = longest.max(cx.read_string(key)?.map_or(0, StrRef::len));
     }
-    let lengths = args.from(3).iter().filter_map(|key| cx.seen_value(key)?.as_str()).map(StrRef::len);
-    let longest = lengths.max().unwrap_or(0);
-    // The result, and its copy in the keyspace.
+    // The result, and either the operator's buffer or the copy in the keyspace.
     let _reserved = cx.memory().scratch(2 * longest)?;
     cx.reserve_result(&args[2], longest)?;
-    let mut result = Vec::with_capacity(longest);
-    for (number, key) in args.from(3).iter().enumerate() {
-        let source = cx.read_string(key)?.map(StrRef::bytes).unwrap_or_default();
-        match combine {
-            None => result.extend(source.iter().map(|byte| !byte)),
-            Some(_) if number == 0 => result.extend_from_slice(&source),
-            Some(combine) => {
-                result.resize(result.len().max(source.len()), 0);
-                combine(&mut result, &source);
-            }
-        }
-    }
+    let source = |key| Some(cx.seen_value(key)?.as_str()?.bytes());
+    let result = operator.apply(keys.iter().map(|key| source(key).unwrap_or_default()), longest);
     let destination = &args[2];
     if longest > 0 {
         cx.set(destination, StrRef::new(&result), None);
@@ -271,7 +253,7 @@ mod tests {
             ("BITCOUNT a 1 1 BYTE", ":6"),
             ("BITCOUNT a 5 30 BIT", ":17"),
             ("BITCOUNT a 5 30 bits", "-ERR syntax error"),
-            ("BITCOUNT a 1", "-ERR syntax error"),
+            ("BITCOUNT a 1", ":22"),
             ("BITCOUNT none 0 x", "-ERR value is not an integer or out of range"),
             ("BITCOUNT none", ":0"),
             ("BITPOS a 1", ":1"),

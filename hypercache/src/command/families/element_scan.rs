@@ -4,6 +4,7 @@ use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::error;
 use crate::command::families::scan;
+use crate::command::spec::Group;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::value::glob;
@@ -12,15 +13,17 @@ use crate::value::records::Position;
 /// Elements that a call looks at unless it is told otherwise.
 const COUNT: usize = 10;
 
-const ONLY_FOR_HASHES: ReplyError = ReplyError::err("NOVALUES option can only be used in HSCAN");
+pub(super) const ONLY_FOR_SORTED_SETS: ReplyError =
+    ReplyError::err("NOSCORES option can only be used in ZSCAN");
+pub(super) const ONLY_FOR_HASHES: ReplyError = ReplyError::err("NOVALUES option can only be used in HSCAN");
 
-/// A scan that is asked for with `key cursor [MATCH pattern] [COUNT count] [NOVALUES]`.
+/// A scan that is asked for with `key cursor [MATCH pattern] [COUNT count] [NOVALUES | NOSCORES]`.
 pub struct ElementScan<'a> {
     /// Where to go on; none: past all elements.
     pub from: Option<Position>,
     /// Elements to look at.
     pub count: usize,
-    /// Whether values are left out.
+    /// Whether values or scores are left out.
     pub no_values: bool,
     pattern: Option<&'a [u8]>,
 }
@@ -32,8 +35,8 @@ impl<'a> ElementScan<'a> {
         Ok(Self { from, count: COUNT, no_values: false, pattern: None })
     }
 
-    /// Reads the options; `has_values` says whether the elements have values.
-    pub fn options(mut self, args: Args<'a>, has_values: bool) -> Result<Self, ReplyError> {
+    /// Reads the options of the scan command of `group`.
+    pub fn options(mut self, args: Args<'a>, group: Group) -> Result<Self, ReplyError> {
         let mut cursor = Cursor::at(args, 3);
         while cursor.remaining() > 0 {
             if cursor.word("MATCH") {
@@ -41,12 +44,14 @@ impl<'a> ElementScan<'a> {
             } else if cursor.word("COUNT") {
                 self.count = scan::count(&mut cursor)?;
             } else if cursor.word("NOVALUES") {
-                self.no_values = true;
+                self.no_values = (group == Group::Hash).then_some(true).ok_or(ONLY_FOR_HASHES)?;
+            } else if cursor.word("NOSCORES") {
+                self.no_values = (group == Group::SortedSet).then_some(true).ok_or(ONLY_FOR_SORTED_SETS)?;
             } else {
                 return Err(error::SYNTAX);
             }
         }
-        if self.no_values && !has_values { Err(ONLY_FOR_HASHES) } else { Ok(self) }
+        Ok(self)
     }
 
     /// Whether an element of this name is asked for.

@@ -79,8 +79,8 @@ pub(super) fn write_distance(reply: &mut ReplyWriter, metres: f64, unit: f64) {
 /// Writes longitude and latitude.
 pub(super) fn write_place(reply: &mut ReplyWriter, place: Place) {
     reply.array(2);
-    reply.decimal(place.longitude);
-    reply.decimal(place.latitude);
+    reply.double(place.longitude);
+    reply.double(place.latitude);
 }
 
 fn geoadd(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {

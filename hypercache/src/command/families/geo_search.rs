@@ -18,6 +18,7 @@ use crate::command::spec::Spec;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::value::geo::Place;
+use crate::value::geo::polygon::Polygon;
 use crate::value::geo::shape::Extent;
 use crate::value::geo::shape::Shape;
 use crate::value::zset::Pair;
@@ -63,9 +64,10 @@ pub const COMMANDS: &[Spec] = &[
     ),
     Spec::read("GEOSEARCH", -7, Group::Geo, geosearch).keys(Keys::ONE).doc(
         "6.2.0",
-        "Queries a geospatial index for members inside an area of a box or a circle.",
-        "key <FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | FT | MI> | BYBOX width \
-         height <M | KM | FT | MI>> [ASC | DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]",
+        "Queries a geospatial index for members inside a box, a circle or a polygon.",
+        "key <<FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | FT | MI> | BYBOX width \
+         height <M | KM | FT | MI>> | BYPOLYGON num-vertices longitude latitude longitude latitude \
+             longitude latitude [longitude latitude ...]> [ASC | DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]",
         TIME,
     ),
     Spec::write("GEOSEARCHSTORE", -8, Group::Geo, geosearchstore)
@@ -73,9 +75,10 @@ pub const COMMANDS: &[Spec] = &[
         .with(Flags::DENYOOM)
         .doc(
             "6.2.0",
-            "Queries a geospatial index for members inside an area of a box or a circle, stores the result.",
-            "destination source <FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | FT | MI> \
-             | BYBOX width height <M | KM | FT | MI>> [ASC | DESC] [COUNT count [ANY]] [STOREDIST]",
+            "Queries a geospatial index for members inside a box, a circle or a polygon, stores the result.",
+            "destination source <<FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | FT | MI> \
+             | BYBOX width height <M | KM | FT | MI>> | BYPOLYGON num-vertices longitude latitude longitude latitude \
+             longitude latitude [longitude latitude ...]> [ASC | DESC] [COUNT count [ANY]] [STOREDIST]",
             TIME,
         ),
 ];
@@ -86,6 +89,8 @@ const NO_WIDTH: ReplyError = ReplyError::err("need numeric width");
 const NO_HEIGHT: ReplyError = ReplyError::err("need numeric height");
 const NEGATIVE_BOX: ReplyError = ReplyError::err("height or width cannot be negative");
 const NO_MEMBER: ReplyError = ReplyError::err("could not decode requested zset member");
+const BAD_VERTEX_COUNT: ReplyError = ReplyError::err("invalid number of vertices");
+const TOO_FEW_VERTICES: ReplyError = ReplyError::err("GEOSEARCH BYPOLYGON must have at least 3 vertices");
 const NO_COUNT: ReplyError = ReplyError::err("COUNT must be > 0");
 const ANY_WITHOUT_COUNT: ReplyError = ReplyError::err("the ANY argument requires COUNT argument");
 
@@ -137,6 +142,8 @@ enum Middle {
 struct Query<'a> {
     middle: Option<Middle>,
     extent: Option<Extent>,
+    /// Excludes `middle` and `extent`.
+    polygon: Option<Polygon>,
     /// Metres of the unit that distances are told in.
     unit: f64,
     order: Option<Order>,
@@ -227,7 +234,15 @@ impl<'a> Query<'a> {
         let by_member = matches!(self.middle, Some(Middle::Member(_)));
         let by_radius = matches!(self.extent, Some(Extent::Radius(_)));
         let by_box = matches!(self.extent, Some(Extent::Box { .. }));
-        if !by_place && cursor.remaining() > 1 && cursor.word("FROMMEMBER") {
+        if self.middle.is_none()
+            && self.extent.is_none()
+            && cursor.remaining() > 2
+            && cursor.word("BYPOLYGON")
+        {
+            (self.polygon, self.unit) = (Some(polygon(cursor)?), 1.0);
+        } else if self.polygon.is_some() {
+            return Ok(false);
+        } else if !by_place && cursor.remaining() > 1 && cursor.word("FROMMEMBER") {
             self.member(cursor.required()?, zset)?;
         } else if !by_member && cursor.remaining() > 2 && cursor.word("FROMLONLAT") {
             self.middle = Some(Middle::Place(geo::place(cursor.required()?, cursor.required()?)?));
@@ -271,11 +286,11 @@ impl<'a> Query<'a> {
             let text = format!("{what} is not compatible with WITHDIST, WITHHASH and WITHCOORD options");
             return Err(ReplyError::text(text));
         }
-        if form.searches() && self.middle.is_none() {
+        if form.searches() && self.polygon.is_none() && self.middle.is_none() {
             let text = format!("exactly one of FROMMEMBER or FROMLONLAT can be specified for {command}");
             return Err(ReplyError::text(text));
         }
-        if form.searches() && self.extent.is_none() {
+        if form.searches() && self.polygon.is_none() && self.extent.is_none() {
             let text = format!("exactly one of BYRADIUS and BYBOX can be specified for {command}");
             return Err(ReplyError::text(text));
         }
@@ -292,12 +307,28 @@ impl<'a> Query<'a> {
 
     /// Members within the shape, in the order in which they are told.
     fn find<'z>(&self, zset: &'z ZSet, memory: Memory<'_>) -> Result<Vec<Found<'z>>, ReplyError> {
-        let Some(shape) = self.shape() else { return Ok(Vec::new()) };
+        match (&self.polygon, self.shape()) {
+            (Some(polygon), _) => {
+                self.find_in(zset, memory, polygon.scores(), |place| polygon.distance(place))
+            }
+            (None, Some(shape)) => self.find_in(zset, memory, shape.scores(), |place| shape.distance(place)),
+            (None, None) => Ok(Vec::new()),
+        }
+    }
+
+    /// Searches these score ranges. `distance` returns none for a place outside the area.
+    fn find_in<'z>(
+        &self,
+        zset: &'z ZSet,
+        memory: Memory<'_>,
+        scores: Vec<(f64, f64)>,
+        distance: impl Fn(Place) -> Option<f64>,
+    ) -> Result<Vec<Found<'z>>, ReplyError> {
         let inside = |score| {
             let place = Place::of_score(score);
-            Some((place, shape.distance(place)?))
+            Some((place, distance(place)?))
         };
-        let within = shape.scores().into_iter().flat_map(|(first, end)| zset.sift(first..end, inside));
+        let within = scores.into_iter().flat_map(|(first, end)| zset.sift(first..end, inside));
         let within = within.map(|(pair, (place, distance))| Found { pair, place, distance });
         let wanted = self.count.unwrap_or(usize::MAX);
         let mut found = Vec::new();
@@ -311,6 +342,15 @@ impl<'a> Query<'a> {
         // The nearest are meant where only some are wanted.
         let nearest = (self.count.is_some() && !self.any).then_some(Order::Nearest);
         match self.order.or(nearest) {
+            // Existing WAL records rely on this order among equal distances.
+            Some(order) if self.polygon.is_some() && self.destination.is_some() => {
+                found.sort_by(|one, other| {
+                    one.distance.total_cmp(&other.distance).then(one.pair.score.total_cmp(&other.pair.score))
+                });
+                if order == Order::Farthest {
+                    found.reverse();
+                }
+            }
             Some(Order::Nearest) => found.sort_by(|one, other| one.distance.total_cmp(&other.distance)),
             Some(Order::Farthest) => found.sort_by(|one, other| other.distance.total_cmp(&one.distance)),
             None => {}
@@ -341,6 +381,16 @@ impl<'a> Query<'a> {
     }
 }
 
+/// Reads the number of vertices and their coordinates.
+fn polygon(cursor: &mut Cursor<'_>) -> Result<Polygon, ReplyError> {
+    let count = cursor.integer().ok().and_then(|count| i32::try_from(count).ok()).ok_or(BAD_VERTEX_COUNT)?;
+    if !usize::try_from(count).is_ok_and(|count| (3..=cursor.remaining() / 2).contains(&count)) {
+        return Err(TOO_FEW_VERTICES);
+    }
+    let vertices = (0..count).map(|_| geo::place(cursor.required()?, cursor.required()?));
+    Ok(Polygon::new(vertices.collect::<Result<_, _>>()?))
+}
+
 fn search(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, form: Form) -> Outcome {
     let (limits, memory, mut stored) = (cx.limits(), cx.memory(), ZSet::new());
     let zset: Option<&ZSet> = cx.read_collection(&args[form.source_at()])?;
@@ -356,6 +406,9 @@ fn search(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, form: F
     }
     let event = if form.searches() { "geosearchstore" } else { "georadiusstore" };
     drop(reserved);
+    if query.polygon.is_some() {
+        cx.require_redis_8()?;
+    }
     store(cx, destination, stored, reply, event)
 }
 

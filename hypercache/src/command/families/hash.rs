@@ -4,7 +4,6 @@ use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::chance;
-use crate::command::context::EventClass;
 use crate::command::error;
 use crate::command::families::element_scan;
 use crate::command::families::element_scan::ElementScan;
@@ -115,15 +114,7 @@ const fn writer(name: &'static str, arity: i16, handler: Handler) -> Spec {
 }
 
 fn hdel(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let removed = cx.change_present_collection(&args[1], |hash: &mut Hash| {
-        args.from(2).iter().filter(|field| hash.remove(field)).count()
-    })?;
-    let removed = removed.unwrap_or(0);
-    cx.changed(removed);
-    if removed > 0 {
-        cx.notify(EventClass::Hash, "hdel", &args[1]);
-    }
-    reply.count(removed);
+    reply.count(cx.change_fields("hdel", &args[1], args.from(2), Hash::remove)?.unwrap_or(0));
     Ok(())
 }
 
@@ -220,7 +211,7 @@ fn write_fields(cx: &mut Context<'_>, args: Args<'_>, command: &str) -> Result<u
         pairs.filter(|(field, value)| hash.set(Pair { field, value, deadline: None }, &limits)).count()
     })?;
     cx.changed(fields);
-    cx.notify(EventClass::Hash, "hset", &args[1]);
+    cx.notify_fields("hset", &args[1], (1..=fields).map(|number| &args[2 * number]));
     Ok(added)
 }
 
@@ -238,7 +229,7 @@ fn hsetnx(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
             hash.set(Pair { field, value, deadline: None }, &limits)
         })?;
         cx.changed(1);
-        cx.notify(EventClass::Hash, "hset", key);
+        cx.notify_fields("hset", key, [field]);
     }
     reply.integer(free.into());
     Ok(())
@@ -283,7 +274,7 @@ fn hscan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         element_scan::write_nothing(reply);
         return Ok(());
     };
-    let scan = scan.options(args, true)?;
+    let scan = scan.options(args, Group::Hash)?;
     let (mut found, mut parts) = (reply.part(), 0);
     let next = scan.from.and_then(|from| {
         hash.scan(from, scan.count, |pair| {

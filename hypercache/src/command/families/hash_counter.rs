@@ -5,7 +5,6 @@ use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::args::float;
 use crate::command::args::integer;
-use crate::command::context::EventClass;
 use crate::command::error;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
@@ -76,7 +75,7 @@ fn write(cx: &mut Context<'_>, args: Args<'_>, value: &str, event: &'static str)
         hash.set(Pair { field, value, deadline }, &limits)
     })?;
     cx.changed(1);
-    cx.notify(EventClass::Hash, event, &args[1]);
+    cx.notify_fields(event, &args[1], [field]);
     Ok(())
 }
 

@@ -5,12 +5,13 @@ mod options;
 use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::ReplyError;
-use crate::command::context::EventClass;
+use crate::command::error;
 use crate::command::families::hash::pairs;
 use crate::command::families::hash::write_value;
 use crate::command::families::hash_expiry::options::Condition;
 use crate::command::families::hash_expiry::options::Expiry;
 use crate::command::families::hash_expiry::options::Overwrite;
+use crate::command::families::hash_expiry::options::SetOptions;
 use crate::command::families::hash_expiry::options::TimeUnit;
 use crate::command::families::hash_expiry::options::field_deadline;
 use crate::command::families::hash_expiry::options::named_fields;
@@ -29,13 +30,13 @@ const N_FIELDS: &str = "O(N) where N is the number of specified fields";
 
 /// Their entries.
 pub const COMMANDS: &[Spec] = &[
-    setter("HEXPIRE", -6, hexpire).with(Flags::DENYOOM).doc(
+    setter("HEXPIRE", -6, hexpire).doc(
         "7.4.0",
         "Sets the expiration time of fields of a hash in seconds.",
         "key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]",
         N_FIELDS,
     ),
-    setter("HEXPIREAT", -6, hexpireat).with(Flags::DENYOOM).doc(
+    setter("HEXPIREAT", -6, hexpireat).doc(
         "7.4.0",
         "Sets the expiration time of fields of a hash to a Unix timestamp.",
         "key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]",
@@ -66,13 +67,13 @@ pub const COMMANDS: &[Spec] = &[
         "key FIELDS numfields field [field ...]",
         N_FIELDS,
     ),
-    setter("HPEXPIRE", -6, hpexpire).with(Flags::DENYOOM).doc(
+    setter("HPEXPIRE", -6, hpexpire).doc(
         "7.4.0",
         "Sets the expiration time of fields of a hash in milliseconds.",
         "key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]",
         N_FIELDS,
     ),
-    setter("HPEXPIREAT", -6, hpexpireat).with(Flags::DENYOOM).doc(
+    setter("HPEXPIREAT", -6, hpexpireat).doc(
         "7.4.0",
         "Sets the expiration time of fields of a hash to a Unix milliseconds timestamp.",
         "key unix-time-milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]",
@@ -93,7 +94,8 @@ pub const COMMANDS: &[Spec] = &[
     setter("HSETEX", -6, hsetex).with(Flags::DENYOOM).doc(
         "8.0.0",
         "Sets the values of fields of a hash and their expiration time.",
-        "key [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] \
+        "key [NX | XX] [FNX | FXX] \
+         [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] \
          FIELDS numfields field value [field value ...]",
         N_FIELDS,
     ),
@@ -115,8 +117,6 @@ const REFUSED: i64 = 0;
 const DONE: i64 = 1;
 /// The time has come already, so the field is deleted.
 const DELETED: i64 = 2;
-
-const NOT_POSITIVE: ReplyError = ReplyError::err("Number of fields must be a positive integer");
 
 const fn setter(name: &'static str, arity: i16, handler: Handler) -> Spec {
     Spec::write(name, arity, Group::Hash, handler).with(Flags::FAST).keys(Keys::ONE)
@@ -151,11 +151,10 @@ fn set_deadlines(
 ) -> Outcome {
     cx.peek_collection::<Hash>(&args[1])?;
     let deadline = field_deadline(cx, &args[2], unit, command)?;
-    let condition = Condition::parse(&args[3]);
-    let at = 3 + usize::from(condition.is_some());
-    let fields = named_fields(args, at, ReplyError::err("Parameter `numFields` should be greater than 0"))?;
+    let (condition, fields) = Condition::parse_hexpire(cx, args)?;
     let now = cx.now();
-    each_field(cx, &args[1], fields, reply, "hexpire", |hash, field| {
+    let event = if deadline <= now { "hdel" } else { "hexpire" };
+    each_field(cx, &args[1], fields, reply, event, |hash, field| {
         let Some(pair) = hash.pair(field) else { return NO_FIELD };
         if condition.is_some_and(|condition| !condition.holds(pair.deadline, deadline)) {
             REFUSED
@@ -171,7 +170,7 @@ fn set_deadlines(
 
 fn hpersist(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     cx.peek_collection::<Hash>(&args[1])?;
-    let fields = named_fields(args, 2, NOT_POSITIVE)?;
+    let fields = named_fields(args)?;
     each_field(cx, &args[1], fields, reply, "hpersist", |hash, field| {
         match hash.pair(field).map(|pair| pair.deadline) {
             None => NO_FIELD,
@@ -184,8 +183,7 @@ fn hpersist(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     })
 }
 
-/// Replies with what `change` makes of each field; positive answers count as changes, and are told as `event`, or as
-/// deletions where a field is deleted.
+/// Replies with the result of `change` for each field. A positive result is a change. The key holds no other type.
 fn each_field(
     cx: &mut Context<'_>,
     key: &[u8],
@@ -194,18 +192,15 @@ fn each_field(
     event: &'static str,
     change: impl Fn(&mut Hash, &[u8]) -> i64,
 ) -> Outcome {
-    let answers: Option<Vec<i64>> = cx.change_present_collection(key, |hash: &mut Hash| {
-        fields.iter().map(|field| change(hash, field)).collect()
+    reply.array(fields.len());
+    let changed = cx.change_fields(event, key, fields, |hash, field| {
+        let answer = change(hash, field);
+        reply.integer(answer);
+        answer > 0
     })?;
-    let answers = answers.unwrap_or_else(|| vec![NO_FIELD; fields.len()]);
-    let changed = answers.iter().filter(|answer| **answer > 0).count();
-    cx.changed(changed);
-    if changed > 0 {
-        let event = if answers.contains(&DELETED) { "hdel" } else { event };
-        cx.notify(EventClass::Hash, event, key);
+    if changed.is_none() {
+        (0..fields.len()).for_each(|_| reply.integer(NO_FIELD));
     }
-    reply.array(answers.len());
-    answers.into_iter().for_each(|answer| reply.integer(answer));
     Ok(())
 }
 
@@ -234,7 +229,7 @@ fn tell_deadlines(
     part: impl Fn(UnixMillis) -> UnixMillis,
 ) -> Outcome {
     let hash: Option<&Hash> = cx.read_collection(&args[1])?;
-    let fields = named_fields(args, 2, NOT_POSITIVE)?;
+    let fields = named_fields(args)?;
     reply.array(fields.len());
     for field in fields.iter() {
         reply.integer(match hash.and_then(|hash| hash.pair(field)).map(|pair| pair.deadline) {
@@ -246,30 +241,29 @@ fn tell_deadlines(
     Ok(())
 }
 
+/// Reads a hash for a command that may change it. Redis emits no `keymiss` event for these.
+fn read_hash<'c>(cx: &'c mut Context<'_>, key: &[u8]) -> Result<Option<&'c Hash>, ReplyError> {
+    cx.read_quietly(key).map(|entry| entry.value().as_hash().ok_or(error::WRONG_TYPE)).transpose()
+}
+
 fn hgetdel(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    cx.read_collection::<Hash>(&args[1])?;
-    let fields = named_fields(args, 2, NOT_POSITIVE)?;
-    if let Some(hash) = cx.seen_collection::<Hash>(&args[1]) {
-        cx.memory()
-            .reply_of(reply, fields.iter().filter_map(|field| hash.get(field)).map(<[u8]>::len).sum())?;
-    }
-    let removed = cx.change_present_collection(&args[1], |hash: &mut Hash| {
-        reply.array(fields.len());
-        // One by one: a field that is named twice is gone the second time.
-        let take = |field: &&[u8]| {
-            write_value(reply, hash.get(field));
-            hash.remove(field)
-        };
-        fields.iter().filter(take).count()
-    })?;
-    if removed.is_none() {
+    read_hash(cx, &args[1])?;
+    take_fields(cx, &args[1], named_fields(args)?, reply)
+}
+
+/// Replies with the values of fields and deletes them. The command has read the key.
+fn take_fields(cx: &mut Context<'_>, key: &[u8], fields: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let Some(hash) = cx.seen_collection::<Hash>(key) else {
         write_nulls(reply, fields.len());
-    }
-    let removed = removed.unwrap_or(0);
-    cx.changed(removed);
-    if removed > 0 {
-        cx.notify(EventClass::Hash, "hdel", &args[1]);
-    }
+        return Ok(());
+    };
+    cx.memory().reply_of(reply, fields.iter().filter_map(|field| hash.get(field)).map(<[u8]>::len).sum())?;
+    reply.array(fields.len());
+    // One by one: a field that is named twice is gone the second time.
+    cx.change_fields("hdel", key, fields, |hash, field| {
+        write_value(reply, hash.get(field));
+        hash.remove(field)
+    })?;
     Ok(())
 }
 
@@ -279,86 +273,66 @@ fn write_nulls(reply: &mut ReplyWriter, count: usize) {
 }
 
 fn hgetex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (expiry, fields) = Expiry::parse_hgetex(cx, args)?;
-    let memory = cx.memory();
-    let key = &args[1];
-    let Some(hash) = cx.read_collection::<Hash>(key)? else {
+    let (key, now, memory) = (&args[1], cx.now(), cx.memory());
+    // A wrong type is reported before invalid options.
+    let options = Expiry::parse_hgetex(cx, args);
+    let hash = read_hash(cx, key)?;
+    let (expiry, fields) = options?;
+    let Some(hash) = hash else {
         write_nulls(reply, fields.len());
         return Ok(());
     };
+    if expiry.has_passed(now) {
+        return take_fields(cx, key, fields, reply);
+    }
     reply.array(fields.len());
     memory.reply(reply, |reply| fields.iter().for_each(|field| write_value(reply, hash.get(field))))?;
-    let deadline = match expiry {
-        Expiry::At(deadline) => Some(deadline),
-        Expiry::Never => None,
+    let (event, deadline) = match expiry {
+        Expiry::At(deadline) => ("hexpire", Some(deadline)),
+        Expiry::Never => ("hpersist", None),
         Expiry::Unsaid | Expiry::Keep => return Ok(()),
     };
-    let now = cx.now();
-    let changed = cx.change_present_collection(key, |hash: &mut Hash| {
-        let change = |field: &&[u8]| match hash.pair(field) {
-            None => false,
-            Some(_) if deadline.is_some_and(|deadline| deadline <= now) => hash.remove(field),
-            Some(pair) => pair.deadline != deadline && hash.set_deadline(field, deadline),
-        };
-        fields.iter().filter(change).count()
+    cx.change_fields(event, key, fields, |hash, field| {
+        hash.pair(field).is_some_and(|pair| deadline.or(pair.deadline).is_some())
+            && hash.set_deadline(field, deadline)
     })?;
-    let changed = changed.unwrap_or(0);
-    cx.changed(changed);
-    if changed > 0 {
-        let event = match deadline {
-            Some(deadline) if deadline <= now => "hdel",
-            Some(_) => "hexpire",
-            None => "hpersist",
-        };
-        cx.notify(EventClass::Hash, event, key);
-    }
     Ok(())
 }
 
 fn hsetex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (expiry, overwrite, rest) = Expiry::parse_hsetex(cx, args)?;
-    let (key, now, limits) = (&args[1], cx.now(), cx.limits());
+    let SetOptions { expiry, key_rule, field_rule, rest } = SetOptions::parse(cx, args)?;
+    let (key, limits, has_passed) = (&args[1], cx.limits(), expiry.has_passed(cx.now()));
     let hash: Option<&Hash> = cx.peek_collection(key)?;
-    let is_there = |field: &[u8]| hash.is_some_and(|hash| hash.get(field).is_some());
-    let mut fields = pairs(rest).map(|(field, _)| field);
-    let allowed = match overwrite {
-        Overwrite::Any => true,
-        Overwrite::Absent => !fields.any(is_there),
-        Overwrite::Present => fields.all(is_there),
-    };
-    match expiry {
-        _ if !allowed => {}
-        // Written and at once expired: only what was there before is gone.
-        Expiry::At(deadline) if deadline <= now => {
-            let removed = cx.change_present_collection(key, |hash: &mut Hash| {
-                pairs(rest).filter(|(field, _)| hash.remove(field)).count()
-            })?;
-            let removed = removed.unwrap_or(0);
-            cx.changed(removed);
-            if removed > 0 {
-                cx.notify(EventClass::Hash, "hdel", key);
-            }
-        }
-        Expiry::Unsaid | Expiry::Keep | Expiry::Never | Expiry::At(_) => {
-            cx.change_collection(key, |hash: &mut Hash| {
-                hash.expect(rest.len() / 2, &limits);
-                for (field, value) in pairs(rest) {
-                    let deadline = match expiry {
-                        Expiry::At(deadline) => Some(deadline),
-                        Expiry::Keep => hash.pair(field).and_then(|pair| pair.deadline),
-                        Expiry::Unsaid | Expiry::Never => None,
-                    };
-                    hash.set(Pair { field, value, deadline }, &limits);
-                }
-            })?;
-            cx.changed(rest.len() / 2);
-            cx.notify(EventClass::Hash, "hset", key);
-            if matches!(expiry, Expiry::At(_)) {
-                cx.notify(EventClass::Hash, "hexpire", key);
-            }
-        }
+    let fields = || rest.iter().step_by(2);
+    let allows = |field| field_rule.allows(hash.is_some_and(|hash| hash.get(field).is_some()));
+    if !key_rule.allows(hash.is_some()) || (field_rule != Overwrite::Any && !fields().all(allows)) {
+        reply.integer(0);
+        return Ok(());
     }
-    reply.integer(allowed.into());
+    cx.change_collection(key, |hash: &mut Hash| {
+        hash.expect(rest.len() / 2, &limits);
+        for (field, value) in pairs(rest) {
+            let deadline = match expiry {
+                Expiry::At(deadline) if !has_passed => Some(deadline),
+                Expiry::Keep => hash.pair(field).and_then(|pair| pair.deadline),
+                Expiry::At(_) | Expiry::Unsaid | Expiry::Never => None,
+            };
+            hash.set(Pair { field, value, deadline }, &limits);
+        }
+    })?;
+    cx.changed(rest.len() / 2);
+    cx.notify_fields("hset", key, fields());
+    if has_passed {
+        cx.change_present_collection(key, |hash: &mut Hash| {
+            for field in fields() {
+                hash.remove(field);
+            }
+        })?;
+        cx.notify_fields("hdel", key, fields());
+    } else if matches!(expiry, Expiry::At(_)) {
+        cx.notify_fields("hexpire", key, fields());
+    }
+    reply.integer(1);
     Ok(())
 }
 

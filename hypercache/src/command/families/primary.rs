@@ -61,6 +61,13 @@ fn apply(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         Run::Data(handler) if spec.group == Group::Stream && spec.takes(inner.len()) => {
             in_real_time(cx, (keys, now), handler, inner, reply)
         }
+        // Earlier releases wrapped these, so they occur in WALs and in the streams of older leaders.
+        Run::Data(handler)
+            if matches!(spec.name, "BITOP" | "GEOSEARCHSTORE" | "ZINTERSTORE" | "ZUNIONSTORE")
+                && spec.takes(inner.len()) =>
+        {
+            handler(cx, inner, reply)
+        }
         _ => Err(ReplyError::unknown_command(inner)),
     }
 }

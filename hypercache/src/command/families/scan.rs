@@ -5,6 +5,7 @@ use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::error;
+use crate::command::families::element_scan;
 use crate::command::spec::Group;
 use crate::command::spec::Merge;
 use crate::command::spec::Route;
@@ -114,6 +115,10 @@ impl<'a> ScanOptions<'a> {
                 options.count = count(&mut cursor)?;
             } else if cursor.word("TYPE") {
                 options.type_name = Some(cursor.required()?);
+            } else if cursor.word("NOVALUES") {
+                return Err(element_scan::ONLY_FOR_HASHES);
+            } else if cursor.word("NOSCORES") {
+                return Err(element_scan::ONLY_FOR_SORTED_SETS);
             } else {
                 return Err(error::SYNTAX);
             }

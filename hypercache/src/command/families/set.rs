@@ -257,7 +257,7 @@ fn sscan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         element_scan::write_nothing(reply);
         return Ok(());
     };
-    let scan = scan.options(args, false)?;
+    let scan = scan.options(args, Group::Set)?;
     let (mut found, mut parts) = (reply.part(), 0);
     let next = scan.from.and_then(|from| {
         set.scan(from, scan.count, |member| {

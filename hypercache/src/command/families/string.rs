@@ -1,5 +1,8 @@
 //! Commands that write and read whole strings.
 
+pub(super) mod comparison;
+pub(super) mod options;
+
 use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::ReplyError;
@@ -7,13 +10,15 @@ use crate::command::args::Cursor;
 use crate::command::args::integer;
 use crate::command::context::EventClass;
 use crate::command::error;
+use crate::command::families::string::options::Condition;
+use crate::command::families::string::options::Expiry;
+use crate::command::families::string::options::SetOptions;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
 use crate::command::spec::Keys;
 use crate::command::spec::Merge;
 use crate::command::spec::Route;
 use crate::command::spec::Spec;
-use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
@@ -90,7 +95,7 @@ pub const COMMANDS: &[Spec] = &[
     Spec::write("SET", -3, Group::String, set).with(Flags::DENYOOM).keys(Keys::ONE).doc(
         "1.0.0",
         "Sets the string value of a key, ignoring its type.",
-        "key value [NX | XX | IFEQ comparison-value] [GET] \
+        "key value [NX | XX | IFEQ comparison-value | IFNE comparison-value | IFDEQ digest | IFDNE digest] [GET] \
          [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
         "O(1)",
     ),
@@ -107,131 +112,6 @@ pub const COMMANDS: &[Spec] = &[
         "O(1)",
     ),
 ];
-
-/// When a key is to expire, as `SET` and `GETEX` are told.
-#[derive(Debug, Clone, Copy, PartialEq)]
-enum Expiry<'a> {
-    /// Nothing is said.
-    Unsaid,
-    /// `KEEPTTL`.
-    Keep,
-    /// `PERSIST`.
-    Never,
-    /// One of `EX`, `PX`, `EXAT` and `PXAT` with its number.
-    At(&'static TimeOption, &'a [u8]),
-}
-
-#[derive(Debug, PartialEq)]
-struct TimeOption {
-    word: &'static str,
-    unit_millis: i64,
-    relative: bool,
-}
-
-static TIME_OPTIONS: [TimeOption; 4] = [
-    TimeOption { word: "EX", unit_millis: 1000, relative: true },
-    TimeOption { word: "PX", unit_millis: 1, relative: true },
-    TimeOption { word: "EXAT", unit_millis: 1000, relative: false },
-    TimeOption { word: "PXAT", unit_millis: 1, relative: false },
-];
-
-impl<'a> Expiry<'a> {
-    /// Reads a time option, if one is next. The same one may come again and then counts; a second kind is an error.
-    fn time_option(&mut self, cursor: &mut Cursor<'a>) -> Result<bool, ReplyError> {
-        let Some(option) = TIME_OPTIONS.iter().find(|option| cursor.word(option.word)) else {
-            return Ok(false);
-        };
-        let again = matches!(self, Self::At(before, _) if *before == option);
-        if *self != Self::Unsaid && !again {
-            return Err(error::SYNTAX);
-        }
-        *self = Self::At(option, cursor.required()?);
-        Ok(true)
-    }
-
-    /// Reads the option that stands for `other`, if its word is next; an error where something else has been said.
-    fn other_option(&mut self, cursor: &mut Cursor<'a>, word: &str, other: Self) -> Result<bool, ReplyError> {
-        if !cursor.word(word) {
-            return Ok(false);
-        }
-        if *self != Self::Unsaid && *self != other {
-            return Err(error::SYNTAX);
-        }
-        *self = other;
-        Ok(true)
-    }
-
-    /// The time that is told, if one is.
-    fn deadline(self, cx: &Context<'_>, command: &str) -> Result<Option<UnixMillis>, ReplyError> {
-        match self {
-            Self::At(option, amount) if option.relative => {
-                cx.deadline_after(integer(amount)?, option.unit_millis, command).map(Some)
-            }
-            Self::At(option, amount) => {
-                cx.deadline_at(integer(amount)?, option.unit_millis, command).map(Some)
-            }
-            Self::Unsaid | Self::Keep | Self::Never => Ok(None),
-        }
-    }
-}
-
-/// What `SET` makes its write depend on.
-#[derive(Debug, Clone, Copy, PartialEq)]
-enum Condition<'a> {
-    Always,
-    Absent,
-    Present,
-    Equal(&'a [u8]),
-}
-
-struct SetOptions<'a> {
-    condition: Condition<'a>,
-    get: bool,
-    expiry: Expiry<'a>,
-}
-
-impl<'a> SetOptions<'a> {
-    fn parse(args: Args<'a>) -> Result<Self, ReplyError> {
-        let mut options = Self { condition: Condition::Always, get: false, expiry: Expiry::Unsaid };
-        let mut cursor = Cursor::at(args, 3);
-        while cursor.remaining() > 0 {
-            if cursor.word("GET") {
-                options.get = true;
-            } else if cursor.word("NX") {
-                options.depend_on(Condition::Absent)?;
-            } else if cursor.word("XX") {
-                options.depend_on(Condition::Present)?;
-            } else if cursor.word("IFEQ") {
-                options.depend_on(Condition::Equal(cursor.required()?))?;
-            } else if !options.expiry.other_option(&mut cursor, "KEEPTTL", Expiry::Keep)?
-                && !options.expiry.time_option(&mut cursor)?
-            {
-                return Err(error::SYNTAX);
-            }
-        }
-        Ok(options)
-    }
-
-    fn depend_on(&mut self, condition: Condition<'a>) -> Result<(), ReplyError> {
-        if self.condition != Condition::Always && self.condition != condition {
-            return Err(error::SYNTAX);
-        }
-        self.condition = condition;
-        Ok(())
-    }
-}
-
-impl Condition<'_> {
-    fn holds(self, found: Option<&Entry>) -> Result<bool, ReplyError> {
-        Ok(match (self, found) {
-            (Self::Always, _) | (Self::Absent, None) | (Self::Present, Some(_)) => true,
-            (Self::Equal(expected), Some(entry)) => {
-                entry.value().as_str().ok_or(error::WRONG_TYPE)?.bytes() == expected
-            }
-            (Self::Absent, Some(_)) | (Self::Present | Self::Equal(_), None) => false,
-        })
-    }
-}
 
 /// Writes a string, or that there is none.
 pub(super) fn write_string(reply: &mut ReplyWriter, string: Option<StrRef<'_>>) {
@@ -322,6 +202,18 @@ fn write(cx: &mut Context<'_>, key: &[u8], value: StrRef<'_>, deadline: Option<U
     }
 }
 
+/// Deletes `key`, because the new value has expired already.
+#[cold]
+fn write_expired(cx: &mut Context<'_>, key: &[u8], value: StrRef<'_>, deadline: Option<UnixMillis>) {
+    // In a session store the time applies to the whole session. An older replica would store the value, and wait for the
+    // leader to expire it.
+    if cx.store().keyspace().by_session() || cx.require_redis_8().is_err() {
+        write(cx, key, value, deadline);
+    } else if cx.remove(key) {
+        cx.notify(EventClass::Generic, "del", key);
+    }
+}
+
 fn mget(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     reply.array(args.len() - 1);
     for key in args.from(1).iter() {
@@ -363,9 +255,13 @@ fn set(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
         reply.ok();
         return Ok(());
     }
-    let options = SetOptions::parse(args)?;
+    let options = SetOptions::parse(cx, args)?;
     let deadline = options.expiry.deadline(cx, "set")?;
     if options.get {
+        if matches!(options.condition, Condition::Value(..)) {
+            // An invalid digest must fail before the reply starts.
+            options.condition.holds(cx.peek(key))?;
+        }
         write_old(cx, key, reply)?;
     }
     let found = cx.peek(key);
@@ -373,6 +269,8 @@ fn set(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
     if writes && found.is_some() && options.expiry == Expiry::Keep {
         cx.set_keeping_deadline(key, value);
         cx.notify(EventClass::String, "set", key);
+    } else if writes && deadline.is_some_and(|deadline| deadline < cx.now()) {
+        write_expired(cx, key, value, deadline);
     } else if writes {
         write(cx, key, value, deadline);
     }

@@ -75,7 +75,7 @@ pub const COMMANDS: &[Spec] = &[
     reader("ZSCAN", -3, zscan).doc(
         "2.8.0",
         "Iterates over members and scores of a sorted set.",
-        "key cursor [MATCH pattern] [COUNT count]",
+        "key cursor [MATCH pattern] [COUNT count] [NOSCORES]",
         "O(1) for every call, O(N) for a complete iteration",
     ),
     reader("ZSCORE", 3, zscore).with(Flags::FAST).doc(
@@ -235,14 +235,16 @@ fn zscan(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         element_scan::write_nothing(reply);
         return Ok(());
     };
-    let scan = scan.options(args, false)?;
+    let scan = scan.options(args, Group::SortedSet)?;
     let (mut found, mut parts) = (reply.part(), 0);
     let next = scan.from.and_then(|from| {
         zset.scan(from, scan.count, |pair| {
             if scan.wants(pair.member) {
                 found.bulk(pair.member);
-                double_text(pair.score, |score| found.bulk(score));
-                parts += 2;
+                if !scan.no_values {
+                    double_text(pair.score, |score| found.bulk(score));
+                }
+                parts += if scan.no_values { 1 } else { 2 };
             }
         })
     });

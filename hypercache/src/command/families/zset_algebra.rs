@@ -48,7 +48,7 @@ pub const COMMANDS: &[Spec] = &[
     reader("ZINTER", zinter).doc(
         "6.2.0",
         "Returns the intersection of multiple sorted sets.",
-        "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] [WITHSCORES]",
+        "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>] [WITHSCORES]",
         TIME_OF_INTERSECTION,
     ),
     reader("ZINTERCARD", zintercard).doc(
@@ -60,19 +60,19 @@ pub const COMMANDS: &[Spec] = &[
     storer("ZINTERSTORE", zinterstore).doc(
         "2.0.0",
         "Stores the intersection of multiple sorted sets in a key.",
-        "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]",
+        "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>]",
         TIME_OF_INTERSECTION,
     ),
     reader("ZUNION", zunion).doc(
         "6.2.0",
         "Returns the union of multiple sorted sets.",
-        "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] [WITHSCORES]",
+        "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>] [WITHSCORES]",
         TIME_OF_UNION,
     ),
     storer("ZUNIONSTORE", zunionstore).doc(
         "2.0.0",
         "Stores the union of multiple sorted sets in a key.",
-        "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]",
+        "destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>]",
         TIME_OF_UNION,
     ),
 ];
@@ -161,13 +161,20 @@ enum Aggregate {
     Sum,
     Min,
     Max,
+    /// The sum of the weights, regardless of the scores.
+    Count,
 }
 
 impl Aggregate {
+    /// What one source contributes to the score of a member.
+    fn weighted(self, score: f64, weight: f64) -> f64 {
+        if matches!(self, Self::Count) { weight } else { score * weight }
+    }
+
     fn of(self, left: f64, right: f64) -> f64 {
         match self {
             // Infinities of both signs leave nothing.
-            Self::Sum => number_or_zero(left + right),
+            Self::Sum | Self::Count => number_or_zero(left + right),
             Self::Min if right < left => right,
             Self::Max if right > left => right,
             Self::Min | Self::Max => left,
@@ -226,7 +233,7 @@ fn read<'c>(
     let (sources, aggregate) = (Vec::with_capacity(count), Aggregate::Sum);
     let mut inputs = Inputs { sources, aggregate, with_scores: false, limit: usize::MAX, limits };
     let mut weights = vec![1.0; count];
-    inputs.options(Cursor::at(args, end), &mut weights, allowed)?;
+    inputs.options(cx, Cursor::at(args, end), &mut weights, allowed)?;
     let cx = &*cx;
     let source = |key| cx.seen_value(key).and_then(Source::of).unwrap_or(Source::Nothing);
     inputs.sources = keys.iter().map(source).zip(weights).collect();
@@ -236,6 +243,7 @@ fn read<'c>(
 impl<'c> Inputs<'c> {
     fn options(
         &mut self,
+        cx: &Context<'_>,
         mut cursor: Cursor<'_>,
         weights: &mut [f64],
         allowed: Allowed,
@@ -250,6 +258,13 @@ impl<'c> Inputs<'c> {
                     word if word.eq_ignore_ascii_case(b"SUM") => Aggregate::Sum,
                     word if word.eq_ignore_ascii_case(b"MIN") => Aggregate::Min,
                     word if word.eq_ignore_ascii_case(b"MAX") => Aggregate::Max,
+                    word if word.eq_ignore_ascii_case(b"COUNT") => {
+                        if !allowed.scores {
+                            // Only the commands that store their result lack `WITHSCORES`.
+                            cx.require_redis_8()?;
+                        }
+                        Aggregate::Count
+                    }
                     _ => return Err(error::SYNTAX),
                 };
             } else if allowed.scores && cursor.word("WITHSCORES") {
@@ -303,7 +318,7 @@ impl<'c> Inputs<'c> {
         let (mut found, mut places) = (Vec::<Scored<'_>>::with_capacity(most), HashMap::with_capacity(most));
         for (source, weight) in sources {
             for (member, score) in source.iter() {
-                let score = number_or_zero(score * weight);
+                let score = number_or_zero(self.aggregate.weighted(score, weight));
                 match places.entry(member) {
                     Entry::Vacant(new) => {
                         found.push((Cow::clone(new.key()), score));
@@ -323,15 +338,17 @@ impl<'c> Inputs<'c> {
     fn intersection(&self) -> impl Iterator<Item = Scored<'_>> {
         let sources = self.rising();
         let smallest = sources.first().copied();
-        let members = smallest.into_iter().flat_map(|(source, weight)| {
-            source.iter().map(move |(member, score)| (member, number_or_zero(score * weight)))
+        let members = smallest.into_iter().flat_map(move |(source, weight)| {
+            source
+                .iter()
+                .map(move |(member, score)| (member, number_or_zero(self.aggregate.weighted(score, weight))))
         });
         members.filter_map(move |(member, score)| {
             // As in Redis, what is not a number counts as 0 in the smallest source only: later it leaves a sum nothing, and
             // a minimum or maximum as it was.
             let others = sources.iter().skip(1);
             let score = others.into_iter().try_fold(score, |so_far, (source, weight)| {
-                Some(self.aggregate.of(so_far, source.score(&member)? * weight))
+                Some(self.aggregate.of(so_far, self.aggregate.weighted(source.score(&member)?, *weight)))
             });
             Some((member, score?))
         })

@@ -35,7 +35,9 @@ use crate::routing::plan::NOT_SERVED;
 use crate::routing::plan::Owners;
 use crate::routing::plan::Part;
 use crate::routing::plan::Planner;
+use crate::routing::plan::is_even;
 use crate::routing::plan::parts_for;
+use crate::routing::plan::route;
 use crate::routing::scan::ClusterScan;
 use crate::routing::store_wide::is_store_wide;
 
@@ -247,7 +249,8 @@ impl ForwardedCommand {
 
     /// Finds the nodes for the unanswered parts by a newer map. `is_alone`: no other command could overtake this one.
     pub(in crate::routing) fn plan_again(&mut self, planner: &Planner<'_>, store: usize, is_alone: bool) {
-        if let (Join::One, Route::EachKey(merge)) = (self.join, self.command.spec.answered_by())
+        if let (Join::One, Route::EachKey(merge)) = (self.join, route(self.command, self.args.view()))
+            && is_even(self.command.spec.keys, self.args.view())
             && planner.owners(self.command, self.args.view(), store) == Owners::Several
         {
             self.parts = planner.split(self.command, self.args.view(), store);

@@ -1,6 +1,7 @@
 //! Places on the earth as scores of a sorted set, as Redis keeps them: 52-bit geohashes (G. M. Niemeyer, 2008), the bits
 //! of longitude and latitude in turn, so that places whose scores are near each other are near each other.
 
+pub mod polygon;
 pub mod shape;
 
 /// Bits of longitude and of latitude in a score.

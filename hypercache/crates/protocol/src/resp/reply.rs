@@ -8,7 +8,6 @@ mod memory;
 pub use memory::Cut;
 
 use crate::budget;
-use crate::number;
 use crate::resp::Protocol;
 use crate::resp::written::Written;
 use crate::string::StrRef;
@@ -289,12 +288,11 @@ impl ReplyWriter {
         });
     }
 
-    /// A floating-point number without exponent, at most 17 digits after the point; a bulk string in RESP2.
-    pub fn decimal(&mut self, number: f64) {
-        let text = number::plain(number);
+    /// A floating-point number that is formatted already; a bulk string in RESP2.
+    pub fn decimal(&mut self, text: &[u8]) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text),
-            Protocol::Resp3 => self.line(b',', text.as_bytes()),
+            Protocol::Resp3 => self.line(b',', text),
         }
     }
 
@@ -410,7 +408,7 @@ mod tests {
             (|r| r.push(3), "*3\r\n", ">3\r\n"),
             (|r| r.boolean(true), ":1\r\n", "#t\r\n"),
             (|r| r.double(1.5), "$3\r\n1.5\r\n", ",1.5\r\n"),
-            (|r| r.decimal(-1e-7), "$10\r\n-0.0000001\r\n", ",-0.0000001\r\n"),
+            (|r| r.decimal(b"-0.0000001"), "$10\r\n-0.0000001\r\n", ",-0.0000001\r\n"),
             (|r| r.verbatim("txt", "hi"), "$2\r\nhi\r\n", "=6\r\ntxt:hi\r\n"),
             (|r| r.bulk_integer(-12), "$3\r\n-12\r\n", "$3\r\n-12\r\n"),
             (|r| r.array(1), "*1\r\n", "*1\r\n"),

@@ -5,16 +5,17 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use crate::events::EventClass;
 use crate::events::Selection;
+use crate::events::selection::CLASSES;
 
 /// One more client that watches keys.
-const WATCHER: u64 = 1 << 16;
+const WATCHER: u64 = 1 << 21;
 /// One more client that tracks what it has read.
-const TRACKER: u64 = 1 << 40;
+const TRACKER: u64 = 1 << 42;
 const WATCHERS: u64 = TRACKER - WATCHER;
 const SELECTED: u64 = WATCHER - 1;
 
-/// What all clients together are interested in: the selected events in the lowest 16 bits, above them the number of clients
-/// that watch, in 24 bits, and the number of those that track. There are never as many clients as 24 bits can count.
+/// What all clients together are interested in: the selected events in the lowest 21 bits, above them the number of clients
+/// that watch, in 21 bits, and the number of those that track. There are never as many clients as 21 bits can count.
 #[derive(Debug, Default)]
 pub struct Interests(AtomicU64);
 
@@ -61,7 +62,7 @@ impl Interest {
     /// Whether nobody is interested in anything.
     #[inline]
     pub fn is_none(self) -> bool {
-        self.0 & !SELECTED == 0 && self.selection().heard() == 0
+        self.0 <= u64::from(CLASSES)
     }
 
     /// Which events are published.
@@ -72,6 +73,12 @@ impl Interest {
     /// Whether events of this class are published.
     pub fn hears(self, class: EventClass) -> bool {
         self.selection().heard() & 1 << class as u64 != 0
+    }
+
+    /// Whether hash events are published with the names of their fields.
+    #[inline]
+    pub fn hears_fields(self) -> bool {
+        self.selection().has_subkeys() && self.hears(EventClass::Hash)
     }
 
     /// Whether somebody watches keys.

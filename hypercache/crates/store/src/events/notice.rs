@@ -26,6 +26,8 @@ pub struct Notice {
     pub modified: Option<Cause>,
     /// The event to be published, if one is.
     pub event: Option<(EventClass, &'static str)>,
+    /// The hash fields that the event concerns. Empty unless a subkey channel is selected.
+    pub fields: Vec<Vec<u8>>,
 }
 
 /// What happened, in order.
@@ -54,8 +56,13 @@ impl Notices {
         let modified = modified.filter(|_| interest.tracks());
         let event = event.filter(|(class, _)| interest.hears(*class));
         if modified.is_some() || event.is_some() {
-            self.keys.push(Notice { store, key: key.into(), modified, event });
+            self.keys.push(Notice { store, key: key.into(), modified, event, fields: Vec::new() });
         }
+    }
+
+    /// The notices that publish a hash event.
+    pub fn hash_events(&mut self) -> impl DoubleEndedIterator<Item = &mut Notice> {
+        self.keys.iter_mut().filter(|notice| matches!(notice.event, Some((EventClass::Hash, _))))
     }
 }
 

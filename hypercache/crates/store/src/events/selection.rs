@@ -4,12 +4,12 @@ use std::fmt;
 
 use crate::events::EventClass;
 
-/// A set of event classes, and over which of the two channels they go.
+/// A set of event classes, and the channels on which they are published.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub struct Selection(u16);
+pub struct Selection(u32);
 
 /// The letters of the classes that `A` stands for, in Redis's order.
-const ALL: [(char, u16); 10] = [
+const ALL: [(char, u32); 11] = [
     ('g', bit(EventClass::Generic)),
     ('$', bit(EventClass::String)),
     ('l', bit(EventClass::List)),
@@ -19,18 +19,49 @@ const ALL: [(char, u16); 10] = [
     ('x', bit(EventClass::Expired)),
     ('e', bit(EventClass::Evicted)),
     ('t', bit(EventClass::Stream)),
-    ('d', MODULE),
+    ('d', bit(EventClass::Module)),
+    ('a', ARRAY),
 ];
-/// Events of modules; there are none, but the letter is part of `A`.
-const MODULE: u16 = 1 << 11;
-const KEYSPACE: u16 = 1 << 12;
-const KEYEVENT: u16 = 1 << 13;
+/// The letters that Redis omits after `A`, although `A` does not include them.
+const HIDDEN_BY_ALL: [(char, u32); 3] =
+    [('n', bit(EventClass::New)), ('o', bit(EventClass::Overwritten)), ('c', bit(EventClass::TypeChanged))];
+/// The remaining letters, in Redis's order.
+const OTHERS: [(char, u32); 7] = [
+    ('K', Channel::Keyspace as u32),
+    ('E', Channel::Keyevent as u32),
+    ('m', bit(EventClass::KeyMiss)),
+    ('S', Channel::Subkeyspace as u32),
+    ('T', Channel::Subkeyevent as u32),
+    ('I', Channel::SubkeyspaceItem as u32),
+    ('V', Channel::SubkeyspaceEvent as u32),
+];
+/// HyperCache has no arrays, but their letter is part of `A`.
+const ARRAY: u32 = 1 << 14;
+/// The bits of the classes. Those of the channels are above them.
+pub(super) const CLASSES: u32 = Channel::Keyspace as u32 - 1;
 
-const fn bit(class: EventClass) -> u16 {
-    1 << class as u16
+/// A kind of notification channel. Its value is its bit in a `Selection`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Channel {
+    /// `K`: one channel per key.
+    Keyspace = 1 << 15,
+    /// `E`: one channel per event.
+    Keyevent = 1 << 16,
+    /// `S`: one channel per key, whose messages name the fields.
+    Subkeyspace = 1 << 17,
+    /// `T`: one channel per event, whose messages name the fields.
+    Subkeyevent = 1 << 18,
+    /// `I`: one channel per key and field.
+    SubkeyspaceItem = 1 << 19,
+    /// `V`: one channel per event and key, whose messages name the fields.
+    SubkeyspaceEvent = 1 << 20,
 }
 
-fn all() -> u16 {
+const fn bit(class: EventClass) -> u32 {
+    1 << class as u32
+}
+
+fn all() -> u32 {
     ALL.iter().fold(0, |all, (_, bit)| all | bit)
 }
 
@@ -41,30 +72,29 @@ impl Selection {
         for letter in letters {
             chosen |= match char::from(*letter) {
                 'A' => all(),
-                'K' => KEYSPACE,
-                'E' => KEYEVENT,
-                'm' => bit(EventClass::KeyMiss),
-                'n' => bit(EventClass::New),
-                letter => ALL.iter().find(|(known, _)| *known == letter)?.1,
+                letter => {
+                    ALL.iter().chain(&HIDDEN_BY_ALL).chain(&OTHERS).find(|(known, _)| *known == letter)?.1
+                }
             };
         }
         Some(Self(chosen))
     }
 
-    /// Whether events go to `__keyspace@…__:key`.
-    pub fn by_key(self) -> bool {
-        self.0 & KEYSPACE != 0
+    /// Whether events are published on this kind of channel.
+    pub fn has(self, channel: Channel) -> bool {
+        self.0 & channel as u32 != 0
     }
 
-    /// Whether events go to `__keyevent@…__:event`.
-    pub fn by_event(self) -> bool {
-        self.0 & KEYEVENT != 0
+    /// Whether any subkey channel is selected.
+    #[inline]
+    pub(super) fn has_subkeys(self) -> bool {
+        self.0 >= Channel::Subkeyspace as u32
     }
 
     /// The classes that are really published, a bit each: none where no channel is chosen.
     #[inline]
     pub(super) fn heard(self) -> u64 {
-        if self.by_key() || self.by_event() { u64::from(self.0 & !(KEYSPACE | KEYEVENT | MODULE)) } else { 0 }
+        if self.0 > CLASSES { u64::from(self.0 & CLASSES) } else { 0 }
     }
 
     pub(super) fn bits(self) -> u64 {
@@ -72,23 +102,20 @@ impl Selection {
     }
 
     pub(super) fn from_bits(bits: u64) -> Self {
-        Self(bits as u16)
+        Self(bits as u32)
     }
 }
 
 impl fmt::Display for Selection {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut write =
-            |letter: char, bit: u16| if self.0 & bit == 0 { Ok(()) } else { write!(out, "{letter}") };
+            |letter: char, bit: u32| if self.0 & bit == 0 { Ok(()) } else { write!(out, "{letter}") };
         if self.0 & all() == all() {
             write('A', all())?;
         } else {
-            ALL.iter().try_for_each(|(letter, bit)| write(*letter, *bit))?;
-            write('n', bit(EventClass::New))?;
+            ALL.iter().chain(&HIDDEN_BY_ALL).try_for_each(|(letter, bit)| write(*letter, *bit))?;
         }
-        write('K', KEYSPACE)?;
-        write('E', KEYEVENT)?;
-        write('m', bit(EventClass::KeyMiss))
+        OTHERS.iter().try_for_each(|(letter, bit)| write(*letter, *bit))
     }
 }
 
@@ -98,12 +125,13 @@ mod tests {
 
     #[test]
     fn letters_are_told_in_redis_order() {
-        // As `CONFIG SET` and then `CONFIG GET` answer in Redis 7.2: `n` is left out beside `A`.
+        // As `CONFIG SET` and then `CONFIG GET` answer in Redis 8.8: `n` is left out beside `A`.
         for (letters, told) in [
             ("", ""),
             ("KEA", "AKE"),
             ("AKE", "AKE"),
-            ("g$lshzxetdE", "AE"),
+            ("g$lshzxetdaE", "AE"),
+            ("VITSmEKconad", "danocKEmSTIV"),
             ("Kl", "lK"),
             ("mnK", "nKm"),
             ("AnK", "AK"),

@@ -189,3 +189,37 @@ fn nothing_is_kept_while_nobody_listens() {
     bench.listen();
     assert!(bench.execute(&["FLUSHALL"]).notices.emptied);
 }
+
+#[test]
+fn replacing_a_value_emits_overwritten_and_type_changed() {
+    let mut bench = Bench::at(1_000_000);
+    bench.listen_to("EAoc");
+    bench.events(&[
+        ("SET a 1", "set:a"),
+        ("INCR a", "incrby:a"),
+        ("SADD s x", "sadd:s"),
+        ("COPY s a REPLACE", "copy_to:a overwritten:a type_changed:a"),
+        ("SUNIONSTORE a s", "overwritten:a sunionstore:a"),
+        ("SET a 1 PX 5", "overwritten:a type_changed:a set:a expire:a"),
+    ]);
+    bench.advance(10);
+    bench.events(&[("SET a 1", "expired:a set:a"), ("SET a 1 PXAT 1", "del:a")]);
+    bench.listen_to("Ec");
+    bench.events(&[("MSET s 1 s 2", "type_changed:s")]);
+}
+
+#[test]
+fn hash_events_name_the_changed_and_expired_fields() {
+    let mut bench = Bench::at(1_000_000);
+    bench.listen_to("Sgh");
+    bench.events(&[
+        ("HSET h a 1 b 2 c 3", "hset:h/a/b/c"),
+        ("HDEL h z a a", "hdel:h/a"),
+        ("HPEXPIRE h 5 FIELDS 2 b z", "hexpire:h/b"),
+        ("HPEXPIRE h 50 FIELDS 2 b c NX", "hexpire:h/c"),
+    ]);
+    bench.advance(10);
+    bench.events(&[("HINCRBY h c 1", "hexpired:h/b hincrby:h/c")]);
+    bench.advance(100);
+    bench.events(&[("HLEN h", "hexpired:h/c del:h")]);
+}

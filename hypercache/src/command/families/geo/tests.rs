@@ -15,7 +15,7 @@ fn places_are_scores_of_a_sorted_set() {
         ("GEOHASH s Palermo none Catania", "*3 $11 sqc8b49rny0 $-1 $11 sqdtr74hyu0"),
         ("GEOHASH none a", "*1 $-1"),
         ("GEOHASH s", "*0"),
-        ("GEOPOS s Palermo none", "*2 *2 $20 13.36138933897018433 $20 38.11555639549629859 *-1"),
+        ("GEOPOS s Palermo none", "*2 *2 $18 13.361389338970184 $16 38.1155563954963 *-1"),
         ("GEOPOS none a b", "*2 *-1 *-1"),
         ("GEOPOS none", "*0"),
     ]);
@@ -55,7 +55,7 @@ fn numbers_are_of_their_own_type_in_the_newer_protocol() {
     let mut bench = sicily();
     bench.speak(Protocol::Resp3);
     bench.table(&[
-        ("GEOPOS s Palermo none", "*2 *2 ,13.36138933897018433 ,38.11555639549629859 _"),
+        ("GEOPOS s Palermo none", "*2 *2 ,13.361389338970184 ,38.1155563954963 _"),
         ("GEOHASH s none", "*1 _"),
         ("GEODIST s Palermo Catania", "$11 166274.1516"),
         ("GEODIST s Palermo none", "_"),

@@ -1,9 +1,11 @@
 //! Reads what the commands on the time of fields are told.
 
 use crate::command::Context;
+use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::args::integer;
+use crate::command::error;
 use crate::keyspace::entry::UnixMillis;
 use crate::resp::Args;
 use crate::value::number;
@@ -15,6 +17,13 @@ const FIELDS_MISSING: ReplyError =
     ReplyError::err("Mandatory argument FIELDS is missing or not at the right position");
 const FIELDS_MISCOUNTED: ReplyError =
     ReplyError::err("The `numfields` parameter must match the number of arguments");
+const NOT_POSITIVE: ReplyError = ReplyError::err("Number of fields must be a positive integer");
+const NO_FIELDS: ReplyError = ReplyError::err("missing FIELDS argument");
+const FIELDS_REPEATED: ReplyError = ReplyError::err("FIELDS keyword specified multiple times");
+const FIELDS_EMPTY: ReplyError = ReplyError::err("FIELDS requires at least numfields and one field argument");
+const TOO_FEW_FIELDS: ReplyError = ReplyError::err("wrong number of arguments");
+const BAD_NUMFIELDS: ReplyError = ReplyError::err("Parameter `numFields` should be greater than 0");
+const MULTIPLE_CONDITIONS: ReplyError = ReplyError::err("Multiple condition flags specified");
 const NEGATIVE: ReplyError = ReplyError::err("invalid expire time, must be >= 0");
 const TIME_MISSING: ReplyError = ReplyError::err("missing expire time");
 const NO_FIELD_COUNT: ReplyError = ReplyError::err("invalid number of fields");
@@ -54,17 +63,13 @@ pub(super) fn field_deadline(
     deadline.map(i64::unsigned_abs).ok_or_else(|| ReplyError::invalid_expire(command))
 }
 
-/// The fields after `FIELDS numfields` at `at`, to the end of the arguments; `miscounted` where their number is none.
-pub(super) fn named_fields<'a>(
-    args: Args<'a>,
-    at: usize,
-    miscounted: ReplyError,
-) -> Result<Args<'a>, ReplyError> {
-    if !args.get(at).is_some_and(|word| word.eq_ignore_ascii_case(b"FIELDS")) {
+/// The fields of a command without options: `key FIELDS numfields field [field ...]`.
+pub(super) fn named_fields(args: Args<'_>) -> Result<Args<'_>, ReplyError> {
+    if !args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"FIELDS")) {
         return Err(FIELDS_MISSING);
     }
-    let fields = args.from(at + 2);
-    match args.get(at + 1).and_then(number::decimal) {
+    let fields = args.from(4);
+    match args.get(3).and_then(number::decimal) {
         Some(count) if count > 0 => {
             if usize::try_from(count) == Ok(fields.len()) {
                 Ok(fields)
@@ -72,12 +77,12 @@ pub(super) fn named_fields<'a>(
                 Err(FIELDS_MISCOUNTED)
             }
         }
-        _ => Err(miscounted),
+        _ => Err(NOT_POSITIVE),
     }
 }
 
 /// What a new deadline depends on.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Condition {
     Without,
     With,
@@ -86,7 +91,29 @@ pub(super) enum Condition {
 }
 
 impl Condition {
-    pub(super) fn parse(word: &[u8]) -> Option<Self> {
+    /// Reads the condition and the fields of `HEXPIRE` and its variants.
+    pub(super) fn parse_hexpire<'a>(
+        cx: &Context<'_>,
+        args: Args<'a>,
+    ) -> Result<(Option<Self>, Args<'a>), ReplyError> {
+        let (mut condition, mut conflicts) = (None, false);
+        let count = |cursor: &mut Cursor<'_>| match cursor.remaining() {
+            0 | 1 => Err(FIELDS_EMPTY),
+            _ => field_count(cursor.required()?).ok_or(BAD_NUMFIELDS),
+        };
+        let fields = fields_and_options(cx, args, 3, count, |cursor| {
+            let word = cursor.required()?;
+            let next = Self::parse(word).ok_or_else(|| unknown(word))?;
+            if let Some(previous) = condition.replace(next) {
+                cx.require_redis_8()?;
+                conflicts |= previous != next;
+            }
+            Ok(())
+        })?;
+        if conflicts { Err(MULTIPLE_CONDITIONS) } else { Ok((condition, fields)) }
+    }
+
+    fn parse(word: &[u8]) -> Option<Self> {
         let is = |name: &str| word.eq_ignore_ascii_case(name.as_bytes());
         if is("NX") {
             Some(Self::Without)
@@ -121,51 +148,73 @@ pub(super) enum Expiry {
     At(UnixMillis),
 }
 
-/// Which fields `HSETEX` may write.
+/// Which keys or fields `HSETEX` may write.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Overwrite {
     Any,
-    /// `FNX`.
+    /// `NX` or `FNX`.
     Absent,
-    /// `FXX`.
+    /// `XX` or `FXX`.
     Present,
 }
 
-impl Expiry {
-    /// Reads the options of `HGETEX`; the fields.
-    pub(super) fn parse_hgetex<'a>(cx: &Context<'_>, args: Args<'a>) -> Result<(Self, Args<'a>), ReplyError> {
-        let (mut expiry, mut cursor) = (Self::Unsaid, Cursor::at(args, 2));
-        loop {
-            if cursor.word("FIELDS") {
-                return Ok((expiry, counted_fields(args, cursor, 1, "hgetex")?));
-            }
-            expiry.option(cx, &mut cursor, ("PERSIST", Self::Never), "hgetex")?;
-        }
+impl Overwrite {
+    pub(super) fn allows(self, exists: bool) -> bool {
+        self == Self::Any || exists == (self == Self::Present)
     }
 
-    /// Reads the options of `HSETEX`; fields and values in turn.
-    pub(super) fn parse_hsetex<'a>(
-        cx: &Context<'_>,
-        args: Args<'a>,
-    ) -> Result<(Self, Overwrite, Args<'a>), ReplyError> {
-        let (mut expiry, mut overwrite) = (Self::Unsaid, Overwrite::Any);
-        let mut cursor = Cursor::at(args, 2);
-        loop {
-            let said = if cursor.word("FNX") {
-                Overwrite::Absent
-            } else if cursor.word("FXX") {
-                Overwrite::Present
-            } else if cursor.word("FIELDS") {
-                return Ok((expiry, overwrite, counted_fields(args, cursor, 2, "hsetex")?));
+    fn parse(cursor: &mut Cursor<'_>, absent: &str, present: &str) -> Option<Self> {
+        if cursor.word(absent) { Some(Self::Absent) } else { cursor.word(present).then_some(Self::Present) }
+    }
+}
+
+/// The arguments of `HSETEX`.
+pub(super) struct SetOptions<'a> {
+    pub(super) expiry: Expiry,
+    pub(super) key_rule: Overwrite,
+    pub(super) field_rule: Overwrite,
+    /// Fields and values in turn.
+    pub(super) rest: Args<'a>,
+}
+
+impl<'a> SetOptions<'a> {
+    pub(super) fn parse(cx: &Context<'_>, args: Args<'a>) -> Result<Self, ReplyError> {
+        let (mut expiry, mut key_rule, mut field_rule) = (Expiry::Unsaid, Overwrite::Any, Overwrite::Any);
+        let count = |cursor: &mut Cursor<'_>| Ok(2 * required_count(cursor, "hsetex")?);
+        let rest = fields_and_options(cx, args, 2, count, |cursor| {
+            if let Some(rule) = Overwrite::parse(cursor, "FNX", "FXX") {
+                if field_rule != Overwrite::Any {
+                    return Err(TWO_CONDITIONS);
+                }
+                field_rule = rule;
+                Ok(())
+            } else if let Some(rule) = Overwrite::parse(cursor, "NX", "XX") {
+                if key_rule != Overwrite::Any && key_rule != rule {
+                    return Err(error::SYNTAX);
+                }
+                key_rule = rule;
+                cx.require_redis_8()
             } else {
-                expiry.option(cx, &mut cursor, ("KEEPTTL", Self::Keep), "hsetex")?;
-                continue;
-            };
-            if overwrite != Overwrite::Any {
-                return Err(TWO_CONDITIONS);
+                expiry.option(cx, cursor, ("KEEPTTL", Expiry::Keep), "hsetex")
             }
-            overwrite = said;
-        }
+        })?;
+        Ok(Self { expiry, key_rule, field_rule, rest })
+    }
+}
+
+impl Expiry {
+    /// Reads the options and the fields of `HGETEX`.
+    pub(super) fn parse_hgetex<'a>(cx: &Context<'_>, args: Args<'a>) -> Result<(Self, Args<'a>), ReplyError> {
+        let mut expiry = Self::Unsaid;
+        let count = |cursor: &mut Cursor<'_>| required_count(cursor, "hgetex");
+        let fields = fields_and_options(cx, args, 2, count, |cursor| {
+            expiry.option(cx, cursor, ("PERSIST", Self::Never), "hgetex")
+        })?;
+        Ok((expiry, fields))
+    }
+
+    pub(super) fn has_passed(self, now: UnixMillis) -> bool {
+        matches!(self, Self::At(deadline) if deadline <= now)
     }
 
     /// Reads an option about the time; `other` is the one that is no time.
@@ -178,9 +227,7 @@ impl Expiry {
     ) -> Result<(), ReplyError> {
         let unit = UNITS.into_iter().find(|unit| cursor.word(unit.word));
         if unit.is_none() && !cursor.word(other.0) {
-            let Some(unknown) = cursor.next() else { return Err(ReplyError::arity(command)) };
-            let unknown = String::from_utf8_lossy(unknown);
-            return Err(ReplyError::text(format!("unknown argument: {unknown}")));
+            return Err(unknown(cursor.required()?));
         }
         if *self != Self::Unsaid {
             let words = format!("EX, PX, EXAT, PXAT or {}", other.0);
@@ -194,19 +241,47 @@ impl Expiry {
     }
 }
 
-/// The rest of the arguments, after the number of fields in it, each of which takes `width` arguments.
-fn counted_fields<'a>(
+/// Reads the `FIELDS` list and the options on either side of it, starting at `from`. `count` reads how many arguments the
+/// list has, and `option` reads one option.
+fn fields_and_options<'a>(
+    cx: &Context<'_>,
     args: Args<'a>,
-    mut cursor: Cursor<'a>,
-    width: usize,
-    command: &str,
+    from: usize,
+    count: impl Fn(&mut Cursor<'_>) -> Result<usize, ReplyError>,
+    mut option: impl FnMut(&mut Cursor<'_>) -> Outcome,
 ) -> Result<Args<'a>, ReplyError> {
-    if cursor.remaining() < 1 + width {
-        return Err(ReplyError::arity(command));
+    let (mut cursor, mut fields) = (Cursor::at(args, from), None);
+    while cursor.remaining() > 0 {
+        if !cursor.word("FIELDS") {
+            option(&mut cursor)?;
+            if fields.is_some() {
+                cx.require_redis_8()?;
+            }
+            continue;
+        }
+        if fields.is_some() {
+            return Err(FIELDS_REPEATED);
+        }
+        let count = count(&mut cursor)?;
+        if count > cursor.remaining() {
+            return Err(TOO_FEW_FIELDS);
+        }
+        let start = args.len() - cursor.remaining();
+        fields = Some(args.from(start).first(count));
+        cursor = Cursor::at(args, start + count);
     }
-    let count = cursor.next().and_then(number::decimal).and_then(|count| i32::try_from(count).ok());
-    let count = count.filter(|count| *count > 0).ok_or(NO_FIELD_COUNT)?;
-    let rest = args.from(args.len() - cursor.remaining());
-    let matches = usize::try_from(count).is_ok_and(|count| count.checked_mul(width) == Some(rest.len()));
-    if matches { Ok(rest) } else { Err(ReplyError::arity(command)) }
+    fields.ok_or(NO_FIELDS)
+}
+
+fn required_count(cursor: &mut Cursor<'_>, command: &str) -> Result<usize, ReplyError> {
+    field_count(cursor.next().ok_or_else(|| ReplyError::arity(command))?).ok_or(NO_FIELD_COUNT)
+}
+
+fn field_count(argument: &[u8]) -> Option<usize> {
+    let count = i32::try_from(number::decimal(argument)?).ok()?;
+    usize::try_from(count).ok().filter(|count| *count > 0)
+}
+
+fn unknown(argument: &[u8]) -> ReplyError {
+    ReplyError::text(format!("unknown argument: {}", String::from_utf8_lossy(argument)))
 }

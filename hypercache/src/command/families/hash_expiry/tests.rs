@@ -56,10 +56,10 @@ fn conditions_hold() {
 fn mistakes_are_told() {
     let invalid = "-ERR invalid expire time in 'hexpire' command";
     bench().table(&[
-        ("HEXPIRE h 10 NX 1 a b", NO_FIELDS),
-        ("HEXPIRE h 10 1 a b", NO_FIELDS),
-        ("HEXPIRE h 10 FIELDS 2 a", MISCOUNTED),
-        ("HEXPIRE h 10 FIELDS 1 a b", MISCOUNTED),
+        ("HEXPIRE h 10 NX 1 a b", "-ERR unknown argument: 1"),
+        ("HEXPIRE h 10 1 a b", "-ERR unknown argument: 1"),
+        ("HEXPIRE h 10 FIELDS 2 a", "-ERR wrong number of arguments"),
+        ("HEXPIRE h 10 FIELDS 1 a b", "-ERR unknown argument: b"),
         ("HEXPIRE h 10 FIELDS 0 a", "-ERR Parameter `numFields` should be greater than 0"),
         ("HEXPIRE h 10 FIELDS x a", "-ERR Parameter `numFields` should be greater than 0"),
         ("HEXPIRE h -1 FIELDS 1 a", "-ERR invalid expire time, must be >= 0"),
@@ -93,7 +93,6 @@ fn values_are_taken_out() {
 fn reading_sets_and_removes_deadlines() {
     let mut bench = bench();
     let one_of = "-ERR Only one of EX, PX, EXAT, PXAT or PERSIST arguments can be specified";
-    let arity = "-ERR wrong number of arguments for 'hgetex' command";
     bench.table(&[
         ("HGETEX h FIELDS 2 a none", "*2 $1 1 $-1"),
         ("HGETEX h EX 10 FIELDS 2 a b", "*2 $1 1 $1 2"),
@@ -108,8 +107,8 @@ fn reading_sets_and_removes_deadlines() {
         ("HGETEX h EX 10 PX 10 FIELDS 1 a", one_of),
         ("HGETEX h PERSIST EX 10 FIELDS 1 a", one_of),
         ("HGETEX h KEEPTTL FIELDS 1 a", "-ERR unknown argument: KEEPTTL"),
-        ("HGETEX h FIELDS 2 a", arity),
-        ("HGETEX h EX 10 FIELDS", arity),
+        ("HGETEX h FIELDS 2 a", "-ERR wrong number of arguments"),
+        ("HGETEX h EX 10 FIELDS", "-ERR wrong number of arguments for 'hgetex' command"),
         ("HGETEX h FIELDS 0 a", "-ERR invalid number of fields"),
         ("HGETEX h EX -1 FIELDS 1 a", "-ERR invalid expire time, must be >= 0"),
         ("HGETEX h PERSIST FIELDS 1 EX", "*1 $-1"),
@@ -123,7 +122,6 @@ fn reading_sets_and_removes_deadlines() {
 fn fields_are_written_with_a_deadline() {
     let mut bench = bench();
     let one_of = "-ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified";
-    let arity = "-ERR wrong number of arguments for 'hsetex' command";
     bench.table(&[
         ("HSETEX h EX 10 FIELDS 2 a 4 d 5", ":1"),
         ("HTTL h FIELDS 2 a d", "*2 :10 :10"),
@@ -145,10 +143,10 @@ fn fields_are_written_with_a_deadline() {
         ("HSETEX h FNX FXX FIELDS 1 a 1", "-ERR Only one of FXX or FNX arguments can be specified"),
         ("HSETEX h EX 1 KEEPTTL FIELDS 1 a 1", one_of),
         ("HSETEX h PERSIST FIELDS 1 a 1", "-ERR unknown argument: PERSIST"),
-        ("HSETEX h FIELDS 1 a 1 b", arity),
-        ("HSETEX h FIELDS 2 a 1", arity),
+        ("HSETEX h FIELDS 1 a 1 b", "-ERR unknown argument: b"),
+        ("HSETEX h FIELDS 2 a 1", "-ERR wrong number of arguments"),
         ("HSETEX h FIELDS x a 1", "-ERR invalid number of fields"),
-        ("HSETEX h KEEPTTL FIELDS 1 a", arity),
+        ("HSETEX h KEEPTTL FIELDS 1 a", "-ERR wrong number of arguments"),
     ]);
     assert_eq!(bench.effects("HSETEX h PXAT 1 FIELDS 1 none 1").changes, 0);
 }

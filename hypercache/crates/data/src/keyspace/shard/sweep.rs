@@ -35,7 +35,7 @@ impl Shard {
         self.sweep_naming(now, budget, tell, garbage, None)
     }
 
-    /// As `sweep_telling`, and adds the expired fields of the hashes that remain to `names`.
+    /// As `sweep_telling`, and adds the expired fields to `names`: one element for each `Lapse::Fields`.
     pub fn sweep_naming(
         &mut self,
         now: UnixMillis,
@@ -92,7 +92,7 @@ impl Shard {
             });
             let (after, emptied) = (Noted::of(entry), entry.value().is_empty_collection());
             tell(entry.key(), Lapse::Fields { emptied });
-            if let (Some(names), Some(fields), false) = (&mut names, removed, emptied) {
+            if let (Some(names), Some(fields)) = (&mut names, removed) {
                 names.push(ExpiredFields { key: entry.key().to_vec(), fields });
             }
             self.watches.note(hash);

@@ -33,11 +33,12 @@ pub enum Extent {
 }
 
 /// Degrees that a shape lies between.
-struct Bounds {
-    west: f64,
-    south: f64,
-    east: f64,
-    north: f64,
+#[derive(Debug)]
+pub(super) struct Bounds {
+    pub(super) west: f64,
+    pub(super) south: f64,
+    pub(super) east: f64,
+    pub(super) north: f64,
 }
 
 impl Shape {
@@ -59,19 +60,17 @@ impl Shape {
     /// then those around it, in the order in which Redis tells what it finds there.
     pub fn scores(&self) -> Vec<(f64, f64)> {
         let bounds = self.bounds();
-        let mut cell = self.middle.cell(self.steps(), LATITUDE_MAX);
+        bounds.scores(self.cell(&bounds))
+    }
+
+    /// The cell of the middle, at the size at which it and its neighbours are expected to cover `bounds`.
+    pub(super) fn cell(&self, bounds: &Bounds) -> Cell {
+        let cell = self.middle.cell(self.steps(), LATITUDE_MAX);
         if cell.steps > 1 && !bounds.are_within_neighbours(cell) {
-            cell = self.middle.cell(cell.steps - 1, LATITUDE_MAX);
+            self.middle.cell(cell.steps - 1, LATITUDE_MAX)
+        } else {
+            cell
         }
-        let mut found: Vec<Cell> = Vec::with_capacity(9);
-        for (east, north) in [(0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1)] {
-            let neighbour = cell.neighbour(east, north);
-            // Where there are two columns or rows, the neighbours on both sides are the same.
-            if bounds.reach(cell, east, north) && !found.contains(&neighbour) {
-                found.push(neighbour);
-            }
-        }
-        found.into_iter().map(Cell::scores).collect()
     }
 
     fn bounds(&self) -> Bounds {
@@ -113,6 +112,19 @@ impl Shape {
 }
 
 impl Bounds {
+    /// The score ranges of `cell` and of those neighbours that the bounds reach.
+    pub(super) fn scores(&self, cell: Cell) -> Vec<(f64, f64)> {
+        let mut found: Vec<Cell> = Vec::with_capacity(9);
+        for (east, north) in [(0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1)] {
+            let neighbour = cell.neighbour(east, north);
+            // Where there are two columns or rows, the neighbours on both sides are the same.
+            if self.reach(cell, east, north) && !found.contains(&neighbour) {
+                found.push(neighbour);
+            }
+        }
+        found.into_iter().map(Cell::scores).collect()
+    }
+
     /// Whether a cell and those around it reach as far.
     fn are_within_neighbours(&self, cell: Cell) -> bool {
         let (_, north) = cell.neighbour(0, 1).latitudes();

@@ -1,0 +1,25 @@
+//! Commands with options whose keys belong to several nodes.
+
+use super::replicated::Cluster;
+use crate::databases::expect;
+use crate::telemetry_support::wait_for;
+
+#[test]
+fn msetex_is_split_unless_it_has_a_condition() {
+    let cluster = Cluster::start("disabled");
+    let mut client = cluster.nodes[0].client();
+    let pairs: Vec<String> = (0..30).map(|key| format!("key:{key} {key}")).collect();
+    let command = format!("MSETEX 31 {} NX XX", pairs.join(" "));
+    wait_for("every node accepts MSETEX", || {
+        let mut replies = (0..30).map(|key| client.text(&format!("MSETEX 1 key:{key} v XX")));
+        replies.all(|reply| reply == "0").then_some(())
+    });
+    assert!(client.text(&format!("{command} NX")).contains("CROSSSLOT"));
+    assert!(client.text(&format!("{command} EX 0")).contains("invalid expire time"));
+    expect(&mut client, &[("DBSIZE", "0"), ("MSETEX 2 {t}a 1 {t}b 2 NX", "1")]);
+    expect(&mut client, &[(&format!("{command} EXAT 33000000000"), "1"), ("GET NX", "XX")]);
+    for key in 0..30 {
+        assert_eq!(client.text(&format!("GET key:{key}")), key.to_string());
+        assert_eq!(client.text(&format!("EXPIRETIME key:{key}")), "33000000000");
+    }
+}
