@@ -15,8 +15,8 @@ use crate::store::prefixes::Sampler;
 const KEYS_MAX: usize = 32;
 
 /// Writes whose reply is rarely what the application wants. Others, like `INCR` and `LPOP`, are also reads.
-const BLIND_WRITES: &str = "APPEND EXPIRE EXPIREAT GEOADD HMSET HSET HSETEX LPUSH MSET PEXPIRE PEXPIREAT PFADD \
-                            PSETEX RPUSH SADD SET SETEX SETRANGE XADD ZADD";
+const BLIND_WRITES: &str = "APPEND EXPIRE EXPIREAT GEOADD HMSET HSET HSETEX LPUSH MSET MSETEX PEXPIRE PEXPIREAT \
+                            PFADD PSETEX RPUSH SADD SET SETEX SETRANGE XADD ZADD";
 
 thread_local! {
     static ACCESSES: Sampler = const { Sampler::new() };
