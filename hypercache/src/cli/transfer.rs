@@ -49,10 +49,11 @@ With --url, the file has the keys of the whole cluster. Without --url or --archi
 in the data directory of one stopped node.";
 
 /// The servers that an export can be written for.
-const FORMATS: [(&str, Format); 4] = [
+const FORMATS: [(&str, Format); 5] = [
     ("redis-7.0", Format::Redis7_0),
     ("redis-7.2", Format::Redis7_2),
     ("redis-7.4", Format::Redis7_4),
+    ("redis-8.8", Format::Redis8_8),
     ("valkey-9", Format::Valkey9),
 ];
 
@@ -139,7 +140,7 @@ pub(super) struct Export {
     /// The file to write; an existing file is overwritten
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// The oldest server version that must read the file: redis-7.0, redis-7.2, redis-7.4 or valkey-9
+    /// The oldest server version that must read the file: redis-7.0, redis-7.2, redis-7.4, redis-8.8 or valkey-9
     #[arg(long, value_name = "NAME", default_value = "redis-7.2", value_parser = format)]
     server: Format,
     /// Export a running cluster or node, through the node at this HTTP URL

@@ -3,10 +3,11 @@
 //! A replica has its own clock, randomness and floating-point arithmetic, and may be as old as Redis 7.0. A command that
 //! depends on one of them is replaced by a description of its result, read from the locked shards.
 
+mod stream;
+
 use crate::command::context::Locks;
 use crate::command::context::Place;
 use crate::command::spec::Group;
-use crate::command::spec::Keys;
 use crate::command::table::table;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::key::HashedKey;
@@ -18,11 +19,12 @@ use crate::store::Registry;
 use crate::store::Store;
 use crate::store::feed::Batch;
 use crate::value::hash::Hash;
-use crate::value::stream::Stream;
-use crate::value::stream::id::Id;
+use crate::value::number;
 use crate::value::view::ValueRef;
 
 const FILTER: &str = "a Bloom or cuckoo filter was written, which other servers cannot read";
+const SKETCH: &str = "a count-min sketch, Top-K or t-digest was written, which other servers cannot read";
+const JSON: &str = "a JSON document was written, which a replica without the JSON module would miss";
 /// A command of a later version is replaced by the values of its keys.
 const OLDEST_REPLICA: &str = "7.0.0";
 
@@ -58,14 +60,28 @@ impl<'l, 'a> Propagation<'l, 'a> {
         })
     }
 
-    /// Adds a command that has just changed data at `now`. `has_default_ttl` says whether the store gave a TTL to its keys.
+    /// Adds a command that has just changed data. `has_default_ttl` says whether the store gave a TTL to its keys.
     #[cold]
-    pub fn command(mut self, args: Args<'_>, now: UnixMillis, has_default_ttl: bool) {
+    pub fn command(mut self, args: Args<'_>, has_default_ttl: bool) {
         let command = table().resolve(args);
         let keys = || command.spec.keys.positions(args).map(|at| &args[at]);
         match command.name.as_str() {
             _ if matches!(command.spec.group, Group::Bloom | Group::Cuckoo) => {
                 self.registry.feed().end(FILTER)
+            }
+            _ if matches!(command.spec.group, Group::Cms | Group::TopK | Group::TDigest) => {
+                self.registry.feed().end(SKETCH)
+            }
+            _ if command.spec.group == Group::Json => self.registry.feed().end(JSON),
+            name if command.spec.group == Group::Stream => self.stream_command(name, args),
+            "REPLAPPLY" => {
+                let inner = args.from(3 + keys().count());
+                match table().resolve(inner) {
+                    wrapped if wrapped.spec.group == Group::Stream => {
+                        self.stream_command(&wrapped.name, inner)
+                    }
+                    _ => keys().for_each(|key| self.value(key)),
+                }
             }
             "SET" | "SETEX" | "PSETEX" | "INCRBYFLOAT" => self.value(&args[1]),
             "EXPIRE" | "PEXPIRE" | "EXPIREAT" | "PEXPIREAT" | "GETEX" => self.deadline(&args[1]),
@@ -75,14 +91,18 @@ impl<'l, 'a> Propagation<'l, 'a> {
             "RESTORE" | "GEOSEARCHSTORE" => self.value(&args[1]),
             "GEORADIUS" | "GEORADIUSBYMEMBER" => keys().skip(1).for_each(|key| self.value(key)),
             "HINCRBYFLOAT" => self.fields(&args[1], [&args[2]]),
-            "HSETEX" => self.fields(&args[1], after_fields(args).iter().step_by(2)),
+            "HSETEX" => self.fields(&args[1], field_names(args, 2)),
             "HEXPIRE" | "HPEXPIRE" | "HEXPIREAT" | "HPEXPIREAT" | "HPERSIST" | "HGETEX" | "HGETDEL" => {
-                self.fields(&args[1], after_fields(args).iter());
+                self.fields(&args[1], field_names(args, 1));
             }
-            "XADD" => self.xadd(args),
-            "XREADGROUP" => self.deliveries(args, now),
-            // Their handlers call `claims`.
-            "XCLAIM" | "XAUTOCLAIM" => {}
+            "BITOP" if !["AND", "OR", "XOR", "NOT"].iter().any(|word| is(&args[1], word)) => {
+                self.value(&args[2])
+            }
+            "ZUNIONSTORE" | "ZINTERSTORE"
+                if args.iter().skip(keys().count() + 2).any(|word| is(word, "COUNT")) =>
+            {
+                self.value(&args[1])
+            }
             "FLUSHDB" => self.out().push([&b"FLUSHDB"[..]]),
             name if name == "PFDEBUG" || command.spec.since > OLDEST_REPLICA => {
                 keys().for_each(|key| self.value(key))
@@ -100,48 +120,6 @@ impl<'l, 'a> Propagation<'l, 'a> {
         self.batch.push(None, [b"SWAPDB", own.as_bytes(), other.as_bytes()]);
         // The deletion of an expired key is appended immediately, and must not overtake this.
         self.registry.feed().append(&std::mem::take(&mut self.batch));
-    }
-
-    /// Adds the result of a claim by `consumer`, which has taken or dropped these pending entries.
-    pub fn claims(&mut self, key: &[u8], group: &[u8], consumer: &[u8], ids: &[Id]) {
-        let (mut out, found) = self.find(key);
-        let Some(state) = found.and_then(|found| found.value.as_stream()?.group(group)) else { return };
-        out.push([b"XGROUP", &b"CREATECONSUMER"[..], key, group, consumer]);
-        for id in ids {
-            let text = id.text();
-            let Some(pending) = state.pending().get(id) else {
-                out.push([b"XACK", key, group, &text]);
-                continue;
-            };
-            let (time, count) = (pending.delivered.to_string(), pending.deliveries.to_string());
-            let options = [b"TIME", time.as_bytes(), b"RETRYCOUNT", count.as_bytes(), b"FORCE", b"JUSTID"];
-            out.push([b"XCLAIM", key, group, consumer, b"0", &text].into_iter().chain(options));
-        }
-        let (last, read) = (state.last_id().text(), state.entries_read().unwrap_or(-1).to_string());
-        out.push([b"XGROUP", &b"SETID"[..], key, group, &last, b"ENTRIESREAD", read.as_bytes()]);
-    }
-
-    /// Adds the result of `XREADGROUP` as claims of the entries that it has delivered.
-    fn deliveries(&mut self, args: Args<'_>, now: UnixMillis) {
-        let Some((group, consumer)) = group_and_consumer(args) else { return };
-        let streams = Keys::AfterStreams.positions(args).count();
-        for at in Keys::AfterStreams.positions(args) {
-            let delivered = |stream: &Stream| {
-                let state = stream.group(group)?;
-                let pending = state.consumer(state.find_consumer(consumer)?).pending().iter().copied();
-                let is_new = |id: &Id| state.pending().get(id).is_some_and(|it| it.delivered == now);
-                // New entries are the consumer's last. A claim of a deleted entry would drop it.
-                Some(match &args[at + streams] {
-                    b">" => {
-                        pending.rev().take_while(is_new).filter(|id| stream.log().contains(*id)).collect()
-                    }
-                    _ => pending.filter(|id| is_new(id) && stream.log().contains(*id)).collect::<Vec<_>>(),
-                })
-            };
-            if let Some(ids) = self.find(&args[at]).1.and_then(|found| delivered(found.value.as_stream()?)) {
-                self.claims(&args[at], group, consumer, &ids);
-            }
-        }
     }
 
     fn out(&mut self) -> Out<'_> {
@@ -166,6 +144,8 @@ impl<'l, 'a> Propagation<'l, 'a> {
         let time = deadline.unwrap_or(0).to_string();
         match value {
             ValueRef::Bloom(_) | ValueRef::Cuckoo(_) => feed.end(FILTER),
+            ValueRef::Sketch(_) => feed.end(SKETCH),
+            ValueRef::Json(_) => feed.end(JSON),
             ValueRef::Str(text) => {
                 let ttl = deadline.map(|_| [b"PXAT", time.as_bytes()]);
                 out.push([b"SET", key, &text.bytes()].into_iter().chain(ttl.into_iter().flatten()));
@@ -205,27 +185,6 @@ impl<'l, 'a> Propagation<'l, 'a> {
             out.push([b"PEXPIREAT", key, deadline.to_string().as_bytes()]);
         }
     }
-
-    /// Replaces the ID, which may be `*`, by the one that was assigned.
-    fn xadd(&mut self, args: Args<'_>) {
-        let (mut out, found) = self.find(&args[1]);
-        let Some(id) = found.and_then(|found| Some(found.value.as_stream()?.log().last_id().text())) else {
-            return;
-        };
-        let mut at = 2;
-        loop {
-            let is = |at: usize, words: &[&str]| {
-                words.iter().any(|it| args[at].eq_ignore_ascii_case(it.as_bytes()))
-            };
-            at += match () {
-                () if is(at, &["NOMKSTREAM"]) => 1,
-                () if is(at, &["MAXLEN", "MINID"]) && is(at + 1, &["=", "~"]) => 3,
-                () if is(at, &["MAXLEN", "MINID", "LIMIT"]) => 2,
-                () => break,
-            };
-        }
-        out.push(args.first(at).iter().chain([&id[..]]).chain(args.from(at + 1).iter()));
-    }
 }
 
 impl Drop for Propagation<'_, '_> {
@@ -248,24 +207,13 @@ impl Out<'_> {
     }
 }
 
-/// The arguments after `FIELDS count`.
-fn after_fields(args: Args<'_>) -> Args<'_> {
-    let word = args.iter().skip(2).position(|word| word.eq_ignore_ascii_case(b"FIELDS"));
-    args.from(word.map_or(args.len(), |word| word + 4))
+fn is(argument: &[u8], word: &str) -> bool {
+    argument.eq_ignore_ascii_case(word.as_bytes())
 }
 
-/// The group and the consumer of `XREADGROUP`.
-fn group_and_consumer(args: Args<'_>) -> Option<(&[u8], &[u8])> {
-    let (mut at, mut found) = (1, None);
-    loop {
-        at += match &args.get(at)?.to_ascii_uppercase()[..] {
-            b"STREAMS" => return found,
-            b"GROUP" => {
-                found = args.get(at + 1).zip(args.get(at + 2));
-                3
-            }
-            b"BLOCK" | b"COUNT" => 2,
-            _ => 1,
-        };
-    }
+/// The names after `FIELDS count`, where each field has `width` arguments. Options may follow them.
+fn field_names(args: Args<'_>, width: usize) -> impl Iterator<Item = &[u8]> {
+    let mut rest = args.iter().skip(2).skip_while(|word| !is(word, "FIELDS"));
+    let count = rest.nth(1).and_then(number::decimal).and_then(|count| usize::try_from(count).ok());
+    rest.step_by(width).take(count.unwrap_or(0))
 }

@@ -241,10 +241,23 @@ pub const NARROW: Limits = Limits {
     stream_node_entries: 3,
     zset_listpack_entries: 3,
     zset_listpack_value: 5,
+    ..Limits::DEFAULT
 };
 
 /// What is noted of consumers and of a stream's counters is no change of the key, in Redis neither.
-const UNTOLD: [&str; 6] = ["XACK", "XAUTOCLAIM", "XCLAIM", "XGROUP", "XREADGROUP", "XSETID"];
+const UNTOLD: [&str; 11] = [
+    "XACK",
+    "XACKDEL",
+    "XAUTOCLAIM",
+    "XCFGSET",
+    "XCLAIM",
+    "XDELEX",
+    "XGROUP",
+    "XIDMPRECORD",
+    "XNACK",
+    "XREADGROUP",
+    "XSETID",
+];
 
 /// Whether the reply depends on the order of hashes, or on which of them are sampled and swept.
 fn depends_on_order(words: &[String]) -> bool {

@@ -81,10 +81,6 @@ pub fn translate(args: Args<'_>, clock: Clock) -> Translation {
         b"DELEX" if args.len() == 2 => Ok(vec![command([b"DEL", &args[1]])]),
         b"XADD" => stream::xadd(args),
         b"XTRIM" => stream::xtrim(args),
-        b"XDELEX" => emulated(stream::xdelex, Keys::ONE, args, 5),
-        b"XACKDEL" => emulated(stream::xackdel, Keys::ONE, args, 6),
-        b"XNACK" => stream::xnack(args),
-        b"XCFGSET" | b"XIDMPRECORD" => Ok(vec![Action::Loss(Loss::Idempotency)]),
         b"TRIMSLOTS" => trim_slots(args),
         b"CLUSTER" => cluster(args),
         b"PING" | b"PUBLISH" | b"SPUBLISH" => Ok(Vec::new()),
@@ -94,14 +90,6 @@ pub fn translate(args: Args<'_>, clock: Clock) -> Translation {
 
 fn command<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> Action {
     Action::Command(OwnedArgs::new(parts))
-}
-
-/// A handler may index the first `arguments_min` arguments.
-fn emulated(handler: Handler, keys: Keys, args: Args<'_>, arguments_min: usize) -> Translation {
-    if args.len() < arguments_min {
-        return Err(error::SYNTAX);
-    }
-    Ok(vec![Action::Emulated { handler, keys, args: args.to_owned() }])
 }
 
 /// Reads a count, and then that many groups of `width` arguments.

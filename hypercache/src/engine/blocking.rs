@@ -64,6 +64,8 @@ struct Waiter {
     /// What to run when something has come.
     args: OwnedArgs,
     awaited: Awaited,
+    /// `Awaited::retry_at` of its latest run.
+    retry_at: AtomicU64,
     /// The keys it waits for, each with its index among the arguments.
     keys: Vec<(KeyPlace, usize)>,
     /// All keys that it touches.
@@ -113,7 +115,7 @@ impl Waiters {
 
     /// How many keys there are whose end is also waited for.
     pub fn keys_with_end(&self) -> usize {
-        self.keys_of(|waiter| waiter.awaited == Awaited::Group)
+        self.keys_of(|waiter| waiter.awaited.is_group())
     }
 
     fn keys_of(&self, counts: impl Fn(&Waiter) -> bool) -> usize {
@@ -166,7 +168,7 @@ impl Waiters {
             }
         }
         let mut by_id = self.by_id.lock();
-        self.groups.fetch_add(usize::from(waiter.awaited == Awaited::Group), Relaxed);
+        self.groups.fetch_add(usize::from(waiter.awaited.is_group()), Relaxed);
         by_id.insert(id, Arc::new(waiter));
         self.count.store(by_id.len(), Relaxed);
         id
@@ -175,7 +177,7 @@ impl Waiters {
     fn remove(&self, id: u64) -> Option<Arc<Waiter>> {
         let mut by_id = self.by_id.lock();
         let removed = by_id.remove(&id);
-        let group = removed.as_ref().is_some_and(|waiter| waiter.awaited == Awaited::Group);
+        let group = removed.as_ref().is_some_and(|waiter| waiter.awaited.is_group());
         self.groups.fetch_sub(usize::from(group), Relaxed);
         self.count.store(by_id.len(), Relaxed);
         removed
@@ -246,7 +248,7 @@ impl Waiter {
         let entry =
             locks.shard(place).and_then(|shard| shard.get(key).filter(|entry| !shard.expired(entry, now)));
         match (self.awaited, entry.map(|entry| entry.value())) {
-            (Awaited::Group, _)
+            (Awaited::Group { .. }, _)
             | (Awaited::List, Some(ValueRef::List(_)))
             | (Awaited::Stream, Some(ValueRef::Stream(_)))
             | (Awaited::ZSet, Some(ValueRef::ZSet(_))) => Found::Awaited,
@@ -329,6 +331,7 @@ impl Engine {
             trace: session.trace().map_or(0, |trace| trace.trace_id),
             args: wait.args.unwrap_or_else(|| call.args.to_owned()),
             awaited: wait.awaited,
+            retry_at: AtomicU64::new(wait.awaited.retry_at()),
             keys: wait.keys.filter_map(place).collect(),
             touched: call
                 .command
@@ -356,6 +359,26 @@ impl Engine {
         } else {
             cold_path();
             self.serve_stamped(locks, session.stamp());
+        }
+    }
+
+    /// Retries the blocked commands that time alone can satisfy, such as `XREADGROUP CLAIM`. Called periodically.
+    pub fn serve_due(&self, now: u64) {
+        if self.waiters.groups.load(Relaxed) == 0 {
+            return;
+        }
+        let waiters = self.waiters.by_id.lock();
+        let due = waiters.values().filter(|waiter| waiter.retry_at.load(Relaxed) <= now);
+        let places: hashbrown::HashSet<_> =
+            due.flat_map(|waiter| waiter.keys.iter().map(|(place, _)| *place)).collect();
+        drop(waiters);
+        for place in places {
+            // If a script holds the shard, the next call tries again.
+            let Ok(mut locks) = self.lock(Places::from_slice(&[place]), true) else { continue };
+            if let Some(shard) = locks.shard(place) {
+                shard.waits().note(place.hash);
+            }
+            self.serve_stamped(&mut locks, Stamp { now, seed: now });
         }
     }
 
@@ -420,7 +443,10 @@ impl Engine {
             let ran = self.run_under(&call, (stamp, Manner::MayWait), &caller, locks, &mut reply);
             let due = self.submit(locks);
             let result = match ran {
-                Ok((_, Some(_))) => return None,
+                Ok((_, Some(wait))) => {
+                    waiter.retry_at.store(wait.awaited.retry_at(), Relaxed);
+                    return None;
+                }
                 Ok((done, None)) => Ok(done),
                 Err(error) => {
                     reply.truncate(0);

@@ -13,13 +13,17 @@ use crate::telemetry::nanoseconds;
 pub fn start(state: &NodeState) -> Result<StoppableThread, NodeError> {
     let registry = Arc::clone(&state.registry);
     let listener = Arc::clone(&state.notifier);
-    let attendant = Arc::new(super::parts::engine(state).map_err(NodeError::Thread)?);
+    let engine = Arc::new(super::parts::engine(state).map_err(NodeError::Thread)?);
+    let (attendant, pause) = (Arc::clone(&engine), Arc::clone(&state.pause));
     let (diagnostics, settings) = (Arc::clone(&state.diagnostics), Arc::clone(&state.settings));
     let mut sweeper = Sweeper::new(Arc::clone(&registry), state.telemetry.clone(), listener, attendant);
     StoppableThread::start_in_background("expiry", move |stop| {
         let mut wait = registry.sweep_interval();
         while stop.sleep(wait) {
             wait = registry.sweep_interval();
+            if !pause.holds(true) {
+                engine.serve_due(unix_millis());
+            }
             if !settings.active_expire() {
                 continue;
             }

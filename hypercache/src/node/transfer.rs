@@ -46,6 +46,7 @@ use crate::rdb::Format;
 use crate::rdb::file::EntryRef;
 use crate::rdb::file::FileWriter;
 use crate::rdb::file::WriteError;
+use crate::rdb::file::describe_key;
 use crate::recovery::SnapshotError;
 use crate::store::lifecycle::Refusal;
 use crate::telemetry::Telemetry;
@@ -202,6 +203,9 @@ fn write(node: &StoppedNode, target: impl io::Write, format: Format) -> io::Resu
                 idle: Some(seen.idle_seconds(now)),
                 frequency: None,
             };
+            if let Some(loss) = format.loses(entry.value) {
+                transfer.warnings.push(format!("{}: {loss}", describe_key(number, entry.key)));
+            }
             match file.entry(&entry) {
                 Ok(()) => transfer.keys += 1,
                 Err(error @ WriteError::Refused { .. }) => transfer.left_out.push(error.to_string()),

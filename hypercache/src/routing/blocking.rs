@@ -54,7 +54,7 @@ fn timeout_position(command: &Command, args: Args<'_>) -> Option<usize> {
                         found = Some(at + 1);
                         2
                     }
-                    b"COUNT" => 2,
+                    b"COUNT" | b"CLAIM" => 2,
                     b"GROUP" => 3,
                     b"NOACK" => 1,
                     _ => return found,
@@ -87,8 +87,8 @@ mod tests {
             ("XREAD COUNT 1 block 2000 STREAMS a 0", Some("XREAD COUNT 1 block 500 STREAMS a 0")),
             ("XREAD STREAMS BLOCK 2000", None),
             (
-                "XREADGROUP GROUP BLOCK 9 NOACK BLOCK 2000 STREAMS a >",
-                Some("XREADGROUP GROUP BLOCK 9 NOACK BLOCK 500 STREAMS a >"),
+                "XREADGROUP GROUP BLOCK 9 CLAIM 7 NOACK BLOCK 2000 STREAMS a >",
+                Some("XREADGROUP GROUP BLOCK 9 CLAIM 7 NOACK BLOCK 500 STREAMS a >"),
             ),
         ];
         for (line, expected) in cases {

@@ -12,6 +12,7 @@ use crate::rdb::Format;
 use crate::rdb::file::EntryRef;
 use crate::rdb::file::FileWriter;
 use crate::rdb::file::WriteError;
+use crate::rdb::file::describe_key;
 
 /// Writes the file, in which each store is the database of its index, and returns a summary.
 pub fn export(
@@ -29,8 +30,9 @@ pub fn export(
             expired += 1;
             return Ok(());
         }
+        let database = u32::try_from(store).unwrap_or(u32::MAX);
         if selected.replace(store) != Some(store) {
-            file.database(u32::try_from(store).unwrap_or(u32::MAX), 0, 0).map_err(about(to))?;
+            file.database(database, 0, 0).map_err(about(to))?;
         }
         let entry = EntryRef {
             key: key.name,
@@ -39,6 +41,9 @@ pub fn export(
             idle: key.idle,
             frequency: None,
         };
+        if let Some(loss) = format.loses(entry.value) {
+            eprintln!("warning: {}: {loss}", describe_key(database, entry.key));
+        }
         match file.entry(&entry) {
             Ok(()) => keys += 1,
             Err(WriteError::Target(error)) => return Err(about(to)(error)),

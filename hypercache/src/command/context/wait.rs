@@ -19,7 +19,22 @@ pub enum Awaited {
     /// A stream.
     Stream,
     /// Any change: whoever reads as a member of a group also wants to know that the stream is gone.
-    Group,
+    Group {
+        /// When to run the command again even without a change, in milliseconds since the Unix epoch.
+        retry_at: Option<u64>,
+    },
+}
+
+impl Awaited {
+    /// Whether it is `Group`.
+    pub fn is_group(self) -> bool {
+        matches!(self, Self::Group { .. })
+    }
+
+    /// When to run the command again even without a change. `u64::MAX` means never.
+    pub fn retry_at(self) -> u64 {
+        if let Self::Group { retry_at: Some(time) } = self { time } else { u64::MAX }
+    }
 }
 
 /// What is answered when the time is over and nothing has come.

@@ -1,6 +1,9 @@
 //! Commands on the entries of a stream, reading several streams aside.
 
+mod add;
+pub(super) mod idempotent;
 mod options;
+mod trim;
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -9,11 +12,7 @@ use crate::command::args::Cursor;
 use crate::command::args::integer;
 use crate::command::context::EventClass;
 use crate::command::error;
-use crate::command::families::hash::pairs;
-use crate::command::families::stream::options::AddOptions;
-use crate::command::families::stream::options::trim_options;
 use crate::command::families::stream_id;
-use crate::command::families::stream_id::NewId;
 use crate::command::families::stream_reply;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
@@ -23,26 +22,41 @@ use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::value::stream::Stream;
 use crate::value::stream::id::Id;
-use crate::value::stream::log::BLOCK_BYTES_MAX;
 use crate::value::stream::log::Log;
 
 /// Their entries.
 pub const COMMANDS: &[Spec] = &[
-    Spec::write("XADD", -5, Group::Stream, xadd)
+    Spec::write("XADD", -5, Group::Stream, add::xadd)
         .keys(Keys::ONE)
         .with(Flags::DENYOOM.and(Flags::FAST))
         .doc(
             "5.0.0",
             "Appends a new message to a stream. Creates the key if it doesn't exist.",
-            "key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]",
+            "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO pid | IDMP pid iid] \
+             [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]",
             "O(1) when adding a new entry, O(N) when trimming where N is the number of entries evicted",
         ),
+    Spec::write("XCFGSET", -2, Group::Stream, idempotent::xcfgset).keys(Keys::ONE).with(Flags::FAST).doc(
+        "8.6.0",
+        "Sets how long and how many idempotency records a stream retains. A change drops its records.",
+        "key [IDMP-DURATION seconds] [IDMP-MAXSIZE count]",
+        "O(N) where N is the number of records dropped",
+    ),
     Spec::write("XDEL", -3, Group::Stream, xdel).keys(Keys::ONE).with(Flags::FAST).doc(
         "5.0.0",
         "Removes messages from a stream and returns the number removed.",
         "key id [id ...]",
         "O(log(N)) for each entry where N is the number of entries in the stream",
     ),
+    Spec::write("XIDMPRECORD", 5, Group::Stream, idempotent::xidmprecord)
+        .keys(Keys::ONE)
+        .with(Flags::DENYOOM.and(Flags::FAST))
+        .doc(
+            "8.6.2",
+            "Internal: adds an idempotency record for an existing stream entry.",
+            "key pid iid id",
+            "O(log(N)) where N is the number of entries in the stream",
+        ),
     Spec::read("XLEN", 2, Group::Stream, xlen).keys(Keys::ONE).with(Flags::FAST).doc(
         "5.0.0",
         "Returns the number of messages in a stream.",
@@ -70,83 +84,16 @@ pub const COMMANDS: &[Spec] = &[
             "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]",
             "O(1)",
         ),
-    Spec::write("XTRIM", -4, Group::Stream, xtrim).keys(Keys::ONE).doc(
+    Spec::write("XTRIM", -4, Group::Stream, trim::xtrim).keys(Keys::ONE).doc(
         "5.0.0",
         "Deletes messages from the beginning of a stream.",
-        "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]",
+        "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]",
         "O(N) where N is the number of evicted entries",
     ),
 ];
 
 const RANGE_TIME: &str =
     "O(log(N)+M) where N is the number of entries in the stream and M the number of entries returned";
-
-const NOT_ABOVE_ZERO: ReplyError = ReplyError::err("The ID specified in XADD must be greater than 0-0");
-const EXHAUSTED: ReplyError =
-    ReplyError::err("The stream has exhausted the last possible ID, unable to add more items");
-const NOT_ABOVE_LAST: ReplyError =
-    ReplyError::err("The ID specified in XADD is equal or smaller than the target stream top item");
-const TOO_LARGE: ReplyError = ReplyError::err("Elements are too large to be stored");
-
-fn xadd(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (key, limits) = (&args[1], cx.limits());
-    let options = AddOptions::read(args, &limits)?;
-    let fields = args.from(options.fields_at);
-    if fields.is_empty() || !fields.len().is_multiple_of(2) {
-        return Err(ReplyError::arity("xadd"));
-    }
-    if options.id == NewId::Given(Id::ZERO) {
-        return Err(NOT_ABOVE_ZERO);
-    }
-    let last = match cx.peek_collection(key)?.map(|stream: &Stream| stream.log().last_id()) {
-        None if options.only_present => {
-            reply.null();
-            return Ok(());
-        }
-        last => last.unwrap_or(Id::ZERO),
-    };
-    let id = new_id(options.id, last, cx.now())?;
-    if fields.bytes() > BLOCK_BYTES_MAX {
-        return Err(TOO_LARGE);
-    }
-    let trimmed = cx.change_collection(key, |stream: &mut Stream| {
-        let log = stream.log_mut();
-        log.append(id, pairs(fields), &limits);
-        options.trim.map_or(0, |trim| log.trim(&trim))
-    })?;
-    cx.changed(1);
-    if options.trim.is_some_and(|trim| trim.whole_blocks) {
-        let id = id.text();
-        cx.keep_instead(cx.store().index(), [b"XADD", key, &id[..]].into_iter().chain(fields.iter()));
-        keep_length(cx, key);
-    }
-    cx.notify(EventClass::Stream, "xadd", key);
-    if trimmed > 0 {
-        cx.notify(EventClass::Stream, "xtrim", key);
-    }
-    stream_reply::write_id(reply, id);
-    Ok(())
-}
-
-/// Has kept how long a stream is: which blocks it has depends on the limits that held when they were written.
-fn keep_length(cx: &mut Context<'_>, key: &[u8]) {
-    let len = cx.seen_collection(key).map_or(0, |stream: &Stream| stream.log().len());
-    cx.keep_instead(cx.store().index(), [b"XTRIM", key, b"MAXLEN", len.to_string().as_bytes()]);
-}
-
-/// The ID of an entry that is added after `last`.
-fn new_id(wanted: NewId, last: Id, now: u64) -> Result<Id, ReplyError> {
-    let next = last.next().ok_or(EXHAUSTED)?;
-    let id = match wanted {
-        NewId::Auto if now > last.ms => Id { ms: now, seq: 0 },
-        NewId::Auto => next,
-        // After the last one of these milliseconds the next one would be of others.
-        NewId::Within(ms) if ms == last.ms && next.ms == ms => next,
-        NewId::Within(ms) => Id { ms, seq: 0 },
-        NewId::Given(id) => id,
-    };
-    if id > last { Ok(id) } else { Err(NOT_ABOVE_LAST) }
-}
 
 fn xdel(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let key = &args[1];
@@ -279,21 +226,6 @@ fn xsetid(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     cx.changed(1);
     cx.announce(EventClass::Stream, "xsetid", key);
     reply.ok();
-    Ok(())
-}
-
-fn xtrim(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (key, trim) = (&args[1], trim_options(args, &cx.limits())?);
-    let trimmed = cx.change_present_collection(key, |stream: &mut Stream| stream.log_mut().trim(&trim))?;
-    let trimmed = trimmed.unwrap_or(0);
-    if trimmed > 0 {
-        cx.changed(trimmed);
-        if trim.whole_blocks {
-            keep_length(cx, key);
-        }
-        cx.notify(EventClass::Stream, "xtrim", key);
-    }
-    reply.count(trimmed);
     Ok(())
 }
 

@@ -1,6 +1,7 @@
 //! Commands that give what is pending with one consumer of a group to another.
 
 mod options;
+mod release;
 
 use std::ops::Bound;
 
@@ -40,6 +41,12 @@ pub const COMMANDS: &[Spec] = &[
         "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] \
          [JUSTID] [LASTID lastid]",
         "O(log N) where N is the number of messages pending with the group",
+    ),
+    Spec::write("XNACK", -7, Group::Stream, release::xnack).keys(Keys::ONE).with(Flags::FAST).doc(
+        "8.8.0",
+        "Takes pending messages from their consumers, so that any consumer can claim them immediately.",
+        "key group <SILENT | FAIL | FATAL> IDS numids id [id ...] [RETRYCOUNT count] [FORCE]",
+        "O(log(N)) for each ID where N is the number of pending messages",
     ),
 ];
 
@@ -81,7 +88,7 @@ impl Claimant {
     }
 
     fn may_take(&self, pending: Pending) -> bool {
-        self.idle_min == 0 || self.now.saturating_sub(pending.delivered) >= self.idle_min
+        pending.is_idle(self.idle_min, self.now)
     }
 
     /// Gives an entry, which is there, to the consumer; tells it.
@@ -102,7 +109,7 @@ impl Claimant {
 
     /// The count of deliveries after this one.
     fn deliveries(&self, before: u64) -> u64 {
-        before.saturating_add((!self.just_id).into())
+        before.saturating_add((!self.just_id).into()).min(Pending::DELIVERIES_MAX)
     }
 }
 
@@ -199,7 +206,7 @@ fn xautoclaim(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
         && let Some(group) = stream.group(name)
     {
         let seen = group.pending().range(claim.start..).take(claim.count.saturating_mul(LOOKS_PER_CLAIM));
-        let idle = seen.filter(|(_, pending)| now.saturating_sub(pending.delivered) >= claim.idle_min);
+        let idle = seen.filter(|(_, pending)| pending.is_idle(claim.idle_min, now));
         let ids = idle.take(claim.count).map(|(id, _)| id);
         cx.memory().reply_of(reply, reply_bytes(stream.log(), ids, claim.just_id))?;
     }

@@ -5,6 +5,7 @@ use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::context::EventClass;
+use crate::command::families::stream::idempotent;
 use crate::command::families::stream_id;
 use crate::command::families::stream_reply;
 use crate::command::spec::Flags;
@@ -154,7 +155,17 @@ fn create(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
         return Err(BUSY);
     }
     let made = stream.is_none();
-    cx.change_collection(key, |stream: &mut Stream| stream.create_group(group, id, options.read))?;
+    let retention = if made { idempotent::configured_retention(cx) } else { None };
+    cx.change_collection(key, |stream: &mut Stream| {
+        stream.create_group(group, id, options.read.min(Some(stream.log().added())));
+        if let Some(retention) = retention {
+            stream.idempotency_mut().set_retention(retention);
+        }
+    })?;
+    if let Some(retention) = retention {
+        cx.keep_instead(cx.store().index(), args.iter());
+        idempotent::record_retention(cx, key, retention);
+    }
     cx.changed(1);
     if made {
         cx.notify(EventClass::Stream, "xgroup-create", key);
@@ -176,7 +187,7 @@ fn set_id(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
         id => stream_id::extended(id)?,
     };
     cx.change_present_collection(key, |stream: &mut Stream| {
-        stream.change_group(group, |group, _| group.set_position(id, options.read))
+        stream.change_group(group, |group, log| group.set_position(id, options.read.min(Some(log.added()))))
     })?;
     cx.changed(1);
     cx.announce(EventClass::Stream, "xgroup-setid", key);

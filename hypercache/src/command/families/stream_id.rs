@@ -1,6 +1,10 @@
 //! IDs of entries as commands name them.
 
+use smallvec::SmallVec;
+
 use crate::command::ReplyError;
+use crate::resp::Args;
+use crate::value::number;
 use crate::value::stream::id::Id;
 use crate::value::stream::id::Parts;
 use crate::value::stream::id::Seq;
@@ -23,6 +27,30 @@ pub(super) enum NewId {
 /// An ID; its second number is 0 where it is left out. `-` and `+` are none.
 pub(super) fn strict(argument: &[u8]) -> Result<Id, ReplyError> {
     read(argument, 0).ok_or(INVALID)
+}
+
+/// The IDs of one command.
+pub(super) type Ids = SmallVec<[Id; 8]>;
+
+/// Reads each argument with `strict`.
+pub(super) fn all(arguments: Args<'_>) -> Result<Ids, ReplyError> {
+    arguments.iter().map(strict).collect()
+}
+
+/// Takes `numids id [id ...]` from the front of `rest`, and returns the unparsed IDs.
+pub(super) fn take_counted<'a>(
+    rest: &mut Args<'a>,
+    bad_count: ReplyError,
+    too_few: ReplyError,
+) -> Result<Args<'a>, ReplyError> {
+    let count = rest.get(0).and_then(number::decimal).and_then(|count| usize::try_from(count).ok());
+    let count = count.filter(|count| *count > 0).ok_or(bad_count)?;
+    if count >= rest.len() {
+        return Err(too_few);
+    }
+    let ids = rest.from(1).first(count);
+    *rest = rest.from(1 + count);
+    Ok(ids)
 }
 
 /// As `strict`; `-` and `+` are the least and the greatest.

@@ -15,6 +15,7 @@ use crate::resp::ReplyWriter;
 use crate::value::stream::Stream;
 use crate::value::stream::consumer::Consumer;
 use crate::value::stream::group;
+use crate::value::stream::idempotency::Idempotency;
 use crate::value::stream::log::Log;
 
 /// Their entries.
@@ -148,9 +149,10 @@ fn full(args: Args<'_>) -> Result<Option<usize>, ReplyError> {
 }
 
 fn stream(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let now = cx.now();
     let stream = read(cx, &args[2])?;
     let (log, full) = (stream.log(), full(args)?);
-    reply.map(if full.is_some() { 9 } else { 10 });
+    reply.map(if full.is_some() { 15 } else { 16 });
     reply.bulk("length");
     reply.count(log.len());
     // Redis has a tree of blocks; here it is a list of them, as if it were a tree with its blocks at the root.
@@ -166,6 +168,7 @@ fn stream(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     reply.integer(log.added());
     reply.bulk("recorded-first-entry-id");
     stream_reply::write_id(reply, log.first_id());
+    write_idempotency(reply, stream.idempotency(), now);
     let Some(count) = full else {
         reply.bulk("groups");
         reply.count(stream.groups().len());
@@ -188,14 +191,32 @@ fn stream(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     Ok(())
 }
 
+/// Writes six pairs.
+fn write_idempotency(reply: &mut ReplyWriter, state: &Idempotency, now: u64) {
+    let (retention, (producers, records)) = (state.retention(), state.tracked(now));
+    for (name, number) in [
+        ("idmp-duration", retention.seconds as u64),
+        ("idmp-maxsize", retention.records as u64),
+        ("pids-tracked", producers as u64),
+        ("iids-tracked", records as u64),
+        ("iids-added", state.added),
+        ("iids-duplicates", state.duplicates),
+    ] {
+        reply.bulk(name);
+        reply.integer(i64::try_from(number).unwrap_or(i64::MAX));
+    }
+}
+
 /// Writes a group whole, its pending entries up to so many.
 fn write_group(reply: &mut ReplyWriter, name: &[u8], group: &group::Group, log: &Log, count: usize) {
-    reply.map(7);
+    reply.map(8);
     reply.bulk("name");
     reply.bulk(name);
     write_position(reply, group, log);
     reply.bulk("pel-count");
     reply.count(group.pending().len());
+    reply.bulk("nacked-count");
+    reply.count(group.released_len());
     reply.bulk("pending");
     reply.array(group.pending().len().min(count));
     for (id, pending) in group.pending().iter().take(count) {

@@ -107,16 +107,15 @@ fn write_entries(group: &group::Group, range: &Range<'_>, now: u64, reply: &mut 
         Some(consumer) => Box::new(group.consumer(consumer).pending().range(ids).copied()),
         None => Box::new(group.pending().range(ids).map(|(id, _)| *id)),
     };
-    let found = wanted.filter_map(|id| Some((id, *group.pending().get(&id)?))).filter(|(_, pending)| {
-        let idle = i64::try_from(now.saturating_sub(pending.delivered)).unwrap_or(i64::MAX);
-        range.idle_min == 0 || idle >= range.idle_min
-    });
+    let found = wanted.filter_map(|id| Some((id, *group.pending().get(&id)?)));
+    let found = found.filter(|(_, pending)| pending.is_idle(range.idle_min.max(0).unsigned_abs(), now));
     stream_reply::write_counted(reply, |reply| {
         let told = found.take(range.count).map(|(id, pending)| {
             reply.array(4);
             stream_reply::write_id(reply, id);
             reply.bulk(group.consumer(pending.consumer).name());
-            reply.integer(i64::try_from(now.saturating_sub(pending.delivered)).unwrap_or(i64::MAX));
+            let idle = i64::try_from(now.saturating_sub(pending.delivered)).unwrap_or(i64::MAX);
+            reply.integer(if pending.is_released() { -1 } else { idle });
             reply.integer(i64::try_from(pending.deliveries).unwrap_or(i64::MAX));
         });
         told.count()

@@ -22,6 +22,7 @@ use crate::resp::OwnedArgs;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::value::stream::Stream;
+use crate::value::stream::block::Entry;
 use crate::value::stream::consumer::ConsumerNumber;
 use crate::value::stream::group;
 use crate::value::stream::group::Pending;
@@ -47,7 +48,8 @@ pub const COMMANDS: &[Spec] = &[
             "5.0.0",
             "Returns new or historical messages from a stream for a consumer in a group. Blocks until a message is \
              available otherwise.",
-            "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]",
+            "GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] \
+             STREAMS key [key ...] id [id ...]",
             "O(M) for each stream where M is the number of entries returned",
         ),
 ];
@@ -82,7 +84,6 @@ fn write_key(reply: &mut ReplyWriter, key: &[u8]) {
 
 fn xread(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let request = Request::read(args, false)?;
-    request.refuse_script(cx, "xread")?;
     let mut after = Vec::with_capacity(request.keys.len());
     for (key, id) in request.keys.iter().zip(request.ids.iter()) {
         let log = cx.read_collection(key)?.map(Stream::log);
@@ -142,11 +143,15 @@ struct Reader<'a> {
     consumer: ConsumerNumber,
     request: &'a Request<'a>,
     now: u64,
+    /// The pending entries that it has changed, if a Redis replica needs them.
+    touched: Option<Vec<Id>>,
 }
 
 fn xreadgroup(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let request = Request::read(args, true)?;
-    request.refuse_script(cx, "xreadgroup")?;
+    if request.claim.is_some() {
+        cx.require_redis_8()?;
+    }
     let mut wanted = Vec::with_capacity(request.keys.len());
     for (key, id) in request.keys.iter().zip(request.ids.iter()) {
         let stream: Option<&Stream> = cx.read_collection(key)?;
@@ -181,11 +186,36 @@ fn xreadgroup(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
         write_found(reply, &found, streams);
         return Ok(());
     }
-    match request.wait(Awaited::Group, None) {
+    match request.wait(Awaited::Group { retry_at: next_claim(cx, &request) }, None) {
         Some(wait) => cx.wait(wait, reply),
         None => reply.null_array(),
     }
     Ok(())
+}
+
+/// When the first pending entry will have been idle long enough for `CLAIM`.
+fn next_claim(cx: &Context<'_>, request: &Request<'_>) -> Option<u64> {
+    let idle_min = request.claim?;
+    let times = request.keys.iter().filter_map(|key| {
+        let stream = cx.seen_collection::<Stream>(key)?;
+        let (delivered, _) =
+            stream.group(request.group)?.claim_order().find(|(_, id)| stream.log().contains(*id))?;
+        Some(delivered.saturating_add(idle_min))
+    });
+    times.min()
+}
+
+/// The entries that `CLAIM` takes. Pending entries that have been deleted stay with their consumers.
+fn claimable<'l>(
+    group: &group::Group,
+    log: &'l Log,
+    request: &Request<'_>,
+    now: u64,
+) -> impl Iterator<Item = Entry<'l>> {
+    let idle = request.claim.into_iter().flat_map(move |idle_min| {
+        group.claim_order().take_while(move |(delivered, _)| now.saturating_sub(*delivered) >= idle_min)
+    });
+    idle.filter_map(|(_, id)| log.get(id)).take(request.count)
 }
 
 /// Reads one stream, whose group is there; whether there was something to tell, and whether the consumer is new.
@@ -197,18 +227,26 @@ fn read_as_consumer(
     found: &mut ReplyWriter,
 ) -> Result<(bool, bool), ReplyError> {
     let now = cx.now();
+    let touched = cx.propagation(cx.store().index()).map(|_| Vec::new());
     let read = cx.change_present_collection(key, |stream: &mut Stream| {
         stream.change_group(request.group, |group, log| {
             let present = group.find_consumer(request.consumer);
             let consumer = present.or_else(|| group.create_consumer(request.consumer, now))?;
             group.note_seen(consumer, now);
-            let reader = Reader { consumer, request, now };
+            let mut reader = Reader { consumer, request, now, touched };
             let served = match wanted {
-                Wanted::New if log.last_present_id() <= Some(group.last_id()) => false,
                 Wanted::New => {
-                    write_key(found, key);
-                    reader.deliver_new(group, log, found);
-                    true
+                    let claimed: Vec<_> = claimable(group, log, request, now).collect();
+                    let has_any = !claimed.is_empty() || log.last_present_id() > Some(group.last_id());
+                    if has_any {
+                        write_key(found, key);
+                        stream_reply::write_counted(found, |reply| {
+                            let count = claimed.len();
+                            claimed.into_iter().for_each(|entry| reader.claim(group, entry, reply));
+                            count + reader.deliver_new(group, log, request.count - count, reply)
+                        });
+                    }
+                    has_any
                 }
                 Wanted::History(after) => {
                     write_key(found, key);
@@ -216,10 +254,16 @@ fn read_as_consumer(
                     true
                 }
             };
-            Some((served, present.is_none()))
+            Some((served, present.is_none(), reader.touched))
         })
     })?;
-    Ok(read.flatten().flatten().unwrap_or_default())
+    let (served, created, touched) = read.flatten().flatten().unwrap_or_default();
+    if let Some(touched) = touched.filter(|_| served || created)
+        && let Some(mut propagation) = cx.propagation(cx.store().index())
+    {
+        propagation.claims(key, request.group, request.consumer, &touched);
+    }
+    Ok((served, created))
 }
 
 /// Reserves memory for the reply of `XREADGROUP` and its new pending entries, before any entry counts as delivered.
@@ -233,8 +277,8 @@ fn reserve_delivery(
         let stream = cx.seen_collection::<Stream>(key)?;
         let (group, log) = (stream.group(request.group)?, stream.log());
         Some(match wanted {
-            Wanted::New => log
-                .range(group.last_id().next()?..=Id::MAX)
+            Wanted::New => claimable(group, log, request, cx.now())
+                .chain(unread(group.last_id(), log))
                 .take(request.count)
                 .map(stream_reply::entry_bytes)
                 .sum(),
@@ -250,26 +294,58 @@ fn reserve_delivery(
     cx.memory().scratch(bytes)
 }
 
+/// The entries after a group's last ID.
+fn unread(last: Id, log: &Log) -> impl Iterator<Item = Entry<'_>> {
+    log.range(last.next().unwrap_or(Id::MAX)..=Id::MAX).filter(move |entry| entry.id > last)
+}
+
 impl Reader<'_> {
-    /// Writes what comes after the group's last ID.
-    fn deliver_new(&self, group: &mut group::Group, log: &Log, reply: &mut ReplyWriter) {
+    fn touch(&mut self, id: Id) {
+        if let Some(touched) = &mut self.touched {
+            touched.push(id);
+        }
+    }
+
+    /// Takes over a pending entry and writes it. It stays pending even with `NOACK`.
+    fn claim(&mut self, group: &mut group::Group, entry: Entry<'_>, reply: &mut ReplyWriter) {
+        let before = group.pending()[&entry.id];
+        group.give(entry.id, before.redelivered(self.consumer, self.now), self.now);
+        self.touch(entry.id);
+        stream_reply::write_claimed(
+            reply,
+            entry,
+            self.now.saturating_sub(before.delivered),
+            before.deliveries,
+        );
+    }
+
+    /// Writes up to `count` entries after the group's last ID, and returns their number.
+    fn deliver_new(
+        &mut self,
+        group: &mut group::Group,
+        log: &Log,
+        count: usize,
+        reply: &mut ReplyWriter,
+    ) -> usize {
         let pending = Pending { consumer: self.consumer, delivered: self.now, deliveries: 1 };
-        let ids = group.last_id().next().unwrap_or(Id::MAX)..=Id::MAX;
-        stream_reply::write_counted(reply, |reply| {
-            let entries = log.range(ids).take(self.request.count).map(|entry| {
-                let id = entry.id;
-                group.note_read(id, log);
-                stream_reply::write_entry(reply, entry);
-                if !self.request.no_ack {
-                    group.give(id, pending, self.now);
-                }
-            });
-            entries.count()
-        });
+        let mut delivered = 0;
+        for entry in unread(group.last_id(), log).take(count) {
+            group.note_read(entry.id, log);
+            if !self.request.no_ack {
+                group.give(entry.id, pending, self.now);
+                self.touch(entry.id);
+            }
+            match self.request.claim {
+                Some(_) => stream_reply::write_claimed(reply, entry, 0, 0),
+                None => stream_reply::write_entry(reply, entry),
+            }
+            delivered += 1;
+        }
+        delivered
     }
 
     /// Writes what is pending with the consumer after an ID; of entries that are gone, the ID alone.
-    fn deliver_again(&self, group: &mut group::Group, log: &Log, after: Id, reply: &mut ReplyWriter) {
+    fn deliver_again(&mut self, group: &mut group::Group, log: &Log, after: Id, reply: &mut ReplyWriter) {
         let pending = group.consumer(self.consumer).pending();
         let ids = after.next().into_iter().flat_map(|start| pending.range(start..));
         let ids: Vec<Id> = ids.take(self.request.count).copied().collect();
@@ -279,6 +355,7 @@ impl Reader<'_> {
                 Some(entry) => {
                     stream_reply::write_entry(reply, entry);
                     group.deliver_again(id, self.now);
+                    self.touch(id);
                 }
                 None => {
                     reply.array(2);

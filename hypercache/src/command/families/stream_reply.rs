@@ -14,6 +14,18 @@ pub(super) fn write_id(reply: &mut ReplyWriter, id: Id) {
 /// Writes an entry: its ID, then names and values in turn.
 pub(super) fn write_entry(reply: &mut ReplyWriter, entry: Entry<'_>) {
     reply.array(2);
+    write_id_and_fields(reply, entry);
+}
+
+/// Writes an entry as `XREADGROUP CLAIM` does, with its idle time and its earlier deliveries.
+pub(super) fn write_claimed(reply: &mut ReplyWriter, entry: Entry<'_>, idle: u64, deliveries: u64) {
+    reply.array(4);
+    write_id_and_fields(reply, entry);
+    reply.integer(i64::try_from(idle).unwrap_or(i64::MAX));
+    reply.integer(i64::try_from(deliveries).unwrap_or(i64::MAX));
+}
+
+fn write_id_and_fields(reply: &mut ReplyWriter, entry: Entry<'_>) {
     write_id(reply, entry.id);
     reply.array(2 * entry.fields.len());
     for (name, value) in entry.fields {

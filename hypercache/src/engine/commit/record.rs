@@ -52,7 +52,7 @@ impl Engine {
                 self.pass_on(locks, (streams, store), with, args);
             }
             if let Some(propagation) = Propagation::begin(&self.registry, store, locks) {
-                propagation.command(args, with.now, with.default_ttl != 0);
+                propagation.command(args, with.default_ttl != 0);
             }
         };
         let with = Circumstances { default_ttl: recorded.default_ttl_ms, ..Circumstances::default() };

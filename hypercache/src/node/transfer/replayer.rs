@@ -39,7 +39,6 @@ use crate::resp::ReplyWriter;
 use crate::store::Registry;
 use crate::store::Store;
 use crate::value::number;
-use crate::value::stream::Stream;
 
 /// The capacity that the buffer for replies, which are discarded, keeps between commands.
 const REPLY_BYTES_KEPT: usize = 64 << 10;
@@ -323,27 +322,16 @@ impl<'a> Replayer<'a> {
         Ok(transfer)
     }
 
-    /// Removes and describes the placeholders that have not expired, and removes the consumers that held released
-    /// entries only during the replay.
+    /// Removes and describes the placeholders that have not expired.
     fn tidy(&self, database: u32, store: &'a Store, now: UnixMillis) -> Result<Vec<String>, ReplyError> {
-        let (mut unsupported, mut groups) = (Vec::new(), Vec::new());
+        let mut unsupported = Vec::new();
         store.keyspace().scan(0, usize::MAX, |seen| {
             if let Some(type_name) = self.placeholders.type_of(seen.value()).filter(|_| !seen.expired(now)) {
                 unsupported.push(Foreign { database, key: seen.key().to_vec(), type_name, deadline: None });
             }
-            for (name, group) in seen.value().as_stream().into_iter().flat_map(Stream::groups) {
-                if group.has_unused_release_consumer() {
-                    groups.push((seen.key().to_vec(), name.to_vec()));
-                }
-            }
         });
         for foreign in &unsupported {
             self.lock(store, &foreign.key)?.remove(&foreign.key);
-        }
-        for (key, name) in groups {
-            self.lock(store, &key)?.change_present_collection(&key, |stream: &mut Stream| {
-                stream.change_group(&name, |group, _| group.remove_consumer(b""))
-            })?;
         }
         Ok(unsupported.iter().map(Foreign::to_string).collect())
     }

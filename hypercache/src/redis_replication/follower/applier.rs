@@ -232,12 +232,16 @@ impl<'a> Applier<'a> {
                 Action::Original
                     if matches!(
                         &*command.name,
-                        "XCLAIM" | "XAUTOCLAIM" | "XREADGROUP" | "XGROUP|CREATECONSUMER"
+                        "XCLAIM" | "XAUTOCLAIM" | "XREADGROUP" | "XIDMPRECORD" | "XGROUP|CREATECONSUMER"
                     ) =>
                 {
                     self.write(primary::wrap(args, command.spec.keys, self.clock.now).view())?;
                 }
                 Action::Original => self.write(args)?,
+                // Idempotency records expire in real time.
+                Action::Command(args) if &args.view()[0] == b"XIDMPRECORD" => {
+                    self.write(primary::wrap(args.view(), command.spec.keys, self.clock.now).view())?;
+                }
                 Action::Command(args) => self.write(args.view())?,
                 Action::Emulated { keys, args, .. } => {
                     self.write(primary::wrap(args.view(), keys, self.clock.now).view())?

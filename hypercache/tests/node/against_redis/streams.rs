@@ -1,4 +1,7 @@
-//! What must not be compared of replies about streams.
+//! Streams compared with Redis, and the parts of their replies that may differ.
+
+mod load;
+mod redis_8;
 
 use hypercache::resp::frame::Frame;
 

@@ -65,7 +65,7 @@ fn the_keys_of_unsupported_types_that_remain_are_listed() {
 }
 
 #[test]
-fn stream_state_without_an_equivalent_gives_warnings() {
+fn released_entries_and_idempotency_records_are_imported_and_exported() {
     let mut source = Source::start(REDIS_8);
     let mut client = source.client();
     run_all(
@@ -73,17 +73,34 @@ fn stream_state_without_an_equivalent_gives_warnings() {
         &["XADD s 1 f v", "XADD s 2 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >"],
     );
     run_all(&mut client, &["XACKDEL s g IDS 1 1", "XNACK s g FAIL IDS 1 2", "MSETEX 1 k v EX 100000"]);
-    run_all(&mut client, &["XADD once IDMP p 1 * f v", "XADD once IDMP p 1 * f v"]);
+    run_all(&mut client, &["XADD once 1 f v", "XCFGSET once IDMP-DURATION 9000"]);
+    let additions = ["XADD once IDMP p 1 * f v", "XADD once IDMPAUTO p MAXLEN 1 * f v g w"];
+    run_all(&mut client, &additions);
+    let ids = additions.map(|line| client.text(line));
+    let state =
+        ["XPENDING s g - + 9", "XINFO GROUPS s", "XINFO STREAM once"].map(|line| (line, client.text(line)));
+    let check = |client: &mut Client| {
+        state.iter().for_each(|(line, reply)| assert_eq!(client.text(line), *reply));
+        assert_eq!(additions.map(|line| client.text(line)), ids);
+    };
     source.stop();
     for file in [source.aof(), source.rdb()] {
         let directory = directory();
-        let outcome = import(&directory, &file, &[]);
-        outcome.assert(0, "warning: key \"s\": entries released by XNACK");
-        outcome.assert(0, "warning: key \"once\": the duplicate detection records");
-        let node = start(&directory);
-        expect(&mut node.client(), &[("XLEN s", "1"), ("XLEN once", "1"), ("GET k", "v")]);
-        let claimed = node.client().text("XAUTOCLAIM s g other 86400000 0 JUSTID");
-        assert!(claimed.contains("2-0"), "{claimed}");
+        let result = import(&directory, &file, &[]);
+        assert!(result.code == Some(0) && !result.text.contains("warning: key"), "{}", result.text);
+        let exported = directory.path().join("exported.rdb");
+        let export = |server| {
+            let mut command = Command::new(env!("CARGO_BIN_EXE_hypercache"));
+            command.current_dir(directory.path()).arg("export").arg(&exported);
+            outcome(command.args(["--persistence=aof+snapshot", "--server", server]))
+        };
+        let older = export("redis-7.4");
+        older.assert(0, "warning: key \"s\": entries released by XNACK");
+        older.assert(0, "warning: key \"once\": the state of XADD IDMP is dropped");
+        assert!(!export("redis-8.8").text.contains("warning: key"));
+        let flags = ["--dir", directory.path().to_str().unwrap(), "--dbfilename", "exported.rdb"];
+        check(&mut Source::start_with(REDIS_8, &flags).client());
+        check(&mut start(&directory).client());
     }
 }
 

@@ -8,6 +8,8 @@ use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
 use crate::rdb::Writer;
 use crate::rdb::write_value;
+use crate::value::stream::Stream;
+use crate::value::stream::idempotency::Retention;
 use crate::value::view::ValueRef;
 
 /// Bytes of a digest, as many as Redis's have.
@@ -93,13 +95,7 @@ pub fn of_content(value: ValueRef<'_>, now: UnixMillis) -> Digest {
                 digest.join(one);
             })
         }
-        ValueRef::Stream(stream) => stream.log().iter().for_each(|entry| {
-            digest.mix(&entry.id.text());
-            for (field, value) in entry.fields.clone() {
-                digest.mix(&field.bytes());
-                digest.mix(&value.bytes());
-            }
-        }),
+        ValueRef::Stream(stream) => mix_stream(&mut digest, stream, now),
         ValueRef::ZSet(zset) => zset.iter().for_each(|pair| {
             let mut one = Digest::default();
             one.mix(pair.member);
@@ -121,6 +117,35 @@ fn hash_encoding(value: ValueRef<'_>) -> u128 {
         .stream(&mut sink, |writer| write_value(value, writer))
         .expect("the sink cannot fail");
     hasher.digest128()
+}
+
+/// A stream without released entries or idempotency state has the same digest as in earlier releases.
+fn mix_stream(digest: &mut Digest, stream: &Stream, now: UnixMillis) {
+    for entry in stream.log().iter() {
+        digest.mix(&entry.id.text());
+        for (field, value) in entry.fields {
+            digest.mix(&field.bytes());
+            digest.mix(&value.bytes());
+        }
+    }
+    for (name, group) in stream.groups() {
+        for id in group.released() {
+            digest.mix(name);
+            digest.mix(&id.text());
+        }
+    }
+    let retention = stream.idempotency().retention();
+    if retention != Retention::DEFAULT {
+        digest.mix(&(retention.seconds as u64).to_le_bytes());
+        digest.mix(&(retention.records as u64).to_le_bytes());
+    }
+    for (producer, records) in stream.idempotency().producers_from(b"") {
+        for (request, id) in records.iter().filter(|(_, id)| retention.covers(id.ms, now)) {
+            digest.mix(producer);
+            digest.mix(request);
+            digest.mix(&id.text());
+        }
+    }
 }
 
 const DEADLINE: &[u8] = b"deadline";

@@ -8,7 +8,10 @@ use crate::rdb::reader::Length;
 use crate::rdb::reader::Reader;
 use crate::rdb::reader::string_length;
 use crate::rdb::skip;
+use crate::rdb::stream::ID_BYTES;
 use crate::rdb::version;
+use crate::value::stream::idempotency::PRODUCER_BYTES;
+use crate::value::stream::idempotency::RECORD_BYTES;
 
 /// The most that LZF expands its input.
 const LZF_RATIO_MAX: usize = 88;
@@ -72,7 +75,7 @@ impl Scan<'_> {
             | kind::STREAM_RELEASED => {
                 self.each(2, |scan| scan.pair(2))?;
                 self.total += GROUPS_RATIO_MAX * self.reader.remaining();
-                Ok(())
+                if kind >= kind::STREAM_IDEMPOTENT { self.idempotency(kind) } else { Ok(()) }
             }
             kind::MODULE => self.module(),
             kind::HASH_TIMED_LISTPACK => self.reader.number().and_then(|_| self.string(UNPACKED_RATIO_MAX)),
@@ -92,6 +95,40 @@ impl Scan<'_> {
                 }
             }
         }
+    }
+
+    /// Skips a stream's counters and groups, and adds its idempotency records.
+    fn idempotency(&mut self, kind: u8) -> Result<(), Malformed> {
+        let ids = |scan: &mut Self| scan.each(0, |scan| scan.reader.bytes(ID_BYTES).map(drop));
+        self.skip_lengths(8)?;
+        for _ in 0..self.reader.length()? {
+            self.string(1)?;
+            self.skip_lengths(3)?;
+            self.each(0, |scan| {
+                scan.reader.bytes(ID_BYTES + size_of::<u64>()).and_then(|_| scan.skip_lengths(1))
+            })?;
+            for _ in 0..self.reader.length()? {
+                self.string(1)?;
+                self.reader.bytes(2 * size_of::<u64>())?;
+                ids(self)?;
+            }
+            if kind == kind::STREAM_RELEASED {
+                ids(self)?;
+            }
+        }
+        self.skip_lengths(2)?;
+        self.each(0, |scan| {
+            scan.total += PRODUCER_BYTES;
+            scan.string(1)?;
+            scan.each(0, |scan| {
+                scan.total += RECORD_BYTES;
+                scan.string(1).and_then(|()| scan.skip_lengths(2))
+            })
+        })
+    }
+
+    fn skip_lengths(&mut self, count: usize) -> Result<(), Malformed> {
+        (0..count).try_for_each(|_| self.reader.length().map(drop))
     }
 
     fn each(&mut self, indexes: usize, one: fn(&mut Self) -> Result<(), Malformed>) -> Result<(), Malformed> {

@@ -13,6 +13,8 @@ pub enum Format {
     Redis7_2,
     /// Redis 7.4: fields of hashes may have deadlines.
     Redis7_4,
+    /// Redis 8.8: streams may have idempotency records and released entries.
+    Redis8_8,
     /// Valkey 9: fields of hashes may have deadlines.
     Valkey9,
 }
@@ -24,7 +26,24 @@ impl Format {
             Self::Redis7_0 => version::REDIS_7_0,
             Self::Redis7_2 => version::REDIS_7_2,
             Self::Redis7_4 => version::REDIS_7_4,
+            Self::Redis8_8 => version::REDIS_8_8,
             Self::Valkey9 => version::VALKEY_9,
+        }
+    }
+
+    /// What a value loses when it is written in this format.
+    pub fn loses(self, value: ValueRef<'_>) -> Option<&'static str> {
+        let stream = value.as_stream().filter(|_| self != Self::Redis8_8)?;
+        match (stream.idempotency().is_used(), stream.has_released()) {
+            (false, false) => None,
+            (true, false) => Some("the state of XADD IDMP is dropped; it requires Redis 8.8"),
+            (false, true) => {
+                Some("entries released by XNACK get a consumer with an empty name; they require Redis 8.8")
+            }
+            (true, true) => Some(
+                "the state of XADD IDMP is dropped, and entries released by XNACK get a consumer with an empty \
+                 name; both require Redis 8.8",
+            ),
         }
     }
 

@@ -42,7 +42,7 @@ pub(super) const DEADLINE_MAX: u64 = (1 << 48) - 2;
 /// Reads a value that `write_value` has written and whose type the byte before it has told. A collection has at least one
 /// element.
 pub fn read_value(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<Value, Malformed> {
-    read_value_of(version::REDIS_7_4, kind, reader, limits)
+    read_value_of(version::REDIS_8_8, kind, reader, limits)
 }
 
 /// As `read_value`, for a value of any version of the format that is known.

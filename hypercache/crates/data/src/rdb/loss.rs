@@ -3,12 +3,6 @@
 /// Something that is dropped or changed while the value itself is loaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Loss {
-    /// The IDs by which `XADD IDMP` detects duplicates.
-    #[error("the duplicate detection records of XADD IDMP are not imported")]
-    Idempotency,
-    /// Pending stream entries without a consumer.
-    #[error("entries released by XNACK are pending with a consumer whose name is empty")]
-    ReleasedEntries,
     /// Valkey allows later expiration times than Redis and HyperCache.
     #[error("hash field TTLs of thousands of years are shortened")]
     FieldTtl,

@@ -9,6 +9,7 @@
 
 mod group;
 mod split;
+mod stream_state;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +21,7 @@ use crate::rdb::Malformed;
 use crate::rdb::Reader;
 use crate::rdb::load::DEADLINE_MAX;
 use crate::rdb::part::group::GroupPart;
+use crate::rdb::part::stream_state::StatePart;
 use crate::rdb::payload;
 use crate::rdb::payload::Refused;
 use crate::rdb::reader::string_length;
@@ -68,6 +70,7 @@ const FIELD_TTL: u8 = 3;
 const STREAM_IDS: u8 = 4;
 const GROUP: u8 = 5;
 const DECODE: u8 = 6;
+const STREAM_STATE: u8 = 7;
 
 /// The size in the parts that follow a hash's last field. They set TTLs, so fields may expire between them.
 const ANY_SIZE: u64 = u64::MAX;
@@ -111,6 +114,7 @@ enum Item<'a> {
     FilterBytes(usize, Cow<'a, [u8]>),
     StreamIds { last: Id, deleted: Id, added: i64 },
     Group(Box<GroupPart<'a>>),
+    StreamState(Box<StatePart<'a>>),
 }
 
 impl<'a> Part<'a> {
@@ -161,6 +165,7 @@ impl<'a> Part<'a> {
                 deleted: read_id(reader)?,
                 added: i64::try_from(reader.length()?).map_err(|_| CORRUPT)?,
             },
+            (STREAM_STATE, STREAM) => Item::StreamState(Box::new(StatePart::read(reader)?)),
             (GROUP, STREAM) => Item::Group(Box::new(GroupPart::read(reader)?)),
             _ => return Err(CORRUPT),
         };
@@ -173,6 +178,15 @@ impl<'a> Part<'a> {
         self.begin.is_some()
     }
 
+    /// Whether it has stream state that only a build with the Redis 8 commands can load.
+    pub fn needs_redis_8(&self) -> bool {
+        self.stream_states() > 0
+    }
+
+    fn stream_states(&self) -> usize {
+        self.items.iter().filter(|item| matches!(item, Item::StreamState(_))).count()
+    }
+
     /// Whether it completes the value.
     pub fn is_last(&self) -> bool {
         self.is_last
@@ -183,13 +197,13 @@ impl<'a> Part<'a> {
         self.decodes
     }
 
-    /// The memory that `create` allocates in advance: all of a string or a filter.
+    /// The memory that it needs beyond its size: all of a string or a filter, or a stream's idempotency records.
     pub fn bytes(&self) -> usize {
         match &self.begin {
             Some(Begin::String(length)) => *length,
             Some(Begin::Bloom(header)) => header.link_bytes().sum(),
             Some(Begin::Cuckoo(header)) => header.table_bytes().sum(),
-            Some(Begin::Empty(_)) | None => 0,
+            Some(Begin::Empty(_)) | None => self.stream_states() * StatePart::BYTES_MAX,
         }
     }
 
@@ -268,6 +282,7 @@ impl<'a> Part<'a> {
                     log.set_added(*added);
                 }
                 (Item::Group(group), Value::Stream(stream)) => group.apply(stream),
+                (Item::StreamState(state), Value::Stream(stream)) => state.apply(stream),
                 _ => unreachable!("the items and the value have the part's type"),
             }
         }

@@ -16,6 +16,7 @@ use crate::rdb::write_value;
 use crate::rdb::write_value_for;
 use crate::value::Value;
 use crate::value::limits::Limits;
+use crate::value::stream::Stream;
 use crate::value::view::ValueRef;
 
 /// The version of values that Redis 7.2 can read.
@@ -44,7 +45,13 @@ pub enum Refused {
 pub fn of_value(value: ValueRef<'_>) -> Vec<u8> {
     let mut writer = Writer::new();
     write_value(value, &mut writer);
-    let version = if value.earliest_part().is_some() { version::REDIS_7_4 } else { VERSION };
+    let version = if value.as_stream().is_some_and(Stream::needs_redis_8) {
+        version::REDIS_8_8
+    } else if value.earliest_part().is_some() {
+        version::REDIS_7_4
+    } else {
+        VERSION
+    };
     sealed(writer.into_bytes(), version)
 }
 
@@ -101,9 +108,7 @@ pub fn unsupported_type(payload: &[u8]) -> Option<String> {
 pub fn losses(payload: &[u8], limits: &Limits) -> Vec<Loss> {
     let Some((content, version)) = open(payload) else { return Vec::new() };
     let mut reader = Reader::new(content);
-    if let Ok(kind @ (kind::VALKEY_HASH_TIMED | kind::STREAM_IDEMPOTENT | kind::STREAM_RELEASED)) =
-        read_kind(version, &mut reader)
-    {
+    if let Ok(kind @ kind::VALKEY_HASH_TIMED) = read_kind(version, &mut reader) {
         // `value_of` reports the error.
         drop(read_value_of(version, kind, &mut reader, limits));
     }

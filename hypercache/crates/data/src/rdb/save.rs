@@ -27,7 +27,7 @@ const INTEGER_WIDTHS: [usize; 3] = [2, 4, 8];
 
 /// Writes a value: the byte that tells its type, and itself.
 pub fn write_value(value: ValueRef<'_>, writer: &mut Writer) {
-    write_value_for(Format::Redis7_4, value, writer);
+    write_value_for(Format::Redis8_8, value, writer);
 }
 
 /// As `write_value`, for servers that do not refuse the value.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use crate::rdb::Format;
-use crate::rdb::Loss;
 use crate::rdb::Malformed;
 use crate::rdb::Reader;
 use crate::rdb::Writer;
@@ -16,9 +15,11 @@ use crate::value::stream::consumer::Consumer;
 use crate::value::stream::group::Group;
 use crate::value::stream::group::Pending;
 use crate::value::stream::id::Id;
+use crate::value::stream::idempotency::Idempotency;
+use crate::value::stream::idempotency::Retention;
 use crate::value::stream::log::Log;
 
-const ID_BYTES: usize = 16;
+pub(super) const ID_BYTES: usize = 16;
 /// Stands for a number of entries read that is not known.
 const UNKNOWN: u64 = u64::MAX;
 /// Stands for the time of a consumer that never was active.
@@ -27,12 +28,17 @@ const NEVER: u64 = u64::MAX;
 const DAMAGED: Malformed = Malformed("corrupt stream node");
 const MISCOUNTED: Malformed = Malformed("a stream's length does not match its entries");
 const NO_GROUP: Malformed = Malformed("corrupt consumer group");
+const NO_RETENTION: Malformed = Malformed("an IDMP setting is out of range");
 const NO_TIME: Malformed = Malformed("a timestamp is out of range");
 
 /// Writes a stream: the byte that tells its type, and itself.
 pub fn write_stream(format: Format, stream: &Stream, writer: &mut Writer) {
     let log = stream.log();
-    let kind = if format == Format::Redis7_0 { kind::STREAM_REMEMBERING } else { kind::STREAM };
+    let kind = match format {
+        Format::Redis7_0 => kind::STREAM_REMEMBERING,
+        Format::Redis8_8 if stream.needs_redis_8() => kind::STREAM_RELEASED,
+        _ => kind::STREAM,
+    };
     writer.byte(kind);
     let blocks = log.written_blocks();
     writer.count(blocks.len());
@@ -48,6 +54,29 @@ pub fn write_stream(format: Format, stream: &Stream, writer: &mut Writer) {
         writer.string(name);
         write_group(kind, group, writer);
     }
+    if kind == kind::STREAM_RELEASED {
+        write_idempotency(stream.idempotency(), writer);
+    }
+}
+
+fn write_idempotency(state: &Idempotency, writer: &mut Writer) {
+    write_retention(state.retention(), writer);
+    writer.count(state.producers_from(b"").count());
+    for (producer, records) in state.producers_from(b"") {
+        writer.string(producer);
+        writer.count(records.len());
+        for (request, id) in records {
+            writer.string(request);
+            write_id(*id, writer);
+        }
+    }
+    writer.length(state.added);
+    writer.length(state.duplicates);
+}
+
+pub(super) fn write_retention(retention: Retention, writer: &mut Writer) {
+    writer.count(retention.seconds);
+    writer.count(retention.records);
 }
 
 pub(super) fn write_block(
@@ -68,20 +97,30 @@ fn write_group(kind: u8, group: &Group, writer: &mut Writer) {
         writer.number(pending.delivered);
         writer.length(pending.deliveries);
     }
-    writer.count(group.consumers_len());
-    for consumer in group.consumers() {
+    // In the older encodings every pending entry needs a consumer. Released ones get the one with an empty name.
+    let orphan = group.released().next().filter(|_| kind != kind::STREAM_RELEASED);
+    let unnamed = orphan.filter(|_| group.find_consumer(b"").is_none());
+    let unnamed = unnamed.map(|id| group.consumer(group.pending()[&id].consumer));
+    writer.count(group.consumers_len() + usize::from(unnamed.is_some()));
+    for consumer in unnamed.into_iter().chain(group.consumers()) {
+        let adopted = if orphan.is_some() && consumer.name().is_empty() { group.released_len() } else { 0 };
         write_consumer(kind, consumer, writer);
+        writer.count(consumer.pending().len() + adopted);
+        let ids = consumer.pending().iter().copied().chain(group.released().take(adopted));
+        ids.for_each(|id| writer.bytes(&id_bytes(id)));
+    }
+    if kind == kind::STREAM_RELEASED {
+        writer.count(group.released_len());
+        group.released().for_each(|id| writer.bytes(&id_bytes(id)));
     }
 }
 
 fn write_consumer(kind: u8, consumer: &Consumer, writer: &mut Writer) {
     writer.string(consumer.name());
     writer.number(consumer.seen);
-    if kind == kind::STREAM {
+    if kind >= kind::STREAM {
         writer.number(consumer.active.unwrap_or(NEVER));
     }
-    writer.count(consumer.pending().len());
-    consumer.pending().iter().for_each(|id| writer.bytes(&id_bytes(*id)));
 }
 
 pub(super) fn write_id(id: Id, writer: &mut Writer) {
@@ -119,23 +158,37 @@ pub fn read_stream(kind: u8, reader: &mut Reader<'_>) -> Result<Stream, Malforme
         read_group(kind, &mut stream, reader)?;
     }
     if kind >= kind::STREAM_IDEMPOTENT {
-        pass_requests(reader)?;
+        let state = read_idempotency(reader)?;
+        if state.is_used() {
+            *stream.idempotency_mut() = state;
+        }
     }
     Ok(stream)
 }
 
-/// Passes over what Redis 8.6 remembers of producers' requests, for some minutes, so that none of them adds an entry twice.
-fn pass_requests(reader: &mut Reader<'_>) -> Result<(), Malformed> {
-    let (_seconds, _requests_max) = (reader.length()?, reader.length()?);
+fn read_idempotency(reader: &mut Reader<'_>) -> Result<Idempotency, Malformed> {
+    let mut state = Idempotency::new();
+    state.set_retention(read_retention(reader)?);
     for _ in 0..reader.length()? {
-        let _producer = reader.string()?;
+        let producer = reader.string()?;
         for _ in 0..reader.length()? {
-            let (_request, _entry) = (reader.string()?, read_id(reader)?);
-            reader.note(Loss::Idempotency);
+            let request = reader.string()?;
+            // No record has expired at time 0.
+            if state.find(&producer, &request, 0).is_some() {
+                return Err(Malformed("duplicate idempotency record"));
+            }
+            state.record(&producer, &request, read_id(reader)?);
         }
     }
-    let (_requests, _repeated) = (reader.length()?, reader.length()?);
-    Ok(())
+    (state.added, state.duplicates) = (reader.length()?, reader.length()?);
+    Ok(state)
+}
+
+pub(super) fn read_retention(reader: &mut Reader<'_>) -> Result<Retention, Malformed> {
+    let mut read = |max: usize| {
+        usize::try_from(reader.length()?).ok().filter(|number| (1..=max).contains(number)).ok_or(NO_RETENTION)
+    };
+    Ok(Retention { seconds: read(Retention::MAX.seconds)?, records: read(Retention::MAX.records)? })
 }
 
 pub(super) fn read_block(log: &mut Log, reader: &mut Reader<'_>) -> Result<(), Malformed> {
@@ -206,7 +259,6 @@ fn fill_group(kind: u8, group: &mut Group, reader: &mut Reader<'_>) -> Result<()
             let id = id_of(&reader.array::<ID_BYTES>()?).ok_or(NO_GROUP)?;
             let (_, deliveries) = owned_by_nobody.remove(&id).ok_or(NO_GROUP)?;
             group.release(id, deliveries);
-            reader.note(Loss::ReleasedEntries);
         }
     }
     if owned_by_nobody.is_empty() { Ok(()) } else { Err(NO_GROUP) }

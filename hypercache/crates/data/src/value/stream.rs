@@ -1,10 +1,13 @@
 //! Streams: entries with ascending IDs, and the groups of consumers that read them.
 
 pub mod block;
+mod claim_order;
 pub mod consumer;
 pub mod group;
 pub mod id;
+pub mod idempotency;
 pub mod log;
+pub mod references;
 pub mod trim;
 
 use std::collections::BTreeMap;
@@ -14,6 +17,7 @@ use std::sync::Arc;
 use crate::value::shareable::Merge;
 use crate::value::stream::group::Group;
 use crate::value::stream::id::Id;
+use crate::value::stream::idempotency::Idempotency;
 use crate::value::stream::log::Log;
 
 /// Bytes of a group in the map, whose nodes are about half full, without what it has on the heap itself.
@@ -26,6 +30,8 @@ pub struct Stream {
     /// A group that a frozen view shares is copied by its first change.
     groups: BTreeMap<Box<[u8]>, Arc<Group>>,
     group_bytes: usize,
+    /// None until the stream is configured or gets a record. Shared with frozen views like a group.
+    idempotency: Option<Arc<Idempotency>>,
 }
 
 impl Stream {
@@ -46,12 +52,46 @@ impl Stream {
 
     /// Bytes on the heap; constant time. What is in trees is estimated from how many there are.
     pub fn heap_bytes(&self) -> usize {
-        self.log.heap_bytes() + self.group_bytes
+        self.log.heap_bytes() + self.group_bytes + self.idempotency.as_deref().map_or(0, Idempotency::bytes)
+    }
+
+    /// The state of duplicate detection.
+    pub fn idempotency(&self) -> &Idempotency {
+        static UNUSED: Idempotency = Idempotency::new();
+        self.idempotency.as_deref().unwrap_or(&UNUSED)
+    }
+
+    /// The state of duplicate detection, for changing it.
+    pub fn idempotency_mut(&mut self) -> &mut Idempotency {
+        Arc::make_mut(self.idempotency.get_or_insert_with(|| Arc::new(Idempotency::new())))
+    }
+
+    /// Frees some of the idempotency records that have expired.
+    #[inline]
+    pub fn expire_records(&mut self, now: u64) {
+        if let Some(state) = self.idempotency.as_mut().filter(|state| state.has_expired(now)) {
+            Arc::make_mut(state).expire(now);
+        }
+    }
+
+    /// Whether any group has entries that `XNACK` has released.
+    pub fn has_released(&self) -> bool {
+        self.groups.values().any(|group| group.released_len() > 0)
+    }
+
+    /// Whether it has state that the encodings before Redis 8 cannot hold.
+    pub fn needs_redis_8(&self) -> bool {
+        self.idempotency().is_used() || self.has_released()
     }
 
     /// See `Value::freeze`.
     pub(super) fn share(&mut self) -> Self {
-        Self { log: self.log.share(), groups: self.groups.clone(), ..*self }
+        Self {
+            log: self.log.share(),
+            groups: self.groups.clone(),
+            idempotency: self.idempotency.clone(),
+            ..*self
+        }
     }
 
     /// See `Value::merge`.
@@ -119,13 +159,14 @@ impl Clone for Stream {
         let groups: BTreeMap<Box<[u8]>, _> =
             self.groups().map(|(name, group)| (name.into(), Arc::new(group.clone()))).collect();
         let group_bytes = groups.iter().map(|(name, group)| bytes_of(name, group)).sum();
-        Self { log: self.log.clone(), groups, group_bytes }
+        let idempotency = self.idempotency.as_deref().cloned().map(Arc::new);
+        Self { log: self.log.clone(), groups, group_bytes, idempotency }
     }
 }
 
 impl PartialEq for Stream {
     fn eq(&self, other: &Self) -> bool {
-        self.log == other.log && self.groups == other.groups
+        self.log == other.log && self.groups == other.groups && self.idempotency() == other.idempotency()
     }
 }
 

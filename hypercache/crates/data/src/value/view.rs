@@ -249,7 +249,7 @@ impl<'a> ValueRef<'a> {
 
     /// Whether only a build with the Redis 8 commands can load it.
     pub fn needs_redis_8(self) -> bool {
-        matches!(self, Self::Json(_) | Self::Sketch(_))
+        matches!(self, Self::Json(_) | Self::Sketch(_)) || self.as_stream().is_some_and(Stream::needs_redis_8)
     }
 
     /// The earliest deadline of a part of it, in milliseconds since the Unix epoch.

@@ -24,6 +24,9 @@ pub(super) fn restore(
     options: &Options,
 ) -> Outcome {
     let part = Part::read(payload).map_err(refusal)?;
+    if part.needs_redis_8() {
+        cx.require_redis_8()?;
+    }
     let limits = cx.limits();
     let _reserved = cx.memory().data(key, part.bytes())?;
     if part.is_first() {

@@ -3,10 +3,12 @@
 use crate::command::ReplyError;
 use crate::command::args::integer;
 use crate::command::error;
+use crate::command::families::stream::idempotent::Idempotent;
 use crate::command::families::stream_id;
 use crate::command::families::stream_id::NewId;
 use crate::resp::Args;
 use crate::value::limits::Limits;
+use crate::value::stream::references::References;
 use crate::value::stream::trim::Keep;
 use crate::value::stream::trim::Trim;
 
@@ -17,6 +19,8 @@ const ENTRIES_TRIMMED_OF_UNBOUNDED_BLOCKS: usize = 10_000;
 
 const TWO_STRATEGIES: ReplyError =
     ReplyError::err("syntax error, MAXLEN and MINID options at the same time are not compatible");
+const EXPLICIT_ID: ReplyError =
+    ReplyError::err("syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
 const LIMIT_ALONE: ReplyError =
     ReplyError::err("syntax error, LIMIT cannot be used without specifying a trimming strategy");
 const NO_STRATEGY: ReplyError =
@@ -26,8 +30,10 @@ const LIMIT_OF_EXACT: ReplyError =
 
 /// What `XADD` is asked for.
 #[derive(Debug)]
-pub(super) struct AddOptions {
+pub(super) struct AddOptions<'a> {
     pub(super) trim: Option<Trim>,
+    pub(super) references: Option<References>,
+    pub(super) idempotent: Option<Idempotent<'a>>,
     /// Adds nothing where there is no stream.
     pub(super) only_present: bool,
     pub(super) id: NewId,
@@ -39,33 +45,43 @@ pub(super) struct AddOptions {
 #[derive(Default)]
 struct Reading {
     keep: Option<Keep>,
+    references: Option<References>,
     whole_blocks: bool,
     limit: Option<usize>,
 }
 
-impl AddOptions {
-    pub(super) fn read(args: Args<'_>, limits: &Limits) -> Result<Self, ReplyError> {
+impl<'a> AddOptions<'a> {
+    pub(super) fn read(args: Args<'a>, limits: &Limits) -> Result<Self, ReplyError> {
         let (mut reading, mut only_present, mut at, mut id) = (Reading::default(), false, 2, None);
+        let mut idempotent = None;
         while at < args.len() {
             if let Some(after) = reading.option(args, at)? {
                 at = after;
             } else if args[at].eq_ignore_ascii_case(b"NOMKSTREAM") {
                 only_present = true;
                 at += 1;
+            } else if let Some(after) = Idempotent::read(args, at, &mut idempotent)? {
+                at = after;
             } else {
                 id = Some(stream_id::new(&args[at])?);
+                if idempotent.is_some() && id != Some(NewId::Auto) {
+                    return Err(EXPLICIT_ID);
+                }
                 at += 1;
                 break;
             }
         }
         let trim = reading.finish(limits)?;
         let id = id.ok_or_else(|| ReplyError::arity("xadd"))?;
-        Ok(Self { trim, only_present, id, fields_at: at })
+        Ok(Self { trim, references: reading.references, idempotent, only_present, id, fields_at: at })
     }
 }
 
 /// What `XTRIM` is asked for.
-pub(super) fn trim_options(args: Args<'_>, limits: &Limits) -> Result<Trim, ReplyError> {
+pub(super) fn trim_options(
+    args: Args<'_>,
+    limits: &Limits,
+) -> Result<(Trim, Option<References>), ReplyError> {
     let (mut reading, mut at) = (Reading::default(), 2);
     while at < args.len() {
         at = reading.option(args, at)?.ok_or(error::SYNTAX)?;
@@ -73,12 +89,18 @@ pub(super) fn trim_options(args: Args<'_>, limits: &Limits) -> Result<Trim, Repl
     if reading.keep.is_none() && reading.limit.unwrap_or(0) == 0 {
         return Err(NO_STRATEGY);
     }
-    reading.finish(limits)?.ok_or(NO_STRATEGY)
+    Ok((reading.finish(limits)?.ok_or(NO_STRATEGY)?, reading.references))
 }
 
 impl Reading {
     /// Reads the option at `at`; the index after it. None where there is another word.
     fn option(&mut self, args: Args<'_>, at: usize) -> Result<Option<usize>, ReplyError> {
+        if self.references.is_none()
+            && let Some(references) = References::parse(&args[at])
+        {
+            self.references = Some(references);
+            return Ok(Some(at + 1));
+        }
         let is = |word: &str| args[at].eq_ignore_ascii_case(word.as_bytes());
         let (by_len, by_id) = (is("MAXLEN"), is("MINID"));
         let Some(next) = args.get(at + 1) else { return Ok(None) };
@@ -106,7 +128,7 @@ impl Reading {
         Ok(Some(at + 1))
     }
 
-    fn finish(self, limits: &Limits) -> Result<Option<Trim>, ReplyError> {
+    fn finish(&self, limits: &Limits) -> Result<Option<Trim>, ReplyError> {
         let Some(keep) = self.keep else {
             return match self.limit {
                 None => Ok(None),

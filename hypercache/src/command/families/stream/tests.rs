@@ -172,3 +172,24 @@ fn other_types_are_refused_and_streams_copied_whole() {
         ("XADD t 1 f b", NOT_ABOVE_LAST),
     ]);
 }
+
+#[test]
+fn idempotency_records_expire_and_are_limited_per_producer() {
+    let mut bench = Bench::at(1000);
+    bench.limit(Limits { stream_idmp_seconds: 2, stream_idmp_records: 2, ..Limits::DEFAULT });
+    bench.table(&[
+        ("XADD s IDMP p a * f v", "$6 1000-0"),
+        ("XADD s IDMP q a * f v", "$6 1000-1"),
+        ("XADD s IDMP p b * f v", "$6 1000-2"),
+        ("XADD s IDMP p a * other fields", "$6 1000-0"),
+        ("XADD s IDMP p c * f v", "$6 1000-3"),
+        ("XADD s IDMP p a * f v", "$6 1000-4"),
+    ]);
+    bench.advance(1999);
+    bench.table(&[("XADD s IDMP q a * f v", "$6 1000-1")]);
+    bench.advance(1);
+    assert!(bench.run_line("XINFO STREAM s").contains("iids-tracked\r\n:0\r\n"));
+    let [(before, _), _] = bench.noted_and_counted();
+    bench.table(&[("XADD s IDMP q a * f v", "$6 3000-0")]);
+    assert!(bench.noted_and_counted()[0].0 < before, "the expired records are freed");
+}

@@ -66,3 +66,21 @@ fn mistakes_are_told_in_redis_words() {
     ]);
     assert!(bench.run_line("XINFO HELP").starts_with("*9\r\n+XINFO <subcommand>"));
 }
+
+#[test]
+fn entries_trimmed_before_they_are_read_leave_no_lag() {
+    let mut bench = Bench::new();
+    bench.run_line("XGROUP CREATE x g $ MKSTREAM");
+    for (line, read, lag) in [
+        ("XADD x MAXLEN 1 1-0 f v", "$-1", 1),
+        ("XREADGROUP GROUP g c STREAMS x >", ":1", 0),
+        ("XADD x MAXLEN 1 2-0 f v", ":1", 1),
+        ("XADD x MAXLEN 1 3-0 f v", ":1", 1),
+        ("XREADGROUP GROUP g c STREAMS x >", ":3", 0),
+        ("XADD x MAXLEN 0 4-0 f v", ":3", 0),
+    ] {
+        bench.run_line(line);
+        let groups = bench.run_line("XINFO GROUPS x").replace("\r\n", " ");
+        assert!(groups.ends_with(&format!("entries-read {read} $3 lag :{lag} ")), "{line}: {groups}");
+    }
+}

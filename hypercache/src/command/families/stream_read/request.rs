@@ -3,7 +3,6 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::command::Context;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::context::Wait;
@@ -19,6 +18,10 @@ const GROUP_OF_XREAD: ReplyError =
     ReplyError::err("The GROUP option is only supported by XREADGROUP. You called XREAD instead.");
 const NOACK_OF_XREAD: ReplyError =
     ReplyError::err("The NOACK option is only supported by XREADGROUP. You called XREAD instead.");
+const CLAIM_OF_XREAD: ReplyError =
+    ReplyError::err("The CLAIM option is only supported by XREADGROUP. You called XREAD instead.");
+const IDLE_NOT_AN_INTEGER: ReplyError = ReplyError::err("min-idle-time is not an integer or out of range");
+const IDLE_NEGATIVE: ReplyError = ReplyError::err("min-idle-time must be a positive integer");
 const NO_GROUP: ReplyError = ReplyError::err("Missing GROUP option for XREADGROUP");
 
 /// The request.
@@ -37,22 +40,14 @@ pub(super) struct Request<'a> {
     pub(super) consumer: &'a [u8],
     /// What is delivered does not become pending.
     pub(super) no_ack: bool,
+    /// `CLAIM`: pending entries that have been idle for so many milliseconds are delivered first.
+    pub(super) claim: Option<u64>,
 }
 
 impl<'a> Request<'a> {
-    /// An error where a script asks to wait: where other commands just do not, Redis refuses these.
-    pub(super) fn refuse_script(&self, cx: &Context<'_>, command: &str) -> Result<(), ReplyError> {
-        if self.block.is_some() && cx.in_script() {
-            return Err(ReplyError::text(format!(
-                "{command} command is not allowed with BLOCK option from scripts"
-            )));
-        }
-        Ok(())
-    }
-
     pub(super) fn read(args: Args<'a>, as_consumer: bool) -> Result<Self, ReplyError> {
         let (mut block, mut count, mut group, mut no_ack) = (None, usize::MAX, None, false);
-        let mut cursor = Cursor::at(args, 1);
+        let (mut cursor, mut claim) = (Cursor::at(args, 1), None);
         let keys_at = loop {
             let (word, more) = (cursor.required()?, cursor.remaining());
             let is = |option: &str| word.eq_ignore_ascii_case(option.as_bytes());
@@ -67,6 +62,12 @@ impl<'a> Request<'a> {
                     return Err(GROUP_OF_XREAD);
                 }
                 group = Some((cursor.required()?, cursor.required()?));
+            } else if is("CLAIM") && more > 0 {
+                if !as_consumer {
+                    return Err(CLAIM_OF_XREAD);
+                }
+                let idle = cursor.integer().map_err(|_| IDLE_NOT_AN_INTEGER)?;
+                claim = Some(u64::try_from(idle).map_err(|_| IDLE_NEGATIVE)?);
             } else if is("NOACK") {
                 if !as_consumer {
                     return Err(NOACK_OF_XREAD);
@@ -95,6 +96,7 @@ impl<'a> Request<'a> {
             group,
             consumer,
             no_ack,
+            claim,
         })
     }
 
@@ -106,8 +108,9 @@ impl<'a> Request<'a> {
 }
 
 fn unbalanced(as_consumer: bool) -> ReplyError {
-    let (command, id) = if as_consumer { ("xreadgroup", '>') } else { ("xread", '$') };
+    let (command, id) =
+        if as_consumer { ("xreadgroup", "an ID or '>'") } else { ("xread", "an ID, '+', or '$'") };
     ReplyError::text(format!(
-        "Unbalanced '{command}' list of streams: for each stream key an ID or '{id}' must be specified."
+        "Unbalanced '{command}' list of streams: for each stream key {id} must be specified."
     ))
 }

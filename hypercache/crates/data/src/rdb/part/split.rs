@@ -3,6 +3,7 @@
 use crate::rdb::Writer;
 use crate::rdb::part;
 use crate::rdb::part::group::GroupCursor;
+use crate::rdb::part::stream_state::StateCursor;
 use crate::rdb::payload;
 use crate::rdb::stream::write_block;
 use crate::rdb::stream::write_id;
@@ -26,6 +27,7 @@ pub struct Splitter {
     /// The size of the receiver's value.
     size: u64,
     groups: GroupCursor,
+    stream_state: StateCursor,
     /// The `DUMP` payload of a value that is sent as a string.
     encoded: Option<Vec<u8>>,
     has_begun: bool,
@@ -46,6 +48,7 @@ impl Splitter {
             index: 0,
             size: 0,
             groups: GroupCursor::default(),
+            stream_state: StateCursor::START,
             encoded: None,
             has_begun: false,
             has_ended: false,
@@ -189,7 +192,7 @@ impl Splitter {
     fn write_stream_item(&mut self, stream: &Stream, writer: &mut Writer) -> Option<()> {
         let log = stream.log();
         if self.index > log.blocks() {
-            return self.groups.write(stream, writer);
+            return self.groups.write(stream, writer).or_else(|| self.stream_state.write(stream, writer));
         }
         if let Some(block @ (_, [live, _], ..)) = log.written_blocks_from(self.index).next() {
             writer.byte(part::ELEMENT);

@@ -91,6 +91,8 @@ fn write_stream(stream: &mut Stream, (operation, number): Write, name: &[u8]) {
     match operation {
         0 => _ = stream.log_mut().remove(id),
         1 | 2 if stream.create_group(&group, id, Some(3)) => {}
+        1 if number % 3 == 0 => _ = stream.change_group(&group, |group, _| group.release(id, 4)),
+        2 if number % 3 == 0 => stream.idempotency_mut().record(&group, name, id),
         1 | 2 => {
             stream.change_group(&group, |group, _| {
                 group.create_consumer(&[operation], 7);

@@ -30,6 +30,8 @@ pub struct Block {
     last: Id,
     live: usize,
     deleted: usize,
+    /// Its deleted entries are freed. It stays full, as in Redis, even if it becomes the last block again.
+    pub(super) is_compacted: bool,
 }
 
 /// An entry.
@@ -143,7 +145,16 @@ impl Block {
         push_count(&mut bytes, names);
         fields.for_each(|(name, _)| push(&mut bytes, Element::new(name)));
         push_count(&mut bytes, 0);
-        Self { start: bytes.len(), bytes, names, first, last: first, live: 0, deleted: 0 }
+        Self {
+            start: bytes.len(),
+            bytes,
+            names,
+            first,
+            last: first,
+            live: 0,
+            deleted: 0,
+            is_compacted: false,
+        }
     }
 
     /// A block of entries that come from anybody: `bytes` are the elements of a stream's listpack that follow its two
@@ -169,7 +180,16 @@ impl Block {
             found[usize::from(mark & DELETED)] += 1;
         }
         let fits = found == [live, deleted] && live > 0;
-        fits.then_some(Self { bytes: bytes.to_vec(), start, names, first, last: last?, live, deleted })
+        fits.then_some(Self {
+            bytes: bytes.to_vec(),
+            start,
+            names,
+            first,
+            last: last?,
+            live,
+            deleted,
+            is_compacted: false,
+        })
     }
 
     /// The elements that `restore` takes, and how many they are.
@@ -264,6 +284,13 @@ impl Block {
         chosen.len()
     }
 
+    /// Marks the entries with these ascending IDs as deleted.
+    pub(super) fn remove_all(&mut self, ids: &[Id]) {
+        let entries = self.raw().filter(|entry| !entry.deleted && ids.binary_search(&entry.id).is_ok());
+        let chosen: Vec<usize> = entries.take(ids.len()).map(|entry| self.start + entry.at).collect();
+        chosen.into_iter().for_each(|at| self.mark_deleted(at));
+    }
+
     /// Deletes those at the front, so many.
     pub(super) fn remove_first(&mut self, count: usize) -> usize {
         let mut left = count;
@@ -295,6 +322,7 @@ impl Block {
         bytes.shrink_to_fit();
         self.bytes = bytes;
         self.deleted = 0;
+        self.is_compacted = true;
     }
 
     /// Gives back the room for more entries.

@@ -1,6 +1,7 @@
 //! Consumers of a group. Each has a number, by which what is pending refers to it.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use crate::value::stream::id::Id;
 
@@ -10,6 +11,14 @@ pub(super) const PENDING_ID_BYTES: usize = 2 * size_of::<Id>();
 /// The number of a consumer; another one gets it when it is gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConsumerNumber(u32);
+
+impl ConsumerNumber {
+    /// The owner of a released entry. It resolves to a consumer with an empty name, which is in no group.
+    pub(super) const NONE: Self = Self(u32::MAX);
+}
+
+static NO_CONSUMER: LazyLock<Consumer> =
+    LazyLock::new(|| Consumer { name: Box::default(), seen: 0, active: None, pending: BTreeSet::new() });
 
 /// A consumer.
 #[derive(Debug, Clone)]
@@ -72,6 +81,9 @@ impl Consumers {
     }
 
     pub(super) fn get(&self, number: ConsumerNumber) -> &Consumer {
+        if number == ConsumerNumber::NONE {
+            return &NO_CONSUMER;
+        }
         self.by_number[number.0 as usize].as_ref().expect("a number that is in use has a consumer")
     }
 

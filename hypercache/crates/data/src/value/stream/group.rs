@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use crate::value::stream::claim_order::ClaimOrder;
 use crate::value::stream::consumer::Consumer;
 use crate::value::stream::consumer::ConsumerNumber;
 use crate::value::stream::consumer::Consumers;
@@ -24,19 +25,51 @@ pub struct Pending {
     pub deliveries: u64,
 }
 
+impl Pending {
+    /// The highest delivery count, with which `XNACK FATAL` marks an entry.
+    pub const DELIVERIES_MAX: u64 = i64::MAX.unsigned_abs();
+
+    /// Whether `XNACK` has taken it from its consumer.
+    pub fn is_released(self) -> bool {
+        self.consumer == ConsumerNumber::NONE
+    }
+
+    /// Whether it is released, or was last delivered at least `idle_min` milliseconds ago.
+    pub fn is_idle(self, idle_min: u64, now: u64) -> bool {
+        self.is_released() || now.saturating_sub(self.delivered) >= idle_min
+    }
+
+    /// The entry after one more delivery.
+    #[must_use]
+    pub fn redelivered(self, consumer: ConsumerNumber, now: u64) -> Self {
+        Self {
+            consumer,
+            delivered: now,
+            deliveries: self.deliveries.saturating_add(1).min(Self::DELIVERIES_MAX),
+        }
+    }
+}
+
 /// A group.
 #[derive(Debug, Clone)]
 pub struct Group {
     last: Id,
     read: Option<i64>,
     pending: BTreeMap<Id, Pending>,
+    order: ClaimOrder,
     consumers: Consumers,
 }
 
 impl Group {
     /// A group that has read up to an ID and so many entries, where that is known.
     pub fn new(last: Id, read: Option<i64>) -> Self {
-        Self { last, read, pending: BTreeMap::new(), consumers: Consumers::default() }
+        Self {
+            last,
+            read,
+            pending: BTreeMap::new(),
+            order: ClaimOrder::default(),
+            consumers: Consumers::default(),
+        }
     }
 
     /// The last ID that was delivered.
@@ -63,8 +96,11 @@ impl Group {
 
     /// How many entries of the stream the group has not read; none where that cannot be told.
     pub fn lag(&self, log: &Log) -> Option<i64> {
-        if log.added() == 0 {
+        if log.added() == 0 || log.is_empty() {
             return Some(0);
+        }
+        if self.last.max(log.greatest_deleted_id()) < log.first_id() {
+            return i64::try_from(log.len()).ok();
         }
         let read = self.read.filter(|_| !log.is_broken_after(self.last));
         read.or_else(|| log.added_up_to(self.last)).map(|read| log.added().saturating_sub(read))
@@ -76,7 +112,10 @@ impl Group {
             return;
         }
         match self.read {
-            Some(read) if !log.is_broken_after(id) => self.read = Some(read.saturating_add(1)),
+            // Counting on is right only if no unread entry has been trimmed or deleted.
+            Some(read) if self.last >= log.first_id() && !log.is_broken_after(self.last) => {
+                self.read = Some(read.saturating_add(1))
+            }
             _ if log.added() > 0 => self.read = log.added_up_to(id),
             _ => {}
         }
@@ -85,7 +124,7 @@ impl Group {
 
     /// Bytes on the heap; constant time.
     pub fn heap_bytes(&self) -> usize {
-        self.pending.len() * PENDING_BYTES + self.consumers.heap_bytes()
+        self.pending.len() * PENDING_BYTES + self.order.heap_bytes() + self.consumers.heap_bytes()
     }
 
     /// What is pending, by ID.
@@ -132,7 +171,9 @@ impl Group {
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let consumer = self.consumers.remove(name)?;
         for id in &consumer.pending {
-            self.pending.remove(id);
+            if let Some(pending) = self.pending.remove(id) {
+                self.order.remove(*id, pending);
+            }
         }
         Some(consumer.pending.len())
     }
@@ -149,43 +190,63 @@ impl Group {
 
     /// Makes an entry pending with a consumer, whoever had it before. The consumer is active at `now`.
     pub fn give(&mut self, id: Id, pending: Pending, now: u64) {
-        let before = self.pending.insert(id, pending);
-        if let Some(before) = before.filter(|before| before.consumer != pending.consumer) {
-            self.consumers.get_mut(before.consumer).pending.remove(&id);
-        }
+        self.put(id, pending);
         let consumer = self.consumers.get_mut(pending.consumer);
         consumer.pending.insert(id);
         consumer.active = Some(now);
     }
 
-    /// Makes an entry pending and immediately claimable, as Redis's `XNACK` does. Every pending entry needs a consumer
-    /// here, so it gets the one with an empty name, which is also what `XPENDING` shows in Redis.
+    /// Makes an entry pending without a consumer, and immediately claimable.
     pub fn release(&mut self, id: Id, deliveries: u64) {
-        if let Some(consumer) = self.find_consumer(b"").or_else(|| self.create_consumer(b"", 0)) {
-            let active = self.consumer(consumer).active;
-            self.give(id, Pending { consumer, delivered: 0, deliveries }, 0);
-            self.set_active(consumer, active);
+        self.put(id, Pending { consumer: ConsumerNumber::NONE, delivered: 0, deliveries });
+    }
+
+    /// Sets a pending entry, and takes it from its previous consumer if that is another one.
+    fn put(&mut self, id: Id, pending: Pending) {
+        if let Some(before) = self.pending.insert(id, pending) {
+            self.order.remove(id, before);
+            if !before.is_released() && before.consumer != pending.consumer {
+                self.consumers.get_mut(before.consumer).pending.remove(&id);
+            }
         }
+        self.order.insert(id, pending);
     }
 
-    /// Whether the consumer that `release` has created exists and has no entries left.
-    pub fn has_unused_release_consumer(&self) -> bool {
-        let consumer = self.find_consumer(b"").map(|number| self.consumer(number));
-        consumer.is_some_and(|consumer| consumer.seen == 0 && consumer.pending.is_empty())
+    /// The number of released entries.
+    pub fn released_len(&self) -> usize {
+        self.order.released().len()
     }
 
-    /// Notes that an entry that is pending was delivered once more to the consumer that has it.
+    /// The released entries, in the order of their release.
+    pub fn released(&self) -> impl Iterator<Item = Id> {
+        self.order.released().values().copied()
+    }
+
+    /// The first released entry from a rank on, and its rank.
+    pub(crate) fn released_from(&self, rank: u64) -> Option<(u64, Id)> {
+        self.order.released().range(rank..).next().map(|(rank, id)| (*rank, *id))
+    }
+
+    /// The delivery time and ID of each pending entry: the released ones, and then the longest idle first.
+    pub fn claim_order(&self) -> impl Iterator<Item = (u64, Id)> {
+        self.order.iter()
+    }
+
+    /// Counts another delivery of a pending entry to the consumer that has it.
     pub fn deliver_again(&mut self, id: Id, now: u64) {
-        if let Some(pending) = self.pending.get_mut(&id) {
-            pending.delivered = now;
-            pending.deliveries = pending.deliveries.saturating_add(1);
+        if let Some(pending) = self.pending.get(&id) {
+            self.put(id, pending.redelivered(pending.consumer, now));
         }
     }
 
-    /// Takes an entry off what is pending; whether it was.
+    /// Removes a pending entry. Returns whether there was one.
     pub fn acknowledge(&mut self, id: Id) -> bool {
         let Some(pending) = self.pending.remove(&id) else { return false };
-        self.consumers.get_mut(pending.consumer).pending.remove(&id)
+        self.order.remove(id, pending);
+        if !pending.is_released() {
+            self.consumers.get_mut(pending.consumer).pending.remove(&id);
+        }
+        true
     }
 }
 
@@ -194,6 +255,7 @@ impl PartialEq for Group {
     fn eq(&self, other: &Self) -> bool {
         let told = |pending: &Pending| (pending.delivered, pending.deliveries);
         (self.last, self.read) == (other.last, other.read)
+            && self.released().eq(other.released())
             && self.consumers.iter().eq(other.consumers.iter())
             && self.pending.values().map(told).eq(other.pending.values().map(told))
     }

@@ -57,7 +57,7 @@ impl Id {
     }
 
     /// Its text: `ms-seq`.
-    pub fn text(self) -> SmallVec<[u8; 48]> {
+    pub fn text(self) -> SmallVec<[u8; 64]> {
         let mut text = SmallVec::new();
         text.extend_from_slice(itoa::Buffer::new().format(self.ms).as_bytes());
         text.push(b'-');

@@ -239,10 +239,7 @@ impl Log {
 
     /// Whether an entry after `id` has been deleted, which makes it unknown how many there were up to there.
     pub(super) fn is_broken_after(&self, id: Id) -> bool {
-        self.len > 0
-            && self.greatest_deleted != Id::ZERO
-            && self.first <= self.greatest_deleted
-            && id <= self.greatest_deleted
+        self.len > 0 && self.greatest_deleted != Id::ZERO && id <= self.greatest_deleted
     }
 
     /// How many entries have been added up to this ID; none where that cannot be told.
@@ -254,7 +251,8 @@ impl Log {
             return Some(self.added);
         }
         let whole = self.greatest_deleted == Id::ZERO || self.greatest_deleted < self.first;
-        if id > self.last || !whole || id > self.first {
+        let precedes_deleted = id != Id::ZERO && id < self.greatest_deleted;
+        if id > self.last || !whole || precedes_deleted || id > self.first {
             return None;
         }
         let before = self.added.saturating_sub_unsigned(self.len as u64);
@@ -275,7 +273,7 @@ fn is_full(block: &Block, bytes: usize, limits: &Limits) -> bool {
         most => most.min(BLOCK_BYTES_MAX),
     };
     let entries = limits.stream_node_entries;
-    block.listpack_bytes() + bytes >= most || entries > 0 && block.entries() >= entries
+    block.is_compacted || block.listpack_bytes() + bytes >= most || entries > 0 && block.entries() >= entries
 }
 
 impl Clone for Log {

@@ -125,6 +125,7 @@ fn redis_8_6() {
         _ => None,
     });
     assert_eq!(requests.unwrap().log().len(), 2);
+    assert_eq!(requests.unwrap().idempotency().tracked(0), (1, 2));
 }
 
 /// This file also has the keys of `tests/golden/rdb-8.8.txt`.
@@ -143,8 +144,6 @@ fn redis_8_8() {
     reported.sort();
     let expected = [
         "key \"array\": the value has the unsupported type array",
-        "key \"released\": ReleasedEntries",
-        "key \"requests\": Idempotency",
         "key \"vector\": the value has the unsupported module type vectorset",
     ];
     assert_eq!(reported, expected);
@@ -153,6 +152,7 @@ fn redis_8_8() {
         _ => None,
     });
     let group = released.unwrap();
+    assert_eq!((group.released_len(), group.consumers_len()), (1, 1));
     let pending = group.pending().values();
     let pending: Vec<_> = pending
         .map(|it| (text(group.consumer(it.consumer).name()), it.delivered > 0, it.deliveries))

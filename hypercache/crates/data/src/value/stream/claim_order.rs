@@ -1,0 +1,51 @@
+//! The order in which `XREADGROUP CLAIM` takes pending entries: released entries first, as they were released, then the
+//! others by delivery time and ID.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use crate::value::stream::group::Pending;
+use crate::value::stream::id::Id;
+
+/// Bytes of an element in one of the trees, whose nodes are about half full.
+const ELEMENT_BYTES: usize = 2 * size_of::<(u64, Id)>();
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct ClaimOrder {
+    owned: BTreeSet<(u64, Id)>,
+    /// By rank, which grows with each release.
+    released: BTreeMap<u64, Id>,
+    ranks: BTreeMap<Id, u64>,
+}
+
+impl ClaimOrder {
+    pub(super) fn insert(&mut self, id: Id, pending: Pending) {
+        if pending.is_released() {
+            let rank = self.released.last_key_value().map_or(0, |(rank, _)| rank + 1);
+            self.released.insert(rank, id);
+            self.ranks.insert(id, rank);
+        } else {
+            self.owned.insert((pending.delivered, id));
+        }
+    }
+
+    pub(super) fn remove(&mut self, id: Id, pending: Pending) {
+        match self.ranks.remove(&id) {
+            Some(rank) => _ = self.released.remove(&rank),
+            None => _ = self.owned.remove(&(pending.delivered, id)),
+        }
+    }
+
+    /// The delivery time and the ID of each entry.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, Id)> {
+        self.released.values().map(|id| (0, *id)).chain(self.owned.iter().copied())
+    }
+
+    pub(super) fn released(&self) -> &BTreeMap<u64, Id> {
+        &self.released
+    }
+
+    pub(super) fn heap_bytes(&self) -> usize {
+        (self.owned.len() + self.released.len() + self.ranks.len()) * ELEMENT_BYTES
+    }
+}
