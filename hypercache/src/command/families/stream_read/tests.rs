@@ -33,7 +33,7 @@ fn streams_are_read_after_an_id() {
 #[test]
 fn mistakes_are_told_in_redis_words() {
     filled().table(&[
-        ("XREAD STREAMS s t 0", "-ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified."),
+        ("XREAD STREAMS s t 0", "-ERR Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified."),
         ("XREADGROUP GROUP g c STREAMS s t 0", "-ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified."),
         ("XREAD COUNT x STREAMS s 0", "-ERR value is not an integer or out of range"),
         ("XREAD BLOCK x STREAMS s 0", "-ERR timeout is not an integer or out of range"),
