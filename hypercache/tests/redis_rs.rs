@@ -117,7 +117,7 @@ fn talks_the_protocol_asked_for_and_tells_its_library() {
         connection.client_setname("compat").unwrap();
         assert_eq!(connection.client_getname().unwrap().as_deref(), Some("compat"));
         let info: redis::InfoDict = cmd("INFO").query(&mut connection).unwrap();
-        assert_eq!(info.get::<String>("redis_version").unwrap(), "7.2.4");
+        assert_eq!(info.get::<String>("redis_version").unwrap(), "8.8.0");
     }
 }
 

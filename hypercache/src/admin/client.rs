@@ -1,21 +1,19 @@
 //! `CLIENT`: inspects, configures, pauses and disconnects clients.
 
+mod filter;
 mod info;
 mod tracking;
 
-pub use info::line;
+pub use info::line_for;
 
-use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use crate::admin::Context;
 use crate::admin::Handler;
-use crate::admin::NodeState;
 use crate::admin::Outcome;
-use crate::admin::client::info::shown;
+use crate::admin::client::filter::Action;
+use crate::admin::client::filter::Filter;
 use crate::admin::insight;
-use crate::client::Client;
 use crate::client::CloseReason;
 use crate::client::Session;
 use crate::client::pause::Held;
@@ -42,8 +40,26 @@ pub(super) const CLIENT: Spec = Spec::container("CLIENT", Group::Connection, SUB
     "Depends on subcommand.",
 );
 
+/// The syntax of the filters of `CLIENT LIST` and `CLIENT KILL`.
+macro_rules! filter_syntax {
+    () => {
+        "[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]] [USER username] \
+         [ADDR ip:port] [LADDR ip:port] [SKIPME <YES | NO>] [MAXAGE maxage] [IDLE seconds] [NAME name] \
+         [FLAGS flags] [LIB-NAME name] [LIB-VER version] [DB index] [CAPA capabilities] [IP ip] \
+         [NOT-TYPE type] [NOT-ID client-id [client-id ...]] [NOT-USER username] [NOT-ADDR ip:port] \
+         [NOT-LADDR ip:port] [NOT-NAME name] [NOT-FLAGS flags] [NOT-LIB-NAME name] [NOT-LIB-VER version] \
+         [NOT-DB index] [NOT-CAPA capabilities] [NOT-IP ip]"
+    };
+}
+
 const SUBCOMMANDS: &[Spec] = &[
     tracking::CACHING,
+    Spec::session("CAPA", -3, &Handler::new(capabilities)).with(Flags::ALLOW_BUSY).doc(
+        "8.0.0",
+        "Declares the capabilities of the client.",
+        "capability [capability ...]",
+        "O(1)",
+    ),
     insight::CLIENT_COSTS,
     Spec::session("GETNAME", 2, &Handler::new(get_name)).doc(
         "2.6.9",
@@ -52,7 +68,7 @@ const SUBCOMMANDS: &[Spec] = &[
         "O(1)",
     ),
     tracking::GET_REDIRECTION,
-    Spec::help("5.0.0").session_tag(SessionCommand::Other).group(Group::Connection).with(Flags::NOSCRIPT),
+    Spec::help("5.0.0").session_tag(SessionCommand::Other).group(Group::Connection),
     Spec::session("ID", 2, &Handler::new(id)).doc(
         "5.0.0",
         "Returns the unique client ID of the connection.",
@@ -71,8 +87,7 @@ const SUBCOMMANDS: &[Spec] = &[
         .doc(
             "2.4.0",
             "Terminates open connections.",
-            "<ip:port | <[ID client-id] [TYPE type] [USER username] [ADDR ip:port] [LADDR ip:port] \
-             [SKIPME <YES | NO>] [MAXAGE maxage]>>",
+            concat!("<ip:port | <", filter_syntax!(), ">>"),
             "O(N) where N is the number of client connections",
         ),
     Spec::node("LIST", -2, &Handler::new(list))
@@ -82,7 +97,7 @@ const SUBCOMMANDS: &[Spec] = &[
         .doc(
             "2.4.0",
             "Lists open connections.",
-            "[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]",
+            filter_syntax!(),
             "O(N) where N is the number of client connections",
         ),
     Spec::session("NO-EVICT", 3, &Handler::new(no_evict)).with(Flags::ADMIN).doc(
@@ -150,163 +165,35 @@ const SUBCOMMANDS: &[Spec] = &[
 
 const NAME_WITH_SPACES: &str = "cannot contain spaces, newlines or special characters.";
 const NO_SUCH_CLIENT: ReplyError = ReplyError::err("No such client");
-const BAD_ID: ReplyError = ReplyError::err("Invalid client ID");
-const ID_NOT_POSITIVE: ReplyError = ReplyError::err("client-id should be greater than 0");
-const AGE_NOT_A_NUMBER: ReplyError = ReplyError::err("maxage is not an integer or out of range");
-const AGE_NOT_POSITIVE: ReplyError = ReplyError::err("maxage should be greater than 0");
 const PAUSE_MODE: ReplyError = ReplyError::err("CLIENT PAUSE mode must be WRITE or ALL");
 const TIMEOUT_NOT_A_NUMBER: ReplyError = ReplyError::err("timeout is not an integer or out of range");
 const TIMEOUT_NEGATIVE: ReplyError = ReplyError::err("timeout is negative");
 const UNBLOCK_REASON: ReplyError = ReplyError::err("CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
 
-/// The kinds of clients that Redis tells apart.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    Normal,
-    Master,
-    Replica,
-    Pubsub,
-}
-
-impl Kind {
-    /// The link to a primary is not a client. A monitor is a normal one.
-    fn of(client: &Client) -> Self {
-        match () {
-            () if client.is_replica() => Self::Replica,
-            () if client.subscriptions.any() => Self::Pubsub,
-            () => Self::Normal,
-        }
-    }
-
-    fn read(word: &[u8]) -> Result<Self, ReplyError> {
-        const WORDS: [(&str, Kind); 5] = [
-            ("normal", Kind::Normal),
-            ("master", Kind::Master),
-            ("replica", Kind::Replica),
-            ("slave", Kind::Replica),
-            ("pubsub", Kind::Pubsub),
-        ];
-        let known = WORDS.iter().find(|(name, _)| word.eq_ignore_ascii_case(name.as_bytes()));
-        known.map(|(_, kind)| *kind).ok_or_else(|| {
-            ReplyError::text(format!("Unknown client type '{}'", String::from_utf8_lossy(word)))
-        })
-    }
-}
-
 /// `CLIENT LIST`.
 fn list(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let mut cursor = Cursor::at(args, 2);
-    let (mut kind, mut ids) = (None, None);
-    while cursor.remaining() > 0 {
-        if kind.is_none() && cursor.word("TYPE") {
-            kind = Some(Kind::read(cursor.required()?)?);
-        } else if cursor.word("ID") {
-            ids = Some(client_ids(&mut cursor)?);
-        } else {
-            return Err(error::SYNTAX);
-        }
-    }
-    let mut clients = match ids {
-        Some(ids) => ids.into_iter().filter_map(|id| cx.node.clients.get(id)).collect(),
-        None => cx.node.clients.all(),
-    };
-    clients.retain(|client| kind.is_none_or(|kind| kind == Kind::of(client)));
+    let clients = Filter::read(Action::List, args, cx.node)?.select(cx);
+    let line = line_for(cx.node.config.node.redis_version);
     let text: String = clients.iter().map(|client| line(client) + "\n").collect();
     reply.verbatim("txt", &text);
     Ok(Flow::Continue)
 }
 
-/// All that is left of the arguments, as ids; at least one.
-fn client_ids(cursor: &mut Cursor<'_>) -> Result<Vec<u64>, ReplyError> {
-    let mut ids = Vec::new();
-    let mut next = Some(cursor.required()?);
-    while let Some(id) = next {
-        // An id that is a number but nobody's is no error.
-        ids.push(u64::try_from(decimal(id).ok_or(BAD_ID)?).unwrap_or(0));
-        next = cursor.next();
-    }
-    Ok(ids)
-}
-
-/// Which clients `CLIENT KILL` is meant for; each condition that is given has to hold.
-#[derive(Debug, Default)]
-struct Filter {
-    id: Option<u64>,
-    kind: Option<Kind>,
-    user: Option<Box<[u8]>>,
-    address: Option<Box<[u8]>>,
-    local_address: Option<Box<[u8]>>,
-    age_min: Option<Duration>,
-    spare_caller: bool,
-}
-
-impl Filter {
-    fn read(args: Args<'_>, node: &NodeState) -> Result<Self, ReplyError> {
-        let mut filter = Self { spare_caller: true, ..Self::default() };
-        let mut cursor = Cursor::at(args, 2);
-        while cursor.remaining() > 0 {
-            if cursor.word("ID") {
-                let id = decimal(cursor.required()?).filter(|id| *id > 0).ok_or(ID_NOT_POSITIVE)?;
-                filter.id = Some(id.unsigned_abs());
-            } else if cursor.word("TYPE") {
-                filter.kind = Some(Kind::read(cursor.required()?)?);
-            } else if cursor.word("USER") {
-                filter.user = Some(known_user(cursor.required()?, node)?);
-            } else if cursor.word("ADDR") {
-                filter.address = Some(cursor.required()?.into());
-            } else if cursor.word("LADDR") {
-                filter.local_address = Some(cursor.required()?.into());
-            } else if cursor.word("SKIPME") {
-                filter.spare_caller = match (cursor.word("YES"), cursor.word("NO")) {
-                    (true, false) => true,
-                    (false, true) => false,
-                    _ => return Err(error::SYNTAX),
-                };
-            } else if cursor.word("MAXAGE") {
-                filter.age_min = Some(age(cursor.required()?)?);
-            } else {
-                return Err(error::SYNTAX);
-            }
-        }
-        Ok(filter)
-    }
-
-    fn wants(&self, client: &Client) -> bool {
-        let is = |wanted: &Option<Box<[u8]>>, address: SocketAddr| {
-            wanted.as_deref().is_none_or(|wanted| wanted == shown(client, address).as_bytes())
-        };
-        self.id.is_none_or(|id| id == client.id)
-            && self.kind.is_none_or(|kind| kind == Kind::of(client))
-            && is(&self.address, client.address)
-            && is(&self.local_address, client.local_address)
-            && self.age_min.is_none_or(|age| client.since.elapsed() >= age)
-            && self.user.as_deref().is_none_or(|user| client.user().is_some_and(|is| is.as_bytes() == user))
-    }
-}
-
-fn known_user(name: &[u8], node: &NodeState) -> Result<Box<[u8]>, ReplyError> {
-    if node.authenticator.users().find(name).is_some() {
-        return Ok(name.into());
-    }
-    Err(ReplyError::text(format!("No such user '{}'", String::from_utf8_lossy(name))))
-}
-
-fn age(seconds: &[u8]) -> Result<Duration, ReplyError> {
-    let seconds = decimal(seconds).ok_or(AGE_NOT_A_NUMBER)?;
-    u64::try_from(seconds).ok().filter(|age| *age > 0).map(Duration::from_secs).ok_or(AGE_NOT_POSITIVE)
+/// `CLIENT CAPA`. Unknown capabilities are ignored, so that newer clients can connect.
+fn capabilities(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    cx.session.client.labels().follows_redirects |=
+        args.from(2).iter().any(|name| name.eq_ignore_ascii_case(b"redirect"));
+    reply.ok();
+    Ok(Flow::Continue)
 }
 
 /// `CLIENT KILL`, by address alone in its old form, by conditions in its new one.
 fn kill(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let old_form = args.len() == 3;
-    let filter = if old_form {
-        Filter { address: Some(args[2].into()), ..Filter::default() }
-    } else {
-        Filter::read(args, cx.node)?
-    };
+    let filter =
+        if old_form { Filter::by_address(&args[2]) } else { Filter::read(Action::Kill, args, cx.node)? };
     let me = cx.session.client.id;
-    let mut victims: Vec<Arc<Client>> = cx.node.clients.all();
-    victims.retain(|client| filter.wants(client) && !(filter.spare_caller && client.id == me));
+    let victims = filter.select(cx);
     if old_form && victims.is_empty() {
         return Err(NO_SUCH_CLIENT);
     }
@@ -370,7 +257,7 @@ fn id(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
 }
 
 fn info(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    reply.verbatim("txt", &format!("{}\n", line(&cx.session.client)));
+    reply.verbatim("txt", &format!("{}\n", line_for(cx.node.config.node.redis_version)(&cx.session.client)));
     Ok(Flow::Continue)
 }
 

@@ -1,19 +1,21 @@
 //! `COMMAND`: returns the command table in the format that clients and `redis-cli` expect.
 
 mod docs;
+mod keys;
+mod tips;
 
 use std::iter::once;
 
 use crate::admin::Context;
 use crate::admin::Handler;
 use crate::admin::Outcome;
+use crate::admin::module;
 use crate::command::Command;
 use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::error;
 use crate::command::key_flags;
-use crate::command::key_flags::KeyFlags;
 use crate::command::spec::Flags;
 use crate::command::spec::Keys;
 use crate::command::spec::Run;
@@ -21,11 +23,15 @@ use crate::command::spec::Spec;
 use crate::command::table::table;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
+use crate::security::acl::categories::CATEGORIES;
 use crate::value::glob;
 
 /// The table entries.
-pub const COMMANDS: &[Spec] =
-    &[Spec::node("COMMAND", -1, &Handler::new(all)).with(Flags::HTTP).subcommands(COMMAND).doc(
+pub const COMMANDS: &[Spec] = &[Spec::node("COMMAND", -1, &Handler::new(all))
+    .with(Flags::HTTP)
+    .category("connection")
+    .subcommands(COMMAND)
+    .doc(
         "2.8.13",
         "Returns detailed information about all commands.",
         "",
@@ -33,38 +39,41 @@ pub const COMMANDS: &[Spec] =
     )];
 
 const COMMAND: &[Spec] = &[
-    Spec::node("COUNT", 2, &Handler::new(count)).with(Flags::HTTP).doc(
+    Spec::node("COUNT", 2, &Handler::new(count)).with(Flags::HTTP).category("connection").doc(
         "2.8.13",
         "Returns a count of commands.",
         "",
         "O(1)",
     ),
-    Spec::node("DOCS", -2, &Handler::new(docs)).with(Flags::HTTP).doc(
+    Spec::node("DOCS", -2, &Handler::new(docs)).with(Flags::HTTP).category("connection").doc(
         "7.0.0",
         "Returns documentation for one, multiple or all commands.",
         "[command-name [command-name ...]]",
         "O(N) where N is the number of commands to look up",
     ),
-    Spec::node("GETKEYS", -3, &Handler::new(get_keys)).with(Flags::HTTP).doc(
+    Spec::node("GETKEYS", -3, &Handler::new(get_keys)).with(Flags::HTTP).category("connection").doc(
         "2.8.13",
         "Extracts the key names from an arbitrary command.",
         "command [arg [arg ...]]",
         "O(N) where N is the number of arguments to the command",
     ),
-    Spec::node("GETKEYSANDFLAGS", -3, &Handler::new(get_keys_and_flags)).with(Flags::HTTP).doc(
-        "7.0.0",
-        "Extracts the key names and access flags for an arbitrary command.",
-        "command [arg [arg ...]]",
-        "O(N) where N is the number of arguments to the command",
-    ),
-    Spec::help("5.0.0").with(Flags::HTTP),
-    Spec::node("INFO", -2, &Handler::new(info)).with(Flags::HTTP).doc(
+    Spec::node("GETKEYSANDFLAGS", -3, &Handler::new(get_keys_and_flags))
+        .with(Flags::HTTP)
+        .category("connection")
+        .doc(
+            "7.0.0",
+            "Extracts the key names and access flags for an arbitrary command.",
+            "command [arg [arg ...]]",
+            "O(N) where N is the number of arguments to the command",
+        ),
+    Spec::help("5.0.0").with(Flags::HTTP).category("connection"),
+    Spec::node("INFO", -2, &Handler::new(info)).with(Flags::HTTP).category("connection").doc(
         "2.8.13",
         "Returns information about one, multiple or all commands.",
         "[command-name [command-name ...]]",
         "O(N) where N is the number of commands to look up",
     ),
-    Spec::node("LIST", -2, &Handler::new(list)).with(Flags::HTTP).doc(
+    Spec::node("LIST", -2, &Handler::new(list)).with(Flags::HTTP).category("connection").doc(
         "7.0.0",
         "Returns a list of command names.",
         "[FILTERBY <MODULE module-name | ACLCAT category | PATTERN pattern>]",
@@ -78,9 +87,9 @@ const WRONG_NUMBER: ReplyError = ReplyError::err("Invalid number of arguments sp
 const WRONG_ARGUMENTS: ReplyError = ReplyError::err("Invalid arguments specified for command");
 
 /// `COMMAND`: what `COMMAND INFO` tells, of all commands.
-fn all(_: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+fn all(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     reply.array(table().top_level().count());
-    table().top_level().for_each(|command| describe(command, reply));
+    table().top_level().for_each(|command| describe(cx, command, reply));
     Ok(Flow::Continue)
 }
 
@@ -99,7 +108,7 @@ fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     reply.array(names.len());
     for name in names.iter() {
         match table().find(name) {
-            Some(command) => describe(command, reply),
+            Some(command) => describe(cx, command, reply),
             None => reply.null(),
         }
     }
@@ -119,30 +128,23 @@ fn docs(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
 }
 
 /// Ten elements: name, arity, flags, first and last key and step, categories, tips, key specifications, subcommands.
-fn describe(command: &Command, reply: &mut ReplyWriter) {
+fn describe(cx: &Context<'_>, command: &Command, reply: &mut ReplyWriter) {
     let spec = command.spec;
     reply.array(10);
     reply.bulk(command.lower_name());
     reply.integer(spec.arity.into());
-    words(spec.flags.names(), reply);
-    let (first, last, step) = match spec.keys {
-        Keys::DestinationAndNumkeys | Keys::OneAndStored { .. } | Keys::Sorted { .. } => (1, 1, 1),
-        Keys::AfterStreams | Keys::None | Keys::Numkeys { .. } | Keys::NumkeysPairs { .. } => (0, 0, 0),
-        Keys::Migrated => (3, 3, 1),
-        Keys::Range { first, last, step } => (first, last, step),
-    };
-    reply.count(first);
-    reply.integer(last.into());
-    reply.count(step);
-    words(spec.categories().into_iter().map(|category| ["@", category].concat()), reply);
-    reply.set(0);
-    key_specifications(command, reply);
+    words(spec.reported_flags().names(), reply);
+    keys::write_positions(command, reply);
+    let categories = spec.categories();
+    words(CATEGORIES.iter().filter(|name| categories.contains(name)).map(|name| format!("@{name}")), reply);
+    words(tips::of(cx, command), reply);
+    keys::write_specifications(command, reply);
     let subcommands: Vec<&Command> = table().subcommands_of(command).collect();
     if subcommands.is_empty() {
         reply.set(0);
     } else {
         reply.array(subcommands.len());
-        subcommands.into_iter().for_each(|subcommand| describe(subcommand, reply));
+        subcommands.into_iter().for_each(|subcommand| describe(cx, subcommand, reply));
     }
 }
 
@@ -151,126 +153,6 @@ fn words(words: impl Iterator<Item = impl AsRef<str>>, reply: &mut ReplyWriter) 
     let words: Vec<_> = words.collect();
     reply.set(words.len());
     words.iter().for_each(|word| reply.simple(word.as_ref()));
-}
-
-fn key_specifications(command: &Command, reply: &mut ReplyWriter) {
-    let flags = key_flags::of(command);
-    let found = match command.spec.keys {
-        Keys::AfterStreams => {
-            let halved = vec![("lastkey", -1), ("keystep", 1), ("limit", 2)];
-            vec![(Begin::Word("STREAMS", 1), "range", halved)]
-        }
-        Keys::DestinationAndNumkeys => vec![one(Begin::Index(1)), keynum(2, 1)],
-        Keys::Migrated => {
-            let rest = vec![("lastkey", -1), ("keystep", 1), ("limit", 0)];
-            vec![one(Begin::Index(3)), (Begin::Word("KEYS", 6), "range", rest)]
-        }
-        Keys::None => Vec::new(),
-        Keys::Range { first, last, step } => {
-            // The first key stands alone where something else is done to it than to the rest.
-            let alone = flags.len() > 1;
-            let rest = first + if alone { step } else { 0 };
-            let ahead = alone.then(|| one(Begin::Index(first)));
-            // From the first key on; what counts from the end of the arguments stays as it is.
-            let from_first = i64::from(last) - i64::try_from(rest).unwrap_or(i64::MAX);
-            let last = if last < 0 { last.into() } else { from_first };
-            let step = i64::try_from(step).unwrap_or(i64::MAX);
-            let range = vec![("lastkey", last), ("keystep", step), ("limit", 0)];
-            ahead.into_iter().chain([(Begin::Index(rest), "range", range)]).collect()
-        }
-        Keys::Numkeys { at } => vec![keynum(at, 1)],
-        Keys::NumkeysPairs { at } => vec![keynum(at, 2)],
-        Keys::Sorted { stores } => {
-            let elsewhere = (Begin::Unknown, "unknown", Vec::new());
-            let stored = stores.then(|| elsewhere.clone());
-            [one(Begin::Index(1)), elsewhere].into_iter().chain(stored).collect()
-        }
-        Keys::OneAndStored { from } => {
-            vec![one(Begin::Index(1)), one(Begin::Word("STORE", from)), one(Begin::Word("STOREDIST", from))]
-        }
-    };
-    reply.set(found.len());
-    for (index, (begin, kind, numbers)) in found.into_iter().enumerate() {
-        key_specification(flags[index.min(flags.len() - 1)], begin, kind, &numbers, reply);
-    }
-}
-
-/// A key specification: where the search begins, how it goes on, and the numbers that this takes.
-type Found = (Begin, &'static str, Vec<(&'static str, i64)>);
-
-/// One key.
-fn one(begin: Begin) -> Found {
-    (begin, "range", vec![("lastkey", 0), ("keystep", 1), ("limit", 0)])
-}
-
-/// As many keys as the argument at `at` says, right after it and `step` apart.
-fn keynum(at: usize, step: i64) -> Found {
-    (Begin::Index(at), "keynum", vec![("keynumidx", 0), ("firstkey", 1), ("keystep", step)])
-}
-
-/// Where the search for keys begins.
-#[derive(Clone, Copy)]
-enum Begin {
-    /// At this argument.
-    Index(usize),
-    /// After this word, which stands at this argument or later.
-    Word(&'static str, usize),
-    /// That cannot be told.
-    Unknown,
-}
-
-impl Begin {
-    fn write(self, reply: &mut ReplyWriter) {
-        reply.map(2);
-        reply.bulk("type");
-        match self {
-            Self::Index(index) => {
-                reply.bulk("index");
-                reply.bulk("spec");
-                reply.map(1);
-                reply.bulk("index");
-                reply.count(index);
-            }
-            Self::Unknown => {
-                reply.bulk("unknown");
-                reply.bulk("spec");
-                reply.map(0);
-            }
-            Self::Word(word, from) => {
-                reply.bulk("keyword");
-                reply.bulk("spec");
-                reply.map(2);
-                reply.bulk("keyword");
-                reply.bulk(word);
-                reply.bulk("startfrom");
-                reply.count(from);
-            }
-        }
-    }
-}
-
-fn key_specification(
-    flags: KeyFlags,
-    begin: Begin,
-    kind: &str,
-    numbers: &[(&str, i64)],
-    reply: &mut ReplyWriter,
-) {
-    reply.map(3);
-    reply.bulk("flags");
-    words(flags.iter(), reply);
-    reply.bulk("begin_search");
-    begin.write(reply);
-    reply.bulk("find_keys");
-    reply.map(2);
-    reply.bulk("type");
-    reply.bulk(kind);
-    reply.bulk("spec");
-    reply.map(numbers.len());
-    for (name, number) in numbers {
-        reply.bulk(name);
-        reply.integer(*number);
-    }
 }
 
 /// The keys of the command that follows in `args`.
@@ -290,8 +172,7 @@ fn keys_of<'a>(args: Args<'a>) -> Result<(&'static Command, Vec<&'a [u8]>), Repl
         return Err(WRONG_NUMBER);
     }
     let keys: Vec<&[u8]> = spec.keys.positions(inner).filter_map(|at| inner.get(at)).collect();
-    let may_have_none =
-        matches!(command.name.as_str(), "EVAL" | "EVALSHA" | "EVALSHA_RO" | "EVAL_RO" | "FCALL" | "FCALL_RO");
+    let may_have_none = spec.flags.has(Flags::NO_MANDATORY_KEYS);
     if keys.is_empty() && !may_have_none { Err(WRONG_ARGUMENTS) } else { Ok((command, keys)) }
 }
 
@@ -321,9 +202,9 @@ fn list(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
     let mut wanted: Box<dyn Fn(&Command) -> bool> = Box::new(|_| true);
     if cursor.word("FILTERBY") {
         wanted = if cursor.word("MODULE") {
-            // There are no modules, so no command is of this one.
-            cursor.required()?;
-            Box::new(|_| false)
+            let name = cursor.required()?;
+            let found = module::BUILT_IN.iter().find(|module| module.name.as_bytes() == name);
+            Box::new(move |command| found.is_some_and(|module| module.has(command)))
         } else if cursor.word("ACLCAT") {
             let category = cursor.required()?;
             Box::new(move |command| {

@@ -14,6 +14,8 @@ mod tls;
 mod unsupported;
 pub(super) mod values;
 
+pub use unsupported::IgnoredValues;
+
 use crate::admin::Context;
 use crate::admin::Handler;
 use crate::admin::NodeState;
@@ -39,6 +41,7 @@ use crate::telemetry::events::config::ConfigChanged;
 use crate::tls::State;
 use crate::value::glob;
 use parameters::Parameter;
+use unsupported::IGNORED;
 use unsupported::UNSUPPORTED;
 use unsupported::Unsupported;
 use values::Apply;
@@ -110,6 +113,8 @@ enum Known {
     Real(&'static Parameter),
     /// A parameter of Redis that has one value here.
     Unsupported(&'static Unsupported),
+    /// A tuning parameter of Redis that has no effect here.
+    Ignored(&'static Unsupported),
     /// A part of our own configuration, with its value.
     Own(String, String),
 }
@@ -118,7 +123,7 @@ impl Known {
     fn name(&self) -> &str {
         match self {
             Self::Real(parameter) => parameter.name,
-            Self::Unsupported(unsupported) => unsupported.name,
+            Self::Unsupported(unsupported) | Self::Ignored(unsupported) => unsupported.name,
             Self::Own(name, _) => name,
         }
     }
@@ -127,6 +132,7 @@ impl Known {
         match self {
             Self::Real(parameter) => (parameter.get)(node),
             Self::Unsupported(unsupported) => unsupported.value.to_owned(),
+            Self::Ignored(parameter) => node.ignored_parameters.get(parameter),
             Self::Own(_, value) => value.clone(),
         }
     }
@@ -135,7 +141,7 @@ impl Known {
     fn is_fixed(&self) -> bool {
         match self {
             Self::Real(parameter) => matches!(parameter.change, parameters::Change::Fixed),
-            Self::Unsupported(unsupported) => !unsupported.is_settable(),
+            Self::Unsupported(unsupported) | Self::Ignored(unsupported) => !unsupported.is_settable(),
             Self::Own(..) => true,
         }
     }
@@ -153,6 +159,7 @@ impl Known {
                 encrypt(text).map(Step::Encrypt)
             }
             Self::Unsupported(unsupported) => unsupported.check(text).map(Step::Apply),
+            Self::Ignored(parameter) => node.ignored_parameters.set(parameter, text).map(Step::Apply),
             Self::Real(_) | Self::Own(..) => Ok(Step::Apply(Box::new(|| ()))),
         }
     }
@@ -164,7 +171,10 @@ impl Known {
         let unsupported =
             || UNSUPPORTED.iter().find(|unsupported| named(unsupported.name)).map(Self::Unsupported);
         let own = || own(node).into_iter().find(|(known, _)| named(known));
-        real.or_else(unsupported).or_else(|| own().map(|(name, value)| Self::Own(name, value)))
+        let ignored = || IGNORED.iter().find(|parameter| named(parameter.name)).map(Self::Ignored);
+        real.or_else(unsupported)
+            .or_else(ignored)
+            .or_else(|| own().map(|(name, value)| Self::Own(name, value)))
     }
 }
 
@@ -182,6 +192,7 @@ fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
         .iter()
         .filter(|unsupported| wanted(unsupported.name) && (!unsupported.hidden || called(unsupported.name)));
     let mut found: Vec<Known> = real.chain(unsupported.map(Known::Unsupported)).collect();
+    found.extend(IGNORED.iter().filter(|parameter| wanted(parameter.name)).map(Known::Ignored));
     if patterns.iter().any(may_mean_own) {
         let own = own(node).into_iter().filter(|(name, _)| wanted(name));
         found.extend(own.map(|(name, value)| Known::Own(name, value)));

@@ -5,6 +5,7 @@ use crate::admin::Handler;
 use crate::admin::NodeState;
 use crate::admin::Outcome;
 use crate::admin::client;
+use crate::admin::module;
 use crate::client::Session;
 use crate::client::session::ReplyMode;
 use crate::command::Flow;
@@ -15,7 +16,6 @@ use crate::command::error;
 use crate::command::spec::Flags;
 use crate::command::spec::SessionCommand;
 use crate::command::spec::Spec;
-use crate::engine::version::COMPATIBLE_REDIS_VERSION;
 use crate::pubsub::broker::Subscriptions;
 use crate::resp::Args;
 use crate::resp::Protocol;
@@ -165,7 +165,7 @@ fn greet(session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
     reply.bulk("server");
     reply.bulk("redis");
     reply.bulk("version");
-    reply.bulk(COMPATIBLE_REDIS_VERSION);
+    reply.bulk(node.config.node.redis_version.to_string());
     reply.bulk("proto");
     reply.integer(session.protocol().number());
     reply.bulk("id");
@@ -175,7 +175,7 @@ fn greet(session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
     reply.bulk("role");
     reply.bulk(if node.registry.following().is_active() { "replica" } else { "master" });
     reply.bulk("modules");
-    reply.array(0);
+    module::write_list(reply);
 }
 
 fn ping(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {

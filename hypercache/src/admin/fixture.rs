@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 use crate::accounting::Accounting;
 use crate::admin::NodeState;
 use crate::admin::Statistics;
+use crate::admin::config::IgnoredValues;
 use crate::admin::config::shared::SharedSettings;
 use crate::admin::io_threads::IoThreads;
 use crate::client::Client;
@@ -25,6 +26,7 @@ use crate::command::Flow;
 use crate::command::table::table;
 use crate::config;
 use crate::config::Config;
+use crate::config::RedisVersion;
 use crate::diagnostics::Diagnostics;
 use crate::durability::Durability;
 use crate::engine::Disposal;
@@ -82,7 +84,10 @@ fn replication_dependencies(
         registry: Arc::clone(registry),
         durability: Arc::clone(durability),
         waiters: Arc::default(),
-        scripting: Arc::new(Scripting::new(Arc::clone(registry), 0).expect("Lua states can be made")),
+        scripting: Arc::new(
+            Scripting::new(Arc::clone(registry), 0, RedisVersion::IMPLEMENTED)
+                .expect("Lua states can be made"),
+        ),
         telemetry: telemetry.clone(),
         cluster: None,
     }
@@ -185,6 +190,7 @@ impl Fixture {
             disposal,
             router: None,
             statistics: Statistics::default(),
+            ignored_parameters: IgnoredValues::default(),
             shared_settings: SharedSettings::default(),
             diagnostics,
             config,

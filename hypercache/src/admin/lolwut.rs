@@ -9,7 +9,6 @@ use crate::command::Flow;
 use crate::command::args::Cursor;
 use crate::command::spec::Flags;
 use crate::command::spec::Spec;
-use crate::engine::version::COMPATIBLE_REDIS_VERSION;
 use crate::engine::version::VERSION;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
@@ -17,21 +16,21 @@ use crate::resp::ReplyWriter;
 /// The table entries.
 pub const COMMANDS: &[Spec] = &[Spec::node("LOLWUT", -1, &Handler::new(lolwut))
     .with(Flags::HTTP)
+    .without(Flags::LOADING.and(Flags::STALE))
     .with(Flags::READONLY.and(Flags::FAST))
     .doc("5.0.0", "Displays computer art and the server's version.", "[VERSION version]", "O(1)")];
 
 /// `LOLWUT`: a rose curve, its petals chosen by `VERSION`, and the version of the server.
-fn lolwut(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+fn lolwut(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let mut cursor = Cursor::at(args, 1);
     let mut petals = PETALS_DEFAULT;
     if cursor.word("VERSION") {
         petals = cursor.integer()?.clamp(1, PETALS_MAX);
     }
     cursor.end()?;
+    let redis_version = cx.node.config.node.redis_version;
     let mut text = rose(petals);
-    text.push_str(&format!(
-        "\nHyperCache ver. {VERSION} (Redis ver. {COMPATIBLE_REDIS_VERSION} compatible)\n"
-    ));
+    text.push_str(&format!("\nHyperCache ver. {VERSION} (Redis ver. {redis_version} compatible)\n"));
     reply.verbatim("txt", &text);
     Ok(Flow::Continue)
 }
@@ -78,7 +77,7 @@ mod tests {
     #[test]
     fn lolwut_ends_with_the_versions() {
         let mut fixture = Fixture::new();
-        let end = format!("\n\nHyperCache ver. {VERSION} (Redis ver. 7.2.4 compatible)\n");
+        let end = format!("\n\nHyperCache ver. {VERSION} (Redis ver. 8.8.0 compatible)\n");
         assert!(fixture.text("LOLWUT").ends_with(&end));
         assert!(fixture.text("LOLWUT VERSION 99999").ends_with(&end));
         assert_ne!(fixture.text("LOLWUT VERSION 3"), fixture.text("LOLWUT VERSION 4"));

@@ -26,13 +26,13 @@ use crate::resp::ReplyWriter;
 
 /// The table entries.
 pub const COMMANDS: &[Spec] = &[
-    saving("BGREWRITEAOF", 1, &Handler::new(background_rewrite_aof)).doc(
+    saving("BGREWRITEAOF", 1, &Handler::new(background_rewrite_aof)).with(Flags::NO_ASYNC_LOADING).doc(
         "1.0.0",
         "Writes a snapshot of all data in the background and removes the WAL segments that it covers.",
         "",
         "O(1)",
     ),
-    saving("BGSAVE", -1, &Handler::new(background_save)).doc(
+    saving("BGSAVE", -1, &Handler::new(background_save)).with(Flags::NO_ASYNC_LOADING).doc(
         "1.0.0",
         "Writes a snapshot of all data in the background. Fails if persistence is disabled.",
         "[SCHEDULE]",
@@ -48,7 +48,7 @@ pub const COMMANDS: &[Spec] = &[
             "",
             "O(1)",
         ),
-    saving("SAVE", 1, &Handler::new(save)).with(Flags::NO_MULTI).doc(
+    saving("SAVE", 1, &Handler::new(save)).with(Flags::NO_ASYNC_LOADING).with(Flags::NO_MULTI).doc(
         "1.0.0",
         "Writes a snapshot of all data and replies when it is on disk, without blocking other \
          clients. Fails if persistence is disabled.",

@@ -25,40 +25,39 @@ use crate::store::feed::Position;
 const REPLICA_OF: &str = "Replaces all data by that of a Redis or Valkey primary and follows it, or stops following and accepts writes.";
 
 /// The table entries.
-pub const COMMANDS: &[Spec] = &[
-    admin("PSYNC", -3, &Handler::new(psync)).with(Flags::NO_MULTI).doc(
-        "2.8.0",
-        "Starts or continues the replication stream of a Redis replica.",
-        "replicationid offset",
-        "O(N) where N is the size of all data, for a full sync",
-    ),
-    admin("REPLCONF", -1, &Handler::new(configure))
-        .with(Flags::LOADING.and(Flags::STALE).and(Flags::ALLOW_BUSY))
-        .doc(
-            "3.0.0",
-            "Configures the connection of a Redis replica.",
-            "[option value [option value ...]]",
+pub const COMMANDS: &[Spec] =
+    &[
+        admin("PSYNC", -3, &Handler::new(psync)).with(Flags::NO_ASYNC_LOADING).with(Flags::NO_MULTI).doc(
+            "2.8.0",
+            "Starts or continues the replication stream of a Redis replica.",
+            "replicationid offset",
+            "O(N) where N is the size of all data, for a full sync",
+        ),
+        admin("REPLCONF", -1, &Handler::new(configure))
+            .with(Flags::LOADING.and(Flags::STALE).and(Flags::ALLOW_BUSY))
+            .doc(
+                "3.0.0",
+                "Configures the connection of a Redis replica.",
+                "[option value [option value ...]]",
+                "O(1)",
+            ),
+        admin("REPLICAOF", 3, &Handler::new(replica_of))
+            .with(Flags::NO_ASYNC_LOADING)
+            .with(Flags::STALE)
+            .doc("5.0.0", REPLICA_OF, "<host port | NO ONE>", "O(1)"),
+        admin("SLAVEOF", 3, &Handler::new(replica_of)).with(Flags::NO_ASYNC_LOADING).with(Flags::STALE).doc(
+            "1.0.0",
+            REPLICA_OF,
+            "<host port | NO ONE>",
             "O(1)",
         ),
-    admin("REPLICAOF", 3, &Handler::new(replica_of)).with(Flags::STALE).doc(
-        "5.0.0",
-        REPLICA_OF,
-        "<host port | NO ONE>",
-        "O(1)",
-    ),
-    admin("SLAVEOF", 3, &Handler::new(replica_of)).with(Flags::STALE).doc(
-        "1.0.0",
-        REPLICA_OF,
-        "<host port | NO ONE>",
-        "O(1)",
-    ),
-    admin("SYNC", 1, &Handler::new(sync)).with(Flags::NO_MULTI).doc(
-        "1.0.0",
-        "Sends an RDB file of all data, followed by the replication stream.",
-        "",
-        "O(N) where N is the size of all data",
-    ),
-];
+        admin("SYNC", 1, &Handler::new(sync)).with(Flags::NO_ASYNC_LOADING).with(Flags::NO_MULTI).doc(
+            "1.0.0",
+            "Sends an RDB file of all data, followed by the replication stream.",
+            "",
+            "O(N) where N is the size of all data",
+        ),
+    ];
 
 const INVALID_PORT: ReplyError = ReplyError::err("Invalid master port");
 const INVALID_HOST: ReplyError = ReplyError::err("Invalid master host");

@@ -55,7 +55,6 @@ pub const COMMANDS: &[Spec] = &[
         ),
     waiting("WAITAOF", 4, &Handler::new(wait_aof))
         .node_tag(NodeCommand::WaitAof)
-        .with(Flags::NOSCRIPT)
         .route(Route::Holders(Merge::Least))
         .doc(
             "7.2.0",
@@ -76,6 +75,7 @@ const fn waiting(name: &'static str, arity: i16, handler: &'static Handler) -> S
     Spec::node(name, arity, handler)
         .without(Flags::LOADING.and(Flags::STALE))
         .group(Group::Generic)
+        .without_group_category()
         .category("connection")
 }
 

@@ -21,6 +21,7 @@ pub const COMMANDS: &[Spec] = &[
     Spec::node("ROLE", 1, &Handler::new(role))
         .with(Flags::HTTP)
         .with(Flags::FAST.and(Flags::NOSCRIPT))
+        .category("admin")
         .dangerous()
         .doc("2.8.12", "Returns the replication role.", "", "O(1)"),
     Spec::node("SHUTDOWN", -1, &Handler::new(shutdown))

@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 
 use crate::accounting::Accounting;
 use crate::admin::Statistics;
+use crate::admin::config::IgnoredValues;
 use crate::admin::config::shared::SharedSettings;
 use crate::admin::io_threads::IoThreads;
 use crate::admin::statistics::Counts;
@@ -65,6 +66,8 @@ pub struct NodeState {
     pub settings: Arc<Settings>,
     /// The settings that `CONFIG SET` changes on all nodes of a cluster.
     pub shared_settings: SharedSettings,
+    /// The values of the `CONFIG` parameters that have no effect.
+    pub ignored_parameters: IgnoredValues,
     /// Holds commands back.
     pub pause: Arc<Pause>,
     /// How connections are encrypted.

@@ -42,7 +42,7 @@ fn row(command: &Command) -> String {
     let name = command.name.replace('|', " ");
     let usage = format!("{name} {}", spec.syntax);
     let categories = spec.categories().into_iter().map(|category| format!("@{category}"));
-    let flags: Vec<String> = spec.flags.names().map(str::to_owned).chain(categories).collect();
+    let flags: Vec<String> = spec.reported_flags().names().map(str::to_owned).chain(categories).collect();
     format!(
         "| `{}` | {} | {} | {} | {} | {} |",
         cell(usage.trim_end()),

@@ -49,6 +49,9 @@ impl ReplyError {
             beginning.push_str(&format!("'{}' ", shown(argument, UNKNOWN_SHOWN_MAX - beginning.len())));
         }
         let name = shown(args.get(0).unwrap_or_default(), UNKNOWN_SHOWN_MAX);
+        if args.len() < 2 {
+            return Self::text(format!("unknown command '{name}'"));
+        }
         Self::text(format!("unknown command '{name}', with args beginning with: {beginning}"))
     }
 

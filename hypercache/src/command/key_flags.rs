@@ -21,6 +21,7 @@ const CREATE: KeyFlags = &["OW", "insert"];
 const REMOVE: KeyFlags = &["RM", "delete"];
 /// The arguments decide.
 const VARIABLE: KeyFlags = &["RW", "access", "update", "variable_flags"];
+const VARIABLE_DELETE: KeyFlags = &["RW", "delete", "variable_flags"];
 /// Named as a key is, for where it belongs in a cluster.
 const NO_KEY: KeyFlags = &["not_key"];
 
@@ -45,27 +46,31 @@ pub fn of(command: &Command) -> &'static [KeyFlags] {
         | "SADD"
         | "XGROUP|CREATE"
         | "XGROUP|CREATECONSUMER" => &[INSERT],
-        "EXPIRE" | "EXPIREAT" | "GEOADD" | "HMSET" | "HSET" | "LSET" | "PERSIST" | "PEXPIRE"
-        | "PEXPIREAT" | "SETRANGE" | "XACK" | "XADD" | "XCLAIM" | "XGROUP|SETID" | "XSETID" | "ZADD" => {
-            &[UPDATE]
-        }
-        "HDEL" | "LREM" | "LTRIM" | "SREM" | "XAUTOCLAIM" | "XDEL" | "XGROUP|DELCONSUMER"
+        "EXPIRE" | "EXPIREAT" | "GEOADD" | "HEXPIRE" | "HEXPIREAT" | "HMSET" | "HPERSIST" | "HPEXPIRE"
+        | "HPEXPIREAT" | "HSET" | "HSETEX" | "LSET" | "PERSIST" | "PEXPIRE" | "PEXPIREAT" | "SETRANGE"
+        | "XACK" | "XADD" | "XCFGSET" | "XCLAIM" | "XGROUP|SETID" | "XIDMPRECORD" | "XNACK" | "XSETID"
+        | "ZADD" => &[UPDATE],
+        "HDEL" | "LREM" | "LTRIM" | "SREM" | "XAUTOCLAIM" | "XDEL" | "XDELEX" | "XGROUP|DELCONSUMER"
         | "XGROUP|DESTROY" | "XTRIM" | "ZREM" | "ZREMRANGEBYLEX" | "ZREMRANGEBYRANK" | "ZREMRANGEBYSCORE" => {
             &[DELETE]
         }
-        "BLMPOP" | "BLPOP" | "BRPOP" | "BZMPOP" | "BZPOPMAX" | "BZPOPMIN" | "GETDEL" | "LMPOP" | "LPOP"
-        | "MIGRATE" | "RPOP" | "SPOP" | "ZMPOP" | "ZPOPMAX" | "ZPOPMIN" => &[READ_AND_DELETE],
+        "BLMPOP" | "BLPOP" | "BRPOP" | "BZMPOP" | "BZPOPMAX" | "BZPOPMIN" | "GETDEL" | "HGETDEL"
+        | "LMPOP" | "LPOP" | "MIGRATE" | "RPOP" | "SPOP" | "ZMPOP" | "ZPOPMAX" | "ZPOPMIN" => {
+            &[READ_AND_DELETE]
+        }
         "BLMOVE" | "BRPOPLPUSH" | "LMOVE" | "RPOPLPUSH" | "SMOVE" => &[READ_AND_DELETE, INSERT],
-        "MSET" | "PSETEX" | "RESTORE" | "SETEX" => &[OVERWRITE],
+        "MSET" | "MSETEX" | "PSETEX" | "RESTORE" | "SETEX" => &[OVERWRITE],
         "MSETNX" | "SETNX" => &[CREATE],
-        "DEL" | "UNLINK" => &[REMOVE],
+        "DEL" | "DELIFEQ" | "UNLINK" => &[REMOVE],
         "RENAME" => &[READ_AND_DELETE, OVERWRITE],
         "RENAMENX" => &[READ_AND_DELETE, CREATE],
-        "BITOP" | "GEOSEARCHSTORE" | "SDIFFSTORE" | "SUNIONSTORE" | "ZDIFFSTORE" | "ZINTERSTORE"
-        | "ZRANGESTORE" | "ZUNIONSTORE" => &[OVERWRITE, READ],
-        "SINTERSTORE" => &[UPDATE, READ],
+        "BITOP" | "GEOSEARCHSTORE" | "SDIFFSTORE" | "SINTERSTORE" | "SUNIONSTORE" | "ZDIFFSTORE"
+        | "ZINTERSTORE" | "ZRANGESTORE" | "ZUNIONSTORE" => &[OVERWRITE, READ],
         "PFMERGE" => &[READ_AND_INSERT, READ],
         "COPY" | "GEORADIUS" | "GEORADIUSBYMEMBER" | "SORT" => &[READ, OVERWRITE],
+        "CMS.MERGE" | "TDIGEST.MERGE" => &[READ_AND_UPDATE, READ],
+        "DELEX" => &[VARIABLE_DELETE],
+        "XACKDEL" => &[&["RW", "update", "delete"]],
         "XREADGROUP" => &[READ],
         _ if command.spec.flags.has(Flags::WRITE) => &[READ_AND_UPDATE],
         _ => &[READ],
@@ -76,13 +81,18 @@ pub fn of(command: &Command) -> &'static [KeyFlags] {
 pub fn of_key(command: &Command, args: Args<'_>, index: usize) -> KeyFlags {
     let all = of(command);
     let flags = all[index.min(all.len() - 1)];
-    if flags != VARIABLE {
+    if flags != VARIABLE && flags != VARIABLE_DELETE {
         return flags;
     }
     // From the options on: the value of `SET` may be any word.
     let says = |from: usize, word: &[u8]| args.from(from).iter().any(|said| said.eq_ignore_ascii_case(word));
+    let compares = |from| ["IFEQ", "IFNE", "IFDEQ", "IFDNE"].iter().any(|word| says(from, word.as_bytes()));
     match command.name.as_str() {
-        "SET" if !says(3, b"GET") => OVERWRITE,
+        "DELEX" if compares(2) => DELETE,
+        "DELEX" => REMOVE,
+        "SET" if says(3, b"GET") => READ_AND_UPDATE,
+        "SET" if compares(3) => UPDATE,
+        "SET" => OVERWRITE,
         "BITFIELD" if !says(2, b"SET") && !says(2, b"INCRBY") => READ,
         _ => READ_AND_UPDATE,
     }

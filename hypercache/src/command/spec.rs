@@ -66,6 +66,7 @@ pub enum ScriptCommand {
     ScriptFlush,
     ScriptKill,
     ScriptLoad,
+    ScriptShow,
 }
 
 impl ScriptCommand {
@@ -127,6 +128,8 @@ pub struct Spec {
     pub roams: Option<Roams>,
     /// ACL categories beside those that follow from the rest.
     pub categories: [Option<&'static str>; 3],
+    /// Whether it is in the ACL category of its group.
+    pub has_group_category: bool,
     /// Whether it is one of those that can do harm.
     pub dangerous: bool,
 }
@@ -150,6 +153,7 @@ impl Spec {
             other_store: None,
             roams: None,
             categories: [None; 3],
+            has_group_category: true,
             dangerous: false,
         }
     }
@@ -176,7 +180,7 @@ impl Spec {
 
     /// A command with subcommands.
     pub const fn container(name: &'static str, group: Group, subcommands: &'static [Spec]) -> Self {
-        Self::new(name, -2, group, Run::Container).subcommands(subcommands)
+        Self::new(name, -2, group, Run::Container).subcommands(subcommands).without_group_category()
     }
 
     /// What stands for names that are no command.
@@ -242,6 +246,12 @@ impl Spec {
         self
     }
 
+    /// Takes it out of the ACL category of its group.
+    pub const fn without_group_category(mut self) -> Self {
+        self.has_group_category = false;
+        self
+    }
+
     /// Marks it as one that can do harm.
     pub const fn dangerous(mut self) -> Self {
         self.dangerous = true;
@@ -285,14 +295,25 @@ impl Spec {
         self.roams.is_some_and(|roams| roams(args))
     }
 
+    /// The flags that clients see. Internally, `BLOCKING` marks only the commands that wait for keys.
+    pub fn reported_flags(&self) -> Flags {
+        match self.run {
+            Run::Node(NodeCommand::Wait | NodeCommand::WaitAof) => self.flags.and(Flags::BLOCKING),
+            _ => self.flags,
+        }
+    }
+
     /// Names of its ACL categories, without `@`.
     pub fn categories(&self) -> Vec<&'static str> {
-        let speed = if self.flags.has(Flags::FAST) { "fast" } else { "slow" };
-        let when = |flag: Flags, name: &'static str| self.flags.has(flag).then_some(name);
-        let dangerous = (self.dangerous || self.flags.has(Flags::ADMIN)).then_some("dangerous");
-        let own = [self.group.category()].into_iter().chain(self.categories);
+        let flags = self.reported_flags();
+        let speed = if flags.has(Flags::FAST) { "fast" } else { "slow" };
+        let when = |flag: Flags, name: &'static str| flags.has(flag).then_some(name);
+        let dangerous = (self.dangerous || flags.has(Flags::ADMIN)).then_some("dangerous");
+        let own =
+            [self.group.category().filter(|_| self.has_group_category)].into_iter().chain(self.categories);
         let found = [
-            when(Flags::READONLY, "read"),
+            // Permission to read does not include permission to run scripts.
+            when(Flags::READONLY, "read").filter(|_| self.group != Group::Scripting),
             when(Flags::WRITE, "write"),
             when(Flags::ADMIN, "admin"),
             dangerous,

@@ -14,7 +14,6 @@ use serde_json::json;
 use crate::cluster::ClusterMap;
 use crate::cluster::map;
 use crate::cluster::map::PartitionId;
-use crate::engine::version::COMPATIBLE_REDIS_VERSION;
 use crate::engine::version::VERSION;
 use crate::http::HttpState;
 use crate::http::cluster;
@@ -44,7 +43,7 @@ pub(super) fn report(state: &HttpState) -> (bool, Value) {
         "status": status,
         "node": state.node,
         "version": VERSION,
-        "redis_version": COMPATIBLE_REDIS_VERSION,
+        "redis_version": state.redis_version.to_string(),
         "uptime_seconds": state.started.elapsed().as_secs(),
         "stores": state.registry.named().map(|store| store.name()).collect::<Vec<_>>(),
         "checks": { "ready": ready, "stores_at_their_limit": full },

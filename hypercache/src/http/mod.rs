@@ -66,6 +66,7 @@ use crate::client::Clients;
 use crate::client::pause::Pause;
 use crate::client::settings::Settings;
 use crate::cluster::Cluster;
+use crate::config::RedisVersion;
 use crate::diagnostics::Diagnostics;
 use crate::durability::Durability;
 use crate::engine::Executor;
@@ -79,6 +80,8 @@ use crate::tls::Tls;
 pub struct HttpState {
     /// Name of the node.
     pub node: String,
+    /// The Redis version that the node reports.
+    pub redis_version: RedisVersion,
     /// Runs the commands.
     pub executor: Arc<dyn Executor>,
     /// The stores.

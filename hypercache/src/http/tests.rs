@@ -34,6 +34,7 @@ use tower::ServiceExt;
 use super::*;
 use crate::command::table::table;
 use crate::config::Config;
+use crate::config::RedisVersion;
 use crate::config::Secret;
 use crate::config::Store as StoreRules;
 use crate::diagnostics::Diagnostics;
@@ -113,6 +114,7 @@ impl Bench {
             insight: Insight::fixture((&registry, &Arc::default()), &diagnostics, &telemetry),
             tls: Arc::default(),
             node: "node-1".to_owned(),
+            redis_version: RedisVersion::IMPLEMENTED,
             executor: executor.unwrap_or_else(|| {
                 Arc::new(Observed::new(guarded, telemetry.clone(), Arc::clone(&diagnostics)))
             }),

@@ -12,6 +12,7 @@ use crate::accounting::Accounting;
 use crate::admin::NodeState;
 use crate::admin::Statistics;
 use crate::admin::client;
+use crate::admin::config::IgnoredValues;
 use crate::admin::config::shared::SharedSettings;
 use crate::admin::io_threads::IoThreads;
 use crate::client::Clients;
@@ -78,7 +79,7 @@ impl Parts {
             registry.with_wal_partitions(membership.map_or(config.cluster.partitions, |_| partitions));
         let registry = Arc::new(registry.under(config.node.memory_limit.resolve()));
         let broker = Arc::<Broker>::default();
-        let scripting = Scripting::new(Arc::clone(&registry), 0)
+        let scripting = Scripting::new(Arc::clone(&registry), 0, config.node.redis_version)
             .map_err(|error| NodeError::Scripts(error.to_string()))?;
         let scripting = Arc::new(scripting);
         broker.set_subscriptions_max(config.network.max_subscriptions);
@@ -123,6 +124,7 @@ impl Parts {
             stop,
             router,
             statistics: Statistics::default(),
+            ignored_parameters: IgnoredValues::default(),
             shared_settings: SharedSettings::default(),
             diagnostics,
             cluster: dependencies.cluster.clone(),
@@ -159,7 +161,7 @@ fn insight(
 /// The users of the configuration and of the ACL file.
 fn authenticator(config: &Config, registry: &Arc<Registry>) -> Result<Authenticator, String> {
     let authenticator = Authenticator::new(config.security.requirepass.clone())
-        .describing(client::line)
+        .describing(client::line_for(config.node.redis_version))
         .with_allowed_hosts(config.security.allowed_hosts.clone())
         .over(Arc::clone(registry))
         .with_users(configured::accounts(config)?, configured::all_channels(config))
@@ -177,6 +179,7 @@ fn http_state(
 ) -> HttpState {
     HttpState {
         node: state.config.node.id.clone(),
+        redis_version: state.config.node.redis_version,
         executor: Arc::clone(executor),
         registry: Arc::clone(&state.registry),
         clients: Arc::clone(&state.clients),

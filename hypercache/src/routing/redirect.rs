@@ -12,6 +12,14 @@ use crate::routing::plan::is_publish;
 use crate::telemetry::catalogue;
 
 impl Router {
+    /// Whether the cluster port redirects commands on this store. Otherwise it forwards them, like the ordinary port.
+    pub fn redirects(&self, store: usize) -> bool {
+        let stores = self.registry.get(store).zip(self.registry.get(0));
+        stores.is_some_and(|(store, default)| {
+            !store.keyspace().by_session() && store.group() == default.group()
+        })
+    }
+
     /// Whether this node answers a command for a client of the cluster port; none where it is forwarded as for others: messages,
     /// keys that live by session, whose slots clients cannot know, and stores whose keys other nodes have than those of the default store,
     /// which alone clients learn about.
@@ -26,8 +34,8 @@ impl Router {
     ) -> Option<Result<(), ReplyError>> {
         let spec = call.command.spec;
         let found = self.registry.get(store)?;
-        let group = self.registry.get(0)?.group();
-        if is_publish(call.command) || found.keyspace().by_session() || found.group() != group {
+        let group = found.group();
+        if is_publish(call.command) || !self.redirects(store) {
             return None;
         }
         if !spec.answered_by_keys() {

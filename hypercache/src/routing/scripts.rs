@@ -102,11 +102,11 @@ impl ScriptSources {
     }
 }
 
-/// The well-formed digests in an `EVALSHA`, `EVALSHA_RO` or `SCRIPT EXISTS`.
+/// The well-formed digests in an `EVALSHA`, `EVALSHA_RO`, `SCRIPT EXISTS` or `SCRIPT SHOW`.
 pub fn digests<'a>(command: &Command, args: Args<'a>) -> impl Iterator<Item = Digest> + use<'a> {
     let positions = match command.spec.run {
         Run::Script(ScriptCommand::EvalSha | ScriptCommand::EvalShaRo) => 1..2,
-        Run::Script(ScriptCommand::ScriptExists) => 2..args.len(),
+        Run::Script(ScriptCommand::ScriptExists | ScriptCommand::ScriptShow) => 2..args.len(),
         _ => 0..0,
     };
     positions.filter_map(move |at| parse(args.get(at)?))

@@ -43,11 +43,11 @@ pub fn uses_store(command: &Command) -> bool {
 
 /// Whether a command uses no store, but is best run by an unsharded store's leader if it is part of a transaction.
 pub fn prefers_leader(command: &Command) -> bool {
-    use ScriptCommand::{ScriptExists, ScriptFlush, ScriptLoad};
+    use ScriptCommand::{ScriptExists, ScriptFlush, ScriptLoad, ScriptShow};
     is_publish(command)
         || matches!(
             command.spec.run,
-            Run::Script(ScriptExists | ScriptFlush | ScriptLoad)
+            Run::Script(ScriptExists | ScriptFlush | ScriptLoad | ScriptShow)
                 | Run::Node(NodeCommand::Wait | NodeCommand::WaitAof)
         )
 }
@@ -144,7 +144,9 @@ impl Planner<'_> {
         let is_here = Some(leader) == self.me;
         if matches!(
             call.command.spec.run,
-            Run::Script(ScriptCommand::ScriptExists | ScriptCommand::FunctionStats)
+            Run::Script(
+                ScriptCommand::ScriptExists | ScriptCommand::ScriptShow | ScriptCommand::FunctionStats
+            )
         ) {
             return Some(if is_here {
                 Plan::Here

@@ -12,6 +12,7 @@ use crate::budget;
 use crate::budget::BUDGET;
 use crate::budget::Purpose;
 use crate::command::error::NO_MEMORY;
+use crate::config::RedisVersion;
 use crate::resp::Args;
 use crate::resp::OwnedArgs;
 use crate::resp::Protocol;
@@ -28,9 +29,8 @@ use crate::telemetry::events::script::ScriptLogged;
 use crate::telemetry::events::script::ScriptLoggedDetail;
 use crate::telemetry::events::script::ScriptWarned;
 
-/// The version whose semantics scripts find, and the same as a number: a byte each for major, minor and patch.
-const VERSION: &str = "7.2.6";
-const VERSION_NUMBER: u32 = 0x0007_0206;
+/// The Valkey version whose scripting API is implemented.
+const VALKEY_VERSION: RedisVersion = RedisVersion(9, 1, 0);
 
 /// What a script asks the node for while it runs.
 pub trait Host {
@@ -121,7 +121,7 @@ fn check_command_size(args: &Arguments<'_, '_>) -> Result<()> {
 }
 
 /// The table, for scripts and functions alike.
-pub fn open(lua: &Lua, exchange: &Rc<RefCell<Exchange>>) -> Result<Table> {
+pub fn open(lua: &Lua, exchange: &Rc<RefCell<Exchange>>, version: RedisVersion) -> Result<Table> {
     let table = lua.create_table()?;
     let own = Rc::clone(exchange);
     add(lua, &table, "call", move |args| call(&mut own.borrow_mut(), args))?;
@@ -132,7 +132,7 @@ pub fn open(lua: &Lua, exchange: &Rc<RefCell<Exchange>>) -> Result<Table> {
             _ => Err(error),
         })
     })?;
-    log_and_version(lua, &table)?;
+    log_and_version(lua, &table, version)?;
     add(lua, &table, "sha1hex", |args| {
         if args.len() != 1 {
             return Err(fault::reply("ERR wrong number of arguments"));
@@ -172,13 +172,16 @@ pub fn debugging(lua: &Lua, table: &Table) -> Result<()> {
 }
 
 /// The functions and constants that libraries find already while they are loaded.
-pub fn log_and_version(lua: &Lua, table: &Table) -> Result<()> {
+pub fn log_and_version(lua: &Lua, table: &Table, version: RedisVersion) -> Result<()> {
     add(lua, table, "log", log)?;
     for (name, level) in [("LOG_DEBUG", 0), ("LOG_VERBOSE", 1), ("LOG_NOTICE", 2), ("LOG_WARNING", 3)] {
         table.raw_set(name, level)?;
     }
-    table.raw_set("REDIS_VERSION", VERSION)?;
-    table.raw_set("REDIS_VERSION_NUM", VERSION_NUMBER)
+    table.raw_set("SERVER_NAME", "hypercache")?;
+    table.raw_set("VALKEY_VERSION", VALKEY_VERSION.to_string())?;
+    table.raw_set("VALKEY_VERSION_NUM", VALKEY_VERSION.number())?;
+    table.raw_set("REDIS_VERSION", version.to_string())?;
+    table.raw_set("REDIS_VERSION_NUM", version.number())
 }
 
 /// The SHA-1 digest of a text, in lower-case hexadecimal digits.
@@ -263,7 +266,7 @@ fn log(args: &mut Arguments<'_, '_>) -> Result<()> {
         .number(0)
         .ok_or_else(|| fault::reply("ERR First argument must be a number (log level)."))?;
     if !(0.0..4.0).contains(&level) {
-        return Err(fault::reply("ERR Invalid debug level."));
+        return Err(fault::reply("ERR Invalid log level."));
     }
     let (mut parts, mut bytes_left) = (Vec::new(), LOG_BYTES_MAX);
     for index in 1..args.len() {

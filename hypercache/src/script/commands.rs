@@ -19,6 +19,7 @@ use parking_lot::MutexGuard;
 use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::spec::ScriptCommand;
+use crate::config::RedisVersion;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::script::api::Host;
@@ -37,6 +38,8 @@ use crate::value::glob;
 
 /// How long somebody waits for scripts of others before looking again whether one runs for too long.
 const SLICE: Duration = Duration::from_millis(1);
+
+const NOT_CACHED: ReplyError = ReplyError::new("NOSCRIPT", "No matching script.");
 
 /// What a script runs on: it is made ready before, and then serves it.
 pub trait Stage: Host {
@@ -138,8 +141,12 @@ impl Census {
 
 impl Scripting {
     /// None yet; a script has run for too long after `threshold_ms`, never where that is 0.
-    pub fn new(registry: Arc<Registry>, threshold_ms: u64) -> Result<Self, ReplyError> {
-        let running = Arc::new(Running::new(Arc::clone(&registry), threshold_ms));
+    pub fn new(
+        registry: Arc<Registry>,
+        threshold_ms: u64,
+        version: RedisVersion,
+    ) -> Result<Self, ReplyError> {
+        let running = Arc::new(Running::new(Arc::clone(&registry), threshold_ms, version));
         let told = |error: mlua::Error| ReplyError::text(sandbox::message(&error));
         let world = World {
             scripts: Scripts::new(Arc::clone(&running)).map_err(told)?,
@@ -229,6 +236,7 @@ impl Scripting {
                     reply.integer(world.scripts.find(digest).is_some().into());
                 }
             }
+            C::ScriptShow => reply.bulk(&*world.scripts.find(&args[2]).ok_or(NOT_CACHED)?.source),
             C::ScriptFlush => {
                 flush_mode(args, "SCRIPT FLUSH only support SYNC|ASYNC option")?;
                 world.scripts.flush()?;

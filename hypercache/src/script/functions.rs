@@ -105,9 +105,11 @@ impl State {
         let loading = Loading::default();
         let (globals, redis, callbacks) = (lua.create_table()?, lua.create_table()?, lua.create_table()?);
         register::add(lua, &redis, &loading, &callbacks)?;
-        api::log_and_version(lua, &redis)?;
+        api::log_and_version(lua, &redis, running.version)?;
         machine.sandbox().refuse_missing(&redis)?;
-        globals.raw_set("redis", machine.sandbox().freeze(&redis)?)?;
+        let redis = machine.sandbox().freeze(&redis)?;
+        globals.raw_set("server", &redis)?;
+        globals.raw_set("redis", redis)?;
         machine.sandbox().refuse_missing(&globals)?;
         Ok(Self { loading_globals: globals, loading, callbacks, machine })
     }
@@ -122,6 +124,11 @@ impl State {
 }
 
 impl Functions {
+    /// Refuses libraries that use `server` while they load, because a node with an older build could not load them.
+    pub fn hide_server_alias(&self) -> Result<(), ReplyError> {
+        self.state.loading_globals.raw_set("server", Value::Nil).map_err(|error| told(&error))
+    }
+
     /// None yet.
     pub fn new(running: Arc<Running>) -> mlua::Result<Self> {
         Ok(Self { state: State::new(&running)?, running, libraries: BTreeMap::new() })

@@ -67,11 +67,12 @@ impl Machine {
         let sandbox = Sandbox::new(
             move || watch.look(),
             |lua, globals| {
-                let redis = api::open(lua, &exchange)?;
+                let redis = api::open(lua, &exchange, running.version)?;
                 extend(lua, &redis)?;
                 globals.raw_set("redis", redis)
             },
         )?;
+        sandbox.alias("server", "redis")?;
         let running = Arc::clone(running);
         let triggers = HookTriggers::new().every_nth_instruction(INSTRUCTIONS_BETWEEN_LOOKS);
         sandbox.lua().set_global_hook(triggers, move |lua, _| match running.look() {

@@ -1,4 +1,4 @@
-//! Scripts and functions in Lua 5.1, with the semantics of Redis 7.2.
+//! Scripts and functions in Lua 5.1, with the semantics of Redis 8.8.
 //!
 //! `commands` is the way in: it runs one script or function at a time in one of two Lua states, `scripts` for `EVAL` and
 //! `functions` for `FCALL`. A state is a `sandbox` with the libraries of `library` and with `api`, the table `redis`;

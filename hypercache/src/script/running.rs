@@ -13,6 +13,7 @@ use parking_lot::MutexGuard;
 use crate::budget;
 use crate::command::ReplyError;
 use crate::command::spec::Flags;
+use crate::config::RedisVersion;
 use crate::resp::Args;
 use crate::resp::OwnedArgs;
 use crate::script::fault::Fault;
@@ -55,6 +56,8 @@ struct Now {
 
 /// What is running in the node, if anything is.
 pub struct Running {
+    /// The Redis version that scripts see.
+    pub version: RedisVersion,
     registry: Arc<Registry>,
     threshold_ms: AtomicU64,
     now: Mutex<Now>,
@@ -68,7 +71,7 @@ pub struct Running {
 
 impl Running {
     /// Nothing yet; a script has run for too long after `threshold_ms`, never where that is 0.
-    pub fn new(registry: Arc<Registry>, threshold_ms: u64) -> Self {
+    pub fn new(registry: Arc<Registry>, threshold_ms: u64, version: RedisVersion) -> Self {
         let run = Run {
             kind: Overdue::Script,
             name: String::new(),
@@ -77,6 +80,7 @@ impl Running {
             patience: None,
         };
         Self {
+            version,
             registry,
             threshold_ms: threshold_ms.into(),
             now: Mutex::new(Now { activity: Activity::Idle, run }),

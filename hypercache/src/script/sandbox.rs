@@ -140,6 +140,7 @@ impl Sandbox {
         globals.raw_set("bit", library::bit::open(&lua)?)?;
         globals.raw_set("cjson", library::cjson::open(&lua)?)?;
         globals.raw_set("cmsgpack", library::cmsgpack::open(&lua)?)?;
+        globals.raw_set("os", library::os::open(&lua)?)?;
         globals.raw_set("struct", library::structs::open(&lua)?)?;
         extend(&lua, &globals)?;
         let (visible, shown, told) = (lua.create_table()?, lua.create_table()?, lua.create_table()?);
@@ -156,6 +157,11 @@ impl Sandbox {
     /// The state.
     pub fn lua(&self) -> &Lua {
         &self.lua
+    }
+
+    /// Gives the global `name` a second name.
+    pub fn alias(&self, alias: &str, name: &str) -> Result<()> {
+        self.globals.raw_set(alias, self.globals.raw_get::<Value>(name)?)
     }
 
     /// Compiles a script, which finds the globals of the sandbox.

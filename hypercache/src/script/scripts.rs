@@ -22,6 +22,8 @@ use crate::script::track_record::TrackRecord;
 pub struct Script {
     /// The digest of its source.
     pub digest: Arc<str>,
+    /// Its source, including any shebang line.
+    pub source: Arc<[u8]>,
     /// What it says about itself; none where it says nothing, as scripts did before Redis 7.
     pub flags: Option<Flags>,
     /// It has neither loops nor functions of its own, and so comes to its end whatever it does.
@@ -45,7 +47,7 @@ pub struct Scripts {
     functions: Table,
     known: HashMap<Arc<str>, Arc<Script>>,
     /// The same by their sources: to find one there takes less time than to make its digest.
-    by_source: HashMap<Box<[u8]>, Arc<Script>>,
+    by_source: HashMap<Arc<[u8]>, Arc<Script>>,
     source_bytes: usize,
 }
 
@@ -95,6 +97,7 @@ impl Scripts {
         let digest = Arc::<str>::from(api::sha1(source));
         let script = Script {
             digest: Arc::clone(&digest),
+            source: source.into(),
             flags,
             is_straight: is_straight(code),
             record: TrackRecord::default(),
@@ -107,7 +110,7 @@ impl Scripts {
         let script = Arc::new(script);
         // Of two sources with one digest, which can be made on purpose, the first keeps it.
         self.known.entry(digest).or_insert_with(|| Arc::clone(&script));
-        self.by_source.insert(source.into(), Arc::clone(&script));
+        self.by_source.insert(Arc::clone(&script.source), Arc::clone(&script));
         Ok(script)
     }
 

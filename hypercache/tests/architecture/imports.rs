@@ -34,7 +34,7 @@ const MODULES: &[(&str, &str)] = &[
     ("human", ""),
     ("resp_client", "config resp"),
     ("command", "budget keyspace rdb resp store value"),
-    ("script", "budget command keyspace rdb resp store telemetry value"),
+    ("script", "budget command config keyspace rdb resp store telemetry value"),
     ("client", "COMMON persistence"),
     ("pubsub", "COMMON client"),
     ("diagnostics", "COMMON client"),

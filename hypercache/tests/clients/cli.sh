@@ -46,7 +46,7 @@ basics() {
   expect "$version: store 1" '0' cli "$@" -n 1 EXISTS cli:key
   expect "$version: an unknown command" "ERR unknown command 'NOSUCH'*" cli "$@" NOSUCH
   expect "$version: CLIENT INFO" "*resp=${version#RESP}*" cli "$@" CLIENT INFO
-  expect "$version: INFO" '*redis_version:7.2*' cli "$@" INFO server
+  expect "$version: INFO" '*redis_version:8.8*' cli "$@" INFO server
   expect "$version: CONFIG GET" 'databases?16' cli "$@" CONFIG GET databases
   expect "$version: DEL" 1 cli "$@" DEL cli:key
 }

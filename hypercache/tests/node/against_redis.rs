@@ -1,5 +1,10 @@
-//! The same commands to a real Redis and to a node: the same replies, byte for byte where order means something.
+//! Sends the same commands to a node and to a real server, and compares the replies.
+//!
+//! The tests in this module use Redis 7.0. `against_redis_8` and `against_valkey` run the same comparisons with the other
+//! peers. Redis 8.8 is the reference, and `differences` lists where a peer replies differently.
 
+pub mod command_table;
+mod differences;
 mod dump;
 pub mod events;
 mod files;
@@ -7,7 +12,6 @@ pub mod scripts;
 mod streams;
 
 use std::process::Child;
-use std::process::Command;
 use std::process::Stdio;
 use std::time::Instant;
 
@@ -20,6 +24,10 @@ use rand::rngs::StdRng;
 
 use crate::client::Client;
 use crate::client::wire;
+use crate::import::source::Kind;
+use crate::import::source::REDIS_7;
+use crate::import::source::REDIS_8;
+use crate::import::source::VALKEY;
 use crate::process::TestNode;
 use crate::telemetry_support::wait_for;
 
@@ -39,17 +47,18 @@ impl Redis {
 
     /// As `start`, with what a folder has and with more parameters.
     fn start_in(folder: tempfile::TempDir, parameters: &[&str]) -> Self {
-        let program = std::env::var("REDIS_SERVER").unwrap_or_else(|_| "redis-server".to_owned());
-        let version = Command::new(&program).arg("--version").output().map_or_else(
-            |error| error.to_string(),
-            |output| String::from_utf8_lossy(&output.stdout).into_owned(),
-        );
-        assert!(
-            version.contains(" v=7.0."),
-            "this test needs Redis 7.0: set REDIS_SERVER to its path, or pass `--skip against_redis`\n{program}: {version}"
-        );
+        Self::launch(REDIS_7, folder, parameters)
+    }
+
+    /// Starts an empty server of this kind.
+    fn of(peer: Kind) -> Self {
+        Self::launch(peer, tempfile::tempdir().unwrap(), &[])
+    }
+
+    fn launch(peer: Kind, folder: tempfile::TempDir, parameters: &[&str]) -> Self {
         let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let child = Command::new(program)
+        let child = peer
+            .command()
             .current_dir(folder.path())
             .args(["--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--databases", "2", "--port"])
             .arg(address.port().to_string())
@@ -93,7 +102,7 @@ const SCRIPTS: &[(Group, &str)] = &[
 ];
 
 /// Commands of a random conversation.
-const CONVERSATION: usize = 3000;
+pub const CONVERSATION: usize = 3000;
 
 /// Commands whose replies are sets of values or pairs in no order of their own.
 const UNORDERED: &[&str] = &["SMEMBERS", "SINTER", "SUNION", "SDIFF", "KEYS", "HKEYS", "HVALS"];
@@ -229,31 +238,53 @@ fn words(line: &str) -> Vec<Vec<u8>> {
 }
 
 /// A standalone node with two databases.
-fn standalone() -> TestNode {
+pub fn standalone() -> TestNode {
     TestNode::configured("stores: [{ name: default }, { name: other }]\n")
 }
 
 #[test]
 fn every_family_answers_as_redis_does() {
-    compare_families(&standalone(), &[]);
+    compare_families(REDIS_7, &standalone(), &[]);
+}
+
+/// The names and texts of the scripts for commands that Redis 7.0 lacks: every file in the peer's directory.
+fn scripts_only_for(peer: Kind) -> Vec<(String, String)> {
+    let directories = [(REDIS_8, "redis-8"), (VALKEY, "valkey")];
+    let Some((_, directory)) = directories.iter().find(|(kind, _)| kind.mark == peer.mark) else {
+        return Vec::new();
+    };
+    let files =
+        std::fs::read_dir(format!("{}/tests/node/against_redis/{directory}", env!("CARGO_MANIFEST_DIR")));
+    let read = |file: std::fs::DirEntry| {
+        (format!("{directory}/{}", file.file_name().display()), std::fs::read_to_string(file.path()).unwrap())
+    };
+    let mut scripts: Vec<_> = files.unwrap().map(|file| read(file.unwrap())).collect();
+    scripts.sort();
+    scripts
+}
+
+/// The names and texts of all scripts for a peer, except the common ones of the `excluded` groups.
+fn scripts_for(peer: Kind, excluded: &[Group]) -> Vec<(String, String)> {
+    let common = SCRIPTS.iter().filter(|(group, _)| !excluded.contains(group));
+    common
+        .map(|(group, text)| (group.name().to_owned(), (*text).to_owned()))
+        .chain(scripts_only_for(peer))
+        .collect()
 }
 
 /// Compares the replies to all lines of the scripts, except those that begin with one of `skipped`.
-pub fn compare_families(node: &TestNode, skipped: &[&str]) {
-    let redis = Redis::start();
+pub fn compare_families(peer: Kind, node: &TestNode, skipped: &[&str]) {
+    let redis = Redis::of(peer);
     let mut faults = Vec::new();
     for hello in ["HELLO 2", "HELLO 3"] {
-        for (group, script) in SCRIPTS {
+        for (name, script) in scripts_for(peer, &[]) {
             let mut pair = Pair::connect(&redis, node, hello);
             let is_skipped =
                 |line: &str| line.starts_with('#') || skipped.iter().any(|it| line.starts_with(it));
             for line in script.lines().filter(|line| !line.is_empty() && !is_skipped(line)) {
                 let [wanted, got] = pair.ask(&words(line));
-                if wanted != got {
-                    faults.push(format!(
-                        "{hello} {} {line}\n    Redis {wanted:?}\n    node  {got:?}",
-                        group.name()
-                    ));
+                if wanted != got && !differences::in_reply(peer, line) {
+                    faults.push(format!("{hello} {name} {line}\n    peer {wanted:?}\n    node {got:?}"));
                 }
             }
         }
@@ -291,8 +322,8 @@ fn every_family_has_a_script() {
             // Lines of words do not hold programs: `scripts` compares these.
             continue;
         }
-        if matches!(group, Group::Bloom | Group::Cuckoo) {
-            // The Redis that is compared with has no filters: they come with a module.
+        if command.name.contains('.') {
+            // In Redis these commands come with modules, which the peers do not have.
             continue;
         }
         assert!(SCRIPTS.iter().any(|(known, _)| *known == group), "{} has none", group.name());
@@ -338,11 +369,11 @@ fn filled(shape: &str, random: &mut StdRng) -> Vec<Vec<u8>> {
 
 #[test]
 fn long_random_conversations_go_alike() {
-    compare_conversations(&standalone(), CONVERSATION);
+    compare_conversations(REDIS_7, &standalone(), CONVERSATION);
 }
 
-pub fn compare_conversations(node: &TestNode, commands: usize) {
-    let redis = Redis::start();
+pub fn compare_conversations(peer: Kind, node: &TestNode, commands: usize) {
+    let redis = Redis::of(peer);
     // The same one each time, so that a failure is that of a change; others are tried by hand.
     let seed = std::env::var("TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut random = StdRng::seed_from_u64(seed);
@@ -354,6 +385,9 @@ pub fn compare_conversations(node: &TestNode, commands: usize) {
             let parts = filled(shapes[random.random_range(0..shapes.len())], &mut random);
             said.push(parts.iter().map(|part| part.escape_ascii().to_string()).collect::<Vec<_>>().join(" "));
             let [wanted, got] = pair.ask(&parts);
+            if differences::in_reply(peer, &said[said.len() - 1]) {
+                continue;
+            }
             let last = &said[said.len().saturating_sub(50)..];
             assert_eq!(
                 wanted,

@@ -8,6 +8,8 @@ mod telemetry_support;
 
 mod acl;
 mod against_redis;
+mod against_redis_8;
+mod against_valkey;
 mod backup;
 mod blocking;
 mod client;
@@ -47,6 +49,7 @@ mod tls;
 mod told;
 mod tracking;
 mod transactions;
+mod version;
 mod why;
 
 use hypercache::tls::fixture as certificates;

@@ -18,6 +18,7 @@ use super::PersistenceChange;
 use super::PersistenceMode;
 use super::RecoverTo;
 use super::Recovery;
+use super::RedisVersion;
 use super::RequireTls;
 use super::Secret;
 use super::TracingMode;
@@ -63,6 +64,7 @@ section! {
         id: String,
         data_dir: PathBuf,
         memory_limit: MemoryLimit,
+        redis_version: RedisVersion,
     }
 }
 

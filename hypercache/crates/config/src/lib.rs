@@ -18,6 +18,7 @@ mod persistence;
 mod placement_group;
 mod read;
 pub mod redis_conf;
+mod redis_version;
 mod render;
 mod replicaof;
 mod resolve;
@@ -61,6 +62,7 @@ pub use persistence::PersistenceMode;
 pub use persistence::RecoverTo;
 pub use persistence::Recovery;
 pub use placement_group::PlacementGroup;
+pub use redis_version::RedisVersion;
 pub use replicaof::ReplicaOf;
 pub use replicaof::ServerAddress;
 pub use security::DebugCommand;
@@ -129,6 +131,8 @@ pub struct Node {
     pub data_dir: PathBuf,
     /// How much memory the process may take before it has to give way.
     pub memory_limit: MemoryLimit,
+    /// The Redis version that the node reports.
+    pub redis_version: RedisVersion,
 }
 
 /// Listeners and the limits of what comes in through them.
@@ -462,6 +466,7 @@ impl Default for Config {
                 id: "node-1".to_owned(),
                 data_dir: PathBuf::from("./data/node-1"),
                 memory_limit: MemoryLimit::Auto,
+                redis_version: RedisVersion::IMPLEMENTED,
             },
             network: Network {
                 resp_addr: SocketAddr::from(([127, 0, 0, 1], 8080)),

@@ -111,7 +111,7 @@ const PROCESS_MEMORY: Bound = bytes(32 * MB, 1 << 50).or_zero();
 /// Wrong passwords of an address within a minute.
 const AUTH_FAILURES: Bound = count(0, 1_000_000);
 /// Letters of `notify-keyspace-events`.
-const EVENT_LETTERS: &str = "KEAg$lshzxetdmn";
+const EVENT_LETTERS: &str = "KEAg$lshzxetdmnocaSTIV";
 /// At least a cache line for each of 1024 shards.
 const MISS_HISTORY: Bound = bytes(64 * KB, 64 * GB).or_zero();
 /// Who asks about a key has those of its shard read one by one.

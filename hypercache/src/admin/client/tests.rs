@@ -1,10 +1,12 @@
 use super::*;
 use crate::admin::fixture::Fixture;
+use crate::config::RedisVersion;
 use crate::config::Secret;
 use crate::resp::Protocol;
 
-const FIELDS: &str = "id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem \
-    multi-mem rbs rbp obl oll omem tot-mem events cmd user redir resp lib-name lib-ver watch";
+const FIELDS: &str = "id addr laddr fd name age idle flags db sub psub ssub multi watch qbuf qbuf-free argv-mem \
+    multi-mem rbs rbp obl oll omem omem-shared omem-unshared tot-mem events cmd user redir resp lib-name \
+    lib-ver io-thread tot-net-in tot-net-out tot-cmds read-events avg-pipeline-len-sum avg-pipeline-len-cnt";
 
 fn field<'a>(line: &'a str, name: &str) -> &'a str {
     let found = line.trim_end().split(' ').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
@@ -51,7 +53,7 @@ fn a_line_tells_flags_and_who_has_not_authenticated() {
     let (_registration, client) = fixture.connect(2000);
     client.set_no_evict(true);
     client.set_no_touch(true);
-    let line = line(&client);
+    let line = line_for(RedisVersion::IMPLEMENTED)(&client);
     assert_eq!((field(&line, "flags"), field(&line, "user"), field(&line, "cmd")), ("eT", "", "NULL"));
 }
 
@@ -69,7 +71,7 @@ fn list_chooses_by_type_and_id() {
         ("CLIENT LIST ID x", "Invalid client ID"),
         ("CLIENT LIST ID", "syntax error"),
         ("CLIENT LIST TYPE", "syntax error"),
-        ("CLIENT LIST NAME x", "syntax error"),
+        ("CLIENT LIST COLOUR x", "syntax error"),
     ] {
         assert_eq!(fixture.raw(line), format!("-ERR {error}\r\n"), "{line}");
     }
@@ -133,7 +135,7 @@ fn kill_says_what_is_wrong() {
         ("MAXAGE x", "maxage is not an integer or out of range"),
         ("MAXAGE 0", "maxage should be greater than 0"),
         ("SKIPME perhaps", "syntax error"),
-        ("NAME x", "syntax error"),
+        ("COLOUR x", "syntax error"),
         ("ID 1 ADDR", "syntax error"),
     ] {
         assert_eq!(
@@ -200,4 +202,38 @@ fn help_and_info_are_there_too() {
         "{help}"
     );
     assert_eq!(field(&fixture.text("CLIENT INFO"), "id"), "1");
+}
+
+#[test]
+fn each_filter_selects_a_client_and_its_negation_the_others() {
+    for filter in [
+        "ID 1 1 99",
+        "NAME me",
+        "LIB-NAME jedis",
+        "LIB-VER 5.1",
+        "DB 1",
+        "FLAGS Te",
+        "CAPA r",
+        "ADDR 127.0.0.1:1001",
+    ] {
+        let mut fixture = Fixture::new();
+        let (_registration, other) = fixture.connect(2000);
+        other.set_no_evict(true);
+        for setting in [
+            "SETNAME me",
+            "SETINFO lib-name jedis",
+            "SETINFO lib-ver 5.1",
+            "NO-EVICT on",
+            "NO-TOUCH on",
+            "CAPA redirect",
+        ] {
+            assert_eq!(fixture.raw(&format!("CLIENT {setting}")), "+OK\r\n");
+        }
+        fixture.raw("SELECT 1");
+        assert_eq!(ids(&mut fixture, &format!("CLIENT LIST {filter} IP 127.0.0.1")), ["1"], "{filter}");
+        assert_eq!(ids(&mut fixture, &format!("CLIENT LIST not-{filter}")), ["2"], "{filter}");
+        assert_eq!(fixture.raw(&format!("CLIENT KILL {filter}")), ":0\r\n", "{filter}");
+        assert_eq!(fixture.raw(&format!("CLIENT KILL NOT-{filter}")), ":1\r\n", "{filter}");
+        assert!(other.is_cut().is_some(), "{filter}");
+    }
 }

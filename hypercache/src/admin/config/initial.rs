@@ -23,6 +23,7 @@ pub fn apply(node: &NodeState) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admin::config::unsupported::IGNORED;
     use crate::admin::config::unsupported::UNSUPPORTED;
     use crate::admin::fixture::Fixture;
     use crate::config;
@@ -52,7 +53,8 @@ mod tests {
 
     #[test]
     fn every_config_parameter_is_a_directive() {
-        let names = parameters::all().map(|it| it.name).chain(UNSUPPORTED.iter().map(|it| it.name));
+        let names =
+            parameters::all().map(|it| it.name).chain(UNSUPPORTED.iter().chain(IGNORED).map(|it| it.name));
         let missing: Vec<_> = names.filter(|name| !config::redis_conf::is_directive(name)).collect();
         assert!(missing.is_empty(), "add these to the table in crates/config/src/redis_conf: {missing:?}");
     }

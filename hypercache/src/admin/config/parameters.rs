@@ -206,7 +206,7 @@ pub const PARAMETERS: &[Parameter] = &[
         |node| node.registry.interests().now().selection().to_string(),
         |node, value| {
             let selection = Selection::parse(value.as_bytes())
-                .ok_or("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")?;
+                .ok_or("Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'.")?;
             Ok(Box::new(move || node.registry.interests().select(selection)))
         },
     ),

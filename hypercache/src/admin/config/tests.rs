@@ -112,7 +112,7 @@ fn what_has_one_value_takes_that_and_says_why_no_other() {
     assert_eq!(fixture.raw_parts(&["CONFIG", "SET", "save", ""]), "+OK\r\n");
     for (name, value, reason) in [
         ("maxmemory-samples", "0", "argument must be between 1 and 64 inclusive"),
-        ("notify-keyspace-events", "KEq", "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."),
+        ("notify-keyspace-events", "KEq", "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'."),
         (
             "maxmemory-policy",
             "lru",

@@ -1,13 +1,22 @@
-//! Redis parameters for features that HyperCache lacks or does not let you tune. Each has one fixed value, and
-//! `CONFIG SET` rejects any other.
+//! Redis parameters for features that HyperCache lacks or does not let you tune.
+//!
+//! Those in `UNSUPPORTED` have one fixed value, and `CONFIG SET` rejects any other. Those in `IGNORED` only tune Redis's
+//! internals: `CONFIG SET` accepts any valid value, and logs that it has no effect.
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
 
 use crate::admin::config::values::Apply;
 use crate::admin::config::values::integer;
 use crate::admin::config::values::memory;
 use crate::admin::config::values::only;
+use crate::admin::config::values::word;
 use crate::admin::config::values::yes_or_no;
+use crate::telemetry::Event;
+use crate::telemetry::events::config::ConfigWarned;
 
-/// A parameter that has one value.
+/// A parameter that changes nothing here.
 pub struct Unsupported {
     /// Its name, in lower case.
     pub name: &'static str,
@@ -31,6 +40,7 @@ enum Takes {
     },
     Memory,
     Text,
+    Word(&'static [&'static str]),
 }
 
 impl Unsupported {
@@ -41,13 +51,43 @@ impl Unsupported {
 
     /// Checks a value; there is nothing to change where it is the one there is.
     pub fn check<'a>(&self, text: &str) -> Result<Apply<'a>, String> {
-        let told = match self.takes {
+        only(&self.parse(text)?, self.value, self.reason)
+    }
+
+    /// Validates a value, and returns it as `CONFIG GET` shows it.
+    fn parse(&self, text: &str) -> Result<String, String> {
+        Ok(match self.takes {
+            Takes::Word(words) => word(text, words)?.to_owned(),
             Takes::Nothing | Takes::Text => text.to_owned(),
             Takes::YesOrNo => yes_or_no(text)?.to_owned(),
             Takes::Integer { min, max } => integer(text, min, max)?.to_string(),
             Takes::Memory => memory(text, 0, i64::MAX)?.to_string(),
-        };
-        only(&told, self.value, self.reason)
+        })
+    }
+}
+
+/// The values that clients gave the `IGNORED` parameters on this node. Tools that reconcile settings read them back.
+#[derive(Debug, Default)]
+pub struct IgnoredValues(Mutex<BTreeMap<&'static str, String>>);
+
+impl IgnoredValues {
+    pub(super) fn get(&self, parameter: &Unsupported) -> String {
+        self.0.lock().get(parameter.name).map_or(parameter.value, String::as_str).to_owned()
+    }
+
+    /// Validates a value, and returns what stores it.
+    pub(super) fn set(&self, parameter: &'static Unsupported, text: &str) -> Result<Apply<'_>, String> {
+        let value = parameter.parse(text)?;
+        Ok(Box::new(move || {
+            if value != self.get(parameter) {
+                ConfigWarned {
+                    name: parameter.name,
+                    message: &format!("has no effect: {}", parameter.reason),
+                }
+                .emit();
+                self.0.lock().insert(parameter.name, value);
+            }
+        }))
     }
 }
 
@@ -80,24 +120,12 @@ const NO_REPLICAS: &str = "Redis replication parameters do not apply; clustered 
 const NO_DELAY: &str = "artificial delays are not implemented";
 const NO_TLS_CHOICE: &str = "the TLS library controls this setting";
 const BIG_VALUES: &str = "large values are always freed in the background";
+const LFU: &str = "LFU counts recent accesses and ages them automatically";
+const BATCHING: &str = "batch sizes cannot be tuned";
 const AT_START: &str = "the value is fixed at startup";
 
-/// All of them.
+/// The parameters with a fixed value.
 pub const UNSUPPORTED: &[Unsupported] = &[
-    unsupported("active-defrag-cycle-max", PERCENT, "25", NO_DEFRAG),
-    unsupported("active-defrag-cycle-min", PERCENT, "1", NO_DEFRAG),
-    unsupported("active-defrag-ignore-bytes", Takes::Memory, "104857600", NO_DEFRAG),
-    unsupported("active-defrag-max-scan-fields", SAMPLES, "1000", NO_DEFRAG),
-    unsupported("active-defrag-threshold-lower", COUNT, "10", NO_DEFRAG),
-    unsupported("active-defrag-threshold-upper", COUNT, "100", NO_DEFRAG),
-    unsupported("active-expire-effort", EFFORT, "1", "the time budget of the expiry cycle is fixed"),
-    unsupported("activedefrag", Takes::YesOrNo, "yes", NO_DEFRAG),
-    unsupported(
-        "activerehashing",
-        Takes::YesOrNo,
-        "no",
-        "hash tables grow incrementally and need no rehashing",
-    ),
     unsupported("aof-load-truncated", Takes::YesOrNo, "yes", CUT_OFF),
     unsupported("aof-timestamp-enabled", Takes::YesOrNo, "yes", "WAL records always have a timestamp"),
     unsupported(
@@ -126,45 +154,29 @@ pub const UNSUPPORTED: &[Unsupported] = &[
     unsupported("crash-log-enabled", Takes::YesOrNo, "no", "panics are written to the regular log"),
     unsupported("daemonize", Takes::Nothing, "no", AT_START),
     unsupported("dbfilename", Takes::Text, "", "snapshot file names are generated"),
-    unsupported(
-        "dynamic-hz",
-        Takes::YesOrNo,
-        "no",
-        "background task intervals do not depend on the number of clients",
-    ),
     unsupported("enable-module-command", Takes::Nothing, "no", AT_START),
     unsupported("enable-protected-configs", Takes::Nothing, "no", AT_START),
+    unsupported(
+        "hide-user-data-from-log",
+        Takes::YesOrNo,
+        "no",
+        "use telemetry.log.keys in the configuration file",
+    ),
+    unsupported("import-mode", Takes::YesOrNo, "no", "expiry and eviction cannot be suspended"),
     unsupported("io-threads-do-reads", Takes::Nothing, "yes", AT_START),
     hidden("key-load-delay", NO_DELAY),
-    unsupported("lazyfree-lazy-eviction", Takes::YesOrNo, "yes", BIG_VALUES),
-    unsupported("lazyfree-lazy-expire", Takes::YesOrNo, "yes", BIG_VALUES),
-    unsupported("lazyfree-lazy-server-del", Takes::YesOrNo, "yes", BIG_VALUES),
-    unsupported("lazyfree-lazy-user-del", Takes::YesOrNo, "yes", BIG_VALUES),
-    unsupported("lazyfree-lazy-user-flush", Takes::YesOrNo, "yes", BIG_VALUES),
-    unsupported("list-compress-depth", COUNT, "0", "lists are not compressed"),
+    unsupported("key-memory-histograms", Takes::YesOrNo, "no", "PREFIXES reports memory by key pattern"),
     unsupported("logfile", Takes::Nothing, "", AT_START),
     unsupported("min-replicas-max-lag", COUNT, "0", NO_REPLICAS),
     unsupported("min-replicas-to-write", COUNT, "0", NO_REPLICAS),
     unsupported("min-slaves-max-lag", COUNT, "0", NO_REPLICAS),
     unsupported("min-slaves-to-write", COUNT, "0", NO_REPLICAS),
-    unsupported(
-        "no-appendfsync-on-rewrite",
-        Takes::YesOrNo,
-        "no",
-        "fsync continues while snapshots are written",
-    ),
     unsupported("oom-score-adj", Takes::Text, "no", "the node does not adjust its OOM score"),
     unsupported("oom-score-adj-values", Takes::Text, "0 200 800", "the node does not adjust its OOM score"),
     unsupported("pidfile", Takes::Nothing, "", AT_START),
     hidden("rdb-key-save-delay", NO_DELAY),
     unsupported("rdbchecksum", Takes::Nothing, "yes", AT_START),
-    unsupported("repl-backlog-size", Takes::Memory, "0", NO_REPLICAS),
-    unsupported("repl-backlog-ttl", COUNT, "3600", NO_REPLICAS),
-    unsupported("repl-disable-tcp-nodelay", Takes::YesOrNo, "no", NO_REPLICAS),
     unsupported("repl-diskless-load", Takes::Text, "disabled", NO_REPLICAS),
-    unsupported("repl-diskless-sync", Takes::YesOrNo, "no", NO_REPLICAS),
-    unsupported("repl-diskless-sync-delay", COUNT, "5", NO_REPLICAS),
-    unsupported("repl-diskless-sync-max-replicas", COUNT, "0", NO_REPLICAS),
     unsupported("repl-ping-replica-period", SAMPLES, "10", NO_REPLICAS),
     unsupported("repl-ping-slave-period", SAMPLES, "10", NO_REPLICAS),
     unsupported("repl-timeout", SAMPLES, "60", NO_REPLICAS),
@@ -186,8 +198,13 @@ pub const UNSUPPORTED: &[Unsupported] = &[
     ),
     unsupported("slave-priority", COUNT, "100", NO_REPLICAS),
     unsupported("slave-serve-stale-data", Takes::YesOrNo, "yes", NO_REPLICAS),
+    unsupported("slowlog-entry-max-argc", COUNT, "32", "the size of slow log entries is fixed"),
+    unsupported("slowlog-entry-max-string-len", COUNT, "128", "the size of slow log entries is fixed"),
+    unsupported("stream-idmp-duration", COUNT, "100", "set it for each stream with XCFGSET"),
+    unsupported("stream-idmp-maxsize", COUNT, "100", "set it for each stream with XCFGSET"),
     unsupported("supervised", Takes::Nothing, "no", AT_START),
     unsupported("syslog-enabled", Takes::Nothing, "no", AT_START),
+    unsupported("tls-auth-clients-user", Takes::Text, "off", "a certificate does not select a user"),
     unsupported("tls-ca-cert-dir", Takes::Text, "", "put all CA certificates in one file (tls-ca-cert-file)"),
     unsupported("tls-ciphers", Takes::Text, "", NO_TLS_CHOICE),
     unsupported("tls-ciphersuites", Takes::Text, "", NO_TLS_CHOICE),
@@ -206,10 +223,90 @@ pub const UNSUPPORTED: &[Unsupported] = &[
     hidden("watchdog-period", "the software watchdog is not implemented"),
 ];
 
+/// The tuning parameters. None of them can give a guarantee of durability or security that the node does not meet.
+pub const IGNORED: &[Unsupported] = &[
+    unsupported("active-defrag-cycle-max", PERCENT, "25", NO_DEFRAG),
+    unsupported("active-defrag-cycle-min", PERCENT, "1", NO_DEFRAG),
+    unsupported("active-defrag-cycle-us", Takes::Integer { min: 0, max: 100_000 }, "500", NO_DEFRAG),
+    unsupported("active-defrag-ignore-bytes", Takes::Memory, "104857600", NO_DEFRAG),
+    unsupported("active-defrag-max-scan-fields", SAMPLES, "1000", NO_DEFRAG),
+    unsupported("active-defrag-threshold-lower", COUNT, "10", NO_DEFRAG),
+    unsupported("active-defrag-threshold-upper", COUNT, "100", NO_DEFRAG),
+    unsupported("active-expire-effort", EFFORT, "1", "the time budget of the expiry cycle is fixed"),
+    unsupported("activedefrag", Takes::YesOrNo, "yes", NO_DEFRAG),
+    unsupported(
+        "activerehashing",
+        Takes::YesOrNo,
+        "no",
+        "hash tables grow incrementally and need no rehashing",
+    ),
+    unsupported(
+        "aof-rewrite-incremental-fsync",
+        Takes::YesOrNo,
+        "yes",
+        "a snapshot is always synced before it is used",
+    ),
+    unsupported("crash-memcheck-enabled", Takes::YesOrNo, "no", "memory is not tested after a crash"),
+    unsupported("dual-channel-replication-enabled", Takes::YesOrNo, "no", NO_REPLICAS),
+    unsupported(
+        "dynamic-hz",
+        Takes::YesOrNo,
+        "no",
+        "background task intervals do not depend on the number of clients",
+    ),
+    unsupported(
+        "extended-redis-compatibility",
+        Takes::YesOrNo,
+        "yes",
+        "the node always identifies itself as Redis",
+    ),
+    unsupported("jemalloc-bg-thread", Takes::YesOrNo, "yes", "the allocator cannot be tuned"),
+    unsupported("lazyfree-lazy-eviction", Takes::YesOrNo, "yes", BIG_VALUES),
+    unsupported("lazyfree-lazy-expire", Takes::YesOrNo, "yes", BIG_VALUES),
+    unsupported("lazyfree-lazy-server-del", Takes::YesOrNo, "yes", BIG_VALUES),
+    unsupported("lazyfree-lazy-user-del", Takes::YesOrNo, "yes", BIG_VALUES),
+    unsupported("lazyfree-lazy-user-flush", Takes::YesOrNo, "yes", BIG_VALUES),
+    unsupported("lfu-decay-time", COUNT, "1", LFU),
+    unsupported("lfu-log-factor", COUNT, "10", LFU),
+    unsupported("list-compress-depth", COUNT, "0", "lists are not compressed"),
+    unsupported("lookahead", SAMPLES, "16", BATCHING),
+    unsupported("max-new-connections-per-cycle", Takes::Integer { min: 1, max: 1000 }, "10", BATCHING),
+    unsupported("max-new-tls-connections-per-cycle", Takes::Integer { min: 1, max: 1000 }, "1", BATCHING),
+    unsupported(
+        "no-appendfsync-on-rewrite",
+        Takes::YesOrNo,
+        "no",
+        "fsync continues while snapshots are written",
+    ),
+    unsupported("prefetch-batch-max-size", Takes::Integer { min: 0, max: 128 }, "16", BATCHING),
+    unsupported(
+        "rdb-save-incremental-fsync",
+        Takes::YesOrNo,
+        "yes",
+        "a snapshot is always synced before it is used",
+    ),
+    unsupported("repl-backlog-size", Takes::Memory, "0", NO_REPLICAS),
+    unsupported("repl-backlog-ttl", COUNT, "3600", NO_REPLICAS),
+    unsupported("repl-disable-tcp-nodelay", Takes::YesOrNo, "no", NO_REPLICAS),
+    unsupported("repl-diskless-sync", Takes::YesOrNo, "no", NO_REPLICAS),
+    unsupported("repl-diskless-sync-delay", COUNT, "5", NO_REPLICAS),
+    unsupported("repl-diskless-sync-max-replicas", COUNT, "0", NO_REPLICAS),
+    unsupported("replica-full-sync-buffer-limit", Takes::Memory, "0", NO_REPLICAS),
+    unsupported("replica-lazy-flush", Takes::YesOrNo, "yes", BIG_VALUES),
+    unsupported(
+        "sanitize-dump-payload",
+        Takes::Word(&["no", "yes", "clients"]),
+        "yes",
+        "payloads are always validated",
+    ),
+    unsupported("slave-lazy-flush", Takes::YesOrNo, "yes", BIG_VALUES),
+];
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::admin::config::parameters;
+    use crate::admin::fixture::Fixture;
 
     #[test]
     fn names_are_in_order_and_nowhere_else() {
@@ -217,7 +314,8 @@ mod tests {
             UNSUPPORTED.is_sorted_by(|left, right| left.name < right.name),
             "not sorted, or a name twice"
         );
-        for unsupported in UNSUPPORTED {
+        assert!(IGNORED.is_sorted_by(|left, right| left.name < right.name));
+        for unsupported in UNSUPPORTED.iter().chain(IGNORED) {
             assert_eq!(unsupported.name, unsupported.name.to_ascii_lowercase());
             assert!(
                 !parameters::all().any(|real| real.name == unsupported.name),
@@ -229,27 +327,28 @@ mod tests {
 
     #[test]
     fn each_takes_the_value_it_has() {
-        for unsupported in UNSUPPORTED.iter().filter(|unsupported| unsupported.is_settable()) {
+        for unsupported in UNSUPPORTED.iter().chain(IGNORED).filter(|unsupported| unsupported.is_settable()) {
             assert!(unsupported.check(unsupported.value).is_ok(), "{}", unsupported.name);
         }
     }
 
     #[test]
-    fn what_redis_would_not_take_is_told_so_and_what_it_would_is_refused_with_the_reason() {
-        for (name, value, reason) in [
-            ("list-compress-depth", "1", "not supported: lists are not compressed"),
-            ("list-compress-depth", "x", "argument couldn't be parsed into an integer"),
-            ("list-compress-depth", "-1", "argument must be between 0 and 2147483647 inclusive"),
-            ("activedefrag", "maybe", "argument must be 'yes' or 'no'"),
-            (
-                "repl-backlog-size",
-                "1mb",
-                "not supported: Redis replication parameters do not apply; clustered stores replicate \
-                 according to their replication_factor",
-            ),
+    fn tuning_is_accepted_but_a_guarantee_that_is_not_met_is_refused() {
+        let mut fixture = Fixture::new();
+        assert_eq!(fixture.raw("CONFIG SET lfu-log-factor 7 repl-backlog-size 1mb"), "+OK\r\n");
+        for (setting, reason) in [
+            ("list-compress-depth x", "argument couldn't be parsed into an integer"),
+            ("list-compress-depth -1", "argument must be between 0 and 2147483647 inclusive"),
+            ("activedefrag maybe", "argument must be 'yes' or 'no'"),
+            ("min-replicas-to-write 1", NO_REPLICAS),
+            ("aof-load-truncated no", CUT_OFF),
+            ("tls-ciphers HIGH", NO_TLS_CHOICE),
+            ("hide-user-data-from-log yes", "not supported"),
         ] {
-            let unsupported = UNSUPPORTED.iter().find(|unsupported| unsupported.name == name).unwrap();
-            assert_eq!(unsupported.check(value).err().as_deref(), Some(reason), "{name} {value}");
+            let reply = fixture.raw(&format!("CONFIG SET lfu-log-factor 8 {setting}"));
+            assert!(reply.contains(reason), "{setting}: {reply}");
         }
+        assert!(fixture.raw("CONFIG GET lfu-log-*").ends_with("\r\n7\r\n"));
+        assert!(fixture.raw("CONFIG GET repl-backlog-size").ends_with("\r\n1048576\r\n"));
     }
 }

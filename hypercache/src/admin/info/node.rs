@@ -6,7 +6,6 @@ use std::time::SystemTime;
 
 use crate::admin::info::Facts;
 use crate::admin::info::Page;
-use crate::engine::version::COMPATIBLE_REDIS_VERSION;
 use crate::engine::version::VERSION;
 use crate::keyspace::filter::standing::Standing;
 use crate::store::Store;
@@ -20,7 +19,7 @@ pub fn server(facts: &Facts<'_>, page: &mut Page) {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let up = node.started.elapsed().as_secs();
     let hz = node.registry.sweeps_per_second();
-    page.line("redis_version", COMPATIBLE_REDIS_VERSION);
+    page.line("redis_version", node.config.node.redis_version);
     page.line("server_name", "hypercache");
     page.line("hypercache_version", VERSION);
     page.line("node_id", &node.config.node.id);
@@ -38,6 +37,7 @@ pub fn server(facts: &Facts<'_>, page: &mut Page) {
     page.line("uptime_in_days", up / 86_400);
     page.line("hz", hz);
     page.line("configured_hz", hz);
+    page.line("lru_clock", now.as_secs() % (1 << 24));
     page.line("io_threads", node.config.network.io_threads);
     page.line("io_threads_active", u8::from(node.io_threads.active() > 1));
     page.line("executable", &*EXECUTABLE);

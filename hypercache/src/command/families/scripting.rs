@@ -9,7 +9,8 @@ use crate::command::spec::ScriptCommand;
 use crate::command::spec::Spec;
 
 /// What calls a script or function may do.
-const CALL: Flags = Flags::STALE.and(Flags::SKIP_MONITOR).and(Flags::MOVABLEKEYS);
+const CALL: Flags =
+    Flags::STALE.and(Flags::SKIP_MONITOR).and(Flags::MOVABLEKEYS).and(Flags::NO_MANDATORY_KEYS);
 /// As many keys as the third word says, right after it.
 const KEYS: Keys = Keys::Numkeys { at: 2 };
 
@@ -154,4 +155,10 @@ const SCRIPT: &[Spec] = &[
             "script",
             "O(N) with N being the length in bytes of the script body.",
         ),
+    Spec::script("SHOW", 3, ScriptCommand::ScriptShow).with(Flags::STALE).doc(
+        "8.0.0",
+        "Returns the source of a script in the script cache.",
+        "sha1",
+        "O(N) with N being the length in bytes of the script body.",
+    ),
 ];

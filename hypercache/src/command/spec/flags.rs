@@ -56,6 +56,12 @@ impl Flags {
     /// An admin command that the HTTP API may run. Data commands always run there, and scripts never.
     pub const HTTP: Self = Self(1 << 23);
 
+    /// May be called without any key.
+    pub const NO_MANDATORY_KEYS: Self = Self(1 << 17);
+
+    /// Refused while a replica loads a full sync. Such a command never has `LOADING`, which is what is enforced.
+    pub const NO_ASYNC_LOADING: Self = Self(1 << 18);
+
     /// What is in here and not in `other`.
     pub const fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)
@@ -73,7 +79,7 @@ impl Flags {
 
     /// Redis's names of the flags that are set, in Redis's order.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
-        const NAMES: [(Flags, &str); 17] = [
+        const NAMES: [(Flags, &str); 18] = [
             (Flags::WRITE, "write"),
             (Flags::READONLY, "readonly"),
             (Flags::DENYOOM, "denyoom"),
@@ -87,9 +93,10 @@ impl Flags {
             (Flags::SKIP_SLOWLOG, "skip_slowlog"),
             (Flags::FAST, "fast"),
             (Flags::NO_AUTH, "no_auth"),
-            (Flags::MAY_REPLICATE, "may_replicate"),
-            (Flags::MOVABLEKEYS, "movablekeys"),
+            (Flags::NO_MANDATORY_KEYS, "no_mandatory_keys"),
+            (Flags::NO_ASYNC_LOADING, "no_async_loading"),
             (Flags::NO_MULTI, "no_multi"),
+            (Flags::MOVABLEKEYS, "movablekeys"),
             (Flags::ALLOW_BUSY, "allow_busy"),
         ];
         NAMES.into_iter().filter(move |(flag, _)| self.has(*flag)).map(|(_, name)| name)

@@ -105,10 +105,13 @@ impl Scripting {
         work: impl FnOnce(&mut Functions) -> Outcome + Send,
     ) -> Outcome {
         thread_stack::run(|| {
-            let running = Arc::new(Running::new(Arc::clone(&self.registry), 0));
+            let running = Arc::new(Running::new(Arc::clone(&self.registry), 0, self.running.version));
             let mut functions =
                 Functions::new(running).map_err(|error| ReplyError::text(sandbox::message(&error)))?;
             current.values().try_for_each(|source| functions.load(source, false).map(drop))?;
+            if self.registry.streams().is_some_and(|streams| !streams.accepts_redis_8()) {
+                functions.hide_server_alias()?;
+            }
             work(&mut functions)
         })
     }

@@ -3,6 +3,7 @@
 pub mod bit;
 pub mod cjson;
 pub mod cmsgpack;
+pub mod os;
 pub mod random;
 pub mod structs;
 

@@ -2,23 +2,26 @@
 //!
 //! A rule may name them, so that an existing ACL file loads. It has no effect, but is listed and saved. Other unknown
 //! names stay errors: a misspelt `-flushal` must not leave `FLUSHALL` allowed.
+//!
+//! The command table is consulted first. An implemented command stays listed if a release accepted rules that the table
+//! would refuse, such as `-delex|x` or `+json.x`, so that stored users still load.
 
 /// Commands and subcommands, separated by spaces.
 const COMMANDS: &str = "\
     arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop \
-    arring arscan arseek arset backup bf.debug blmovem cf.debug client|capa client|import-source cluster|addslots \
+    arring arscan arseek arset backup bf.debug blmovem cf.debug client|import-source cluster|addslots \
     cluster|addslotsrange cluster|bumpepoch cluster|cancelslotmigrations cluster|delslots cluster|delslotsrange \
     cluster|failover cluster|flushslot cluster|flushslots cluster|forget cluster|getslotmigrations cluster|meet \
     cluster|migrateslots cluster|migration cluster|replicate cluster|saveconfig cluster|set-config-epoch \
-    cluster|setslot cluster|slaves cluster|slot-stats cluster|syncslots delex delifeq digest himport increx lmovem \
-    msetex restore-asking script|show sdiffcard sflush sunioncard trimslots vadd vcard vdim vemb vgetattr \
+    cluster|setslot cluster|syncslots clusterscan delex delifeq digest himport increx lmovem \
+    msetex restore-asking sdiffcard sflush sunioncard trimslots vadd vcard vdim vemb vgetattr \
     vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim xackdel xcfgset xdelex xidmprecord xnack";
 
-/// Prefixes of the modules that Redis 8 bundles, none of whose commands exist here.
+/// Prefixes of the modules that Redis 8 bundles.
 const MODULES: [&str; 9] =
     ["_ft.", "cms.", "ft.", "json.", "search.", "tdigest.", "timeseries.", "topk.", "ts."];
 
-const CATEGORIES: [&str; 7] = ["@array", "@cms", "@json", "@search", "@tdigest", "@timeseries", "@topk"];
+const CATEGORIES: [&str; 3] = ["@array", "@search", "@timeseries"];
 
 /// Whether `name`, a rule without its sign, names such a command, one of its subcommands, or such a category.
 pub fn contains(name: &[u8]) -> bool {
@@ -37,18 +40,30 @@ pub fn contains(name: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::command::table::table;
-    use crate::security::acl::categories;
+    use crate::security::acl::selector::Selector;
 
-    /// A rule about an implemented command must never be ignored.
     #[test]
-    fn nothing_that_is_implemented_is_listed() {
-        for command in table().all() {
-            assert!(!contains(command.name.as_bytes()), "{}", command.name);
+    fn a_rule_about_an_implemented_command_is_never_ignored() {
+        for command in table().all().iter().skip(1) {
+            let categories = command.spec.categories().into_iter().map(|category| format!("@{category}"));
+            for name in categories.take(1).chain([command.lower_name()]) {
+                let mut selector = Selector::new(false);
+                selector.apply(b"+@all").unwrap();
+                selector.apply(format!("-{name}").as_bytes()).unwrap();
+                assert!(!selector.allows(command.id, None), "-{name} allows {}", command.name);
+            }
         }
-        for category in categories::CATEGORIES {
-            assert!(!contains(format!("@{category}").as_bytes()), "{category}");
+    }
+
+    #[test]
+    fn rules_that_the_release_accepted_still_load() {
+        let rules = "+@json -@cms +@topk -@tdigest +@search +json.get -json.x -delex|x +json.debug|memory \
+                     +client|capa -script|show +cluster|slaves +cluster|slot-stats";
+        let mut selector = Selector::new(false);
+        for rule in rules.split(' ') {
+            assert!(selector.apply(rule.as_bytes()).is_ok(), "{rule}");
         }
+        assert_eq!(selector.commands_text(), format!("-@all {rules}").into_bytes());
     }
 }

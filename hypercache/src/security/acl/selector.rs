@@ -121,17 +121,24 @@ impl Selector {
             b"nocommands" | b"-@all" => self.set_commands(false),
             b"alldbs" => self.stores = Stores::ALL,
             b"resetdbs" => self.stores = Stores::NONE,
-            _ => return self.apply_named(rule),
+            _ => return self.apply_named(rule).or_else(|fault| self.note_absent(rule, fault)),
         }
         Ok(())
     }
 
-    fn apply_named(&mut self, rule: &[u8]) -> Result<(), Fault> {
+    /// Accepts a rule that failed with `fault` if it names something that only Redis or Valkey has.
+    fn note_absent(&mut self, rule: &[u8], fault: Fault) -> Result<(), Fault> {
         match rule {
             [sign @ (b'+' | b'-'), name @ ..] if absent::contains(name) => {
                 self.note(name, *sign == b'+');
                 Ok(())
             }
+            _ => Err(fault),
+        }
+    }
+
+    fn apply_named(&mut self, rule: &[u8]) -> Result<(), Fault> {
+        match rule {
             [sign @ (b'+' | b'-'), b'@', name @ ..] => {
                 let category = categories::find(name).ok_or(Fault::UnknownCommand)?;
                 self.set_category(category, *sign == b'+');

@@ -23,7 +23,7 @@ func TestProtocolAndLibrary(t *testing.T) {
 		if info.Resp != wanted || !strings.Contains(info.LibName, "go-redis") {
 			b.Fatalf("resp %d, library %s", info.Resp, info.LibName)
 		}
-		if server := must(b, b.Info(ctx, "server")); !strings.Contains(server, "redis_version:7.") {
+		if server := must(b, b.Info(ctx, "server")); !strings.Contains(server, "redis_version:8.") {
 			b.Fatal(server)
 		}
 	})

@@ -30,7 +30,7 @@ for (const [name, protocol] of Object.entries(protocols)) {
       assert.equal(await redis.ping(), 'PONG');
       assert.equal(await redis.echo('hello'), 'hello');
       assert.match(await redis.sendCommand(['CLIENT', 'INFO']), new RegExp(` resp=${protocol.RESP ?? 3} `));
-      assert.match(await redis.info('server'), /redis_version:7\.2/);
+      assert.match(await redis.info('server'), /redis_version:8\.8/);
     });
 
     it('tells its name and library', async () => {

@@ -46,7 +46,7 @@ async def test_url(maker):
 
 async def test_info(client):
     info = await settle(client.info())
-    assert info["redis_version"] >= "7.2"
+    assert info["redis_version"] == "8.8.0"
     assert info["tcp_port"] == address("COMPAT_RESP")["port"]
     assert info["role"] == "master"
     assert info["loading"] == 0

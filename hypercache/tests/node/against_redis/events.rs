@@ -9,18 +9,18 @@ use rand::rngs::StdRng;
 use crate::against_redis::CONVERSATION;
 use crate::against_redis::Pair;
 use crate::against_redis::Redis;
-use crate::against_redis::SCRIPTS;
 use crate::against_redis::SHAPES;
+use crate::against_redis::differences;
 use crate::against_redis::filled;
+use crate::against_redis::scripts_for;
 use crate::against_redis::standalone;
 use crate::against_redis::words;
 use crate::client::Client;
 use crate::client::text;
+use crate::import::source::Kind;
+use crate::import::source::REDIS_7;
+use crate::import::source::REDIS_8;
 use crate::process::TestNode;
-
-/// Commands that tell of changes that are none in 7.0 other than in 7.2 or create a consumer at another moment, and one that
-/// misses keys in the order of its elements, which a set does not have.
-const NOT_COMPARABLE: &[&str] = &["SETBIT", "BITFIELD", "SORT", "XREADGROUP", "XCLAIM", "XAUTOCLAIM"];
 
 /// Hears the events of one server.
 struct Listener {
@@ -29,11 +29,12 @@ struct Listener {
 }
 
 impl Listener {
-    fn connect(address: std::net::SocketAddr) -> Self {
+    fn connect(peer: Kind, address: std::net::SocketAddr) -> Self {
         let [mut ears, mouth] = [address; 2].map(Client::connect);
         // Without the letters for what has expired: when a sweep meets a key is left to each.
-        assert_eq!(ears.text("CONFIG SET notify-keyspace-events KEg$lshztnm"), "OK");
-        ears.run("PSUBSCRIBE __key*__:*");
+        let added = if peer.mark == REDIS_8.mark { "ocSTIV" } else { "" };
+        assert_eq!(ears.text(&format!("CONFIG SET notify-keyspace-events KEg$lshztnm{added}")), "OK");
+        ears.run("PSUBSCRIBE __*__:*");
         ears.run("SUBSCRIBE end-of-command");
         Self { ears, mouth }
     }
@@ -59,8 +60,8 @@ impl Listener {
 struct Listeners([Listener; 2]);
 
 impl Listeners {
-    fn connect(redis: &Redis, node: &TestNode) -> Self {
-        Self([redis.address, node.resp].map(Listener::connect))
+    fn connect(peer: Kind, redis: &Redis, node: &TestNode) -> Self {
+        Self([redis.address, node.resp].map(|address| Listener::connect(peer, address)))
     }
 
     /// What both have heard since the last call.
@@ -69,33 +70,27 @@ impl Listeners {
     }
 }
 
-fn comparable(line: &str) -> bool {
-    !NOT_COMPARABLE.iter().any(|name| line.starts_with(name))
-}
-
 #[test]
 fn every_family_tells_what_redis_tells() {
-    compare_families(&standalone());
+    compare_families(REDIS_7, &standalone());
 }
 
-pub fn compare_families(node: &TestNode) {
-    let redis = Redis::start();
+pub fn compare_families(peer: Kind, node: &TestNode) {
+    let redis = Redis::of(peer);
     let mut faults = Vec::new();
-    let mut listeners = Listeners::connect(&redis, node);
+    let mut listeners = Listeners::connect(peer, &redis, node);
     let mut heard = 0;
-    for (group, script) in SCRIPTS {
-        // Those are about the connection itself, or what the node is set to.
-        if matches!(group, Group::PubSub | Group::Connection | Group::Server | Group::Transactions) {
-            continue;
-        }
+    // These scripts are about the connection or the server's settings.
+    let excluded = [Group::PubSub, Group::Connection, Group::Server, Group::Transactions];
+    for (name, script) in scripts_for(peer, &excluded) {
         let mut pair = Pair::connect(&redis, node, "HELLO 3");
         listeners.events();
         for line in script.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             pair.ask(&words(line));
             let [wanted, got] = listeners.events();
             heard += got.len();
-            if wanted != got && comparable(line) {
-                faults.push(format!("{} {line}\n    Redis {wanted:?}\n    node  {got:?}", group.name()));
+            if wanted != got && !differences::in_events(peer, line) {
+                faults.push(format!("{name} {line}\n    peer {wanted:?}\n    node {got:?}"));
             }
         }
     }
@@ -105,17 +100,17 @@ pub fn compare_families(node: &TestNode) {
 
 #[test]
 fn long_random_conversations_tell_alike() {
-    compare_conversations(&standalone(), CONVERSATION);
+    compare_conversations(REDIS_7, &standalone(), CONVERSATION);
 }
 
-pub fn compare_conversations(node: &TestNode, commands: usize) {
-    let redis = Redis::start();
+pub fn compare_conversations(peer: Kind, node: &TestNode, commands: usize) {
+    let redis = Redis::of(peer);
     let seed = std::env::var("TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut random = StdRng::seed_from_u64(seed);
     let shapes: Vec<&str> =
-        SHAPES.lines().filter(|line| !line.starts_with('#') && comparable(line)).collect();
+        SHAPES.lines().filter(|line| !line.starts_with('#') && !differences::in_events(peer, line)).collect();
     let mut pair = Pair::connect(&redis, node, "HELLO 3");
-    let mut listeners = Listeners::connect(&redis, node);
+    let mut listeners = Listeners::connect(peer, &redis, node);
     let mut said: Vec<String> = Vec::new();
     for _ in 0..commands {
         let parts = filled(shapes[random.random_range(0..shapes.len())], &mut random);

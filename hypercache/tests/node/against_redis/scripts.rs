@@ -3,8 +3,11 @@
 use hypercache::resp::frame::Frame;
 
 use super::Redis;
+use super::differences;
 use super::ordered;
 use crate::client::Client;
+use crate::import::source::Kind;
+use crate::import::source::REDIS_7;
 use crate::process::TestNode;
 
 /// What stands between two scripts.
@@ -18,11 +21,11 @@ fn answer(client: &mut Client, script: &str) -> Frame {
 
 #[test]
 fn scripts_do_and_return_what_they_do_there() {
-    compare_scripts(&super::standalone());
+    compare_scripts(REDIS_7, &super::standalone());
 }
 
-pub fn compare_scripts(node: &TestNode) {
-    let redis = Redis::start();
+pub fn compare_scripts(peer: Kind, node: &TestNode) {
+    let redis = Redis::of(peer);
     let (mut there, mut here) = (Client::connect(redis.address), node.client());
     let mut faults = Vec::new();
     for protocol in ["2", "3"] {
@@ -32,7 +35,8 @@ pub fn compare_scripts(node: &TestNode) {
             there.run("FLUSHALL");
             here.run("FLUSHALL");
             let (wanted, found) = (answer(&mut there, script), answer(&mut here, script));
-            if wanted != found && format!("{wanted:?}") != format!("{found:?}") {
+            let [expected, actual] = [&wanted, &found].map(|reply| differences::script_reply(peer, reply));
+            if expected != actual && !differences::in_script(peer, script) {
                 faults.push(format!("RESP{protocol} {script}\n  Redis {wanted:?}\n  here  {found:?}"));
             }
         }

@@ -1,6 +1,8 @@
 //! The placement and recovery of unsharded stores.
 
 mod against_redis;
+mod against_redis_8;
+mod against_valkey;
 mod one_server;
 
 use std::collections::BTreeSet;

@@ -34,7 +34,8 @@ pub const VALKEY: Kind =
     Kind { mark: 'v', variable: "VALKEY_SERVER", program: "valkey-server", version: "9.1" };
 
 impl Kind {
-    fn command(self) -> Command {
+    /// The server's program. Any other version fails the test.
+    pub fn command(self) -> Command {
         let program = std::env::var(self.variable).unwrap_or_else(|_| self.program.to_owned());
         let output = Command::new(&program).arg("--version").output();
         let found = output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned());

@@ -5,6 +5,8 @@ use crate::against_redis::compare_families;
 use crate::against_redis::events;
 use crate::against_redis::scripts;
 use crate::cluster::replicated::Cluster;
+use crate::import::source::Kind;
+use crate::import::source::REDIS_7;
 
 /// The beginnings of the commands whose replies describe the cluster or count replicas.
 const ABOUT_THE_CLUSTER: &[&str] = &["CLUSTER ", "READONLY", "READWRITE", "WAIT "];
@@ -13,13 +15,17 @@ const COMMANDS: usize = 600;
 
 #[test]
 fn a_node_that_is_not_the_leader_answers_as_redis_does() {
+    compare(REDIS_7);
+}
+
+pub fn compare(peer: Kind) {
     let cluster = Cluster::unsharded_with_stable_leaders();
     let leader = cluster.leader_of("default", 0);
     let node = &cluster.nodes[(leader + 1) % 3];
-    compare_families(node, ABOUT_THE_CLUSTER);
-    scripts::compare_scripts(node);
-    compare_conversations(node, COMMANDS);
-    events::compare_families(node);
-    events::compare_conversations(node, COMMANDS);
+    compare_families(peer, node, ABOUT_THE_CLUSTER);
+    scripts::compare_scripts(peer, node);
+    compare_conversations(peer, node, COMMANDS);
+    events::compare_families(peer, node);
+    events::compare_conversations(peer, node, COMMANDS);
     assert_eq!(cluster.leader_of("default", 0), leader);
 }

@@ -26,7 +26,7 @@ import redis.clients.jedis.RedisProtocol;
 import redis.clients.jedis.Response;
 import redis.clients.jedis.ScanIteration;
 import redis.clients.jedis.StreamEntryID;
-import redis.clients.jedis.csc.DefaultCache;
+import redis.clients.jedis.csc.CacheConfig;
 import redis.clients.jedis.exceptions.JedisDataException;
 import redis.clients.jedis.exceptions.JedisNoScriptException;
 import redis.clients.jedis.params.ScanParams;
@@ -105,7 +105,7 @@ final class JedisCases {
         String info = client(redis, "INFO");
         String wanted = protocol == RedisProtocol.RESP2 ? " resp=2" : protocol == RedisProtocol.RESP3 ? " resp=3" : " resp=";
         holds(info.contains(wanted) && info.contains("lib-name=jedis"), info);
-        holds(redis.info("server").contains("redis_version:7."), redis.info("server"));
+        holds(redis.info("server").contains("redis_version:8."), redis.info("server"));
     }
 
     private void stringsAndExpiry(RedisClient redis) throws Exception {
@@ -304,23 +304,11 @@ final class JedisCases {
         refused("NOAUTH", () -> open("COMPAT_GUARDED_RESP", config -> { }).get("key"));
     }
 
-    /** Jedis asks for a server that calls itself 7.4 before it caches, unless the cache says that it can do with an older one. */
-    private static final class PatientCache extends DefaultCache {
-        PatientCache() {
-            super(100);
-        }
-
-        @Override
-        public boolean compatibilityMode() {
-            return true;
-        }
-    }
-
     private void cache(RedisClient redis) throws Exception {
         redis.set("key", "first");
         RedisClient reader = RedisClient.builder().hostAndPort(at("COMPAT_RESP"))
                 .clientConfig(config(config -> config.protocol(RedisProtocol.RESP3)))
-                .cache(new PatientCache()).build();
+                .cacheConfig(CacheConfig.builder().build()).build();
         try (reader) {
             equal("first", reader.get("key"));
             equal("first", reader.get("key"));

@@ -107,7 +107,7 @@ final class LettuceCases {
             holds(info.contains(protocol == ProtocolVersion.RESP2 ? " resp=2" : " resp=3"), info);
             holds(info.toLowerCase().contains("lib-name=lettuce"), info);
         }
-        holds(redis.info("server").contains("redis_version:7."), redis.info("server"));
+        holds(redis.info("server").contains("redis_version:8."), redis.info("server"));
     }
 
     private void stringsAndExpiry(RedisCommands<String, String> redis) throws Exception {

@@ -1,0 +1,45 @@
+//! The differential tests against Redis 8.8, the reference.
+
+use crate::against_redis::CONVERSATION;
+use crate::against_redis::command_table;
+use crate::against_redis::compare_conversations;
+use crate::against_redis::compare_families;
+use crate::against_redis::events;
+use crate::against_redis::scripts;
+use crate::against_redis::standalone;
+use crate::import::source::REDIS_8;
+
+#[test]
+fn replies_match() {
+    compare_families(REDIS_8, &standalone(), &[]);
+}
+
+#[test]
+fn replies_to_random_commands_match() {
+    compare_conversations(REDIS_8, &standalone(), CONVERSATION);
+}
+
+#[test]
+fn keyspace_events_match() {
+    events::compare_families(REDIS_8, &standalone());
+}
+
+#[test]
+fn keyspace_events_of_random_commands_match() {
+    events::compare_conversations(REDIS_8, &standalone(), CONVERSATION);
+}
+
+#[test]
+fn lua_scripts_match() {
+    scripts::compare_scripts(REDIS_8, &standalone());
+}
+
+#[test]
+fn every_missing_command_is_listed() {
+    command_table::check_missing(REDIS_8);
+}
+
+#[test]
+fn the_command_table_matches() {
+    command_table::compare_entries(REDIS_8, |_| true);
+}

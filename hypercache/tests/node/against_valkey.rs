@@ -1,0 +1,46 @@
+//! The differential tests against Valkey 9.1.
+
+use crate::against_redis::CONVERSATION;
+use crate::against_redis::command_table;
+use crate::against_redis::compare_conversations;
+use crate::against_redis::compare_families;
+use crate::against_redis::events;
+use crate::against_redis::scripts;
+use crate::against_redis::standalone;
+use crate::import::source::VALKEY;
+
+#[test]
+fn replies_match() {
+    compare_families(VALKEY, &standalone(), &[]);
+}
+
+#[test]
+fn replies_to_random_commands_match() {
+    compare_conversations(VALKEY, &standalone(), CONVERSATION);
+}
+
+#[test]
+fn keyspace_events_match() {
+    events::compare_families(VALKEY, &standalone());
+}
+
+#[test]
+fn keyspace_events_of_random_commands_match() {
+    events::compare_conversations(VALKEY, &standalone(), CONVERSATION);
+}
+
+#[test]
+fn lua_scripts_match() {
+    scripts::compare_scripts(VALKEY, &standalone());
+}
+
+#[test]
+fn every_missing_command_is_listed() {
+    command_table::check_missing(VALKEY);
+}
+
+#[test]
+fn the_entries_of_commands_that_redis_lacks_match() {
+    let prefixes = ["client|capa", "commandlog", "delifeq", "script|show"];
+    command_table::compare_entries(VALKEY, |name| prefixes.iter().any(|prefix| name.starts_with(prefix)));
+}

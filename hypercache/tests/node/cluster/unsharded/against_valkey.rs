@@ -1,0 +1,8 @@
+//! The differential tests through a forwarding node, against Valkey 9.1.
+
+use crate::import::source::VALKEY;
+
+#[test]
+fn a_node_that_is_not_the_leader_matches() {
+    super::against_redis::compare(VALKEY);
+}
