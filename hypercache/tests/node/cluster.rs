@@ -14,6 +14,7 @@ mod reservations;
 mod sentinel;
 mod settings;
 mod store_wide;
+mod tips;
 mod tls;
 mod traces;
 mod transfer;

@@ -5,7 +5,7 @@ use crate::admin::fixture::Fixture;
 use crate::resp::Protocol;
 
 const GET_RESP2: &str = "*1\r\n*10\r\n$3\r\nget\r\n:2\r\n*2\r\n+readonly\r\n+fast\r\n:1\r\n:1\r\n:1\r\n\
-    *3\r\n+@string\r\n+@read\r\n+@fast\r\n*0\r\n\
+    *3\r\n+@read\r\n+@string\r\n+@fast\r\n*0\r\n\
     *1\r\n*6\r\n$5\r\nflags\r\n*2\r\n+RO\r\n+access\r\n\
     $12\r\nbegin_search\r\n*4\r\n$4\r\ntype\r\n$5\r\nindex\r\n$4\r\nspec\r\n*2\r\n$5\r\nindex\r\n:1\r\n\
     $9\r\nfind_keys\r\n*4\r\n$4\r\ntype\r\n$5\r\nrange\r\n$4\r\nspec\r\n*6\r\n\
@@ -13,7 +13,7 @@ const GET_RESP2: &str = "*1\r\n*10\r\n$3\r\nget\r\n:2\r\n*2\r\n+readonly\r\n+fas
     *0\r\n";
 
 const GET_RESP3: &str = "*1\r\n*10\r\n$3\r\nget\r\n:2\r\n~2\r\n+readonly\r\n+fast\r\n:1\r\n:1\r\n:1\r\n\
-    ~3\r\n+@string\r\n+@read\r\n+@fast\r\n~0\r\n\
+    ~3\r\n+@read\r\n+@string\r\n+@fast\r\n~0\r\n\
     ~1\r\n%3\r\n$5\r\nflags\r\n~2\r\n+RO\r\n+access\r\n\
     $12\r\nbegin_search\r\n%2\r\n$4\r\ntype\r\n$5\r\nindex\r\n$4\r\nspec\r\n%1\r\n$5\r\nindex\r\n:1\r\n\
     $9\r\nfind_keys\r\n%2\r\n$4\r\ntype\r\n$5\r\nrange\r\n$4\r\nspec\r\n%3\r\n\
@@ -222,4 +222,16 @@ fn help_names_the_subcommands() {
     assert!(
         help.contains(&"COUNT".to_owned()) && help.contains(&"    Returns a count of commands.".to_owned())
     );
+}
+
+/// A container is in no category of its group, so a rule such as `+@connection` must reach each subcommand directly.
+#[test]
+fn subcommands_are_in_the_category_of_their_containers_group() {
+    for command in table().all() {
+        let Some(container) = command.container else { continue };
+        let wanted = Spec { has_group_category: true, ..*container }.categories();
+        for category in wanted.iter().filter(|category| !container.categories().contains(category)) {
+            assert!(command.spec.categories().contains(category), "{} lacks @{category}", command.name);
+        }
+    }
 }
