@@ -19,7 +19,7 @@ pub fn server(facts: &Facts<'_>, page: &mut Page) {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let up = node.started.elapsed().as_secs();
     let hz = node.registry.sweeps_per_second();
-    page.line("redis_version", node.config.node.redis_version);
+    page.line("redis_version", node.config.node.redis_version.to_string());
     page.line("server_name", "hypercache");
     page.line("hypercache_version", VERSION);
     page.line("node_id", &node.config.node.id);

@@ -13,7 +13,6 @@ const REPLIES: &[Difference] = &[
     ("78v", &["MODULE LIST"], "each server lists its own built-in modules"),
     ("8v", &["ROLE"], "the peer advances its replication offset even without replicas"),
     ("8v", &["SORT numbers"], "the node still sorts an empty string as 0, as Redis 7 does"),
-    ("78", &["BITCOUNT b 0"], "the end of the range is optional, as in Valkey"),
     ("7v", &["NOSUCH"], "Redis 8 omits the empty argument list from the error"),
     ("7v", &["GEOPOS *", "GEO* WITHCOORD*"], "Redis 8 prints coordinates in their shortest exact form"),
     ("7", &["XINFO GROUPS *"], "Redis 7.0 miscounts the lag after entries are trimmed"),
