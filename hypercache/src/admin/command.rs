@@ -137,7 +137,9 @@ fn describe(cx: &Context<'_>, command: &Command, reply: &mut ReplyWriter) {
     keys::write_positions(command, reply);
     let categories = spec.categories();
     words(CATEGORIES.iter().filter(|name| categories.contains(name)).map(|name| format!("@{name}")), reply);
-    words(tips::of(cx, command), reply);
+    let tips: Vec<_> = tips::of(cx, command).collect();
+    reply.set(tips.len());
+    tips.iter().for_each(|tip| reply.bulk(tip));
     keys::write_specifications(command, reply);
     let subcommands: Vec<&Command> = table().subcommands_of(command).collect();
     if subcommands.is_empty() {
@@ -173,7 +175,8 @@ fn keys_of<'a>(args: Args<'a>) -> Result<(&'static Command, Vec<&'a [u8]>), Repl
     }
     let keys: Vec<&[u8]> = spec.keys.positions(inner).filter_map(|at| inner.get(at)).collect();
     let may_have_none = spec.flags.has(Flags::NO_MANDATORY_KEYS);
-    if keys.is_empty() && !may_have_none { Err(WRONG_ARGUMENTS) } else { Ok((command, keys)) }
+    let fewest = if spec.keys == Keys::DestinationAndNumkeys { 2 } else { 1 };
+    if keys.len() < fewest && !may_have_none { Err(WRONG_ARGUMENTS) } else { Ok((command, keys)) }
 }
 
 /// `COMMAND GETKEYS`.

@@ -23,7 +23,6 @@ use crate::admin::Outcome;
 use crate::admin::certificates;
 use crate::admin::shared_state;
 use crate::admin::shared_state::Editor;
-use crate::admin::statistics::Counts;
 use crate::cluster::metadata::shared::settings::Values;
 use crate::command::Flow;
 use crate::command::ReplyError;
@@ -456,10 +455,7 @@ fn encrypt(changes: &[Change<'_>], node: &NodeState) -> Result<Option<State>, Re
 
 /// `CONFIG RESETSTAT`: lets what `INFO` counts begin anew.
 fn reset_stat(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let node = cx.node;
-    node.statistics
-        .reset(Counts::read(&node.telemetry, &node.clients, &node.registry).with_commands(&node.telemetry));
-    node.authenticator.log().reset_counts();
+    cx.node.reset_statistics();
     reply.ok();
     Ok(Flow::Continue)
 }

@@ -145,7 +145,7 @@ const SECTIONS: [Section; 15] = [
     section("Stats", true, measurements::stats),
     section("Replication", true, replication::replication),
     section("CPU", true, measurements::cpu),
-    section("Modules", true, |_, _| ()),
+    section("Modules", true, node::modules),
     section("Commandstats", false, commands::command_stats),
     section("Errorstats", true, commands::error_stats),
     section("Latencystats", false, commands::latency_stats),

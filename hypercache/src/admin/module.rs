@@ -121,6 +121,7 @@ mod tests {
         let list = fixture.raw("MODULE LIST");
         assert!(list.contains("\r\nReJSON\r\n") && list.contains("\r\nbf\r\n"), "{list}");
         assert!(fixture.raw("HELLO").ends_with(&list));
+        assert!(fixture.text("INFO modules").contains("module:name=ReJSON,ver=80800,"));
         let commands = fixture.raw("COMMAND LIST FILTERBY MODULE bf");
         assert!(commands.contains("cf.add") && !commands.contains("json."), "{commands}");
     }

@@ -32,7 +32,7 @@ pub fn of(command: &Command) -> &'static [KeyFlags] {
         | "OBJECT|FREQ" | "OBJECT|IDLETIME" | "OBJECT|REFCOUNT" | "SCARD" | "SISMEMBER" | "STRLEN"
         | "TOUCH" | "TYPE" | "WATCH" | "XLEN" | "ZCARD" => &[ABOUT],
         "SPUBLISH" | "SSUBSCRIBE" | "SUNSUBSCRIBE" => &[NO_KEY],
-        "PFCOUNT" => &[&["RW", "access"]],
+        "PFCOUNT" | "PFDEBUG" => &[&["RW", "access"]],
         "EVAL" | "EVALSHA" | "FCALL" => &[READ_AND_UPDATE],
         "BITFIELD" | "SET" => &[VARIABLE],
         "APPEND"

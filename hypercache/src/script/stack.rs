@@ -278,6 +278,22 @@ impl<'lua> Stack<'lua> {
         Ok(true)
     }
 
+    /// Gives the last value a new metatable in which `name` is true.
+    ///
+    /// # Panics
+    /// The last value is not a table.
+    pub fn mark(&mut self, name: &str) -> Result<()> {
+        let table = self.table_below(0);
+        self.push_table(0, 1)?;
+        self.push_string(name)?;
+        self.push(true)?;
+        self.set_field()?;
+        // SAFETY: both are tables, and setting a metatable allocates nothing.
+        unsafe { ffi::lua_setmetatable(self.state, table) };
+        self.grown(-1);
+        Ok(())
+    }
+
     /// Takes the last value off, if there is one; the number that it is or reads as.
     pub fn pop_number(&mut self) -> Option<f64> {
         let last = Some(self.top.get()).filter(|last| *last > self.floor)?;
@@ -478,6 +494,18 @@ impl Entries<'_> {
         // SAFETY: they are a table and a key.
         unsafe { ffi::lua_rawget(stack.state, self.slot) };
         see(stack.item(top + 1))
+    }
+
+    /// Whether it has a metatable in which `name` is true.
+    pub fn is_marked(self, name: &str) -> Result<bool> {
+        self.stack.reserve(1)?;
+        // SAFETY: the slot is filled, and there is room. Nothing is pushed if there is no metatable.
+        if unsafe { ffi::lua_getmetatable(self.stack.state, self.slot) } == 0 {
+            return Ok(false);
+        }
+        let Scope(stack, top) = &Scope::of(self.stack);
+        stack.grown(1);
+        Entries { stack, slot: top + 1 }.field(name, |value| Ok(matches!(value, Item::Boolean(true))))
     }
 
     /// Shows keys with their values for as long as `see` says so; whether it has to the end.

@@ -383,7 +383,11 @@ pub fn compare_conversations(peer: Kind, node: &TestNode, commands: usize) {
         let mut said = Vec::new();
         for _ in 0..commands {
             let parts = filled(shapes[random.random_range(0..shapes.len())], &mut random);
-            said.push(parts.iter().map(|part| part.escape_ascii().to_string()).collect::<Vec<_>>().join(" "));
+            let line = parts.iter().map(|part| part.escape_ascii().to_string()).collect::<Vec<_>>().join(" ");
+            if differences::is_omitted(peer, &line, pair.in_transaction) {
+                continue;
+            }
+            said.push(line);
             let [wanted, got] = pair.ask(&parts);
             if differences::in_reply(peer, &said[said.len() - 1]) {
                 continue;

@@ -13,6 +13,7 @@ mod replicated;
 mod reservations;
 mod sentinel;
 mod settings;
+mod split_commands;
 mod store_wide;
 mod tips;
 mod tls;

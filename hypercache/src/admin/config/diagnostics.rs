@@ -15,11 +15,20 @@ use crate::client::limits::ClientClass;
 use crate::client::limits::OutputLimit;
 use crate::diagnostics::command_log::Log;
 use crate::diagnostics::command_log::LogKind;
+use crate::diagnostics::slots::Metrics;
 use crate::value::number;
 
 /// They are, by name.
 pub const PARAMETERS: &[Parameter] = &[
     settable("client-output-buffer-limit", output_limits, set_output_limits),
+    settable(
+        "cluster-slot-stats-enabled",
+        |node| node.diagnostics.slots.metrics().to_string(),
+        |node, value| {
+            let metrics = Metrics::parse(value)?;
+            Ok(Box::new(move || node.diagnostics.set_slot_metrics(metrics)))
+        },
+    ),
     settable("commandlog-execution-slower-than", slow_threshold, set_slow_threshold),
     settable(
         "commandlog-large-reply-max-len",

@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use crate::admin::info::Facts;
 use crate::admin::info::Page;
+use crate::admin::module::BUILT_IN;
 use crate::engine::version::VERSION;
 use crate::keyspace::filter::standing::Standing;
 use crate::store::Store;
@@ -74,9 +75,20 @@ pub fn clients(facts: &Facts<'_>, page: &mut Page) {
     let watched = || clients.iter().map(|client| client.transaction().1).filter(|keys| *keys > 0);
     page.line("watching_clients", watched().count());
     page.line("total_watched_keys", watched().sum::<usize>());
-    page.line("clients_in_timeout_table", 0);
+    page.line("clients_in_timeout_table", facts.node.blocked_with_timeout());
     page.line("total_blocking_keys", facts.node.waiters.keys());
     page.line("total_blocking_keys_on_nokey", facts.node.waiters.keys_with_end());
+}
+
+/// `# Modules`
+pub fn modules(_: &Facts<'_>, page: &mut Page) {
+    for module in &BUILT_IN {
+        let (name, version) = (module.name, module.version);
+        page.line(
+            "module",
+            format!("name={name},ver={version},api=1,filters=0,usedby=[],using=[],options=[]"),
+        );
+    }
 }
 
 /// `# Cluster`

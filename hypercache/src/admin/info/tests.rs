@@ -4,7 +4,6 @@ use std::time::Instant;
 
 use super::*;
 use crate::admin::fixture::Fixture;
-use crate::engine::version::COMPATIBLE_REDIS_VERSION;
 use crate::resp::Protocol;
 
 /// Reads the text as clients do: every line is empty, a title, or `key:value`, and no key stands twice.
@@ -12,7 +11,7 @@ fn parsed(text: &str) -> BTreeMap<String, String> {
     let mut found = BTreeMap::new();
     assert!(text.is_empty() || text.ends_with("\r\n"));
     for line in text.split_terminator("\r\n") {
-        if line.is_empty() || line.starts_with("# ") {
+        if line.is_empty() || line.starts_with("# ") || line.starts_with("module:") {
             continue;
         }
         let (key, value) = line.split_once(':').unwrap_or_else(|| panic!("{line:?} is no key:value"));
@@ -67,7 +66,7 @@ fn every_field_that_clients_and_exporters_read_is_there() {
         assert!(info.contains_key(field), "{field} is missing");
     }
     for (field, value) in [
-        ("redis_version", COMPATIBLE_REDIS_VERSION),
+        ("redis_version", "8.8.0"),
         ("server_name", "hypercache"),
         ("redis_mode", "standalone"),
         ("run_id", "0123456789012345678901234567890123456789"),

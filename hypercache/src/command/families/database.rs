@@ -296,8 +296,13 @@ fn swapdb(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     let registry = cx.registry();
     loop {
         let epoch = registry.epoch();
-        let left = store_index(&args[1], registry, ReplyError::err("invalid first DB index"))?;
-        let right = store_index(&args[2], registry, ReplyError::err("invalid second DB index"))?;
+        let left = store_index(&args[1], registry, ReplyError::err("invalid first DB index"));
+        let right = store_index(&args[2], registry, ReplyError::err("invalid second DB index"));
+        let (left, right) = match (left, right) {
+            // A malformed index is reported before one that is out of range.
+            (Err(first), Err(second)) if first == error::DB_OUT_OF_RANGE => return Err(second),
+            (left, right) => (left?, right?),
+        };
         if cx.swap_stores(left, right, epoch)? {
             reply.ok();
             return Ok(());

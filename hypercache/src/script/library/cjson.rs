@@ -16,6 +16,9 @@ use crate::script::arguments::Arguments;
 use crate::script::library::add;
 use crate::script::stack::Item;
 
+/// The metatable field that makes an empty table encode as `[]`.
+const ARRAY_MARK: &str = "__is_cjson_array";
+
 /// What is done with numbers that JSON does not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum InvalidNumbers {
@@ -36,6 +39,8 @@ struct Settings {
     keep_buffer: bool,
     encode_invalid: InvalidNumbers,
     decode_invalid: bool,
+    /// The metatable field that decoded arrays get, if any.
+    array_mark: Option<&'static str>,
 }
 
 const DEFAULTS: Settings = Settings {
@@ -48,6 +53,7 @@ const DEFAULTS: Settings = Settings {
     keep_buffer: true,
     encode_invalid: InvalidNumbers::Refused,
     decode_invalid: true,
+    array_mark: None,
 };
 
 /// The library, with settings of its own.
@@ -81,6 +87,7 @@ pub fn open(lua: &Lua) -> Result<Table> {
         "decode_invalid_numbers",
         of(|args, settings| switch_alone(args, &mut settings.decode_invalid)),
     )?;
+    add(lua, &table, "decode_array_with_array_mt", of(mark_arrays))?;
     Ok(table)
 }
 
@@ -97,6 +104,13 @@ fn decode(args: &mut Arguments<'_, '_>, settings: &mut Settings) -> Result<()> {
         return Err(args.refuse(0, "expected 1 argument"));
     }
     decode::decode(args, settings)
+}
+
+fn mark_arrays(args: &mut Arguments<'_, '_>, settings: &mut Settings) -> Result<()> {
+    let mut is_on = settings.array_mark.is_some();
+    switch_alone(args, &mut is_on)?;
+    settings.array_mark = is_on.then_some(ARRAY_MARK);
+    Ok(())
 }
 
 fn at_most(args: &Arguments<'_, '_>, count: usize) -> Result<()> {

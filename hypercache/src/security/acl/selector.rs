@@ -186,8 +186,8 @@ impl Selector {
         let (kind, pattern) = match rule {
             [b'~', pattern @ ..] => (&b"RW"[..], pattern),
             [_, rest @ ..] => {
-                let tilde = rest.iter().position(|byte| *byte == b'~').ok_or(Fault::Syntax)?;
-                (&rest[..tilde], &rest[tilde + 1..])
+                let tilde = rest.iter().position(|byte| *byte == b'~').unwrap_or(rest.len());
+                (&rest[..tilde], rest.get(tilde + 1..).unwrap_or_default())
             }
             [] => return Err(Fault::Syntax),
         };

@@ -1,45 +1,30 @@
 //! The known differences between a node and each peer.
 
+use std::sync::LazyLock;
+
 use hypercache::resp::frame::Frame;
 use hypercache::value::glob;
 
 use crate::import::source::Kind;
 use crate::import::source::VALKEY;
 
-/// The peers that differ (`7`: Redis 7.0, `8`: Redis 8.8, `v`: Valkey 9.1), glob patterns of the commands, and the reason.
-type Difference = (&'static str, &'static [&'static str], &'static str);
+/// One pattern of `differences.txt`, which describes the fields.
+struct Difference {
+    aspect: String,
+    peers: String,
+    pattern: String,
+}
 
-const REPLIES: &[Difference] = &[
-    ("78v", &["MODULE LIST"], "each server lists its own built-in modules"),
-    ("8v", &["ROLE"], "the peer advances its replication offset even without replicas"),
-    ("8v", &["SORT numbers"], "the node still sorts an empty string as 0, as Redis 7 does"),
-    ("7v", &["NOSUCH"], "Redis 8 omits the empty argument list from the error"),
-    ("7v", &["GEOPOS *", "GEO* WITHCOORD*"], "Redis 8 prints coordinates in their shortest exact form"),
-    ("7", &["XINFO GROUPS *"], "Redis 7.0 miscounts the lag after entries are trimmed"),
-    ("v", &["CLUSTER KEYSLOT *", "READONLY", "READWRITE"], "Valkey allows these without a cluster"),
-    ("v", &["OBJECT ENCODING long"], "Valkey embeds longer strings"),
-    (
-        "v",
-        &["CLIENT * ID x", "GEOSEARCH * FROMMEMBER none *", "MULTI", "WATCH *"],
-        "Valkey words the error differently",
-    ),
-];
-
-const EVENTS: &[Difference] = &[
-    ("78v", &["SORT*"], "key misses follow the order of a set's members, which is unspecified"),
-    ("7", &["SETBIT *", "BITFIELD*"], "Redis 7.0 has other rules for writes that change no bit"),
-    (
-        "7",
-        &["XREADGROUP *", "XCLAIM *", "XAUTOCLAIM *"],
-        "Redis 7.0 creates a consumer only when it gets entries",
-    ),
-];
-
-const SCRIPTS: &[Difference] = &[
-    ("7", &["return os"], "Redis 7.0 has no os library"),
-    ("7", &["redis.log(9,*"], "Redis 7.0 words the error differently"),
-    ("v", &["#!python*", "*'client','nosuch'*"], "Valkey words the error differently"),
-];
+static DIFFERENCES: LazyLock<Vec<Difference>> = LazyLock::new(|| {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/against_redis/differences.txt");
+    let read = |line: &str| {
+        let mut fields = line.splitn(3, ' ');
+        let [aspect, peers, pattern] = [(); 3].map(|()| fields.next().expect(line).to_owned());
+        Difference { aspect, peers, pattern }
+    };
+    let text = std::fs::read_to_string(path).unwrap();
+    text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).map(read).collect()
+});
 
 /// Phrases in the script errors of Redis, and what Valkey has in their place.
 const VALKEY_PHRASES: [(&str, &str); 5] = [
@@ -50,26 +35,32 @@ const VALKEY_PHRASES: [(&str, &str); 5] = [
     (" redis.", " server."),
 ];
 
-fn is_listed(differences: &[Difference], peer: Kind, text: &str) -> bool {
-    let of_peer = differences.iter().filter(|(peers, ..)| peers.contains(peer.mark));
-    of_peer
-        .flat_map(|(_, patterns, _)| *patterns)
-        .any(|pattern| glob::matches(pattern.as_bytes(), text.as_bytes()))
+fn is_listed(aspect: &str, peer: Kind, text: &str) -> bool {
+    DIFFERENCES.iter().any(|it| {
+        it.aspect == aspect
+            && it.peers.contains(peer.mark)
+            && glob::matches(it.pattern.as_bytes(), text.as_bytes())
+    })
+}
+
+/// Whether a random sequence omits a command, because later replies could differ too.
+pub fn is_omitted(peer: Kind, line: &str, in_transaction: bool) -> bool {
+    is_listed("random", peer, line) || in_transaction && in_reply(peer, line)
 }
 
 /// Whether the peer's reply to a command may differ.
 pub fn in_reply(peer: Kind, line: &str) -> bool {
-    is_listed(REPLIES, peer, line)
+    is_listed("reply", peer, line)
 }
 
 /// Whether the peer's keyspace events for a command may differ.
 pub fn in_events(peer: Kind, line: &str) -> bool {
-    is_listed(EVENTS, peer, line)
+    is_listed("events", peer, line)
 }
 
 /// Whether the peer's result of a Lua script may differ.
 pub fn in_script(peer: Kind, script: &str) -> bool {
-    is_listed(SCRIPTS, peer, script)
+    is_listed("script", peer, script)
 }
 
 /// A script's reply as comparable text. Valkey's errors name neither Redis nor the script's digest.

@@ -107,14 +107,17 @@ pub fn compare_conversations(peer: Kind, node: &TestNode, commands: usize) {
     let redis = Redis::of(peer);
     let seed = std::env::var("TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut random = StdRng::seed_from_u64(seed);
-    let shapes: Vec<&str> =
-        SHAPES.lines().filter(|line| !line.starts_with('#') && !differences::in_events(peer, line)).collect();
+    let shapes: Vec<&str> = SHAPES.lines().filter(|line| !line.starts_with('#')).collect();
     let mut pair = Pair::connect(&redis, node, "HELLO 3");
     let mut listeners = Listeners::connect(peer, &redis, node);
     let mut said: Vec<String> = Vec::new();
     for _ in 0..commands {
         let parts = filled(shapes[random.random_range(0..shapes.len())], &mut random);
-        said.push(parts.iter().map(|part| part.escape_ascii().to_string()).collect::<Vec<_>>().join(" "));
+        let line = parts.iter().map(|part| part.escape_ascii().to_string()).collect::<Vec<_>>().join(" ");
+        if differences::is_omitted(peer, &line, pair.in_transaction) || differences::in_events(peer, &line) {
+            continue;
+        }
+        said.push(line);
         pair.ask(&parts);
         let [wanted, got] = listeners.events();
         let last = &said[said.len().saturating_sub(30)..];

@@ -122,6 +122,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("latency-monitor-threshold", Parameter(COUNT)),
     ("latency-tracking", Parameter(Kind::YesNo)),
     ("latency-tracking-info-percentiles", Parameter(Kind::Percentiles)),
+    ("cluster-slot-stats-enabled", Parameter(Kind::Words(&["no", "yes", "cpu", "net", "mem"]))),
     ("prefix-patterns", Parameter(Kind::Patterns)),
     ("prefix-max-patterns", Parameter(Kind::Integer(1, 256))),
     ("prefix-samples", Parameter(Kind::Integer(0, 1_000_000_000))),
@@ -222,7 +223,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
          cluster-node-timeout cluster-ping-interval cluster-port cluster-preferred-endpoint-type \
          cluster-replica-no-failover cluster-replica-validity-factor cluster-require-full-coverage \
          cluster-slave-no-failover cluster-slave-validity-factor cluster-slot-migration-handoff-max-lag-bytes \
-         cluster-slot-migration-log-max-len cluster-slot-migration-write-pause-timeout cluster-slot-stats-enabled \
+         cluster-slot-migration-log-max-len cluster-slot-migration-write-pause-timeout \
          slot-migration-max-failover-repl-bytes tls-cluster",
         Ignored,
     ),

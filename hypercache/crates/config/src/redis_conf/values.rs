@@ -16,6 +16,8 @@ pub enum Kind {
     Memory,
     /// One of these words.
     Word(&'static [&'static str]),
+    /// One or more of these words, separated by spaces.
+    Words(&'static [&'static str]),
     /// Numbers from 0 to 100, separated by spaces.
     Percentiles,
     /// Glob patterns of keys, separated by spaces.
@@ -42,6 +44,11 @@ impl Kind {
             Self::Word(words) => {
                 let found = words.iter().find(|word| word.eq_ignore_ascii_case(text));
                 found.map(|word| (*word).to_owned()).ok_or_else(|| invalid(&words.join(" or ")))
+            }
+            Self::Words(words) => {
+                let found: Result<Vec<_>, _> =
+                    text.split(' ').map(|word| Self::Word(words).check(word)).collect();
+                Ok(found?.join(" "))
             }
             Self::Percentiles => {
                 let parse = |word: &str| word.parse().ok().filter(|it: &f64| (0.0..=100.0).contains(it));

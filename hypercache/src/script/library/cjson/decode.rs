@@ -91,7 +91,10 @@ impl<'a> Decoder<'a, '_, '_> {
             Token::Boolean(truth) => self.args.stack.push(truth),
             Token::Null => self.args.stack.push(Value::NULL),
             Token::ObjectBegin => self.object(),
-            Token::ArrayBegin => self.array(),
+            Token::ArrayBegin => {
+                self.array()?;
+                self.settings.array_mark.map_or(Ok(()), |mark| self.args.stack.mark(mark))
+            }
             other => Err(self.expected("value", &other)),
         }
     }

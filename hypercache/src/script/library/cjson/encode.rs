@@ -6,6 +6,7 @@ use crate::script::arguments::Arguments;
 use crate::script::heap;
 use crate::script::library::NESTING_MAX;
 use crate::script::library::TEXT_BYTES_MAX;
+use crate::script::library::cjson::ARRAY_MARK;
 use crate::script::library::cjson::InvalidNumbers;
 use crate::script::library::cjson::Settings;
 use crate::script::library::cjson::number;
@@ -52,7 +53,7 @@ impl Encoder<'_, '_> {
             return Err(self.args.fail(format!("Cannot serialise, excessive nesting ({depth})")));
         }
         match self.array_length(table)? {
-            Some(length) if length > 0 => self.array(table, length, depth),
+            Some(length) if length > 0 || table.is_marked(ARRAY_MARK)? => self.array(table, length, depth),
             _ => self.object(table, depth),
         }
     }

@@ -47,7 +47,7 @@ fn wrong_rules_are_told_apart() {
         (")", Syntax),
         ("%~a", Syntax),
         ("%", Syntax),
-        ("%R", Syntax),
+        ("%Rx", Syntax),
         ("%RR~a", Syntax),
         ("%X~a", Syntax),
         ("~a\tb", Syntax),
