@@ -1,5 +1,7 @@
 //! A cursor over a command's arguments, with Redis's errors.
 
+use std::ops::RangeBounds;
+
 use crate::command::ReplyError;
 use crate::command::error;
 use crate::resp::Args;
@@ -60,6 +62,11 @@ impl<'a> Iterator for Cursor<'a> {
 /// An argument as a 64-bit integer.
 pub fn integer(argument: &[u8]) -> Result<i64, ReplyError> {
     number::decimal(argument).ok_or(error::NOT_AN_INTEGER)
+}
+
+/// An argument as an integer, if it is one and lies in `range`.
+pub fn integer_in<T: TryFrom<i64> + Ord>(argument: &[u8], range: impl RangeBounds<T>) -> Option<T> {
+    T::try_from(number::decimal(argument)?).ok().filter(|integer| range.contains(integer))
 }
 
 /// The part of `len` elements from `start` to `end`, both included, as commands name it: negative indexes count from the

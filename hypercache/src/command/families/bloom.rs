@@ -40,6 +40,7 @@ pub const COMMANDS: &[Spec] = &[
         "key",
         "O(1)",
     ),
+    read("BF.DEBUG", 2, debug).doc("1.0.0", "Describes each sub-filter of a Bloom filter.", "key", "O(n), where n is the number of sub-filters"),
     read("BF.EXISTS", 3, exists).doc(
         "1.0.0",
         "Determines whether an item may be in a Bloom filter. False positives are possible.",
@@ -258,6 +259,25 @@ fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
         reply.simple(name);
     }
     value(reply, number);
+    Ok(())
+}
+
+fn debug(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let filter = cx.read_collection::<Bloom>(&args[1])?.ok_or(NOT_FOUND)?;
+    reply.array(1 + filter.links().len());
+    reply.bulk(format!("size:{}", filter.items()));
+    for (number, link) in filter.links().iter().enumerate() {
+        let shape = link.shape();
+        reply.bulk(format!(
+            "bytes:{} bits:{} hashes:{} hashwidth:64 capacity:{} size:{} ratio:{:?}",
+            shape.bytes(),
+            shape.bits,
+            shape.hashes,
+            shape.capacity,
+            link.items(),
+            filter.settings().link_rate(number)
+        ));
+    }
     Ok(())
 }
 

@@ -200,3 +200,16 @@ fn parts_that_do_not_fit_are_refused() {
         ("BF.LOADCHUNK f 147 abcdefghijk", "-ERR invalid chunk - Too big for current filter"),
     ]);
 }
+
+#[test]
+fn debug_describes_each_sub_filter() {
+    Bench::new().table(&[
+        ("BF.DEBUG f", "-ERR not found"),
+        ("BF.INSERT f CAPACITY 1 ITEMS a b", "*2 :1 :1"),
+        (
+            "BF.DEBUG f",
+            "*3 $6 size:2 $67 bytes:8 bits:64 hashes:8 hashwidth:64 capacity:1 size:1 ratio:0.005 \
+             $68 bytes:8 bits:64 hashes:9 hashwidth:64 capacity:2 size:1 ratio:0.0025",
+        ),
+    ]);
+}

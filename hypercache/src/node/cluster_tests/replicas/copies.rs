@@ -168,3 +168,31 @@ async fn copies_that_are_wrong_are_made_anew() {
     group.until_in_sync(3).await;
     assert_eq!(group.check_copies(), 3);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_hold_identical_sketches() {
+    let group = Group::start(3, |_| {}).await;
+    let (mut random, mut line) = (StdRng::seed_from_u64(12), group.cluster.connect(0).await);
+    line.check(&[
+        ("CMS.INITBYDIM {c}1 20 3", "+OK"),
+        ("CMS.INITBYDIM {c}2 20 3", "+OK"),
+        ("TOPK.RESERVE k 5", "+OK"),
+        ("TDIGEST.CREATE {t}1 COMPRESSION 2", "+OK"),
+    ])
+    .await;
+    for _ in 0..10 {
+        let numbers = (0..20).map(|_| random.random_range(1..30).to_string()).collect::<Vec<_>>().join(" ");
+        let commands =
+            ["CMS.INCRBY {c}1", "TOPK.INCRBY k", "TOPK.ADD k", "TDIGEST.ADD {t}1", "TDIGEST.CDF {t}1"];
+        for command in commands {
+            let reply = line.ask(format!("{command} {numbers}")).await;
+            assert!(!reply.starts_with('-'), "{command}: {reply}");
+        }
+        line.check(&[
+            ("CMS.MERGE {c}2 2 {c}1 {c}2 WEIGHTS 3 1", "+OK"),
+            ("TDIGEST.MERGE {t}2 1 {t}1", "+OK"),
+        ])
+        .await;
+    }
+    assert_eq!(group.check_copies(), 5);
+}
