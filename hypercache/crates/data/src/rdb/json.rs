@@ -1,16 +1,116 @@
-//! The encoding of a JSON document.
+//! RedisJSON's encodings of a document.
+//!
+//! | Version | Content |
+//! | --- | --- |
+//! | 0 | A tree of tagged items (RedisJSON 1) |
+//! | 2 | JSON text, and an optional reference to a search index |
+//! | 3 | JSON text. This version is written, because every RedisJSON since 2.0 reads it. |
+//! | 4 | CBOR (Redis 8.8) |
+
+mod cbor;
+
+#[cfg(test)]
+mod tests;
 
 use crate::rdb::Malformed;
 use crate::rdb::Reader;
 use crate::rdb::Writer;
+use crate::rdb::module;
+use crate::value::json;
 use crate::value::json::Json;
+use crate::value::json::Layout;
+use crate::value::json::NESTING_MAX;
+use crate::value::json::Node;
+use crate::value::json::Object;
+use crate::value::json::Text;
 
-pub fn write(_: &Json, _: &mut Writer) {}
+const NAME: &[u8; 9] = b"ReJSON-RL";
+const TREE: u64 = module::type_id(NAME, 0);
+const INDEXED_TEXT: u64 = module::type_id(NAME, 2);
+const TEXT: u64 = module::type_id(NAME, 3);
+const CBOR: u64 = module::type_id(NAME, 4);
 
-pub fn is_type(_: u64) -> bool {
-    false
+/// Longer text is streamed without compression, so that it needs no buffer.
+const BUFFERED_BYTES_MAX: usize = 256 << 10;
+
+const CORRUPT: Malformed = Malformed("corrupt JSON document");
+const OVER_LIMIT: Malformed = Malformed("a JSON document exceeds the maximum size or depth");
+
+/// The tags of version 0.
+mod tag {
+    pub const NULL: u64 = 1;
+    pub const STRING: u64 = 2;
+    pub const FLOAT: u64 = 4;
+    pub const INTEGER: u64 = 8;
+    pub const BOOL: u64 = 16;
+    pub const OBJECT: u64 = 32;
+    pub const ARRAY: u64 = 64;
+    pub const MEMBER: u64 = 128;
 }
 
-pub fn read(_: u64, _: &mut Reader<'_>) -> Result<Json, Malformed> {
-    Err(Malformed("unknown module type"))
+/// Writes a document, from its RDB type to its end mark.
+pub fn write(document: &Json, writer: &mut Writer) {
+    let root = document.root();
+    module::begin(TEXT, writer);
+    if root.text_bytes() <= BUFFERED_BYTES_MAX {
+        module::write_string(&root.to_json(), writer);
+    } else {
+        writer.length(module::STRING);
+        writer.count(root.text_bytes());
+        Layout::default().print(root, &mut |piece| writer.bytes(piece));
+    }
+    module::end(writer);
+}
+
+/// Whether `read` supports a type ID.
+pub fn is_type(id: u64) -> bool {
+    matches!(id, TREE | INDEXED_TEXT | TEXT | CBOR)
+}
+
+/// Reads what follows the type ID, including the end mark.
+pub fn read(id: u64, reader: &mut Reader<'_>) -> Result<Json, Malformed> {
+    let malformed = |error| if matches!(error, json::Error::Syntax(_)) { CORRUPT } else { OVER_LIMIT };
+    let root = match id {
+        TREE => read_tree(reader, 0)?,
+        CBOR => cbor::decode(&module::read_string(reader)?)?,
+        _ => json::parse(&module::read_string(reader)?, None).map_err(malformed)?,
+    };
+    if id == INDEXED_TEXT && module::read_unsigned(reader)? > 0 {
+        module::read_string(reader)?;
+        module::read_string(reader)?;
+    }
+    module::read_end(reader)?;
+    Json::new(root).map_err(malformed)
+}
+
+fn read_tree(reader: &mut Reader<'_>, depth: usize) -> Result<Node, Malformed> {
+    if depth > NESTING_MAX {
+        return Err(OVER_LIMIT);
+    }
+    Ok(match module::read_unsigned(reader)? {
+        tag::NULL => Node::Null,
+        tag::STRING => Node::String(text(&module::read_string(reader)?)?),
+        tag::FLOAT => Node::float(module::read_double(reader)?).ok_or(CORRUPT)?,
+        tag::INTEGER => Node::Integer(module::read_unsigned(reader)?.cast_signed()),
+        tag::BOOL => Node::Bool(module::read_string(reader)?.starts_with(b"1")),
+        tag::ARRAY => {
+            let elements = (0..module::read_unsigned(reader)?).map(|_| read_tree(reader, depth + 1));
+            elements.collect::<Result<Vec<_>, _>>()?.into()
+        }
+        tag::OBJECT => {
+            let mut object = Object::default();
+            for _ in 0..module::read_unsigned(reader)? {
+                if module::read_unsigned(reader)? != tag::MEMBER {
+                    return Err(CORRUPT);
+                }
+                object.insert(text(&module::read_string(reader)?)?, read_tree(reader, depth + 1)?);
+            }
+            object.into()
+        }
+        _ => return Err(CORRUPT),
+    })
+}
+
+fn text(bytes: &[u8]) -> Result<Text, Malformed> {
+    str::from_utf8(bytes).map(Text::from).map_err(|_| CORRUPT)
 }

@@ -1,14 +1,84 @@
-//! A JSON document.
+//! JSON documents.
+//!
+//! A document is a tree of [`Node`]s. Each container stores the size of its subtree, so an update touches only the
+//! containers on its path. Containers are copied on write while a snapshot shares them.
+//!
+//! A write has three steps: a [`Path`] selects nodes, a [`Plan`] validates the edits, and [`Json::apply`] makes them.
+//! Only the first two can fail.
 
-/// A JSON document.
-#[derive(Debug, Clone, PartialEq, Default)]
-pub struct Json(usize);
+mod array;
+mod error;
+mod node;
+mod number;
+mod object;
+mod parse;
+mod path;
+mod plan;
+mod precision;
+mod print;
+mod text;
+
+#[cfg(test)]
+pub(crate) mod tests;
+
+pub use array::Array;
+pub use error::Error;
+pub use node::Node;
+pub use number::Operation;
+pub use object::Object;
+pub use parse::parse;
+pub use parse::parse_bytes;
+pub use path::Budget;
+pub use path::Location;
+pub use path::Match;
+pub use path::Matches;
+pub use path::Path;
+pub use path::Step;
+pub use plan::Edit;
+pub use plan::Plan;
+pub use precision::Precision;
+pub use print::Layout;
+pub use text::Text;
+
+/// The most arrays and objects inside one another. With the innermost value, a document has 128 levels.
+pub const NESTING_MAX: usize = 127;
+/// The largest document, measured as JSON text without whitespace.
+pub const TEXT_BYTES_MAX: usize = 128 << 20;
+
+/// A JSON document. Equality includes the order of object members.
+#[derive(Debug, Default, PartialEq)]
+pub struct Json {
+    root: Node,
+}
+
+impl Clone for Json {
+    /// Copies all nodes, so that each document owns the memory that it accounts for.
+    fn clone(&self) -> Self {
+        Self { root: self.root.deep_copy() }
+    }
+}
 
 impl Json {
-    pub(crate) fn heap_bytes(&self) -> usize {
-        self.0
+    /// A document with this root, unless it exceeds a limit.
+    pub fn new(root: Node) -> Result<Self, Error> {
+        if root.text_bytes() > TEXT_BYTES_MAX {
+            return Err(Error::TooLarge);
+        }
+        if root.nesting() > NESTING_MAX { Err(Error::TooDeep) } else { Ok(Self { root }) }
     }
-    pub(crate) fn share(&mut self) -> Self {
-        self.clone()
+
+    /// The top-level value.
+    pub fn root(&self) -> &Node {
+        &self.root
+    }
+
+    /// The allocated bytes, in constant time.
+    pub fn heap_bytes(&self) -> usize {
+        self.root.heap_bytes()
+    }
+
+    /// A point-in-time view that shares the document's memory, in constant time.
+    pub fn share(&self) -> Self {
+        Self { root: self.root.clone() }
     }
 }

@@ -1,0 +1,76 @@
+//! Limits the work and memory that a command spends on evaluating paths.
+//!
+//! Steps depend only on the paths and the content of the documents, so replicas reach the same verdict.
+
+use crate::value::json::Error;
+use crate::value::json::Json;
+use crate::value::json::path::pattern::Patterns;
+
+/// The steps that any command may take. A step is about the work of visiting one node.
+const BASE_STEPS: usize = 1 << 22;
+/// The further steps for each byte of a document's text.
+const STEPS_PER_BYTE: usize = 32;
+/// The steps for recording a match, beside one for each level.
+const MATCH_STEPS: usize = 8;
+/// The memory for a match, its edit and its result.
+const MATCH_BYTES: usize = 256;
+/// Matches that take less memory are not checked.
+const UNCHECKED_BYTES: usize = 256 << 10;
+
+/// What one command may still spend.
+pub struct Budget<'m> {
+    steps: usize,
+    /// The estimated memory of the paths and matches.
+    pub(super) held_bytes: usize,
+    checked_bytes: usize,
+    has_memory: Box<dyn Fn(usize) -> bool + 'm>,
+    pub(super) patterns: Patterns,
+}
+
+impl<'m> Budget<'m> {
+    /// The base budget. `has_memory` reports whether a number of bytes can be allocated.
+    pub fn new(has_memory: impl Fn(usize) -> bool + 'm) -> Self {
+        Self {
+            steps: BASE_STEPS,
+            held_bytes: 0,
+            checked_bytes: UNCHECKED_BYTES,
+            has_memory: Box::new(has_memory),
+            patterns: Patterns::new(),
+        }
+    }
+
+    /// Adds steps in proportion to the size of a document that the command reads.
+    pub fn allow_for(&mut self, document: &Json) {
+        self.steps += STEPS_PER_BYTE * document.root().text_bytes();
+    }
+
+    /// Takes steps from the budget.
+    #[inline]
+    pub fn spend(&mut self, steps: usize) -> Result<(), Error> {
+        self.steps = self.steps.checked_sub(steps).ok_or(Error::TooComplex)?;
+        Ok(())
+    }
+
+    /// Takes the steps for hashing or comparing a string.
+    pub(super) fn spend_on_bytes(&mut self, bytes: usize) -> Result<(), Error> {
+        self.spend(1 + bytes / 16)
+    }
+
+    /// Accounts for one more match.
+    pub(super) fn hold_match(&mut self, depth: usize) -> Result<(), Error> {
+        self.hold(MATCH_BYTES + depth * size_of::<u32>())?;
+        self.spend(MATCH_STEPS + depth)
+    }
+
+    /// Accounts for memory, and checks that it is available whenever the total has grown by a quarter.
+    pub(super) fn hold(&mut self, bytes: usize) -> Result<(), Error> {
+        self.held_bytes += bytes;
+        if self.held_bytes > self.checked_bytes {
+            self.checked_bytes = self.held_bytes + self.held_bytes / 4;
+            if !(self.has_memory)(self.checked_bytes) {
+                return Err(Error::NoMemory);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,79 @@
+//! Looks up, queries and changes the document of a key, within the memory budget.
+
+use crate::budget::Reservation;
+use crate::command::Context;
+use crate::command::Outcome;
+use crate::command::ReplyError;
+use crate::command::context::EventClass;
+use crate::command::context::memory::Memory;
+use crate::command::families::json::errors;
+use crate::resp::Args;
+use crate::value::json;
+use crate::value::json::Budget;
+use crate::value::json::Json;
+use crate::value::json::Matches;
+use crate::value::json::Node;
+use crate::value::json::Path;
+use crate::value::json::Plan;
+use crate::value::json::Precision;
+
+/// The path at an argument position. The default is the legacy root.
+pub fn path(args: Args<'_>, at: usize) -> Result<Path<'_>, ReplyError> {
+    Ok(Path::parse(args.get(at).unwrap_or(b"."))?)
+}
+
+/// Parses a JSON argument.
+pub fn value(memory: Memory<'_>, text: &[u8], precision: Option<Precision>) -> Result<Node, ReplyError> {
+    let _reserved = reserve_values(memory, [text])?;
+    Ok(json::parse(text, precision)?)
+}
+
+/// Reserves the memory for parsing JSON arguments.
+pub fn reserve_values<'a>(
+    memory: Memory<'_>,
+    texts: impl IntoIterator<Item = &'a [u8]>,
+) -> Result<Reservation<'static>, ReplyError> {
+    memory.scratch(texts.into_iter().map(json::parse_bytes).sum())
+}
+
+/// The document of a key, for a read command.
+pub fn read<'c>(cx: &'c mut Context<'_>, key: &[u8]) -> Result<Option<&'c Json>, ReplyError> {
+    cx.read_collection(key).map_err(|_| errors::WRONG_KEY_TYPE)
+}
+
+/// The document of a key, for a write command. Fails until all nodes support JSON.
+pub fn for_write<'c>(cx: &'c mut Context<'_>, key: &[u8]) -> Result<Option<&'c Json>, ReplyError> {
+    cx.require_redis_8()?;
+    cx.peek_collection(key).map_err(|_| errors::WRONG_KEY_TYPE)
+}
+
+/// A command's budget for evaluating paths. It is sized for `document`, if there is one.
+pub fn budget<'m>(memory: Memory<'m>, document: Option<&Json>) -> Budget<'m> {
+    let mut budget = Budget::new(move |bytes| memory.scratch(bytes).is_ok());
+    if let Some(document) = document {
+        budget.allow_for(document);
+    }
+    budget
+}
+
+/// The matches of a command's only path.
+pub fn select<'d>(
+    memory: Memory<'_>,
+    document: &'d Json,
+    path: &Path<'_>,
+) -> Result<Matches<'d>, ReplyError> {
+    Ok(path.select(document, &mut budget(memory, Some(document)))?)
+}
+
+/// Applies a plan and emits its event, unless the plan is empty. A missing key starts as `null`.
+pub fn commit(cx: &mut Context<'_>, key: &[u8], plan: Plan, event: &'static str) -> Outcome {
+    if plan.edits().is_empty() {
+        return Ok(());
+    }
+    if let Some(garbage) = cx.change_collection(key, |document: &mut Json| document.apply(plan))? {
+        cx.discard_value(garbage.into());
+    }
+    cx.changed(1);
+    cx.notify(EventClass::Module, event, key);
+    Ok(())
+}
