@@ -1,7 +1,7 @@
 //! `JSON.MSET`, which plans all its writes before it applies the first.
 //!
-//! As in RedisJSON, every path is resolved in the document as it was before the command. A write is skipped if an earlier
-//! one has removed its target.
+//! As in RedisJSON, every path must be valid in the document as it was before the command, and a write is skipped if an
+//! earlier one has removed its target.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
