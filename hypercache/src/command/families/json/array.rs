@@ -20,7 +20,7 @@ use crate::value::json::Match;
 use crate::value::json::Node;
 use crate::value::json::Path;
 
-fn update<'a>(key: &'a [u8], path: &'a Path<'a>, event: &'static str) -> Update<'a> {
+fn update<'a, 'p>(key: &'a [u8], path: &'a Path<'p>, event: &'static str) -> Update<'a, 'p> {
     Update { key, path, event, no_match: Some(errors::NO_ARRAY) }
 }
 
@@ -43,7 +43,7 @@ pub fn insert(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
 
 fn add(
     cx: &mut Context<'_>,
-    update: Update<'_>,
+    update: Update<'_, '_>,
     index: Option<i64>,
     texts: Args<'_>,
     reply: &mut ReplyWriter,

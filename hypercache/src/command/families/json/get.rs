@@ -2,6 +2,8 @@
 
 use smallvec::SmallVec;
 
+use crate::command::Context;
+use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::families::json::document;

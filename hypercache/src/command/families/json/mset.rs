@@ -6,10 +6,14 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use crate::command::Context;
+use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::families::json::document;
 use crate::command::families::json::errors;
 use crate::command::families::json::set;
+use crate::resp::Args;
+use crate::resp::ReplyWriter;
 use crate::value::json;
 use crate::value::json::Budget;
 use crate::value::json::Edit;

@@ -1,9 +1,13 @@
 //! `JSON.DEL` and `JSON.CLEAR`.
 
+use crate::command::Context;
+use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::context::EventClass;
 use crate::command::families::json::document;
 use crate::command::families::json::errors;
+use crate::resp::Args;
+use crate::resp::ReplyWriter;
 use crate::value::json::Edit;
 use crate::value::json::Node;
 use crate::value::json::Object;

@@ -95,7 +95,7 @@ pub fn plan(
         _ if !matches.is_empty() => Ok(Plan::default()),
         [parent @ .., Step::Name(name)] => {
             let parent = document.follow(parent).filter(|found| found.node.as_object().is_some());
-            Ok(Plan::new(document, parent.map(|found| (found, Edit::Add(name.as_ref().into(), value))))?)
+            Ok(Plan::new(document, parent.map(|found| (found, Edit::Add((&**name).into(), value))))?)
         }
         _ => Err(errors::NO_ELEMENT),
     }

@@ -17,15 +17,15 @@ use crate::value::json::Plan;
 /// The result for a value and its edit, if it needs one. None if the value has another type.
 type Decision<T> = Result<Option<(T, Option<Edit>)>, ReplyError>;
 
-pub struct Update<'a> {
+pub struct Update<'a, 'p> {
     pub key: &'a [u8],
-    pub path: &'a Path<'a>,
+    pub path: &'a Path<'p>,
     pub event: &'static str,
     /// The error for a legacy path that matches no value of the right type.
     pub no_match: Option<ReplyError>,
 }
 
-impl Update<'_> {
+impl Update<'_, '_> {
     /// Replies with all results, or with the last one for a legacy path.
     pub fn run<T>(
         self,

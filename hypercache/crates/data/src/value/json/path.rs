@@ -164,7 +164,7 @@ fn plain_steps(mut rest: &str) -> Option<Steps<'_>> {
     Some(steps)
 }
 
-fn parse_query(text: &str, start: usize, budget: &mut Budget<'_>) -> Result<Form<'static>, Error> {
+fn parse_query<'a>(text: &str, start: usize, budget: &mut Budget<'_>) -> Result<Form<'a>, Error> {
     let (standard, literals, cost) = dialect::translate(text, start)?;
     budget.spend(PARSE_STEPS * cost)?;
     // The library's message would quote the translated text, which the client has never seen.

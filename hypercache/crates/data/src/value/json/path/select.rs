@@ -30,7 +30,7 @@ struct Walk<'d> {
     matches: Matches<'d>,
 }
 
-impl<'d> Evaluator<'_, 'd, '_> {
+impl<'e, 'd: 'e> Evaluator<'e, 'd, '_> {
     /// The matches of `segments`, located relative to `start`.
     pub fn select(&mut self, start: &'d Node, segments: &[Segment]) -> Result<Matches<'d>, Error> {
         let mut walk = Walk::default();
