@@ -370,7 +370,7 @@ pub fn double_text<R>(number: f64, take: impl FnOnce(&str) -> R) -> R {
     if number.is_infinite() {
         return take(if number > 0.0 { "inf" } else { "-inf" });
     }
-    if number.fract() == 0.0 && number.abs() < 1e17 {
+    if number.fract() == 0.0 && number.abs() <= (1_u64 << 62) as f64 {
         let is_negative_zero = number == 0.0 && number.is_sign_negative();
         let mut digits = itoa::Buffer::new();
         return take(if is_negative_zero { "-0" } else { digits.format(number as i64) });
@@ -448,7 +448,8 @@ mod tests {
             (0.0, "0"),
             (-0.0, "-0"),
             (-99_999_999_999_999_984.0, "-99999999999999984"),
-            (1e17, "1e+17"),
+            (1.7e18, "1700000000000000000"),
+            (5e18, "5e+18"),
             (3.0, "3"),
             (-1.25, "-1.25"),
             (f64::INFINITY, "inf"),
