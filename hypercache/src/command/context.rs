@@ -20,6 +20,8 @@ mod recorded;
 mod session;
 mod shards;
 mod stores;
+#[cfg(test)]
+mod upgrade_tests;
 mod usage;
 pub mod wait;
 
