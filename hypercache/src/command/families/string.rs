@@ -95,7 +95,7 @@ pub const COMMANDS: &[Spec] = &[
     Spec::write("SET", -3, Group::String, set).with(Flags::DENYOOM).keys(Keys::ONE).doc(
         "1.0.0",
         "Sets the string value of a key, ignoring its type.",
-        "key value [NX | XX | IFEQ comparison-value | IFNE comparison-value | IFDEQ digest | IFDNE digest] [GET] \
+        "key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ digest | IFDNE digest] [GET] \
          [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
         "O(1)",
     ),

@@ -29,7 +29,7 @@ pub const COMMANDS: &[Spec] = &[
     Spec::write("DELEX", -2, Group::String, delex).with(Flags::FAST).keys(Keys::ONE).doc(
         "8.4.0",
         "Deletes a key, optionally only if its string value or digest meets a condition.",
-        "key [IFEQ comparison-value | IFNE comparison-value | IFDEQ digest | IFDNE digest]",
+        "key [IFEQ ifeq-value | IFNE ifne-value | IFDEQ digest | IFDNE digest]",
         LINEAR,
     ),
     Spec::write("DELIFEQ", 3, Group::String, delifeq).with(Flags::FAST).keys(Keys::ONE).doc(

@@ -45,11 +45,14 @@ fn reads_the_arguments_of_set() {
         plain("key", Kind::Key),
         plain("value", Kind::String),
         optional(plain(
-            "nx-or-xx-or-comparison-value",
+            "nx-or-xx-or-ifeq-value-or-ifne-value-or-digest-or-digest",
             Kind::OneOf(vec![
                 token("NX", "nx", Kind::PureToken),
                 token("XX", "xx", Kind::PureToken),
-                token("IFEQ", "comparison-value", Kind::String),
+                token("IFEQ", "ifeq-value", Kind::String),
+                token("IFNE", "ifne-value", Kind::String),
+                token("IFDEQ", "digest", Kind::String),
+                token("IFDNE", "digest", Kind::String),
             ]),
         )),
         optional(token("GET", "get", Kind::PureToken)),

@@ -148,7 +148,8 @@ fn fields_are_written_with_a_deadline() {
         ("HSETEX h FIELDS x a 1", "-ERR invalid number of fields"),
         ("HSETEX h KEEPTTL FIELDS 1 a", "-ERR wrong number of arguments"),
     ]);
-    assert_eq!(bench.effects("HSETEX h PXAT 1 FIELDS 1 none 1").changes, 0);
+    bench.listen();
+    bench.events(&[("HSETEX none PXAT 1 FIELDS 1 a 1", "new:none hset:none hdel:none del:none")]);
 }
 
 #[test]
