@@ -191,6 +191,8 @@ impl Migration {
 /// A payload that Redis 7.0 can read too, if the value allows that.
 fn oldest_format(dumped: &[u8]) -> Vec<u8> {
     let value = payload::value_of(dumped, &Limits::DEFAULT).ok();
-    let value = value.filter(|value| Format::Redis7_0.refuses(value.view()).is_none());
+    let value = value.filter(|value| {
+        Format::Redis7_0.refuses(value.view()).is_none() && Format::Redis7_0.loses(value.view()).is_none()
+    });
     value.map_or_else(|| dumped.to_vec(), |value| payload::of_value_for(Format::Redis7_0, value.view()))
 }

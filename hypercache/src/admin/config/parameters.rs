@@ -254,6 +254,8 @@ pub const PARAMETERS: &[Parameter] = &[
             Ok(Box::new(move || node.durability.set_stops_writes(stops)))
         },
     ),
+    value_limit!("stream-idmp-duration", stream_idmp_seconds, idempotency_seconds),
+    value_limit!("stream-idmp-maxsize", stream_idmp_records, idempotency_records),
     value_limit!("stream-node-max-bytes", stream_node_bytes, limit_of_bytes),
     value_limit!("stream-node-max-entries", stream_node_entries, limit_of_count),
     fixed("tcp-backlog", |node| node.config.network.tcp_backlog.to_string()),
@@ -305,6 +307,14 @@ fn set_script_time<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, St
 
 fn limit_of_count(value: &str) -> Result<usize, String> {
     integer(value, 0, i64::MAX).map(|count| usize::try_from(count).unwrap_or(usize::MAX))
+}
+
+fn idempotency_seconds(value: &str) -> Result<usize, String> {
+    integer(value, 1, 86_400).map(|seconds| seconds as usize)
+}
+
+fn idempotency_records(value: &str) -> Result<usize, String> {
+    integer(value, 1, 10_000).map(|records| records as usize)
 }
 
 fn limit_of_bytes(value: &str) -> Result<usize, String> {

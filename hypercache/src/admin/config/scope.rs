@@ -75,6 +75,8 @@ pub const CLUSTER_WIDE: &[ClusterWide] = &[
     plain("set-max-listpack-value"),
     plain("zset-max-listpack-entries").or("zset-max-ziplist-entries"),
     plain("zset-max-listpack-value").or("zset-max-ziplist-value"),
+    plain("stream-idmp-duration"),
+    plain("stream-idmp-maxsize"),
     plain("stream-node-max-bytes"),
     plain("stream-node-max-entries"),
     plain("hll-sparse-max-bytes"),

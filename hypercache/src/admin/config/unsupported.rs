@@ -200,8 +200,6 @@ pub const UNSUPPORTED: &[Unsupported] = &[
     unsupported("slave-serve-stale-data", Takes::YesOrNo, "yes", NO_REPLICAS),
     unsupported("slowlog-entry-max-argc", COUNT, "32", "the size of slow log entries is fixed"),
     unsupported("slowlog-entry-max-string-len", COUNT, "128", "the size of slow log entries is fixed"),
-    unsupported("stream-idmp-duration", COUNT, "100", "set it for each stream with XCFGSET"),
-    unsupported("stream-idmp-maxsize", COUNT, "100", "set it for each stream with XCFGSET"),
     unsupported("supervised", Takes::Nothing, "no", AT_START),
     unsupported("syslog-enabled", Takes::Nothing, "no", AT_START),
     unsupported("tls-auth-clients-user", Takes::Text, "off", "a certificate does not select a user"),

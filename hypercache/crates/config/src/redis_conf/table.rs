@@ -94,6 +94,8 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("zset-max-listpack-entries zset-max-ziplist-entries", Parameter(COUNT)),
     ("zset-max-listpack-value zset-max-ziplist-value", Parameter(Kind::Memory)),
     ("hll-sparse-max-bytes", Parameter(Kind::Memory)),
+    ("stream-idmp-duration", Parameter(Kind::Integer(1, 86_400))),
+    ("stream-idmp-maxsize", Parameter(Kind::Integer(1, 10_000))),
     ("stream-node-max-bytes", Parameter(Kind::Memory)),
     ("stream-node-max-entries", Parameter(COUNT)),
     // Persistence.
@@ -190,8 +192,8 @@ const DIRECTIVES: &[(&str, Action)] = &[
          active-defrag-threshold-upper active-expire-effort activerehashing dynamic-hz hash-seed lfu-decay-time \
          lfu-log-factor lazyfree-lazy-eviction lazyfree-lazy-expire lazyfree-lazy-server-del lazyfree-lazy-user-del \
          lazyfree-lazy-user-flush list-compress-depth list-max-ziplist-entries list-max-ziplist-value \
-         lua-replicate-commands array-slice-size array-sparse-kmax array-sparse-kmin stream-idmp-duration \
-         stream-idmp-maxsize vset-force-single-threaded-execution key-memory-histograms slowlog-entry-max-argc \
+         lua-replicate-commands array-slice-size array-sparse-kmax array-sparse-kmin \
+         vset-force-single-threaded-execution key-memory-histograms slowlog-entry-max-argc \
          slowlog-entry-max-string-len aof-use-rdb-preamble aof-rewrite-incremental-fsync aof-disable-auto-gc \
          rdb-save-incremental-fsync rdb-key-save-delay key-load-delay loading-process-events-interval-bytes \
          io-threads-do-reads events-per-io-thread lookahead prefetch-batch-max-size max-new-connections-per-cycle \
