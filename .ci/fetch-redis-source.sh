@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Fetches the source package of Debian's Redis, which has its test suite; tells the path of the archive on standard output.
-# Fails where there is no apt, or its servers have no sources.
+# Fetches the source package of Redis 8.0 from Debian 13, for its test suite, and prints the path of the archive.
+# Fails if there is no apt, or if its mirror has no sources.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -8,13 +8,13 @@ home=${CARGO_TARGET_DIR:-$PWD/target}/redis-suite/debian
 rm -rf "$home/source"
 mkdir -p "$home/lists/partial" "$home/cache/archives/partial" "$home/source"
 
-# The machine's own servers, asked for sources from a list of our own: what is configured here stays as it is.
+# A separate list with the machine's first Debian mirror, which leaves apt's configuration unchanged.
 if [ -f /etc/apt/sources.list.d/debian.sources ]; then
   list=$home/sources.sources
-  sed 's/^Types: deb$/Types: deb-src/' /etc/apt/sources.list.d/debian.sources >"$list"
+  sed -e 's/^Types: .*/Types: deb-src/' -e 's/^Suites: .*/Suites: trixie/' -e '/^$/q' /etc/apt/sources.list.d/debian.sources >"$list"
 else
   list=$home/sources.list
-  sed -n 's/^deb /deb-src /p' /etc/apt/sources.list >"$list"
+  awk '$1 == "deb" { print "deb-src", $2, "trixie main"; exit }' /etc/apt/sources.list >"$list"
 fi
 
 options=(
@@ -22,7 +22,7 @@ options=(
   -o "Dir::Cache=$home/cache" -o APT::Sandbox::User=root
 )
 apt-get "${options[@]}" update >&2
-(cd "$home/source" && apt-get "${options[@]}" source --download-only redis >&2)
+(cd "$home/source" && apt-get "${options[@]}" source --download-only --tar-only redis >&2)
 archives=("$home"/source/redis_*.orig.tar.gz)
 [ -f "${archives[0]}" ] || { echo "error: the source package contains no redis_*.orig.tar.gz" >&2; exit 1; }
 echo "${archives[0]}"
