@@ -108,18 +108,23 @@ pub async fn read(mut body: Body, limit: usize) -> Result<Bytes, Problem> {
     tokio::time::timeout(BODY_TIME_MAX, receive).await.map_err(timed_out)?
 }
 
-/// Parses the body of a route that takes only JSON. A program may leave the body untyped, as `curl -d` does. A browser
-/// must declare it as JSON: that forces a CORS preflight for cross-origin requests, and the node grants none.
+/// Checks the content type for a route that takes only JSON. A program may leave the body untyped, as `curl -d` does. A
+/// browser must declare it as JSON: that forces a CORS preflight for cross-origin requests, and the node grants none.
+pub fn require_json(headers: &HeaderMap) -> Result<(), Problem> {
+    if is_json(headers) || (is_untyped(headers) && !browser::is_browser(headers)) {
+        return Ok(());
+    }
+    let detail = "send the body as JSON, with Content-Type: application/json";
+    Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "UNSUPPORTED_MEDIA_TYPE", detail))
+}
+
+/// Parses the body of a route that takes only JSON.
 pub async fn declared_json<T: DeserializeOwned>(
     headers: &HeaderMap,
     body: Body,
     limit: usize,
 ) -> Result<T, Problem> {
-    let accepted = is_json(headers) || (is_untyped(headers) && !browser::is_browser(headers));
-    if !accepted {
-        let detail = "send the body as JSON, with Content-Type: application/json";
-        return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "UNSUPPORTED_MEDIA_TYPE", detail));
-    }
+    require_json(headers)?;
     let bytes = read(body, limit).await?;
     let _reserved = memory::reserve_parsing(&bytes, PARSED_DEPTH)?;
     json(&bytes)
@@ -142,7 +147,7 @@ pub fn is_untyped(headers: &HeaderMap) -> bool {
 }
 
 /// `Content-Type` without its parameters; empty if there is none.
-fn media_type(headers: &HeaderMap) -> &[u8] {
+pub fn media_type(headers: &HeaderMap) -> &[u8] {
     let declared = headers.get(header::CONTENT_TYPE).map_or(&[][..], |value| value.as_bytes());
     declared.split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii()
 }

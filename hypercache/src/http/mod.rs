@@ -14,6 +14,7 @@ pub mod command;
 pub mod console;
 pub mod counters;
 pub mod credentials;
+pub mod documents;
 pub mod door;
 mod envelope;
 pub mod events;

@@ -2,6 +2,7 @@
 
 mod admin;
 mod backup;
+mod documents;
 mod filters;
 mod insight;
 mod lately;
@@ -264,6 +265,7 @@ fn schemas() -> Value {
         answers(),
         schemas::about_stores(),
         filters::schemas(),
+        documents::schemas(),
         admin::schemas(),
         lately::schemas(),
         insight::schemas(),

@@ -28,6 +28,7 @@ use crate::http::cluster;
 use crate::http::command;
 use crate::http::console;
 use crate::http::counters;
+use crate::http::documents;
 use crate::http::events;
 use crate::http::filter;
 use crate::http::filter_keys;
@@ -142,6 +143,11 @@ fn of_stores() -> Routes {
             "/api/stores/{store}/hashes/{key}/fields/{field}",
             &["PUT", "GET", "DELETE"],
             put(hashes::put_field).get(hashes::field).delete(hashes::delete_field),
+        ),
+        (
+            "/api/stores/{store}/json/{key}",
+            &["PUT", "GET", "PATCH", "DELETE"],
+            put(documents::put).get(documents::get).patch(documents::patch).delete(documents::delete),
         ),
         ("/api/stores/{store}/lists/{key}", &["GET", "POST"], get(lists::get).post(lists::push)),
         ("/api/stores/{store}/lists/{key}/pop", &["POST"], post(lists::pop)),

@@ -5,6 +5,7 @@ mod collections;
 mod command;
 mod console;
 mod description;
+mod documents;
 mod failures;
 mod lately;
 mod mrc;

@@ -20,6 +20,7 @@ const READS = {
   set: { command: (key) => ['SSCAN', key, 0, 'COUNT', 50], lines: ([, members]) => members.map(text) },
   hash: { command: (key) => ['HSCAN', key, 0, 'COUNT', 50], lines: ([, fields]) => pairs(fields) },
   zset: { command: (key) => ['ZRANGE', key, 0, 49, 'WITHSCORES'], lines: (members) => pairs(members.flat()) },
+  'ReJSON-RL': { command: (key) => ['JSON.GET', key, 'INDENT', '  ', 'NEWLINE', '\n', 'SPACE', ' '], lines: (value) => [text(value)] },
   stream: {
     command: (key) => ['XREVRANGE', key, '+', '-', 'COUNT', 20],
     lines: (entries) => entries.map(([id, fields]) => `${id}  ${pairs(fields).join(', ')}`),

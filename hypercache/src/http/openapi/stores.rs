@@ -6,6 +6,7 @@ use serde_json::json;
 
 use crate::http::batch::ITEMS_MAX;
 use crate::http::openapi::described;
+use crate::http::openapi::documents;
 use crate::http::openapi::filters;
 use crate::http::openapi::nodes;
 use crate::http::openapi::parameter;
@@ -27,8 +28,11 @@ pub fn paths(strings: &Value) -> Map<String, Value> {
         "/api/stores".to_owned(),
         json!({ "get": simple("List the stores with their statistics"), "post": create() }),
     );
-    for (path, mut operations) in
-        of_keys(strings).into_iter().chain(of_collections()).chain(filters::of_keys())
+    for (path, mut operations) in of_keys(strings)
+        .into_iter()
+        .chain(of_collections())
+        .chain(filters::of_keys())
+        .chain([documents::route()])
     {
         let path = format!("/api/stores/{{store}}{path}");
         operations["parameters"] = path_parameters(&path);
@@ -292,7 +296,11 @@ pub(super) fn write(summary: &str, asked: &str, answer: &str) -> Value {
 }
 
 pub(super) fn remove(summary: &str) -> Value {
-    let mut operation = read(summary, &[], "Problem");
+    without_content(read(summary, &[], "Problem"))
+}
+
+/// Makes 204 the status of success.
+pub(super) fn without_content(mut operation: Value) -> Value {
     let responses = operation["responses"].as_object_mut().expect("made so above");
     responses.remove("200");
     responses.insert("204".to_owned(), json!({ "description": "Success" }));

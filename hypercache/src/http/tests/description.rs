@@ -128,10 +128,13 @@ async fn answers_about_stores(bench: &Bench) -> Vec<(&'static str, Value)> {
     let values = json!({"side": "left", "items": [{"value": null}, {"value_base64": "/w=="}]});
     let members = json!({"items": [{"member": "m"}, {"member_base64": "/w=="}]});
     let scored = json!({"items": [{"member": "m", "score": 1}, {"member": "n", "score": "inf"}]});
+    bench.command(&["JSON.SET", "j", "$", r#"{"a":1}"#]);
     let mut answers = Vec::new();
     for (name, method, path, body) in [
         ("Counter", "POST", "/counters/n", json!({"by": 1.5})),
         ("Counter", "GET", "/counters/n", Value::Null),
+        ("JsonDocument", "GET", "/json/j", Value::Null),
+        ("JsonDocument", "GET", "/json/j?path=$.a", Value::Null),
         ("Added", "PATCH", "/hashes/h", field),
         ("Hash", "GET", "/hashes/h", Value::Null),
         ("FieldAdded", "PUT", "/hashes/h/fields/%FF", json!({"value": 1})),
