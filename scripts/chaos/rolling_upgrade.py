@@ -26,6 +26,7 @@ PROBE_KEYS = [f"app:{number}" for number in range(24)]
 TIMEOUT_SECONDS = 120
 UNSHARDED_STORE = "accounts"
 TRANSFERS_PER_STEP = 20
+REDIS_8_WRITES = pathlib.Path(__file__).resolve().parents[2] / "hypercache/tests/fixtures/redis-8-writes.txt"
 
 
 class CheckFailed(RuntimeError):
@@ -108,6 +109,41 @@ def check_unsharded_store_is_refused(node: Node) -> None:
     raise CheckFailed("an unsharded store was created while a node of the release was a member")
 
 
+def redis_8_lines() -> list[list[str]]:
+    """The setup commands, and the writes that the release cannot replay."""
+    blocks = REDIS_8_WRITES.read_text().split("\n\n")
+    return [[line for line in block.splitlines() if not line.startswith("#")] for block in blocks]
+
+
+def refusals(node: Node, line: str) -> list[str]:
+    """Runs a command once for each hash tag, and returns the errors."""
+    errors = []
+    with Connection(node.resp) as connection:
+        for tag in PROBE_KEYS:
+            try:
+                connection.ask(*line.replace("@", f"{{{tag}}}").split())
+            except Refused as error:
+                errors.append(str(error))
+    return errors
+
+
+def check_accepted(node: Node, lines: list[str]) -> None:
+    for line in lines:
+        if errors := refusals(node, line):
+            raise CheckFailed(f"{line}: {errors[0]}")
+
+
+def check_redis_8_writes_are_refused(node: Node) -> None:
+    setup, writes = redis_8_lines()
+    check_accepted(node, setup)
+    for line in writes:
+        # A leader that runs the release returns its own error.
+        errors = refusals(node, line)
+        if len(errors) < len(PROBE_KEYS) or not any("is upgraded" in error for error in errors):
+            raise CheckFailed(f"{line} was refused {len(errors)} of {len(PROBE_KEYS)} times: {set(errors)}")
+    print(f"ok  {len(writes)} writes of Redis 8 are refused before the last upgrade", flush=True)
+
+
 def check_transfers(cluster: Cluster, transfers: Transfers, step: str) -> None:
     """Runs transactions and scripts across hash slots, and audits the accounts through every node."""
     before, deadline = transfers.acknowledged.copy(), time.monotonic() + TIMEOUT_SECONDS
@@ -155,6 +191,7 @@ def upgrade(cluster: Cluster, old: str, new: str) -> None:
                 raise CheckFailed("the feature level rose before the last node was upgraded")
             if node is last:
                 check_unsharded_store_is_refused(first)
+                check_redis_8_writes_are_refused(first)
             restart(cluster, node, binary, load)
             check(cluster, node, load, f"{node.name} {'upgraded' if binary == new else 'rolled back'}")
         level = wait_for_feature_level(cluster)
@@ -163,6 +200,7 @@ def upgrade(cluster: Cluster, old: str, new: str) -> None:
         if (current := placement(first)) != original:
             raise CheckFailed(f"the placement changed from {original} to {current}")
         print(f"ok  all {len(original)} partitions have kept their replicas", flush=True)
+        check_accepted(first, redis_8_lines()[1])
         create_unsharded_store(first)
         transfers.open_accounts()
         cluster.wait_until_whole(TIMEOUT_SECONDS)

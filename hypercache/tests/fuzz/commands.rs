@@ -231,6 +231,10 @@ fn word(name: &str, kind: &Kind, command: &Command, source: &mut Source<'_>) -> 
     }
     let usual: &[&str] = match (kind, name) {
         (_, "script") => &SCRIPTS,
+        (_, "path") => &["$", "$", ".", "$.a", ".a", "$..*", "$.*", "$..[0,-1]", "$.a[::-1]", "$..[?(@>0)]"],
+        (_, "value" | "json") if command.spec.group.name() == "json" => {
+            &["1", "1e308", "null", "\"x\"", "[[],2]", r#"{"a":[1,"x",{"a":true}],"b":2.5}"#]
+        }
         (_, "id" | "last-id" | "threshold" | "start" | "end") if command.spec.group.name() == "stream" => {
             &["0", "0-0", "1-1", "5", "*", "$", ">", "-", "+", "(1-1", "7-*"]
         }
@@ -281,6 +285,7 @@ fn own_key(command: &Command) -> &'static str {
         "stream" => "stream",
         "bf" => "bloom",
         "cf" => "cuckoo",
+        name @ ("json" | "cms" | "topk" | "tdigest") => name,
         _ => "other",
     }
 }

@@ -5,6 +5,7 @@ mod data;
 mod failures;
 mod large;
 mod offline;
+mod redis_8;
 
 use std::path::Path;
 use std::process::Command;

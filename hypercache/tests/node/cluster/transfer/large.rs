@@ -9,7 +9,8 @@ use crate::client::Client;
 use crate::client::text;
 
 const MIB: u64 = 1 << 20;
-const KEYS: [&str; 8] = ["string", "list", "set", "zset", "hash", "stream", "bloom", "cuckoo"];
+const KEYS: [&str; 10] =
+    ["string", "list", "set", "zset", "hash", "stream", "bloom", "cuckoo", "json", "cms"];
 
 /// Runs a command for each 16 KiB of a value. `#` stands for a number and `$` for the element.
 fn grow(client: &mut Client, template: &str, mebibytes: u64) {
@@ -18,6 +19,7 @@ fn grow(client: &mut Client, template: &str, mebibytes: u64) {
             let word = |word: &str| match word {
                 "#" => number.to_string(),
                 "$" => format!("{number:15}.").repeat(1024),
+                "\"$\"" => format!("\"{}\"", format!("{number:15}.").repeat(1024)),
                 other => other.to_owned(),
             };
             template.split(' ').map(word).collect()
@@ -28,6 +30,7 @@ fn grow(client: &mut Client, template: &str, mebibytes: u64) {
 
 /// Writes a value of every type that is large enough to be sent in parts.
 fn fill(client: &mut Client) {
+    data::run(client, &["JSON.SET json $ []"]);
     for template in [
         "APPEND string $",
         "RPUSH list $",
@@ -35,6 +38,7 @@ fn fill(client: &mut Client) {
         "ZADD zset # $",
         "HSET hash # $",
         "XADD stream # f $",
+        "JSON.ARRAPPEND json . \"$\"",
     ] {
         grow(client, template, 3);
     }
@@ -45,6 +49,9 @@ fn fill(client: &mut Client) {
             "BF.MADD bloom a b c",
             "CF.RESERVE cuckoo 1500000",
             "CF.ADD cuckoo a",
+            "CMS.INITBYDIM cms 300000 2",
+            "CMS.INCRBY cms a 3 b 4",
+            "PEXPIREAT json 4000000000000",
             "PEXPIREAT list 4000000000000",
             "HPEXPIREAT hash 4000000000000 FIELDS 1 7",
             "XGROUP CREATE stream readers 0",
@@ -65,6 +72,8 @@ fn content(node: &TestNode) -> Vec<u64> {
         "XINFO STREAM stream FULL COUNT 0",
         "BF.SCANDUMP bloom 1",
         "CF.SCANDUMP cuckoo 1",
+        "JSON.GET json",
+        "CMS.QUERY cms a b c",
     ]
     .map(str::to_owned)
     .to_vec();
@@ -82,7 +91,7 @@ fn checksum(reply: &Frame) -> u64 {
     }
 }
 
-fn start_persistent(directory: &Arc<TempDir>) -> TestNode {
+pub(super) fn start_persistent(directory: &Arc<TempDir>) -> TestNode {
     let node = TestNode::start_in(directory, |command| {
         command.args(["--data-dir", "data", "--persistence", "aof+snapshot"]);
     });
@@ -126,7 +135,7 @@ fn large_values_of_every_type_survive_a_restore_a_migration_and_a_full_sync() {
     let (work, source) = (folder(), TestNode::start());
     fill(&mut source.client());
     let expected = content(&source);
-    assert!(succeeds(work.path(), &format!("backup all.hcb {}", url(&source))).contains("8 keys"));
+    assert!(succeeds(work.path(), &format!("backup all.hcb {}", url(&source))).contains("10 keys"));
 
     let (plan, mut directories) = (Plan::new(3), [folder(), folder(), folder()]);
     let configuration = "{cluster: {replication_factor: 2, partitions: 4}, persistence: {mode: aof_only}}";
@@ -152,7 +161,7 @@ fn large_values_of_every_type_survive_a_restore_a_migration_and_a_full_sync() {
         let mut partitions =
             status["partitions"].as_array()?.iter().filter(|one| one["replication_factor"] == 3);
         let is_in_sync = partitions.all(|one| one["in_sync"].as_array().unwrap().len() == 3);
-        (is_in_sync && replica.client().text("DBSIZE") == "8").then_some(())
+        (is_in_sync && replica.client().text("DBSIZE") == "10").then_some(())
     });
     replica.signal(Signal::KILL);
     replica.ended();
