@@ -57,6 +57,6 @@ at_least 0.19 cargo-deny --version || from_conda cargo-deny=0.19 cargo-deny
 [[ $(redis-server --version) == *" v=7.0."* ]] || from_conda redis-server=7.0 redis-server
 { at_least 20.19 node --version && at_least 10.0 npm --version; } || from_conda nodejs=22 node npm npx
 at_least 1.26 go version || from_conda go-nocgo=1.26 go
-# The import tests read the files of these two.
+# The differential and import tests run against these two.
 [[ $(redis-server-8.8 --version 2>&1) == *" v=8.8."* ]] || suffix=-8.8 from_conda redis-server=8.8 redis-server
 [[ $(valkey-server --version 2>&1) == *" v=9.1."* ]] || from_conda valkey-server=9.1 valkey-server

@@ -16,8 +16,8 @@ Environment:
   TEST_SEED           seed of the differential tests against Redis (default: 1)
   SIMULATION_SEEDS    seeds of the cluster simulation (default: 1-4)
   REDIS_SERVER        Redis 7.0, for the differential tests (default: redis-server)
-  REDIS8_SERVER       Redis 8.8, for the import tests (default: redis-server-8.8)
-  VALKEY_SERVER       Valkey 9.1, for the import tests (default: valkey-server)
+  REDIS8_SERVER       Redis 8.8, for the differential and import tests (default: redis-server-8.8)
+  VALKEY_SERVER       Valkey 9.1, for the differential and import tests (default: valkey-server)
 
 Tests whose server is missing are reported as skipped. In CI (CI=true) they fail.
 HELP
@@ -36,15 +36,15 @@ echo "seeds: PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED FUZZ_SEED=$FUZZ_SEED TEST_SEED
 
 filters=()
 if [ "${CI:-}" != true ] && [[ $("${REDIS_SERVER:-redis-server}" --version 2>&1) != *" v=7.0."* ]]; then
-  skip "differential tests" "Redis 7.0 is not installed (set REDIS_SERVER)"
+  skip "tests against Redis 7.0" "Redis 7.0 is not installed (set REDIS_SERVER)"
   filters+=(--skip against_redis::)
 fi
 if [ "${CI:-}" != true ] && [[ $("${REDIS8_SERVER:-redis-server-8.8}" --version 2>&1) != *" v=8.8."* ]]; then
-  skip "import from Redis 8.8" "Redis 8.8 is not installed (set REDIS8_SERVER)"
+  skip "tests against Redis 8.8" "Redis 8.8 is not installed (set REDIS8_SERVER)"
   filters+=(--skip against_redis_8::)
 fi
 if [ "${CI:-}" != true ] && [[ $("${VALKEY_SERVER:-valkey-server}" --version 2>&1) != *" v=9.1."* ]]; then
-  skip "import from Valkey 9.1" "Valkey 9.1 is not installed (set VALKEY_SERVER)"
+  skip "tests against Valkey 9.1" "Valkey 9.1 is not installed (set VALKEY_SERVER)"
   filters+=(--skip against_valkey::)
 fi
 have redis-server "loadgen against Redis" || filters+=(--skip redis::)

@@ -15,7 +15,7 @@ use crate::rdb::file::describe_key;
 use crate::resp::frame::Frame;
 use crate::resp_client::Connection;
 
-const SUPPORTED_TYPES: [&str; 6] = ["string", "list", "set", "zset", "hash", "stream"];
+const SUPPORTED_TYPES: [&str; 7] = ["string", "list", "set", "zset", "hash", "stream", "ReJSON-RL"];
 /// The parts of `used_memory` that do not hold keys.
 const NOT_DATA: [&str; 5] = [
     "used_memory_startup",
@@ -112,7 +112,7 @@ fn describe(source: &mut Source) {
     let names: Vec<String> =
         modules.into_iter().filter_map(name).map(|name| name.escape_ascii().to_string()).collect();
     if !names.is_empty() {
-        println!("modules: {}; their types and search indexes cannot be migrated", names.join(", "));
+        println!("modules: {}; of their data, only JSON documents can be migrated", names.join(", "));
     }
 }
 

@@ -1,4 +1,4 @@
-//! The write commands of types that HyperCache does not have: arrays, and the modules that ship with Redis and Valkey.
+//! The write commands of types that HyperCache does not have: arrays, vector sets, time series and search indexes.
 
 use crate::command::spec::Group;
 use crate::command::spec::Keys;
@@ -6,15 +6,6 @@ use crate::command::translate::Action;
 use crate::rdb::Loss;
 use crate::rdb::file::ARRAY;
 use crate::resp::Args;
-
-/// The command prefix and the type name of each module.
-const MODULES: [(&str, &str); 5] = [
-    ("JSON.", "ReJSON-RL"),
-    ("TS.", "TSDB-TYPE"),
-    ("CMS.", "CMSk-TYPE"),
-    ("TOPK.", "TopK-TYPE"),
-    ("TDIGEST.", "TDIS-TYPE"),
-];
 
 /// Returns none for a command of any other type. `name` is in upper case.
 pub(super) fn translate(name: &[u8], args: Args<'_>) -> Option<Vec<Action>> {
@@ -24,13 +15,14 @@ pub(super) fn translate(name: &[u8], args: Args<'_>) -> Option<Vec<Action>> {
         _ if name.starts_with(b"FT.") || name.starts_with(b"_FT.") => {
             return Some(vec![Action::Loss(Loss::ModuleData)]);
         }
-        _ => MODULES.iter().find(|(prefix, _)| name.starts_with(prefix.as_bytes()))?.1,
+        _ if name.starts_with(b"TS.") => "TSDB-TYPE",
+        _ => return None,
     };
     let keys = match name {
-        b"JSON.MSET" | b"TS.MADD" => Keys::Range { first: 1, last: -1, step: 3 },
+        b"TS.MADD" => Keys::Range { first: 1, last: -1, step: 3 },
         _ => Keys::ONE,
     };
-    let may_delete = matches!(name, b"ARDEL" | b"ARDELRANGE" | b"VREM" | b"JSON.DEL" | b"JSON.FORGET");
+    let may_delete = matches!(name, b"ARDEL" | b"ARDELRANGE" | b"VREM");
     let action = |at: usize| Action::Unsupported {
         key: args[at].to_vec(),
         type_name: type_name.to_owned(),
@@ -44,6 +36,9 @@ pub fn filter_type(group: Group) -> Option<&'static str> {
     match group {
         Group::Bloom => Some("MBbloom--"),
         Group::Cuckoo => Some("MBbloomCF"),
+        Group::Cms => Some("CMSk-TYPE"),
+        Group::TopK => Some("TopK-TYPE"),
+        Group::TDigest => Some("TDIS-TYPE"),
         _ => None,
     }
 }

@@ -29,6 +29,8 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// How far a replica may fall behind, unless that is more than an eighth of the memory limit.
 const LAG_BYTES_MAX: u64 = 256 << 20;
+/// The protocol does not show whether a replica has the JSON module, and without it the replica cannot load the file.
+const JSON_DOCUMENT: &str = "JSON documents are not sent to Redis replicas; use hypercache export";
 
 pub(super) struct Snapshot {
     pub file: File,
@@ -90,13 +92,13 @@ pub(super) fn write(sender: &Sender) -> Result<Snapshot, SnapshotError> {
         for captured in &entries {
             let (entry, deadline) = (&captured.entry, captured.deadline());
             let idle = Some(entry.idle_seconds(now));
-            match writer.entry(&EntryRef {
-                key: entry.key(),
-                value: entry.value(),
-                deadline,
-                idle,
-                frequency: None,
-            }) {
+            let entry = EntryRef { key: entry.key(), value: entry.value(), deadline, idle, frequency: None };
+            let written = if entry.value.as_json().is_some() && !options.is_rdb_only {
+                Err(WriteError::Refused { key: entry.key.to_vec(), reason: JSON_DOCUMENT })
+            } else {
+                writer.entry(&entry)
+            };
+            match written {
                 Err(error @ WriteError::Refused { reason, .. }) => {
                     return Err(SnapshotError { summary: reason.to_owned(), ..error.into() });
                 }

@@ -74,18 +74,24 @@ fn a_cluster_node_deletes_slots() {
 }
 
 #[test]
+fn json_and_sketch_commands_are_replayed() {
+    let lines = [
+        "JSON.MSET a $ [1] b $ 2",
+        "JSON.ARRAPPEND a $ 2",
+        "JSON.DEL b",
+        "CMS.INITBYDIM c 9 2",
+        "CMS.INCRBY c x 3",
+    ];
+    check(&lines, &[("DBSIZE", "2"), ("JSON.GET a", "[1,2]"), ("TYPE c", "CMSk-TYPE")]);
+}
+
+#[test]
 fn module_commands_leave_their_keys_out() {
     let directory = directory();
-    let lines = [
-        "JSON.MSET a $ 1 b $ 2",
-        "DEL b",
-        "BF.LOADCHUNK f 1 foreign",
-        "BF.ADD f x",
-        "FT.CREATE i",
-        "SET k v",
-    ];
+    let lines =
+        ["TS.MADD a 1 1 b 1 2", "DEL b", "BF.LOADCHUNK f 1 foreign", "BF.ADD f x", "FT.CREATE i", "SET k v"];
     let outcome = import(&directory, &write(&directory, &lines), &[]);
-    outcome.assert(1, "key \"a\": the value has the unsupported module type ReJSON-RL");
+    outcome.assert(1, "key \"a\": the value has the unsupported module type TSDB-TYPE");
     outcome.assert(1, "key \"f\": the value has the unsupported module type MBbloom--");
     outcome.assert(1, "warning: command FT.CREATE: module data");
     outcome.assert(1, "1 keys and ");

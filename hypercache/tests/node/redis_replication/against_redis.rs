@@ -155,6 +155,9 @@ fn redis_cli_takes_a_backup_that_redis_loads() {
     for line in ["SELECT 5", "GET k", "PEXPIRETIME k", "SCARD set", "GET large", "DBSIZE"] {
         assert!(redis.run(line) == client.run(line), "{line}");
     }
+    run_all(&mut client, &["JSON.SET document $ 1"]);
+    assert!(backup(&node, &file).0);
+    assert!(node.client().text("SYNC").contains("JSON documents are not sent"));
     run_all(&mut client, &["BF.ADD filter a"]);
     let (has_succeeded, message) = backup(&node, &file);
     assert!(!has_succeeded && message.contains("key \"filter\": other servers cannot read"), "{message}");
