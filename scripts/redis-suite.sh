@@ -21,7 +21,7 @@ Options:
 
 Environment:
   REDIS_SOURCE    the suite: a directory, a tarball or REPOSITORY@TAG (default: download the release)
-  REDIS_VERSION   release to download (default: 7.2.6)
+  REDIS_VERSION   release to download (default: 8.6.3)
   TEST_SEED       seed of the suite's random numbers (default: 1)
   FILE_TIMEOUT    timeout per file, in seconds (default: 600)
   TEST_TIMEOUT    timeout per test, in seconds (default: 240)
@@ -44,10 +44,10 @@ if [ ${#files[@]} -eq 0 ] && [ -n "$cluster" ]; then
   files=(unit/{keyspace,multi,pubsub,tracking} unit/type/incr)
 elif [ ${#files[@]} -eq 0 ]; then
   files=(
-    unit/type/{string,incr,list,list-2,list-3,set,hash,zset,stream,stream-cgroups}
+    unit/type/{string,incr,list,list-2,list-3,set,hash,hash-field-expire,zset,stream,stream-cgroups}
     unit/{acl,acl-v2,expire,scan,keyspace,multi,pubsub,pubsubshard,scripting,functions,bitops,bitfield,geo,hyperloglog,sort,dump}
     unit/{introspection,introspection-2,info,info-command,slowlog,latency-monitor,tracking,other,protocol,querybuf,auth,limits}
-    unit/maxmemory
+    unit/{info-keysizes,maxmemory,pause,quit}
   )
 fi
 for tool in tclsh python3 timeout redis-cli redis-benchmark; do
@@ -55,7 +55,7 @@ for tool in tclsh python3 timeout redis-cli redis-benchmark; do
 done
 
 root=$PWD
-version=${REDIS_VERSION:-7.2.6} seed=$((${TEST_SEED:-1}))
+version=${REDIS_VERSION:-8.6.3} seed=$((${TEST_SEED:-1}))
 source "$root/scripts/lib/debug-build.sh"
 source "$root/scripts/lib/await-node.sh"
 home=$target/redis-suite
@@ -125,6 +125,10 @@ take_suite() {
   # The users, limits and counts of a node that was started for the file are as good as those of a server that the suite starts.
   sed -i 's/{"\?acl external:skip"\?}/{acl}/' "$folder"/suite/tests/unit/acl*.tcl
   sed -i 's/ "external:skip"}/}/; s/ external:skip"}/"}/' "$folder"/suite/tests/unit/{info,limits,maxmemory,pubsubshard}.tcl
+  # The same holds for the first two blocks of the hash field TTL tests. The third needs replicas and AOF files.
+  for _ in 1 2; do
+    find "$folder/suite/tests/unit" -name hash-field-expire.tcl -exec sed -i '0,/"external:skip needs:debug"/s//needs:debug/' {} +
+  done
   # The limit holds for the data alone, so its tests measure that; and they count what went since they began.
   sed -i -e 's/\[s used_memory\]/[s used_memory_dataset]/' -e "/client tracking don't cause eviction/a r config resetstat" \
     "$folder/suite/tests/unit/maxmemory.tcl"

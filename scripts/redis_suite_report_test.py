@@ -98,6 +98,12 @@ class Comparison(unittest.TestCase):
         with self.assertRaises(SystemExit):
             suite.expectations(page(*[ROW.format("bad", "all", "fails")] * 2), "7.2.6")
 
+    def test_a_heading_gives_the_reason_of_its_rows(self):
+        row = "| `unit/a` | one | all | fails |"
+        self.assertEqual(suite.expectations(f"#### Cause\n{row}", "8.0.2"), {("unit/a", "one"): ("fails", "Cause")})
+        with self.assertRaises(SystemExit):
+            suite.expectations(f"#### Cause\n## Other\n{row}", "8.0.2")
+
 
 class Page(unittest.TestCase):
     def test_the_page_has_reasons_and_a_place_for_counts(self):

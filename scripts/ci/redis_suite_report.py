@@ -29,7 +29,7 @@ OUTCOMES = {FAILS, LEFT_OUT}
 COUNTS_BEGIN = "<!-- counts of Redis {}: written by scripts/redis-suite.sh -->"
 COUNTS_END = "<!-- end of counts -->"
 EXPECTATION = re.compile(
-    r"^\| `(?P<file>unit/[\w/-]+)` \| (?P<name>.+?) \| (?P<redis>all|\d+\.\d+) \| (?P<outcome>[a-z ]+) \| (?P<why>.+) \|$"
+    r"^\| `(?P<file>unit/[\w/-]+)` \| (?P<name>.+?) \| (?P<redis>all|\d+\.\d+) \| (?P<outcome>[a-z ]+) \|(?: (?P<why>.+) \|)?$"
 )
 
 
@@ -99,11 +99,16 @@ def cell(text):
 
 
 def expectations(page, version):
-    """What the page says about this version: (file, test) to (outcome, why)."""
-    found = {}
+    """What the page says about this version: (file, test) to (outcome, why).
+
+    A row without a reason has that of its level-4 heading.
+    """
+    found, cause = {}, None
     for line in page.splitlines():
+        if line.startswith("#"):
+            cause = line[5:] if line.startswith("#### ") else None
         match = EXPECTATION.match(line)
-        if line.startswith("| `unit/") and not match and line.count(" | ") > 3:
+        if line.startswith("| `unit/") and not match and (cause or line.count(" | ") > 3):
             raise SystemExit(f"error: cannot parse this line of the page: {line}")
         if not match or match["redis"] not in ("all", series(version)):
             continue
@@ -112,7 +117,9 @@ def expectations(page, version):
         key = match["file"], match["name"]
         if key in found:
             raise SystemExit(f"error: the page lists this test twice: {key[0]}: {key[1]}")
-        found[key] = match["outcome"], match["why"]
+        if not (why := match["why"] or cause):
+            raise SystemExit(f"error: this line of the page has no reason: {line}")
+        found[key] = match["outcome"], why
     return found
 
 
