@@ -130,7 +130,12 @@ run_node() { # folder of libraries, file
 prepare_ioredis() { install_node "$clients/node" "$home/node"; }
 run_ioredis() { run_node "$home/node" "$clients/node/ioredis.test.js"; }
 prepare_node_redis() { prepare_ioredis; }
-run_node_redis() { run_node "$home/node" "$clients/node/node-redis.test.js"; }
+run_node_redis() {
+  local name
+  for name in node-redis json probabilistic; do
+    run_node "$home/node" "$clients/node/$name.test.js" || return
+  done
+}
 
 prepare_go() { :; }
 run_go() { (cd "$clients/go" && go_here test -mod=readonly -count=1 -timeout 120s .); }
