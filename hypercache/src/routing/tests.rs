@@ -57,10 +57,12 @@ const ABOUT_THIS_NODE: &[&str] = &[
     "FUNCTION|LIST",
     "FUNCTION|STATS",
     "HOTKEYS|TOP",
+    "JSON.DEBUG|HELP",
     "MRC",
     "OBJECT|HELP",
     "PFSELFTEST",
     "SCRIPT|DEBUG",
+    "SCRIPT|SHOW",
     "XGROUP|HELP",
     "XINFO|HELP",
 ];
