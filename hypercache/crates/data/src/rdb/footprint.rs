@@ -1,4 +1,4 @@
-//! Estimates the memory that loading a `DUMP` payload takes, without decompressing it.
+//! Estimates the memory that loading a `DUMP` payload takes, without decompressing large strings.
 
 use crate::rdb::Malformed;
 use crate::rdb::json;
@@ -10,6 +10,7 @@ use crate::rdb::reader::string_length;
 use crate::rdb::skip;
 use crate::rdb::stream::ID_BYTES;
 use crate::rdb::version;
+use crate::value::json::parse_bytes;
 use crate::value::stream::idempotency::PRODUCER_BYTES;
 use crate::value::stream::idempotency::RECORD_BYTES;
 
@@ -83,11 +84,28 @@ impl Scan<'_> {
         }
     }
 
+    /// Estimates a document from its text, unless that needs a large decompression buffer.
+    fn json_text(&mut self, ratio: usize) -> Result<(), Malformed> {
+        let mut ahead = self.reader.ahead();
+        if let Length::Special(kind::COMPRESSED) = ahead.length_or_special()? {
+            ahead.length()?;
+            if string_length(ahead.length()?)? > json::BUFFERED_BYTES_MAX {
+                return self.string(ratio);
+            }
+        }
+        let text = self.reader.string()?;
+        self.total += parse_bytes(&text);
+        self.largest = self.largest.max(text.len());
+        Ok(())
+    }
+
     fn module(&mut self) -> Result<(), Malformed> {
-        let ratio = if json::is_type(self.reader.length()?) { UNPACKED_RATIO_MAX } else { 2 };
+        let id = self.reader.length()?;
+        let ratio = if json::is_type(id) { json::expansion_max(id) } else { 2 };
         loop {
             match self.reader.length()? {
                 module::END => return Ok(()),
+                module::STRING if id == json::TEXT => self.json_text(ratio)?,
                 module::STRING => self.string(ratio)?,
                 tag => {
                     module::skip_item(tag, &mut self.reader)?;

@@ -27,11 +27,11 @@ use crate::value::json::Text;
 const NAME: &[u8; 9] = b"ReJSON-RL";
 const TREE: u64 = module::type_id(NAME, 0);
 const INDEXED_TEXT: u64 = module::type_id(NAME, 2);
-const TEXT: u64 = module::type_id(NAME, 3);
+pub(super) const TEXT: u64 = module::type_id(NAME, 3);
 const CBOR: u64 = module::type_id(NAME, 4);
 
 /// Longer text is streamed without compression, so that it needs no buffer.
-const BUFFERED_BYTES_MAX: usize = 256 << 10;
+pub(super) const BUFFERED_BYTES_MAX: usize = 256 << 10;
 
 const CORRUPT: Malformed = Malformed("corrupt JSON document");
 const OVER_LIMIT: Malformed = Malformed("a JSON document exceeds the maximum size or depth");
@@ -65,6 +65,15 @@ pub fn write(document: &Json, writer: &mut Writer) {
 /// Whether `read` supports a type ID.
 pub fn is_type(id: u64) -> bool {
     matches!(id, TREE | INDEXED_TEXT | TEXT | CBOR)
+}
+
+/// The most memory that one byte of a string in this encoding takes once it is loaded. Nested arrays are the worst case.
+pub(super) fn expansion_max(id: u64) -> usize {
+    match id {
+        TREE => 8,
+        CBOR => 96,
+        _ => 48,
+    }
 }
 
 /// Reads what follows the type ID, including the end mark.

@@ -1,5 +1,7 @@
 use super::*;
+use crate::rdb::footprint;
 use crate::rdb::kind;
+use crate::rdb::payload;
 use crate::value::json::tests::Random;
 use crate::value::json::tests::document;
 use crate::value::json::tests::shown;
@@ -73,6 +75,23 @@ fn cbor_loads_and_its_prefixes_do_not() {
     ] {
         assert_eq!(load_cbor(hex).unwrap(), text);
         (0..hex.len()).step_by(2).for_each(|end| assert_eq!(load_cbor(&hex[..end]), Err(CORRUPT)));
+    }
+}
+
+#[test]
+fn the_footprint_covers_nested_arrays() {
+    let text = |count: usize| {
+        format!("[{}0]", ("[".repeat(100) + &"]".repeat(100) + ",").repeat(count)).into_bytes()
+    };
+    let cbor = [vec![0x81_u8; 100], vec![0x80]].concat();
+    for (id, content) in [(TEXT, text(1)), (TEXT, text(1400)), (CBOR, cbor)] {
+        let mut writer = Writer::new();
+        module::begin(id, &mut writer);
+        module::write_string(&content, &mut writer);
+        module::end(&mut writer);
+        let loaded = module::read_value(&mut Reader::new(&writer.written()[1..])).unwrap();
+        let estimate = footprint::of_payload(&payload::sealed(writer.into_bytes(), 11));
+        assert!(estimate >= loaded.as_json().unwrap().heap_bytes());
     }
 }
 

@@ -81,7 +81,7 @@ impl<'a> Path<'a> {
         let text = str::from_utf8(bytes).map_err(|_| Error::Path("not valid UTF-8".to_owned()))?;
         let is_legacy = !matches!(bytes, [b'$'] | [b'$', b'.' | b'[', ..]);
         let start = match text {
-            "" => return Err(Error::Path("the path is empty".to_owned())),
+            _ if text.trim_ascii().is_empty() => return Err(Error::Path("the path is empty".to_owned())),
             "." => 1,
             _ => usize::from(!is_legacy),
         };

@@ -60,8 +60,8 @@ fn the_dialect_of_redisjson_is_understood() {
 #[test]
 fn malformed_paths_are_refused() {
     for path in [
-        "", "$.", "$..", "$...a", "$[", "$[]", "$[1 2]", "$[1.5]", "$[0]a", "a b", "$['a]", "$[?(@>)]",
-        "$[?(@]", r"$['\q']",
+        "", " ", "\n", "$.", "$..", "$...a", "$[", "$[]", "$[1 2]", "$[1.5]", "$[0]a", "a b", "$['a]",
+        "$[?(@>)]", "$[?(@]", r"$['\q']",
     ] {
         assert!(matches!(Path::parse(path.as_bytes()), Err(Error::Path(_))), "{path}");
     }
