@@ -93,7 +93,7 @@ fn set_changes_what_is_in_force() {
     );
     assert_eq!(fixture.node.telemetry.commands().slow_threshold(), Duration::from_micros(250));
     assert_eq!(value(&mut fixture, "maxmemory"), "104857600");
-    assert_eq!(fixture.raw("CONFIG SET notify-keyspace-events Ez$lshxegtd"), "+OK\r\n");
+    assert_eq!(fixture.raw("CONFIG SET notify-keyspace-events Ez$lshxegtda"), "+OK\r\n");
     assert_eq!(value(&mut fixture, "notify-keyspace-events"), "AE");
     assert_eq!(fixture.raw_parts(&["CONFIG", "SET", "notify-keyspace-events", ""]), "+OK\r\n");
     assert_eq!(value(&mut fixture, "notify-keyspace-events"), "");

@@ -31,7 +31,7 @@ const FILTER: &[Spec] = &[
         "key",
         "O(1)",
     ),
-    Spec::help("1.0.0"),
+    Spec::help("1.0.0").group(Group::Generic),
     Spec::read("INFO", 2, Group::Generic, info).with(Flags::FAST).doc(
         "1.0.0",
         "Returns the size, state and accuracy statistics of the store's filter.",
