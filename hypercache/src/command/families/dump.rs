@@ -106,7 +106,7 @@ fn restore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     if value.view().needs_redis_8() {
         cx.require_redis_8()?;
     }
-    let recodes = payload::needs_recoding(&args[3]);
+    let recodes = payload::needs_recoding(&args[3]) || payload::has_empty_blocks(&args[3], value.view());
     if recodes {
         cx.reserve_record(cx.store().index(), key, value.heap_bytes())?;
     }

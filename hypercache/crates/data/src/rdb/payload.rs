@@ -124,6 +124,12 @@ pub fn needs_recoding(payload: &[u8]) -> bool {
         || matches!(content.first(), Some(&(kind::KEY_METADATA | kind::VALKEY_HASH_TIMED)))
 }
 
+/// Whether `value_of` has dropped stream blocks without live entries. Earlier releases refuse such a payload too.
+pub fn has_empty_blocks(payload: &[u8], value: ValueRef<'_>) -> bool {
+    let mut reader = Reader::new(payload.get(1..).unwrap_or_default());
+    value.as_stream().is_some_and(|stream| reader.length() != Ok(stream.log().blocks() as u64))
+}
+
 /// Adds version and checksum.
 pub fn sealed(mut bytes: Vec<u8>, version: u16) -> Vec<u8> {
     bytes.reserve_exact(VERSION_BYTES + CHECKSUM_BYTES);

@@ -205,6 +205,9 @@ pub(super) fn read_block(log: &mut Log, reader: &mut Reader<'_>) -> Result<(), M
     if !log.restore_block(first, counts, written) {
         return Err(DAMAGED);
     }
+    if counts[0] == 0 {
+        return Ok(());
+    }
     let elements = log.written_blocks().next_back().map_or(0, |(_, _, _, elements)| elements);
     if told.is_none_or(|told| told == counts.len() + elements) { Ok(()) } else { Err(DAMAGED) }
 }

@@ -120,16 +120,27 @@ fn what_is_remembered_can_be_set() {
         ("XADD s 5-0 f 1", "$3 5-0"),
         ("XSETID s 4", "-ERR The ID specified in XSETID is smaller than the target stream top item"),
         ("XSETID s 9 ENTRIESADDED -1", "-ERR entries_added must be positive"),
-        ("XSETID s 9 ENTRIESADDED 0", "-ERR The entries_added specified in XSETID is smaller than the target stream length"),
-        ("XSETID s 9 MAXDELETEDID 10", "-ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id"),
+        (
+            "XSETID s 9 ENTRIESADDED 0",
+            "-ERR The entries_added specified in XSETID is smaller than the target stream length",
+        ),
+        (
+            "XSETID s 9 MAXDELETEDID 10",
+            "-ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
+        ),
         ("XSETID s 9 MAXDELETEDID", "-ERR syntax error"),
         ("XSETID s 9-1 ENTRIESADDED 100 MAXDELETEDID 8-0", "+OK"),
         ("XADD s 9-* f 1", "$3 9-2"),
         ("XDEL s 5-0 9-2", ":2"),
         ("XSETID s 9-1", "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id"),
-        ("XINFO STREAM s", "*20 $6 length :0 $15 radix-tree-keys :0 $16 radix-tree-nodes :1 $17 last-generated-id $3 9-2 \
-          $20 max-deleted-entry-id $3 9-2 $13 entries-added :101 $23 recorded-first-entry-id $3 0-0 $6 groups :0 \
-          $11 first-entry $-1 $10 last-entry $-1"),
+        (
+            "XINFO STREAM s",
+            "*32 $6 length :0 $15 radix-tree-keys :0 $16 radix-tree-nodes :1 $17 last-generated-id $3 9-2 \
+          $20 max-deleted-entry-id $3 9-2 $13 entries-added :101 $23 recorded-first-entry-id $3 0-0 \
+          $13 idmp-duration :100 $12 idmp-maxsize :100 $12 pids-tracked :0 $12 iids-tracked :0 \
+          $10 iids-added :0 $15 iids-duplicates :0 $6 groups :0 \
+          $11 first-entry $-1 $10 last-entry $-1",
+        ),
     ]);
 }
 

@@ -15,7 +15,8 @@ use crate::process::TestNode;
 use crate::telemetry_support::wait_for;
 
 const SMALL_BLOCKS: &str = "CONFIG SET stream-node-max-entries 4";
-const VARYING: [&str; 5] = ["radix-tree-nodes", "idle", "inactive", "seen-time", "active-time"];
+const VARYING: [&str; 6] =
+    ["radix-tree-keys", "radix-tree-nodes", "idle", "inactive", "seen-time", "active-time"];
 
 /// The key and the commands of each stream. `STREAM_SEEDS` asks for more streams.
 fn loads() -> impl Iterator<Item = (String, Vec<String>)> {
@@ -42,8 +43,8 @@ fn masked(frame: Frame, ignored: &[&str]) -> String {
     format!("[{}]", texts.join(" "))
 }
 
-fn state(client: &mut Client, key: &str, ignored: &[&str]) -> String {
-    masked(client.run(&format!("XINFO STREAM {key} FULL COUNT 0")), ignored)
+fn state(client: &mut Client, key: &str) -> String {
+    masked(client.run(&format!("XINFO STREAM {key} FULL COUNT 0")), &[])
 }
 
 fn transfer(from: &mut Client, key: &str, to: &mut Client) {
@@ -67,7 +68,7 @@ fn random_commands_and_dumps_match_redis() {
         let mut before = String::new();
         for line in &lines {
             let [found, expected] =
-                [&mut ours, &mut theirs].map(|it| (masked(it.run(line), &[]), state(it, &key, &[])));
+                [&mut ours, &mut theirs].map(|it| (masked(it.run(line), &[]), state(it, &key)));
             assert_eq!(found, expected, "{line} on {before}");
             before = found.1;
         }
@@ -76,20 +77,30 @@ fn random_commands_and_dumps_match_redis() {
         run_all(&mut ours, &[&format!("COPY {key} copied REPLACE")]);
         let digest = ours.text(&format!("DEBUG DIGEST-VALUE {key}"));
         for copy in ["restored", "copied"] {
-            assert_eq!(state(&mut ours, copy, &[]), before, "{key}");
+            assert_eq!(state(&mut ours, copy), before, "{key}");
             assert_eq!(ours.text(&format!("DEBUG DIGEST-VALUE {copy}")), digest, "{key}");
         }
-        assert_eq!(state(&mut theirs, "restored", &[]), before, "{key}");
+        assert_eq!(state(&mut theirs, "restored"), before, "{key}");
     }
+}
+
+#[test]
+fn a_block_that_redis_has_left_without_live_entries_is_loaded() {
+    let (node, redis) = (TestNode::start(), Source::start_with(REDIS_8, &[]));
+    let (mut ours, mut theirs) = (node.client(), redis.client());
+    run_all(&mut theirs, &[SMALL_BLOCKS]);
+    run_all(&mut theirs, &["XADD s 1-* f v"; 5]);
+    run_all(&mut theirs, &["XDEL s 1-3", "XTRIM s MINID 1-3"]);
+    assert!(theirs.text("XINFO STREAM s").contains("length 1 radix-tree-keys 2"));
+    transfer(&mut theirs, "s", &mut ours);
+    assert_eq!(state(&mut ours, "restored"), state(&mut theirs, "s"));
 }
 
 #[test]
 fn a_snapshot_and_the_wal_restore_the_state_with_other_block_sizes() {
     let directory = Arc::new(tempfile::tempdir().unwrap());
     let start = || TestNode::start_in(&directory, |command| _ = command.arg("--persistence=aof+snapshot"));
-    let states = |client: &mut Client| -> Vec<_> {
-        loads().map(|(key, _)| state(client, &key, &["radix-tree-keys"])).collect()
-    };
+    let states = |client: &mut Client| -> Vec<_> { loads().map(|(key, _)| state(client, &key)).collect() };
     let mut node = start();
     let mut client = node.client();
     run_all(&mut client, &[SMALL_BLOCKS]);
@@ -118,7 +129,7 @@ fn a_node_follows_redis_like_a_replica_of_its_own() {
     loads().for_each(|(_, lines)| lines[40..].iter().for_each(|line| drop(primary.run(line))));
     replicas.iter_mut().for_each(|replica| catch_up(replica, &mut primary));
     for (key, _) in loads() {
-        assert_eq!(state(&mut replicas[0], &key, &[]), state(&mut replicas[1], &key, &[]), "{key}");
+        assert_eq!(state(&mut replicas[0], &key), state(&mut replicas[1], &key), "{key}");
     }
 }
 

@@ -159,7 +159,7 @@ impl Block {
 
     /// A block of entries that come from anybody: `bytes` are the elements of a stream's listpack that follow its two
     /// counts, those of live and of deleted entries. None where anything in it is not as it is written here, IDs do not
-    /// ascend, or no entry is live.
+    /// ascend, or it has no entry.
     pub(super) fn restore(first: Id, live: usize, deleted: usize, bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes;
         let names = checked_count(&mut rest)?;
@@ -179,7 +179,7 @@ impl Block {
             last = Some(id);
             found[usize::from(mark & DELETED)] += 1;
         }
-        let fits = found == [live, deleted] && live > 0;
+        let fits = found == [live, deleted];
         fits.then_some(Self {
             bytes: bytes.to_vec(),
             start,

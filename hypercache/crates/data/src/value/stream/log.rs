@@ -137,7 +137,10 @@ impl Log {
             return false;
         }
         let Some(block) = Block::restore(first, live, deleted, bytes) else { return false };
-        self.push_block(block);
+        // Redis's `XTRIM MINID` can leave a block whose entries are all deleted.
+        if live > 0 {
+            self.push_block(block);
+        }
         true
     }
 
