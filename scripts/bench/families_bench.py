@@ -34,10 +34,10 @@ LAST, LAST_REPLY = encoded([b"PING"]), b"+PONG\r\n"
 PIPELINES = 1000
 
 
-def commands_of(case, keys, chance):
-    """Each as its words."""
+def commands_of(case, keys, chance, own):
+    """Each as its words. `own` has the values of `{same}` that no other connection uses."""
     below = {"key": keys, "few": keys // 100, "item": 100}
-    same = chance.randrange(keys)
+    same = chance.choice(own)
     number = lambda found: str(same if found[1] == "same" else chance.randrange(below[found[1]]))
     return [[(re.sub(r"\{(same|key|few|item)\}", number, word) if "{" in word else word).encode() for word in words] for words in case]
 
@@ -48,7 +48,8 @@ class FamilyRace(race.Race):
     def prepare(self, load):
         """Makes the pipelines, and makes sure that no server refuses them."""
         chance = random.Random(1)
-        pipelines = [[command for _ in range(load.pipeline) for command in commands_of(load.command, load.keys, chance)] for _ in range(PIPELINES)]
+        own = lambda number: range(number % self.connections, load.keys, self.connections)
+        pipelines = [[command for _ in range(load.pipeline) for command in commands_of(load.command, load.keys, chance, own(number))] for number in range(PIPELINES)]
         for server in self.servers.values():
             with server.connect() as connection:
                 try:
@@ -73,12 +74,13 @@ class FamilyRace(race.Race):
 
     def drive(self, connections, seconds):
         """Keeps a pipeline under way on each connection. How many were answered."""
-        pipelines, end, answered = itertools.cycle(self.prepared), time.monotonic() + seconds, 0
+        pipelines = {one.socket.fileno(): itertools.cycle(self.prepared[at :: len(connections)]) for at, one in enumerate(connections)}
+        end, answered = time.monotonic() + seconds, 0
         busy = {connection.socket.fileno(): b"" for connection in connections}
         with select.epoll() as poll:
             for connection in connections:
                 connection.socket.setblocking(True)
-                connection.socket.sendall(next(pipelines))
+                connection.socket.sendall(next(pipelines[connection.socket.fileno()]))
                 poll.register(connection.socket, select.EPOLLIN)
             while busy:
                 ready = poll.poll(60)
@@ -94,7 +96,7 @@ class FamilyRace(race.Race):
                         answered += 1
                         if goes_on:
                             busy[descriptor] = b""
-                            os.write(descriptor, next(pipelines))
+                            os.write(descriptor, next(pipelines[descriptor]))
                         else:
                             del busy[descriptor]
         return answered

@@ -1,7 +1,7 @@
 """What is asked of each family of commands, and the data that it is asked of.
 
 A case is one command, or several with `;` between them that leave the data as it was. `{key}` stands for a random number below the count of keys, `{same}` for one
-that is the same throughout a case, `{few}` for one below a hundredth of the count, and `{item}` for one below 100. Collections have 10 items, 100 (`m:`), or as many as there are keys (`big:`).
+that is the same throughout a case and that no other connection uses, `{few}` for one below a hundredth of the count, and `{item}` for one below 100. Collections have 10 items, 100 (`m:`), or as many as there are keys (`big:`).
 """
 
 VALUE = "x" * 64
@@ -179,7 +179,7 @@ FAMILIES = {
         "XINFO": "XINFO STREAM big:stream",
         "XPENDING, XAUTOCLAIM": "XPENDING big:stream group - + 10; XAUTOCLAIM big:stream group two 0 0 COUNT 10",
         "XADD, XREADGROUP": "XADD m:stream:0 MAXLEN ~ 100 * field value; XREADGROUP GROUP group one NOACK STREAMS m:stream:0 >",
-        "a job from XADD to XACK": "XGROUP CREATE jobs all $ MKSTREAM; XADD jobs 1 a b; XREADGROUP GROUP all one STREAMS jobs >; XACK jobs all 1; DEL jobs",
+        "a job from XADD to XACK": "XGROUP CREATE jobs:{same} all $ MKSTREAM; XADD jobs:{same} 1 a b; XREADGROUP GROUP all one STREAMS jobs:{same} >; XACK jobs:{same} all 1; DEL jobs:{same}",
     },
     "bits": {
         "SETBIT": "SETBIT bits:{key} {item} 1",

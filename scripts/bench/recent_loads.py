@@ -26,7 +26,7 @@ def data() -> Iterator[list[str]]:
 def job(ending: str) -> str:
     """Creates a stream with one pending entry, runs `ending`, and deletes the stream."""
     delivery = "XGROUP CREATE jobs all $ MKSTREAM; XADD jobs 1 a b; XREADGROUP GROUP all one STREAMS jobs >"
-    return f"{delivery}; {ending}; DEL jobs"
+    return f"{delivery}; {ending}; DEL jobs".replace("jobs", "jobs:{same}")
 
 
 def deletions(policy: str) -> dict[str, str]:
