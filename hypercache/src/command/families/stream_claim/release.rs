@@ -4,9 +4,9 @@ use crate::command::Context;
 use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::args::integer;
-use crate::command::families::stream_claim::has_group;
 use crate::command::families::stream_id;
 use crate::command::families::stream_id::Ids;
+use crate::command::families::stream_reply;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::value::stream::Stream;
@@ -66,7 +66,9 @@ impl Release {
 pub(super) fn xnack(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (key, name) = (&args[1], &args[2]);
     cx.require_redis_8()?;
-    has_group(cx, key, name)?;
+    if cx.peek_collection::<Stream>(key)?.and_then(|stream| stream.group(name)).is_none() {
+        return Err(stream_reply::no_key_or_group(key, name, ""));
+    }
     let Release { mut ids, deliveries, force } = Release::read(args)?;
     let _reserved = cx.memory().scratch(if force { ids.len() * FORCED_BYTES } else { 0 })?;
     cx.change_present_collection(key, |stream: &mut Stream| {
