@@ -91,7 +91,8 @@ fn a_block_that_redis_has_left_without_live_entries_is_loaded() {
     run_all(&mut theirs, &[SMALL_BLOCKS]);
     run_all(&mut theirs, &["XADD s 1-* f v"; 5]);
     run_all(&mut theirs, &["XDEL s 1-3", "XTRIM s MINID 1-3"]);
-    assert!(theirs.text("XINFO STREAM s").contains("length 1 radix-tree-keys 2"));
+    let Frame::Array(info) = theirs.run("XINFO STREAM s") else { panic!("the stream is missing") };
+    assert_eq!(info[..4].iter().map(text).collect::<Vec<_>>(), ["length", "1", "radix-tree-keys", "2"]);
     transfer(&mut theirs, "s", &mut ours);
     assert_eq!(state(&mut ours, "restored"), state(&mut theirs, "s"));
 }
@@ -135,7 +136,7 @@ fn a_node_follows_redis_like_a_replica_of_its_own() {
 
 /// The entries, and for each group its position and pending entries. The owner of a deleted entry cannot be replicated.
 fn state_in_redis_7(client: &mut Client, key: &str) -> Vec<String> {
-    let entries = client.text(&format!("XRANGE {key} - +"));
+    let entries = masked(client.run(&format!("XRANGE {key} - +")), &[]);
     let mut parts = vec![masked(client.run(&format!("XINFO GROUPS {key}")), &["lag", "consumers"])];
     for group in ["g", "h"] {
         let Frame::Array(pending) = client.run(&format!("XPENDING {key} {group} - + 999")) else { continue };
