@@ -4,7 +4,7 @@ mod filter;
 mod info;
 mod tracking;
 
-pub use info::line_for;
+pub use info::line;
 
 use std::time::Duration;
 
@@ -173,7 +173,6 @@ const UNBLOCK_REASON: ReplyError = ReplyError::err("CLIENT UNBLOCK reason should
 /// `CLIENT LIST`.
 fn list(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let clients = Filter::read(Action::List, args, cx.node)?.select(cx);
-    let line = line_for(cx.node.config.node.redis_version);
     let text: String = clients.iter().map(|client| line(client) + "\n").collect();
     reply.verbatim("txt", &text);
     Ok(Flow::Continue)
@@ -257,7 +256,7 @@ fn id(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
 }
 
 fn info(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    reply.verbatim("txt", &format!("{}\n", line_for(cx.node.config.node.redis_version)(&cx.session.client)));
+    reply.verbatim("txt", &format!("{}\n", line(&cx.session.client)));
     Ok(Flow::Continue)
 }
 

@@ -66,7 +66,6 @@ pub struct Client {
     name_number: AtomicU32,
     active_ms: AtomicU64,
     commands: AtomicU64,
-    reads: AtomicU64,
     bytes_in: AtomicU64,
     bytes_out: AtomicU64,
     query_bytes: AtomicU64,
@@ -129,7 +128,6 @@ impl Client {
             name_number: AtomicU32::new(0),
             active_ms: AtomicU64::new(0),
             commands: AtomicU64::new(0),
-            reads: AtomicU64::new(0),
             bytes_in: AtomicU64::new(0),
             bytes_out: AtomicU64::new(0),
             query_bytes: AtomicU64::new(0),
@@ -185,11 +183,10 @@ impl Client {
     /// Notes what a batch did that has `ended` then. Only the connection's own thread calls this.
     pub fn note(&self, ended: Instant, activity: Activity) {
         let add = |counter: &AtomicU64, more: u64| counter.store(counter.load(Relaxed) + more, Relaxed);
-        self.active_ms.store((ended - self.since).as_millis() as u64, Relaxed);
+        self.active_ms.store(u64::try_from((ended - self.since).as_millis()).unwrap_or(u64::MAX), Relaxed);
         self.last_command.store(activity.command, Relaxed);
         self.query_bytes.store(activity.query_bytes, Relaxed);
         add(&self.commands, activity.commands);
-        add(&self.reads, (activity.bytes_in > 0).into());
         add(&self.bytes_in, activity.bytes_in);
         add(&self.bytes_out, activity.bytes_out);
     }
@@ -224,11 +221,6 @@ impl Client {
             bytes_out: self.bytes_out.load(Relaxed),
             query_bytes: self.query_bytes.load(Relaxed),
         }
-    }
-
-    /// The number of batches that received input.
-    pub fn reads(&self) -> u64 {
-        self.reads.load(Relaxed)
     }
 
     /// The store it has selected.

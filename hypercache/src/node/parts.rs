@@ -161,7 +161,7 @@ fn insight(
 /// The users of the configuration and of the ACL file.
 fn authenticator(config: &Config, registry: &Arc<Registry>) -> Result<Authenticator, String> {
     let authenticator = Authenticator::new(config.security.requirepass.clone())
-        .describing(client::line_for(config.node.redis_version))
+        .describing(client::line)
         .with_allowed_hosts(config.security.allowed_hosts.clone())
         .over(Arc::clone(registry))
         .with_users(configured::accounts(config)?, configured::all_channels(config))

@@ -18,6 +18,5 @@ fn every_interface_reports_the_configured_version() {
         let library = "#!lua name=l\nlocal n = redis.REDIS_VERSION_NUM redis.register_function('f', function() return n end)";
         assert_eq!(text(&client.command(&["FUNCTION", "LOAD", library])), "l");
         assert_eq!(client.text("FCALL f 0"), number.to_string());
-        assert_eq!(client.text("CLIENT INFO").contains(" tot-cmds=7 "), variable.is_empty());
     }
 }

@@ -7,19 +7,15 @@ use crate::client::Client;
 use crate::client::memory::ClientMemory;
 use crate::client::topics::Topic;
 use crate::command::table::table;
-use crate::config::RedisVersion;
 
-/// The function that formats a client's line, without a line break.
+/// The line of `CLIENT LIST` and `CLIENT INFO` about one client, without a line break.
 ///
-/// The fields and their order are those of Redis 8.8. Some clients reject unknown fields, so an older `version` omits those
-/// of Redis 8, and Valkey's `capa` appears only after `CLIENT CAPA`.
-pub fn line_for(version: RedisVersion) -> fn(&Client) -> String {
-    if version >= RedisVersion(8, 8, 0) { |client| line(client, true) } else { |client| line(client, false) }
-}
-
-/// Buffers belong to the I/O threads. A client holds only an incomplete request, including its arguments, and the replies that
-/// its socket has not accepted.
-fn line(client: &Client, has_redis_8_fields: bool) -> String {
+/// The fields and their order are those of Redis 7.2, with `watch` of later versions at the end. Buffers belong to the I/O
+/// threads, so a client has none of its own but for a request that has not arrived whole, and replies that its socket has
+/// not taken. The arguments of such a request lie in the buffer, so they are not counted apart.
+///
+/// go-redis rejects fields that it does not know, so none may be added. Valkey's `capa` appears only after `CLIENT CAPA`.
+pub fn line(client: &Client) -> String {
     let labels = client.labels().clone();
     let text = |label: &Option<Box<str>>| label.as_deref().unwrap_or_default().to_owned();
     let query_bytes = client.traffic().query_bytes;
@@ -32,17 +28,12 @@ fn line(client: &Client, has_redis_8_fields: bool) -> String {
     let events = if unsent > 0 { "rw" } else { "r" };
     let (queued, watched) = client.transaction();
     let multi = queued.map_or_else(|| "-1".to_owned(), |queued| queued.to_string());
-    let (output, totals) = if has_redis_8_fields {
-        (format!(" omem-shared=0 omem-unshared={waiting}"), totals(client))
-    } else {
-        Default::default()
-    };
     let capabilities = if labels.follows_redirects { " capa=r" } else { "" };
     format!(
         "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={} db={store} sub={} psub={} ssub={} multi={multi} \
-         watch={watched} qbuf={query_bytes} qbuf-free={query_free} argv-mem=0 multi-mem={queued_bytes} rbs=0 rbp=0 obl=0 \
-         oll={lists} omem={waiting}{output} tot-mem={total} events={events} \
-         cmd={command} user={} redir={} resp={} lib-name={} lib-ver={}{totals}{capabilities}",
+         qbuf={query_bytes} qbuf-free={query_free} argv-mem=0 multi-mem={queued_bytes} rbs=0 rbp=0 obl=0 oll={lists} \
+         omem={waiting} tot-mem={total} events={events} \
+         cmd={command} user={} redir={} resp={} lib-name={} lib-ver={} watch={watched}{capabilities}",
         client.id,
         shown(client, client.address),
         shown(client, client.local_address),
@@ -58,18 +49,6 @@ fn line(client: &Client, has_redis_8_fields: bool) -> String {
         client.protocol().number(),
         text(&labels.library),
         text(&labels.library_version),
-    )
-}
-
-/// The traffic of the completed batches. Connections move between I/O threads, so `io-thread` is always 0.
-fn totals(client: &Client) -> String {
-    let (traffic, reads) = (client.traffic(), client.reads());
-    format!(
-        " io-thread=0 tot-net-in={} tot-net-out={} tot-cmds={commands} read-events={reads} \
-         avg-pipeline-len-sum={commands} avg-pipeline-len-cnt={reads}",
-        traffic.bytes_in,
-        traffic.bytes_out,
-        commands = traffic.commands,
     )
 }
 

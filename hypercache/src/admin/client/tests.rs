@@ -1,12 +1,10 @@
 use super::*;
 use crate::admin::fixture::Fixture;
-use crate::config::RedisVersion;
 use crate::config::Secret;
 use crate::resp::Protocol;
 
-const FIELDS: &str = "id addr laddr fd name age idle flags db sub psub ssub multi watch qbuf qbuf-free argv-mem \
-    multi-mem rbs rbp obl oll omem omem-shared omem-unshared tot-mem events cmd user redir resp lib-name \
-    lib-ver io-thread tot-net-in tot-net-out tot-cmds read-events avg-pipeline-len-sum avg-pipeline-len-cnt";
+const FIELDS: &str = "id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem \
+    multi-mem rbs rbp obl oll omem tot-mem events cmd user redir resp lib-name lib-ver watch";
 
 fn field<'a>(line: &'a str, name: &str) -> &'a str {
     let found = line.trim_end().split(' ').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
@@ -53,7 +51,7 @@ fn a_line_tells_flags_and_who_has_not_authenticated() {
     let (_registration, client) = fixture.connect(2000);
     client.set_no_evict(true);
     client.set_no_touch(true);
-    let line = line_for(RedisVersion::IMPLEMENTED)(&client);
+    let line = line(&client);
     assert_eq!((field(&line, "flags"), field(&line, "user"), field(&line, "cmd")), ("eT", "", "NULL"));
 }
 

@@ -152,7 +152,9 @@ fn stream(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     let now = cx.now();
     let stream = read(cx, &args[2])?;
     let (log, full) = (stream.log(), full(args)?);
-    reply.map(if full.is_some() { 15 } else { 16 });
+    // go-redis rejects fields that it does not know, so those of Redis 8 appear only where their feature is in use.
+    let is_idempotent = stream.idempotency().is_used();
+    reply.map(9 + usize::from(full.is_none()) + 6 * usize::from(is_idempotent));
     reply.bulk("length");
     reply.count(log.len());
     // Redis has a tree of blocks; here it is a list of them, as if it were a tree with its blocks at the root.
@@ -168,7 +170,9 @@ fn stream(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     reply.integer(log.added());
     reply.bulk("recorded-first-entry-id");
     stream_reply::write_id(reply, log.first_id());
-    write_idempotency(reply, stream.idempotency(), now);
+    if is_idempotent {
+        write_idempotency(reply, stream.idempotency(), now);
+    }
     let Some(count) = full else {
         reply.bulk("groups");
         reply.count(stream.groups().len());
@@ -209,14 +213,17 @@ fn write_idempotency(reply: &mut ReplyWriter, state: &Idempotency, now: u64) {
 
 /// Writes a group whole, its pending entries up to so many.
 fn write_group(reply: &mut ReplyWriter, name: &[u8], group: &group::Group, log: &Log, count: usize) {
-    reply.map(8);
+    let released = group.released_len();
+    reply.map(7 + usize::from(released > 0));
     reply.bulk("name");
     reply.bulk(name);
     write_position(reply, group, log);
     reply.bulk("pel-count");
     reply.count(group.pending().len());
-    reply.bulk("nacked-count");
-    reply.count(group.released_len());
+    if released > 0 {
+        reply.bulk("nacked-count");
+        reply.count(released);
+    }
     reply.bulk("pending");
     reply.array(group.pending().len().min(count));
     for (id, pending) in group.pending().iter().take(count) {

@@ -135,10 +135,8 @@ fn what_is_remembered_can_be_set() {
         ("XSETID s 9-1", "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id"),
         (
             "XINFO STREAM s",
-            "*32 $6 length :0 $15 radix-tree-keys :0 $16 radix-tree-nodes :1 $17 last-generated-id $3 9-2 \
-          $20 max-deleted-entry-id $3 9-2 $13 entries-added :101 $23 recorded-first-entry-id $3 0-0 \
-          $13 idmp-duration :100 $12 idmp-maxsize :100 $12 pids-tracked :0 $12 iids-tracked :0 \
-          $10 iids-added :0 $15 iids-duplicates :0 $6 groups :0 \
+            "*20 $6 length :0 $15 radix-tree-keys :0 $16 radix-tree-nodes :1 $17 last-generated-id $3 9-2 \
+          $20 max-deleted-entry-id $3 9-2 $13 entries-added :101 $23 recorded-first-entry-id $3 0-0 $6 groups :0 \
           $11 first-entry $-1 $10 last-entry $-1",
         ),
     ]);

@@ -10,26 +10,23 @@ fn a_stream_is_told_in_full() {
         assert!(!bench.run_line(line).starts_with('-'), "{line}");
     }
     let pairs = "$6 length :2 $15 radix-tree-keys :1 $16 radix-tree-nodes :2 $17 last-generated-id $3 2-0 \
-                 $20 max-deleted-entry-id $3 0-0 $13 entries-added :2 $23 recorded-first-entry-id $3 1-0 \
-                 $13 idmp-duration :100 $12 idmp-maxsize :100 $12 pids-tracked :0 $12 iids-tracked :0 \
-                 $10 iids-added :0 $15 iids-duplicates :0";
+                 $20 max-deleted-entry-id $3 0-0 $13 entries-added :2 $23 recorded-first-entry-id $3 1-0";
     let (first, last) = ("*2 $3 1-0 *2 $1 f $1 a", "*2 $3 2-0 *2 $1 f $1 b");
-    let groups = "$6 groups *1 *16 $4 name $1 g $17 last-delivered-id $3 1-0 $12 entries-read :1 $3 lag :1 $9 pel-count :1 \
-                  $12 nacked-count :0 \
+    let groups = "$6 groups *1 *14 $4 name $1 g $17 last-delivered-id $3 1-0 $12 entries-read :1 $3 lag :1 $9 pel-count :1 \
                   $7 pending *1 *4 $3 1-0 $1 c :1000 :1 $9 consumers *1 *10 $4 name $1 c $9 seen-time :1000 \
                   $11 active-time :1000 $9 pel-count :1 $7 pending *1 *3 $3 1-0 :1000 :1";
     bench.table(&[
         (
             "XINFO STREAM s",
-            &format!("*32 {pairs} $6 groups :1 $11 first-entry {first} $10 last-entry {last}"),
+            &format!("*20 {pairs} $6 groups :1 $11 first-entry {first} $10 last-entry {last}"),
         ),
-        ("XINFO STREAM s FULL", &format!("*30 {pairs} $7 entries *2 {first} {last} {groups}")),
-        ("XINFO STREAM s FULL COUNT 1", &format!("*30 {pairs} $7 entries *1 {first} {groups}")),
-        ("XINFO STREAM s FULL COUNT 0", &format!("*30 {pairs} $7 entries *2 {first} {last} {groups}")),
+        ("XINFO STREAM s FULL", &format!("*18 {pairs} $7 entries *2 {first} {last} {groups}")),
+        ("XINFO STREAM s FULL COUNT 1", &format!("*18 {pairs} $7 entries *1 {first} {groups}")),
+        ("XINFO STREAM s FULL COUNT 0", &format!("*18 {pairs} $7 entries *2 {first} {last} {groups}")),
     ]);
     bench.speak(Protocol::Resp3);
-    assert!(bench.run_line("XINFO STREAM s").starts_with("%16\r\n"));
-    assert!(bench.run_line("XINFO STREAM s FULL").starts_with("%15\r\n"));
+    assert!(bench.run_line("XINFO STREAM s").starts_with("%10\r\n"));
+    assert!(bench.run_line("XINFO STREAM s FULL").starts_with("%9\r\n"));
     assert!(bench.run_line("XINFO GROUPS s").starts_with("*1\r\n%6\r\n"));
     assert!(bench.run_line("XINFO CONSUMERS s g").starts_with("*1\r\n%4\r\n"));
 }

@@ -18,6 +18,12 @@ const SMALL_BLOCKS: &str = "CONFIG SET stream-node-max-entries 4";
 const VARYING: [&str; 6] =
     ["radix-tree-keys", "radix-tree-nodes", "idle", "inactive", "seen-time", "active-time"];
 
+/// The fields of `XINFO STREAM` that a node omits while their feature is unused.
+const UNUSED: [&str; 2] = [
+    " idmp-duration 100 idmp-maxsize 100 pids-tracked 0 iids-tracked 0 iids-added 0 iids-duplicates 0",
+    " nacked-count 0",
+];
+
 /// The key and the commands of each stream. `STREAM_SEEDS` asks for more streams.
 fn loads() -> impl Iterator<Item = (String, Vec<String>)> {
     let seeds = std::env::var("STREAM_SEEDS").map_or(25, |text| text.parse().unwrap());
@@ -40,7 +46,7 @@ fn masked(frame: Frame, ignored: &[&str]) -> String {
             texts[at].clear();
         }
     }
-    format!("[{}]", texts.join(" "))
+    UNUSED.iter().fold(format!("[{}]", texts.join(" ")), |text, unused| text.replace(unused, ""))
 }
 
 fn state(client: &mut Client, key: &str) -> String {
@@ -59,7 +65,8 @@ fn catch_up(replica: &mut Client, primary: &mut Client) {
 
 #[test]
 fn random_commands_and_dumps_match_redis() {
-    let (node, redis) = (TestNode::start(), Source::start_with(REDIS_8, &[]));
+    let node = TestNode::configured("security: {enable_debug_command: local}");
+    let redis = Source::start_with(REDIS_8, &[]);
     let (mut ours, mut theirs) = (node.client(), redis.client());
     for (round, (key, lines)) in loads().enumerate() {
         for client in [&mut ours, &mut theirs] {
@@ -76,6 +83,7 @@ fn random_commands_and_dumps_match_redis() {
         transfer(&mut theirs, &key, &mut ours);
         run_all(&mut ours, &[&format!("COPY {key} copied REPLACE")]);
         let digest = ours.text(&format!("DEBUG DIGEST-VALUE {key}"));
+        assert!(!digest.starts_with("ERR"), "{digest}");
         for copy in ["restored", "copied"] {
             assert_eq!(state(&mut ours, copy), before, "{key}");
             assert_eq!(ours.text(&format!("DEBUG DIGEST-VALUE {copy}")), digest, "{key}");
