@@ -96,14 +96,13 @@ impl Pause {
 
 /// Whether a command can be held back at all, and if so whether it may change data.
 pub fn concerns(spec: &Spec) -> Option<bool> {
+    let writes = spec.flags.has(Flags::WRITE) || spec.flags.has(Flags::MAY_REPLICATE);
     match spec.run {
-        Run::Data(_) => Some(spec.flags.has(Flags::WRITE)),
         // What ends a script must not wait for anything.
         Run::Script(_) if spec.flags.has(Flags::ALLOW_BUSY) => None,
-        Run::Script(_) => Some(spec.flags.has(Flags::WRITE) || spec.flags.has(Flags::MAY_REPLICATE)),
+        Run::Data(_) | Run::Script(_) => Some(writes),
         Run::Session(SessionCommand::Exec) => Some(true),
-        Run::Node(_) if spec.flags.has(Flags::WRITE) => Some(true),
-        _ => None,
+        _ => writes.then_some(true),
     }
 }
 
@@ -124,6 +123,16 @@ mod tests {
         assert!(pause.holds(true) && pause.holds(false));
         pause.end();
         assert!(!pause.holds(true));
+    }
+
+    #[test]
+    fn a_write_pause_holds_the_commands_that_redis_may_replicate() {
+        for (name, expected) in
+            [("PFCOUNT", Some(true)), ("PUBLISH", Some(true)), ("GET", Some(false)), ("INFO", None)]
+        {
+            let command = crate::command::table::table().resolve(crate::resp::OwnedArgs::new([name]).view());
+            assert_eq!(concerns(command.spec), expected, "{name}");
+        }
     }
 
     #[tokio::test]
