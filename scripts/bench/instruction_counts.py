@@ -85,7 +85,8 @@ class Counted:
         self.control("--zero")
         self.load(chosen, command, chosen.requests)
         self.control("--dump")
-        totals = max(self.totals(path) for path in self.folder.glob("counts*-*"))
+        # The I/O thread makes the most system calls. The key census can run more instructions than it does.
+        totals = max((self.totals(path) for path in self.folder.glob("counts*-*")), key=lambda found: found[2])
         for path in self.folder.glob("counts*"):
             path.unlink()
         return [total / chosen.requests for total in totals]
