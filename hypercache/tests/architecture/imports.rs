@@ -23,7 +23,7 @@ const CRATES: &[(&str, &str)] = &[
 
 /// The modules of the data crate, and what each may import.
 const DATA_MODULES: &[(&str, &str)] =
-    &[("prefetch", ""), ("value", ""), ("rdb", "value"), ("keyspace", "prefetch value")];
+    &[("prefetch", ""), ("value", ""), ("rdb", "value"), ("keyspace", "prefetch value rdb")];
 
 /// What `COMMON` stands for in `MODULES`.
 const COMMON: &str = "budget clock command config keyspace resp store telemetry value";

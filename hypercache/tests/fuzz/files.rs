@@ -27,7 +27,11 @@ pub fn run(data: &[u8], allocated: impl Fn() -> u64) {
     if is_rdb(data) {
         let items = items(data);
         check_allocated(data, allocated() - before);
-        let mut writer = FileWriter::new(Vec::new(), Format::Valkey9);
+        // Only the format of Redis 8.8 has the whole state of every stream.
+        let is_recent =
+            |item: &Item| matches!(item, Item::Entry(entry) if entry.value.view().needs_redis_8());
+        let format = if items.iter().any(is_recent) { Format::Redis8_8 } else { Format::Valkey9 };
+        let mut writer = FileWriter::new(Vec::new(), format);
         let mut written = Vec::new();
         for item in &items {
             let Item::Entry(entry) = item else { continue };
