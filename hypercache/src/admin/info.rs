@@ -124,7 +124,7 @@ struct Draft {
 impl Draft {
     fn complete(mut self, stores: &[(usize, Count)]) -> String {
         for (offset, write) in self.gaps.into_iter().rev() {
-            let mut page = Page { text: String::new() };
+            let mut page = Page { text: String::with_capacity(512) };
             stores.iter().for_each(|(index, count)| write(&mut page, *index, count));
             self.text.insert_str(offset, &page.text);
         }

@@ -195,6 +195,11 @@ impl Scripting {
         self.world.take_soon()
     }
 
+    /// The source of a cached script. None also while a long script runs.
+    pub fn try_source(&self, digest: &[u8]) -> Option<Arc<[u8]>> {
+        Some(Arc::clone(&self.enter_at_once()?.scripts.find(digest)?.source))
+    }
+
     /// Runs a command. `answer_at_once` has had its turn.
     pub fn run(
         &self,

@@ -125,6 +125,10 @@ impl Dispatch {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Option<Result<Execution, ReplyError>> {
+        if command == ScriptCommand::ScriptShow {
+            reply.bulk(&*self.node.scripting.try_source(&call.args[2])?);
+            return Some(Ok(Execution::default()));
+        }
         // Whoever monitors is to see what it does once.
         if !command.is_call() || self.node.diagnostics.monitors.any() {
             return None;

@@ -72,16 +72,23 @@ impl<'a> Filter<'a> {
     }
 
     /// The matching clients, each once.
-    pub fn select(mut self, cx: &Context<'_>) -> Vec<Arc<Client>> {
-        let mut clients = match &self.ids {
-            Some(ids) => ids.iter().filter_map(|id| cx.node.clients.get(*id)).collect(),
-            None => cx.node.clients.all(),
+    pub fn select(self, cx: &Context<'_>) -> Vec<Arc<Client>> {
+        let caller = self.skips_caller.then_some(cx.session.client.id);
+        let conditions: Vec<_> = self.conditions.into_values().collect();
+        let matches = |client: &Arc<Client>| {
+            conditions.iter().all(|holds| holds(client))
+                && Some(client.id) != caller
+                && !self.excluded_ids.contains(&client.id)
         };
-        self.excluded_ids.extend(self.skips_caller.then_some(cx.session.client.id));
-        clients.retain(|client| {
-            self.excluded_ids.insert(client.id) && self.conditions.values().all(|holds| holds(client))
-        });
-        clients
+        let Some(mut ids) = self.ids else {
+            let mut clients = cx.node.clients.in_any_order();
+            clients.retain(matches);
+            clients.sort_unstable_by_key(|client| client.id);
+            return clients;
+        };
+        let mut seen = BTreeSet::new();
+        ids.retain(|id| seen.insert(*id));
+        ids.into_iter().filter_map(|id| cx.node.clients.get(id)).filter(matches).collect()
     }
 }
 

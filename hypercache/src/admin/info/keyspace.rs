@@ -96,16 +96,20 @@ pub fn keyspace(page: &mut Page, index: usize, Count { keys, expiring, details }
 pub fn key_sizes(page: &mut Page, index: usize, count: &Count) {
     let Some(details) = &count.details else { return };
     for (kind, name) in HISTOGRAMS.iter().enumerate() {
-        let bins: Vec<_> = details.sizes.of_type(kind).map(format_bin).collect();
-        if !bins.is_empty() {
-            page.line(&format!("db{index}_distrib_{name}"), bins.join(","));
+        let mut bins = details.sizes.of_type(kind).peekable();
+        if bins.peek().is_some() {
+            page.text.extend(["db", itoa::Buffer::new().format(index), "_distrib_", name, ":"]);
+        }
+        while let Some((bound, keys)) = bins.next() {
+            let unit = bound.checked_ilog2().unwrap_or(0) as usize / 10;
+            page.text.extend([
+                itoa::Buffer::new().format(bound >> (10 * unit)),
+                ["=", "K=", "M=", "G="][unit],
+                itoa::Buffer::new().format(keys),
+                if bins.peek().is_some() { "," } else { "\r\n" },
+            ]);
         }
     }
-}
-
-fn format_bin((bound, keys): (u64, u64)) -> String {
-    let unit = bound.checked_ilog2().unwrap_or(0) as usize / 10;
-    format!("{}{}={keys}", bound >> (10 * unit), ["", "K", "M", "G"][unit])
 }
 
 #[cfg(test)]

@@ -131,21 +131,28 @@ impl Entry {
         self.0.bytes() + if self.0.is_whole() { 0 } else { self.own_bytes() }
     }
 
-    /// The index of its type in `TYPE_NAMES`, and its bin in that type's size histogram.
+    /// The index of its type in `TYPE_NAMES`, its bin in that type's size histogram, and its `footprint`.
     #[inline(always)]
-    pub(super) fn type_and_bin(&self) -> (u8, u8) {
+    pub(super) fn measure(&self) -> (u8, u8, usize) {
         if self.0.is_whole()
             && let value @ ValueRef::Str(string) = self.value()
         {
-            return (value.type_index() as u8, key_stats::bin_of_string(string));
+            return (value.type_index() as u8, key_stats::bin_of_string(string), self.0.bytes());
         }
-        self.own_type_and_bin()
+        self.measure_own()
     }
 
+    /// Each arm knows its type, so a write pays for one dispatch instead of three.
     #[inline(never)]
-    fn own_type_and_bin(&self) -> (u8, u8) {
-        let value = self.value();
-        (value.type_index() as u8, key_stats::bin_of(value))
+    fn measure_own(&self) -> (u8, u8, usize) {
+        let ((kind, bin), own_bytes) = match self.value() {
+            value @ ValueRef::Hash(hash) => (key_stats::type_and_bin(value), hash.heap_bytes()),
+            value @ ValueRef::List(list) => (key_stats::type_and_bin(value), list.heap_bytes()),
+            value @ ValueRef::Set(set) => (key_stats::type_and_bin(value), set.heap_bytes()),
+            value @ ValueRef::ZSet(zset) => (key_stats::type_and_bin(value), zset.heap_bytes()),
+            value => (key_stats::type_and_bin(value), self.own_bytes()),
+        };
+        (kind, bin, self.0.bytes() + own_bytes)
     }
 
     /// Bytes of the memory that the value has of its own.

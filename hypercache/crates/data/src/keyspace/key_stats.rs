@@ -44,17 +44,18 @@ pub(super) fn bin_of_string(string: StrRef<'_>) -> u8 {
     }
 }
 
-/// The bin of any value.
-#[inline]
-pub(super) fn bin_of(value: ValueRef<'_>) -> u8 {
-    match value {
+/// The index of a value's type in `TYPE_NAMES`, and its bin.
+#[inline(always)]
+pub(super) fn type_and_bin(value: ValueRef<'_>) -> (u8, u8) {
+    let bin = match value {
         ValueRef::Str(string) => bin_of_string(string),
         ValueRef::List(list) => bin_of_length(list.len()),
         ValueRef::Set(set) => bin_of_length(set.len()),
         ValueRef::ZSet(zset) => bin_of_length(zset.len()),
         ValueRef::Hash(hash) => bin_of_length(hash.len()),
         _ => NO_BIN,
-    }
+    };
+    (value.type_index() as u8, bin)
 }
 
 /// The bins whose bits are set, in ascending order.
@@ -178,13 +179,18 @@ impl KeySizes {
 impl Keyspace {
     /// The sizes of the keys in these shards, including expired keys that are not removed yet.
     pub fn key_sizes(&self, shards: impl Iterator<Item = usize>) -> KeySizes {
-        let mut sizes = KeySizes::default();
+        let (mut sums, mut all) = ([[0; TYPES]; BINS], 0);
         for stats in shards.map(|shard| &self.shards[shard].sizes.key_stats) {
-            for bin in bins_in(stats.occupied.load(Relaxed)) {
-                sizes.add_bin(bin, stats.counts[bin].each_ref().map(|count| count.load(Relaxed).into()));
+            let occupied = stats.occupied.load(Relaxed);
+            all |= occupied;
+            for bin in bins_in(occupied) {
+                sums[bin]
+                    .iter_mut()
+                    .zip(&stats.counts[bin])
+                    .for_each(|(sum, count)| *sum += u64::from(count.load(Relaxed)));
             }
         }
-        sizes
+        KeySizes(sums[..bins_in(all).last().map_or(0, |bin| bin + 1)].to_vec())
     }
 
     /// The mean deadline of a shard's keys that have a TTL of their own, or 0 if there are none.

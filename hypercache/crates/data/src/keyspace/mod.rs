@@ -353,6 +353,7 @@ impl Keyspace {
     }
 
     /// As `census`, of one shard.
+    #[inline]
     pub fn census_of(&self, shard: usize) -> Census {
         let sizes = &self.shards[shard].sizes;
         Census {

@@ -68,12 +68,15 @@ impl Operator {
     }
 }
 
+fn padded(source: Option<impl AsRef<[u8]>>, len: usize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(len);
+    bytes.extend_from_slice(source.as_ref().map_or(&[], AsRef::as_ref));
+    bytes.resize(len, 0);
+    bytes
+}
+
 fn fold(mut sources: impl Iterator<Item: AsRef<[u8]>>, len: usize, with: impl Fn(u8, u8) -> u8) -> Vec<u8> {
-    let mut result = Vec::with_capacity(len);
-    if let Some(first) = sources.next() {
-        result.extend_from_slice(first.as_ref());
-    }
-    result.resize(len, 0);
+    let mut result = padded(sources.next(), len);
     sources.for_each(|source| combine(&mut result, source.as_ref(), &with));
     result
 }
@@ -90,8 +93,9 @@ fn others_with_first(
     result
 }
 
-fn exactly_one(sources: impl Iterator<Item: AsRef<[u8]>>, len: usize) -> Vec<u8> {
-    let (mut once, mut seen) = (vec![0_u8; len], vec![0_u8; len]);
+fn exactly_one(mut sources: impl Iterator<Item: AsRef<[u8]>>, len: usize) -> Vec<u8> {
+    let mut once = padded(sources.next(), len);
+    let mut seen = once.clone();
     for source in sources {
         for ((once, seen), byte) in once.iter_mut().zip(&mut seen).zip(source.as_ref()) {
             *once = (*once & !byte) | (byte & !*seen);

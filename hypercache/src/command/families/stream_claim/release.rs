@@ -66,12 +66,14 @@ impl Release {
 pub(super) fn xnack(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (key, name) = (&args[1], &args[2]);
     cx.require_redis_8()?;
-    if cx.peek_collection::<Stream>(key)?.and_then(|stream| stream.group(name)).is_none() {
-        return Err(stream_reply::no_key_or_group(key, name, ""));
-    }
-    let Release { mut ids, deliveries, force } = Release::read(args)?;
+    let no_group = || stream_reply::no_key_or_group(key, name, "");
+    let Release { mut ids, deliveries, force } = Release::read(args).or_else(|error| {
+        // Redis reports a missing group first.
+        cx.peek_collection::<Stream>(key)?.and_then(|stream| stream.group(name)).ok_or_else(no_group)?;
+        Err(error)
+    })?;
     let _reserved = cx.memory().scratch(if force { ids.len() * FORCED_BYTES } else { 0 })?;
-    cx.change_present_collection(key, |stream: &mut Stream| {
+    let found = cx.change_present_collection(key, |stream: &mut Stream| {
         stream.change_group(name, |group, log| {
             ids.retain(|id| {
                 let before = match group.pending().get(id) {
@@ -88,6 +90,7 @@ pub(super) fn xnack(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWrite
             });
         })
     })?;
+    found.flatten().ok_or_else(no_group)?;
     cx.changed(ids.len());
     if let Some(mut propagation) = cx.propagation(cx.store().index()) {
         propagation.pending(key, name, &ids);

@@ -24,14 +24,8 @@ impl Noted {
 
     #[inline(always)]
     pub(super) fn of(entry: &Entry) -> Self {
-        let (kind, bin) = entry.type_and_bin();
-        Self {
-            kind,
-            bin,
-            bytes: entry.footprint(),
-            deadline: entry.deadline(),
-            field_deadline: entry.earliest_part(),
-        }
+        let (kind, bin, bytes) = entry.measure();
+        Self { kind, bin, bytes, deadline: entry.deadline(), field_deadline: entry.earliest_part() }
     }
 }
 

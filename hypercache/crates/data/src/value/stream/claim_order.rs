@@ -19,11 +19,14 @@ pub(super) struct ClaimOrder {
 }
 
 impl ClaimOrder {
+    /// Adds an entry. Releasing a released entry again moves it to the end.
     pub(super) fn insert(&mut self, id: Id, pending: Pending) {
         if pending.is_released() {
             let rank = self.released.last_key_value().map_or(0, |(rank, _)| rank + 1);
             self.released.insert(rank, id);
-            self.ranks.insert(id, rank);
+            if let Some(former) = self.ranks.insert(id, rank) {
+                self.released.remove(&former);
+            }
         } else {
             self.owned.insert((pending.delivered, id));
         }

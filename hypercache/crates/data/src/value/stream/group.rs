@@ -204,7 +204,9 @@ impl Group {
     /// Sets a pending entry, and takes it from its previous consumer if that is another one.
     fn put(&mut self, id: Id, pending: Pending) {
         if let Some(before) = self.pending.insert(id, pending) {
-            self.order.remove(id, before);
+            if !(before.is_released() && pending.is_released()) {
+                self.order.remove(id, before);
+            }
             if !before.is_released() && before.consumer != pending.consumer {
                 self.consumers.get_mut(before.consumer).pending.remove(&id);
             }
