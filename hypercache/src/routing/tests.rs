@@ -23,7 +23,6 @@ const SEVERAL: &[(&str, Route)] = &[
     ("FUNCTION|LOAD", Route::Members(Merge::Alike)),
     ("FUNCTION|RESTORE", Route::Members(Merge::Alike)),
     ("JSON.MGET", Route::EachKey(Merge::ByKey)),
-    ("JSON.MSET", Route::EachKey(Merge::Alike)),
     ("KEYS", Route::Holders(Merge::Concat)),
     ("MGET", Route::EachKey(Merge::ByKey)),
     ("MSET", Route::EachKey(Merge::Alike)),

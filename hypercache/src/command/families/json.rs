@@ -110,15 +110,13 @@ pub const COMMANDS: &[Spec] = &[
         "key [key ...] path",
         VALUE,
     ),
-    grow("JSON.MSET", -4, mset::mset)
-        .keys(Keys::Range { first: 1, last: -1, step: 3 })
-        .route(Route::EachKey(Merge::Alike))
-        .doc(
-            "2.6.0",
-            "Atomically sets JSON values in one or more keys.",
-            "key path json [key path json ...]",
-            VALUE,
-        ),
+    // It is not split across nodes, because one part could fail on its input after another is written.
+    grow("JSON.MSET", -4, mset::mset).keys(Keys::Range { first: 1, last: -1, step: 3 }).doc(
+        "2.6.0",
+        "Atomically sets JSON values in one or more keys.",
+        "key path json [key path json ...]",
+        VALUE,
+    ),
     write("JSON.NUMINCRBY", 4, scalar::numincrby).doc(
         "1.0.0",
         "Adds to the JSON numbers at a path.",

@@ -1,5 +1,7 @@
 //! Commands with options whose keys belong to several nodes.
 
+use hypercache::resp::frame::Frame;
+
 use super::replicated::Cluster;
 use crate::databases::expect;
 use crate::telemetry_support::wait_for;
@@ -22,4 +24,16 @@ fn msetex_is_split_unless_it_has_a_condition() {
         assert_eq!(client.text(&format!("GET key:{key}")), key.to_string());
         assert_eq!(client.text(&format!("EXPIRETIME key:{key}")), "33000000000");
     }
+}
+
+#[test]
+fn json_mget_spans_nodes_and_json_mset_writes_all_keys_or_none() {
+    let cluster = Cluster::sharded_with_stable_leaders();
+    let mut client = cluster.nodes[0].client();
+    let keys: Vec<_> = (0..30).map(|key| key.to_string()).collect();
+    keys.iter().for_each(|key| expect(&mut client, &[(&format!("JSON.SET {key} $ {key}"), "OK")]));
+    let refusal = client.text(&format!("JSON.MSET {} $ malformed", keys.join(" $ null ")));
+    assert!(refusal.starts_with("CROSSSLOT"), "{refusal}");
+    let values = keys.iter().map(|key| Frame::Bulk(key.clone().into())).collect();
+    assert_eq!(client.run(&format!("JSON.MGET {} .", keys.join(" "))), Frame::Array(values));
 }
