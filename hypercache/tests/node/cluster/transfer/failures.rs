@@ -111,7 +111,8 @@ fn a_restore_that_cannot_work_changes_nothing() {
     succeeds(place, "restore good.hcb --verify-only");
     let good = std::fs::read(place.join("good.hcb")).unwrap();
     let mut flipped = good.clone();
-    flipped[good.len() - 100] ^= 1;
+    // In the last key frame's checksum. A flipped length would read as a truncation.
+    flipped[good.len() - 18] ^= 1;
     std::fs::write(place.join("flipped.hcb"), flipped).unwrap();
     std::fs::write(place.join("cut.hcb"), &good[..good.len() - 17]).unwrap();
     for (configuration, archive, reason) in [
