@@ -1,7 +1,7 @@
 //! `JSON.MSET`, which plans all its writes before it applies the first.
 //!
-//! As in RedisJSON, every path must be valid in the document as it was before the command, and a write is skipped if an
-//! earlier one has removed its target.
+//! Every path must have a target, both before the command and after its earlier writes. RedisJSON skips a write that has
+//! none and still replies OK; here the whole command fails.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -46,7 +46,7 @@ impl Pending {
         value: Node,
         budget: &mut Budget<'_>,
     ) -> Result<Plan, ReplyError> {
-        let direct = set::plan(stored, path, value.clone(), set::Mode::Always, budget)?;
+        let direct = plan_write(stored, path, value.clone(), budget)?;
         if self.draft.is_none() && self.is_independent(stored, &direct) {
             return Ok(direct);
         }
@@ -55,10 +55,7 @@ impl Pending {
             self.plans.iter().for_each(|plan| drop(draft.apply(plan.clone())));
             draft
         });
-        match set::plan(Some(draft), path, value, set::Mode::Always, budget) {
-            Err(error) if error == errors::NO_ELEMENT || error == errors::NOT_SINGULAR => Ok(Plan::default()),
-            planned => planned,
-        }
+        plan_write(Some(draft), path, value, budget)
     }
 
     /// Whether a plan for the stored document is still valid after the earlier plans.
@@ -82,6 +79,16 @@ impl Pending {
         self.added_text_bytes += plan.text_bytes();
         self.plans.push(plan);
     }
+}
+
+fn plan_write(
+    document: Option<&Json>,
+    path: &Path<'_>,
+    value: Node,
+    budget: &mut Budget<'_>,
+) -> Result<Plan, ReplyError> {
+    let plan = set::plan(document, path, value, set::Mode::Always, budget)?;
+    if plan.edits().is_empty() { Err(errors::NO_PATH) } else { Ok(plan) }
 }
 
 pub fn mset(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {

@@ -122,6 +122,9 @@ fn errors_change_nothing() {
         JSON.ARRPOP k a x => -ERR value is not an integer or out of range
         JSON.TOGGLE k n => -ERR Path does not exist or not a bool
         JSON.CLEAR new => -ERR could not perform this operation on a key that doesn't exist
+        JSON.MSET new $ 1 k $.missing.x 2 => -ERR Path does not exist
+        JSON.MSET k o 1 k o.n 2 => -ERR Path does not exist
+        JSON.MSET k a 5 k a[2] 6 => -ERR array index out of range
         JSON.MSET new $ 1 k o {} k o.n 2 m [7] 1 => -ERR array index out of range",
     );
     assert_eq!(bench.dump(), before);
@@ -132,7 +135,7 @@ fn mset_writes_one_key_in_order() {
     check(
         &mut bench(),
         r#"JSON.MSET k x 1 new $ 1 k y 2 k x 3 new $ 2 => +OK
-        JSON.MSET k o {"z":0} k o.b 4 k a 5 k a[2] 6 => +OK
+        JSON.MSET k o {"z":0} k o.b 4 k a 5 => +OK
         JSON.GET k => {"n":1,"s":"é","a":5,"o":{"z":0,"b":4},"x":3,"y":2}
         JSON.GET new => 2"#,
     );
