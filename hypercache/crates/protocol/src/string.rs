@@ -35,6 +35,11 @@ impl Str {
         StrRef::new(bytes).to_str()
     }
 
+    /// Like [`Str::new`], but takes over the buffer instead of copying it.
+    pub fn from_vec(bytes: Vec<u8>) -> Self {
+        number::decimal(&bytes).map_or_else(|| Self::Fixed(bytes.into()), Self::Int)
+    }
+
     /// It for reading.
     #[inline]
     pub fn view(&self) -> StrRef<'_> {

@@ -195,14 +195,14 @@ fn bitop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     for key in keys.iter() {
         longest = longest.max(cx.read_string(key)?.map_or(0, StrRef::len));
     }
-    // The result, and either the operator's buffer or the copy in the keyspace.
+    // The result and the operator's buffer.
     let _reserved = cx.memory().scratch(2 * longest)?;
     cx.reserve_result(&args[2], longest)?;
     let source = |key| Some(cx.seen_value(key)?.as_str()?.bytes());
     let result = operator.apply(keys.iter().map(|key| source(key).unwrap_or_default()), longest);
     let destination = &args[2];
     if longest > 0 {
-        cx.set(destination, StrRef::new(&result), None);
+        cx.set(destination, Str::from_vec(result), None);
         cx.notify(EventClass::String, "set", destination);
     } else if cx.remove(destination) {
         cx.notify(EventClass::Generic, "del", destination);

@@ -68,15 +68,27 @@ impl Operator {
     }
 }
 
-fn padded(source: Option<impl AsRef<[u8]>>, len: usize) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(len);
-    bytes.extend_from_slice(source.as_ref().map_or(&[], AsRef::as_ref));
-    bytes.resize(len, 0);
-    bytes
+/// The bytes of a source. A missing one is empty.
+fn bytes(source: Option<&impl AsRef<[u8]>>) -> &[u8] {
+    source.map_or(&[], AsRef::as_ref)
+}
+
+/// Combines two sources into a new buffer, without copying either first.
+fn pair(first: &[u8], second: &[u8], len: usize, with: impl Fn(u8, u8) -> u8) -> Vec<u8> {
+    let mut result = Vec::with_capacity(len);
+    result.extend(first.iter().zip(second).map(|(a, b)| with(*a, *b)));
+    let common = result.len();
+    result.extend(first[common..].iter().map(|a| with(*a, 0)));
+    result.extend(second[common..].iter().map(|b| with(0, *b)));
+    result.resize(len, 0);
+    result
 }
 
 fn fold(mut sources: impl Iterator<Item: AsRef<[u8]>>, len: usize, with: impl Fn(u8, u8) -> u8) -> Vec<u8> {
-    let mut result = padded(sources.next(), len);
+    let first = sources.next();
+    let first = bytes(first.as_ref());
+    let Some(second) = sources.next() else { return pair(first, &[], len, |a, _| a) };
+    let mut result = pair(first, second.as_ref(), len, &with);
     sources.for_each(|source| combine(&mut result, source.as_ref(), &with));
     result
 }
@@ -94,12 +106,14 @@ fn others_with_first(
 }
 
 fn exactly_one(mut sources: impl Iterator<Item: AsRef<[u8]>>, len: usize) -> Vec<u8> {
-    let mut once = padded(sources.next(), len);
-    let mut seen = once.clone();
+    let (first, second) = (sources.next(), sources.next());
+    let (first, second) = (bytes(first.as_ref()), bytes(second.as_ref()));
+    let mut once = pair(first, second, len, |a, b| a ^ b);
+    let mut repeated = pair(first, second, len, |a, b| a & b);
     for source in sources {
-        for ((once, seen), byte) in once.iter_mut().zip(&mut seen).zip(source.as_ref()) {
-            *once = (*once & !byte) | (byte & !*seen);
-            *seen |= byte;
+        for ((once, repeated), byte) in once.iter_mut().zip(&mut repeated).zip(source.as_ref()) {
+            *repeated |= *once & byte;
+            *once = (*once | byte) & !*repeated;
         }
     }
     once
@@ -115,7 +129,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn each_bit_follows_from_the_sources_that_have_it(sources in vec(vec(any::<u8>(), 0..5), 2..5)) {
+        fn each_bit_follows_from_the_sources_that_have_it(sources in vec(vec(any::<u8>(), 0..5), 1..5)) {
             for (name, operator) in NAMES {
                 let sources = if name == "NOT" { &sources[..1] } else { &sources[..] };
                 let len = sources.iter().map(Vec::len).max().unwrap();

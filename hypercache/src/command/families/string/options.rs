@@ -72,7 +72,7 @@ impl<'a> Expiry<'a> {
         Ok(true)
     }
 
-    /// The time that is told, if one is.
+    /// The expiry time, if the option sets one.
     #[inline]
     pub fn deadline(self, cx: &Context<'_>, command: &str) -> Result<Option<UnixMillis>, ReplyError> {
         match self {
