@@ -227,7 +227,7 @@ prepare_hooks() {
   fi
   if ! cmp -s "$list" "$javascript/hooks.sums"; then
     rm -rf "$javascript/node_modules/hypercache-otel"
-    npm install --prefix "$javascript" --install-links --no-save --offline --no-audit --no-fund --loglevel error \
+    npm install --prefix "$javascript" --install-links --no-save --prefer-offline --no-audit --no-fund --loglevel error \
       "$root/deploy/hooks/node"
     cp "$list" "$javascript/hooks.sums"
   fi

@@ -108,11 +108,11 @@ class Comparison(unittest.TestCase):
 class Page(unittest.TestCase):
     def test_the_page_has_reasons_and_a_place_for_counts(self):
         text = PAGE.read_text(encoding="utf-8")
-        self.assertTrue(suite.expectations(text, "7.2.6"))
-        written = suite.with_counts(text, report(passed=["a", "b"], failed=["c"]))
+        self.assertTrue(suite.expectations(text, "8.6.3"))
+        written = suite.with_counts(text, report(passed=["a", "b"], failed=["c"], version="8.6.3"))
         self.assertIn("| `unit/x` | 2 | 1 | 0 |", written)
         self.assertIn("| all | 2 | 1 | 0 |", written)
-        self.assertEqual(suite.with_counts(written, report(passed=["a", "b"], failed=["c"])), written)
+        self.assertEqual(suite.with_counts(written, report(passed=["a", "b"], failed=["c"], version="8.6.3")), written)
 
 
 class Patch(unittest.TestCase):

@@ -108,7 +108,9 @@ async def test_a_retry_after_a_lost_connection(clients):
         assert [await done(client.incr(key)) for _ in range(3)] == [1, 2, 3]
 
 
-def test_client_side_caching():
+def test_client_side_caching(monkeypatch):
+    # redis-py requires Redis 7.4 for its cache, but uses only commands that 7.0 has.
+    monkeypatch.setattr(redis.connection.CacheProxyConnection, "MIN_ALLOWED_VERSION", "7.0.0")
     key, user = new_key(), new_user("COMPAT_REDIS")
     with redis.Redis(**address("COMPAT_REDIS"), **user, protocol=3, cache_config=CacheConfig()) as client:
         with request(sampled=False):
