@@ -51,6 +51,9 @@ COMMANDS = {
 }
 # The instructions that each may take with 16 requests at once: a tenth more than in December 2026.
 MOST = {"GET": 3200, "SET": 4200, "INCR": 4200, "SADD": 5350, "HGET": 3600, "LPUSH": 6000, "ZADD": 7550, "EVAL": 19_000}
+# The counts are the mean of this many nodes. Depending on the hash seed, a compaction of the miss-ratio stack can fall into a
+# command's run, and then adds about 100 instructions per request.
+ROUNDS = 3
 # What is called for them, by the names of functions.
 ALLOCATION = re.compile(r"_rjem_(m|c|re|r)alloc(x?)")
 SYSTEM_CALL = re.compile(r"(__)?(libc_)?(recv|send|read|write|writev|recvmsg|sendmsg|epoll_wait|syscall)(@@.*)?")
@@ -127,7 +130,8 @@ def main():
     options.add_argument("--pipeline", type=int, default=16)
     options.add_argument("--check", action="store_true", help="fail if a command exceeds its instruction budget; omit the cost breakdown")
     chosen = options.parse_args()
-    counts = count(chosen, {}, MOST)
+    rounds = [count(chosen, {}, MOST) for _ in range(ROUNDS)]
+    counts = {command: [sum(column) / ROUNDS for column in zip(*(found[command] for found in rounds))] for command in MOST}
     race.write(chosen, {command: dict(zip(("instructions", "allocations", "system calls"), found)) for command, found in counts.items()})
     print(f"Per request, with {chosen.keys} keys at pipeline depth {chosen.pipeline}:\n")
     print("| | instructions | allocations | system calls |\n| --- | --- | --- | --- |")
