@@ -146,6 +146,7 @@ impl Durability {
     ///
     /// # Errors
     /// The log cannot be written, or snapshots fail and the store has nothing else.
+    #[inline(always)]
     pub fn admit(&self, concerns: impl Fn(PersistenceMode) -> bool) -> Result<(), ReplyError> {
         if let Some(log) = self.log()
             && let Err(LogFailure(text)) = log.check()

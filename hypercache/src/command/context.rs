@@ -25,6 +25,10 @@ mod upgrade_tests;
 mod usage;
 pub mod wait;
 
+use std::borrow::Cow;
+
+use smallvec::SmallVec;
+
 pub use aside::Aside;
 pub use effects::Effects;
 pub use effects::Garbage;
@@ -50,6 +54,7 @@ use crate::keyspace::journal::Author;
 use crate::keyspace::key::HashedKey;
 use crate::keyspace::shard::Met;
 use crate::keyspace::shard::Shard;
+use crate::resp::Args;
 use crate::store::Registry;
 use crate::store::Selected;
 use crate::store::Store;
@@ -233,10 +238,14 @@ impl<'a> Context<'a> {
 
     /// Reads `key`, counts a hit or a miss and notes the access.
     pub fn read(&mut self, key: &[u8]) -> Option<&Entry> {
-        let now = self.stamp.now;
         let (hashed, at) = self.look_up(key)?;
+        self.read_at(hashed, at)
+    }
+
+    #[inline(always)]
+    fn read_at(&mut self, hashed: HashedKey<'_>, at: usize) -> Option<&Entry> {
         let data = &mut self.locks[at].data;
-        if self.touches { data.read(hashed, now) } else { data.get(hashed) }
+        if self.touches { data.read(hashed, self.stamp.now) } else { data.get(hashed) }
     }
 
     /// Reads about `key`: counts a hit or a miss, does not note the access.
@@ -254,6 +263,22 @@ impl<'a> Context<'a> {
     /// As `read`, for a string; an error where the key holds another type.
     pub fn read_string(&mut self, key: &[u8]) -> Result<Option<StrRef<'_>>, ReplyError> {
         self.read(key).map(string).transpose()
+    }
+
+    /// As `read_string`, for several keys that are needed together. A missing key reads as empty.
+    pub fn read_strings(&mut self, keys: Args<'_>) -> Result<SmallVec<[Cow<'_, [u8]>; 4]>, ReplyError> {
+        let mut places = SmallVec::<[_; 4]>::new();
+        for key in keys.iter() {
+            let place = self.look_up(key);
+            place.and_then(|(hashed, at)| self.read_at(hashed, at)).map(string).transpose()?;
+            places.push(place);
+        }
+        let mut strings = SmallVec::new();
+        for place in &places {
+            let entry = place.and_then(|(hashed, at)| self.locks[at].data.get(hashed));
+            strings.push(entry.map(string).transpose()?.map(StrRef::bytes).unwrap_or_default());
+        }
+        Ok(strings)
     }
 
     /// Looks at `key` as a write does: counts nothing, does not note the access.

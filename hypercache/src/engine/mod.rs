@@ -138,7 +138,8 @@ impl Reach {
         let others = other.iter().map(|(store, at)| (*store, &args[*at]));
         let keys = own.chain(others);
         let mut places = Places::with_capacity(keys.size_hint().1.unwrap_or(0).min(args.len()));
-        places.extend(keys.filter_map(|(store, key)| Place::of(registry, store, key)));
+        // A chain of iterators is much faster with `for_each` than with `extend`.
+        keys.filter_map(|(store, key)| Place::of(registry, store, key)).for_each(|place| places.push(place));
         Ok(Self::Keys(places))
     }
 }

@@ -136,10 +136,16 @@ impl Pressure {
     /// From `elevated` on the data may grow only as far as the process would come to its critical mark. Writes see that
     /// between two readings, so even the fastest writers do not pass the mark unseen, and whoever has made room need
     /// not wait for the level to change.
+    #[inline(always)]
     pub fn refuses(&self, data_bytes: impl FnOnce() -> u64) -> Option<(u64, u64)> {
         if self.level.load(Relaxed) == Level::Normal as u8 {
             return None;
         }
+        self.refuses_under_pressure(data_bytes)
+    }
+
+    #[cold]
+    fn refuses_under_pressure(&self, data_bytes: impl FnOnce() -> u64) -> Option<(u64, u64)> {
         let data_bytes = data_bytes();
         if data_bytes < self.data_ceiling.load(Relaxed) {
             return None;

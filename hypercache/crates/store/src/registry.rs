@@ -481,6 +481,7 @@ impl Registry {
     }
 
     /// The limit of the process, where it is so near that nothing is to grow.
+    #[inline(always)]
     pub fn pressed(&self) -> Option<LimitReached> {
         let (used_bytes, limit_bytes) = self.pressure.refuses(|| self.used_bytes())?;
         Some(LimitReached { reason: "memory_pressure", used_bytes, limit_bytes })

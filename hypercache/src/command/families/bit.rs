@@ -191,16 +191,14 @@ fn bitop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     if operator.is_from_redis_8() {
         cx.require_redis_8()?;
     }
-    let mut longest = 0;
-    for key in keys.iter() {
-        longest = longest.max(cx.read_string(key)?.map_or(0, StrRef::len));
-    }
+    let (destination, memory) = (&args[2], cx.memory());
+    let sources = cx.read_strings(keys)?;
+    let longest = sources.iter().map(|source| source.len()).max().unwrap_or(0);
     // The result and the operator's buffer.
-    let _reserved = cx.memory().scratch(2 * longest)?;
-    cx.reserve_result(&args[2], longest)?;
-    let source = |key| Some(cx.seen_value(key)?.as_str()?.bytes());
-    let result = operator.apply(keys.iter().map(|key| source(key).unwrap_or_default()), longest);
-    let destination = &args[2];
+    let _reserved = memory.scratch(2 * longest)?;
+    let result = operator.apply(&sources, longest);
+    drop(sources);
+    cx.reserve_result(destination, longest)?;
     if longest > 0 {
         cx.set(destination, Str::from_vec(result), None);
         cx.notify(EventClass::String, "set", destination);

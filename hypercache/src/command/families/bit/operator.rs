@@ -52,68 +52,68 @@ impl Operator {
     }
 
     /// `len` is the length of the longest source. Shorter ones are padded with zeros.
-    pub(super) fn apply(self, mut sources: impl Iterator<Item: AsRef<[u8]>>, len: usize) -> Vec<u8> {
+    pub(super) fn apply(self, sources: &[impl AsRef<[u8]>], len: usize) -> Vec<u8> {
         match self {
             Self::And => fold(sources, len, |a, b| a & b),
             Self::Or => fold(sources, len, |a, b| a | b),
             Self::Xor => fold(sources, len, |a, b| a ^ b),
-            Self::Not => {
-                sources.next().map_or_else(Vec::new, |only| only.as_ref().iter().map(|byte| !byte).collect())
-            }
-            Self::Diff => others_with_first(sources, len, |others, first| first & !others),
-            Self::Diff1 => others_with_first(sources, len, |others, first| others & !first),
-            Self::AndOr => others_with_first(sources, len, |others, first| first & others),
+            Self::Not => merge(first_three(sources), len, |only, _, _| !only),
+            Self::Diff => first_with_others(sources, len, |first, others| first & !others),
+            Self::Diff1 => first_with_others(sources, len, |first, others| others & !first),
+            Self::AndOr => first_with_others(sources, len, |first, others| first & others),
             Self::One => exactly_one(sources, len),
         }
     }
 }
 
-/// The bytes of a source. A missing one is empty.
-fn bytes(source: Option<&impl AsRef<[u8]>>) -> &[u8] {
-    source.map_or(&[], AsRef::as_ref)
+/// Missing sources are empty.
+fn first_three(sources: &[impl AsRef<[u8]>]) -> [&[u8]; 3] {
+    std::array::from_fn(|at| sources.get(at).map_or(&[][..], AsRef::as_ref))
 }
 
-/// Combines two sources into a new buffer, without copying either first.
-fn pair(first: &[u8], second: &[u8], len: usize, with: impl Fn(u8, u8) -> u8) -> Vec<u8> {
+/// Combines three sources in one pass. Their number is fixed so that the compiler vectorizes the loop.
+fn merge(sources: [&[u8]; 3], len: usize, with: impl Fn(u8, u8, u8) -> u8) -> Vec<u8> {
+    static ZEROS: [u8; 4096] = [0; 4096];
     let mut result = Vec::with_capacity(len);
-    result.extend(first.iter().zip(second).map(|(a, b)| with(*a, *b)));
-    let common = result.len();
-    result.extend(first[common..].iter().map(|a| with(*a, 0)));
-    result.extend(second[common..].iter().map(|b| with(0, *b)));
-    result.resize(len, 0);
+    while result.len() < len {
+        let at = result.len();
+        let padding = &ZEROS[..ZEROS.len().min(len - at)];
+        let [a, b, c] = sources.map(|source| if at < source.len() { &source[at..] } else { padding });
+        result.extend(a.iter().zip(b).zip(c).map(|((a, b), c)| with(*a, *b, *c)));
+    }
     result
 }
 
-fn fold(mut sources: impl Iterator<Item: AsRef<[u8]>>, len: usize, with: impl Fn(u8, u8) -> u8) -> Vec<u8> {
-    let first = sources.next();
-    let first = bytes(first.as_ref());
-    let Some(second) = sources.next() else { return pair(first, &[], len, |a, _| a) };
-    let mut result = pair(first, second.as_ref(), len, &with);
-    sources.for_each(|source| combine(&mut result, source.as_ref(), &with));
+fn fold(sources: &[impl AsRef<[u8]>], len: usize, with: impl Fn(u8, u8) -> u8) -> Vec<u8> {
+    let head = first_three(sources);
+    let mut result = match sources.len() {
+        1 => merge(head, len, |a, _, _| a),
+        2 => merge(head, len, |a, b, _| with(a, b)),
+        _ => merge(head, len, |a, b, c| with(with(a, b), c)),
+    };
+    sources.iter().skip(3).for_each(|source| combine(&mut result, source.as_ref(), &with));
     result
 }
 
-/// Combines the union of the other sources with the first.
-fn others_with_first(
-    mut sources: impl Iterator<Item: AsRef<[u8]>>,
-    len: usize,
-    with: impl Fn(u8, u8) -> u8,
-) -> Vec<u8> {
-    let Some(first) = sources.next() else { return Vec::new() };
-    let mut result = fold(sources, len, |a, b| a | b);
-    combine(&mut result, first.as_ref(), with);
+/// Combines the first source with the union of the others.
+fn first_with_others(sources: &[impl AsRef<[u8]>], len: usize, with: impl Fn(u8, u8) -> u8) -> Vec<u8> {
+    if sources.len() <= 3 {
+        return merge(first_three(sources), len, |a, b, c| with(a, b | c));
+    }
+    let mut result = fold(&sources[1..], len, |a, b| a | b);
+    combine(&mut result, sources[0].as_ref(), |others, first| with(first, others));
     result
 }
 
-fn exactly_one(mut sources: impl Iterator<Item: AsRef<[u8]>>, len: usize) -> Vec<u8> {
-    let (first, second) = (sources.next(), sources.next());
-    let (first, second) = (bytes(first.as_ref()), bytes(second.as_ref()));
-    let mut once = pair(first, second, len, |a, b| a ^ b);
-    let mut repeated = pair(first, second, len, |a, b| a & b);
-    for source in sources {
-        for ((once, repeated), byte) in once.iter_mut().zip(&mut repeated).zip(source.as_ref()) {
-            *repeated |= *once & byte;
-            *once = (*once | byte) & !*repeated;
+fn exactly_one(sources: &[impl AsRef<[u8]>], len: usize) -> Vec<u8> {
+    let mut once = merge(first_three(sources), len, |a, b, c| (a ^ b ^ c) & !(a & b));
+    if sources.len() > 3 {
+        let mut seen = merge(first_three(sources), len, |a, b, c| a | b | c);
+        for source in &sources[3..] {
+            for ((once, seen), byte) in once.iter_mut().zip(&mut seen).zip(source.as_ref()) {
+                *once = (*once & !byte) | (byte & !*seen);
+                *seen |= byte;
+            }
         }
     }
     once
@@ -127,13 +127,21 @@ mod tests {
     use super::*;
     use crate::value::bits::get;
 
+    #[test]
+    fn a_short_source_is_padded_to_any_length() {
+        let mut expected = vec![0xff; 10_000];
+        let result = Operator::Xor.apply(&[&[0x0f], &expected[..]], expected.len());
+        expected[0] = 0xf0;
+        assert_eq!(result, expected);
+    }
+
     proptest! {
         #[test]
-        fn each_bit_follows_from_the_sources_that_have_it(sources in vec(vec(any::<u8>(), 0..5), 1..5)) {
+        fn each_bit_follows_from_the_sources_that_have_it(sources in vec(vec(any::<u8>(), 0..5), 1..7)) {
             for (name, operator) in NAMES {
                 let sources = if name == "NOT" { &sources[..1] } else { &sources[..] };
                 let len = sources.iter().map(Vec::len).max().unwrap();
-                let result = operator.apply(sources.iter(), len);
+                let result = operator.apply(sources, len);
                 prop_assert_eq!(result.len(), len);
                 for bit in 0..8 * len as u64 {
                     let first = get(&sources[0], bit);

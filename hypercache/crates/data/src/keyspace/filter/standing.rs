@@ -95,10 +95,15 @@ impl Published {
     }
 
     /// Tells how the filter stands, if that has become another since `revision` before.
+    #[inline(always)]
     pub fn tell_changes(&self, revision: u64, filter: Option<&Filter>, tally: &Tally) {
-        if self.revision.load(Relaxed) == revision {
-            return;
+        if self.revision.load(Relaxed) != revision {
+            self.publish_revision(revision, filter, tally);
         }
+    }
+
+    #[inline(never)]
+    fn publish_revision(&self, revision: u64, filter: Option<&Filter>, tally: &Tally) {
         self.revision.store(revision, Relaxed);
         let sums = filter.map(|filter| filter.sums).unwrap_or_default();
         self.items.store(sums.items as u64, Relaxed);

@@ -78,6 +78,7 @@ impl Filtering {
     }
 
     /// Tells whoever must not wait for the shard's lock how things stand.
+    #[inline(always)]
     pub fn publish(&self, to: &Published) {
         to.tell_changes(self.revision, self.filter.as_deref(), &self.tally);
         if self.filter.is_some() {
