@@ -20,6 +20,7 @@ Options:
                   The default is the files that the page names.
 
 Environment:
+  BINARY          the node to test (default: a debug build, which is too slow for a few tests)
   REDIS_SOURCE    the suite: a directory, a tarball or REPOSITORY@TAG (default: download the release)
   REDIS_VERSION   release to download (default: 8.6.3)
   TEST_SEED       seed of the suite's random numbers (default: 1)
@@ -132,6 +133,10 @@ take_suite() {
   # The limit holds for the data alone, so its tests measure that; and they count what went since they began.
   sed -i -e 's/\[s used_memory\]/[s used_memory_dataset]/' -e "/client tracking don't cause eviction/a r config resetstat" \
     "$folder/suite/tests/unit/maxmemory.tcl"
+  # Only Redis has this option, and the error would skip the tests after it.
+  sed -i '/r debug reply-copy-avoidance/d' "$folder/suite/tests/unit/maxmemory.tcl"
+  # This would wait for a replica that a left-out test has not paused.
+  sed -i '/resume_process .slave_pid/d' "$folder/suite/tests/unit/maxmemory.tcl"
   # Every process of the suite sources this file.
   echo "expr {srand($seed)}" >>"$folder/suite/tests/support/util.tcl"
   if [ -n "$cluster" ]; then
@@ -206,7 +211,8 @@ alive() { [ -n "$process" ] && kill -0 "$process" 2>/dev/null && [ "$(timeout 5 
 run_file() { # name
   local name=$1 log=$logs/${1//\//_}.log code=0 outcome options=()
   if [ -n "$cluster" ]; then start_cluster; else start_node; fi
-  python3 "$report" left-out --page "$page" --version "$version" --file "$name" >"$folder/left-out"
+  # Some test names end with a space, which a table cell cannot hold.
+  python3 "$report" left-out --page "$page" --version "$version" --file "$name" | sed 'p; s/$/ /' >"$folder/left-out"
   # Names of encodings are those of 7.2, which has one more for lists and for sets than 7.0.
   [[ $version != 7.0.* ]] || options+=(--ignore-encoding)
   # `CONFIG SET maxmemory-policy` is for the default store, so the files that set it work there.
