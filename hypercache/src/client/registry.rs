@@ -142,6 +142,12 @@ impl Clients {
         all
     }
 
+    /// The clients that `matches` accepts, in any order. It runs under the registry's lock, so it must not use the registry.
+    pub fn matching(&self, matches: impl Fn(&Arc<Client>) -> bool) -> Vec<Arc<Client>> {
+        let connected = self.connected.lock();
+        connected.values().filter(|client| matches(client) && client.is_cut().is_none()).cloned().collect()
+    }
+
     /// The client with this id, unless it is being closed.
     pub fn get(&self, id: u64) -> Option<Arc<Client>> {
         self.connected.lock().get(&id).filter(|client| client.is_cut().is_none()).cloned()

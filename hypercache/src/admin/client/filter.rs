@@ -81,8 +81,7 @@ impl<'a> Filter<'a> {
                 && !self.excluded_ids.contains(&client.id)
         };
         let Some(mut ids) = self.ids else {
-            let mut clients = cx.node.clients.in_any_order();
-            clients.retain(matches);
+            let mut clients = cx.node.clients.matching(matches);
             clients.sort_unstable_by_key(|client| client.id);
             return clients;
         };
