@@ -148,11 +148,16 @@ impl ClientPool {
 
     /// Bytes by which all clients together are above their limit.
     pub fn excess_bytes(&self) -> usize {
+        self.held_bytes().saturating_sub(self.effective_limit())
+    }
+
+    /// The configured limit or the one for memory pressure, whichever is lower.
+    pub(super) fn effective_limit(&self) -> usize {
         let set = match self.memory_limit.load(Relaxed) {
             0 => usize::MAX,
             limit => limit,
         };
-        self.held_bytes().saturating_sub(set.min(self.pressure_limit.load(Relaxed)))
+        set.min(self.pressure_limit.load(Relaxed))
     }
 
     /// Lets all clients together hold no more than this many bytes, whatever is set; none: what is set holds alone.

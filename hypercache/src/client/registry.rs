@@ -88,12 +88,12 @@ impl Clients {
             return 0;
         }
         let connected = self.connected.lock();
-        let mut all: Vec<_> = connected.values().map(|client| (client.memory().total, client)).collect();
-        // Who is being closed already gives its memory back without being told again.
-        let going: usize =
-            all.iter().filter(|(_, client)| client.is_cut().is_some()).map(|(bytes, _)| bytes).sum();
-        let mut excess = self.pool.excess_bytes().saturating_sub(going);
-        all.retain(|(_, client)| client.is_cut().is_none() && !client.no_evict());
+        // The pool's total can still include a client that has just left or shrunk, so the excess comes from this list.
+        let staying = connected.values().filter(|client| client.is_cut().is_none());
+        let mut all: Vec<_> = staying.map(|client| (client.memory().total, client)).collect();
+        let held: usize = all.iter().map(|(bytes, _)| bytes).sum();
+        let mut excess = held.saturating_sub(self.pool.effective_limit());
+        all.retain(|(_, client)| !client.no_evict());
         all.sort_unstable_by_key(|(bytes, client)| (std::cmp::Reverse(*bytes), client.id));
         let mut evicted = 0;
         for (bytes, client) in all {
@@ -172,6 +172,19 @@ impl Drop for Registration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_client_is_evicted_for_the_memory_of_one_that_is_leaving() {
+        let clients = Arc::new(Clients::default());
+        let here = SocketAddr::from(([127, 0, 0, 1], 1));
+        let [large, small] = [(); 2].map(|()| clients.register(here, here, 2).unwrap());
+        large.client().note_task(1_000_000);
+        clients.pool().press(Some(100_000));
+        assert_eq!(clients.evict(), 1);
+        // The first step of dropping a registration.
+        clients.connected.lock().remove(&large.client().id);
+        assert_eq!((clients.evict(), small.client().is_cut()), (0, None));
+    }
 
     #[test]
     fn a_registration_ends_with_its_holder_and_the_limit_holds() {
