@@ -3,6 +3,7 @@
 use rustix::process::Signal;
 
 use crate::client::Client;
+use crate::client::text;
 use crate::cluster::folder;
 use crate::import::image::Image;
 use crate::import::image::image;
@@ -123,9 +124,22 @@ pub fn clustered(kind: Kind, is_sharded: bool) {
     let owner = name.strip_prefix("node-").unwrap().parse::<usize>().unwrap() - 1;
     cluster.nodes[owner].signal(Signal::KILL);
     cluster.nodes[owner].ended();
-    let mut client = cluster.nodes[(owner + 1) % 3].client();
     load.run_bursts(&mut primary, 30);
-    wait_for("another node owns the link", || (info(&mut client, "master_link_owner") != name).then_some(()));
+    // If the owner also led Raft, the election can take so long that the other nodes close their connections.
+    let survivor = &cluster.nodes[(owner + 1) % 3];
+    let ask = |command: &str| {
+        let mut client = survivor.client();
+        client
+            .try_send(format!("{command}\r\n").as_bytes())
+            .then(|| client.try_reply())?
+            .map(|reply| text(&reply))
+    };
+    let old_owner = format!("master_link_owner:{name}");
+    wait_for("another node owns the link", || {
+        ask("INFO replication").filter(|info| !info.contains(&old_owner))
+    });
+    wait_for("the keys have a leader", || ask("DBSIZE")?.parse::<u64>().ok());
+    let mut client = survivor.client();
     catch_up(&mut client, &mut primary);
     cluster.nodes[owner] = cluster.start_node(owner);
     load.run_bursts(&mut primary, 30);
