@@ -1,9 +1,14 @@
 //! With Valkey 9.1.
 
+use crate::import::run_all;
+use crate::import::source::Source;
 use crate::import::source::VALKEY;
 use crate::process::TestNode;
+use crate::redis_replication::catch_up;
 use crate::redis_replication::follow;
+use crate::redis_replication::replica_of;
 use crate::redis_replication::serve;
+use crate::telemetry_support::wait_for;
 
 #[test]
 fn a_node_follows() {
@@ -18,4 +23,19 @@ fn a_sharded_cluster_follows() {
 #[test]
 fn a_node_is_followed() {
     serve::compare(&TestNode::start(), VALKEY);
+}
+
+#[test]
+fn a_field_ttl_beyond_the_maximum_is_shortened_with_a_warning() {
+    let (source, node) = (Source::start_with(VALKEY, &[]), TestNode::start());
+    let (mut primary, mut client) = (source.client(), node.client());
+    replica_of(&mut client, source.address());
+    catch_up(&mut client, &mut primary);
+    run_all(&mut primary, &["HSET h f v", "HPEXPIREAT h 9000000000000000 FIELDS 1 f"]);
+    catch_up(&mut client, &mut primary);
+    assert_eq!(client.text("HGET h f"), "v");
+    let warning = wait_for("the warning is logged", || {
+        node.lines("node").into_iter().find(|line| line["event.action"] == "primary-detail-dropped")
+    });
+    assert_eq!(warning["event.reason"], "hash field TTLs of thousands of years are shortened");
 }
