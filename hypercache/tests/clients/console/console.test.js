@@ -380,6 +380,8 @@ describe('the console', { timeout: 600_000 }, () => {
       assert.equal(String(await once(socket, 'data')), '+OK\r\n');
     };
     await send('CLIENT', 'SETNAME', name);
+    // Earlier suites can have filled the node's list of clients. Only one with 50 ms of execution time replaces a recent entry.
+    await send('EVAL', 'local start = os.clock() repeat until os.clock() > start + 0.2 return {ok = "OK"}', '0');
     await send('SET', `${pattern}:1`, 'x'.repeat(2 << 20));
     const page = await open(node, { bypassCSP: true }, {});
     const appears = (selector, text) => page.locator(selector).filter({ hasText: text }).first().waitFor({ timeout: 120_000 });
