@@ -136,10 +136,7 @@ impl Clients {
 
     /// The same for whoever only counts them, or sees to each.
     pub fn in_any_order(&self) -> Vec<Arc<Client>> {
-        let connected = self.connected.lock();
-        let mut all = Vec::with_capacity(connected.len());
-        all.extend(connected.values().filter(|client| client.is_cut().is_none()).cloned());
-        all
+        self.matching(|_| true)
     }
 
     /// The clients that `matches` accepts, in any order. It runs under the registry's lock, so it must not use the registry.
