@@ -164,6 +164,12 @@ impl Durability {
         Ok(())
     }
 
+    /// Why the WAL or the snapshots cannot be written, if that is so.
+    pub fn disk_error(&self) -> Option<String> {
+        let of_wal = self.log()?.check().err().map(|failure| failure.to_string());
+        of_wal.or_else(|| self.snapshots_failing.load(Relaxed).then(|| "cannot write a snapshot".to_owned()))
+    }
+
     /// As `admit`, for a change to one store.
     ///
     /// # Errors
@@ -280,6 +286,14 @@ impl Durability {
 impl LocalStorage for Durability {
     fn wal(&self) -> Option<&Arc<Log>> {
         self.log()
+    }
+
+    fn is_failing(&self) -> bool {
+        self.admit(|_| true).is_err()
+    }
+
+    fn can_persist(&self, store: &Store) -> bool {
+        self.admit_to(store).is_ok()
     }
 
     fn set_aside(&self) -> Option<Result<PathBuf, String>> {

@@ -38,7 +38,9 @@ pub(super) fn report(state: &HttpState) -> (bool, Value) {
         .filter(|store| state.registry.limit_reached(store).is_some())
         .map(|store| store.name())
         .collect();
-    let status = obstacle.unwrap_or(if full.is_empty() && fault.is_none() { "ok" } else { "degraded" });
+    let disk_error = state.durability.disk_error();
+    let is_healthy = full.is_empty() && fault.is_none() && disk_error.is_none();
+    let status = obstacle.unwrap_or(if is_healthy { "ok" } else { "degraded" });
     let body = json!({
         "status": status,
         "node": state.node,
@@ -46,7 +48,7 @@ pub(super) fn report(state: &HttpState) -> (bool, Value) {
         "redis_version": state.redis_version.to_string(),
         "uptime_seconds": state.started.elapsed().as_secs(),
         "stores": state.registry.named().map(|store| store.name()).collect::<Vec<_>>(),
-        "checks": { "ready": ready, "stores_at_their_limit": full },
+        "checks": { "ready": ready, "stores_at_their_limit": full, "disk_error": disk_error },
         "cluster": cluster.map(|status| json!({
             "state": cluster::state_word(&status),
             "reason": status.fault,

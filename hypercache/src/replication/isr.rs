@@ -83,7 +83,7 @@ impl RoleManager {
         }
         let retires = replication.retires.is_cancelled();
         if (retires || Instant::now() >= self.may_hand_over)
-            && let Some(to) = heir(stream, wanted, map, (me, retires))
+            && let Some(to) = heir(stream, wanted, map, (me, retires || !replication.can_persist(self.partition)))
         {
             self.hand_over(replication, (stream, wanted), to).await;
         }
@@ -178,15 +178,16 @@ impl RoleManager {
     }
 }
 
-/// Who is to lead in place of this node, if anybody: where it is to go, or somebody else is preferred, and has everything.
+/// The in-sync replica that should lead instead of this node: the preferred one, or any if this node is leaving the
+/// partition or `must_resign`, because it is stopping or its disk fails.
 fn heir(
     stream: &Stream,
     wanted: &map::Partition,
     map: &ClusterMap,
-    (me, retires): (NodeId, bool),
+    (me, must_resign): (NodeId, bool),
 ) -> Option<NodeId> {
     let is_up = |node: &NodeId| map.members.get(node).is_some_and(|member| member.standing == Standing::Up);
-    let goes = retires || !wanted.replicas.contains(&me) || !is_up(&me);
+    let goes = must_resign || !wanted.replicas.contains(&me) || !is_up(&me);
     let first = wanted.replicas.iter().copied().find(|node| is_up(node) && !(goes && *node == me))?;
     if first == me || !goes && wanted.replicas.first() != Some(&first) {
         return None;

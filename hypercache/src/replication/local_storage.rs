@@ -4,11 +4,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::persistence::Log;
+use crate::store::Store;
 
-/// The node's WAL and data directory. Both methods return `None` while the node persists nothing.
+/// The node's WAL and data directory. Each `Option` is `None` while the node persists nothing.
 pub trait LocalStorage: Send + Sync {
     /// The WAL.
     fn wal(&self) -> Option<&Arc<Log>>;
+
+    /// Whether the WAL or the snapshots cannot be written.
+    fn is_failing(&self) -> bool;
+
+    /// Whether a write to this store can meet its persistence settings now.
+    fn can_persist(&self, store: &Store) -> bool;
 
     /// Preserves the data on disk before a full sync replaces it. Returns the directory that holds it.
     fn set_aside(&self) -> Option<Result<PathBuf, String>>;

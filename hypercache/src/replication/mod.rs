@@ -107,7 +107,7 @@ pub struct Dependencies {
     pub view: Arc<View>,
     /// How it asks other nodes.
     pub peers: Arc<dyn Peers>,
-    /// The WAL, which must have an entry before this node acknowledges it.
+    /// The disk, which must have an entry before this node acknowledges it.
     pub durability: Arc<dyn LocalStorage>,
     /// Clients that wait for keys.
     pub waiters: Arc<Waiters>,
@@ -338,7 +338,7 @@ impl Replication {
 
     /// Adds what earlier answers to leaders still wait for, because a position covers all entries before it.
     fn with_earlier_records(&self, mut due: PendingCommit) -> PendingCommit {
-        let Some(log) = self.means.durability.wal().filter(|log| log.check().is_ok()) else { return due };
+        let Some(log) = self.means.durability.wal() else { return due };
         let own = due.logged.filter(|(_, fsync)| *fsync == Fsync::Always).map_or(0, |(sequence, _)| sequence);
         let awaited = self.awaited_sync.fetch_max(own, AcqRel);
         if awaited > log.synced() {
@@ -347,6 +347,12 @@ impl Replication {
             due.add_logged(log.appended(), Fsync::Never);
         }
         due
+    }
+
+    /// Whether this node's disk can meet the persistence settings of every store in a partition.
+    fn can_persist(&self, partition: Partition) -> bool {
+        let storage = &self.means.durability;
+        !storage.is_failing() || self.stores_of(partition).all(|store| storage.can_persist(store))
     }
 
     fn view(&self) -> &Arc<View> {
@@ -468,7 +474,6 @@ impl RespondShared for Replication {
             drop((place, message, buffer));
             let grown = replication.registry().held_bytes().saturating_sub(before);
             replication.memory.reservations.note_applied(from, grown.max(bytes));
-            let due = replication.with_earlier_records(due);
             if let Some((wal, (sequence, fsync))) = replication.means.durability.wal().zip(due.logged) {
                 let written = wait_for_wal(wal, sequence, fsync).await;
                 written.map_err(|failure| format!("cannot write the WAL: {failure}"))?;

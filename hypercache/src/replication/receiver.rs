@@ -1,7 +1,7 @@
 //! The replica's side: applies what the leader sends and reports its position.
 //!
 //! One thread handles all messages from a node, so they stay in order. The answer is sent once the WAL meets the stores' fsync
-//! policies.
+//! policies. While the disk cannot meet them, the replica accepts and acknowledges nothing, so it leaves the in-sync set.
 
 use std::panic::AssertUnwindSafe;
 use std::panic::catch_unwind;
@@ -27,6 +27,7 @@ use crate::replication::message::ReplicaState;
 use crate::replication::positions;
 use crate::replication::roles::id;
 use crate::replication::stream::Stream;
+use crate::store::streams::Partition;
 use crate::telemetry::Event;
 use crate::telemetry::TraceContext;
 use crate::telemetry::events::replication::CopyDiffers;
@@ -49,21 +50,33 @@ pub fn work(
     trace: Option<TraceContext>,
 ) -> (Vec<u8>, PendingCommit) {
     let applying = trace.map(|trace| operation::REPLICATION_APPLY.serve(&trace));
-    let mut follower = Receiver { replication, apply: Apply::new(replication), from };
+    // Read once. If the WAL fails after this, the wait for it fails the whole answer.
+    let is_wal_failing = replication.means.durability.wal().is_some_and(|wal| wal.check().is_err());
+    let mut follower = Receiver { replication, apply: Apply::new(replication), from, is_wal_failing };
     let answered = follower.answer(message);
     if let Some(applying) = applying {
         applying.succeed();
     }
-    (answered, follower.apply.due)
+    let due = follower.apply.due;
+    (answered, if is_wal_failing { due } else { replication.with_earlier_records(due) })
 }
 
 struct Receiver<'a> {
     replication: &'a Replication,
     apply: Apply<'a>,
     from: NodeId,
+    /// The answer will not wait for earlier WAL records, so it must not cover a partition that has any.
+    is_wal_failing: bool,
 }
 
 impl<'a> Receiver<'a> {
+    /// The stream of a partition, if this node can persist its writes.
+    fn writable(&self, partition: Partition) -> Option<&'a Stream> {
+        let replication = self.replication;
+        let lacks_wal = self.is_wal_failing && replication.stores_of(partition).any(|store| store.promise().is_some());
+        replication.stream(partition).filter(|_| !lacks_wal && replication.can_persist(partition))
+    }
+
     /// Whether this node takes something from a leader of this generation: not while it leads itself, nor where it knows of a later one, be
     /// it from the map alone. Else a leader that is no more could have something confirmed that the next one does not have.
     fn admits(&self, stream: &Stream, generation: u32) -> bool {
@@ -101,7 +114,7 @@ impl<'a> Receiver<'a> {
         &Portion { partition, generation, ref run }: &Portion,
         upcoming: &mut Upcoming<impl Iterator<Item = &'e [u8]>>,
     ) -> ReplicaState {
-        let Some(stream) = self.replication.stream(partition) else { return ReplicaState::Waits };
+        let Some(stream) = self.writable(partition) else { return ReplicaState::Waits };
         let _turn = stream.turn.lock();
         if !self.admits(stream, generation) {
             return ReplicaState::Waits;
@@ -178,7 +191,7 @@ impl<'a> Receiver<'a> {
     }
 
     fn begin_copy(&mut self, Mark { partition, generation, copy, last }: Mark) -> ReplicaState {
-        let Some(stream) = self.replication.stream(partition) else { return ReplicaState::Waits };
+        let Some(stream) = self.writable(partition) else { return ReplicaState::Waits };
         let _turn = stream.turn.lock();
         if !self.admits(stream, generation) {
             return ReplicaState::Waits;
@@ -201,7 +214,7 @@ impl<'a> Receiver<'a> {
         Piece { partition, copy, store, time, entries }: &Piece,
         apply: impl FnOnce(&mut Apply<'a>, u64, u64, &[u8]) -> Result<(), ApplyError>,
     ) -> ReplicaState {
-        let Some(stream) = self.replication.stream(*partition) else { return ReplicaState::Waits };
+        let Some(stream) = self.writable(*partition) else { return ReplicaState::Waits };
         let _turn = stream.turn.lock();
         if stream.state().copy != Some(*copy) {
             return ReplicaState::Waits;
@@ -218,7 +231,7 @@ impl<'a> Receiver<'a> {
     }
 
     fn end_copy(&mut self, Mark { partition, generation, copy, last }: Mark) -> ReplicaState {
-        let Some(stream) = self.replication.stream(partition) else { return ReplicaState::Waits };
+        let Some(stream) = self.writable(partition) else { return ReplicaState::Waits };
         let _turn = stream.turn.lock();
         if !self.admits(stream, generation) || stream.state().copy != Some(copy) {
             return ReplicaState::Waits;
