@@ -41,6 +41,7 @@ impl Membership {
             durability: Arc::clone(&state.durability) as _,
             waiters: Arc::clone(&state.waiters),
             disposal: state.disposal.clone(),
+            telemetry: state.telemetry.clone(),
         })?;
         state.registry.pass_on_by(Arc::clone(&replication) as _);
         state.durability.set_replication(Arc::clone(&replication));

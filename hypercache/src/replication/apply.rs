@@ -40,6 +40,7 @@ use crate::store::Registry;
 use crate::store::Store;
 use crate::store::streams::Partition;
 use crate::store::streams::WHOLE_STORE;
+use crate::telemetry::Telemetry;
 use crate::value::number;
 
 /// Memory that the buffer for replies, which nobody reads, keeps between two requests.
@@ -122,6 +123,7 @@ pub struct Apply<'a> {
     positions: &'a Positions,
     /// Replies of the leader wait for this thread, which so frees nothing large itself.
     disposal: &'a Disposal,
+    telemetry: &'a Telemetry,
     requests: Requests,
     recent: Recent,
     reply: ReplyWriter,
@@ -132,12 +134,13 @@ pub struct Apply<'a> {
 impl<'a> Apply<'a> {
     /// On the stores of this node.
     pub fn new(replication: &'a Replication) -> Self {
-        let Dependencies { registry, disposal, .. } = &replication.means;
+        let Dependencies { registry, disposal, telemetry, .. } = &replication.means;
         let reply = ReplyWriter::new(Protocol::Resp3);
         Self {
             registry,
             positions: replication.positions(),
             disposal,
+            telemetry,
             requests: Requests::default(),
             recent: Recent::default(),
             reply,
@@ -345,6 +348,7 @@ impl<'a> Apply<'a> {
         };
         // The time of a copy is its leader's.
         locks.set_time(with.now);
+        self.count_changes(store, 1);
         if step.is_flush() && !store.group().is_sharded() {
             let shards = locks.shards_of(store.index());
             let taken = shards.map(|shard| shard.take(store.keyspace().empty_shard())).collect();
@@ -372,6 +376,11 @@ impl<'a> Apply<'a> {
         Ok(locks)
     }
 
+    /// Makes a store due for a snapshot. The caller holds the locks of the changes.
+    fn count_changes(&self, store: &Store, changes: usize) {
+        self.telemetry.meters().changed(store.index() as u16, u32::try_from(changes).unwrap_or(u32::MAX));
+    }
+
     /// Takes all keys of a partition away.
     pub fn empty(&mut self, partition: Partition) {
         self.set_mark(partition, Mark::default());
@@ -384,6 +393,7 @@ impl<'a> Apply<'a> {
         let Some((store, mut locks)) = self.lock_partition(store, number.into()) else { return };
         let shards = locks.shards_of(store.index());
         let taken: Vec<_> = shards.map(|shard| shard.take(store.keyspace().empty_shard())).collect();
+        self.count_changes(store, 1);
         let number = if store.group().is_sharded() { number } else { WHOLE_STORE };
         let args = OwnedArgs::new(["FLUSHDB", "PARTITION", &number.to_string()]);
         keep(
@@ -414,6 +424,7 @@ impl<'a> Apply<'a> {
         };
         let Some((store, mut locks)) = self.lock_store(store, places_in) else { return Ok(()) };
         let places = places_in(store);
+        self.count_changes(store, entries.len());
         for (captured, place) in entries.into_iter().zip(places) {
             self.put(store, captured, (place, time), &mut locks);
         }

@@ -88,6 +88,7 @@ use crate::store::streams::Partition;
 use crate::store::streams::Section;
 use crate::store::streams::Streams;
 use crate::store::streams::WalRecord;
+use crate::telemetry::Telemetry;
 use crate::telemetry::catalogue;
 
 /// Threads that send, and look after partitions.
@@ -113,6 +114,8 @@ pub struct Dependencies {
     pub waiters: Arc<Waiters>,
     /// Frees what takes long.
     pub disposal: Disposal,
+    /// Counts the changes that make a snapshot due.
+    pub telemetry: Telemetry,
 }
 
 /// The thread that works on what a node sends of one kind.
