@@ -134,7 +134,7 @@ impl Dataset for Stores {
 
     fn prepare(&self) -> Result<(), String> {
         if !self.has_configured_layout {
-            return Err("it has the stores of its previous cluster; restart it to found a new one".to_owned());
+            return Err("it has the stores of its previous cluster; restart it to found a new one, with its persistent stores configured as before".to_owned());
         }
         for store in self.registry.all() {
             // A store restored from another cluster has that cluster's ID. In a new cluster, the ID is the index.

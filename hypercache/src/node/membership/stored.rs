@@ -58,8 +58,38 @@ pub fn adopt(
         // `shared_state::applied` releases it, once the node has the cluster's stores.
         cluster.hold_lease(true);
     }
-    let Some(metadata) = stored else { return Ok(()) };
     let persisted = manifest.map(|manifest| manifest.stores.as_slice()).unwrap_or_default();
+    let directory = state.config.node.data_dir.join(identity::DIRECTORY);
+    if let Some(metadata) = stored {
+        install_all(state, metadata, persisted)?;
+        shared::start_from(state, metadata);
+    } else if identity::is_member(&RealDisk, &directory).map_err(ClusterError::from)?
+        && let Some(metadata) = persisted_layout(&state.config, persisted)
+    {
+        install_all(state, &metadata, persisted)?;
+    }
+    Ok(())
+}
+
+/// Stands in for metadata that a member has lost: the configured stores, except where the manifest records another index or
+/// placement. None if they agree.
+fn persisted_layout(config: &Config, persisted: &[Kept]) -> Option<ClusterMetadata> {
+    let configured: BTreeMap<_, _> = config.stores.iter().map(Rules::of).enumerate().collect();
+    let mut metadata = ClusterMetadata::default();
+    metadata.stores = configured.clone();
+    for kept in persisted {
+        let Some(index) = kept.index else { continue };
+        let saved = Rules { name: kept.name.clone(), rules: kept.rules.clone() };
+        metadata.stores.retain(|at, rules| *at == index || rules.name != saved.name);
+        let differs = |rules: &Rules| rules.name != saved.name || rules.group(index) != saved.group(index);
+        if configured.get(&index).is_some_and(differs) {
+            metadata.stores.insert(index, saved);
+        }
+    }
+    (metadata.stores != configured).then_some(metadata)
+}
+
+fn install_all(state: &NodeState, metadata: &ClusterMetadata, persisted: &[Kept]) -> Result<(), NodeError> {
     let stores = initial_stores(&state.config, metadata, persisted);
     let failed = |store: String, reason: String| RecoveryError::Store { store, reason };
     for store in state.registry.all().skip(1) {
@@ -74,7 +104,6 @@ pub fn adopt(
         install(state, index, metadata.number_of(index), &rules)
             .map_err(|reason| failed(rules.name.clone(), reason))?;
     }
-    shared::start_from(state, metadata);
     Ok(())
 }
 
