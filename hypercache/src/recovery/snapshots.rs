@@ -101,6 +101,13 @@ pub enum SnapshotError {
     Log(LogFailure),
 }
 
+impl SnapshotError {
+    /// Whether the snapshot has only to wait for another capture or a script. That does not count as a failure.
+    fn must_wait(&self) -> bool {
+        matches!(self, Self::Running | Self::Busy(_))
+    }
+}
+
 /// How the snapshots of a store stand.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Standing {
@@ -224,6 +231,9 @@ impl Storage {
             self.tell_failed(stores, reason, error, began.elapsed());
         } else if let Err(SnapshotError::Busy(error)) = &outcome {
             self.telemetry.failed(&operation::SNAPSHOT_WRITE, None, ("busy", &error.to_string()), || {});
+        }
+        if outcome.as_ref().is_err_and(SnapshotError::must_wait) {
+            return outcome;
         }
         let error = outcome.as_ref().err().map(ToString::to_string);
         let round = Round { reason, ended_at: unix_millis(), took: began.elapsed(), error };
@@ -423,7 +433,7 @@ impl Storage {
         let asked = *self.snapshots.scheduled.lock();
         if let Some((reason, _)) = asked {
             let outcome = self.take_snapshots(&self.kept_stores(), reason);
-            if !matches!(outcome, Err(SnapshotError::Running)) {
+            if !outcome.as_ref().is_err_and(SnapshotError::must_wait) {
                 self.snapshots.scheduled.lock().take_if(|next| Some(*next) == asked);
             }
             return outcome;
@@ -510,6 +520,11 @@ impl Storage {
     pub(super) fn mark_unsaved(&self, store: &Store) {
         self.snapshots.counted.lock().remove(&store.kept_as());
         self.telemetry.meters().changed(store.index() as u16, 1);
+    }
+
+    /// Runs `work` while no snapshot can start. Returns false, without running it, if one is in progress.
+    pub fn between_snapshots(&self, work: impl FnOnce()) -> bool {
+        self.snapshots.turn.try_lock().map(|_turn| work()).is_some()
     }
 
     /// The snapshots that are being taken.

@@ -263,7 +263,7 @@ impl<'a> Apply<'a> {
                 continue;
             }
             let number = args.get(2).and_then(number::decimal).and_then(|number| u16::try_from(number).ok());
-            self.empty_store(with.store, number.ok_or_else(|| unknown(args))?, with.now);
+            self.disposal.discard(self.empty_store(with.store, number.ok_or_else(|| unknown(args))?, with.now));
             has_emptied = true;
         }
         let Some(mut slot) = self.positions.lock(at.0) else { return Ok(()) };
@@ -381,16 +381,16 @@ impl<'a> Apply<'a> {
         self.telemetry.meters().changed(store.index() as u16, u32::try_from(changes).unwrap_or(u32::MAX));
     }
 
-    /// Takes all keys of a partition away.
+    /// Deletes all keys of a partition. Frees them on this thread, so that a full sync can reuse their memory.
     pub fn empty(&mut self, partition: Partition) {
         self.set_mark(partition, Mark::default());
         for store in self.registry.shared_numbers(partition.group) {
-            self.empty_store(store, partition.number, unix_millis());
+            drop(self.empty_store(store, partition.number, unix_millis()));
         }
     }
 
-    fn empty_store(&mut self, store: u64, number: u16, now: u64) {
-        let Some((store, mut locks)) = self.lock_partition(store, number.into()) else { return };
+    fn empty_store(&mut self, store: u64, number: u16, now: u64) -> Garbage {
+        let Some((store, mut locks)) = self.lock_partition(store, number.into()) else { return Garbage::default() };
         let shards = locks.shards_of(store.index());
         let taken: Vec<_> = shards.map(|shard| shard.take(store.keyspace().empty_shard())).collect();
         self.count_changes(store, 1);
@@ -406,8 +406,7 @@ impl<'a> Apply<'a> {
         if let Some((sequence, promise)) = locks.writes.submit() {
             self.due.add_logged(sequence, promise.fsync);
         }
-        drop(locks);
-        self.disposal.discard(Garbage::of_shards(taken));
+        Garbage::of_shards(taken)
     }
 
     /// Puts entries in that were captured at `time`.

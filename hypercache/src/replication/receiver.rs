@@ -202,11 +202,14 @@ impl<'a> Receiver<'a> {
         if !wanted.is_some_and(|wanted| self.replication.protect(stream, wanted)) {
             return ReplicaState::Waits;
         }
-        // Until it is whole this is no copy of anything, whatever happens.
-        stream.forget(backlog::new_era(0));
-        stream.state().copy = Some(copy);
-        self.apply.empty(partition);
-        ReplicaState::Has(last)
+        // A running snapshot would keep the old keys in memory beside the new ones.
+        let has_begun = self.replication.means.durability.between_snapshots(&mut || {
+            // Until the sync ends, no position describes the data.
+            stream.forget(backlog::new_era(0));
+            stream.state().copy = Some(copy);
+            self.apply.empty(partition);
+        });
+        if has_begun { ReplicaState::Has(last) } else { ReplicaState::Waits }
     }
 
     fn go_on(

@@ -48,7 +48,11 @@ pub fn restore(
     if options.dry_run {
         return Ok(format!("would load {}", survey.summary()));
     }
+    await_snapshots(client, &before).map_err(|reason| format!("{reason}. Nothing was changed"))?;
     prepare(client, survey, &plan, &before, options)?;
+    // A snapshot may have started just before the keys were deleted. Evictions of the old keys do not count.
+    let emptied = client.inventory().and_then(|emptied| await_snapshots(client, &emptied).map(|()| emptied));
+    let before = emptied.map_err(|reason| format!("{reason}. No keys were written; run again with --replace"))?;
     let mut upload =
         Upload { client, clock, stores: BTreeMap::new(), expired: 0, accepts_parts: before.accepts_parts };
     let (display, mut sent) = (ProgressDisplay::default(), 0);
@@ -66,6 +70,20 @@ pub fn restore(
     })?;
     let loaded = summary(keys, plan.destinations.len(), survey.contents.libraries.len());
     Ok(format!("loaded {loaded}; skipped {} expired keys", upload.expired))
+}
+
+/// Waits for the snapshots that `inventory` shows. Later ones do not matter.
+fn await_snapshots(client: &mut Client, inventory: &Inventory) -> Result<(), String> {
+    for (node, report) in inventory.nodes.iter().filter(|(_, report)| report.snapshot_round.is_some()) {
+        client.retry("cannot start the restore", |client| {
+            let current = client.inventory().map_err(Failure::Permanent)?;
+            if current.nodes.get(node).is_some_and(|current| current.snapshot_round == report.snapshot_round) {
+                return Err(Failure::Busy(format!("{node} is taking a snapshot")));
+            }
+            Ok(())
+        })?;
+    }
+    Ok(())
 }
 
 fn check(survey: &Survey, target: &Inventory, options: Options) -> Result<Plan, String> {
