@@ -42,6 +42,7 @@ impl Membership {
             waiters: Arc::clone(&state.waiters),
             disposal: state.disposal.clone(),
             telemetry: state.telemetry.clone(),
+            data_dir: state.config.node.data_dir.clone(),
         })?;
         state.registry.pass_on_by(Arc::clone(&replication) as _);
         state.durability.set_replication(Arc::clone(&replication));

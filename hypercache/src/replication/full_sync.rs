@@ -1,9 +1,11 @@
 //! Sends a whole partition to a replica that cannot resume from the backlog.
 //!
-//! The keys are a point-in-time image (`keyspace::capture`), and later writes wait in the backlog. Each piece is captured and
-//! sent after the replica has accepted the previous one, which bounds both memory and the delay for other work.
+//! The keys are a point-in-time image (`keyspace::capture`). Each piece is captured and sent after the replica has accepted
+//! the previous one, which bounds both memory and the delay for other work. Later writes move from the backlog to a spool on
+//! disk, and follow the image.
 
 use std::collections::VecDeque;
+use std::io;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -28,7 +30,9 @@ use crate::replication::message;
 use crate::replication::message::Mark;
 use crate::replication::message::Message;
 use crate::replication::message::Piece;
+use crate::replication::message::Portion;
 use crate::replication::message::ReplicaState;
+use crate::replication::spool::Spool;
 use crate::replication::stream::Stream;
 use crate::store::streams::Partition;
 use crate::telemetry::Event;
@@ -45,6 +49,9 @@ const DEADLINE: Duration = Duration::from_secs(30);
 const PATIENCE: Duration = Duration::from_millis(10);
 /// Bytes that go out in a second, at the most, to one node: others want the network, too.
 const BYTES_PER_SECOND: u64 = 256 << 20;
+/// Writes are spooled in messages of this size. Fewer stay in the backlog.
+const SPOOLED_BYTES: usize = 256 << 10;
+const SPOOL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Why a copy is not finished.
 #[derive(Debug, Error)]
@@ -64,6 +71,12 @@ enum FullSyncError {
     /// The other node cannot take it now.
     #[error("the replica is not ready for a full sync")]
     Waits,
+    /// The backlog has dropped writes that the spool could not take.
+    #[error("the writes made during the full sync could not be kept: {0}")]
+    Overrun(String),
+    /// The spool cannot be read.
+    #[error("cannot read the spool: {0}")]
+    Spool(#[from] io::Error),
 }
 
 /// The shards that are copied, by the numbers that the capture knows them by: each with the cluster-wide number of its store,
@@ -80,9 +93,14 @@ struct FullSync<'a> {
     time: u64,
     bytes: u64,
     began: Instant,
+    spool: Spool,
+    /// The last entry that is in the image or was spooled.
+    spooled: u64,
+    spooled_at: Instant,
+    spool_error: Option<io::Error>,
 }
 
-/// Sends a partition that the node leads in this term; the last entry that is in the copy. Blocks its thread.
+/// Sends a partition that the node leads in this term; returns the last entry that the replica then has. Blocks its thread.
 pub fn send(replication: &Replication, partition: Partition, term: u64, to: NodeId) -> Option<u64> {
     let stream = replication.stream(partition)?;
     let (running, copy) = (operation::REPLICATION_COPY.start(), rand::random());
@@ -96,6 +114,10 @@ pub fn send(replication: &Replication, partition: Partition, term: u64, to: Node
         time: unix_millis(),
         bytes: 0,
         began: Instant::now(),
+        spool: Spool::new(replication.means.data_dir.clone()),
+        spooled: 0,
+        spooled_at: Instant::now(),
+        spool_error: None,
     };
     let sent = copying.run();
     match &sent {
@@ -162,7 +184,8 @@ impl FullSync<'_> {
     }
 
     fn transfer(&mut self, captured: &Captured, mark: Mark) -> Result<u64, FullSyncError> {
-        self.call(&Message::CopyBegins(mark))?;
+        self.spooled = mark.last.index;
+        self.call(Message::CopyBegins(mark).write())?;
         let mut is_open = vec![true; captured.len()];
         for (number, (store, shard)) in captured.iter().enumerate() {
             while is_open[number] {
@@ -176,8 +199,40 @@ impl FullSync<'_> {
                 self.pass_on(captured, &mut is_open)?;
             }
         }
-        self.call(&Message::CopyEnds(mark))?;
-        Ok(mark.last.index)
+        self.call(Message::CopyEnds(mark).write())?;
+        while let Some(entries) = self.spool.pop()? {
+            self.call(entries)?;
+        }
+        Ok(self.spooled)
+    }
+
+    /// Moves new entries to the spool, and lets the backlog drop them. What the spool cannot take stays in the backlog.
+    fn spool_writes(&mut self) -> Result<(), FullSyncError> {
+        let (partition, last) = (self.stream.partition, self.stream.last());
+        while self.spooled < last {
+            let mut state = self.stream.state();
+            if !self.stream.is_open() || self.stream.term() != self.term {
+                return Err(FullSyncError::Over);
+            }
+            state.copies.insert(self.to, self.spooled);
+            let Some(run) = state.backlog.after(self.spooled, SPOOLED_BYTES) else {
+                let reason = self.spool_error.as_ref().map(ToString::to_string);
+                return Err(FullSyncError::Overrun(reason.unwrap_or_else(|| "the backlog is full".to_owned())));
+            };
+            let (generation, end) = (state.generation, self.spooled + run.entries.len() as u64);
+            drop(state);
+            if end >= last && run.entries.iter().map(Bytes::len).sum::<usize>() < SPOOLED_BYTES {
+                break;
+            }
+            let message = Message::Entries(vec![Portion { partition, generation, run }]);
+            self.spool_error = self.spool.push(&message.write()).err();
+            if self.spool_error.is_some() {
+                break;
+            }
+            self.replication.sent.entries.increment(end - self.spooled);
+            self.spooled = end;
+        }
+        Ok(())
     }
 
     /// Sends what has been handed over. Small entries go between the parts of a large one, so that they do not pile up.
@@ -230,19 +285,28 @@ impl FullSync<'_> {
         self.replication.registry().shared(store).ok_or(FullSyncError::Gone)?;
         self.bytes += bytes.len() as u64;
         let (partition, entries) = (self.stream.partition, Bytes::from(bytes));
-        self.call(&message(Piece { partition, copy: self.copy, store, time: self.time, entries }))?;
+        self.call(message(Piece { partition, copy: self.copy, store, time: self.time, entries }).write())?;
         let due = Duration::from_secs_f64(self.bytes as f64 / BYTES_PER_SECOND as f64);
         std::thread::sleep(due.saturating_sub(self.began.elapsed()));
         Ok(())
     }
 
-    /// Sends a message and waits until the other node has done what it says.
-    fn call(&self, message: &Message) -> Result<(), FullSyncError> {
+    /// Sends a message and waits until the other node has applied it. Spools the writes meanwhile.
+    fn call(&mut self, message: Vec<u8>) -> Result<(), FullSyncError> {
         let request =
-            Request { kind: Kind::Copy, body: message.write().into(), deadline: DEADLINE, trace: None };
+            Request { kind: Kind::Copy, body: message.into(), deadline: DEADLINE, trace: None };
         self.replication.sent.add_bytes(request.body.len() as u64);
         let _buffer = self.replication.buffers().hold(request.body.len());
-        let answer = self.replication.block_on(self.replication.peers().call(self.to, request))?;
+        let mut call = self.replication.peers().call(self.to, request);
+        let answer = loop {
+            if self.spooled_at.elapsed() >= SPOOL_INTERVAL {
+                self.spool_writes()?;
+                self.spooled_at = Instant::now();
+            }
+            if let Ok(answer) = self.replication.block_on(async { tokio::time::timeout(SPOOL_INTERVAL, &mut call).await }) {
+                break answer?;
+            }
+        };
         match message::read_standings(answer).as_deref() {
             Ok([ReplicaState::Has(_)]) => Ok(()),
             _ => Err(FullSyncError::Waits),

@@ -21,6 +21,7 @@ mod receiver;
 mod roles;
 mod sender;
 pub mod signal;
+mod spool;
 pub mod status;
 pub mod stream;
 pub mod verify;
@@ -32,6 +33,7 @@ use std::collections::btree_map::Entry;
 use std::fmt;
 use std::future::Future;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
@@ -116,6 +118,8 @@ pub struct Dependencies {
     pub disposal: Disposal,
     /// Counts the changes that make a snapshot due.
     pub telemetry: Telemetry,
+    /// Where full syncs spool writes.
+    pub data_dir: PathBuf,
 }
 
 /// The thread that works on what a node sends of one kind.
