@@ -159,6 +159,16 @@ impl Reporter {
             let leaders: BTreeSet<_> =
                 admitted.partitions.iter().filter_map(|id| map.get(*id)?.leader).collect();
             let held: Vec<Partition> = admitted.partitions.iter().copied().map(local).collect();
+            let is_awaited = |id: &PartitionId| map.get(*id).is_some_and(|it| it.leader == Some(me) && it.is_current(node));
+            let mut sync_capacity = limits.sync_capacity();
+            if !admitted.partitions.iter().any(is_awaited) {
+                // The pressure of a replica that is out of sync comes from loading or syncing, and must not reach clients.
+                (limits.pressure_target, limits.pressure_ceiling) = (None, None);
+                // A full sync frees the old keys first, so there is room for as much again.
+                let old_bytes = reports.0[&node].partitions.iter().map(|(_, size)| size.bytes).sum();
+                let refilled = Limits { pressure_target: Some(old_bytes), ..limits };
+                sync_capacity = sync_capacity.max(refilled.sync_capacity());
+            }
             let ceiling = limits.pressure_ceiling.unwrap_or(u64::MAX);
             // A node that leads all its data needs only its own limits.
             if leaders.contains(&me) && (node != me || leaders.len() > 1) {
@@ -176,7 +186,7 @@ impl Reporter {
                     node,
                     map_version: reports.0[&node].map_version,
                     partitions: held,
-                    may_sync: admitted.bytes <= limits.sync_capacity(),
+                    may_sync: admitted.bytes <= sync_capacity,
                     free_bytes: limits.data_at(WRITABLE_PERCENT).min(ceiling).saturating_sub(admitted.bytes),
                     leaders: leaders.len().max(1) as u64,
                 });
