@@ -165,8 +165,22 @@ pub fn cluster(task: &Task) -> ExitCode {
     }
 }
 
+/// How many partitions still move, have a replica that is not in sync, or are led by the node that is `leaving`.
+fn unsettled_partitions(status: &Value, leaving: Option<&str>) -> Option<u64> {
+    let mut unsettled = 0;
+    for partition in status["partitions"].as_array()? {
+        let (replicas, in_sync) = (partition["replicas"].as_array()?, partition["in_sync"].as_array()?);
+        let is_leaving = |node: &Value| leaving.is_some_and(|name| *node == name);
+        let is_settled = replicas.len() as u64 <= partition["replication_factor"].as_u64()?
+            && replicas.iter().all(|node| in_sync.contains(node) || is_leaving(node))
+            && !is_leaving(&partition["leader"]);
+        unsettled += u64::from(!is_settled);
+    }
+    Some(unsettled.max(status["misplaced"].as_u64()?))
+}
+
 impl Connection {
-    /// Waits until each partition is where it belongs, or a node answers for none; tells how many are left whenever that changes.
+    /// Waits until no partition is unsettled. Prints their number whenever it changes.
     ///
     /// # Errors
     /// In words: it takes longer, or nobody answers.
@@ -177,13 +191,7 @@ impl Connection {
             if answer["enabled"] != true {
                 return Err(table(&answer).trim_end().to_owned());
             }
-            let left = match node {
-                None => answer["misplaced"].as_u64(),
-                Some(node) => {
-                    let mut nodes = answer["nodes"].as_array().into_iter().flatten();
-                    nodes.find(|found| found["name"] == node).and_then(|found| found["partitions"].as_u64())
-                }
-            };
+            let left = unsettled_partitions(&answer, node);
             let left = left.ok_or("the node did not report how many partitions remain")?;
             if told.replace(left) != Some(left) {
                 println!("{left} partitions to move");

@@ -94,6 +94,7 @@ fn obstacle(state: &HttpState) -> Option<&'static str> {
         () if joins(state) || !state.authenticator.catch_up().is_done() => Some("joining the cluster"),
         () if !has_quorum(state) => Some("no quorum"),
         () if has_no_leader(state) => Some("no partition has a leader"),
+        () if state.durability.replication().is_some_and(|it| !it.has_caught_up()) => Some("syncing"),
         () => None,
     }
 }

@@ -160,6 +160,8 @@ pub struct Replication {
     /// The node's data is loaded: until then all of it is its own.
     has_loaded: AtomicBool,
     has_begun: AtomicBool,
+    /// Set once, when `has_caught_up` first holds.
+    was_in_sync: AtomicBool,
     /// The node is about to stop: others are to lead what it leads.
     retires: CancellationToken,
     couriers: Mutex<BTreeMap<NodeId, Arc<SenderSignal>>>,
@@ -209,6 +211,7 @@ impl Replication {
             streams: [const { OnceLock::new() }; PlacementGroup::COUNT],
             has_loaded: AtomicBool::new(false),
             has_begun: AtomicBool::new(false),
+            was_in_sync: AtomicBool::new(false),
             retires: CancellationToken::new(),
             couriers: Mutex::default(),
             followers: Mutex::default(),

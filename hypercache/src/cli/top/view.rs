@@ -205,8 +205,11 @@ impl View {
 fn findings(health: &Value, pressure: Option<&str>) -> Vec<String> {
     let mut found = Vec::new();
     let status = health["status"].as_str().unwrap_or("ok");
-    if !matches!(status, "ok" | "degraded") {
+    if !matches!(status, "ok" | "degraded" | "syncing") {
         found.push(format!("The node is not serving requests: {}.", text(&health["status"])));
+    }
+    if health["checks"]["disk_error"].is_string() {
+        found.push(format!("The disk is failing: {}.", text(&health["checks"]["disk_error"])));
     }
     for store in health["checks"]["stores_at_their_limit"].as_array().into_iter().flatten() {
         found.push(format!("Store {} is at its memory limit and is rejecting writes.", text(store)));
