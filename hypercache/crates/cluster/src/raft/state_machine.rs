@@ -132,12 +132,17 @@ impl StateMachine {
     }
 
     /// Puts a state on disk; then the log need not have what led to it.
-    async fn save(&self, state: State) -> io::Result<()> {
+    pub(super) async fn save(&self, state: State) -> io::Result<()> {
         let inner = Arc::clone(&self.inner);
         let saving = aside(&*self.inner.disk, move || {
             let is_open = inner.is_open.lock();
             if !*is_open {
                 return Err(io::Error::other("the Raft state has been replaced"));
+            }
+            // openraft builds a snapshot in its own task, so a later one may have been installed meanwhile.
+            let index = |state: &State| state.applied.map(|place| place.index);
+            if inner.now.lock().saved.as_ref().is_some_and(|saved| index(saved) > index(&state)) {
+                return Ok(());
             }
             write(&*inner.disk, &inner.folder, &state)?;
             inner.now.lock().saved = Some(state);

@@ -114,3 +114,15 @@ fn a_snapshot_without_a_format_is_read_and_a_later_format_is_refused() {
     }
     assert!(matches!(read(Some(3)), Err(StateError::Newer(_))));
 }
+
+#[tokio::test]
+async fn an_older_snapshot_never_replaces_a_newer_one() {
+    let disk = disk();
+    let (_, machine) = stores(&disk);
+    for (index, expected) in [(5, 5), (9, 9), (7, 9)] {
+        let applied = Some(Place { term: 1, node: 1, index });
+        machine.save(State { applied, ..State::default() }).await.unwrap();
+        let saved = state_machine::read(&disk, FOLDER.as_ref()).unwrap().unwrap();
+        assert_eq!(saved.applied.unwrap().index, expected);
+    }
+}
