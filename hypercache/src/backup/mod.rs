@@ -55,7 +55,10 @@ pub struct Source {
 impl Source {
     /// This node's memory limits.
     pub fn report(&self) -> NodeReport {
-        let saving = self.durability.storage().filter(|storage| storage.running().is_some() || storage.scheduled().is_some());
+        let saving = self
+            .durability
+            .storage()
+            .filter(|storage| storage.running().is_some() || storage.scheduled().is_some());
         NodeReport {
             snapshot_round: saving.map(|storage| storage.rounds()),
             max_memory: self.registry.limit_bytes(),

@@ -263,7 +263,11 @@ impl<'a> Apply<'a> {
                 continue;
             }
             let number = args.get(2).and_then(number::decimal).and_then(|number| u16::try_from(number).ok());
-            self.disposal.discard(self.empty_store(with.store, number.ok_or_else(|| unknown(args))?, with.now));
+            self.disposal.discard(self.empty_store(
+                with.store,
+                number.ok_or_else(|| unknown(args))?,
+                with.now,
+            ));
             has_emptied = true;
         }
         let Some(mut slot) = self.positions.lock(at.0) else { return Ok(()) };
@@ -390,7 +394,9 @@ impl<'a> Apply<'a> {
     }
 
     fn empty_store(&mut self, store: u64, number: u16, now: u64) -> Garbage {
-        let Some((store, mut locks)) = self.lock_partition(store, number.into()) else { return Garbage::default() };
+        let Some((store, mut locks)) = self.lock_partition(store, number.into()) else {
+            return Garbage::default();
+        };
         let shards = locks.shards_of(store.index());
         let taken: Vec<_> = shards.map(|shard| shard.take(store.keyspace().empty_shard())).collect();
         self.count_changes(store, 1);

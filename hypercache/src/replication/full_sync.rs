@@ -217,7 +217,9 @@ impl FullSync<'_> {
             state.copies.insert(self.to, self.spooled);
             let Some(run) = state.backlog.after(self.spooled, SPOOLED_BYTES) else {
                 let reason = self.spool_error.as_ref().map(ToString::to_string);
-                return Err(FullSyncError::Overrun(reason.unwrap_or_else(|| "the backlog is full".to_owned())));
+                return Err(FullSyncError::Overrun(
+                    reason.unwrap_or_else(|| "the backlog is full".to_owned()),
+                ));
             };
             let (generation, end) = (state.generation, self.spooled + run.entries.len() as u64);
             drop(state);
@@ -293,8 +295,7 @@ impl FullSync<'_> {
 
     /// Sends a message and waits until the other node has applied it. Spools the writes meanwhile.
     fn call(&mut self, message: Vec<u8>) -> Result<(), FullSyncError> {
-        let request =
-            Request { kind: Kind::Copy, body: message.into(), deadline: DEADLINE, trace: None };
+        let request = Request { kind: Kind::Copy, body: message.into(), deadline: DEADLINE, trace: None };
         self.replication.sent.add_bytes(request.body.len() as u64);
         let _buffer = self.replication.buffers().hold(request.body.len());
         let mut call = self.replication.peers().call(self.to, request);
@@ -303,7 +304,9 @@ impl FullSync<'_> {
                 self.spool_writes()?;
                 self.spooled_at = Instant::now();
             }
-            if let Ok(answer) = self.replication.block_on(async { tokio::time::timeout(SPOOL_INTERVAL, &mut call).await }) {
+            if let Ok(answer) =
+                self.replication.block_on(async { tokio::time::timeout(SPOOL_INTERVAL, &mut call).await })
+            {
                 break answer?;
             }
         };

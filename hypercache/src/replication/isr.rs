@@ -83,7 +83,8 @@ impl RoleManager {
         }
         let retires = replication.retires.is_cancelled();
         if (retires || Instant::now() >= self.may_hand_over)
-            && let Some(to) = heir(stream, wanted, map, (me, retires || !replication.can_persist(self.partition)))
+            && let Some(to) =
+                heir(stream, wanted, map, (me, retires || !replication.can_persist(self.partition)))
         {
             self.hand_over(replication, (stream, wanted), to).await;
         }

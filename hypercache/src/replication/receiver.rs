@@ -73,7 +73,8 @@ impl<'a> Receiver<'a> {
     /// The stream of a partition, if this node can persist its writes.
     fn writable(&self, partition: Partition) -> Option<&'a Stream> {
         let replication = self.replication;
-        let lacks_wal = self.is_wal_failing && replication.stores_of(partition).any(|store| store.promise().is_some());
+        let lacks_wal =
+            self.is_wal_failing && replication.stores_of(partition).any(|store| store.promise().is_some());
         replication.stream(partition).filter(|_| !lacks_wal && replication.can_persist(partition))
     }
 

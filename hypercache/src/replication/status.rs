@@ -35,7 +35,8 @@ impl Replication {
         let (view, map) = (self.view(), self.view().map());
         let Some(me) = view.me().filter(|_| self.has_begun.load(Acquire)) else { return false };
         let admitted = view.reports().read(&map).unwrap_or_default().admitted(&map, me).partitions;
-        let mut behind = admitted.iter().filter_map(|id| map.get(*id)).filter(|it| !it.is_current(me)).peekable();
+        let mut behind =
+            admitted.iter().filter_map(|id| map.get(*id)).filter(|it| !it.is_current(me)).peekable();
         self.was_in_sync.fetch_or(!admitted.is_empty() && behind.peek().is_none(), Relaxed);
         behind.all(|partition| partition.leader.is_none())
     }

@@ -52,7 +52,8 @@ pub fn restore(
     prepare(client, survey, &plan, &before, options)?;
     // A snapshot may have started just before the keys were deleted. Evictions of the old keys do not count.
     let emptied = client.inventory().and_then(|emptied| await_snapshots(client, &emptied).map(|()| emptied));
-    let before = emptied.map_err(|reason| format!("{reason}. No keys were written; run again with --replace"))?;
+    let before =
+        emptied.map_err(|reason| format!("{reason}. No keys were written; run again with --replace"))?;
     let mut upload =
         Upload { client, clock, stores: BTreeMap::new(), expired: 0, accepts_parts: before.accepts_parts };
     let (display, mut sent) = (ProgressDisplay::default(), 0);
@@ -77,7 +78,8 @@ fn await_snapshots(client: &mut Client, inventory: &Inventory) -> Result<(), Str
     for (node, report) in inventory.nodes.iter().filter(|(_, report)| report.snapshot_round.is_some()) {
         client.retry("cannot start the restore", |client| {
             let current = client.inventory().map_err(Failure::Permanent)?;
-            if current.nodes.get(node).is_some_and(|current| current.snapshot_round == report.snapshot_round) {
+            if current.nodes.get(node).is_some_and(|current| current.snapshot_round == report.snapshot_round)
+            {
                 return Err(Failure::Busy(format!("{node} is taking a snapshot")));
             }
             Ok(())

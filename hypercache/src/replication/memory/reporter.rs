@@ -159,7 +159,9 @@ impl Reporter {
             let leaders: BTreeSet<_> =
                 admitted.partitions.iter().filter_map(|id| map.get(*id)?.leader).collect();
             let held: Vec<Partition> = admitted.partitions.iter().copied().map(local).collect();
-            let is_awaited = |id: &PartitionId| map.get(*id).is_some_and(|it| it.leader == Some(me) && it.is_current(node));
+            let is_awaited = |id: &PartitionId| {
+                map.get(*id).is_some_and(|it| it.leader == Some(me) && it.is_current(node))
+            };
             let mut sync_capacity = limits.sync_capacity();
             if !admitted.partitions.iter().any(is_awaited) {
                 // The pressure of a replica that is out of sync comes from loading or syncing, and must not reach clients.
