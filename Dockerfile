@@ -26,7 +26,11 @@ COPY hypercache hypercache
 COPY loadgen loadgen
 # Cargo compares modification times, and the checkout may be older than the layer above.
 RUN find hypercache/src hypercache/crates loadgen/src -name '*.rs' -exec touch {} + \
- && cargo build --profile "$PROFILE" --locked --package hypercache --package loadgen \
+ && cargo build --profile "$PROFILE" --locked --package hypercache --package loadgen
+
+# The commit that --version reports. It comes last, so that a new commit alone recompiles no library.
+ARG BUILD_COMMIT
+RUN cargo build --profile "$PROFILE" --locked --package hypercache --package loadgen \
  && install -D --target-directory=/out "target/$PROFILE/hypercache" "target/$PROFILE/loadgen"
 
 FROM debian:bookworm-slim AS runtime

@@ -5,30 +5,30 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-skip() {
-  echo "skipped: Kubernetes drill: $*"
-  exit 0
+fail() {
+  echo "error: $*" >&2
+  exit 1
 }
 
 # The machine's side: programs, images, and a folder.
 prepare() {
   local packages=() command
-  command -v micromamba >/dev/null 2>&1 || skip "micromamba is not installed"
-  docker image inspect hypercache:local >/dev/null 2>&1 || skip "Docker has no image hypercache:local"
+  command -v micromamba >/dev/null 2>&1 || fail "micromamba is not installed"
+  docker image inspect hypercache:local >/dev/null 2>&1 || fail "Docker has no image hypercache:local"
   [ -x /usr/lib/cni/ptp ] || packages+=(containernetworking-plugins)
   for command in containerd runc conntrack iptables openssl; do
     command -v "$command" >/dev/null 2>&1 || packages+=("$command")
   done
   if [ ${#packages[@]} -gt 0 ]; then
-    apt-get update -qq || skip "apt-get update failed"
+    apt-get update -qq || fail "apt-get update failed"
     DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null ||
-      skip "${packages[*]} cannot be installed"
+      fail "${packages[*]} cannot be installed"
   fi
   folder=$(mktemp -d "${TMPDIR:-/tmp}/hypercache-kubernetes.XXXXXX")
   trap clean_up EXIT
   trap 'exit 130' INT TERM
   micromamba create --yes --quiet --prefix "$folder/programs" --override-channels --channel conda-forge \
-    kubernetes-{server,node,client}=1.34 etcd coredns >"$folder/micromamba.log" 2>&1 || { tail -n 5 "$folder/micromamba.log"; skip "the Kubernetes programs cannot be installed"; }
+    kubernetes-{server,node,client}=1.34 etcd coredns >"$folder/micromamba.log" 2>&1 || { tail -n 5 "$folder/micromamba.log"; fail "the Kubernetes programs cannot be installed"; }
   # What holds a pod's network. It only has to be there.
   docker build --quiet --tag hypercache:pause - >/dev/null <<'IMAGE'
 FROM hypercache:local

@@ -18,9 +18,10 @@ script saves the node's files and exits with status 1.
   --smoke       run for under a minute
 
 Environment:
-  BINARY   hypercache binary (default: a release build)
+  BINARY    hypercache binary (default: a release build)
+  LOADGEN   loadgen binary (default: a release build)
 
-Requires cargo and python3.
+Requires python3, and cargo unless both binaries are given.
 HELP
 }
 
@@ -38,6 +39,6 @@ for variable in $(compgen -e | grep -E '^(HYPERCACHE|OTEL)_' || true); do
 done
 target=${CARGO_TARGET_DIR:-$PWD/target}
 [[ $target == /* ]] || target=$PWD/$target
-cargo build --quiet --locked --release -p hypercache -p loadgen --bins
+[[ -n ${BINARY:-} && -n ${LOADGEN:-} ]] || cargo build --quiet --locked --release -p hypercache -p loadgen --bins
 binary=${BINARY:-$target/release/hypercache}
-exec python3 scripts/chaos/persistence_faults.py --node "$binary" --loadgen "$target/release/loadgen" ${options[@]+"${options[@]}"}
+exec python3 scripts/chaos/persistence_faults.py --node "$binary" --loadgen "${LOADGEN:-$target/release/loadgen}" ${options[@]+"${options[@]}"}

@@ -1,22 +1,23 @@
 #!/usr/bin/env bash
 # Tests a rolling upgrade from the last release to the current build.
 set -euo pipefail
-release=a467455
+release=6ba0f74
 
 usage() {
   cat <<HELP
-Usage: rolling-upgrade.sh [--old PROGRAM] [--build-only] [--help]
+Usage: rolling-upgrade.sh [--from COMMIT | --old PROGRAM] [--build-only] [--help]
 
 Starts three local nodes of the last release (commit $release) with replication factor 2, and
 upgrades them one at a time under write load. One node is rolled back and upgraded again before the
 last one. Then all nodes are killed and restarted.
 
 After each step, the script checks every acknowledged write, a user from an ACL file and a function
-library. It also checks that the feature level rises after the last upgrade, and not before, that
-the partitions keep their replicas, and that only the upgraded cluster can create an unsharded store.
+library. It also checks that the partitions keep their replicas, and that the feature level rises and
+the features that the release lacks are accepted only after the last upgrade.
 
+  --from COMMIT   start from this release instead; the first is a467455
   --old PROGRAM   a hypercache binary of the release. By default, the script builds one from Git
-                  and caches it in target/released. It is skipped if the clone lacks that commit.
+                  and caches it in target/released. The clone must contain the commit.
   --build-only    build the release if it is not cached, and run no test
 
 Environment:
@@ -31,6 +32,7 @@ while [ $# -gt 0 ]; do
   case $1 in
     --help | -h) usage; exit 0 ;;
     --build-only) build_only=true ;;
+    --from) release=${2:?--from needs a commit}; shift ;;
     --old=*) old=$(realpath --canonicalize-existing "${1#*=}") ;;
     --old)
       [ $# -gt 1 ] || { echo "rolling-upgrade.sh: --old needs a value (see --help)" >&2; exit 2; }
@@ -44,20 +46,26 @@ done
 [ -z "${BINARY:-}" ] || BINARY=$(realpath --canonicalize-existing "$BINARY")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 command -v python3 >/dev/null 2>&1 || { echo "error: python3 is not installed" >&2; exit 1; }
-source scripts/ci/checks.sh
 
-# Builds the release in the usual target directory, with the usual arguments, so that it shares the compiled dependencies.
+# Builds the release with the usual build directory and arguments, so that it shares the compiled dependencies. Its own
+# target directory keeps it from replacing the current programs, which other tests may be using.
 build_release() { # target directory, cache directory
   local target=$1 cache=$2 status=0
+  if [ "$(git show "$release:Cargo.toml" | grep '^version =')" = "$(grep '^version =' Cargo.toml)" ]; then
+    echo "error: commit $release has the current version, so Cargo would confuse the two builds; use --old" >&2
+    return 1
+  fi
   echo "building commit $release; later runs reuse the binary"
   rm -rf "$cache"
   mkdir -p "$cache/source"
-  git archive "$release" | tar --extract --directory "$cache/source"
-  (cd "$cache/source" && CARGO_TARGET_DIR=$target cargo build --quiet --locked --workspace --bins --examples) &&
-    mv "$target/debug/hypercache" "$cache/hypercache" || status=$?
+  # Cargo compares modification times, and two releases may have the same version.
+  git archive "$release" | tar --extract --touch --directory "$cache/source"
+  # The profiles end the manifest. Other ones would compile every dependency again.
+  sed -i '/^\[profile\./,$d' "$cache/source/Cargo.toml"
+  sed -n '/^\[profile\.dev\]/,$p' Cargo.toml >>"$cache/source/Cargo.toml"
+  (cd "$cache/source" && CARGO_BUILD_BUILD_DIR=$target CARGO_TARGET_DIR=target nice cargo build --quiet --locked --workspace --bins --examples) &&
+    mv "$cache/source/target/debug/hypercache" "$cache/hypercache" || status=$?
   rm -rf "$cache/source"
-  # That has replaced the programs in the target directory. This links the current ones again.
-  cargo build --quiet --locked --workspace --bins --examples
   return "$status"
 }
 
@@ -66,8 +74,8 @@ if [ -z "$old" ]; then
   old=$target/released/$release/hypercache
   if [ ! -x "$old" ]; then
     if ! git cat-file -e "$release^{commit}" 2>/dev/null; then
-      skip "rolling upgrade" "this clone does not contain commit $release"
-      exit 0
+      echo "error: this clone does not contain commit $release; run git fetch --unshallow" >&2
+      exit 1
     fi
     build_release "$target" "$(dirname "$old")"
   fi

@@ -5,62 +5,95 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 usage() {
   cat <<'HELP'
-Usage: rust-tests.sh [--help]
+Usage: rust-tests.sh [GROUP ...] [--help]
 
-Runs all Rust tests, then checks that the nodes they started emitted the events, metrics and
-operations of the telemetry catalogue. A failed test is not retried.
+Runs groups of Rust tests. A failed test is not retried. A test belongs to the first group that
+names a module in its path:
+
+  privileged     privileged: needs root
+  differential   against_redis, against_redis_8, against_valkey: needs that server
+  tools          with_tools: needs redis-cli, curl, openssl, python3 or Prometheus
+  slow           slow
+  cluster        cluster, in an integration test
+  basic          all other tests
+
+The group "catalogue" checks that the nodes of all these groups have emitted the events, metrics and
+operations of the telemetry catalogue.
+
+Without arguments, every group runs. One whose programs are missing is reported as skipped, and
+fails in CI (CI=true).
 
 Environment:
-  PROPTEST_RNG_SEED   seed of the property tests (default: 1)
-  FUZZ_SEED           first seed of the fuzz tests (default: 0)
-  TEST_SEED           seed of the differential tests against Redis (default: 1)
-  SIMULATION_SEEDS    seeds of the cluster simulation (default: 1-4)
-  REDIS_SERVER        Redis 7.0, for the differential tests (default: redis-server)
-  REDIS8_SERVER       Redis 8.8, for the differential and import tests (default: redis-server-8.8)
-  VALKEY_SERVER       Valkey 9.1, for the differential and import tests (default: valkey-server)
-
-Tests whose server is missing are reported as skipped. In CI (CI=true) they fail.
+  BINARY                  the server that the tests start (default: a debug build)
+  RUST_TEST_THREADS       concurrent tests (default: twice the cores, at most 16)
+  PROPTEST_RNG_SEED       seed of the property tests (default: 1)
+  FUZZ_SEED               first seed of the fuzz tests (default: 0)
+  TEST_SEED               seed of the differential tests (default: 1)
+  SIMULATION_SEEDS        seeds of the cluster simulation (default: 1-4)
+  REDIS_SERVER            Redis 7.0 (default: redis-server)
+  REDIS8_SERVER           Redis 8.8 (default: redis-server-8.8)
+  VALKEY_SERVER           Valkey 9.1 (default: valkey-server)
+  EMITTED_TELEMETRY_DIR   where the tests record telemetry for "catalogue"
 HELP
 }
 
-case ${1:-} in
-  "") ;;
-  --help | -h) usage; exit 0 ;;
-  *) echo "rust-tests.sh: unknown argument $1 (see --help)" >&2; exit 2 ;;
-esac
-source scripts/ci/checks.sh
+for argument in "$@"; do
+  case $argument in
+    privileged | differential | tools | slow | cluster | basic | catalogue) ;;
+    --help | -h) usage; exit 0 ;;
+    *) echo "rust-tests.sh: unknown argument $argument (see --help)" >&2; exit 2 ;;
+  esac
+done
+
+if [ $# = 0 ]; then
+  source scripts/ci/checks.sh
+  source scripts/ci/suites.sh
+  list_skips_at_exit
+  record_emitted_telemetry
+  for group in $RUST_SUITES; do
+    missing=$(missing_for "$group")
+    if [ -z "$missing" ]; then set -- "$@" "$group"; else skip "$group tests" "$missing"; fi
+  done
+  if [ "$*" = "$RUST_SUITES" ]; then set -- "$@" catalogue; else skip catalogue "needs all other groups"; fi
+fi
 
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1} FUZZ_SEED=${FUZZ_SEED:-0} TEST_SEED=${TEST_SEED:-1}
 export SIMULATION_SEEDS=${SIMULATION_SEEDS:-1-4}
 echo "seeds: PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED FUZZ_SEED=$FUZZ_SEED TEST_SEED=$TEST_SEED SIMULATION_SEEDS=$SIMULATION_SEEDS"
+# Many tests spend most of their time waiting for a node.
+cores=$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2)
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((cores < 8 ? 2 * cores : 16))}
 
-filters=()
-if [ "${CI:-}" != true ] && [[ $("${REDIS_SERVER:-redis-server}" --version 2>&1) != *" v=7.0."* ]]; then
-  skip "tests against Redis 7.0" "Redis 7.0 is not installed (set REDIS_SERVER)"
-  filters+=(--skip against_redis::)
-fi
-if [ "${CI:-}" != true ] && [[ $("${REDIS8_SERVER:-redis-server-8.8}" --version 2>&1) != *" v=8.8."* ]]; then
-  skip "tests against Redis 8.8" "Redis 8.8 is not installed (set REDIS8_SERVER)"
-  filters+=(--skip against_redis_8::)
-fi
-if [ "${CI:-}" != true ] && [[ $("${VALKEY_SERVER:-valkey-server}" --version 2>&1) != *" v=9.1."* ]]; then
-  skip "tests against Valkey 9.1" "Valkey 9.1 is not installed (set VALKEY_SERVER)"
-  filters+=(--skip against_valkey::)
-fi
-have redis-server "loadgen against Redis" || filters+=(--skip redis::)
-have prometheus "scrape by Prometheus" || filters+=(--skip a_real_prometheus_scrapes_the_node)
+status=0
+# Fails also if the filters select no test. --workspace gives every call the same features, so nothing is compiled twice.
+run_tests() { # arguments of cargo test
+  cargo test --workspace --locked --quiet --no-fail-fast "$@" | awk '
+    /^running 0 tests|^test result: ok\. 0 passed|^$/ { next }
+    /^test result: / { ran = 1 }
+    { print; fflush() }
+    END { if (!ran) { print "error: no test ran"; exit 1 } }' || status=1
+}
 
-# Telemetry recorded by an earlier run must not count.
-rm -rf "${CARGO_TARGET_DIR:-target}/tmp/told"
-# Compilation has no time limit.
-cargo test --workspace --locked --quiet --no-run
-within 25m cargo test --workspace --locked --quiet --no-fail-fast -- ${filters[@]+"${filters[@]}"}
-if [ ${#filters[@]} = 0 ]; then
-  within 10m cargo test --workspace --locked --quiet --test told -- --ignored --show-output
-else
-  skip "coverage of the telemetry catalogue" "needs all tests to have run"
-fi
+without_root=(--skip privileged::)
+without_peers=("${without_root[@]}" --skip against_redis:: --skip against_redis_8:: --skip against_valkey::)
+without_tools=("${without_peers[@]}" --skip with_tools::)
+quick=("${without_tools[@]}" --skip slow::)
 
-skip "miss-ratio curves on public traces" "downloads 80 MB and is slow in a debug build (scripts/public-traces.sh)"
-skip "restart model for factor 5 with lagging replicas" "needs minutes (cargo test --lib factor_5_and_lagging -- --ignored)"
-skip "model check with two failures" "needs minutes and several GB (cargo test --lib nor_does_any_with_two_failures -- --ignored)"
+cargo test --workspace --locked --no-run --tests
+echo "built in $SECONDS s"
+for group in "$@"; do
+  case $group in
+    privileged) run_tests --tests -- privileged:: ;;
+    differential) run_tests --tests -- against_redis:: against_redis_8:: against_valkey:: "${without_root[@]}" ;;
+    tools) run_tests --tests -- with_tools:: "${without_peers[@]}" ;;
+    slow) run_tests --tests -- slow:: "${without_tools[@]}" ;;
+    cluster) run_tests --test '*' -- cluster:: "${quick[@]}" ;;
+    basic)
+      run_tests --lib --bins -- "${quick[@]}"
+      run_tests --test '*' -- "${quick[@]}" --skip cluster::
+      ;;
+    catalogue) run_tests --test node -- catalogue_coverage:: --ignored --show-output ;;
+  esac
+done
+[ "$status" = 0 ] || echo "error: tests failed; see above" >&2
+exit "$status"

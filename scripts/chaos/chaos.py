@@ -210,7 +210,7 @@ def options():
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--copies", type=lambda text: [int(number) for number in text.split(",")], default=[1, 2, 3])
     parser.add_argument("--fsync", type=lambda text: text.split(","), default=list(FSYNC))
-    parser.add_argument("--faults", type=lambda text: text.split(","), default=list(FAULTS))
+    parser.add_argument("--faults", type=lambda text: text.split(","), default=None)
     parser.add_argument("--fault-seconds", type=float, default=6)
     parser.add_argument("--seconds", type=float, default=3600)
     parser.add_argument("--seed", type=int, default=int(time.time()))
@@ -219,6 +219,9 @@ def options():
     parser.add_argument("--keep", default=tempfile.gettempdir())
     parser.add_argument("--apart-in", help=argparse.SUPPRESS)
     chosen = parser.parse_args()
+    if chosen.faults is None:
+        # With three nodes, `halves` is the same as `alone`.
+        chosen.faults = [name for name in FAULTS if name != "halves" or chosen.nodes > 3]
     unknown = {*chosen.faults} - {*FAULTS} | {*chosen.fsync} - {*FSYNC}
     if unknown:
         parser.error(f"unknown fault or fsync policy: {', '.join(sorted(unknown))}")

@@ -26,6 +26,9 @@ PROBE_KEYS = [f"app:{number}" for number in range(24)]
 TIMEOUT_SECONDS = 120
 UNSHARDED_STORE = "accounts"
 TRANSFERS_PER_STEP = 20
+# The feature levels that add unsharded stores and the writes of Redis 8.
+UNSHARDED_LEVEL = 3
+REDIS_8_LEVEL = 5
 REDIS_8_WRITES = pathlib.Path(__file__).resolve().parents[2] / "hypercache/tests/fixtures/redis-8-writes.txt"
 
 
@@ -42,15 +45,22 @@ def add_users_file(node: Node) -> None:
 
 
 def feature_level(node: Node) -> int:
-    """The released build does not report a level, and has level 0."""
+    """Release a467455 does not report a level, and has level 0."""
     return (node.door.ask("/api/cluster", timeout=10) or {}).get("feature_level", 0)
 
 
-def wait_for_feature_level(cluster: Cluster) -> int:
+def supported_level(binary: str, directory: pathlib.Path) -> int:
+    """The feature level of a new cluster of this build."""
+    with Cluster(binary, directory, Loopback(3), {"mode": "disabled"}, {"replication_factor": 2}) as cluster:
+        cluster.wait_until_whole(TIMEOUT_SECONDS)
+        return feature_level(cluster.nodes[0])
+
+
+def wait_for_feature_level(cluster: Cluster, wanted: int) -> int:
     deadline = time.monotonic() + TIMEOUT_SECONDS
-    while (level := min(map(feature_level, cluster.nodes))) == 0:
+    while (level := min(map(feature_level, cluster.nodes))) != wanted:
         if time.monotonic() > deadline:
-            raise CheckFailed("the feature level did not rise after the last node was upgraded")
+            raise CheckFailed(f"the feature level is {level} after the last upgrade, and not {wanted}")
         time.sleep(0.05)
     return level
 
@@ -144,6 +154,23 @@ def check_redis_8_writes_are_refused(node: Node) -> None:
     print(f"ok  {len(writes)} writes of Redis 8 are refused before the last upgrade", flush=True)
 
 
+def check_features_of_mixed_cluster(node: Node, old_level: int) -> None:
+    """The features of the release must work, and later ones must be refused."""
+    if old_level < REDIS_8_LEVEL:
+        check_redis_8_writes_are_refused(node)
+    else:
+        for lines in redis_8_lines():
+            check_accepted(node, lines)
+    if old_level < UNSHARDED_LEVEL:
+        check_unsharded_store_is_refused(node)
+
+
+def open_accounts(cluster: Cluster, transfers: Transfers) -> None:
+    create_unsharded_store(cluster.nodes[0])
+    transfers.open_accounts()
+    cluster.wait_until_whole(TIMEOUT_SECONDS)
+
+
 def check_transfers(cluster: Cluster, transfers: Transfers, step: str) -> None:
     """Runs transactions and scripts across hash slots, and audits the accounts through every node."""
     before, deadline = transfers.acknowledged.copy(), time.monotonic() + TIMEOUT_SECONDS
@@ -182,29 +209,32 @@ def upgrade(cluster: Cluster, old: str, new: str) -> None:
     cluster.wait_until_whole(TIMEOUT_SECONDS)
     with Connection(first.resp) as connection:
         connection.ask("FUNCTION", "LOAD", LIBRARY)
-    original = placement(first)
+    old_level, new_level = feature_level(first), supported_level(new, cluster.folder / "new")
     transfers = Transfers([node.resp for node in cluster.nodes], UNSHARDED_STORE, seed=1)
+    if old_level >= UNSHARDED_LEVEL:
+        open_accounts(cluster, transfers)
+        check_transfers(cluster, transfers, "unsharded store of the release")
+    original = placement(first)
     with WriteLoad([node.resp for node in cluster.nodes]) as load:
         load.wait_for(WRITES_PER_STEP)
         for node, binary in [(first, new), (second, new), (second, old), (second, new), (last, new)]:
-            if any(map(feature_level, cluster.nodes)):
+            if max(map(feature_level, cluster.nodes)) > old_level:
                 raise CheckFailed("the feature level rose before the last node was upgraded")
             if node is last:
-                check_unsharded_store_is_refused(first)
-                check_redis_8_writes_are_refused(first)
+                check_features_of_mixed_cluster(first, old_level)
             restart(cluster, node, binary, load)
             check(cluster, node, load, f"{node.name} {'upgraded' if binary == new else 'rolled back'}")
-        level = wait_for_feature_level(cluster)
+        level = wait_for_feature_level(cluster, new_level)
         load.wait_for(WRITES_PER_STEP)
         check(cluster, first, load, f"feature level {level}")
         if (current := placement(first)) != original:
             raise CheckFailed(f"the placement changed from {original} to {current}")
         print(f"ok  all {len(original)} partitions have kept their replicas", flush=True)
-        check_accepted(first, redis_8_lines()[1])
-        create_unsharded_store(first)
-        transfers.open_accounts()
-        cluster.wait_until_whole(TIMEOUT_SECONDS)
-        check_transfers(cluster, transfers, "new unsharded store")
+        if old_level < REDIS_8_LEVEL:
+            check_accepted(first, redis_8_lines()[1])
+        if old_level < UNSHARDED_LEVEL:
+            open_accounts(cluster, transfers)
+        check_transfers(cluster, transfers, "unsharded store after the upgrade")
         for node in cluster.nodes:
             node.process.kill()
     for node in cluster.nodes:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests lint.sh and checks.sh in a scratch repository: each linter can fail, nothing is retried, and skipped checks are listed.
+# Tests lint.sh, checks.sh and test.sh in a scratch repository: each linter can fail, nothing is retried, and skipped checks are listed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -12,10 +12,11 @@ esac
 # The scratch repository reuses the installed linters.
 CARGO_TARGET_DIR=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
 export CARGO_TARGET_DIR
-unset CHECKS_LOG CI
+unset CHECKS_LOG CI CI_SKIP_SMOKE SUITE_JOBS
 source scripts/lib/own-processes.sh
 own_folder checks-test
-cp --parents --recursive ruff.toml mypy.ini scripts/{lint,lint.sh,ci/checks.sh,ci/install-libraries.sh} "$folder"
+cp --parents --recursive Cargo.toml ruff.toml mypy.ini scripts/{lint,lint.sh,test.sh,rust-tests.sh,lib/toolchain.sh} \
+  scripts/ci/{checks,install-libraries,requirements,run-suites,suites}.sh "$folder"
 cd "$folder"
 git init --quiet
 
@@ -66,3 +67,27 @@ expect "a failed step fails the run" 3 '*FAILED*' \
   checks 'in_background a 10m flock held sh -c "touch started; sleep 600"; until [ -e started ]; do sleep 0.05; done; exit 3'
 expect "a failed step stops the background checks" 0 '' flock --wait 60 held true
 expect "a missing program fails CI" 1 '*is not installed*FAILED*' checks 'CI=true; have no-such-program a || true'
+expect "a skipped check fails CI" 1 '*- a: b*FAILED*' checks 'CI=true; skip a b'
+
+cat >>scripts/ci/suites.sh <<'SUITES'
+each_suite() {
+  $1 passes 2 shared 1m '' '' 'echo first ran'
+  $1 fails 3 shared 1m '' '' 'false; true'
+  $1 skips 3 shared 1m '' '' 'echo skipped: a: b'
+  $1 lacks 3 shared 1m 'no-such-program' '' true
+  $1 last 2 alone 1m '' '' 'echo last ran'
+}
+SUITES
+expect "ci selects tier 2" 0 '*first ran*started at*: last*last ran*PASSED*' scripts/test.sh --full ci
+expect "a failed suite fails the run, and the others still run" 1 '*last ran*fails failed*FAILED*' scripts/test.sh --full fails last
+expect "a suite that skips a check fails the run" 1 '*did not run*' scripts/test.sh --full skips
+expect "a missing program is named before any suite runs" 1 'lacks needs no-such-program*nothing was run*' scripts/test.sh --full
+expect "an unknown suite is an error" 2 '*no suite other*' scripts/test.sh --full passes other
+
+mkdir bin
+for program in bash dirname sed cut awk; do ln --symbolic "$(type -P "$program")" bin; done
+expect "each missing prerequisite is named" 1 '*Rust is not installed*rustup*C compiler*make is not installed*apt install*' \
+  env -u CC PATH="$PWD/bin" scripts/test.sh
+printf '#!/bin/sh\necho "test result: ok. 0 passed"\n' >bin/cargo
+chmod +x bin/cargo
+expect "a group without tests fails" 1 '*no test ran*' env PATH="$PWD/bin" scripts/rust-tests.sh slow

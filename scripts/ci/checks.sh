@@ -2,7 +2,7 @@
 # To be sourced: time limits for checks, and one list of the checks that were skipped.
 #
 # A program reports a skipped check by printing a line that starts with "skipped: ". The outermost script that has called
-# list_skips_at_exit repeats those lines when it exits.
+# list_skips_at_exit repeats those lines when it exits. In CI (CI=true) it then fails.
 
 # Prints the duration of the previous step, and starts the next.
 step_name='' step_start=0
@@ -50,32 +50,49 @@ in_background() { # name, time limit, command ...
   # shellcheck disable=SC2016 # the inner shell expands it
   timeout --kill-after=30s "$2" bash -c '"${@:2}"; code=$?; echo "took $SECONDS s: $1 (in the background)"; exit "$code"' \
     - "$1" "${@:3}" </dev/null >"$log" 2>&1 &
-  background_pids+=($!) background_names+=("$1") background_logs+=("$log")
+  background_pids[${#background_names[@]}]=$!
+  background_names+=("$1") background_logs+=("$log")
+}
+
+# Prints the output of a background check that has ended, and records its result.
+background_status=0 background_results='' background_failures=''
+finish_background() { # index
+  local name=${background_names[$1]} log=${background_logs[$1]} code=0 result
+  wait "${background_pids[$1]}" || code=$?
+  unset "background_pids[$1]"
+  printf '\n== %s (ended at %s s)\n' "$name" "$SECONDS"
+  cat "$log"
+  case $code in
+    0) result="passed in $(sed -n '$s/.*took \([0-9]* s\).*/\1/p' "$log")" ;;
+    124) result="did not finish within its time limit" ;;
+    *) result="failed with status $code" ;;
+  esac
+  background_results+=$'\n'"$name $result"
+  if [ "$code" != 0 ]; then
+    background_status=$code
+    background_failures+=$'\n'"== $name failed; its failures and its last lines"$'\n'
+    background_failures+=$({ grep -a -m 10 -A 1 -E '^FAIL|panicked at' "$log" || true; tail -n 10 "$log"; } | cut -c 1-300)
+  fi
+  rm -f "$log"
+}
+
+# Waits until no more than this many background checks are running.
+await_at_most() { # count
+  local index
+  while [ ${#background_pids[@]} -gt "$1" ]; do
+    sleep 0.2
+    for index in "${!background_pids[@]}"; do
+      kill -0 "${background_pids[index]}" 2>/dev/null || finish_background "$index"
+    done
+  done
 }
 
 # Waits for all background checks, and fails if any has failed.
 await_background() {
-  local index code excerpt status=0 failures=''
-  for index in "${!background_pids[@]}"; do
-    step "waiting for: ${background_names[index]}"
-    code=0
-    wait "${background_pids[index]}" || code=$?
-    unset 'background_pids[index]'
-    cat "${background_logs[index]}"
-    excerpt=$({ grep --text --max-count 10 '^FAIL' "${background_logs[index]}" || true; tail --lines 10 "${background_logs[index]}"; } | cut -c 1-300)
-    rm -f "${background_logs[index]}"
-    case $code in
-      0) continue ;;
-      124) echo "error: ${background_names[index]} did not finish within its time limit" >&2 ;;
-      *) echo "error: ${background_names[index]} failed with status $code" >&2 ;;
-    esac
-    status=$code
-    failures+=$'\n'"== ${background_names[index]} failed; its FAIL lines and its last lines"$'\n'$excerpt
-  done
+  await_at_most 0
   # Repeat the failures at the end, so that they survive the truncation of a long log.
-  [ -z "$failures" ] || printf '%s\n' "$failures"
-  background_names=() background_logs=()
-  return "$status"
+  printf '%s\n' "$background_failures" "$background_results"
+  return "$background_status"
 }
 
 # shellcheck disable=SC2317 # the trap calls it
@@ -115,10 +132,13 @@ list_skips() {
   skipped=$(sed -n 's/^skipped: /- /p' "$CHECKS_LOG" | awk '!seen[$0]++')
   # After a failure the list is incomplete, and would push the cause out of sight.
   if [ "$code" = 0 ] || [ -z "$skipped" ]; then echo "${skipped:-none}"; else echo "$(wc --lines <<<"$skipped"), listed above"; fi
-  if [ "$code" = 0 ]; then
+  if [ "$code" = 0 ] && [ -n "$skipped" ] && [ "${CI:-}" = true ]; then
+    code=1
+    print_and_flush "FAILED after $SECONDS s, because these checks did not run"
+  elif [ "$code" = 0 ]; then
     print_and_flush "PASSED in $SECONDS s"
   else
-    print_and_flush "FAILED with status $code after $SECONDS s; later checks did not run"
+    print_and_flush "FAILED with status $code after $SECONDS s"
   fi
   rm -f "$CHECKS_LOG"
   exit "$code"

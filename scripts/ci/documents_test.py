@@ -9,7 +9,7 @@ how it is run:
   <!-- test: with COMMAND -->       first start this server, which the page assumes
   <!-- test: before, COMMAND -->    first run this command, which the page assumes
   <!-- test: stopped -->            first stop the server
-  <!-- test: left out, REASON -->   do not run the block, and report it as skipped
+  <!-- test: left out, REASON -->   do not run the block, and print the reason
 
 The pages run in their own network and PID namespaces, so their ports are free and no process
 outlives them. The existing debug build stands in for the release build.
@@ -159,7 +159,7 @@ def follow(page, folder, environment):
         if block.kind != "sh":
             printed = None
         elif any(mark.startswith("left out, ") for mark in block.marks):
-            print(f"skipped: commands at {page}:{block.line}: {block.marks[0].removeprefix('left out, ')}")
+            print(f"left out: commands at {page}:{block.line}: {block.marks[0].removeprefix('left out, ')}")
             printed = None
         else:
             printed, succeeded = shell.do(block)

@@ -1,33 +1,25 @@
 #!/usr/bin/env bash
-# The checks of scripts/test.sh that start no node and do not depend on timing, so that they can run in the background.
+# The checks that compile nothing and start no node.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 case ${1:-} in
   "") ;;
-  --help | -h) echo "Usage: static-checks.sh    Checks rustdoc, dependencies, lints and configuration files."; exit 0 ;;
+  --help | -h) echo "Usage: static-checks.sh    Checks dependencies, lints and configuration files."; exit 0 ;;
   *) echo "static-checks.sh: unknown argument $1 (see --help)" >&2; exit 2 ;;
 esac
 source scripts/ci/checks.sh
 list_skips_at_exit
 
-step "rustdoc"
-RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --locked --quiet
-
-step "recipes for contributors"
-if have python3 "recipes for contributors"; then
-  python3 scripts/ci/recipes_test.py
+step "paths of the scripts"
+if have python3 "paths of the scripts"; then
+  python3 scripts/ci/layout_test.py
 fi
 
-step "dependencies: licences, bans, sources and advisories"
+step "dependencies: licences, bans and sources"
 if have cargo-deny "dependencies"; then
   # Duplicate versions are warnings only, and their report is long.
   cargo deny --locked check --allow duplicate licenses bans sources
-  if timeout 2m cargo deny fetch db >/dev/null 2>&1; then
-    cargo deny --locked check advisories
-  else
-    skip "security advisories of dependencies" "the RustSec database cannot be fetched"
-  fi
 fi
 
 step "shell, Python and JavaScript lints"
@@ -35,21 +27,24 @@ if have shellcheck "shell lints"; then
   git ls-files '*.sh' '.ci/run' | xargs shellcheck --external-sources
 fi
 scripts/lint.sh
+if have actionlint "workflows"; then
+  actionlint
+fi
 if have python3 "tests of the linters" && have npm "tests of the linters"; then
   scripts/ci/checks-test.sh
 fi
 
 step "dashboards, alert rules and component configuration"
 if have python3 "tests of the Python scripts"; then
-  python3 scripts/check_dashboards_test.py
-  python3 scripts/check_log_fields_test.py
-  python3 scripts/redis_suite_report_test.py
+  python3 scripts/ci/check_dashboards_test.py
+  python3 scripts/ci/check_log_fields_test.py
+  python3 scripts/ci/redis_suite_report_test.py
 fi
 if have python3 "tests of the transfer workload" && have redis-server "tests of the transfer workload"; then
   python3 scripts/chaos/transfers_test.py
 fi
 if have python3 "dashboard types" && have npm "dashboard types"; then
-  within 10m python3 scripts/dashboard_types_test.py
+  within 10m python3 scripts/ci/dashboard_types_test.py
 fi
 if have promtool "Prometheus rules"; then
   promtool check config --syntax-only prometheus/prometheus.yml

@@ -17,7 +17,7 @@ FSYNC_OF_REDIS = {"always": "always", "periodic": "everysec", "never": "no"}
 
 
 # Below those that Linux gives to who asks for any: a port stays free until the server that it is for has started.
-PORTS = range(10_000, 32_000)
+PORTS = range(10_000, 22_000)
 given = set()
 
 

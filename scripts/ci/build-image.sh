@@ -1,0 +1,16 @@
+#!/usr/bin/env bash
+# Builds the image and copies its programs out, so that one release build serves all suites.
+set -euo pipefail
+case ${1:---help} in
+  --help | -h) echo "Usage: build-image.sh DIRECTORY    Builds hypercache:local, and copies its programs to DIRECTORY."; exit 0 ;;
+esac
+directory=$(realpath --canonicalize-missing "$1")
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+
+BUILD_COMMIT=${BUILD_COMMIT:-$(git rev-parse --short HEAD 2>/dev/null || true)} docker compose build --quiet node-1
+container=$(docker create hypercache:local)
+trap 'docker rm "$container" >/dev/null' EXIT
+mkdir -p "$directory"
+for program in hypercache loadgen; do
+  docker cp --quiet "$container:/usr/local/bin/$program" "$directory/$program"
+done

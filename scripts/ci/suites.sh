@@ -1,0 +1,143 @@
+# shellcheck shell=bash
+# To be sourced: the suites of `scripts/test.sh --full`, in the order in which they start.
+#
+# Tier 1 is scripts/test.sh, tier 2 is what .ci/run adds, and tier 3 runs only with --full. A "shared" suite runs beside
+# others. One that is "alone" compares times or rates, or needs the whole machine. requirements.sh defines the needs.
+
+# shellcheck source=scripts/ci/requirements.sh
+source "$(dirname "${BASH_SOURCE[0]}")/requirements.sh"
+
+# The suites whose nodes record telemetry for the "catalogue" suite.
+# shellcheck disable=SC2034 # the callers use it
+RUST_SUITES='basic cluster differential tools privileged slow'
+
+# Calls a function for each suite, with: name, tier, mode, time limit, needs, description, command.
+each_suite() {
+  local runtimes='python3 venv node npm go javac mvn'
+  $1 basic 1 shared 45m '' \
+    'Unit, property, simulation and released-data tests; a node and a cluster' \
+    'env -u BINARY scripts/rust-tests.sh basic'
+  $1 chaos 2 shared 20m 'release root python3 ip mkfs.ext4' \
+    'Each cluster fault once, and six restarts of a whole cluster' \
+    'scripts/chaos.sh --smoke --seed=1'
+  $1 cluster 2 shared 30m 'release' \
+    'Failover, recovery, migration and routing' \
+    'scripts/rust-tests.sh cluster'
+  $1 differential 2 shared 30m 'release redis-7.0 redis-8.8 valkey-9.1 redis-cli python3' \
+    'Replies, files and replication against Redis and Valkey' \
+    'scripts/rust-tests.sh differential'
+  $1 tools 2 shared 30m 'release redis-7.0 redis-cli curl openssl python3 prometheus promtool' \
+    'Rust tests that use other programs' \
+    'scripts/rust-tests.sh tools'
+  $1 privileged 2 shared 30m 'release root' \
+    'Rust tests that need root' \
+    'scripts/rust-tests.sh privileged'
+  $1 slow 2 shared 30m 'release' \
+    'Rust tests that are too slow for tier 1' \
+    'scripts/rust-tests.sh slow'
+  $1 rust-lint 2 shared 30m '' \
+    'rustfmt, clippy and rustdoc' \
+    'nice scripts/ci/rust-lint.sh'
+  $1 clients 2 shared 30m "release $runtimes sidekiq chromium redis-7.0 redis-cli curl openssl" \
+    'Client libraries, applications and the console' \
+    'scripts/compat.sh'
+  $1 lint 2 shared 20m 'git python3 venv node npm shellcheck cargo-deny promtool amtool compose actionlint redis-7.0' \
+    'Licences; scripts, workflows, dashboards, alert rules and compose files' \
+    'nice scripts/ci/static-checks.sh'
+  $1 upgrade 2 shared 30m 'release git python3' \
+    'A rolling upgrade from the last release' \
+    'scripts/rolling-upgrade.sh'
+  $1 persistence-faults 2 shared 10m 'release root python3' \
+    'Crashes and a full disk in each persistence mode' \
+    'scripts/persistence-faults.sh --rounds 10 --seed 1'
+  $1 documents 2 shared 20m 'release root git python3 ip jq curl redis-cli redis-7.0' \
+    'The commands in the documentation' \
+    'python3 scripts/ci/documents_test.py'
+  # shellcheck disable=SC2016 # the suite's shell expands it
+  $1 instructions 2 shared 20m 'release python3 valgrind' \
+    'Instruction budgets per command' \
+    'python3 scripts/bench/instruction_counts.py --node "$BINARY" --keys 20000 --requests 20000 --check'
+  $1 operations 3 shared 15m 'release root python3 ip curl redis-cli' \
+    'The start, backup, restore and clean scripts' \
+    'python3 scripts/ci/operations_test.py'
+  $1 examples 3 shared 20m "release $runtimes curl" \
+    'The example programs' \
+    'scripts/examples.sh'
+  $1 diagnose 3 shared 15m 'release python3' \
+    'DIAGNOSE against planted incidents' \
+    'scripts/diagnose-drill.sh'
+  $1 deploy 3 shared 20m 'release root python3 venv ip dpkg-deb systemd-analyze' \
+    'The Kubernetes manifests and the Debian package' \
+    'scripts/deploy-test.sh'
+  # shellcheck disable=SC2016 # the suite's shell expands it
+  $1 redis-suite 3 shared 30m 'release python3 tclsh redis-cli apt-get' \
+    "The fast files of Redis 8.0's test suite, on a node and a cluster" \
+    'REDIS_SOURCE=${REDIS_SOURCE:-$(.ci/fetch-redis-source.sh)}; export REDIS_SOURCE
+     scripts/redis-suite.sh unit/{bitfield,bitops,geo,keyspace,pubsub,scan,sort} unit/type/{hash,incr,list,list-2,set,stream,string,zset}
+     scripts/redis-suite.sh --cluster unit/{keyspace,multi,pubsub,tracking}'
+  $1 upgrade-first 3 shared 30m 'release git python3' \
+    'A rolling upgrade from the first release' \
+    'scripts/rolling-upgrade.sh --from a467455'
+  $1 models 3 shared 120m '' \
+    'The large model checks of the leadership rules' \
+    'cargo test --workspace --locked --quiet --lib -- --ignored metadata::model:: metadata::restarts::'
+  $1 public-traces 3 shared 60m 'pip' \
+    'Miss-ratio curves on public traces; downloads 80 MB' \
+    'scripts/public-traces.sh'
+  $1 advisories 3 shared 10m 'cargo-deny git' \
+    'Security advisories of dependencies; downloads the RustSec database' \
+    'cargo deny --locked check advisories'
+  $1 catalogue 2 alone 10m '' \
+    'The nodes of the Rust tests emit every event, metric and operation' \
+    'scripts/rust-tests.sh catalogue'
+  $1 telemetry 2 alone 15m 'release python3 venv prometheus' \
+    "Metrics, logs and spans against a client's own measurements" \
+    'scripts/telemetry-test.sh'
+  # shellcheck disable=SC2016 # the suite's shell expands it
+  $1 compose 2 alone 20m 'image compose python3 redis-cli curl openssl' \
+    'Three nodes and Prometheus in Docker, with load, backup and restore' \
+    'SMOKE_BUILD=false SMOKE_RATE=${SMOKE_RATE:-1000} SMOKE_DURATION=${SMOKE_DURATION:-20s} scripts/smoke-compose.sh'
+  $1 alerts 3 alone 20m 'release python3 prometheus javac mvn' \
+    'Dashboards and alerts against injected faults' \
+    'scripts/alert-drill.sh'
+  $1 hit-ratio 3 alone 20m 'release python3 redis-7.0 valkey-9.1' \
+    'Hit ratios against Redis' \
+    'scripts/hit-ratio.sh --smoke'
+  $1 memory 3 alone 20m 'release root python3' \
+    'Full nodes in memory cgroups' \
+    'scripts/memory-drill.sh --smoke --seed 1'
+  $1 kubernetes 3 alone 20m 'image root micromamba apt-get ip' \
+    'Restarts, evictions and scaling in a real Kubernetes' \
+    '.ci/kubernetes.sh'
+  $1 demo 3 alone 15m 'release python3 venv prometheus' \
+    'The dashboard load meets both SLOs' \
+    'scripts/telemetry-test.sh --demo'
+  $1 soak 3 alone 30m 'release python3' \
+    'Ten minutes of load and faults, checked for leaks' \
+    'scripts/soak.sh --release --seed=1'
+  $1 redis-suite-all 3 alone 120m 'release python3 tclsh redis-cli curl' \
+    "All applicable files of Redis 8.6's test suite; downloads it unless REDIS_SOURCE is set" \
+    'scripts/redis-suite.sh'
+}
+
+# Prints a line for each unmet need of a suite.
+missing_for() { # suite
+  local wanted=$1
+  each_suite print_missing
+}
+print_missing() {
+  local need
+  [ "$1" = "$wanted" ] || return 0
+  for need in $5; do
+    is_available "$need" || echo "$1 needs $(how_to_get "$need")"
+  done
+}
+
+# Makes the Rust tests record their nodes' telemetry. What an earlier run recorded must not count.
+record_emitted_telemetry() {
+  local directory=${CARGO_TARGET_DIR:-target}/tmp/emitted-telemetry
+  rm -rf "$directory"
+  mkdir -p "$directory"
+  EMITTED_TELEMETRY_DIR=$(cd "$directory" && pwd)
+  export EMITTED_TELEMETRY_DIR
+}
