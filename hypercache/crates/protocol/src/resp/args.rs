@@ -2,7 +2,7 @@
 
 use std::ops::Index;
 
-/// Where one argument lies in its buffer, in bytes.
+/// The byte range of one argument in its buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Span {
     start: u32,
@@ -10,7 +10,8 @@ pub struct Span {
 }
 
 impl Span {
-    /// A span of `len` bytes from `start`. Buffers of 4 GiB and more do not occur: the query buffer limit is lower.
+    /// A span of `len` bytes from `start`. Buffers of 4 GiB and more do not occur: the query buffer limit is
+    /// lower.
     #[inline]
     pub fn new(start: usize, len: usize) -> Self {
         let narrow = |n: usize| u32::try_from(n).expect("the query buffer limit keeps commands under 4 GiB");
@@ -31,23 +32,23 @@ pub struct Args<'a> {
 }
 
 impl<'a> Args<'a> {
-    /// Arguments that lie at `spans` in `data`.
+    /// Creates a view of the arguments at `spans` in `data`.
     pub fn new(data: &'a [u8], spans: &'a [Span]) -> Self {
         Self { data, spans }
     }
 
-    /// How many there are, the name among them.
+    /// The number of arguments, including the command name.
     pub fn len(&self) -> usize {
         self.spans.len()
     }
 
-    /// Whether there is nothing, not even a name.
+    /// Whether there are no arguments, not even a command name.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.spans.is_empty()
     }
 
-    /// The argument at `index`, if there are so many.
+    /// The argument at `index`, or `None` if out of range.
     #[inline]
     pub fn get(&self, index: usize) -> Option<&'a [u8]> {
         self.spans.get(index).map(|span| span.of(self.data))
@@ -59,7 +60,7 @@ impl<'a> Args<'a> {
         Args { data: self.data, spans: self.spans.get(index..).unwrap_or_default() }
     }
 
-    /// The first `count` arguments, or all where there are fewer.
+    /// The first `count` arguments, or all of them if there are fewer.
     #[inline]
     pub fn first(&self, count: usize) -> Args<'a> {
         Args { data: self.data, spans: &self.spans[..count.min(self.spans.len())] }
@@ -78,8 +79,8 @@ impl<'a> Args<'a> {
         self.spans.iter().map(|span| span.len as usize).sum()
     }
 
-    /// Bytes from the first argument's beginning to the last one's end, what the protocol puts in between included. Takes
-    /// the same time however many there are.
+    /// The number of bytes from the start of the first argument to the end of the last, including protocol
+    /// framing. Runs in constant time.
     #[inline]
     pub fn extent(&self) -> usize {
         match (self.spans.first(), self.spans.last()) {
@@ -90,7 +91,7 @@ impl<'a> Args<'a> {
         }
     }
 
-    /// A copy that lives on its own.
+    /// Returns an owned copy.
     pub fn to_owned(&self) -> OwnedArgs {
         let (data, spans) = (Vec::with_capacity(self.bytes()), Vec::with_capacity(self.len()));
         let mut owned = OwnedArgs { data, spans };
@@ -141,13 +142,13 @@ impl OwnedArgs {
         self.data.extend_from_slice(part);
     }
 
-    /// Appends others.
+    /// Appends all of `args`.
     #[inline]
     pub fn extend(&mut self, args: Args<'_>) {
         args.iter().for_each(|part| self.push(part));
     }
 
-    /// Empties it and keeps the memory.
+    /// Removes all arguments and retains the capacity.
     #[inline]
     pub fn clear(&mut self) {
         self.data.clear();

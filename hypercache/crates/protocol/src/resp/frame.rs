@@ -1,4 +1,4 @@
-//! The RESP2 and RESP3 value model, for replies and for whatever speaks RESP as a client.
+//! The RESP2 and RESP3 value model, used for replies and by RESP clients.
 //!
 //! Requests on a node's hot path do not pass through here: they are parsed in place.
 
@@ -21,7 +21,7 @@ use token::token;
 
 /// One RESP value.
 ///
-/// Attributes are read and dropped: nothing here acts on them, and the value they precede is what counts.
+/// Attributes are parsed and discarded, because callers only use the value that follows them.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Frame {
     /// A short status such as `OK`; holds no line break.
@@ -30,7 +30,7 @@ pub enum Frame {
     Error(Bytes),
     /// A signed 64-bit number.
     Integer(i64),
-    /// Bytes of any content.
+    /// A binary-safe string.
     Bulk(Bytes),
     /// No value: RESP3's null, RESP2's null bulk and null array.
     Null,
@@ -38,33 +38,33 @@ pub enum Frame {
     Array(Vec<Frame>),
     /// Pairs of key and value, in the order sent.
     Map(Vec<(Frame, Frame)>),
-    /// Values without order or repetition; the sender vouches for the latter.
+    /// Unordered values. The sender is responsible for their uniqueness.
     Set(Vec<Frame>),
-    /// A floating-point number, infinities and NaN among them.
+    /// A floating-point number, including infinities and NaN.
     Double(f64),
-    /// Truth.
+    /// A boolean.
     Boolean(bool),
     /// A number of any length: an optional sign and decimal digits.
     BigNumber(Bytes),
-    /// Text with a hint at how to show it.
+    /// Text with a format hint.
     Verbatim {
         /// Three bytes: `txt`, `mkd`.
         format: [u8; 3],
         /// The text itself.
         text: Bytes,
     },
-    /// An error that may hold any bytes.
+    /// A binary-safe error.
     BulkError(Bytes),
-    /// Values the server sends unasked.
+    /// An out-of-band message from the server.
     Push(Vec<Frame>),
 }
 
-/// What a peer may send before it is cut off.
+/// Limits on the frames that a peer may send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FrameLimits {
-    /// Most aggregates inside each other; 0 allows no aggregate at all.
+    /// Maximum nesting depth of aggregates; 0 allows no aggregates.
     pub depth: u8,
-    /// Most values in one frame, at all depths together.
+    /// Maximum number of values in one frame, including nested values.
     pub elements: usize,
     /// Longest bulk string, bulk error or verbatim string, in bytes.
     pub bulk_bytes: usize,
@@ -78,13 +78,13 @@ impl Default for FrameLimits {
     }
 }
 
-/// Why bytes are not a frame; the stream cannot be followed any further.
+/// A frame decoding error. The rest of the stream cannot be parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// No RESP value starts with this byte.
     #[error("unknown value type byte 0x{0:02x}")]
     UnknownType(u8),
-    /// The bytes break the rules of their own type.
+    /// The bytes are not valid for their type.
     #[error("malformed {0}")]
     Malformed(&'static str),
     /// Aggregates nested deeper than [`FrameLimits::depth`].
@@ -101,12 +101,14 @@ pub enum FrameError {
     LineTooLong(usize),
 }
 
-/// Reads the frame at the start of `buffer` and says how many bytes it took; `None` asks for more bytes.
+/// Decodes the frame at the start of `buffer`. Returns the frame and its encoded length, or `None` if it is
+/// incomplete.
 ///
-/// A frame is built only once all of it has arrived, so a length that is announced but never sent costs nothing.
+/// A frame is built only once all of it has arrived, so a length that is announced but never sent costs
+/// nothing.
 ///
 /// # Errors
-/// When the bytes are not RESP or go beyond `limits`.
+/// The input is not valid RESP or exceeds `limits`.
 pub fn decode(buffer: &[u8], limits: &FrameLimits) -> Result<Option<(Frame, usize)>, FrameError> {
     let Some((end, _)) = skip(buffer, limits)? else { return Ok(None) };
     let mut position = 0;
@@ -114,7 +116,7 @@ pub fn decode(buffer: &[u8], limits: &FrameLimits) -> Result<Option<(Frame, usiz
     Ok(frame.map(|frame| (frame, position)))
 }
 
-/// Builds the frame at `position`; recursion is bounded because `skip` has measured the depth before.
+/// Builds the frame at `position`. Recursion is bounded because `skip` has already checked the depth.
 fn build(buffer: &[u8], position: &mut usize, limits: &FrameLimits) -> Result<Option<Frame>, FrameError> {
     loop {
         let Some(token) = token(buffer, position, limits)? else { return Ok(None) };

@@ -1,7 +1,7 @@
-//! RESP, the protocol of Redis: requests in, replies out.
+//! Request parsing and reply encoding for RESP, the Redis protocol.
 //!
-//! Pure: bytes in memory only, no sockets. Protocol versions 2 and 3 as <https://redis.io/docs/latest/develop/reference/protocol-spec/>
-//! describes them.
+//! This module does no I/O. It implements RESP2 and RESP3 as specified in
+//! <https://redis.io/docs/latest/develop/reference/protocol-spec/>.
 
 pub mod args;
 pub mod frame;
@@ -18,7 +18,7 @@ pub use reply::double_text;
 /// Which version of the protocol a client speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Protocol {
-    /// RESP2, what every connection starts with.
+    /// RESP2, the default for new connections.
     #[default]
     Resp2,
     /// RESP3, after `HELLO 3`.
@@ -26,7 +26,7 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// The number that `HELLO` speaks of.
+    /// The version number used by `HELLO`.
     pub fn number(self) -> i64 {
         match self {
             Self::Resp2 => 2,

@@ -1,6 +1,7 @@
-//! Arguments as people read them.
+//! Quotes arguments for display.
 
-/// Appends bytes between quotation marks as Redis and `redis-cli` show them: visible ASCII as it is, the rest as escapes.
+/// Appends `bytes` in double quotes, as Redis and `redis-cli` do. Bytes other than printable ASCII are
+/// escaped.
 pub fn quote(bytes: &[u8], text: &mut String) {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     text.push('"');
@@ -31,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_can_pass_for_the_end_of_an_argument_or_of_a_line() {
+    fn escapes_quotes_line_breaks_and_binary_bytes() {
         let mut text = String::from("SET ");
         quote(b"a\"\\b\r\n\t\x07\x08\x00\xff~ ", &mut text);
         assert_eq!(text, r#"SET "a\"\\b\r\n\t\a\b\x00\xff~ ""#);

@@ -1,7 +1,7 @@
-//! Writes replies in the protocol version of the client they are for.
+//! Encodes replies in the client's protocol version.
 //!
-//! Handlers write here and know nothing of the version: where RESP2 lacks a type, the writer sends what Redis sends in
-//! its place.
+//! Command handlers do not need to know the version. For a type that RESP2 lacks, the writer uses the same
+//! fallback as Redis.
 
 mod memory;
 
@@ -12,11 +12,11 @@ use crate::resp::Protocol;
 use crate::resp::written::Written;
 use crate::string::StrRef;
 
-/// Bytes that a reply may have before another string of bytes is written to it. A short request can ask for the same long
-/// string a million times, or for any one of them at random: what has grown to this size is no reply any more.
+/// The reply size at which further bulk strings are dropped. Without a limit, a short request could produce a
+/// huge reply by selecting a long string a million times, by name or at random.
 pub const BYTES_MAX: usize = 1 << 30;
 
-/// A growing reply.
+/// A buffer that replies are encoded into.
 #[derive(Debug)]
 pub struct ReplyWriter {
     written: Written,
@@ -53,52 +53,53 @@ impl ReplyWriter {
         }
     }
 
-    /// An empty reply that does not copy long strings, for whoever can send them from where they are.
+    /// Creates a writer that shares long strings instead of copying them, for callers that can send them in
+    /// place.
     pub fn sharing(protocol: Protocol) -> Self {
         Self { shares: true, ..Self::new(protocol) }
     }
 
-    /// Lets it grow to fewer bytes than `BYTES_MAX`.
+    /// Sets the size limit, capped at `BYTES_MAX`.
     pub fn limit(&mut self, bytes_max: usize) {
         self.bytes_max = bytes_max.min(BYTES_MAX);
     }
 
-    /// Whether it has grown too long for more.
+    /// Whether the reply has reached its size limit.
     #[inline]
     pub fn is_full(&self) -> bool {
         self.len() >= self.bytes_max
     }
 
-    /// Whether something was not written because the reply had grown too long; asks once. What is there is not whole then,
-    /// and has to be taken back.
+    /// Returns whether output was dropped, and resets the flag. If so, the reply is incomplete and the caller
+    /// must discard it.
     #[inline]
     pub fn take_cut(&mut self) -> bool {
         self.cut.take().is_some()
     }
 
-    /// The version that is written.
+    /// The current protocol version.
     pub fn protocol(&self) -> Protocol {
         self.protocol
     }
 
-    /// Writes in another version from here on.
+    /// Sets the protocol version for subsequent output.
     pub fn set_protocol(&mut self, protocol: Protocol) {
         self.protocol = protocol;
     }
 
-    /// Writes what was written elsewhere for the same client.
+    /// Appends bytes that are already encoded for the same client.
     #[inline]
     pub fn raw(&mut self, bytes: &[u8]) {
         self.written.own.extend_from_slice(bytes);
     }
 
-    /// What is written so far, if it was not made to share long strings.
+    /// The output so far. Panics if it contains shared strings.
     #[inline]
     pub fn bytes(&self) -> &[u8] {
         self.written.plain().expect("who lets long strings be shared asks for them, too")
     }
 
-    /// What is written so far, with the long strings that are shared.
+    /// The output so far, including shared strings.
     pub fn written(&self) -> &Written {
         &self.written
     }
@@ -115,13 +116,13 @@ impl ReplyWriter {
         self.written.is_empty()
     }
 
-    /// Takes back what was written after `mark`.
+    /// Discards the output after `mark`.
     #[inline]
     pub fn truncate(&mut self, mark: usize) {
         self.written.truncate(mark);
     }
 
-    /// Empties the writer; memory beyond `kept_bytes` is given back.
+    /// Empties the writer and frees any capacity above `kept_bytes`.
     #[inline]
     pub fn clear(&mut self, kept_bytes: usize) {
         self.written.clear(kept_bytes);
@@ -130,13 +131,13 @@ impl ReplyWriter {
         }
     }
 
-    /// Takes what is written, if it was not made to share long strings.
+    /// Takes the output. The writer must not have been created with `sharing`.
     pub fn take(&mut self) -> Vec<u8> {
         debug_assert!(!self.shares, "who lets long strings be shared asks for them, too");
         std::mem::take(&mut self.written.own)
     }
 
-    /// Appends a reply that was written apart, to tell its length before it.
+    /// Appends a reply that was built separately so that its length could be written first.
     pub fn append(&mut self, other: &Self) {
         debug_assert_eq!(self.protocol, other.protocol, "both are for the same client");
         self.cut = self.cut.or(other.cut);
@@ -151,20 +152,20 @@ impl ReplyWriter {
         self.written.own.extend_from_slice(b"+OK\r\n");
     }
 
-    /// A simple string. The text must have no line break; the program's own words only.
+    /// A simple string. The text must not contain line breaks, so never pass client input.
     pub fn simple(&mut self, text: &str) {
         debug_assert!(!text.contains(['\r', '\n']), "a simple string is one line");
         self.line(b'+', text.as_bytes());
     }
 
-    /// A simple string of any one line.
+    /// A simple string of arbitrary bytes without line breaks.
     pub fn status(&mut self, line: &[u8]) {
         debug_assert!(memchr::memchr2(b'\r', b'\n', line).is_none(), "a simple string is one line");
         self.line(b'+', line);
     }
 
-    /// An error: prefix (`ERR`, `WRONGTYPE`, …) and text. Line breaks, which would break the protocol, become spaces.
-    /// Without a prefix the text stands alone: scripts make up prefixes of their own.
+    /// An error, with an error code (`ERR`, `WRONGTYPE`, …) and a message. Line breaks would break the
+    /// protocol and become spaces. `prefix` may be empty, because scripts supply their own error codes.
     pub fn error(&mut self, prefix: &str, text: &str) {
         let on_one_line = |byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { byte };
         self.written.own.push(b'-');
@@ -187,7 +188,7 @@ impl ReplyWriter {
         self.integer(i64::try_from(number).unwrap_or(i64::MAX));
     }
 
-    /// A string that a key holds, as a bulk string.
+    /// A stored string value, as a bulk string.
     pub fn string(&mut self, string: StrRef<'_>) {
         match string {
             StrRef::Int(number) => self.bulk_integer(number),
@@ -201,7 +202,7 @@ impl ReplyWriter {
         }
     }
 
-    /// A bulk string; nothing where the reply has grown too long already.
+    /// A bulk string. Writes nothing if the reply has reached its size limit.
     pub fn bulk(&mut self, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
         if self.is_full() {
@@ -222,7 +223,7 @@ impl ReplyWriter {
         self.bulk(itoa::Buffer::new().format(number));
     }
 
-    /// No value, where a value would stand.
+    /// A null; a null bulk string in RESP2.
     pub fn null(&mut self) {
         if !self.admits(0) {
             return;
@@ -233,7 +234,7 @@ impl ReplyWriter {
         });
     }
 
-    /// No value, where an array would stand.
+    /// A null; a null array in RESP2.
     pub fn null_array(&mut self) {
         self.written.own.extend_from_slice(match self.protocol {
             Protocol::Resp2 => b"*-1\r\n",
@@ -248,7 +249,7 @@ impl ReplyWriter {
         }
     }
 
-    /// Begins a map of `count` pairs: keys and values follow in turn.
+    /// Begins a map of `count` pairs. Keys and values must follow alternately.
     pub fn map(&mut self, count: usize) {
         match self.protocol {
             Protocol::Resp2 => self.header(b'*', 2 * count as i64),
@@ -272,7 +273,7 @@ impl ReplyWriter {
         }
     }
 
-    /// A truth value; 1 or 0 in RESP2.
+    /// A boolean; 1 or 0 in RESP2.
     pub fn boolean(&mut self, truth: bool) {
         match self.protocol {
             Protocol::Resp2 => self.integer(truth.into()),
@@ -296,7 +297,7 @@ impl ReplyWriter {
         }
     }
 
-    /// A number of any length, told by its digits; a bulk string in RESP2.
+    /// A big number, given as decimal digits; a bulk string in RESP2.
     pub fn big_number(&mut self, digits: &[u8]) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(digits),
@@ -304,13 +305,13 @@ impl ReplyWriter {
         }
     }
 
-    /// A text for people, with a three-letter format such as `txt`; a bulk string in RESP2.
+    /// A verbatim string with a three-letter format such as `txt`; a bulk string in RESP2.
     pub fn verbatim(&mut self, format: &str, text: &str) {
         let format = format.as_bytes().try_into().expect("the format of a verbatim string has three letters");
         self.verbatim_bytes(format, text.as_bytes());
     }
 
-    /// As `verbatim`, for a text of any bytes.
+    /// Like `verbatim`, for arbitrary bytes.
     pub fn verbatim_bytes(&mut self, format: [u8; 3], text: &[u8]) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text),
@@ -342,10 +343,10 @@ impl ReplyWriter {
     }
 }
 
-/// Appends a line of a mark and a number, such as `$5` or `*2`.
+/// Appends a header line: a type byte and a number, such as `$5` or `*2`.
 #[inline(always)]
 pub fn write_header(out: &mut Vec<u8>, mark: u8, number: i64) {
-    // Most lengths have a digit or two, and there is one for each part of a request or reply.
+    // Fast path: every element of a request or reply has a length, usually of one or two digits.
     match number {
         0..10 => out.extend_from_slice(&[mark, b'0' + number as u8, b'\r', b'\n']),
         10..100 => {
@@ -362,7 +363,8 @@ fn write_long_header(out: &mut Vec<u8>, mark: u8, number: i64) {
     out.extend_from_slice(b"\r\n");
 }
 
-/// Hands over the shortest text that reads back as `number`, in Redis's spelling (`inf`, `nan`, integers without a point).
+/// Calls `take` with the shortest text that round-trips to `number`, in Redis's format (`inf`, `nan`,
+/// integers without a decimal point).
 pub fn double_text<R>(number: f64, take: impl FnOnce(&str) -> R) -> R {
     if number.is_nan() {
         return take("nan");
@@ -398,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn each_type_has_its_form_in_both_versions() {
+    fn encodes_each_type_in_resp2_and_resp3() {
         type Write = fn(&mut ReplyWriter);
         let cases: [(Write, &str, &str); 11] = [
             (|r| r.null(), "$-1\r\n", "_\r\n"),
@@ -425,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_grown_too_long_is_cut_and_tells_it_once() {
+    fn an_oversized_reply_is_truncated_and_reported_once() {
         let mut reply = ReplyWriter::new(Protocol::Resp2);
         reply.limit(10);
         reply.array(3);
@@ -443,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn doubles_are_spelled_as_redis_spells_them() {
+    fn formats_doubles_like_redis() {
         for (number, text) in [
             (0.0, "0"),
             (-0.0, "-0"),

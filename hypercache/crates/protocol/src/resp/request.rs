@@ -1,7 +1,7 @@
 //! Incremental parser of requests: RESP arrays of bulk strings, and inline commands.
 //!
-//! The parser keeps where it stands, so that a command that arrives in many pieces is read once, not once per piece.
-//! Errors carry Redis's own texts.
+//! The parser saves its position, so a command that arrives over many reads is scanned only once. Error
+//! messages match those of Redis.
 
 mod ahead;
 mod discard;
@@ -19,53 +19,51 @@ use crate::resp::args::Span;
 pub use ahead::KeysAhead;
 pub use foreign::is_http_word;
 
-/// Longest header line (`*3`, `$10`) that is waited for, in bytes.
+/// Maximum length of a header line (`*3`, `$10`), in bytes.
 const HEADER_BYTES_MAX: usize = 64 * 1024;
-/// Arguments that a client may send before it has authenticated.
 const UNAUTHENTICATED_ARGUMENTS_MAX: i64 = 10;
-/// Length of an argument that a client may send before it has authenticated, in bytes.
 const UNAUTHENTICATED_BULK_BYTES_MAX: i64 = 16 * 1024;
-/// Argument spans kept between commands; a larger list is given back.
+/// Maximum capacity of the span list that is reused between commands. A larger list is freed.
 const SPANS_KEPT_MAX: usize = 1024;
 
-/// What one request may measure.
+/// Size limits for one request.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     /// Longest argument, in bytes.
     pub bulk_bytes: usize,
-    /// Most arguments.
+    /// Maximum number of arguments.
     pub arguments: usize,
     /// Longest inline command, in bytes.
     pub inline_bytes: usize,
-    /// Whether the client has authenticated, or need not; until then far smaller limits hold.
+    /// Whether the client is authenticated or needs no authentication. If not, much lower limits apply.
     pub authenticated: bool,
 }
 
-/// Input that is not RESP. The connection cannot go on after it.
+/// Invalid RESP input. The connection must be closed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ProtocolError {
-    /// A header line without an end.
+    /// The array header line is too long.
     #[error("Protocol error: too big mbulk count string")]
     CountTooLong,
-    /// A number of arguments that is none, or over the limit.
+    /// The argument count is invalid or exceeds the limit.
     #[error("Protocol error: invalid multibulk length")]
     Count,
     /// More arguments than an unauthenticated client may send.
     #[error("Protocol error: unauthenticated multibulk length")]
     UnauthenticatedCount,
-    /// A length line without an end.
+    /// A bulk string header line is too long.
     #[error("Protocol error: too big bulk count string")]
     LengthTooLong,
-    /// Something else where `$` belongs.
+    /// Another byte was found where `$` was expected.
     #[error("Protocol error: expected '$', got '{}'", shown(*.0))]
     NoDollar(u8),
-    /// A length that is none, or over the limit.
+    /// A bulk string length is invalid or exceeds the limit.
     #[error("Protocol error: invalid bulk length")]
     Length,
     /// A longer argument than an unauthenticated client may send.
     #[error("Protocol error: unauthenticated bulk length")]
     UnauthenticatedLength,
-    /// An inline command without an end.
+    /// An inline command exceeds the length limit.
     #[error("Protocol error: too big inline request")]
     InlineTooLong,
     /// A quoted inline argument that is not closed.
@@ -86,25 +84,26 @@ fn shown(byte: u8) -> char {
 /// Reads commands out of a growing buffer.
 #[derive(Debug, Default)]
 pub struct Parser {
-    /// Bytes of the buffer that belong to commands already handed out.
+    /// The buffer offset of the current command. Earlier bytes belong to commands already returned.
     start: usize,
-    /// How far the command under way is read, from `start`.
+    /// The parse position in the current command, relative to `start`.
     position: usize,
-    /// Arguments still to come; none: the header is not read yet.
+    /// The number of arguments left to parse; `None` until the array header is parsed.
     remaining: Option<usize>,
-    /// The arguments so far, from `start`, or in `inline`.
+    /// The arguments parsed so far, as offsets from `start` or into `inline`.
     spans: Vec<Span>,
     /// The arguments of an inline command, unquoted.
     inline: Vec<u8>,
     from_inline: bool,
-    /// Set while the arguments of a finished command may still be asked for.
+    /// The length of the completed command, while its arguments are still available.
     finished: Option<usize>,
     /// While a refused request is discarded, the bytes that are left of its current argument.
     discarding: Option<usize>,
 }
 
 impl Parser {
-    /// Reads on. `true`: a command is complete, ask for its `args`. `false`: more bytes are needed.
+    /// Continues parsing. Returns `true` if a complete command is available from `args`, or `false` if more
+    /// input is needed.
     #[inline(always)]
     pub fn advance(&mut self, buffer: &[u8], limits: &Limits) -> Result<bool, ProtocolError> {
         loop {
@@ -121,21 +120,21 @@ impl Parser {
                 None => return Ok(false),
                 Some(length) => self.finished = Some(length),
             }
-            // An empty array and an empty line are no command and have no answer.
+            // Empty arrays and empty lines are skipped without a reply.
             if !self.spans.is_empty() {
                 return Ok(true);
             }
         }
     }
 
-    /// The arguments of the command that `advance` has found complete in this `buffer`.
+    /// The arguments of the command that `advance` just parsed from `buffer`.
     #[inline]
     pub fn args<'a>(&'a self, buffer: &'a [u8]) -> Args<'a> {
         let data = if self.from_inline { &self.inline[..] } else { &buffer[self.start..] };
         Args::new(data, &self.spans)
     }
 
-    /// Takes the command that `advance` has found complete as not read: it is found again.
+    /// Marks the last parsed command as unread, so that the next `advance` returns it again.
     pub fn rewind(&mut self) {
         self.finished = None;
         self.position = 0;
@@ -151,7 +150,7 @@ impl Parser {
         std::mem::take(&mut self.start)
     }
 
-    /// Where in the buffer the argument under way begins and is to end; none where that is not known.
+    /// The buffer range that the partially received argument will occupy, if known.
     pub fn under_way(&self, buffer: &[u8]) -> Option<Range<usize>> {
         let begin = self.start + self.position;
         let rest = buffer.get(begin..)?;
@@ -163,13 +162,13 @@ impl Parser {
         Some(begin..begin + used + length + 2)
     }
 
-    /// Bytes of the buffer that belong to no command handed out so far.
+    /// The number of buffered bytes after the last returned command.
     #[inline]
     pub fn unread(&self, buffer: &[u8]) -> usize {
         buffer.len() - self.start - self.finished.unwrap_or(0)
     }
 
-    /// Bytes of the buffer that belong to no command handed out before the last.
+    /// Like `unread`, but includes the last returned command.
     pub fn in_hand(&self, buffer: &[u8]) -> usize {
         buffer.len() - self.start
     }
@@ -191,7 +190,7 @@ impl Parser {
         }
     }
 
-    /// Reads on in an array. The length of the whole command, once it is complete.
+    /// Continues parsing an array. Returns the length of the command once it is complete.
     #[inline(always)]
     fn array(&mut self, rest: &[u8], limits: &Limits) -> Result<Option<usize>, ProtocolError> {
         if self.remaining.is_none() {
@@ -233,7 +232,7 @@ impl Parser {
         outcome
     }
 
-    /// Reads an inline command. The length of the whole line, once it is complete.
+    /// Parses an inline command. Returns the length of the line once it is complete.
     #[cold]
     fn inline(&mut self, rest: &[u8], limits: &Limits) -> Result<Option<usize>, ProtocolError> {
         if foreign::is_binary(rest) {
@@ -261,7 +260,7 @@ impl Parser {
     }
 }
 
-/// The length of an argument, and that of the header line that tells it; none where that has not ended yet.
+/// Returns the length of an argument and of its header line, or `None` if the header is incomplete.
 #[inline(never)]
 fn long_length(data: &[u8], limits: &Limits) -> Result<Option<(usize, usize)>, ProtocolError> {
     let Some(&first) = data.first() else { return Ok(None) };
@@ -277,11 +276,11 @@ fn long_length(data: &[u8], limits: &Limits) -> Result<Option<(usize, usize)>, P
     Ok(Some((length as usize, used)))
 }
 
-/// As `header` where the number has one or two digits, as most have: no limit is below them. None where it may have more, or is not there
-/// as a whole.
+/// Fast path of `header` for the common one- and two-digit numbers, which are below every bulk length limit.
+/// Returns `None` if the number may be longer or is incomplete.
 #[inline(always)]
 fn short_header(data: &[u8], mark: u8) -> Option<(usize, usize)> {
-    // More always follows in a request that is there as a whole, so one look at the length will do.
+    // In a complete request more bytes always follow the header, so one bounds check is enough.
     let &[first, digit, next, last, _] = data.first_chunk()?;
     let (tens, ones) = (digit.wrapping_sub(b'0'), next.wrapping_sub(b'0'));
     if first != mark || tens > 9 {
@@ -293,8 +292,8 @@ fn short_header(data: &[u8], mark: u8) -> Option<(usize, usize)> {
     (tens > 0 && ones <= 9 && last == b'\r').then(|| ((10 * tens + ones).into(), 5))
 }
 
-/// The number in a header line that starts with `mark` and ends with CRLF, and the line's length. The number is none
-/// where the digits are not one; `Err` where the line is too long, `Ok(None)` where it has not ended yet.
+/// Parses a header line that starts with `mark` and ends with CRLF. Returns its number (`None` if invalid)
+/// and the line length. Returns `Err` if the line is too long and `Ok(None)` if it is incomplete.
 #[inline(always)]
 fn header(data: &[u8], mark: u8) -> Result<Option<(Option<i64>, usize)>, ()> {
     debug_assert_eq!(data.first(), Some(&mark), "the caller has looked at the first byte");
@@ -304,7 +303,7 @@ fn header(data: &[u8], mark: u8) -> Result<Option<(Option<i64>, usize)>, ()> {
     long_header(data)
 }
 
-/// As `header`, of any length.
+/// Slow path of `header`, for numbers of any length.
 #[inline(never)]
 fn long_header(data: &[u8]) -> Result<Option<(Option<i64>, usize)>, ()> {
     let end = match memchr(b'\r', &data[..data.len().min(HEADER_BYTES_MAX)]) {
@@ -318,7 +317,8 @@ fn long_header(data: &[u8]) -> Result<Option<(Option<i64>, usize)>, ()> {
     Ok(Some((decimal(&data[1..end]), end + 2)))
 }
 
-/// Splits an inline command at white space, with Redis's quoting: double quotes know escapes, single quotes only `\'`.
+/// Splits an inline command at whitespace, with Redis's quoting rules: double quotes support escape
+/// sequences, single quotes only `\'`.
 fn split_line(line: &[u8], data: &mut Vec<u8>, spans: &mut Vec<Span>) -> Result<(), ProtocolError> {
     let mut at = 0;
     loop {
@@ -334,7 +334,7 @@ fn split_line(line: &[u8], data: &mut Vec<u8>, spans: &mut Vec<Span>) -> Result<
     }
 }
 
-/// Copies the word at `at` to `data`, unquoted; where it ends.
+/// Unquotes the word at `at` into `data` and returns its end offset.
 fn split_word(line: &[u8], mut at: usize, data: &mut Vec<u8>) -> Result<usize, ProtocolError> {
     while let Some(&byte) = line.get(at) {
         match byte {

@@ -1,4 +1,4 @@
-//! Bytes on their way to a client. Long strings among them are shared with whoever else has them, not copied.
+//! A client output buffer that shares long strings instead of copying them.
 
 use std::io::IoSlice;
 
@@ -7,20 +7,20 @@ use bytes::BufMut;
 
 use crate::string::long::Long;
 
-/// Bytes in the order in which they are sent.
+/// Encoded output, in send order.
 #[derive(Debug, Default)]
 pub struct Written {
-    /// All but the long strings.
+    /// All output except the shared strings.
     pub(super) own: Vec<u8>,
     long: Vec<Insert>,
     /// Sum of the long strings' lengths.
     long_bytes: usize,
 }
 
-/// A long string among other bytes.
+/// A shared string and its position in the output.
 #[derive(Debug, Clone)]
 struct Insert {
-    /// How many of the others come before it.
+    /// The offset in `own` at which the string is inserted.
     at: usize,
     string: Long,
 }
@@ -33,24 +33,24 @@ impl From<Vec<u8>> for Written {
 }
 
 impl Written {
-    /// The memory that held all but the long strings, to be used again.
+    /// Returns the owned buffer for reuse, without the shared strings.
     pub fn into_buffer(self) -> Vec<u8> {
         self.own
     }
 
-    /// How many there are.
+    /// The total length in bytes, including shared strings.
     #[inline]
     pub fn len(&self) -> usize {
         self.own.len() + self.long_bytes
     }
 
-    /// Whether there is none.
+    /// Whether there is no output.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// All of them, if no long string is among them.
+    /// The output as one slice, or `None` if it contains shared strings.
     #[inline]
     pub fn plain(&self) -> Option<&[u8]> {
         self.long.is_empty().then_some(&self.own)
@@ -62,13 +62,13 @@ impl Written {
         self.own.extend_from_slice(bytes);
     }
 
-    /// Adds a string that is shared.
+    /// Appends a string without copying it.
     pub fn share(&mut self, string: Long) {
         self.long_bytes += string.len();
         self.long.push(Insert { at: self.own.len(), string });
     }
 
-    /// Adds what others have written.
+    /// Appends the contents of `other`.
     pub fn append(&mut self, other: &Self) {
         let before = self.own.len();
         self.long.extend(
@@ -78,7 +78,7 @@ impl Written {
         self.own.extend_from_slice(&other.own);
     }
 
-    /// Leaves the first `len` bytes. They end before a long string or after it, not within.
+    /// Truncates the output to `len` bytes. `len` must not fall inside a shared string.
     #[inline]
     pub fn truncate(&mut self, len: usize) {
         while let Some(last) = self.long.last()
@@ -90,7 +90,7 @@ impl Written {
         self.own.truncate(len - self.long_bytes.min(len));
     }
 
-    /// Takes all away; memory beyond `kept_bytes` is given back.
+    /// Removes all output and frees any capacity above `kept_bytes`.
     pub fn clear(&mut self, kept_bytes: usize) {
         self.own.clear();
         self.own.shrink_to(kept_bytes);
@@ -100,32 +100,32 @@ impl Written {
         }
     }
 
-    /// A copy of them in one piece.
+    /// Copies the output into a contiguous buffer.
     pub fn to_vec(&self) -> Vec<u8> {
         let mut all = Vec::with_capacity(self.len());
         all.put(self.reader());
         all
     }
 
-    /// Goes through them.
+    /// Returns a cursor at the start of the output.
     pub fn reader(&self) -> Reader<'_> {
         Reader { own: &self.own, passed: 0, long: &self.long, passed_of_long: 0 }
     }
 }
 
-/// What is left of bytes that somebody goes through.
+/// A read cursor over a `Written`.
 #[derive(Debug, Clone)]
 pub struct Reader<'a> {
     own: &'a [u8],
-    /// Of `own`.
+    /// Bytes consumed from `own`.
     passed: usize,
     long: &'a [Insert],
-    /// Of the first of `long`.
+    /// Bytes consumed from the first string in `long`.
     passed_of_long: usize,
 }
 
 impl<'a> Reader<'a> {
-    /// What comes next in one piece; nothing only at the end.
+    /// The next contiguous chunk. Empty only at the end of the output.
     fn next_piece(&self) -> &'a [u8] {
         match self.long.first() {
             Some(next) if next.at == self.passed => &next.string.bytes()[self.passed_of_long..],
@@ -187,7 +187,7 @@ mod tests {
     enum Step {
         Extend(Vec<u8>),
         Share(Vec<u8>),
-        /// Back to how long it was before so many steps.
+        /// Truncates to the length of this many steps ago.
         Truncate(usize),
         Append,
     }
@@ -207,7 +207,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_what_was_written_in_order(steps in steps(), reads in prop::collection::vec(1..6usize, 1..5)) {
+        fn output_matches_a_flat_buffer(steps in steps(), reads in prop::collection::vec(1..6usize, 1..5)) {
             let (mut written, mut model, mut marks) = (Written::default(), Vec::new(), vec![0]);
             for step in steps {
                 match step {
@@ -237,7 +237,7 @@ mod tests {
                 prop_assert_eq!(&written.to_vec(), &model);
                 prop_assert!(written.plain().is_none_or(|plain| plain == model));
             }
-            // As a socket takes them: several pieces at once, and ends within any.
+            // Simulate vectored socket writes, which can stop inside any chunk.
             let (mut rest, mut read, mut counts) = (written.reader(), Vec::<u8>::new(), reads.iter().cycle());
             while rest.has_remaining() {
                 let mut slices = [IoSlice::new(&[]); 3];

@@ -4,7 +4,7 @@ use super::Frame;
 use crate::resp::Protocol;
 
 impl Frame {
-    /// Appends this value to `out`; what RESP2 does not know becomes its nearest RESP2 value.
+    /// Appends this value to `out`. In RESP2, a RESP3-only type is encoded as its closest equivalent.
     ///
     /// Line breaks inside a status, an error or a number become spaces: they would end the line early.
     pub fn encode(&self, protocol: Protocol, out: &mut Vec<u8>) {
@@ -85,9 +85,9 @@ fn length(length: usize) -> i64 {
     i64::try_from(length).expect("no allocation is longer than i64::MAX bytes")
 }
 
-/// The shortest text that reads back as the same number; whole numbers without a fraction, as Redis writes them.
+/// Writes the shortest text that round-trips to `number`. As in Redis, integers have no fractional part.
 fn double(number: f64, out: &mut Vec<u8>) {
-    /// Beyond this a double no longer holds every whole number.
+    /// Above this value, a double cannot represent every integer.
     const WHOLE_MAX: f64 = 9_007_199_254_740_992.0;
     if number.is_nan() {
         out.extend_from_slice(b"nan");

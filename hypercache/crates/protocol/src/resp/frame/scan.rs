@@ -7,10 +7,10 @@ use super::token::Leaf;
 use super::token::Token;
 use super::token::token;
 
-/// What a reply amounts to.
+/// The type of a reply, with a summary of its content.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Kind<'a> {
-    /// A status other than a value: `OK`, `PONG`, `QUEUED`.
+    /// A status reply, such as `OK`, `PONG` or `QUEUED`.
     Status(&'a [u8]),
     /// An error; holds its first word (`ERR`, `WRONGTYPE`, `NOAUTH`).
     Error(&'a [u8]),
@@ -22,19 +22,19 @@ pub enum Kind<'a> {
     Value(usize),
     /// An array, map, set or push.
     Items {
-        /// Values directly inside; a map's keys and values count each.
+        /// The number of direct children. A map's keys and values count separately.
         count: usize,
         /// How many of those are null.
         nulls: usize,
-        /// Whether the server sent it unasked, so that it answers no request.
+        /// Whether this is an out-of-band push rather than the reply to a request.
         push: bool,
     },
 }
 
-/// The end of the frame at the start of `buffer` and its kind; `None` asks for more bytes.
+/// Returns the end offset and kind of the frame at the start of `buffer`, or `None` if it is incomplete.
 ///
 /// # Errors
-/// When the bytes are not RESP or go beyond `limits`.
+/// The input is not valid RESP or exceeds `limits`.
 #[inline(always)]
 pub fn skip<'a>(buffer: &'a [u8], limits: &FrameLimits) -> Result<Option<(usize, Kind<'a>)>, FrameError> {
     let mut scanner = Scanner { buffer, position: 0, budget: limits.elements, limits };
@@ -44,7 +44,7 @@ pub fn skip<'a>(buffer: &'a [u8], limits: &FrameLimits) -> Result<Option<(usize,
 struct Scanner<'a, 'l> {
     buffer: &'a [u8],
     position: usize,
-    /// Values this frame may still hold.
+    /// The number of values left before the frame exceeds its element limit.
     budget: usize,
     limits: &'l FrameLimits,
 }
@@ -70,7 +70,7 @@ impl<'a> Scanner<'a, '_> {
         }
     }
 
-    /// Passes over the values of an aggregate and counts the nulls.
+    /// Skips the values of an aggregate and counts the nulls.
     #[inline(never)]
     fn items(&mut self, count: usize, depth: u8) -> Result<Option<usize>, FrameError> {
         if depth >= self.limits.depth {

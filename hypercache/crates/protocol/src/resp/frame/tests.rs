@@ -1,4 +1,4 @@
-//! Properties of the codec and the awkward corners of the format.
+//! Property tests and edge cases for the frame codec.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -53,7 +53,7 @@ fn encoded(frame: &Frame, protocol: Protocol) -> Vec<u8> {
     out
 }
 
-/// Bytes of memory a frame holds beyond itself.
+/// The heap memory that a frame owns, in bytes.
 fn heap(frame: &Frame) -> usize {
     match frame {
         Frame::Simple(b) | Frame::Error(b) | Frame::Bulk(b) | Frame::BigNumber(b) | Frame::BulkError(b) => {
@@ -79,7 +79,7 @@ proptest! {
     }
 
     #[test]
-    fn resp2_output_uses_resp2_types_only_and_ends_where_it_ends(frame in frame()) {
+    fn resp2_output_is_one_frame_of_resp2_types(frame in frame()) {
         let bytes = encoded(&frame, Protocol::Resp2);
         let (decoded, end) = decode(&bytes, &FrameLimits::default()).unwrap().unwrap();
         prop_assert_eq!(end, bytes.len());
@@ -94,7 +94,7 @@ proptest! {
     }
 
     #[test]
-    fn every_split_asks_for_more_and_trailing_bytes_are_left(frame in frame(), tail in blob()) {
+    fn prefixes_are_incomplete_and_trailing_bytes_are_not_consumed(frame in frame(), tail in blob()) {
         let mut bytes = encoded(&frame, Protocol::Resp3);
         let end = bytes.len();
         for split in 0..end {
@@ -150,7 +150,7 @@ fn kinds() {
 }
 
 #[test]
-fn attributes_are_passed_over() {
+fn attributes_are_skipped() {
     let bytes = b"|1\r\n+ttl\r\n:3\r\n*2\r\n|1\r\n+a\r\n+b\r\n:1\r\n:2\r\n";
     let expected = Frame::Array(vec![Frame::Integer(1), Frame::Integer(2)]);
     assert_eq!(decode(bytes, &FrameLimits::default()), Ok(Some((expected, bytes.len()))));
@@ -174,7 +174,7 @@ fn line_breaks_cannot_be_smuggled_into_an_error() {
 }
 
 #[test]
-fn limits_hold_before_the_bytes_arrive() {
+fn limits_are_enforced_before_the_payload_arrives() {
     let limits = FrameLimits { depth: 2, elements: 4, bulk_bytes: 10, line_bytes: 8 };
     assert_eq!(decode(b"*1\r\n*1\r\n*1\r\n", &limits), Err(FrameError::TooDeep(2)));
     assert_eq!(decode(b"*4\r\n", &limits), Err(FrameError::TooManyElements(4)));

@@ -1,17 +1,15 @@
-//! Splits RESP bytes into leaves and headers of aggregates; borrows, allocates nothing.
+//! Splits RESP input into scalar values and aggregate headers, without allocating.
 
 use super::FrameError;
 use super::FrameLimits;
 
-/// The next piece of a frame.
 pub(super) enum Token<'a> {
-    /// A value that holds no others.
     Leaf(Leaf<'a>),
     /// The header of an aggregate and its count: pairs for maps and attributes, values for the rest.
     Aggregate(Aggregate, usize),
 }
 
-/// A value that holds no others, still in the buffer.
+/// A scalar value, borrowed from the buffer.
 pub(super) enum Leaf<'a> {
     Simple(&'a [u8]),
     Error(&'a [u8]),
@@ -35,7 +33,8 @@ pub(super) enum Aggregate {
     Attribute,
 }
 
-/// Reads the token at `position` and moves past it; `None` (position unchanged) asks for more bytes.
+/// Reads the token at `position` and advances past it. If the token is incomplete, returns `None` and leaves
+/// `position` unchanged.
 #[inline(always)]
 pub(super) fn token<'a>(
     buffer: &'a [u8],
@@ -103,7 +102,7 @@ fn aggregate(kind: u8) -> Aggregate {
     }
 }
 
-/// The line from `start` without its CRLF, and where the next one starts.
+/// Returns the line at `start` without its CRLF, and the offset of the next line.
 #[inline(always)]
 fn line<'a>(
     buffer: &'a [u8],
@@ -112,7 +111,7 @@ fn line<'a>(
 ) -> Result<Option<(&'a [u8], usize)>, FrameError> {
     let rest = &buffer[start..];
     let window = &rest[..rest.len().min(limits.line_bytes.saturating_add(1))];
-    // Most lines have ended before a search with vectors has begun.
+    // Most lines are too short to repay the setup cost of a SIMD search.
     let near = window.iter().take(4).position(|byte| matches!(byte, b'\r' | b'\n'));
     let Some(end) = near.or_else(|| memchr::memchr2(b'\r', b'\n', window)) else {
         if rest.len() > limits.line_bytes {
@@ -130,7 +129,7 @@ fn line<'a>(
     }
 }
 
-/// `length` bytes from `start` and the CRLF behind them.
+/// Reads `length` bytes at `start` and the trailing CRLF.
 #[inline(always)]
 fn bulk<'a>(
     buffer: &'a [u8],

@@ -1,6 +1,7 @@
 //! Reserves memory for a reply while it grows.
 //!
-//! Only a guarded writer drops output. The caller guards it while the command can still fail without an effect.
+//! Only a guarded writer drops output. The caller guards it while the command can still fail without an
+//! effect.
 
 use crate::budget::BUDGET;
 use crate::budget::BYTES_MIN;
@@ -98,8 +99,8 @@ impl ReplyWriter {
         self.cut.is_none()
     }
 
-    /// Marks a reply that has reached its size limit. Only shared strings let it grow past the free memory first. It
-    /// then gets the error that it would get on a node that has to copy them.
+    /// Marks a reply that has reached its size limit. Only shared strings let it grow past the free memory
+    /// first. It then gets the error that it would get on a node that has to copy them.
     #[cold]
     pub(super) fn cut_at_size_limit(&mut self) {
         if self.cut.is_none() {
@@ -130,7 +131,8 @@ impl ReplyWriter {
         self.allowance.get_or_insert_default().copies = copies;
     }
 
-    /// Declares that the reply follows `preceding` bytes to a node that can hold `receiver_bytes` in all, until `clear`.
+    /// Declares that the reply follows `preceding` bytes to a node that can hold `receiver_bytes` in all,
+    /// until `clear`.
     #[inline]
     pub fn forward_after(&mut self, preceding: usize, receiver_bytes: usize) {
         let allowance = self.allowance.get_or_insert_default();

@@ -1,33 +1,34 @@
-//! A look at requests that have arrived and whose turn is yet to come.
+//! Lookahead over pipelined requests that are buffered but not yet executed.
 
 use crate::resp::request::short_header;
 
-/// Arguments of a request that is looked at; beyond that it would take longer than it is worth.
+/// Lookahead costs more than it saves for requests with more arguments.
 const ARGUMENTS_MAX: usize = 8;
-/// Digits of a length that is looked at; what is longer is not here as a whole.
+/// An argument whose length has more digits would not be fully buffered.
 const DIGITS_MAX: usize = 9;
 
-/// The argument that is likely the key of each request at the front of a buffer; none of one that has no such argument. It ends at the first request that is not whole, has
-/// many arguments, or is written in another way; the parser tells what is wrong with it when its turn comes.
+/// Iterates over the probable key of each buffered request, yielding `None` if a request has too few
+/// arguments. Stops at the first request that is incomplete, has too many arguments or is not a valid RESP
+/// array. The parser reports any error when it reaches that request.
 #[derive(Debug, Clone)]
 pub struct KeysAhead<'a> {
     rest: &'a [u8],
-    /// Which argument that is, the name being 0.
+    /// The argument index of the key; the command name is at 0.
     place: usize,
 }
 
 impl<'a> KeysAhead<'a> {
-    /// Those of the requests in `buffer`, where keys have this place among the arguments.
+    /// Scans the requests in `buffer`, treating the argument at index `place` as the key.
     pub fn new(buffer: &'a [u8], place: usize) -> Self {
         Self { rest: buffer, place }
     }
 
-    /// The key of the only request, if there is one and nothing behind it.
+    /// Returns the key if the buffer contains exactly one request.
     pub fn only(mut self) -> Option<&'a [u8]> {
         self.next().flatten().filter(|_| self.rest.is_empty())
     }
 
-    /// The number in the header line at the front, which is taken.
+    /// Consumes the next header line and returns its number.
     #[inline(always)]
     fn number(&mut self, mark: u8) -> Option<usize> {
         let (number, used) = short_header(self.rest, mark).or_else(|| long_header(self.rest, mark))?;
@@ -44,7 +45,7 @@ impl<'a> KeysAhead<'a> {
     }
 }
 
-/// The number in a header line of any length, and that length.
+/// Returns the number in a header line and the length of the line.
 #[inline(never)]
 fn long_header(data: &[u8], mark: u8) -> Option<(usize, usize)> {
     let line = data.strip_prefix(&[mark])?;

@@ -6,12 +6,13 @@ use super::ProtocolError;
 use super::long_length;
 
 impl Parser {
-    /// The memory that the argument list of the incomplete request takes. None unless that request is a RESP array.
+    /// The memory that the argument list of the incomplete request takes. None unless that request is a RESP
+    /// array.
     pub fn partial_bytes(&self) -> Option<usize> {
         self.remaining.map(|_| size_of_val(self.spans.as_slice()))
     }
 
-    /// Gives up the incomplete request, and frees its part of `buffer`. Call `discard` until that returns true.
+    /// Abandons the incomplete request and frees its part of `buffer`. Call `discard` until it returns true.
     pub fn refuse(&mut self, buffer: &mut Vec<u8>) {
         let (end, remaining) = match self.under_way(buffer) {
             Some(argument) => (argument.end, self.remaining.map(|remaining| remaining - 1)),

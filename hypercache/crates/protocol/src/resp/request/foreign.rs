@@ -1,7 +1,7 @@
 //! Recognises other protocols on the RESP port.
 //!
-//! A web page can make a browser connect to any port. The inline parser would skip the lines it does not understand and
-//! run the ones that the page chose, such as the body of a `POST`.
+//! A web page can make a browser connect to any port. The inline parser would skip the lines it does not
+//! understand and run the ones that the page chose, such as the body of a `POST`.
 
 /// Whether a command name can only come from HTTP. Redis closes the connection at the same two names.
 pub fn is_http_word(name: &[u8]) -> bool {
@@ -21,7 +21,8 @@ pub(super) fn is_http(line: &[u8]) -> bool {
     }
 }
 
-/// Whether input starts with a control byte, as TLS and STUN do. Their messages can carry lines that a page chose.
+/// Whether input starts with a control byte, as TLS and STUN do. Their messages can carry lines that a page
+/// chose.
 pub(super) fn is_binary(input: &[u8]) -> bool {
     input.first().is_some_and(|byte| *byte < b' ' && !byte.is_ascii_whitespace())
 }

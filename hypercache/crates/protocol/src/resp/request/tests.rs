@@ -19,7 +19,7 @@ fn words(input: &str) -> Result<Vec<Vec<Vec<u8>>>, ProtocolError> {
 }
 
 #[test]
-fn reads_arrays_and_inline_commands_one_after_the_other() {
+fn parses_mixed_array_and_inline_commands() {
     let commands = words("*2\r\n$3\r\nGET\r\n$1\r\na\r\nPING\r\n*0\r\n\r\n*1\r\n$4\r\nQUIT\r\n").unwrap();
     assert_eq!(
         commands,
@@ -43,7 +43,7 @@ fn a_header_ends_at_its_first_carriage_return() {
 }
 
 #[test]
-fn refuses_what_redis_refuses_in_its_words() {
+fn protocol_errors_match_redis() {
     let text = |input: &str| words(input).unwrap_err().to_string();
     assert_eq!(text("*x\r\n"), "Protocol error: invalid multibulk length");
     assert_eq!(text("*1025\r\n"), "Protocol error: invalid multibulk length");
@@ -56,7 +56,7 @@ fn refuses_what_redis_refuses_in_its_words() {
 }
 
 #[test]
-fn holds_unauthenticated_clients_to_small_requests() {
+fn limits_request_size_before_authentication() {
     let strict = Limits { authenticated: false, ..LIMITS };
     assert_eq!(all(b"*11\r\n", &strict), Err(ProtocolError::UnauthenticatedCount));
     assert_eq!(all(b"*1\r\n$16385\r\n", &strict), Err(ProtocolError::UnauthenticatedLength));
@@ -64,7 +64,7 @@ fn holds_unauthenticated_clients_to_small_requests() {
 }
 
 #[test]
-fn says_where_a_long_argument_begins_and_ends() {
+fn reports_the_range_of_a_partial_argument() {
     let input = b"*2\r\n$3\r\nGET\r\n$1000\r\nabc";
     let mut parser = Parser::default();
     assert_eq!(parser.advance(input, &LIMITS), Ok(false));
@@ -96,7 +96,7 @@ proptest! {
             let (piece, later) = rest.split_at(cut.min(rest.len()));
             buffer.extend_from_slice(piece);
             rest = later;
-            // Asked before each read: it must hold wherever the bytes were cut.
+            // The server calls this before each read, so it must work at every split point.
             prop_assert!(parser.under_way(&buffer).is_none_or(|argument| argument.end <= wire.len()));
             while parser.advance(&buffer, &LIMITS).unwrap() {
                 seen.push(parser.args(&buffer).iter().map(<[u8]>::to_vec).collect::<Vec<_>>());
