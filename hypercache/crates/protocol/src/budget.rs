@@ -1,7 +1,7 @@
 //! The memory budget that all requests of a process share.
 //!
-//! Free memory is the limit, minus resident memory, minus the open reservations. Resident memory is measured at every
-//! check, so a reservation has to last only until its memory is written to.
+//! Free memory is the limit, minus resident memory, minus the open reservations. Resident memory is measured
+//! at every check, so a reservation has to last only until its memory is written to.
 
 use std::cell::Cell;
 use std::sync::OnceLock;
@@ -45,7 +45,8 @@ impl Purpose {
         }
     }
 
-    /// The share of the limit that the process may reach. Writes stop first, so that a full node can still be read.
+    /// The share of the limit that the process may reach. Writes stop first, so that a full node can still be
+    /// read.
     const fn percent(self) -> usize {
         match self {
             Self::Write => 95,
@@ -56,7 +57,7 @@ impl Purpose {
 
 /// The process, as the budget sees it.
 pub trait Process: Send + Sync {
-    /// Its resident memory now.
+    /// Returns the current resident memory of the process.
     fn resident_bytes(&self) -> usize;
 
     /// Returns unused allocator pages to the OS, if that can free `missing_bytes`.
@@ -132,7 +133,8 @@ impl Budget {
         if bytes < BYTES_MIN { Ok(Reservation::default()) } else { self.reserve_large(purpose, bytes) }
     }
 
-    /// Checks that memory is free, without holding it. For a caller that allocates in small steps and checks before each.
+    /// Checks that memory is free, without holding it. For a caller that allocates in small steps and checks
+    /// before each.
     #[inline]
     pub fn check(&self, purpose: Purpose, bytes: usize) -> Result<(), Refused> {
         if bytes < BYTES_MIN || bytes <= self.free_bytes(purpose) {
@@ -141,7 +143,8 @@ impl Budget {
         self.reserve_large(purpose, bytes).map(drop)
     }
 
-    /// Like `reserve`, for memory that outlives the request. Small amounts add up per thread until they are worth a check.
+    /// Like `reserve`, for memory that outlives the request. Small amounts add up per thread until they are
+    /// worth a check.
     pub fn charge(&self, purpose: Purpose, bytes: usize) -> Result<Reservation<'_>, Refused> {
         let unchecked = UNCHECKED.get().saturating_add(bytes);
         let reservation = self.reserve(purpose, unchecked)?;
@@ -182,7 +185,7 @@ impl Budget {
             let free = self.free_beside(purpose, others);
             if bytes <= free { Ok(()) } else { Err(free) }
         };
-        // A hopeless request must not make others fail, not even briefly.
+        // A request that cannot fit must not make others fail, even briefly.
         check(self.reserved_bytes())?;
         let others = self.reserved.fetch_add(bytes, SeqCst);
         let reservation = Reservation(Some((self, bytes)));

@@ -1,4 +1,4 @@
-//! Numbers as Redis reads, adds and writes them.
+//! Redis-compatible number parsing, addition and formatting.
 
 /// A canonical decimal: optional minus, no leading zeros, no spaces, no plus, within 64 bits.
 #[inline]
@@ -20,14 +20,14 @@ pub fn decimal(digits: &[u8]) -> Option<i64> {
         if digit > 9 {
             return None;
         }
-        // Counting downwards reaches i64::MIN, which has no positive twin.
+        // Accumulate as a negative number, because `i64::MIN` has no positive counterpart.
         number = number.checked_mul(10)?.checked_sub(i64::from(digit))?;
     }
     if negative { Some(number) } else { number.checked_neg() }
 }
 
-/// A floating-point number as Redis accepts it, which is as C reads it: decimal or hexadecimal, no spaces, `inf` and
-/// `-inf` allowed. Not-a-number is refused, and so is what is too large or too small for 64 bits.
+/// Parses a float with the C syntax that Redis accepts: decimal or hexadecimal, no spaces, `inf` and `-inf`
+/// allowed. Rejects NaN and values that overflow or underflow an `f64`.
 pub fn float(text: &[u8]) -> Option<f64> {
     let text = std::str::from_utf8(text).ok()?;
     let (negative, digits) = match text.as_bytes() {
@@ -47,7 +47,7 @@ pub fn float(text: &[u8]) -> Option<f64> {
     fits.then_some(number)
 }
 
-/// Hexadecimal digits with or without a point, and a power of two after `p`.
+/// Parses hexadecimal digits with an optional point and an optional binary exponent after `p`.
 fn hexadecimal(digits: &[u8]) -> Option<f64> {
     let end = digits.iter().position(|byte| matches!(byte, b'p' | b'P'));
     let (mantissa, power) = digits.split_at(end.unwrap_or(digits.len()));
@@ -65,7 +65,7 @@ fn hexadecimal(digits: &[u8]) -> Option<f64> {
         }
         let digit = u64::from(char::from(byte).to_digit(16)?);
         seen = true;
-        // What does not fit any more counts only where the rest lies just between two numbers.
+        // Digits that no longer fit only set a sticky bit, which breaks rounding ties.
         if units >> 60 == 0 {
             units = units << 4 | digit;
             exponent -= if point { 4 } else { 0 };
@@ -78,7 +78,7 @@ fn hexadecimal(digits: &[u8]) -> Option<f64> {
     (seen && number.is_finite() && (number != 0.0 || units == 0)).then_some(number)
 }
 
-/// Digits only, leading zeros allowed; large numbers are cut off.
+/// Parses digits, allowing leading zeros. Large values saturate.
 fn decimal_with_zeros(digits: &[u8]) -> Option<i64> {
     let number = |sum: i64, digit: &u8| {
         digit.is_ascii_digit().then(|| (10 * sum + i64::from(digit - b'0')).min(1 << 40))
@@ -86,7 +86,7 @@ fn decimal_with_zeros(digits: &[u8]) -> Option<i64> {
     (!digits.is_empty()).then(|| digits.iter().try_fold(0, number))?
 }
 
-/// `number` times two to the power of `exponent`, in steps that stay exact as long as the result is no tiny number.
+/// Computes `number * 2^exponent`, in steps that are exact unless the result is subnormal.
 fn scaled(mut number: f64, exponent: i64) -> f64 {
     const STEP: i64 = 512;
     let mut left = exponent.clamp(-4096, 4096);
@@ -98,14 +98,14 @@ fn scaled(mut number: f64, exponent: i64) -> f64 {
     number
 }
 
-/// Digits after the point that `INCRBYFLOAT` writes at most.
+/// Maximum number of fractional digits in an `INCRBYFLOAT` result.
 const FRACTION_DIGITS_MAX: u32 = 17;
 
-/// The sum of two numbers as `INCRBYFLOAT` writes it: without exponent, at most 17 digits after the point, trailing
-/// zeros removed. `None` where the sum is not finite.
+/// Adds two numbers and formats the sum like `INCRBYFLOAT`: no exponent, at most 17 fractional digits, no
+/// trailing zeros. Returns `None` if the sum is not finite.
 ///
-/// Redis adds in 80-bit floats and so hides the error of binary fractions from its users (0.1 + 0.2 is 0.3). Decimal
-/// arithmetic on the digits as written gives the same without such floats; binary is left for numbers that do not fit.
+/// Redis adds 80-bit floats, which hides binary rounding errors (0.1 + 0.2 is 0.3). Decimal arithmetic on the
+/// input digits gives the same result without that type. Numbers that do not fit fall back to `f64`.
 pub fn add_decimal(left: &[u8], right: &[u8]) -> Option<String> {
     if let (Some(left), Some(right)) = (Decimal::parse(left), Decimal::parse(right))
         && let Some(sum) = left.plus(right)
@@ -162,13 +162,14 @@ impl std::fmt::Display for Decimal {
     }
 }
 
-/// A finite number as Redis writes it for people: without exponent, at most 17 digits after the point, trailing zeros
-/// removed.
+/// Formats a finite number in Redis's human-readable form: no exponent, at most 17 fractional digits, no
+/// trailing zeros.
 pub fn plain(number: f64) -> String {
     trimmed(format!("{number:.17}"))
 }
 
-/// A number that is not negative with so many `digits` after the point, up to 18 digits in all: sooner than `{:.*}`, which rounds exactly.
+/// Formats a non-negative number with `digits` fractional digits, up to 18 digits in total. Faster than
+/// `{:.*}`, which rounds exactly.
 pub fn fixed(number: f64, digits: u32) -> String {
     let (factor, width) = (10_u64.pow(digits), digits as usize);
     let units = (factor as f64 * number).round_ties_even() as u64;

@@ -1,12 +1,12 @@
-//! What the allocator really gives for a piece of memory.
+//! The allocator's size classes.
 
-/// Smallest distance of two sizes.
+/// Minimum spacing between size classes.
 const QUANTUM: usize = 16;
-/// Up to here sizes are multiples of the quantum, from here on there are four to each power of two.
+/// Size classes up to this value are multiples of the quantum. Above it, there are four per doubling.
 const EVEN_BYTES_MAX: usize = 128;
 
-/// Bytes that jemalloc takes for `bytes` of memory, as its manual lists them (jemalloc 5, quantum of 16 bytes): 8, the
-/// multiples of 16 up to 128, then four sizes between one power of two and the next.
+/// The size that jemalloc allocates for a request of `bytes`. Its manual (jemalloc 5, 16-byte quantum) lists
+/// 8, the multiples of 16 up to 128, then four classes per doubling.
 #[inline]
 pub fn size_class(bytes: usize) -> usize {
     match bytes {
@@ -20,8 +20,8 @@ pub fn size_class(bytes: usize) -> usize {
     }
 }
 
-/// Makes room for `more` bytes and for those beyond them that the allocator gives anyway. One size is a seventh larger than the one before it at least, so
-/// bytes that come one after the other are moved a few times only.
+/// Reserves `more` bytes, rounding the capacity up to a size class. Each class is at least one seventh larger
+/// than the previous one, so repeated appends cause few reallocations.
 #[inline]
 pub fn reserve(bytes: &mut Vec<u8>, more: usize) {
     let needed = bytes.len() + more;
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_those_of_the_manual() {
+    fn size_classes_match_the_jemalloc_manual() {
         let listed = [
             8, 16, 32, 48, 64, 80, 96, 112, 128, 160, 192, 224, 256, 320, 384, 448, 512, 640, 768, 896, 1024,
             1280, 1536, 1792, 2048, 2560, 3072, 3584, 4096, 5120, 6144, 7168, 8192, 10240, 12288, 14336,
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn what_grows_has_whole_sizes() {
+    fn reserve_rounds_capacity_up_to_a_size_class() {
         let (mut bytes, mut sizes) = (Vec::new(), Vec::new());
         while bytes.len() < 5000 {
             reserve(&mut bytes, 11);
@@ -62,6 +62,6 @@ mod tests {
         }
         assert!(sizes.iter().all(|size| *size == size_class(*size)), "{sizes:?}");
         sizes.dedup();
-        assert!(sizes.len() < 35, "it was moved {} times", sizes.len());
+        assert!(sizes.len() < 35, "reallocated {} times", sizes.len());
     }
 }

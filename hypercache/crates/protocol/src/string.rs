@@ -1,4 +1,4 @@
-//! Strings: bytes, or an integer that is kept as a number.
+//! String values, stored as bytes or as an integer.
 
 pub mod long;
 
@@ -7,13 +7,13 @@ use std::borrow::Cow;
 use crate::number;
 use crate::string::long::Long;
 
-/// Longest string that Redis keeps beside its object header; names the encoding only.
+/// Maximum length of an `embstr` in Redis. Affects only the reported encoding name.
 const EMBEDDED_BYTES_MAX: usize = 44;
 
-/// Most bytes that one string may have: 512 MiB.
+/// Maximum length of a string: 512 MiB.
 pub const BYTES_MAX: usize = 512 << 20;
 
-/// Most spare room that a string which grows is given, in bytes.
+/// Maximum spare capacity of a growing string.
 const SPARE_BYTES_MAX: usize = 1 << 20;
 
 /// A string value.
@@ -21,16 +21,16 @@ const SPARE_BYTES_MAX: usize = 1 << 20;
 pub enum Str {
     /// A canonical 64-bit decimal.
     Int(i64),
-    /// Bytes that were written in one go; takes exactly their length.
+    /// Bytes that were set in one write, with no spare capacity.
     Fixed(Box<[u8]>),
-    /// Bytes that were changed in place and may change again; may hold spare room.
+    /// Bytes that were modified in place and may be modified again. May have spare capacity.
     Growing(Vec<u8>),
-    /// Bytes that whoever sends them shares.
+    /// Reference-counted bytes that can be sent without copying.
     Long(Long),
 }
 
 impl Str {
-    /// A string of these bytes; an integer where they are one.
+    /// Copies `bytes` into a string, using the integer encoding if possible.
     pub fn new(bytes: &[u8]) -> Self {
         StrRef::new(bytes).to_str()
     }
@@ -40,7 +40,7 @@ impl Str {
         number::decimal(&bytes).map_or_else(|| Self::Fixed(bytes.into()), Self::Int)
     }
 
-    /// It for reading.
+    /// Returns a borrowed view.
     #[inline]
     pub fn view(&self) -> StrRef<'_> {
         match self {
@@ -51,7 +51,7 @@ impl Str {
         }
     }
 
-    /// The same string, as one that can be shared if it is long.
+    /// Converts a long string to the shareable representation. Other strings are unchanged.
     pub fn settled(self) -> Self {
         match self {
             Self::Fixed(bytes) if bytes.len() >= long::BYTES_MIN => Self::Long(bytes.into_vec().into()),
@@ -60,27 +60,27 @@ impl Str {
         }
     }
 
-    /// Its bytes; an integer is spelled out.
+    /// The bytes of the string. An integer is formatted as a decimal.
     pub fn bytes(&self) -> Cow<'_, [u8]> {
         self.view().bytes()
     }
 
-    /// Its length in bytes.
+    /// The length in bytes.
     pub fn len(&self) -> usize {
         self.view().len()
     }
 
-    /// Whether it has no bytes.
+    /// Whether the string is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The integer that it is, if it is a canonical one.
+    /// The integer value, if the string is a canonical decimal.
     pub fn integer(&self) -> Option<i64> {
         self.view().integer()
     }
 
-    /// Its bytes for changing in place.
+    /// Converts the string to `Growing` and returns its buffer for in-place modification.
     pub fn make_growing(&mut self) -> &mut Vec<u8> {
         if !matches!(self, Self::Growing(_)) {
             *self = match std::mem::replace(self, Self::Int(0)) {
@@ -95,8 +95,8 @@ impl Str {
         }
     }
 
-    /// As `make_growing`, with room for `len` bytes, so that growing to them moves the bytes once at most. Room to spare
-    /// is as much as there was, within limits.
+    /// Like `make_growing`, but reserves capacity for `len` bytes, so growing to that length reallocates at
+    /// most once. The spare capacity equals the previous length, up to `SPARE_BYTES_MAX`.
     pub fn make_room(&mut self, len: usize) -> &mut Vec<u8> {
         let bytes = self.make_growing();
         if len > bytes.capacity() {
@@ -105,7 +105,7 @@ impl Str {
         bytes
     }
 
-    /// Redis's name for how such a string is kept.
+    /// The encoding name that `OBJECT ENCODING` reports.
     pub fn encoding(&self) -> &'static str {
         self.view().encoding()
     }
@@ -121,12 +121,12 @@ impl Str {
     }
 }
 
-/// A string for reading, wherever it is kept.
+/// A borrowed string value, independent of how it is stored.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum StrRef<'a> {
     /// A canonical 64-bit decimal.
     Int(i64),
-    /// Bytes that were written in one go.
+    /// Bytes that were set in one write.
     Fixed(&'a [u8]),
     /// Bytes that were changed in place.
     Growing(&'a [u8]),
@@ -135,13 +135,13 @@ pub enum StrRef<'a> {
 }
 
 impl<'a> StrRef<'a> {
-    /// A string of these bytes; an integer where they are one.
+    /// Borrows `bytes` as a string, using the integer encoding if possible.
     #[inline]
     pub fn new(bytes: &'a [u8]) -> Self {
         number::decimal(bytes).map_or(Self::Fixed(bytes), Self::Int)
     }
 
-    /// Its bytes; an integer is spelled out.
+    /// The bytes of the string. An integer is formatted as a decimal.
     pub fn bytes(self) -> Cow<'a, [u8]> {
         match self {
             Self::Int(number) => Cow::Owned(itoa::Buffer::new().format(number).as_bytes().to_vec()),
@@ -150,7 +150,7 @@ impl<'a> StrRef<'a> {
         }
     }
 
-    /// Its length in bytes.
+    /// The length in bytes.
     pub fn len(self) -> usize {
         match self {
             Self::Int(number) => itoa::Buffer::new().format(number).len(),
@@ -159,12 +159,12 @@ impl<'a> StrRef<'a> {
         }
     }
 
-    /// Whether it has no bytes.
+    /// Whether the string is empty.
     pub fn is_empty(self) -> bool {
         self.len() == 0
     }
 
-    /// The integer that it is, if it is a canonical one.
+    /// The integer value, if the string is a canonical decimal.
     pub fn integer(self) -> Option<i64> {
         match self {
             Self::Int(number) => Some(number),
@@ -173,7 +173,7 @@ impl<'a> StrRef<'a> {
         }
     }
 
-    /// Redis's name for how such a string is kept.
+    /// The encoding name that `OBJECT ENCODING` reports.
     pub fn encoding(self) -> &'static str {
         match self {
             Self::Int(_) => "int",
@@ -182,7 +182,7 @@ impl<'a> StrRef<'a> {
         }
     }
 
-    /// Its bytes as they are kept; an integer has none.
+    /// The number of stored bytes; 0 for an integer.
     #[inline]
     pub fn heap_bytes(self) -> usize {
         match self {
@@ -192,7 +192,7 @@ impl<'a> StrRef<'a> {
         }
     }
 
-    /// The most memory that it takes to change the string in place, with a length of at least `len`.
+    /// The maximum extra memory needed to modify the string in place and extend it to at least `len` bytes.
     #[inline]
     pub fn bytes_to_change(self, len: usize) -> usize {
         match self {
@@ -202,7 +202,7 @@ impl<'a> StrRef<'a> {
         }
     }
 
-    /// A copy of it, or a share in it.
+    /// Returns an owned string. A `Long` is shared instead of copied.
     pub fn to_str(self) -> Str {
         match self {
             Self::Int(number) => Str::Int(number),
@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn canonical_decimals_are_kept_as_numbers() {
+    fn canonical_decimals_are_stored_as_integers() {
         assert_eq!(Str::new(b"-12"), Str::Int(-12));
         for text in [&b"012"[..], b"1.0", b"", b"+1", b"9223372036854775808"] {
             assert!(matches!(Str::new(text), Str::Fixed(_)), "{text:?}");
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_string_that_grows_has_limited_room_to_spare() {
+    fn a_growing_string_has_bounded_spare_capacity() {
         let mut string = Str::Growing(Vec::new());
         string.make_room(3).extend_from_slice(b"abc");
         assert_eq!(string.heap_bytes(), 3);
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn encodings_have_the_names_of_redis() {
+    fn encoding_names_match_redis() {
         assert_eq!(Str::new(b"7").encoding(), "int");
         assert_eq!(Str::new(&[b'x'; 44]).encoding(), "embstr");
         assert_eq!(Str::new(&[b'x'; 45]).encoding(), "raw");

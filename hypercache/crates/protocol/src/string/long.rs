@@ -1,16 +1,16 @@
-//! Long strings, which are shared where others are copied.
+//! Long strings, which are shared by reference counting instead of copied.
 
 use std::sync::Arc;
 
 use crate::size_class::size_class;
 
-/// From this length on, in bytes, strings are kept so: a shorter one is copied in the time that sharing it takes.
+/// Minimum length of a shared string, in bytes. Copying a shorter string is as fast as sharing it.
 pub const BYTES_MIN: usize = 64 * 1024;
 
-/// Bytes that sharing takes beside the buffer: two counters, and where the buffer is.
+/// The overhead of sharing: two reference counts and the `Vec` header.
 const SHARING_BYTES: usize = 2 * size_of::<usize>() + size_of::<Vec<u8>>();
 
-/// A string that several hold, as it was when each of them got it: who changes it while others hold it works on a copy.
+/// A reference-counted, copy-on-write string. A change by one owner is not visible to the others.
 #[derive(Debug, Clone)]
 pub struct Long {
     buffer: Arc<Vec<u8>>,
@@ -19,7 +19,8 @@ pub struct Long {
 }
 
 impl Long {
-    /// The part of a buffer that `bytes` are, if they lie in it and what is kept with them is no more than an eighth of them.
+    /// Shares `bytes` as a slice of `buffer`. Returns `None` if they are outside the buffer, or if the rest
+    /// of the allocation exceeds one eighth of their length.
     pub fn within(buffer: &Arc<Vec<u8>>, bytes: &[u8]) -> Option<Self> {
         let from = bytes.as_ptr().addr().checked_sub(buffer.as_ptr().addr())?;
         let lies_within = from.checked_add(bytes.len())? <= buffer.len();
@@ -33,22 +34,22 @@ impl Long {
         Self { buffer: Arc::clone(buffer), from: narrow(from), len: narrow(len) }
     }
 
-    /// Its bytes.
+    /// The bytes of the string.
     pub fn bytes(&self) -> &[u8] {
         &self.buffer[self.from as usize..][..self.len as usize]
     }
 
-    /// Its length in bytes.
+    /// The length in bytes.
     pub fn len(&self) -> usize {
         self.len as usize
     }
 
-    /// Whether it has no bytes.
+    /// Whether the string is empty.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Its bytes for changing them; a copy where others hold them, too.
+    /// Converts the string to a mutable buffer, copying it if it is shared.
     pub fn into_vec(self) -> Vec<u8> {
         let (from, end) = (self.from as usize, self.from as usize + self.len as usize);
         match Arc::try_unwrap(self.buffer) {
@@ -66,7 +67,7 @@ impl Long {
         Arc::strong_count(&self.buffer) == 1 && len <= self.buffer.capacity()
     }
 
-    /// Bytes on the heap, all of which count for each who holds it.
+    /// The heap size in bytes. Each owner is charged the full amount.
     pub fn heap_bytes(&self) -> usize {
         self.buffer.capacity() + SHARING_BYTES
     }
@@ -90,13 +91,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_part_of_a_buffer_is_shared_where_it_is_most_of_it() {
+    fn a_slice_is_shared_only_if_it_fills_most_of_the_buffer() {
         let buffer = Arc::new((0..=255).cycle().take(8192).collect::<Vec<u8>>());
         let long = Long::within(&buffer, &buffer[500..8000]).unwrap();
         assert_eq!((long.bytes(), long.len()), (&buffer[500..8000], 7500));
         assert!(std::ptr::eq(long.bytes(), &buffer[500..8000]));
         assert_eq!(Long::within(&buffer, &buffer[..7000]), None);
-        // The allocator would give a fifth more than that for one byte more.
+        // One more byte moves the buffer to the next size class, a fifth of which is unused.
         let larger = Arc::new(vec![0; 8193]);
         assert_eq!(Long::within(&larger, &larger[..8192]), None);
         assert_eq!(Long::within(&buffer, &buffer.to_vec()), None);
@@ -104,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_holds_it_alone_changes_it_in_place() {
+    fn only_a_sole_owner_modifies_in_place() {
         let buffer = Arc::new(vec![b'x'; 1024]);
         let (long, other) = (Long::within(&buffer, &buffer[100..]), Long::within(&buffer, &buffer[50..1000]));
         drop(buffer);
