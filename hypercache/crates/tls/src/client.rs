@@ -1,4 +1,4 @@
-//! Connections to others: whose certificates are trusted.
+//! Client configuration and server certificate verification for outbound connections.
 
 use std::path::Path;
 use std::path::PathBuf;
@@ -25,19 +25,19 @@ use crate::TlsError;
 use crate::files;
 use crate::provider;
 
-/// Whom to trust, and who to be.
+/// The trusted certificates and the identity of a TLS client.
 #[derive(Debug, Clone, Default)]
 pub struct Credentials {
-    /// Certificates that are trusted, and authorities whose certificates are, in PEM files; none: those that the system trusts.
+    /// PEM files with trusted CA or server certificates. If empty, the system trust store is used.
     pub ca_cert_files: Vec<PathBuf>,
-    /// Certificate and private key to show where one is asked for, in PEM.
+    /// PEM files with the client certificate and private key, for servers that request a certificate.
     pub identity: Option<(PathBuf, PathBuf)>,
-    /// The other one may have any name: it is known by its address.
+    /// Skips host name verification, for a server that is identified by its address.
     pub any_name: bool,
 }
 
 impl Credentials {
-    /// What a client connection needs.
+    /// Builds the rustls client configuration.
     ///
     /// # Errors
     /// A file cannot be used.
@@ -63,10 +63,10 @@ impl Credentials {
     }
 }
 
-/// The authorities in a file, or those that the system trusts.
+/// Loads the CA certificates from `file`, or from the system trust store if it is `None`.
 ///
 /// # Errors
-/// The file cannot be used, or the system trusts nobody.
+/// The file cannot be used, or the system trust store is empty.
 pub fn authorities(file: Option<&Path>) -> Result<RootCertStore, TlsError> {
     match file {
         Some(file) => files::authorities(file),
@@ -82,8 +82,8 @@ pub fn authorities(file: Option<&Path>) -> Result<RootCertStore, TlsError> {
     }
 }
 
-/// Decides whether a server is who it should be. Unlike the usual one it takes a certificate that is itself among the trusted ones, such as one
-/// that somebody has made for a test and signed with its own key.
+/// Verifies server certificates. Unlike the default verifier, it also accepts a certificate that is itself in
+/// the trusted set, such as a self-signed test certificate.
 #[derive(Debug)]
 pub(super) struct Verifier {
     roots: Arc<RootCertStore>,
@@ -93,7 +93,7 @@ pub(super) struct Verifier {
 }
 
 impl Verifier {
-    /// Trusts these authorities alone; whoever they have signed for is right.
+    /// Accepts any certificate signed by one of `roots`, without verifying its name.
     pub(super) fn of_any_name(roots: Arc<RootCertStore>) -> Self {
         Self { roots, trusted: Vec::new(), has_any_name: true, provider: provider() }
     }

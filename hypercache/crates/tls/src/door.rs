@@ -1,4 +1,4 @@
-//! Where clients come in: by one port with encryption or without, which their first byte tells apart.
+//! Accepts TLS and plaintext clients on the same port, distinguishing them by their first byte.
 
 use std::fmt;
 use std::future::Future;
@@ -12,12 +12,13 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// With which a connection by TLS begins, and no request of RESP or HTTP: the record of a handshake.
+/// The TLS handshake record type. It is the first byte of a TLS connection, and never of a RESP or HTTP
+/// request.
 const HANDSHAKE: u8 = 22;
-/// Most bytes that are read of a client that is turned away, so that it gets to see why.
+/// Maximum number of bytes drained from a rejected client so that it receives the error.
 const DRAINED_BYTES_MAX: usize = 64 << 10;
 
-/// How clients connect at one door.
+/// The TLS acceptor and policy of one listener.
 #[derive(Clone)]
 pub struct Door {
     acceptor: TlsAcceptor,
@@ -31,26 +32,26 @@ impl fmt::Debug for Door {
     }
 }
 
-/// What a connection has turned out to be.
+/// The result of accepting a connection.
 pub enum Opened {
-    /// As it came.
+    /// A plaintext connection.
     Plain(TcpStream),
-    /// Encrypted.
+    /// A TLS connection.
     Encrypted(Box<TlsStream<TcpStream>>),
-    /// Gone before it was anything.
+    /// The connection was closed or cancelled before it was established.
     Nothing,
 }
 
-/// Why a connection was not encrypted.
+/// A failure to establish TLS.
 #[derive(Debug)]
 pub struct Failure {
     /// One of `REASONS`.
     pub reason: &'static str,
-    /// In words.
+    /// A human-readable description.
     pub message: String,
 }
 
-/// Why connections are not encrypted.
+/// All values of `Failure::reason`.
 pub const REASONS: [&str; 8] = [
     "timeout",
     "plaintext",
@@ -67,11 +68,11 @@ impl Door {
         Self { acceptor, is_required, patience }
     }
 
-    /// Encrypts a connection if its client begins to, and waits for that until it is `given_up`. A client that does not encrypt where it has to
-    /// is sent `hint`.
+    /// Performs the TLS handshake if the client starts one. Stops waiting when `given_up` completes. If TLS
+    /// is required, a plaintext client is sent `hint` and disconnected.
     ///
     /// # Errors
-    /// It could not be encrypted.
+    /// The handshake failed or timed out, or the client used plaintext where TLS is required.
     pub async fn open(
         &self,
         mut stream: TcpStream,
@@ -94,7 +95,7 @@ impl Door {
                 },
                 () = &mut given_up => Ok(Opened::Nothing),
             },
-            // Whoever serves it notices that it is over.
+            // The connection handler detects a disconnect or cancellation itself.
             _ if !self.is_required => Ok(Opened::Plain(stream)),
             Some(_) => {
                 turn_away(&mut stream, hint).await;
@@ -107,7 +108,8 @@ impl Door {
         }
     }
 
-    /// The first byte that the client sends, which stays to be read; none: it has gone. Who need not encrypt may take as long as it likes.
+    /// Peeks at the client's first byte. Returns `None` if the client disconnected. The timeout applies only
+    /// if TLS is required.
     async fn first(&self, stream: &TcpStream) -> Result<Option<u8>, Failure> {
         let mut first = [0];
         let peeked = stream.peek(&mut first);
@@ -115,12 +117,12 @@ impl Door {
             true => timeout(self.patience, peeked).await.map_err(|_| Failure::late())?,
             false => peeked.await,
         };
-        // What is wrong with a socket is no matter of encryption.
+        // A socket error is not a TLS failure.
         Ok(peeked.is_ok_and(|bytes| bytes > 0).then_some(first[0]))
     }
 }
 
-/// The version of TLS and the cipher suite of a connection.
+/// The negotiated TLS version and cipher suite.
 pub fn agreed(stream: &TlsStream<TcpStream>) -> (&'static str, String) {
     let connection = stream.get_ref().1;
     let version = if connection.protocol_version() == Some(ProtocolVersion::TLSv1_2) { "1.2" } else { "1.3" };
@@ -128,7 +130,8 @@ pub fn agreed(stream: &TlsStream<TcpStream>) -> (&'static str, String) {
     (version, suite.unwrap_or_default().replacen("TLS13_", "TLS_", 1))
 }
 
-/// What was sent is read first: a socket with unread input is closed in a way that takes the answer from the client.
+/// Drains the input first: closing a socket with unread input resets the connection, and the client would
+/// lose the reply.
 async fn turn_away(stream: &mut TcpStream, hint: &[u8]) {
     let mut input = vec![0; DRAINED_BYTES_MAX];
     drop(stream.try_read(&mut input));

@@ -13,7 +13,7 @@ use x509_cert::der::Decode as _;
 use crate::Certificate;
 use crate::TlsError;
 
-/// The authorities that a system trusts have less than half of it.
+/// More than twice the size of a system CA bundle.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
@@ -27,7 +27,7 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
     Ok(bytes)
 }
 
-/// All certificates in a file, at least one.
+/// Reads all certificates in a file. Fails if there are none.
 pub(super) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(path)?).collect();
     match found {
@@ -39,7 +39,7 @@ pub(super) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
     }
 }
 
-/// The authorities in a file.
+/// Reads the CA certificates in a file.
 pub(super) fn authorities(path: &Path) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates(path)? {
@@ -64,7 +64,7 @@ pub(super) fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsErro
     }
 }
 
-/// What the first certificate says, and which of them all ends first.
+/// Returns the subject of the first certificate and the earliest expiry in the chain.
 pub(super) fn describe(chain: &[CertificateDer<'_>]) -> Option<Certificate> {
     let read = chain.iter().map(|certificate| x509_cert::Certificate::from_der(certificate).ok());
     let read: Vec<x509_cert::Certificate> = read.collect::<Option<_>>()?;

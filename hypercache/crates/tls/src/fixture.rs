@@ -1,4 +1,4 @@
-//! Certificates for tests: authorities of their own, which nobody else knows.
+//! Temporary CAs and certificates for tests.
 
 use std::path::Path;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use rcgen::ExtendedKeyUsagePurpose;
 use rcgen::IsCa;
 use rcgen::KeyPair;
 
-/// An authority with a folder for what it signs.
+/// A test CA with a temporary directory for the certificates it issues.
 pub struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
     folder: tempfile::TempDir,
@@ -39,22 +39,23 @@ impl Authority {
         Self { issuer, folder }
     }
 
-    /// Where all files are.
+    /// The directory that contains the certificates and keys.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    /// Its own certificate.
+    /// The path of the CA certificate.
     pub fn file(&self) -> PathBuf {
         self.folder().join("ca.crt")
     }
 
-    /// A new certificate for these names, in files that are called after the first. Whoever had that name before has it no more.
+    /// Issues a certificate for `names`. The files are named after the first name and overwrite existing
+    /// ones.
     pub fn sign(&self, names: &[&str]) -> Files {
         self.sign_until(names, 4096)
     }
 
-    /// The same, until the first day of a year.
+    /// Like `sign`, but the certificate expires on 1 January of `year`.
     pub fn sign_until(&self, names: &[&str], year: i32) -> Files {
         let mut params =
             CertificateParams::new(names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>())

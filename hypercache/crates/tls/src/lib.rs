@@ -1,6 +1,6 @@
-//! Certificates and keys, and the connections that are encrypted with them (TLS 1.2 and 1.3, by rustls).
+//! TLS 1.2 and 1.3 connections, certificates and keys, based on rustls.
 //!
-//! The files are read when the node starts and when it is told to. Connections that are open then stay as they are.
+//! The files are read at startup and on reload. A reload does not affect open connections.
 
 pub mod client;
 pub mod door;
@@ -34,7 +34,7 @@ use tokio_rustls::TlsAcceptor;
 use crate::door::Door;
 use crate::nodes::Nodes;
 
-/// Why a node cannot encrypt as it is to.
+/// An error in the TLS configuration.
 #[derive(Debug, Error)]
 pub enum TlsError {
     /// A file cannot be used.
@@ -42,13 +42,13 @@ pub enum TlsError {
     File {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it, as the rest of a sentence.
+        /// The problem, phrased to follow the path in a sentence.
         problem: String,
     },
     /// The settings contradict each other.
     #[error("security.tls.{0} {1}")]
     Rules(&'static str, &'static str),
-    /// The files do not go together.
+    /// The certificates and keys cannot be used together.
     #[error("{0}")]
     Keys(String),
 }
@@ -59,19 +59,19 @@ impl TlsError {
     }
 }
 
-/// How the node encrypts, which may change while it runs.
+/// The node's TLS state, which can be replaced at runtime.
 #[derive(Debug, Default)]
 pub struct Tls(ArcSwap<State>);
 
-/// How the node encrypts at one time.
+/// A snapshot of the TLS settings and the certificates loaded for them.
 #[derive(Debug, Default)]
 pub struct State {
-    /// What was asked for.
+    /// The configured settings.
     pub rules: config::Tls,
     keys: Option<Keys>,
 }
 
-/// What the files came to.
+/// The acceptors and connectors built from the certificate and key files.
 #[derive(Debug)]
 struct Keys {
     resp: Door,
@@ -80,40 +80,40 @@ struct Keys {
     certificate: Certificate,
 }
 
-/// What a certificate says.
+/// The subject and expiry of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
-    /// Whose it is, as in RFC 4514; empty where it only has alternative names.
+    /// The subject in RFC 4514 format. Empty if the certificate has only subject alternative names.
     pub subject: String,
-    /// When it or one of those that lead to its authority ends, in seconds since 1970.
+    /// The earliest expiry in the certificate chain, as a Unix time in seconds.
     pub not_after: u64,
 }
 
 impl Tls {
-    /// Reads the files.
+    /// Loads the certificate and key files.
     ///
     /// # Errors
-    /// One of them cannot be used, or they do not go together.
+    /// A file cannot be used, or the files do not match.
     pub fn load(rules: config::Tls) -> Result<Self, TlsError> {
         Ok(Self(ArcSwap::from_pointee(State::load(rules)?)))
     }
 
-    /// How the node encrypts now.
+    /// Returns the current state.
     pub fn now(&self) -> Arc<State> {
         self.0.load_full()
     }
 
-    /// From now on the node encrypts like this. Open connections stay as they are.
+    /// Uses `state` for new connections. Open connections are not affected.
     pub fn replace(&self, state: State) {
         self.0.store(Arc::new(state));
     }
 }
 
 impl State {
-    /// Reads the files.
+    /// Loads the certificate and key files.
     ///
     /// # Errors
-    /// One of them cannot be used, or they do not go together.
+    /// A file cannot be used, or the files do not match.
     pub fn load(rules: config::Tls) -> Result<Self, TlsError> {
         rules.check().map_err(|(key, message)| TlsError::Rules(key, message))?;
         let (Some(cert_file), Some(key_file)) = (&rules.cert_file, &rules.key_file) else {
@@ -146,17 +146,17 @@ impl State {
         Ok(Self { rules, keys: Some(keys) })
     }
 
-    /// How Redis clients may connect; none: without encryption.
+    /// The acceptor for RESP clients, or `None` if TLS is disabled.
     pub fn resp(&self) -> Option<&Door> {
         self.keys.as_ref().map(|keys| &keys.resp)
     }
 
-    /// How HTTP clients may connect; none: without encryption.
+    /// The acceptor for HTTP clients, or `None` if TLS is disabled.
     pub fn http(&self) -> Option<&Door> {
         self.keys.as_ref().map(|keys| &keys.http)
     }
 
-    /// How nodes of a cluster connect to each other; none: without encryption.
+    /// The acceptor and connector for cluster peers, or `None` if TLS between nodes is disabled.
     pub fn nodes(&self) -> Option<&Nodes> {
         self.keys.as_ref().and_then(|keys| keys.nodes.as_ref())
     }
@@ -174,7 +174,8 @@ struct Identity {
 }
 
 impl Identity {
-    /// What a listener needs that shows it; `protocols` in the order of preference, none: whatever the client speaks.
+    /// Builds a server configuration that presents this certificate. `protocols` lists the ALPN protocols in
+    /// order of preference; if it is empty, any protocol is accepted.
     fn server(
         &self,
         verifier: Arc<dyn ClientCertVerifier>,
@@ -190,12 +191,12 @@ impl Identity {
     }
 }
 
-/// By AWS-LC: it needs a C compiler, as other parts do, and nothing else, and agrees on keys that a quantum computer will not find either.
+/// AWS-LC supports post-quantum key exchange. It needs only a C compiler, which the build already requires.
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
 
-/// Looks at the certificates of clients.
+/// Builds the client certificate verifier.
 fn clients(
     auth: AuthClients,
     roots: Option<&Arc<RootCertStore>>,

@@ -1,4 +1,4 @@
-//! Connections between nodes of a cluster: each shows its certificate, and it has to be for the name that the node says it has.
+//! Mutual TLS between cluster nodes. A node's certificate must be valid for the name that the node claims.
 
 use std::fmt::Debug;
 use std::io;
@@ -32,10 +32,11 @@ use crate::TlsError;
 use crate::client::Verifier;
 use crate::provider;
 
-/// Nodes are known by what they say of themselves later, and not by where they are reached.
+/// A placeholder server name. A peer is verified against the name it claims after the handshake, not against
+/// its address.
 const ANY_NAME: &str = "node";
 
-/// How nodes connect to each other.
+/// The TLS acceptor and connector for connections between nodes.
 #[derive(Clone)]
 pub struct Nodes {
     acceptor: TlsAcceptor,
@@ -66,12 +67,13 @@ impl Nodes {
     }
 }
 
-/// What carries the bytes between two nodes.
+/// The underlying transport between two nodes.
 pub trait Connection: AsyncRead + AsyncWrite + Debug + Send + Unpin {
-    /// Has the runtime that this is called on hear of it from now on, where that makes a difference.
+    /// Registers the connection with the current runtime's I/O driver, if the transport uses one.
     ///
     /// # Errors
-    /// No descriptor is left. The runtime that did so before goes on with it then, and wakes this one.
+    /// No file descriptor is available. The connection then stays registered with the previous runtime, which
+    /// wakes the current one.
     fn listen_here(&mut self) -> io::Result<()> {
         Ok(())
     }
@@ -79,7 +81,7 @@ pub trait Connection: AsyncRead + AsyncWrite + Debug + Send + Unpin {
 
 impl Connection for TcpStream {
     fn listen_here(&mut self) -> io::Result<()> {
-        // An encrypted stream does not give its socket back, but lets it be replaced.
+        // The socket cannot be moved out of a TLS stream, but it can be replaced.
         *self = Self::from_std(self.as_fd().try_clone_to_owned()?.into())?;
         Ok(())
     }
@@ -88,17 +90,17 @@ impl Connection for TcpStream {
 /// A connection between nodes.
 #[derive(Debug)]
 pub enum NodeStream {
-    /// As it is.
+    /// A plaintext connection.
     Plain(Box<dyn Connection>),
-    /// Encrypted, and both have shown their certificates.
+    /// A mutually authenticated TLS connection.
     Encrypted(Box<TlsStream<Box<dyn Connection>>>),
 }
 
 impl Tls {
-    /// Takes a connection of another node, and encrypts it where nodes do.
+    /// Accepts an inbound peer connection, with a handshake if TLS between nodes is enabled.
     ///
     /// # Errors
-    /// The other one does not encrypt, or has no certificate of the cluster's authority.
+    /// The peer does not use TLS or has no certificate signed by the cluster's CA.
     pub async fn accept_node(&self, stream: Box<dyn Connection>) -> io::Result<NodeStream> {
         let Some(Nodes { acceptor, .. }) = self.now().nodes().cloned() else {
             return Ok(NodeStream::Plain(stream));
@@ -107,10 +109,10 @@ impl Tls {
         Ok(NodeStream::Encrypted(Box::new(encrypted.into())))
     }
 
-    /// Goes on with a connection to another node, and encrypts it where nodes do.
+    /// Sets up an outbound peer connection, with a handshake if TLS between nodes is enabled.
     ///
     /// # Errors
-    /// As `accept_node`.
+    /// The same as for `accept_node`.
     pub async fn call_node(&self, stream: Box<dyn Connection>) -> io::Result<NodeStream> {
         let Some(Nodes { connector, .. }) = self.now().nodes().cloned() else {
             return Ok(NodeStream::Plain(stream));
@@ -126,12 +128,12 @@ impl Tls {
     }
 }
 
-/// What went wrong with the encryption between two nodes, in words.
+/// A human-readable description of a TLS error between nodes.
 #[derive(Debug, Error)]
 #[error("{0}")]
 struct Explained(String);
 
-/// Whether an error tells of encryption, and not of a connection that has failed.
+/// Whether `error` is a TLS error rather than a transport failure.
 pub fn is_of_tls(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|cause| cause.is::<Explained>())
 }
@@ -145,7 +147,7 @@ fn explained(error: io::Error) -> io::Error {
             "the peer does not use TLS; security.tls.cluster must be the same on all nodes".to_owned()
         }
         rustls::Error::NoCertificatesPresented => "the peer presented no certificate".to_owned(),
-        // An authority of the same name has another key.
+        // `BadSignature` means that the issuer has the name of a trusted CA but a different key.
         rustls::Error::InvalidCertificate(
             CertificateError::UnknownIssuer | CertificateError::BadSignature,
         ) => "the peer's certificate is not signed by a CA in security.tls.ca_cert_file".to_owned(),
@@ -156,7 +158,7 @@ fn explained(error: io::Error) -> io::Error {
 }
 
 impl NodeStream {
-    /// What carries it.
+    /// The underlying transport.
     pub fn connection(&mut self) -> &mut dyn Connection {
         match self {
             Self::Plain(connection) => &mut **connection,
@@ -164,10 +166,10 @@ impl NodeStream {
         }
     }
 
-    /// Whether the other node may call itself so.
+    /// Checks that the peer's certificate is valid for `name`. A plaintext connection always passes.
     ///
     /// # Errors
-    /// In words: its certificate is for others.
+    /// A message that explains why the certificate is not valid for `name`.
     pub fn certifies(&self, name: &str) -> Result<(), String> {
         let Self::Encrypted(encrypted) = self else { return Ok(()) };
         let chain = encrypted.get_ref().1.peer_certificates().unwrap_or_default();

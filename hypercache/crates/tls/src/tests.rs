@@ -1,4 +1,4 @@
-//! Connections over real sockets, with certificates made on the spot.
+//! TLS tests with real sockets and generated certificates.
 
 use std::future::pending;
 use std::time::Duration;
@@ -31,7 +31,8 @@ async fn connected() -> (TcpStream, TcpStream) {
     (client.unwrap(), server.unwrap().0)
 }
 
-/// What a door makes of a client that trusts this authority and shows this certificate, if any; and what the client hears.
+/// Connects a client that trusts `authority` and presents `identity`, if any. Returns the listener's result
+/// and the byte that the client read.
 async fn meet(
     state: &State,
     authority: &Authority,
@@ -73,7 +74,7 @@ fn reason(opened: Result<Opened, Failure>) -> &'static str {
 }
 
 #[tokio::test]
-async fn clients_are_let_in_by_their_certificates() {
+async fn client_certificates_are_verified() {
     let (authority, other) = (Authority::new(), Authority::new());
     let rules = rules(&authority, authority.sign(&["localhost"]));
     for (auth, by, until, wanted) in [
@@ -93,7 +94,7 @@ async fn clients_are_let_in_by_their_certificates() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_trust_the_node_goes() {
+async fn a_client_rejects_an_untrusted_server_certificate() {
     let (authority, other) = (Authority::new(), Authority::new());
     for (trusted, files) in [
         (&other, authority.sign(&["localhost"])),
@@ -107,7 +108,7 @@ async fn a_client_that_does_not_trust_the_node_goes() {
 }
 
 #[tokio::test]
-async fn one_port_takes_both_kinds_unless_it_must_not() {
+async fn a_port_accepts_plaintext_unless_tls_is_required() {
     let authority = Authority::new();
     let rules = config::Tls {
         handshake_timeout: Duration::from_millis(50),
@@ -118,7 +119,7 @@ async fn one_port_takes_both_kinds_unless_it_must_not() {
         (RequireTls::Http, b"PING\r\n", "plain", b""),
         (RequireTls::Resp, b"PING\r\n", "plaintext", b"hint"),
         (RequireTls::All, b"", "timeout", b""),
-        // The beginning of a handshake that does not go on, and one of nonsense.
+        // A stalled handshake and a malformed one.
         (RequireTls::None, b"\x16", "timeout", b""),
         (RequireTls::None, b"\x16nonsense", "protocol_error", b"\x15"),
     ] {
@@ -129,7 +130,7 @@ async fn one_port_takes_both_kinds_unless_it_must_not() {
         if let Ok(Opened::Plain(mut stream)) = opened {
             let mut heard = vec![0; says.len()];
             stream.read_exact(&mut heard).await.unwrap();
-            assert_eq!((wanted, &heard[..]), ("plain", says), "nothing of it is lost");
+            assert_eq!((wanted, &heard[..]), ("plain", says), "no input is lost");
             continue;
         }
         assert_eq!(reason(opened), wanted, "{require:?} {says:?}");
@@ -140,7 +141,7 @@ async fn one_port_takes_both_kinds_unless_it_must_not() {
 }
 
 #[tokio::test]
-async fn nobody_waits_for_a_silent_client_longer_than_for_the_node() {
+async fn waiting_for_a_silent_client_can_be_cancelled() {
     let authority = Authority::new();
     let rules = rules(&authority, authority.sign(&["localhost"]));
     for (require, wanted) in [(RequireTls::None, "plain"), (RequireTls::All, "nothing")] {
@@ -152,7 +153,7 @@ async fn nobody_waits_for_a_silent_client_longer_than_for_the_node() {
 }
 
 #[tokio::test]
-async fn nodes_know_each_other_by_their_certificates() {
+async fn nodes_authenticate_each_other_by_certificate() {
     let (authority, other) = (Authority::new(), Authority::new());
     let node = |signed_by: &Authority, name: &str| {
         let rules = rules(&authority, signed_by.sign(&[name]));
@@ -200,7 +201,7 @@ async fn nodes_know_each_other_by_their_certificates() {
 }
 
 #[test]
-fn files_that_are_of_no_use_are_told_with_the_reason() {
+fn unusable_files_are_reported_with_the_reason() {
     let authority = Authority::new();
     let (one, two) = (authority.sign(&["one"]), authority.sign(&["two"]));
     let good = rules(&authority, one);
@@ -229,9 +230,9 @@ fn files_that_are_of_no_use_are_told_with_the_reason() {
     assert_eq!(state.certificate().unwrap().not_after, 67_090_118_400);
 }
 
-/// What `openssl req -x509` makes is an authority that stands for itself.
+/// `openssl req -x509` creates a self-signed CA certificate.
 #[test]
-fn who_is_trusted_by_name_needs_no_authority() {
+fn a_directly_trusted_certificate_needs_no_issuer() {
     let (authority, other) = (Authority::new(), Authority::new());
     let trusts = |authority: &Authority| Credentials {
         ca_cert_files: vec![authority.file()],
