@@ -75,7 +75,7 @@ fn expand(start: PathBuf, pattern: &Path) -> Result<Vec<PathBuf>, String> {
 
 /// Whether a file name matches a shell pattern.
 fn matches(mut pattern: &[char], mut name: &[char]) -> bool {
-    // Where to go on after a mismatch: behind the last `*`, which then covers one more character.
+    // The backtracking point: after the last `*`, which then matches one more character.
     let mut retry = None;
     while let [first, rest @ ..] = name {
         if let ['*', after @ ..] = pattern {

@@ -138,7 +138,7 @@ fn tls(translation: &mut Translation, place: &Place, has_plaintext_port: bool) {
         (true, false) => {
             translation.warn(place, "tls-port", "also accepts plaintext while `port` is open; set `port 0`");
         }
-        // Plaintext HTTP would be a way in without a certificate.
+        // Plaintext HTTP would bypass client certificate authentication.
         (false, true) => translation.set(place, "security.tls.require", "all"),
         (false, false) => translation.set(place, "security.tls.require", "resp"),
     }

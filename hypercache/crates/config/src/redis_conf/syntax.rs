@@ -12,7 +12,8 @@ pub fn statements(text: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
     (1..).zip(lines).filter(|(_, line)| !line.is_empty() && !line.starts_with(b"#"))
 }
 
-/// The start of `text` that can be a directive's name. Messages show no more, because the rest may be a password.
+/// The start of `text` that can be a directive's name. Messages show no more, because the rest may be a
+/// password.
 pub fn leading_name(text: &[u8]) -> &str {
     let length = text.iter().take_while(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(byte)).count();
     std::str::from_utf8(&text[..length]).unwrap_or_default()

@@ -21,7 +21,8 @@ pub enum Action {
     Duration(&'static str, &'static str),
     /// Sets the entry of the same name in `cache.parameters`.
     Parameter(Kind),
-    /// Sets this key, with this unit, if the key allows the value. Other values, such as -1, become a parameter.
+    /// Sets this key, with this unit, if the key allows the value. Other values, such as -1, become a
+    /// parameter.
     Threshold(&'static str, &'static str, (i64, i64)),
     /// Is combined with other directives after the last one has been read.
     Deferred(Kind),
@@ -135,7 +136,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("tls-replication", Deferred(Kind::YesNo)),
     ("tls-client-cert-file", Deferred(Kind::Text)),
     ("tls-client-key-file", Deferred(Kind::Text)),
-    // What cannot be honoured.
+    // Unsupported directives.
     (
         "min-replicas-to-write min-slaves-to-write",
         Only(&["0"], "a standalone node has no replicas; see docs/cluster.md"),

@@ -1,4 +1,4 @@
-//! Applies directives in order, and collects the settings that they stand for.
+//! Applies directives in order and collects the resulting settings.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ use crate::redis_conf::values::Kind;
 use crate::redis_conf::values::integer;
 use crate::text::no_break_space_hint;
 
-/// What the directives come to.
+/// The result of translating the directives.
 #[derive(Default)]
 pub struct Translation {
     /// Redis's defaults, which environment variables override.
@@ -53,7 +53,7 @@ impl Translation {
     /// Applies the directive in `line`, with `more` as further values.
     pub(super) fn apply(&mut self, place: &Place, line: &[u8], more: &[Vec<u8>]) {
         let name = syntax::leading_name(line.strip_prefix(b"\"").unwrap_or(line));
-        // The place of a flag is its name.
+        // A flag's location already includes its name.
         let key = if matches!(place, Place::Argument(_)) { "" } else { name };
         let words = syntax::split(line).and_then(|words| syntax::to_text([words, more.to_vec()].concat()));
         let applied = words.map_err(str::to_owned).and_then(|words| {
@@ -139,7 +139,7 @@ impl Translation {
         self.settings.push(Setting { place: place.clone(), key, text: text.into() });
     }
 
-    /// Sets a value that holds unless a directive, a variable or a flag sets another.
+    /// Sets a default, which a directive, a variable or a flag can override.
     pub(crate) fn set_default(&mut self, key: &'static str, text: impl Into<String>) {
         self.defaults.push(Setting { place: default_place(), key, text: text.into() });
     }
@@ -165,7 +165,7 @@ impl Translation {
     }
 }
 
-/// The place of a value that no directive has set.
+/// The source reported for a value that no directive has set.
 pub(super) fn default_place() -> Place {
     Place::Argument("Redis's defaults".to_owned())
 }
