@@ -97,7 +97,7 @@ impl Read for SocketAddr {
     }
 }
 
-/// The addresses that `HOST:PORT` stands for: at least one, IPv4 before IPv6.
+/// Resolves `HOST:PORT` to at least one address, IPv4 before IPv6.
 fn resolve(text: &str) -> Result<Vec<SocketAddr>, String> {
     if let Ok(address) = text.parse() {
         return Ok(vec![address]);
@@ -144,7 +144,8 @@ impl Read for Permissions {
         const MODES: std::ops::RangeInclusive<u32> = 0o600..=0o777;
         let octal = |digits: &str| u32::from_str_radix(digits, 8).ok();
         let mode = match &node.value {
-            // YAML has converted `0o770` to 504 already, whereas `770` arrives as written. The ranges are disjoint.
+            // YAML has converted `0o770` to 504 already, whereas `770` arrives as written. The ranges are
+            // disjoint.
             Value::Integer(number) => u32::try_from(*number)
                 .ok()
                 .filter(|mode| MODES.contains(mode))

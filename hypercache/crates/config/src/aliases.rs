@@ -19,7 +19,7 @@ use super::units::HumanDuration;
 use super::validate::SWEEP_INTERVAL_MIN;
 use super::words::Word;
 
-/// Folds every alias of `file` into its canonical key. Contradictions are left with the reader.
+/// Folds every alias in `file` into its canonical key. Conflicts are recorded in `reader`.
 pub fn fold(file: &mut File, reader: &mut Reader) {
     if let Some(network) = &mut file.network {
         port(network.resp_port, &mut network.resp_addr, ["network.resp_port", "network.resp_addr"], reader);

@@ -1,4 +1,4 @@
-//! How a node stands together with others.
+//! The `cluster` section: settings, defaults and validation.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,80 +19,82 @@ use super::validate::is_name;
 use super::yaml::Node;
 use super::yaml::Value;
 
-/// Most partitions that the slots are cut into.
+/// Maximum number of partitions that the hash slots are divided into.
 pub const PARTITIONS_MAX: usize = 64;
 
-/// How many nodes may have each key of a store.
+/// The supported replication factors.
 pub const REPLICATION_FACTORS: [u8; 4] = [1, 2, 3, 5];
 
-/// Fewer bytes are found by trying.
+/// A shorter secret could be brute-forced.
 const SECRET_BYTES_MIN: usize = 16;
 
-/// Why a node by itself keeps one copy.
+/// The error message for a replication factor above 1 on a standalone node.
 pub const ALONE: &str = "is more than 1, but this node is standalone (cluster.enabled is false)";
 
-/// Longest host name, as DNS has it.
+/// The DNS limit on the length of a host name.
 const HOST_BYTES_MAX: usize = 253;
 
-/// How a node stands together with others.
+/// Cluster settings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cluster {
-    /// Whether it does. If not, nothing else here matters.
+    /// Whether the node is clustered. If false, the other settings have no effect.
     pub enabled: bool,
-    /// Name of the cluster: nodes of another one are refused.
+    /// The cluster name. Nodes with a different cluster name are rejected.
     pub name: String,
-    /// Where others are found: host and port of their gossip. This node may be among them.
+    /// Gossip addresses (host and port) used to discover peers. May include this node.
     pub seeds: Vec<String>,
-    /// How many nodes form the cluster at first; others are let in later.
+    /// The number of nodes that bootstrap the cluster. More can join later.
     pub expect: usize,
-    /// Whether this node gives up its keys of a partition when a new cluster forms and another founder has a fuller replica.
+    /// Whether this node discards its keys of a partition when a new cluster forms and another founding node
+    /// has a fuller replica.
     pub keep_fullest: bool,
-    /// Where the node stands, such as a rack or a data centre; empty: nowhere in particular.
+    /// The node's failure domain, such as a rack or a data centre. Empty if unspecified.
     pub zone: String,
-    /// Where RESP is served to clients that know clusters.
+    /// The RESP listen address for cluster-aware clients.
     pub cluster_addr: SocketAddr,
-    /// Where gossip is listened for, by UDP.
+    /// The UDP listen address for gossip.
     pub gossip_addr: SocketAddr,
-    /// Where requests of other nodes are served.
+    /// The listen address for RPCs from other nodes.
     pub rpc_addr: SocketAddr,
-    /// How others reach these addresses.
+    /// The addresses announced to peers and clients.
     pub announce: Announce,
-    /// Runs of slots that have one holder each: a power of two, at most as many as there are shards.
+    /// The number of partitions: slot ranges with one leader each. A power of two, at most the number of
+    /// shards.
     pub partitions: usize,
-    /// Nodes that have each key of a store that does not say it itself, one of `REPLICATION_FACTORS`.
+    /// The default replication factor of stores; one of `REPLICATION_FACTORS`.
     pub replication_factor: u8,
-    /// Whether stores are sharded unless they say otherwise.
+    /// Whether stores are sharded by default.
     pub sharded: bool,
-    /// Time between two signs of life of the leader.
+    /// The leader's heartbeat interval.
     pub heartbeat: Duration,
-    /// Without a sign of life for this long, up to twice as long, nodes elect another leader. A node that is cut off ceases to answer
-    /// within this time.
+    /// Nodes elect a new leader after one to two times this duration without a heartbeat. An isolated node
+    /// stops serving requests within this time.
     pub election_timeout: Duration,
-    /// By which nodes know each other; none: whoever reaches the addresses may take part.
+    /// The shared secret that authenticates nodes. If `None`, any host that can connect may join.
     pub secret: Option<Secret>,
 }
 
-/// How others reach a node, where that is not by the addresses that it listens on.
+/// The addresses that a node announces if they differ from its listen addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Announce {
-    /// Name or address of the node for other nodes, and for clients; empty: the addresses that it listens on.
+    /// The host name or IP address for peers and clients. If empty, the listen addresses are used.
     pub host: String,
-    /// The same for clients, where it is another for them; empty: `host`.
+    /// The host name or IP address for clients. If empty, `host` is used.
     pub client_host: String,
-    /// Port of RESP; 0: the one that it listens on, as for the others.
+    /// The RESP port. For all ports here, 0 means the listen port.
     pub resp_port: u16,
-    /// Port of HTTP.
+    /// The HTTP port.
     pub http_port: u16,
-    /// Port of RESP for clients that know clusters.
+    /// The RESP port for cluster-aware clients.
     pub cluster_port: u16,
-    /// Port of gossip.
+    /// The gossip port.
     pub gossip_port: u16,
-    /// Port of requests of other nodes.
+    /// The port for RPCs from other nodes.
     pub rpc_port: u16,
 }
 
 impl Cluster {
-    /// Nodes that have each key of a store that does not say it itself.
+    /// The default replication factor of stores; 1 on a standalone node.
     pub fn usual_copies(&self) -> u8 {
         if self.enabled { self.replication_factor } else { 1 }
     }
@@ -122,7 +124,7 @@ impl Default for Cluster {
     }
 }
 
-/// Hosts or addresses: a list, or one text with commas or spaces between them.
+/// Hosts or addresses, given as a list or as a comma- or space-separated string.
 #[derive(Debug)]
 pub struct Names(pub Vec<String>);
 
@@ -139,7 +141,7 @@ impl Read for Names {
     }
 }
 
-/// How many nodes have each key.
+/// A replication factor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Copies(pub u8);
 
@@ -154,7 +156,7 @@ impl Read for Copies {
     }
 }
 
-/// Fills in what was said.
+/// Applies the configured values over the defaults.
 pub(super) fn resolve(cluster: &mut Cluster, said: ClusterSection, findings: &mut Findings) {
     set(&mut cluster.enabled, said.enabled);
     set(&mut cluster.name, said.name);
@@ -184,7 +186,7 @@ fn announce(announce: &mut Announce, said: AnnounceSection) {
     set(&mut announce.rpc_port, said.rpc_port);
 }
 
-/// Holds the section to the rules that go beyond the bounds of numbers.
+/// Checks the rules other than numeric ranges.
 pub(super) fn validate(config: &Config, unlisted: usize, findings: &mut Findings) {
     let cluster = &config.cluster;
     if !is_name(&cluster.name) {
@@ -227,7 +229,7 @@ pub(super) fn validate(config: &Config, unlisted: usize, findings: &mut Findings
     }
 }
 
-/// Nobody is promised copies for which there are no nodes.
+/// Rejects replication factors that exceed the number of nodes.
 fn copies(config: &Config, unlisted: usize, findings: &mut Findings) {
     let Cluster { enabled, expect, replication_factor, .. } = config.cluster;
     let is_too_much = |copies: u8| copies > 1 && usize::from(copies) > expect;
@@ -238,7 +240,7 @@ fn copies(config: &Config, unlisted: usize, findings: &mut Findings) {
         findings.fault("cluster.replication_factor", message(replication_factor));
         return;
     }
-    // What is not listed says nothing itself.
+    // A store that is not listed in the file has no settings of its own.
     for (index, store) in config.stores.iter().skip(unlisted).enumerate() {
         if store.replication_factor == 1 {
             continue;
@@ -266,7 +268,7 @@ fn partitions(config: &Config, findings: &mut Findings) {
     }
 }
 
-/// What holds for the addresses of a node that takes part.
+/// Validates the listen addresses of a clustered node.
 fn doors(config: &Config, findings: &mut Findings) {
     let (network, cluster) = (&config.network, &config.cluster);
     let mut taken: Vec<_> =

@@ -1,9 +1,10 @@
 //! The names of numbered databases.
 //!
-//! Database 0 is the default store. Database N is the store at index N that is called `dbN`. The name is all that
-//! distinguishes it from a named store, on disk and in the cluster metadata.
+//! Database 0 is the default store. Database N is the store at index N that is called `dbN`. The name is all
+//! that distinguishes it from a named store, on disk and in the cluster metadata.
 
-/// The name for a new database at `index`: `db3`, or `db3-2` and so on if a store at another index has that name.
+/// The name for a new database at `index`: `db3`, or `db3-2` and so on if a store at another index has that
+/// name.
 pub fn free_name(index: usize, is_taken: impl Fn(&str) -> bool) -> String {
     let mut name = format!("db{index}");
     let mut attempt = 1;

@@ -23,9 +23,9 @@
 //! | `OTEL_SDK_DISABLED` = `true` | Disables the export of all three signals |
 //!
 //! `OTEL_RESOURCE_ATTRIBUTES` and the exporter's variables without a key are read by the telemetry crate.
-//! An empty variable counts as unset. `HYPERCACHE_*` wins over `OTEL_*`. An unknown `HYPERCACHE_*` variable is a fault,
-//! because a typing error must not pass for a setting; an `OTEL_*` value that means nothing here is a warning, as the
-//! OpenTelemetry specification asks. The variables that Kubernetes sets for a Service are ignored.
+//! An empty variable counts as unset. `HYPERCACHE_*` overrides `OTEL_*`. An unknown `HYPERCACHE_*` variable
+//! is an error, so that typos are caught. An unsupported `OTEL_*` value is a warning, as the OpenTelemetry
+//! specification requires. The variables that Kubernetes sets for a Service are ignored.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +43,7 @@ pub const CONFIG_VARIABLE: &str = "HYPERCACHE_CONFIG";
 /// The variable that names the directory in which `redis-server` would have been started.
 const REDIS_DIR_VARIABLE: &str = "HYPERCACHE_REDIS_DIR";
 
-/// Each variable with the key it sets, written as the file writes it.
+/// Each variable and the configuration key that it sets.
 pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_NODE_ID", "node.id"),
     ("HYPERCACHE_DATA_DIR", "node.data_dir"),
@@ -120,7 +120,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
 /// A value given outside the file, as text.
 #[derive(Debug, Clone)]
 pub struct Setting {
-    /// Who said it.
+    /// The source of the value.
     pub place: Place,
     /// The path of the key it sets.
     pub key: &'static str,
@@ -128,28 +128,28 @@ pub struct Setting {
     pub text: String,
 }
 
-/// What the environment says.
+/// The configuration read from environment variables.
 #[derive(Debug, Default)]
 pub struct Environment {
     /// The configuration file.
     pub config: Option<String>,
     /// The directory against which Redis directives resolve relative paths.
     pub redis_dir: Option<String>,
-    /// The settings, the weaker ones first.
+    /// The settings, in ascending order of precedence.
     pub settings: Vec<Setting>,
-    /// What was wrong.
+    /// Errors for unknown or invalid variables.
     pub faults: Vec<Notice>,
-    /// What was left aside.
+    /// Warnings about ignored values.
     pub warnings: Vec<Notice>,
 }
 
-/// The variables of this process; bytes that are no UTF-8 become U+FFFD, which [`read`] refuses.
+/// The environment variables of this process. Invalid UTF-8 becomes U+FFFD, which [`read`] rejects.
 pub fn of_process() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.to_string_lossy().into_owned())))
 }
 
-/// Reads the variables that concern this program.
+/// Reads the `HYPERCACHE_*` and `OTEL_*` variables.
 pub fn read(variables: impl Iterator<Item = (String, String)>) -> Environment {
     let relevant = |name: &str| name.starts_with(PREFIX) || name.starts_with("OTEL_");
     let variables: BTreeMap<String, String> =
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn a_typing_error_is_refused_with_a_hint() {
+    fn a_misspelled_variable_is_rejected_with_a_hint() {
         let found = read_pairs(&[("HYPERCACHE_RESP_ADR", "x"), ("HYPERCACHE_CONFG", "y"), ("PATH", "z")]);
         let faults: Vec<_> = found.faults.iter().map(ToString::to_string).collect();
         assert_eq!(
@@ -387,14 +387,14 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_text_are_refused() {
+    fn invalid_utf8_is_rejected() {
         let found = read_pairs(&[("HYPERCACHE_REQUIREPASS", "a\u{FFFD}b")]);
         assert_eq!(found.faults[0].to_string(), "HYPERCACHE_REQUIREPASS: is not valid UTF-8");
         assert!(found.settings.is_empty());
     }
 
     #[test]
-    fn own_variables_win_over_the_standard_ones() {
+    fn hypercache_variables_override_otel_variables() {
         let found = read_pairs(&[
             ("HYPERCACHE_OTLP_ENDPOINT", "http://a:1"),
             ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://b:1"),
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn the_variable_of_the_signal_wins_over_the_general_one() {
+    fn per_signal_variables_override_general_ones() {
         let found = read_pairs(&[
             ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://b:1"),
             ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "http://a:1"),
@@ -452,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn what_means_nothing_here_is_a_warning() {
+    fn unsupported_otel_values_are_warnings() {
         let found = read_pairs(&[
             ("OTEL_TRACES_SAMPLER", "jaeger_remote"),
             ("OTEL_TRACES_SAMPLER_ARG", "0.1"),

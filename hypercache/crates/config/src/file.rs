@@ -1,7 +1,6 @@
-//! What a configuration file may say: every key may be left out, any other key is refused.
+//! The schema of the configuration file. Every key is optional, and unknown keys are rejected.
 //!
-//! Flags and environment variables are read as little documents of the same shape. What this build does not provide
-//! is spelled here too, so that a mistake in it is told as such; `resolve` refuses it.
+//! Flags and environment variables are parsed as small documents with the same schema.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -396,7 +395,7 @@ impl Read for StorePersistence {
 }
 
 impl PersistenceMap {
-    /// What it says.
+    /// Converts the section to a partial update.
     pub fn change(&self) -> PersistenceChange {
         let time = |said: &Option<HumanDuration>| said.map(|HumanDuration(duration)| duration);
         PersistenceChange {
@@ -410,7 +409,7 @@ impl PersistenceMap {
     }
 }
 
-/// Rate of false positives where a filter is asked for without one.
+/// The default false positive rate of a cuckoo filter.
 const FALSE_POSITIVE_RATE: f64 = 0.01;
 
 section! {
@@ -421,8 +420,8 @@ section! {
     }
 }
 
-/// A store's `cuckoo_filter`, on or off: `true`, `false`, or a map with `enabled` and `false_positive_rate`. Its rate of
-/// false positives; none: off.
+/// A store's `cuckoo_filter`: `true`, `false`, or a map with `enabled` and `false_positive_rate`. Holds the
+/// false positive rate, or `None` if the filter is disabled.
 #[derive(Debug)]
 pub struct CuckooFilter(pub Option<f64>);
 

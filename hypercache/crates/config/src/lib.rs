@@ -1,6 +1,6 @@
-//! The resolved configuration: every value present, every rule checked.
+//! The resolved configuration, with defaults applied and all values validated.
 //!
-//! What a file may say is in `file`, the rules across sections are in `validate`; the rest of the program sees only
+//! `file` defines the file schema, and `validate` the constraints across sections. Other crates see only
 //! these structs.
 
 mod address;
@@ -86,30 +86,30 @@ use std::time::Duration;
 /// A node's whole configuration.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Config {
-    /// Who this node is and where it keeps its data.
+    /// The node's identity and data directory.
     pub node: Node,
-    /// Doors and their limits.
+    /// Listeners and their limits.
     pub network: Network,
-    /// Rules for all stores together.
+    /// Settings shared by all stores.
     pub cache: Cache,
-    /// Rules for scripts and functions.
+    /// Settings for scripts and functions.
     pub scripts: Scripts,
-    /// Rules for what is kept on disk, whatever the store.
+    /// Node-wide persistence settings.
     pub persistence: DataFolder,
     /// The stores, in order: the index is what `SELECT` takes, 0 is `default`.
     pub stores: Vec<Store>,
-    /// How it stands together with others.
+    /// Cluster settings.
     pub cluster: Cluster,
     /// The Redis primary to follow.
     pub replicaof: ReplicaOf,
-    /// Who may come in.
+    /// Authentication, access control and TLS.
     pub security: Security,
-    /// What is told, where, and at what cost.
+    /// Logging, tracing and telemetry export.
     pub telemetry: Telemetry,
 }
 
 impl Config {
-    /// A store that sets nothing itself, and so has the defaults of `cache`, `persistence` and `cluster`.
+    /// Returns a store with the defaults from `cache`, `persistence` and `cluster`.
     pub fn new_store(&self, name: String) -> Store {
         Store {
             eviction: self.cache.eviction_policy,
@@ -122,20 +122,20 @@ impl Config {
     }
 }
 
-/// Identity and data folder.
+/// The node's identity and data directory.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Node {
     /// Name of the node, unique in its cluster: 1 to 64 letters, digits, `-`, `_` or `.`.
     pub id: String,
-    /// Folder below which the node keeps its data; one node per folder.
+    /// The data directory. Nodes cannot share one.
     pub data_dir: PathBuf,
-    /// How much memory the process may take before it has to give way.
+    /// The process memory limit, against which memory pressure is measured.
     pub memory_limit: MemoryLimit,
     /// The Redis version that the node reports.
     pub redis_version: RedisVersion,
 }
 
-/// Listeners and the limits of what comes in through them.
+/// Listeners, connection limits and request limits.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Network {
     /// Where RESP is served.
@@ -152,9 +152,9 @@ pub struct Network {
     pub unix_socket: Option<PathBuf>,
     /// Mode bits of the Unix socket.
     pub unix_socket_permissions: u32,
-    /// RESP connections at the most; one more is refused with Redis's error.
+    /// Maximum number of RESP connections. Further connections are rejected with the same error as in Redis.
     pub max_connections: usize,
-    /// A client idle for longer is closed; zero: never.
+    /// Connections that are idle for longer are closed. Zero disables the timeout.
     pub idle_timeout: Duration,
     /// Interval of TCP keep-alive probes; zero: none.
     pub tcp_keepalive: Duration,
@@ -162,29 +162,29 @@ pub struct Network {
     pub tcp_backlog: u32,
     /// Threads that serve connections; at least 1.
     pub io_threads: usize,
-    /// Whether connections change threads as the load and the machine suggest.
+    /// Whether connections move between I/O threads to adapt to the load and the machine.
     pub adaptive_io_threads: bool,
     /// Longest single argument, in bytes.
     pub max_bulk_bytes: usize,
-    /// Most bytes of unanswered input one client may have pending.
+    /// Maximum pending input per client, in bytes.
     pub max_query_buffer: usize,
     /// Longest inline command, in bytes.
     pub max_inline_bytes: usize,
-    /// Most arguments of one command.
+    /// Maximum number of arguments per command.
     pub max_arguments: usize,
     /// Largest HTTP body, in bytes.
     pub http_max_body: usize,
-    /// How long a stopping node waits for requests under way.
+    /// How long shutdown waits for in-flight requests.
     pub shutdown_timeout: Duration,
-    /// What all clients together may make the node hold for them.
+    /// The memory limit for all client connections combined.
     pub max_client_memory: SizeOrShare,
-    /// Keys that are remembered at the most for clients that cache them; 0: no limit.
+    /// Maximum number of keys tracked for client-side caching; 0 means no limit.
     pub tracking_max_keys: usize,
-    /// Names that one client may subscribe to; 0: no limit.
+    /// Maximum number of subscriptions per client; 0 means no limit.
     pub max_subscriptions: usize,
-    /// How long what has arrived may wait for a busy thread before it is refused; zero: for ever.
+    /// How long a request may wait for a busy thread before it is rejected. Zero means no limit.
     pub max_queue_delay: Duration,
-    /// How much may wait for a client.
+    /// Client output buffer limits.
     pub output_limits: OutputLimits,
 }
 
@@ -200,43 +200,44 @@ impl Network {
     }
 }
 
-/// How much may wait for a client, by class.
+/// Output buffer limits for each client class.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OutputLimits {
-    /// All but those that have subscribed.
+    /// Clients without subscriptions.
     pub normal: OutputLimit,
-    /// Those that have subscribed.
+    /// Pub/Sub clients.
     pub pubsub: OutputLimit,
 }
 
-/// How much may wait for a client; 0: no limit.
+/// The output buffer limits of a client; 0 means no limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OutputLimit {
-    /// Bytes at which it is closed at once.
+    /// The size in bytes at which the client is disconnected immediately.
     pub hard: u64,
-    /// Bytes at which it is closed once they have been reached for `soft_time` without a break.
+    /// The client is disconnected if its buffer stays at or above this many bytes for `soft_time`.
     pub soft: u64,
-    /// See `soft`; a started second counts as a whole one.
+    /// See `soft`. Rounded up to whole seconds.
     pub soft_time: Duration,
 }
 
-/// Rules for scripts and functions.
+/// Settings for scripts and functions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scripts {
-    /// After how long one has run for too long, and others are told BUSY; zero: never.
+    /// How long a script may run before other clients receive `BUSY`. Zero means no limit.
     pub busy_after: Duration,
 }
 
-/// Rules for all stores together.
+/// Settings shared by all stores.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cache {
-    /// Number of numbered databases, 1 to [`STORES_MAX`]. A database that no store occupies is created on first use.
+    /// Number of numbered databases, 1 to [`STORES_MAX`]. A database that no store occupies is created on
+    /// first use.
     pub databases: usize,
     /// Shards a store is split into: a power of two, 1 to 1024.
     pub shards: usize,
     /// Time between two sweeps for expired keys.
     pub expiry_interval: Duration,
-    /// Bytes of data all stores together may hold; 0: no limit.
+    /// The data size limit for all stores combined, in bytes; 0 means no limit.
     pub max_memory: u64,
     /// Whether `max_memory` is `auto`. It is then 0 until `Config::derive_max_memory`.
     pub derives_max_memory: bool,
@@ -244,9 +245,9 @@ pub struct Cache {
     pub eviction_policy: Eviction,
     /// Default TTL of stores that do not set their own; zero: none.
     pub default_ttl: Duration,
-    /// Events about keys that are published, in the letters of `notify-keyspace-events`; none: empty.
+    /// The keyspace notifications to publish, as `notify-keyspace-events` flags. Empty disables them.
     pub keyspace_events: String,
-    /// Whether a sample of each store's keys is followed, to tell what hit ratio it would have with more memory or less.
+    /// Whether each store samples its keys to estimate the hit ratio at other memory limits.
     pub miss_ratio_curves: bool,
     /// Initial values of the `CONFIG SET` parameters that have no key of their own.
     pub parameters: BTreeMap<String, String>,
@@ -257,28 +258,28 @@ pub struct Cache {
 pub struct Store {
     /// Name: 1 to 64 letters, digits, `-` or `_`, not all digits.
     pub name: String,
-    /// Bytes of data the store may hold; 0: no limit of its own.
+    /// The data size limit of this store, in bytes; 0 means no per-store limit.
     pub max_memory: u64,
-    /// What gives way when the limit is reached.
+    /// The eviction policy.
     pub eviction: Eviction,
-    /// Time to live of keys written without one; zero: none.
+    /// The TTL of keys written without one. Zero means no default TTL.
     pub default_ttl: Duration,
-    /// Rate of false positives of the store's filter of its keys, 0.001 to 0.1; none: no filter.
+    /// The false positive rate of the store's cuckoo filter, 0.001 to 0.1. `None` disables the filter.
     pub cuckoo_filter: Option<f64>,
-    /// Bytes at the most in which the store remembers which keys have left it, and why; 0: it does not.
+    /// Maximum bytes used to record which keys were removed and why; 0 disables the history.
     pub miss_history: u64,
-    /// Facts about keys that the store keeps, such as who has written them; 0: none.
+    /// The capacity of the key journal, which records events such as which client wrote a key; 0 disables it.
     pub key_journal: usize,
-    /// What of the store is kept on disk.
+    /// The store's persistence settings.
     pub persistence: Persistence,
-    /// How many nodes of a cluster have each of its keys.
+    /// The number of cluster nodes that hold each key.
     pub replication_factor: u8,
     /// Whether a cluster splits its keys into partitions. Otherwise one node leads all of them.
     pub sharded: bool,
 }
 
 impl Store {
-    /// One with no limits and no rules of its own.
+    /// Returns a store with default settings and no memory limit.
     pub fn named(name: String) -> Self {
         Self {
             name,
@@ -300,26 +301,26 @@ impl Store {
 pub enum Eviction {
     /// Refuse writes with `-OOM`.
     None,
-    /// What was not used for longest goes first.
+    /// Evict the least recently used key.
     Lru,
-    /// What is used least often goes first.
+    /// Evict the least frequently used key.
     Lfu,
-    /// Any key goes.
+    /// Evict a random key.
     Random,
-    /// Of the keys with a time to live, what was not used for longest.
+    /// Evict the least recently used key that has a TTL.
     VolatileLru,
-    /// Of the keys with a time to live, what is used least often.
+    /// Evict the least frequently used key that has a TTL.
     VolatileLfu,
-    /// Any key with a time to live.
+    /// Evict a random key that has a TTL.
     VolatileRandom,
-    /// Of the keys with a time to live, what expires soonest.
+    /// Evict the key with the shortest remaining TTL.
     VolatileTtl,
-    /// Sessions go whole: expired ones first, then the one not used for longest.
+    /// Evict whole sessions: expired ones first, then the least recently used.
     Session,
 }
 
 impl Eviction {
-    /// Every one.
+    /// All eviction policies.
     pub const ALL: [Self; 9] = [
         Self::None,
         Self::Lru,
@@ -332,7 +333,7 @@ impl Eviction {
         Self::Session,
     ];
 
-    /// What Redis calls it in `maxmemory-policy`; our own word where it has none.
+    /// The `maxmemory-policy` name in Redis, or HyperCache's name if Redis has no such policy.
     pub fn redis_name(self) -> &'static str {
         match self {
             Self::None => "noeviction",
@@ -344,7 +345,7 @@ impl Eviction {
     }
 }
 
-/// What is told, where, and at what cost.
+/// Settings for logging, tracing and telemetry export.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Telemetry {
     /// `service.name` of logs and spans.
@@ -355,24 +356,24 @@ pub struct Telemetry {
     pub tracing: Tracing,
     /// OTLP endpoints and protocols.
     pub otlp: otlp::Otlp,
-    /// A command that takes longer is slow: always logged and traced.
+    /// The slow command threshold. Slower commands are always logged and traced.
     pub slow_command: Duration,
-    /// What `SLOWLOG` and `COMMANDLOG` keep.
+    /// Thresholds and sizes of `SLOWLOG` and `COMMANDLOG`.
     pub command_logs: CommandLogs,
 }
 
-/// What `SLOWLOG` and `COMMANDLOG` keep.
+/// Thresholds and sizes of `SLOWLOG` and `COMMANDLOG`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommandLogs {
-    /// Slow commands that are kept at the most.
+    /// Maximum number of slow command entries.
     pub slow_entries: usize,
-    /// A request of so many bytes is large.
+    /// The large request threshold, in bytes.
     pub large_request: u64,
-    /// Large requests that are kept at the most.
+    /// Maximum number of large request entries.
     pub large_request_entries: usize,
-    /// A reply of so many bytes is large.
+    /// The large reply threshold, in bytes.
     pub large_reply: u64,
-    /// Commands with large replies that are kept at the most.
+    /// Maximum number of large reply entries.
     pub large_reply_entries: usize,
 }
 
@@ -381,7 +382,7 @@ pub struct CommandLogs {
 pub struct Log {
     /// Filter in `tracing`'s syntax: a level, or `target=level` terms.
     pub level: String,
-    /// Folder of the log files.
+    /// The directory for log files.
     pub dir: PathBuf,
     /// Write the node and audit streams to standard output.
     pub stdout: bool,
@@ -389,20 +390,21 @@ pub struct Log {
     pub files: bool,
     /// A file is rotated when it has grown to this many bytes.
     pub max_file_size: u64,
-    /// Files kept per stream, the one being written among them; at least 1.
+    /// The number of files retained per stream, including the active one; at least 1.
     pub max_files: usize,
-    /// Which commands get a line.
+    /// Which commands are logged.
     pub command_log: CommandLog,
-    /// Lines a second that the adaptive command log aims at.
+    /// The target rate of the adaptive command log, in lines per second.
     pub command_budget: u32,
-    /// How keys show in lines and spans.
+    /// How keys appear in logs and spans.
     pub keys: KeyRedaction,
 }
 
 /// Which commands get a log line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommandLog {
-    /// Errors, slow ones and administration always, the rest sampled to the budget, the weight on each line.
+    /// Always logs failed, slow and admin commands, and samples the rest within the budget. Each line records
+    /// its sampling weight.
     Adaptive,
     /// Every command.
     All,
@@ -410,37 +412,38 @@ pub enum CommandLog {
     Off,
 }
 
-/// How a key shows in telemetry.
+/// How keys appear in telemetry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyRedaction {
-    /// As it is.
+    /// Unredacted.
     Plain,
     /// As a 64-bit keyed hash.
     Hashed,
     /// Up to the first `:`.
     Prefix,
-    /// Not at all.
+    /// Omitted.
     Off,
 }
 
 /// Spans over OTLP.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Tracing {
-    /// Receiver, such as `http://localhost:4317`; none: `otlp.endpoint`.
+    /// The receiver URL, such as `http://localhost:4317`. If `None`, `otlp.endpoint` is used.
     pub endpoint: Option<String>,
-    /// Certificates of the authorities that may have signed the receiver's, in PEM; none: those that the system trusts.
+    /// A PEM file with the CA certificates that verify the receiver. If `None`, the system trust store is
+    /// used.
     pub ca_cert_file: Option<PathBuf>,
     /// Which commands get a span.
     pub mode: TracingMode,
-    /// Spans a second that the adaptive mode aims at.
+    /// The target rate of the adaptive mode, in spans per second.
     pub span_budget: u32,
-    /// Chance that an ordinary command has of a span at the most, whatever the budget: 0 to 1.
+    /// Maximum sampling probability of an ordinary command, regardless of the budget: 0 to 1.
     pub max_ratio: f64,
     /// How long one export may take.
     pub timeout: Duration,
-    /// Spans that wait for export at the most; more are dropped and counted.
+    /// Maximum number of spans queued for export. Further spans are dropped and counted.
     pub queue: usize,
-    /// Spans in one export at the most.
+    /// Maximum number of spans per export.
     pub batch: usize,
     /// An incomplete batch is exported after this long.
     pub flush_interval: Duration,
@@ -449,11 +452,12 @@ pub struct Tracing {
 /// Which commands get a span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TracingMode {
-    /// Failed, slow, first of their kind and parent-sampled ones always, the rest sampled to the budget.
+    /// Always traces failed, slow and parent-sampled commands, and the first of each kind. Samples the rest
+    /// within the budget.
     Adaptive,
     /// Every command.
     All,
-    /// Only those whose caller sampled.
+    /// Only commands with a sampled parent span.
     Parent,
     /// None.
     Off,

@@ -1,4 +1,4 @@
-//! Puts together what file, environment and flags say.
+//! Merges the configuration file, environment variables and flags.
 
 use std::fmt;
 use std::path::Path;
@@ -28,10 +28,9 @@ use super::yaml::Entry;
 use super::yaml::Node;
 use super::yaml::Value;
 
-/// Most bytes a configuration file may have.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// What the command line says: the strongest layer.
+/// Command-line settings, which have the highest precedence.
 #[derive(Debug, Clone, Default)]
 pub struct Overrides {
     /// The configuration file.
@@ -42,7 +41,7 @@ pub struct Overrides {
 }
 
 impl Overrides {
-    /// Names the configuration file and nothing else.
+    /// Creates overrides that only select the configuration file.
     pub fn from_file(path: impl Into<PathBuf>) -> Self {
         Self { config: Some(path.into()), ..Self::default() }
     }
@@ -54,8 +53,8 @@ impl Overrides {
         self
     }
 
-    /// Sets `key` (a path such as `network.resp_addr`) to `text`, written as the file writes it; `flag`, with its
-    /// dashes, is named when the value is refused.
+    /// Sets `key` (a path such as `network.resp_addr`) to `text`, in the syntax of the file. `flag`,
+    /// including its dashes, appears in error messages.
     #[must_use]
     pub fn with(mut self, flag: &'static str, key: &'static str, text: impl Into<String>) -> Self {
         self.settings.push(Setting { place: Place::Flag(flag), key, text: text.into() });
@@ -63,7 +62,7 @@ impl Overrides {
     }
 }
 
-/// Where a configuration came from, next to flags and environment.
+/// The base configuration that flags and environment variables override.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {
     /// No file: the defaults.
@@ -81,24 +80,24 @@ impl fmt::Display for Source {
     }
 }
 
-/// A configuration that may be run.
+/// A validated configuration.
 #[derive(Debug, Clone)]
 pub struct Loaded {
     /// The configuration.
     pub config: Config,
-    /// What does not forbid to start but ought to be told.
+    /// Problems that should be reported but do not prevent startup.
     pub warnings: Vec<Notice>,
     /// Where it came from.
     pub source: Source,
 }
 
 impl Config {
-    /// Loads the configuration: flags win over the environment, the environment over the file, the file over the
-    /// defaults. Relative paths, wherever they are said, are relative to the working directory. Without a file in
-    /// `flags` or `HYPERCACHE_CONFIG` there is none. Redis directives rank between the flags and the environment.
+    /// Loads the configuration. In descending order of precedence, the sources are flags, Redis directives,
+    /// environment variables, the file and the defaults. Relative paths are resolved against the working
+    /// directory. A file is read only if `flags` or `HYPERCACHE_CONFIG` names one.
     ///
     /// # Errors
-    /// Every fault of every layer at once, each with its place and key.
+    /// All errors from all sources, each with its location and key.
     pub fn load(
         flags: &Overrides,
         environment: impl Iterator<Item = (String, String)>,
@@ -138,10 +137,10 @@ impl Config {
         Ok(Loaded { config, warnings, source })
     }
 
-    /// Holds the configuration to the rules that a file is held to; returns the warnings.
+    /// Validates the configuration with the same rules as a file, and returns the warnings.
     ///
     /// # Errors
-    /// Every rule that is broken.
+    /// All validation errors.
     pub fn check(&self) -> Result<Vec<Notice>, ConfigErrors> {
         let mut findings = Findings::default();
         validate(self, 0, &mut findings);
@@ -187,8 +186,8 @@ fn load_redis(
     Ok(Loaded { config, warnings, source: arguments.file.clone().map_or(Source::Defaults, Source::File) })
 }
 
-/// Removes the variables that choose the addresses and the data directory. The container image sets them, and they
-/// would move the port, expose the data over HTTP despite `bind`, and put it outside the volume.
+/// Removes the variables that choose the addresses and the data directory. The container image sets them, and
+/// they would move the port, expose the data over HTTP despite `bind`, and put it outside the volume.
 fn drop_image_variables(settings: &mut Vec<Setting>) -> Option<Notice> {
     const KEYS: [&str; 3] = ["network.resp_addr", "network.http_addr", "node.data_dir"];
     let dropped = settings.extract_if(.., |setting| KEYS.contains(&setting.key));
@@ -216,7 +215,7 @@ fn read_document(path: &Path, text: &str, reader: &mut Reader) -> File {
     }
 }
 
-/// Puts settings from outside the file over what was said so far, the last of them on top.
+/// Applies `settings` over the values in `said`. Later settings take precedence.
 fn put_over(settings: &[Setting], mut said: File, reader: &mut Reader) -> File {
     let mut layer = File::default();
     for setting in settings {
@@ -228,7 +227,7 @@ fn put_over(settings: &[Setting], mut said: File, reader: &mut Reader) -> File {
         });
         layer = File::read(&document, "", reader).unwrap_or_default().over(layer);
     }
-    // A secret of a higher layer replaces one of a lower, whichever of the two ways each was given in.
+    // A secret in a higher layer replaces one in a lower layer, whether each is inline or in a file.
     let gives_password = layer
         .security
         .as_ref()
@@ -264,10 +263,10 @@ fn finish(said: File, reader: Reader, warnings: Vec<Notice>) -> Result<(Config, 
         .collect();
     let mut findings = Findings { places: reader.places, faults: reader.faults, warnings };
     let config = resolve(said, &mut findings);
-    // A store that was put in front has no place in the list of the file.
+    // An implicit `default` store has no index in the file's list.
     let unlisted = listed_stores.map_or(0, |listed| config.stores.len() - listed);
     validate(&config, unlisted, &mut findings);
-    // Name each store of a map as the file does.
+    // If `stores` is a map, messages identify each store by name instead of by index.
     for (index, name) in map_keys.iter().enumerate() {
         for notice in findings.faults.iter_mut().chain(&mut findings.warnings) {
             notice.key = notice.key.replace(&format!("stores[{index}]"), &format!("stores.{name}"));

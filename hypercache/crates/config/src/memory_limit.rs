@@ -1,7 +1,7 @@
-//! How much memory the process may take: as it was said, and as the system allows.
+//! Resolves the process memory limit from the configuration, cgroups and physical memory.
 //!
-//! A container's memory is limited by control groups. Whoever passes such a limit is ended by the kernel without a word,
-//! so a node has to know it. The files are read below a root folder, which tests choose.
+//! The kernel kills a process that exceeds its cgroup limit without warning, so the node must know that
+//! limit. System files are read relative to a root directory that tests can replace.
 
 use std::fmt;
 use std::fs;
@@ -15,15 +15,15 @@ use super::Cache;
 use super::Config;
 use super::units::Size;
 
-/// What a derived `cache.max_memory` leaves for buffers below the first level of memory pressure.
+/// The headroom for buffers between a derived `cache.max_memory` and the first memory pressure level.
 const OVERHEAD_BYTES: u64 = 64 << 20;
 
 /// `node.memory_limit`. `cache.max_memory` has the same syntax.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemoryLimit {
-    /// The smallest limit of the control groups that the process is in, else the machine's memory.
+    /// The smallest limit of the process's cgroups, or else the machine's memory.
     Auto,
-    /// So many bytes, or what `Auto` finds if that is less; 0: no limit, and so no pressure.
+    /// A size in bytes, capped at the `Auto` limit. 0 disables the limit and memory pressure.
     Bytes(u64),
 }
 
@@ -49,23 +49,23 @@ impl fmt::Display for MemoryLimit {
     }
 }
 
-/// Who sets the limit of the process.
+/// The source of the process memory limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LimitSource {
     /// The configuration.
     Configured,
-    /// A control group, version 2.
+    /// cgroup v2.
     CgroupV2,
-    /// A control group, version 1.
+    /// cgroup v1.
     CgroupV1,
-    /// The machine has no more memory.
+    /// The machine's physical memory.
     Machine,
-    /// Nobody: it is switched off, or the system does not tell.
+    /// The limit is disabled or cannot be determined.
     None,
 }
 
 impl LimitSource {
-    /// A word for fields and labels.
+    /// The value for log fields and metric labels.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Configured => "configured",
@@ -77,12 +77,12 @@ impl LimitSource {
     }
 }
 
-/// The limit that holds for the process.
+/// The effective process memory limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProcessLimit {
     /// Bytes; 0: no limit.
     pub bytes: u64,
-    /// Who sets it.
+    /// The source of the limit.
     pub source: LimitSource,
 }
 
@@ -99,19 +99,19 @@ impl fmt::Display for ProcessLimit {
 }
 
 impl MemoryLimit {
-    /// The limit that holds on this machine.
+    /// Returns the effective limit on this machine.
     pub fn resolve(self) -> ProcessLimit {
         self.resolve_below(Path::new("/"))
     }
 
-    /// The limit that holds by the files below `root`.
+    /// Returns the effective limit, reading system files under `root`.
     pub fn resolve_below(self, root: &Path) -> ProcessLimit {
         let configured = match self {
             Self::Bytes(0) => return ProcessLimit { bytes: 0, source: LimitSource::None },
             Self::Bytes(bytes) => Some(ProcessLimit { bytes, source: LimitSource::Configured }),
             Self::Auto => None,
         };
-        // What the kernel allows holds, whatever is configured; of equals, the first tells more.
+        // The kernel's limits cap the configured one. On a tie, the earlier source is the more informative.
         [configured, of_groups(root), of_machine(root)]
             .into_iter()
             .flatten()
@@ -148,7 +148,7 @@ impl Config {
     }
 }
 
-/// The machine's memory in bytes, as it was when this was first asked; none where the system does not tell.
+/// The machine's memory in bytes, cached on first use. `None` if it cannot be determined.
 pub fn machine_memory() -> Option<u64> {
     static BYTES: LazyLock<Option<u64>> =
         LazyLock::new(|| of_machine(Path::new("/")).map(|machine| machine.bytes));
@@ -167,7 +167,7 @@ fn total_memory(text: &str) -> Option<u64> {
     kilobytes.checked_mul(1024).filter(|bytes| *bytes > 0)
 }
 
-/// The smallest limit of the control groups that the process is in.
+/// The smallest limit of the process's cgroups.
 fn of_groups(root: &Path) -> Option<ProcessLimit> {
     let text = fs::read_to_string(root.join("proc/self/cgroup")).ok()?;
     let mounts = root.join("sys/fs/cgroup");
@@ -175,7 +175,8 @@ fn of_groups(root: &Path) -> Option<ProcessLimit> {
         .into_iter()
         .filter_map(|Membership { source, path }| {
             let (folder, files): (PathBuf, &[&str]) = match source {
-                // Above `memory.high` a process is slowed down until it can do nothing: that, too, is an end.
+                // Above `memory.high` the kernel throttles a process until it stalls, so it also counts as a
+                // limit.
                 LimitSource::CgroupV2 => (mounts.clone(), &["memory.max", "memory.high"]),
                 _ => (mounts.join("memory"), &["memory.limit_in_bytes"]),
             };
@@ -185,14 +186,14 @@ fn of_groups(root: &Path) -> Option<ProcessLimit> {
         .min_by_key(|limit| limit.bytes)
 }
 
-/// A group that the process is in, and that may limit its memory.
+/// A cgroup that contains the process and may limit its memory.
 #[derive(Debug, PartialEq, Eq)]
 struct Membership {
     source: LimitSource,
     path: PathBuf,
 }
 
-/// The groups that the text of `/proc/self/cgroup` names: lines `number:controllers:path`, version 2 without controllers.
+/// Parses `/proc/self/cgroup`. Each line is `number:controllers:path`; cgroup v2 lists no controllers.
 fn memberships(text: &str) -> Vec<Membership> {
     let of_line = |line: &str| {
         let mut parts = line.splitn(3, ':');
@@ -204,7 +205,7 @@ fn memberships(text: &str) -> Vec<Membership> {
         } else {
             return None;
         };
-        // A path that leads up and out of what can be seen from here says nothing that could be read.
+        // Stop at `..`: cgroups outside this namespace cannot be read.
         let parts = Path::new(path).components();
         let inside = parts.take_while(|part| !matches!(part, Component::ParentDir));
         let path = inside.filter(|part| matches!(part, Component::Normal(_))).collect();
@@ -213,8 +214,9 @@ fn memberships(text: &str) -> Vec<Membership> {
     text.lines().filter_map(of_line).collect()
 }
 
-/// The smallest number in `files` of the group at `path` and of those around it. In a container the path is often one
-/// of the machine outside: what is not there is passed over, and the mount's own folder is the container's group.
+/// The smallest limit in `files` of the cgroup at `path` and its ancestors. In a container, `path` often
+/// refers to the host's hierarchy. Missing directories are skipped, and the mount root is the container's
+/// cgroup.
 fn smallest(mount: &Path, path: &Path, files: &[&str]) -> Option<u64> {
     let folders = path.ancestors().map(|part| mount.join(part));
     let texts =
@@ -222,8 +224,8 @@ fn smallest(mount: &Path, path: &Path, files: &[&str]) -> Option<u64> {
     texts.filter_map(|text| limit(&text.ok()?)).min()
 }
 
-/// The bytes that the text of a group's file allows; none for `max`. Version 1 says a very large number instead, which
-/// the machine's memory is below.
+/// Parses a cgroup limit in bytes; `None` for `max`. cgroup v1 represents "unlimited" as a number larger than
+/// the machine's memory.
 fn limit(text: &str) -> Option<u64> {
     text.trim().parse().ok().filter(|bytes| *bytes > 0)
 }
@@ -234,7 +236,7 @@ mod tests {
 
     use super::*;
 
-    /// A root folder with these files.
+    /// Creates a temporary root directory with these files.
     fn root(files: &[(&str, &str)]) -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();
         for (path, text) in files {
@@ -254,16 +256,16 @@ mod tests {
     const MACHINE: (u64, LimitSource) = (4 << 30, LimitSource::Machine);
 
     #[test]
-    fn without_groups_the_machine_is_the_limit() {
+    fn physical_memory_is_the_limit_without_cgroups() {
         assert_eq!(found(MemoryLimit::Auto, &[]), (0, LimitSource::None));
         assert_eq!(found(MemoryLimit::Auto, &[MEMORY]), MACHINE);
         assert_eq!(found(MemoryLimit::Bytes(0), &[MEMORY]), (0, LimitSource::None));
         assert_eq!(found(MemoryLimit::Bytes(64 << 20), &[MEMORY]), (64 << 20, LimitSource::Configured));
-        assert_eq!(found(MemoryLimit::Bytes(64 << 30), &[MEMORY]), MACHINE, "no more than there is");
+        assert_eq!(found(MemoryLimit::Bytes(64 << 30), &[MEMORY]), MACHINE, "capped at physical memory");
     }
 
     #[test]
-    fn the_smallest_limit_on_the_way_up_holds() {
+    fn the_smallest_ancestor_cgroup_limit_applies() {
         let files = [
             MEMORY,
             ("proc/self/cgroup", "0::/kube/pod/box\n"),
@@ -280,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_container_the_mount_itself_is_the_group() {
+    fn the_mount_root_is_the_cgroup_of_a_container() {
         for path in ["/", "/docker/0123", "/../../other"] {
             let text = format!("0::{path}\n");
             let files =
@@ -290,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn version_1_says_no_limit_by_a_large_number() {
+    fn a_huge_cgroup_v1_limit_means_unlimited() {
         let group = ("proc/self/cgroup", "9:name=systemd:/\n4:cpu,memory:/a/b\n0::/\n");
         let none = ("sys/fs/cgroup/memory/a/b/memory.limit_in_bytes", "9223372036854771712\n");
         assert_eq!(found(MemoryLimit::Auto, &[MEMORY, group, none]), MACHINE);
@@ -322,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_reads_back() {
+    fn memory_limits_round_trip() {
         for text in ["auto", "0", "64MB", "1234"] {
             assert_eq!(text.parse::<MemoryLimit>().unwrap().to_string(), text);
         }
@@ -330,13 +332,13 @@ mod tests {
     }
 
     #[test]
-    fn this_machine_has_memory() {
+    fn detects_the_memory_of_this_machine() {
         assert!(MemoryLimit::Auto.resolve().bytes > 1 << 20 && machine_memory().unwrap() > 1 << 20);
     }
 
     proptest! {
         #[test]
-        fn no_text_panics_or_leads_out(text in ".{0,80}", path in "(/|\\.\\.|a|:|0::){0,8}") {
+        fn parsing_never_panics_or_escapes_the_mount(text in ".{0,80}", path in "(/|\\.\\.|a|:|0::){0,8}") {
             prop_assert!(total_memory(&text).is_none_or(|bytes| bytes % 1024 == 0) && limit(&text) != Some(0));
             for line in [text, format!("0::{path}")] {
                 for membership in memberships(&line) {

@@ -1,4 +1,4 @@
-//! What is wrong with a configuration, or worth knowing about it, and where it was said.
+//! Configuration errors and warnings, with their source locations.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 pub enum Place {
     /// A line of a configuration file, counted from 1.
     Line {
-        /// The file as it was named.
+        /// The file path as given.
         file: Arc<str>,
         /// The line.
         line: u64,
@@ -38,19 +38,19 @@ impl fmt::Display for Place {
 /// Where each key was given, by its path (`network.resp_addr`, `stores[1].name`).
 pub type Places = BTreeMap<String, Place>;
 
-/// Faults and warnings as they are gathered, each put where its key was given.
+/// Collects errors and warnings, and attaches the location of each key.
 #[derive(Debug, Default)]
 pub struct Findings {
     /// Where the keys were given.
     pub places: Places,
-    /// What forbids to start.
+    /// Errors, which prevent startup.
     pub faults: Vec<Notice>,
-    /// What does not, but ought to be known.
+    /// Warnings, which do not prevent startup.
     pub warnings: Vec<Notice>,
 }
 
 impl Findings {
-    /// Adds a fault of `key`, unless the key or the section around it is already known to be at fault.
+    /// Adds an error for `key`, unless the key or an enclosing section already has one.
     pub fn fault(&mut self, key: &str, message: impl Into<String>) {
         let known = |fault: &Notice| {
             let rest = if fault.key.is_empty() { None } else { key.strip_prefix(fault.key.as_str()) };
@@ -73,14 +73,14 @@ impl Findings {
     }
 }
 
-/// One fault or warning: where, which key, and what about it.
+/// An error or warning, with its location and key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notice {
     /// Where the value was given; none for a default.
     pub place: Option<Place>,
-    /// The path of the key; empty where no single key is meant.
+    /// The path of the key. Empty if the notice is not about a single key.
     pub key: String,
-    /// What is the matter, and what to do about it.
+    /// The problem and how to fix it.
     pub message: String,
 }
 
@@ -103,7 +103,7 @@ impl fmt::Display for Notice {
     }
 }
 
-/// All faults of a configuration, at least one; shown one a line.
+/// One or more configuration errors, displayed one per line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigErrors(pub Vec<Notice>);
 
@@ -127,7 +127,7 @@ impl From<Notice> for ConfigErrors {
     }
 }
 
-/// What to say about the unknown word `given` where `known` ones would do: the nearest, or all of them.
+/// Suggests the `known` word closest to `given`, or lists them all if none is close.
 pub fn hint<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     let known: Vec<&str> = known.into_iter().collect();
     let tolerance = (given.chars().count() / 3).clamp(1, 3);
@@ -142,7 +142,8 @@ pub fn hint<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> String
     }
 }
 
-/// Edits (insertions, deletions, replacements, swaps of neighbours) that turn `a` into `b`; long words count as far.
+/// The edit distance, counting insertions, deletions, substitutions and adjacent transpositions. Returns
+/// `usize::MAX` for very long words.
 fn distance(a: &str, b: &str) -> usize {
     const LONGEST: usize = 64;
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
@@ -170,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_near_word_is_suggested_and_a_far_one_lists_all() {
+    fn a_hint_suggests_a_close_match_or_lists_all_words() {
         assert_eq!(hint("resp_adr", ["id", "resp_addr", "http_addr"]), "did you mean resp_addr?");
         assert_eq!(hint("Resp_Addr", ["resp_addr"]), "did you mean resp_addr?");
         assert_eq!(hint("colour", ["id", "data_dir"]), "expected one of: id, data_dir");
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_notice_names_place_key_and_matter() {
+    fn a_notice_shows_location_key_and_message() {
         let line = Place::Line { file: "a.yaml".into(), line: 12 };
         assert_eq!(
             Notice::new(Some(line), "node.id", "is empty").to_string(),

@@ -194,7 +194,8 @@ impl<'a> Url<'a> {
         match protocol {
             Protocol::Auto => self.has_path() || self.port == Some(HTTP_PORT),
             Protocol::Grpc => false,
-            // Earlier releases ignored the protocol, so working deployments may combine it with the gRPC port.
+            // Earlier releases ignored the protocol, so working deployments may combine it with the gRPC
+            // port.
             Protocol::Http => self.has_path() || self.port != Some(GRPC_PORT),
         }
     }

@@ -1,4 +1,4 @@
-//! What of a store is kept on disk, and how carefully.
+//! Persistence and recovery settings.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -9,22 +9,22 @@ use std::time::UNIX_EPOCH;
 use super::units::HumanDuration;
 use super::words::Word;
 
-/// What of a store is kept on disk.
+/// How a store is persisted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum PersistenceMode {
-    /// Nothing.
+    /// No persistence.
     #[default]
     Disabled,
-    /// A log of every change, and snapshots at an interval, so that the log stays short.
+    /// Every write is appended to the WAL, and periodic snapshots keep the WAL short.
     AofAndSnapshot,
-    /// A log of every change; a snapshot is written only to shorten a log that has grown long.
+    /// Every write is appended to the WAL. A snapshot is taken only to compact a large WAL.
     AofOnly,
-    /// Snapshots at an interval: what was written since the last one is lost with the process.
+    /// Periodic snapshots only. A crash loses the writes since the last snapshot.
     SnapshotOnly,
 }
 
 impl PersistenceMode {
-    /// Whether every change goes to the log.
+    /// Whether every write is appended to the WAL.
     pub fn logs(self) -> bool {
         matches!(self, Self::AofAndSnapshot | Self::AofOnly)
     }
@@ -35,20 +35,21 @@ impl PersistenceMode {
     }
 }
 
-/// When the log is forced to disk.
+/// When the WAL is fsynced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Fsync {
     /// Before a write is acknowledged.
     Always,
-    /// At an interval, or after so many records: what the system had not written by itself is lost with the machine.
+    /// At an interval or after a number of records. A machine failure loses the writes that the OS has not
+    /// flushed yet.
     #[default]
     Periodic,
-    /// When the system likes.
+    /// The OS decides when to flush.
     Never,
 }
 
 impl Fsync {
-    /// The one of two that promises more.
+    /// Returns the more durable of two policies.
     #[must_use]
     pub fn stronger(self, other: Self) -> Self {
         match (self, other) {
@@ -59,10 +60,10 @@ impl Fsync {
     }
 }
 
-/// How blocks of snapshots and of the log are compressed.
+/// The compression algorithm for snapshot and WAL blocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Compression {
-    /// Not at all.
+    /// No compression.
     #[default]
     None,
     /// LZ4: fast.
@@ -71,29 +72,29 @@ pub enum Compression {
     Zstd,
 }
 
-/// What a node does with files that are damaged.
+/// How recovery handles corrupt files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Recovery {
-    /// It says what is wrong and does not start. A log that ends in the middle of a record is no damage: that record was
-    /// never acknowledged.
+    /// Report the corruption and refuse to start. A partial record at the end of the WAL is not corruption,
+    /// because it was never acknowledged.
     #[default]
     Strict,
-    /// It keeps what is whole before and after the damage, and says what it has left out.
+    /// Recover the intact data before and after the corruption, and report what was skipped.
     Repair,
 }
 
-/// What of one store is kept on disk.
+/// The persistence settings of one store.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Persistence {
-    /// What is kept.
+    /// Whether the store uses the WAL, snapshots, both or neither.
     pub mode: PersistenceMode,
-    /// When the log is forced to disk.
+    /// When the WAL is fsynced.
     pub fsync: Fsync,
-    /// Time between two syncs where that is periodic.
+    /// The interval of periodic fsync.
     pub fsync_interval: Duration,
-    /// So many records that are not yet on disk are synced at once, where that is periodic, however short the interval has lasted.
+    /// With periodic fsync, this many unsynced records trigger an fsync before the interval ends.
     pub batch_size: usize,
-    /// Time between two snapshots; none is written where nothing has changed.
+    /// The interval between snapshots. A snapshot is skipped if nothing has changed.
     pub snapshot_interval: Duration,
     /// How blocks are compressed.
     pub compression: Compression,
@@ -112,7 +113,7 @@ impl Default for Persistence {
     }
 }
 
-/// Some of what is said about a store's persistence; what is none stays as it is.
+/// A partial update of a store's persistence settings. `None` leaves a setting unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PersistenceChange {
     /// `mode`.
@@ -130,7 +131,7 @@ pub struct PersistenceChange {
 }
 
 impl PersistenceChange {
-    /// Makes it hold.
+    /// Applies the update to `persistence`.
     pub fn apply(&self, persistence: &mut Persistence) {
         persistence.mode = self.mode.unwrap_or(persistence.mode);
         persistence.fsync = self.fsync.unwrap_or(persistence.fsync);
@@ -140,13 +141,13 @@ impl PersistenceChange {
         persistence.compression = self.compression.unwrap_or(persistence.compression);
     }
 
-    /// Whether it says how carefully something is to be kept, to a store that keeps nothing and is not told to.
+    /// Whether the update has no effect because it sets options, but no mode, on a non-persistent store.
     pub fn is_in_vain(&self, before: &Persistence) -> bool {
         self.mode.is_none() && before.mode == PersistenceMode::Disabled && *self != Self::default()
     }
 }
 
-/// As the file writes it: a word where nothing is kept, else a map.
+/// Uses the configuration file syntax: `disabled`, or a map of settings.
 impl fmt::Display for Persistence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.mode == PersistenceMode::Disabled {
@@ -165,22 +166,22 @@ impl fmt::Display for Persistence {
     }
 }
 
-/// What holds for the data folder as a whole.
+/// Persistence settings for the whole data directory.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DataFolder {
-    /// Whether stores may keep anything; if not, the mode of each is `Disabled`.
+    /// Whether persistence is allowed. If false, every store's mode is `Disabled`.
     pub enabled: bool,
-    /// What holds for a store that does not say otherwise, one that is made while the node runs too.
+    /// The defaults for all stores, including those created at runtime.
     pub stores: Persistence,
-    /// What to do with files that are damaged.
+    /// How recovery handles corrupt files.
     pub recovery: Recovery,
-    /// A segment of the log ends when it has grown to so many bytes.
+    /// The size in bytes at which a WAL segment is rotated.
     pub segment_size: u64,
-    /// The log is shortened by a snapshot when it takes more bytes than the snapshots times this, in percent; 0: never.
+    /// A snapshot compacts the WAL when it exceeds this percentage of the snapshots' size; 0 disables this.
     pub rewrite_percentage: u32,
-    /// And not before it takes so many bytes.
+    /// The minimum WAL size for such a compaction, in bytes.
     pub rewrite_min_size: u64,
-    /// Recover only what was there at this moment, and begin anew from there; none: all.
+    /// The point-in-time recovery target, from which the node continues. `None` recovers everything.
     pub recover_to: Option<RecoverTo>,
     /// Redis data to import at the first start.
     pub import_from: Option<PathBuf>,
@@ -201,12 +202,12 @@ impl Default for DataFolder {
     }
 }
 
-/// A moment to recover to.
+/// A point-in-time recovery target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecoverTo {
-    /// The last record that was made by this time, in milliseconds since the Unix epoch.
+    /// The last record written at or before this time, in milliseconds since the Unix epoch.
     Time(u64),
-    /// The record of this number.
+    /// The WAL record with this number.
     Record(u64),
 }
 
@@ -247,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_has_three_forms() {
+    fn a_recovery_point_has_three_formats() {
         let time = RecoverTo::Time(1_793_889_000_000);
         for (text, moment) in [
             ("2026-11-05T14:30:00Z", time),
@@ -261,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_mean_two_moments_or_none_is_refused() {
+    fn ambiguous_or_invalid_recovery_points_are_rejected() {
         for text in [
             "",
             "81273",
@@ -289,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn care_for_what_is_not_kept_is_in_vain() {
+    fn options_have_no_effect_on_a_non_persistent_store() {
         let kept = Persistence { mode: PersistenceMode::AofOnly, ..Persistence::default() };
         let careful = PersistenceChange { fsync: Some(Fsync::Always), ..PersistenceChange::default() };
         assert!(careful.is_in_vain(&Persistence::default()) && !careful.is_in_vain(&kept));

@@ -21,8 +21,9 @@ const NAMED_OWNERS: usize = ((u8::MAX - FIRST_UNSHARDED) / FACTORS) as usize;
 
 /// Identifies a placement group in the cluster metadata, the WAL and the node protocol.
 ///
-/// All sharded stores with one replication factor form a group, whose id is that factor. An unsharded group has one partition.
-/// Its id encodes its factor and its owner: the numbered databases, or the index of a named store.
+/// All sharded stores with one replication factor form a group, whose id is that factor. An unsharded group
+/// has one partition. Its id encodes its factor and its owner: the numbered databases, or the index of a
+/// named store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct PlacementGroup(u8);
@@ -84,7 +85,8 @@ impl PlacementGroup {
         self.0 < FIRST_UNSHARDED
     }
 
-    /// What an unsharded group belongs to, whatever its factor: 0 for the numbered databases, otherwise a named store.
+    /// What an unsharded group belongs to, whatever its factor: 0 for the numbered databases, otherwise a
+    /// named store.
     pub fn owner(self) -> Option<u8> {
         Some(self.0.checked_sub(FIRST_UNSHARDED)? / FACTORS)
     }

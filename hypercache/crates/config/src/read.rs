@@ -1,4 +1,4 @@
-//! From the tree of a document to typed settings; every fault is gathered, none ends the reading.
+//! Converts a document tree to typed settings, collecting all errors instead of stopping at the first.
 
 use std::path::PathBuf;
 
@@ -31,17 +31,17 @@ use super::yaml::Entry;
 use super::yaml::Node;
 use super::yaml::Value;
 
-/// What reading has found so far.
+/// The errors and key locations collected while reading.
 #[derive(Debug, Default)]
 pub struct Reader {
-    /// What was wrong.
+    /// The errors so far.
     pub faults: Vec<Notice>,
     /// Where each key was given.
     pub places: Places,
 }
 
 impl Reader {
-    /// The entries of a section; an empty one may be written as nothing at all.
+    /// Returns the entries of a section. A null value counts as an empty section.
     pub fn entries<'n>(&mut self, node: &'n Node, path: &str) -> Option<&'n [Entry]> {
         match &node.value {
             Value::Section(entries) => Some(entries),
@@ -53,18 +53,18 @@ impl Reader {
         }
     }
 
-    /// Refuses a key that the section at `path` does not know.
+    /// Reports an unknown key in the section at `path`.
     pub fn unknown(&mut self, entry: &Entry, path: &str, known: &[&'static str]) {
         let message = format!("unknown key; {}", hint(&entry.key, known.iter().copied()));
         self.faults.push(Notice::new(Some(entry.place.clone()), join(path, &entry.key), message));
     }
 
-    /// Refuses the value of `node`.
+    /// Reports the value of `node` as invalid.
     pub fn refuse(&mut self, node: &Node, path: &str, message: impl Into<String>) {
         self.faults.push(Notice::new(Some(node.place.clone()), path, message));
     }
 
-    /// Refuses the value of `node`, naming what was expected instead.
+    /// Reports the value of `node` as invalid, stating what was expected.
     pub fn expected<T>(&mut self, node: &Node, path: &str, expected: &str) -> Option<T> {
         let message = match &node.value {
             Value::Nothing => format!("has no value: {expected}, or remove the key"),
@@ -81,19 +81,19 @@ pub fn join(path: &str, key: &str) -> String {
     if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") }
 }
 
-/// What can be read from a node.
+/// A type that can be parsed from a document node.
 pub trait Read: Sized {
-    /// Reads it; a fault is left with the reader.
+    /// Parses `node`, recording any errors in `reader`.
     fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self>;
 
-    /// Puts what was said in a higher layer over what was said in a lower one.
+    /// Merges this value over one from a layer with lower precedence.
     #[must_use]
     fn over(self, _lower: Self) -> Self {
         self
     }
 }
 
-/// Declares a section: a struct whose every key may be left out, that refuses any other key.
+/// Declares a section: a struct in which every key is optional and unknown keys are rejected.
 macro_rules! section {
     ($(#[$doc:meta])* $name:ident { $($(#[$key_doc:meta])* $key:ident: $kind:ty,)* }) => {
         $(#[$doc])*
@@ -135,7 +135,7 @@ macro_rules! section {
 }
 pub(super) use section;
 
-/// What a value means as a boolean, in the words of YAML, Redis or a shell, in any letter case.
+/// Parses a boolean in YAML, Redis or shell spelling, ignoring case.
 pub fn boolean(value: &Value) -> Option<bool> {
     match value {
         Value::Bool(value) => Some(*value),
@@ -261,7 +261,7 @@ impl Read for HumanDuration {
 
 impl Read for RecoverTo {
     fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
-        // A file is there at each start, and each would take back what was written since.
+        // A value in the file would apply at every restart and discard all later writes each time.
         if matches!(node.place, Place::Line { .. }) {
             reader.refuse(node, path, "applies to one start only: use --recover-to or HYPERCACHE_RECOVER_TO");
             return None;
@@ -271,7 +271,7 @@ impl Read for RecoverTo {
     }
 }
 
-/// Reads a setting that is one word of a few.
+/// Reads an enumerated setting.
 pub fn read_word<W: Word>(node: &Node, path: &str, reader: &mut Reader) -> Option<W> {
     let words: Vec<&str> = W::WORDS.iter().map(|(word, _)| *word).collect();
     let named = match &node.value {

@@ -1,4 +1,4 @@
-//! A configuration as YAML that loads to the same again; passwords are hidden.
+//! Renders a configuration as loadable YAML, without secrets.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -12,8 +12,8 @@ use super::units::Size;
 use super::words::Word;
 
 impl Config {
-    /// The configuration as YAML. It loads to the same configuration again, but for secrets and a moment to recover to, which
-    /// are left out.
+    /// Renders the configuration as YAML. Loading it yields the same configuration, except that secrets and
+    /// `recover_to` are omitted.
     pub fn to_yaml(&self) -> String {
         let mut page = Page::default();
         self.render_node(&mut page);
@@ -108,7 +108,7 @@ impl Config {
         page.section(0, "persistence");
         page.key(2, "enabled", self.persistence.enabled);
         page.persistence(2, &self.persistence.stores);
-        // A moment to recover to is for one start and not written down.
+        // `recover_to` is omitted because it applies to one start only.
         page.key(2, "recovery", self.persistence.recovery.word());
         page.key(2, "segment_size", Size(self.persistence.segment_size));
         page.key(2, "rewrite_percentage", self.persistence.rewrite_percentage);
@@ -267,12 +267,12 @@ fn time(duration: Duration) -> HumanDuration {
     HumanDuration(duration)
 }
 
-/// The name of a file; none: an empty text.
+/// Formats a path as a YAML scalar; `None` becomes an empty string.
 fn file(path: Option<&Path>) -> String {
     quoted(&path.unwrap_or(Path::new("")).to_string_lossy())
 }
 
-/// A text as YAML: plain where nobody could take it for something else, else as a JSON string, which YAML reads.
+/// Formats a YAML string: unquoted if that is unambiguous, otherwise as a JSON string, which is valid YAML.
 fn quoted(text: &str) -> String {
     const TAKEN_FOR_SOMETHING_ELSE: [&str; 9] = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
     let plain = text.starts_with(|c: char| c.is_ascii_alphabetic())

@@ -50,7 +50,7 @@ impl fmt::Display for ServerAddress {
 /// The `replicaof` section.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReplicaOf {
-    /// The primary to follow from the start.
+    /// The primary to follow at startup.
     pub address: Option<ServerAddress>,
     /// The user on the primary; empty for the default user.
     pub user: String,
@@ -58,7 +58,7 @@ pub struct ReplicaOf {
     pub password: Option<Secret>,
     /// Whether to connect with TLS.
     pub tls: bool,
-    /// The authorities that are trusted instead of the node's.
+    /// The CA certificates to trust instead of the node's.
     pub ca_cert_file: Option<PathBuf>,
     /// The client certificate to present instead of the node's.
     pub cert_file: Option<PathBuf>,

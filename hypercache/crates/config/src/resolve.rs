@@ -1,4 +1,4 @@
-//! From what was said to the whole configuration: defaults filled in, what this build does not provide refused.
+//! Builds the complete configuration from the parsed settings and the defaults.
 
 use std::path::Path;
 use std::path::PathBuf;
@@ -38,13 +38,13 @@ use super::units::Size;
 /// The name of the store with index 0.
 pub const DEFAULT_STORE: &str = "default";
 
-/// Most bytes a password may have.
+/// Maximum length of a password.
 pub const PASSWORD_BYTES_MAX: usize = 512;
 
-/// What is wrong with rules for keeping a store that keeps nothing.
+/// The error message for persistence options on a store without a persistence mode.
 pub const NOTHING_KEPT: &str = "is missing: the other persistence settings need a mode (aof+snapshot, aof_only, snapshot_only or disabled)";
 
-/// Fills in the defaults; faults go to `findings`, and the result is of use only when there are none.
+/// Fills in the defaults. Errors are recorded in `findings`; the result is valid only if there are none.
 pub fn resolve(file: File, findings: &mut Findings) -> Config {
     let mut config = Config::default();
     let node = file.node.unwrap_or_default();
@@ -220,7 +220,8 @@ fn data_folder(folder: &mut DataFolder, said: PersistenceSection) {
     of_stores.change().apply(&mut folder.stores);
 }
 
-/// Gives a standalone node replication factor 1, with one warning. `replicated`: the first listed store that asks for more.
+/// Forces replication factor 1 on a standalone node, with one warning. `replicated` is the index of the first
+/// listed store with a higher factor.
 fn ignore_replication_when_standalone(
     config: &mut Config,
     replicated: Option<usize>,
@@ -238,7 +239,8 @@ fn ignore_replication_when_standalone(
     config.stores.iter_mut().for_each(|store| store.replication_factor = 1);
 }
 
-/// Warns where somebody may believe that data is kept and it is not.
+/// Applies `persistence.enabled: false` to all stores, and warns if the settings suggest that data is
+/// persisted when it is not.
 fn keep_nothing_where_disabled(config: &mut Config, findings: &mut Findings) {
     let keeps = |store: &&mut Store| store.persistence.mode != PersistenceMode::Disabled;
     let keeping: Vec<&mut Store> = config.stores.iter_mut().filter(keeps).collect();
@@ -262,8 +264,8 @@ fn keep_nothing_where_disabled(config: &mut Config, findings: &mut Findings) {
     config.persistence.stores.mode = PersistenceMode::Disabled;
 }
 
-/// The stores in order; `default` is put in front when the list does not name it. `usual`: what holds where a store does not
-/// say how it is kept, and on how many nodes.
+/// Resolves the stores in order, prepending `default` if it is not listed. `usual` supplies the defaults,
+/// such as persistence and the replication factor.
 fn stores(listed: Vec<StoreSection>, usual: &Store, findings: &mut Findings) -> Vec<Store> {
     let named = |name: String| Store { name, ..usual.clone() };
     let mut stores = Vec::with_capacity(listed.len() + 1);
@@ -300,7 +302,8 @@ fn password(said: SecuritySection, findings: &mut Findings) -> Option<Secret> {
     secret("security.requirepass", "password", said.requirepass, said.requirepass_file, findings)
 }
 
-/// A secret that was given at `key`, or in the file that `<key>_file` names; `what` it is called.
+/// Resolves a secret given inline at `key` or in the file named by `<key>_file`. `what` names the secret in
+/// messages.
 pub(super) fn secret(
     key: &str,
     what: &str,

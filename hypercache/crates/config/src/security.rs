@@ -7,26 +7,27 @@ use crate::Tls;
 use crate::User;
 use crate::words;
 
-/// Who may come in.
+/// Authentication, access control and TLS settings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Security {
     /// Password of the default user; none: no authentication.
     pub requirepass: Option<Secret>,
-    /// File of users, which `ACL LOAD` reads and `ACL SAVE` writes; none: users last as long as the node runs.
+    /// The ACL file, which `ACL LOAD` reads and `ACL SAVE` writes. If `None`, users are not persisted.
     pub users_file: Option<PathBuf>,
-    /// Users that exist from the start. Excludes `users_file`.
+    /// Users created at startup. Mutually exclusive with `users_file`.
     pub users: Vec<User>,
-    /// Whether clients of other machines are turned away while no password is set.
+    /// Whether remote clients are rejected while no password is set.
     pub protected_mode: bool,
     /// Additional host names by which a browser may reach the HTTP port of a node that has no password.
     pub allowed_hosts: Vec<String>,
-    /// Different wrong passwords that may come from one address within a minute; 0: no limit.
+    /// Maximum number of distinct wrong passwords per address per minute; 0 means no limit.
     pub max_auth_failures: u32,
-    /// How long a client may be connected without having authenticated, where it has to; zero: for ever.
+    /// How long a client may stay connected without authenticating, if authentication is required. Zero means
+    /// no limit.
     pub auth_timeout: Duration,
-    /// Who may use `DEBUG`.
+    /// Which clients may use `DEBUG`.
     pub enable_debug_command: DebugCommand,
-    /// Encryption of connections.
+    /// TLS settings.
     pub tls: Tls,
 }
 
@@ -46,10 +47,10 @@ impl Default for Security {
     }
 }
 
-/// Who may use `DEBUG`.
+/// Which clients may use `DEBUG`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum DebugCommand {
-    /// Nobody.
+    /// No clients.
     #[default]
     No,
     /// Clients on this machine.
@@ -59,13 +60,13 @@ pub enum DebugCommand {
 }
 
 impl DebugCommand {
-    /// The word for it.
+    /// The name of this value in the configuration.
     pub fn word(self) -> &'static str {
         words::Word::word(self)
     }
 }
 
-/// A text that `Debug` does not show.
+/// A string that is redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(pub String);
 

@@ -1,4 +1,5 @@
-//! What may be said of one store while the node runs: the keys of the configuration file, with its forms and its rules.
+//! Runtime changes to a store's settings, with the same keys, syntax and validation as the configuration
+//! file.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ use super::yaml::Entry;
 use super::yaml::Node;
 use super::yaml::Value;
 
-/// Some rules of a store; what is none stays as it is.
+/// A partial update of a store's settings. `None` leaves a setting unchanged.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct StoreChange {
     /// `name`: for a new store only.
@@ -35,11 +36,11 @@ pub struct StoreChange {
     pub eviction: Option<Eviction>,
     /// `default_ttl`.
     pub default_ttl: Option<Duration>,
-    /// `cuckoo_filter`: its rate of false positives, or none.
+    /// `cuckoo_filter`: the false positive rate, or `Some(None)` to disable the filter.
     pub cuckoo_filter: Option<Option<f64>>,
     /// `miss_history`, in bytes.
     pub miss_history: Option<u64>,
-    /// `key_journal`, in facts.
+    /// `key_journal`, in entries.
     pub key_journal: Option<usize>,
     /// `persistence`.
     pub persistence: PersistenceChange,
@@ -50,21 +51,21 @@ pub struct StoreChange {
 }
 
 impl StoreChange {
-    /// Reads a JSON object with the keys of the configuration file; what is wrong with the first of them that is.
+    /// Parses a JSON object with the keys of the configuration file.
     ///
     /// # Errors
-    /// An unknown key, a value of another form, or one that this build does not provide.
+    /// The first unknown key, or malformed or unsupported value.
     pub fn from_json(text: &str) -> Result<Self, String> {
-        // Every JSON text is YAML, too, and so it is read by the rules of the file.
+        // JSON is valid YAML, so the configuration file parser applies.
         let root = yaml::parse(&Arc::from("body"), text).map_err(|fault| fault.message)?;
         Self::read(&root)
     }
 
-    /// Reads one key, its value being a word: a size, a policy, a duration, a number; `true`, `false` or a rate for the filter.
-    /// A dot leads to a key of a key: `persistence.fsync`.
+    /// Parses one key with a scalar value: a size, policy, duration or number, or `true`, `false` or a rate
+    /// for the filter. Nested keys use dots: `persistence.fsync`.
     ///
     /// # Errors
-    /// As `from_json`.
+    /// The same as for `from_json`.
     pub fn from_word(key: &str, word: &str) -> Result<Self, String> {
         let place = Place::File(Arc::from("command"));
         let node = |value| Node { place: place.clone(), value };
@@ -86,9 +87,9 @@ impl StoreChange {
     /// Reads one key with a value as `Store::rules` writes it.
     ///
     /// # Errors
-    /// As `from_json`.
+    /// The same as for `from_json`.
     pub fn from_rule(key: &str, text: &str) -> Result<Self, String> {
-        // The rules of persistence are a map of their own, which is the same in the file.
+        // Persistence settings are a nested map, as in the configuration file.
         if key == "persistence" {
             Self::from_json(&format!("{key}: {text}"))
         } else {
@@ -120,10 +121,10 @@ impl StoreChange {
         })
     }
 
-    /// Adds what another says, unless both say the same key.
+    /// Merges `other` into this update.
     ///
     /// # Errors
-    /// The key that is said twice.
+    /// The first key that both updates set.
     pub fn and(&mut self, other: Self) -> Result<(), &'static str> {
         fn one<T>(slot: &mut Option<T>, other: Option<T>, key: &'static str) -> Result<(), &'static str> {
             match (slot.is_some(), other) {
@@ -153,11 +154,12 @@ impl StoreChange {
         one(&mut kept.compression, other.compression, "persistence.compression")
     }
 
-    /// Whether a node can keep what it says of how a store is kept, whose rules are these so far. `enabled`: whether the node
-    /// keeps anything.
+    /// Checks that the persistence changes can take effect. `before` has the store's current settings, and
+    /// `enabled` is the node's `persistence.enabled`.
     ///
     /// # Errors
-    /// The node keeps nothing, or the store does not and is not told to.
+    /// The update enables persistence on a node that disallows it, or sets options but no mode on a
+    /// non-persistent store.
     pub fn check_persistence(&self, before: &Store, enabled: bool) -> Result<(), String> {
         let wanted = self.persistence.mode.is_some_and(|mode| mode != PersistenceMode::Disabled);
         if wanted && !enabled {
@@ -171,7 +173,7 @@ impl StoreChange {
         Ok(())
     }
 
-    /// Lets a store have these rules; its name stays.
+    /// Applies the update to `store`, except for the name.
     pub fn apply(&self, store: &mut Store) {
         store.max_memory = self.max_memory.unwrap_or(store.max_memory);
         store.eviction = self.eviction.unwrap_or(store.eviction);
@@ -186,8 +188,8 @@ impl StoreChange {
 }
 
 impl Store {
-    /// Its rules as the file writes them, each by its key; the name is none of them. `sharded` appears only when it is false,
-    /// so that older builds can read the rules of a sharded store.
+    /// The settings other than the name, as keys and values in the configuration file syntax. `sharded`
+    /// appears only when it is false, so that older builds can read the settings of a sharded store.
     pub fn rules(&self) -> Vec<(&'static str, String)> {
         let mut rules = vec![
             ("max_memory", Size(self.max_memory).to_string()),
@@ -209,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_has_the_keys_and_forms_of_the_file() {
+    fn a_json_body_uses_the_configuration_file_syntax() {
         let text = r#"{"name": "a", "max_memory": "1GB", "eviction": "lru", "default_ttl": "1h", "cuckoo_filter": {"false_positive_rate": 0.02}, "miss_history": "2MB", "key_journal": 100, "persistence": "aof_only", "replication_factor": 3, "sharded": false}"#;
         let change = StoreChange::from_json(text).unwrap();
         let expected = StoreChange {
@@ -259,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_body_is_told_with_its_key() {
+    fn json_body_errors_name_the_key() {
         for (text, beginning) in [
             ("[]", "expected a section of keys"),
             ("7", "expected a section"),
@@ -286,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn words_say_one_key_each_and_none_twice() {
+    fn single_key_updates_merge_and_reject_duplicates() {
         let mut change = StoreChange::from_word("max_memory", "100mb").unwrap();
         change.and(StoreChange::from_word("default_ttl", "90m").unwrap()).unwrap();
         change.and(StoreChange::from_word("cuckoo_filter", "false").unwrap()).unwrap();
@@ -322,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_promised_what_is_not_kept() {
+    fn ineffective_persistence_changes_are_rejected() {
         let mut store = Store::named("a".to_owned());
         let mode = StoreChange::from_word("persistence", "aof_only").unwrap();
         let fsync = StoreChange::from_word("persistence.fsync", "always").unwrap();

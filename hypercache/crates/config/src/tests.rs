@@ -1,4 +1,4 @@
-//! Whole configurations: the reference file, precedence, and every refusal with its line.
+//! Configuration loading tests: the reference file, precedence, and errors with their line numbers.
 
 use std::path::Path;
 use std::path::PathBuf;
@@ -50,7 +50,7 @@ fn loaded(text: &str) -> Config {
     File::new(text).load().unwrap_or_else(|faults| panic!("{text}\n{faults}")).config
 }
 
-/// The faults of a file, without the folder it lies in.
+/// The errors for a file, with its directory removed from the messages.
 fn faults(text: &str) -> Vec<String> {
     let file = File::new(text);
     let folder = format!("{}/", file.0.path().display());
@@ -66,13 +66,13 @@ fn refused(text: &str, expected: &str) {
 }
 
 #[test]
-fn the_reference_file_says_the_defaults() {
+fn the_reference_file_matches_the_defaults() {
     assert_eq!(loaded(REFERENCE), Config::default());
 }
 
 #[test]
-fn the_reference_file_tells_every_key_and_its_bounds() {
-    // Whatever the rendering knows, the reference must know, and the other way round.
+fn the_reference_file_documents_every_key_and_its_range() {
+    // The rendered configuration and the reference file must have the same keys.
     let keys = |text: &str| {
         text.lines()
             .map(|line| line.trim_start().trim_start_matches("- "))
@@ -106,7 +106,7 @@ fn indent_of(path: &str, key: &str) -> String {
 }
 
 #[test]
-fn the_other_nodes_keep_out_of_each_others_way() {
+fn the_example_nodes_use_distinct_ports_and_directories() {
     for (text, id, resp, http) in [
         (include_str!("../../../../configs/node2-config.yaml"), "node-2", 8081, 9081),
         (include_str!("../../../../configs/node3-config.yaml"), "node-3", 8082, 9082),
@@ -127,7 +127,7 @@ fn the_other_nodes_keep_out_of_each_others_way() {
 }
 
 #[test]
-fn what_is_rendered_loads_to_the_same() {
+fn rendered_yaml_round_trips() {
     let text = "node: {id: n.7}\nnetwork: {resp_addr: '[::1]:7000', io_threads: 3, idle_timeout: 90s, \
                 max_client_memory: 5%, tracking_max_keys: 9, output_limits: {normal: {soft: 5, soft_time: 90s}}}\n\
                 cache: {keyspace_events: 'KE$'}\nscripts: {busy_after: 0}\n\
@@ -172,7 +172,7 @@ fn the_file_may_be_named_by_the_environment() {
 }
 
 #[test]
-fn a_missing_file_is_told_with_who_named_it() {
+fn a_missing_file_error_names_the_flag_or_variable() {
     let flags = Overrides::from_file("no/such.yaml");
     let faults = Config::load(&flags, std::iter::empty()).unwrap_err().to_string();
     assert!(faults.starts_with("--config: no/such.yaml cannot be read: No such file"), "{faults}");
@@ -186,7 +186,7 @@ fn every_variable_sets_its_key() {
     for (name, key) in environment::VARIABLES {
         let refusal = Config::load(&Overrides::default(), environment(&[(name, "\u{1}")]));
         match refusal {
-            // What takes any text changes the configuration; all else names the variable and the key.
+            // A free-text setting changes the configuration. Any other fails, naming the variable and key.
             Ok(found) => assert_ne!(found.config, Config::default(), "{name}"),
             Err(faults) => {
                 assert!(faults.to_string().starts_with(&format!("{name}: {key}: ")), "{faults}");
@@ -196,7 +196,7 @@ fn every_variable_sets_its_key() {
 }
 
 #[test]
-fn folders_follow_the_id_unless_they_are_said() {
+fn default_directories_derive_from_the_node_id() {
     let config =
         Config::load(&Overrides::default(), environment(&[("HYPERCACHE_NODE_ID", "n7")])).unwrap().config;
     assert_eq!(config.node.data_dir, Path::new("./data/n7"));
@@ -208,7 +208,7 @@ fn folders_follow_the_id_unless_they_are_said() {
 }
 
 #[test]
-fn all_faults_are_told_at_once_in_the_order_of_the_file() {
+fn all_errors_are_reported_in_file_order() {
     let text = "# a remark\nnetwork:\n  resp_adr: 127.0.0.1:1\n  io_threads: many\n  tcp_backlog: 0\n\
                 cache:\n  shards: 48\n  expiry_interval: 100\nnode: 7\ncolour: red\n";
     let faults = faults(text);
@@ -268,7 +268,7 @@ fn wrong_types_are_refused_with_their_line() {
 }
 
 #[test]
-fn what_this_build_does_not_provide_is_refused() {
+fn unsupported_replication_factors_are_rejected() {
     let store = |line: &str| format!("stores:\n  - name: default\n    {line}\n");
     for (text, expected) in [
         (
@@ -285,7 +285,7 @@ fn what_this_build_does_not_provide_is_refused() {
 }
 
 #[test]
-fn mistakes_in_rules_of_a_store_are_told_with_what_would_do() {
+fn store_setting_errors_list_the_valid_values() {
     let store = |line: &str| format!("stores:\n  - name: default\n    {line}\n");
     for (line, expected) in [
         (
@@ -317,7 +317,7 @@ fn stores_have_policies_and_filters() {
 }
 
 #[test]
-fn what_is_switched_off_is_accepted() {
+fn explicitly_disabled_features_are_accepted() {
     let text = "persistence: {enabled: true}\ncluster: {enabled: false}\nsecurity:\nstores:\n  - name: default\n    \
                 eviction: none\n    persistence: {mode: disabled, snapshot_interval: 5m}\n    \
                 cuckoo_filter: {enabled: false, false_positive_rate: 0.01}\n    replication_factor: 1\n";
@@ -325,7 +325,7 @@ fn what_is_switched_off_is_accepted() {
 }
 
 #[test]
-fn rules_between_keys_are_held() {
+fn value_and_cross_key_constraints_are_enforced() {
     let long = "a".repeat(65);
     for (text, expected) in [
         ("node:\n  id: a/b", "x.yaml:2: node.id: is \"a/b\", must be"),
@@ -392,7 +392,7 @@ fn rules_between_keys_are_held() {
 }
 
 #[test]
-fn a_list_without_default_gets_it_in_front() {
+fn the_default_store_is_prepended_if_not_listed() {
     let config = loaded("stores:\n  - name: sessions\n    max_memory: 1GB\n    default_ttl: 30m\n");
     let names: Vec<_> = config.stores.iter().map(|store| store.name.as_str()).collect();
     assert_eq!(names, ["default", "sessions"]);
@@ -402,7 +402,7 @@ fn a_list_without_default_gets_it_in_front() {
 }
 
 #[test]
-fn there_is_a_most_of_stores() {
+fn the_number_of_stores_is_limited() {
     let list = |count: usize| {
         (1..count)
             .fold("stores:\n  - name: default\n".to_owned(), |list, n| format!("{list}  - name: s{n}\n"))
@@ -428,7 +428,7 @@ fn a_password_file_holds_one_line() {
 }
 
 #[test]
-fn a_higher_layer_replaces_a_password_given_the_other_way() {
+fn a_password_in_a_higher_layer_overrides_a_password_file() {
     let file = File::new("security:\n  requirepass_file: /no/such/file\n");
     let config = Config::load(&file.flags(), environment(&[("HYPERCACHE_REQUIREPASS", "x")])).unwrap().config;
     assert_eq!(config.security.requirepass, Some(Secret("x".to_owned())));
@@ -439,7 +439,7 @@ fn a_higher_layer_replaces_a_password_given_the_other_way() {
 }
 
 #[test]
-fn faults_of_flags_and_variables_name_them() {
+fn errors_name_the_flag_or_variable() {
     let flags = Overrides::default().with("--io-threads", "network.io_threads", "lots");
     let variables = [("HYPERCACHE_LOG_LEVEL", "loud"), ("OTEL_EXPORTER_OTLP_ENDPOINT", "nowhere")];
     let faults = Config::load(&flags, environment(&variables)).unwrap_err().to_string();
@@ -453,7 +453,7 @@ fn faults_of_flags_and_variables_name_them() {
 }
 
 #[test]
-fn an_open_door_without_a_password_is_a_warning() {
+fn an_exposed_listener_without_a_password_is_a_warning() {
     let open = "network:\n  resp_addr: 0.0.0.0:8080\n";
     let warnings = File::new(open).load().unwrap().warnings;
     assert_eq!(warnings.len(), 1);
@@ -471,7 +471,7 @@ fn other_warnings() {
 }
 
 #[test]
-fn a_configuration_made_in_code_is_held_to_the_same_rules() {
+fn a_configuration_built_in_code_is_validated() {
     let mut config = Config::default();
     assert_eq!(config.check(), Ok(Vec::new()));
     config.network.io_threads = 0;
@@ -481,7 +481,7 @@ fn a_configuration_made_in_code_is_held_to_the_same_rules() {
 }
 
 #[test]
-fn files_that_are_too_long_or_no_text_are_refused() {
+fn oversized_and_non_utf8_files_are_rejected() {
     let faults = File::new(&"#".repeat(1_100_000)).load().unwrap_err().to_string();
     assert!(faults.contains("is longer than 1048576 bytes"), "{faults}");
     let faults = File::bytes(b"node:\n  id: \xff\n").load().unwrap_err().to_string();
@@ -489,7 +489,7 @@ fn files_that_are_too_long_or_no_text_are_refused() {
 }
 
 #[test]
-fn aliases_upon_aliases_are_refused() {
+fn exponential_alias_expansion_is_rejected() {
     let mut text = "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n".to_owned();
     for n in 1..9 {
         let previous = format!("*a{}", n - 1);
@@ -500,12 +500,12 @@ fn aliases_upon_aliases_are_refused() {
 
 proptest! {
     #[test]
-    fn no_bytes_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_file_content_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         drop(File::bytes(&bytes).load());
     }
 
     #[test]
-    fn no_change_of_the_reference_panics(at in 0..REFERENCE.len(), with in "[-a-z0-9:#&*!|>'\"%@`{}\\[\\], \n\t~]{0,6}") {
+    fn mutated_reference_files_never_panic(at in 0..REFERENCE.len(), with in "[-a-z0-9:#&*!|>'\"%@`{}\\[\\], \n\t~]{0,6}") {
         let at = (at..=REFERENCE.len()).find(|at| REFERENCE.is_char_boundary(*at)).unwrap();
         drop(File::new(&format!("{}{with}{}", &REFERENCE[..at], &REFERENCE[at..])).load());
     }

@@ -22,7 +22,8 @@ pub fn without_byte_order_mark(bytes: Vec<u8>) -> Result<Vec<u8>, String> {
         .ok_or_else(|| "is not valid UTF-16; save it as UTF-8".to_owned())
 }
 
-/// What to add to a syntax error if the file contains a no-break space, which looks like a space but is not one.
+/// What to add to a syntax error if the file contains a no-break space, which looks like a space but is not
+/// one.
 pub fn no_break_space_hint(text: &[u8]) -> Option<String> {
     let mut lines = text.split(|byte| *byte == b'\n');
     let index = lines.position(|line| line.windows(2).any(|pair| pair == "\u{a0}".as_bytes()))?;

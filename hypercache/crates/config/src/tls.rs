@@ -1,4 +1,4 @@
-//! Encryption of connections, and what certificates have to do with who may come in.
+//! The `security.tls` section: encryption and client certificate authentication.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,22 +9,22 @@ use super::notice::Findings;
 use super::resolve::set;
 use super::resolve::set_time;
 
-/// Encryption of connections. Its files are read when the node starts and whenever it is told to.
+/// TLS settings. The files are read at startup and on reload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tls {
-    /// The node's certificate and those that lead to its authority, in PEM; none: connections are not encrypted.
+    /// The node's certificate chain, in PEM. `None` disables TLS.
     pub cert_file: Option<PathBuf>,
     /// The private key of the certificate, in PEM.
     pub key_file: Option<PathBuf>,
-    /// Certificates of the authorities that sign those of clients and of other nodes, in PEM.
+    /// The CA certificates that verify clients and other nodes, in PEM.
     pub ca_cert_file: Option<PathBuf>,
-    /// Whether clients have to show a certificate.
+    /// Whether clients must present a certificate.
     pub auth_clients: AuthClients,
-    /// Which doors take encrypted connections alone.
+    /// Which listeners accept only TLS connections.
     pub require: RequireTls,
-    /// Whether nodes of a cluster talk to each other by TLS, each with its certificate.
+    /// Whether cluster nodes use mutual TLS between each other.
     pub cluster: bool,
-    /// How long a client may take until its connection is encrypted.
+    /// The time limit for a client's TLS handshake.
     pub handshake_timeout: Duration,
 }
 
@@ -42,61 +42,61 @@ impl Default for Tls {
     }
 }
 
-/// Whether clients have to show a certificate.
+/// Whether clients must present a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum AuthClients {
-    /// They are not asked for one.
+    /// No certificate is requested.
     #[default]
     No,
-    /// One that is shown has to be right.
+    /// A certificate is optional, but must be valid if presented.
     Optional,
-    /// Without one nobody comes in.
+    /// A valid certificate is required.
     Yes,
 }
 
 impl AuthClients {
-    /// The word for it.
+    /// The name of this value in the configuration.
     pub fn word(self) -> &'static str {
         super::words::Word::word(self)
     }
 }
 
-/// Which doors take encrypted connections alone; the others take both kinds.
+/// Which listeners accept only TLS connections. The others also accept plaintext.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum RequireTls {
     /// None.
     #[default]
     None,
-    /// Those for Redis clients.
+    /// The RESP listeners.
     Resp,
-    /// That for HTTP.
+    /// The HTTP listener.
     Http,
     /// All.
     All,
 }
 
 impl RequireTls {
-    /// Whether Redis clients must encrypt.
+    /// Whether RESP clients must use TLS.
     pub fn resp(self) -> bool {
         matches!(self, Self::Resp | Self::All)
     }
 
-    /// Whether HTTP clients must encrypt.
+    /// Whether HTTP clients must use TLS.
     pub fn http(self) -> bool {
         matches!(self, Self::Http | Self::All)
     }
 
-    /// The word for it.
+    /// The name of this value in the configuration.
     pub fn word(self) -> &'static str {
         super::words::Word::word(self)
     }
 }
 
 impl Tls {
-    /// Whether its parts go together; if not, the key that is at fault and why.
+    /// Checks that the settings are consistent.
     ///
     /// # Errors
-    /// The first thing that is wrong.
+    /// The first invalid key and the reason.
     pub fn check(&self) -> Result<(), (&'static str, &'static str)> {
         let has_cert = self.cert_file.is_some();
         if has_cert != self.key_file.is_some() {
@@ -123,7 +123,7 @@ impl Tls {
     }
 }
 
-/// Fills in what was said.
+/// Applies the configured values over the defaults.
 pub(super) fn resolve(tls: &mut Tls, said: TlsSection) {
     let file = |path: Option<PathBuf>| path.filter(|path| !path.as_os_str().is_empty());
     tls.cert_file = file(said.cert_file);
@@ -135,7 +135,7 @@ pub(super) fn resolve(tls: &mut Tls, said: TlsSection) {
     set_time(&mut tls.handshake_timeout, said.handshake_timeout);
 }
 
-/// Holds the section to the rules that go beyond the bounds of numbers.
+/// Checks the rules other than numeric ranges.
 pub(super) fn validate(config: &Config, findings: &mut Findings) {
     let tls = &config.security.tls;
     if let Err((key, message)) = tls.check() {

@@ -1,4 +1,4 @@
-//! Sizes and durations as people write them.
+//! Human-readable sizes and durations.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,14 +6,15 @@ use std::time::Duration;
 
 /// A number of bytes, written `1GB`, `512MB`, `64KB` or in plain bytes.
 ///
-/// `KB`, `MB`, `GB` and `TB` are powers of 1024, as in Redis; so are Kubernetes's `Ki` to `Ti`, and `KiB` to `TiB`. A
-/// lone `K`, `M`, `G` or `T` is a power of 1000, as in both. Case does not matter. A fraction is rounded down to bytes.
+/// `KB`, `MB`, `GB` and `TB` are powers of 1024, as in Redis; so are Kubernetes's `Ki` to `Ti`, and `KiB` to
+/// `TiB`. A lone `K`, `M`, `G` or `T` is a power of 1000, as in both. Case does not matter. A fraction is
+/// rounded down to bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Size(pub u64);
 
 const SIZE_UNITS: [(&str, u64); 4] = [("TB", 1 << 40), ("GB", 1 << 30), ("MB", 1 << 20), ("KB", 1 << 10)];
 
-/// What a size should have looked like.
+/// Describes the size syntax in error messages.
 pub const SIZE_EXPECTED: &str = "expected a size such as 1GB, 1.5GB, 512Mi or a number of bytes (KB, MB, GB, TB and \
                                  Ki, Mi, Gi, Ti are powers of 1024; K, M, G, T are powers of 1000)";
 
@@ -58,7 +59,7 @@ impl fmt::Display for Size {
     }
 }
 
-/// A number of bytes, or a percentage of what the data may take, written `5%`.
+/// A number of bytes, or a percentage of the data size limit, written `5%`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SizeOrShare {
     /// Bytes; 0: no limit.
@@ -92,7 +93,8 @@ impl fmt::Display for SizeOrShare {
 
 /// A length of time, written `1h`, `300s`, `100ms` or in parts, `1h30m`; units are `d h m s ms us ns`.
 ///
-/// A number without a unit is refused unless it is 0, because seconds and milliseconds are too easily confused.
+/// A number without a unit is refused unless it is 0, because seconds and milliseconds are too easily
+/// confused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HumanDuration(pub Duration);
 
@@ -106,7 +108,7 @@ const DURATION_UNITS: [(&str, u64); 7] = [
     ("ns", 1),
 ];
 
-/// What a duration should have looked like.
+/// Describes the duration syntax in error messages.
 pub const DURATION_EXPECTED: &str =
     "expected a duration with its unit, such as 1h, 300s or 100ms (units: d h m s ms us ns)";
 
@@ -230,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_size_is_refused() {
+    fn invalid_sizes_are_rejected() {
         for text in [
             "",
             "GB",
@@ -272,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_duration_is_refused() {
+    fn invalid_durations_are_rejected() {
         for text in ["", "300", "s", "1,5s", "-1s", "1w", "1M", "1s,", "99999999999d", "999999d999999d"] {
             assert!(text.parse::<HumanDuration>().is_err(), "{text}");
         }
@@ -280,7 +282,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_shown_reads_back(number in any::<u64>(), text in ".{0,12}") {
+        fn sizes_and_durations_round_trip(number in any::<u64>(), text in ".{0,12}") {
             prop_assert_eq!(Size(number).to_string().parse(), Ok(Size(number)));
             let duration = HumanDuration(Duration::from_nanos(number));
             prop_assert_eq!(duration.to_string().parse(), Ok(duration));

@@ -1,4 +1,4 @@
-//! The rules a configuration must keep, whatever it came from; all that are broken are told at once.
+//! Validates a configuration from any source, and reports all errors together.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -25,7 +25,7 @@ use super::tls;
 use super::units::HumanDuration;
 use super::units::Size;
 
-/// Most stores a node has.
+/// Maximum number of stores per node.
 pub const STORES_MAX: usize = 64;
 /// Shortest interval between sweeps for expired keys.
 pub(super) const SWEEP_INTERVAL_MIN: Duration = Duration::from_millis(10);
@@ -35,7 +35,7 @@ const NAME_BYTES_MAX: usize = 64;
 const TEXT_BYTES_MAX: usize = 1024;
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
-/// What a number counts, for messages.
+/// The unit of a number, for error messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Unit {
     Count,
@@ -43,7 +43,7 @@ enum Unit {
     Nanoseconds,
 }
 
-/// The least and the most a number may be; `zero` where 0 is allowed beside them, as "none".
+/// The inclusive range of a numeric setting. If `zero` is set, 0 is also allowed and means "none".
 #[derive(Debug, Clone, Copy)]
 pub struct Bound {
     unit: Unit,
@@ -86,7 +86,7 @@ const fn bytes(least: u64, most: u64) -> Bound {
 }
 
 const fn time(least: Duration, most: Duration) -> Bound {
-    // The bounds are constants below, far from what 64 bits of nanoseconds hold.
+    // The bounds are constants, far below `u64::MAX` nanoseconds.
     Bound {
         unit: Unit::Nanoseconds,
         zero: false,
@@ -102,19 +102,19 @@ const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(86_400);
 const MILLISECOND: Duration = Duration::from_millis(1);
-/// Entries of a log that is kept in memory.
+/// The number of entries in an in-memory command log.
 const ENTRIES: Bound = count(0, 1_000_000);
-/// Of all clients together.
+/// The memory of all clients combined.
 const CLIENT_MEMORY: Bound = bytes(0, 1 << 50);
-/// Less than this is taken by a node that does nothing.
+/// The minimum is more than an idle node uses.
 const PROCESS_MEMORY: Bound = bytes(32 * MB, 1 << 50).or_zero();
-/// Wrong passwords of an address within a minute.
+/// Wrong passwords per address per minute.
 const AUTH_FAILURES: Bound = count(0, 1_000_000);
 /// Letters of `notify-keyspace-events`.
 const EVENT_LETTERS: &str = "KEAg$lshzxetdmnocaSTIV";
 /// At least a cache line for each of 1024 shards.
 const MISS_HISTORY: Bound = bytes(64 * KB, 64 * GB).or_zero();
-/// Who asks about a key has those of its shard read one by one.
+/// Bounded because a lookup scans all journal entries of the key's shard.
 const KEY_JOURNAL: Bound = count(0, 262_144);
 const TTL: Bound = time(MILLISECOND, Duration::from_secs(3650 * 86_400)).or_zero();
 const MEMORY: Bound = bytes(64 * KB, 1 << 50).or_zero();
@@ -123,7 +123,7 @@ fn nanoseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Every number outside `stores` that has bounds, with its key and its value here.
+/// The key, value and allowed range of each bounded setting outside `stores`.
 pub fn bounded(config: &Config) -> Vec<(&'static str, u64, Bound)> {
     let network = &config.network;
     let log = &config.telemetry.log;
@@ -203,7 +203,7 @@ fn output_limits(config: &Config) -> Vec<(&'static str, u64, Bound)> {
 fn patience_with_clients(config: &Config) -> [(&'static str, u64, Bound); 4] {
     let network = &config.network;
     let year = Duration::from_secs(365 * 86_400);
-    // What Linux takes for TCP_KEEPIDLE.
+    // The range that Linux accepts for `TCP_KEEPIDLE`.
     let keepalive = time(SECOND, Duration::from_secs(32_767)).or_zero();
     let ending = time(MILLISECOND, Duration::from_secs(3600)).or_zero();
     [
@@ -250,7 +250,7 @@ fn data_folder(config: &Config) -> Vec<(&'static str, u64, Bound)> {
     all
 }
 
-/// The numbers of how carefully a store is kept, with their keys below that of the store or of the whole file.
+/// The bounded persistence settings. Keys are relative to a store or to the top level of the file.
 fn care(persistence: &Persistence) -> [(&'static str, u64, Bound); 3] {
     [
         (
@@ -263,7 +263,7 @@ fn care(persistence: &Persistence) -> [(&'static str, u64, Bound); 3] {
     ]
 }
 
-/// Holds `config` to the rules; the first `unlisted` stores have no place in the list of the file.
+/// Validates `config`. The first `unlisted` stores are implicit and have no index in the file's list.
 pub fn validate(config: &Config, unlisted: usize, findings: &mut Findings) {
     for (key, value, bound) in bounded(config) {
         within(key, value, bound, findings);
@@ -292,7 +292,7 @@ fn within(key: &str, value: u64, bound: Bound, findings: &mut Findings) {
     }
 }
 
-/// Whether a text may name a node, a cluster or a zone.
+/// Whether `text` is a valid node, cluster or zone name.
 pub(super) fn is_name(text: &str) -> bool {
     let of_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     text.len() <= NAME_BYTES_MAX
@@ -422,7 +422,8 @@ fn store_name(store: &Store, key: &str, findings: &mut Findings) {
     }
 }
 
-/// The rules for one store by itself; `path` is where it was named. What it has of `usual` was looked at where that was said.
+/// Validates the store at `path` in isolation. Values inherited from `usual` are validated where they are
+/// defined.
 fn store_rules(store: &Store, usual: &Store, path: &str, findings: &mut Findings) {
     store_name(store, &join(path, "name"), findings);
     within(&join(path, "max_memory"), store.max_memory, MEMORY, findings);
@@ -440,7 +441,7 @@ fn store_rules(store: &Store, usual: &Store, path: &str, findings: &mut Findings
     }
 }
 
-/// Whether a store made while the node runs keeps the rules; what is wrong with it, if anything is.
+/// Validates a store created at runtime, and returns the first error.
 pub fn check_store(store: &Store) -> Result<(), String> {
     let mut findings = Findings::default();
     let name = if crate::shadow::owner(&store.name).is_some() { DEFAULT_STORE } else { &store.name };
@@ -500,7 +501,7 @@ fn security(config: &Config, findings: &mut Findings) {
         }
         return;
     }
-    // Whether the default user has a password stands in there.
+    // In these cases the ACL rules determine whether the default user has a password.
     if rules.users_file.is_some() || rules.users.iter().any(|user| user.name == "default") {
         return;
     }
@@ -553,7 +554,7 @@ fn telemetry(config: &Config, findings: &mut Findings) {
     otlp::validate(telemetry, findings);
 }
 
-/// Whether `filter` is a level, or terms `target=level` and at most a level, with commas between.
+/// Checks that `filter` is a comma-separated list of levels and `target=level` terms.
 fn log_filter(filter: &str) -> Result<(), String> {
     if filter.len() > TEXT_BYTES_MAX {
         return Err(format!("must have at most {TEXT_BYTES_MAX} bytes"));

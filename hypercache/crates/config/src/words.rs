@@ -1,4 +1,4 @@
-//! Settings that are one word of a few.
+//! Enumerated settings and their names.
 
 use super::AuthClients;
 use super::CommandLog;
@@ -12,15 +12,16 @@ use super::Recovery;
 use super::RequireTls;
 use super::TracingMode;
 
-/// A setting that is one word of a few.
+/// A setting with a fixed set of named values.
 pub trait Word: Copy + PartialEq + 'static {
-    /// Each word with what it means; the first word of a meaning is the one shown.
+    /// Each name and its value. The first name of a value is the canonical one.
     const WORDS: &'static [(&'static str, Self)];
 
-    /// Further accepted words, which messages do not list. `true` and `false` stand for every spelling of a boolean.
+    /// Further accepted words, which messages do not list. `true` and `false` stand for every spelling of a
+    /// boolean.
     const SYNONYMS: &'static [(&'static str, Self)] = &[];
 
-    /// What `word` means, in any letter case and with `-` or `_`; none for an unknown word.
+    /// Parses a name, ignoring case and treating `-` and `_` alike. Returns `None` for an unknown name.
     fn from_word(word: &str) -> Option<Self> {
         let word = word.replace('_', "-");
         let mut known = Self::WORDS.iter().chain(Self::SYNONYMS);
@@ -29,7 +30,7 @@ pub trait Word: Copy + PartialEq + 'static {
             .map(|(_, meaning)| *meaning)
     }
 
-    /// The word for it.
+    /// The canonical name of this value.
     fn word(self) -> &'static str {
         let found = Self::WORDS.iter().find(|(_, meaning)| *meaning == self);
         found.map(|(word, _)| *word).expect("WORDS holds every variant; a test holds it to that")
@@ -48,7 +49,7 @@ impl Word for Eviction {
         ("volatile-lfu", Self::VolatileLfu),
         ("volatile-random", Self::VolatileRandom),
         ("volatile-ttl", Self::VolatileTtl),
-        // Redis's names for what has a shorter one here.
+        // Redis's names for the policies above.
         ("noeviction", Self::None),
         ("allkeys-lru", Self::Lru),
         ("allkeys-lfu", Self::Lfu),
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn every_variant_has_its_word() {
+    fn every_variant_round_trips_through_its_name() {
         holds(&Eviction::ALL);
         holds(&[CommandLog::Adaptive, CommandLog::All, CommandLog::Off]);
         holds(&[DebugCommand::No, DebugCommand::Local, DebugCommand::Yes]);

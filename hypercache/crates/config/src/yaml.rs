@@ -1,7 +1,7 @@
-//! A YAML document as a tree that knows the line of every key and value.
+//! Parses YAML into a tree that records the line of every key and value.
 //!
-//! Reading goes by way of this tree, not straight into structs, because a fault in one key must not hide those in
-//! others: all are told at once, each with its path and line.
+//! Deserializing directly into structs would stop at the first error. The tree allows all errors to be
+//! reported together, each with its path and line.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,16 +20,16 @@ use super::notice::Place;
 /// A value and where it was given.
 #[derive(Debug, Clone)]
 pub struct Node {
-    /// Where.
+    /// The source location.
     pub place: Place,
-    /// What.
+    /// The parsed value.
     pub value: Value,
 }
 
-/// What a node holds.
+/// The value of a document node.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
-    /// Nothing (`key:` or `null`).
+    /// Null (`key:` or `null`).
     Nothing,
     /// `true` or `false`; `yes`, `on` and the like are text, as in YAML 1.2.
     Bool(bool),
@@ -39,20 +39,20 @@ pub enum Value {
     Float(f64),
     /// Text.
     Text(String),
-    /// Text from a flag or variable, whose type only the key knows.
+    /// Text from a flag or variable. The key determines its type.
     Untyped(String),
     /// A list.
     List(Vec<Node>),
-    /// Keys with their values, in the order of the file; no key twice.
+    /// Unique keys and their values, in file order.
     Section(Vec<Entry>),
 }
 
-/// A key, where it stands, and its value.
+/// A key, its location and its value.
 #[derive(Debug, Clone)]
 pub struct Entry {
     /// The key.
     pub key: String,
-    /// Where the key stands.
+    /// The source location of the key.
     pub place: Place,
     /// Its value.
     pub node: Node,
@@ -87,7 +87,7 @@ impl Value {
 /// Reads the YAML `text` of `file`; an empty document is an empty section.
 ///
 /// # Errors
-/// The text is no YAML, holds a key twice, or is made to explode (aliases upon aliases).
+/// The text is not valid YAML, has a duplicate key, or expands aliases excessively.
 pub fn parse(file: &Arc<str>, text: &str) -> Result<Node, Notice> {
     let options = serde_saphyr::options! {
         strict_booleans: true,
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_and_values_know_their_lines() {
+    fn keys_and_values_record_their_lines() {
         let root = read("# head\na:\n  b: 1\nc:\n  - x\n  - y: off\n").unwrap();
         let [a, c] = entries(&root) else { panic!("{root:?}") };
         assert_eq!((line(&a.place), line(&c.place)), (2, 4));
@@ -234,11 +234,11 @@ mod tests {
     }
 
     #[test]
-    fn scalars_keep_their_kind() {
+    fn scalar_types_are_preserved() {
         let root =
             read("[null, true, 7, -7, 1.5, text, '7', 007, 1_0, yes, 127.0.0.1:80, 99999999999999999999]")
                 .unwrap();
-        let Value::List(items) = root.value else { panic!("no list") };
+        let Value::List(items) = root.value else { panic!("expected a list") };
         let kinds: Vec<_> = items.iter().map(|item| item.value.kind()).collect();
         let number = "a number";
         assert_eq!(
@@ -277,7 +277,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_panics(text in "[-a-z0-9:#&*!|>'\"%@`{}\\[\\], \n\t<~]{0,80}") {
+        fn arbitrary_yaml_never_panics(text in "[-a-z0-9:#&*!|>'\"%@`{}\\[\\], \n\t<~]{0,80}") {
             drop(read(&text));
         }
     }

@@ -1,14 +1,14 @@
-//! The section on the cluster.
+//! Tests of the `cluster` section.
 
 use super::*;
 
-/// A node that takes part, with these lines added to its section.
+/// An enabled `cluster` section with these additional lines.
 fn taking_part(lines: &str) -> String {
     format!("cluster:\n  enabled: true\n{lines}")
 }
 
 #[test]
-fn a_node_says_where_it_is_found_and_by_whom() {
+fn cluster_settings_round_trip_except_for_the_secret() {
     let text = taking_part(
         "  name: shop\n  seeds: ['node-1:7946', '[::1]:7946', 'node-2.shop:1']\n  expect: 5\n  zone: rack-1\n  \
          rpc_addr: 0.0.0.0:7000\n  announce: {host: node-1, client_host: 127.0.0.1, cluster_port: 8181}\n  \
@@ -27,7 +27,7 @@ fn a_node_says_where_it_is_found_and_by_whom() {
 }
 
 #[test]
-fn seeds_outside_of_a_file_are_one_text() {
+fn the_seeds_variable_is_a_comma_separated_list() {
     let variables = [("HYPERCACHE_CLUSTER_SEEDS", "a:1, b:2,"), ("HYPERCACHE_CLUSTER_ENABLED", "true")];
     let config = Config::load(&Overrides::default(), environment(&variables)).unwrap().config;
     assert_eq!(config.cluster.seeds, ["a:1", "b:2"]);
@@ -35,7 +35,7 @@ fn seeds_outside_of_a_file_are_one_text() {
 }
 
 #[test]
-fn what_cannot_work_is_refused() {
+fn invalid_cluster_settings_are_rejected() {
     for (lines, expected) in [
         ("  name: ''", "x.yaml:3: cluster.name: is \"\""),
         ("  name: a b", "x.yaml:3: cluster.name: is \"a b\", must be"),
@@ -62,7 +62,7 @@ fn what_cannot_work_is_refused() {
 }
 
 #[test]
-fn a_secret_is_missed_where_others_could_come_in() {
+fn an_exposed_cluster_port_without_a_secret_is_a_warning() {
     let open = taking_part("  gossip_addr: 10.0.0.1:7946\n");
     let warnings = File::new(&open).load().unwrap().warnings;
     assert_eq!(warnings.len(), 1);
@@ -72,12 +72,12 @@ fn a_secret_is_missed_where_others_could_come_in() {
         "{told}"
     );
     assert!(File::new(&format!("{open}  secret: 0123456789abcdef\n")).load().unwrap().warnings.is_empty());
-    // A node by itself has none of these doors.
+    // A standalone node does not open these listeners.
     assert!(File::new(&open.replace("true", "false")).load().unwrap().warnings.is_empty());
 }
 
 #[test]
-fn a_higher_layer_replaces_a_secret_given_the_other_way() {
+fn a_secret_in_a_higher_layer_overrides_a_secret_file() {
     let file = File::new("cluster: {secret_file: /no/such/file}\n");
     let variables = [("HYPERCACHE_CLUSTER_SECRET", "0123456789abcdef")];
     let config = Config::load(&file.flags(), environment(&variables)).unwrap().config;

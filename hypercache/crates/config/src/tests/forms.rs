@@ -1,4 +1,4 @@
-//! Alternative keys, and the forms in which people write values.
+//! Tests of key aliases and alternative value formats.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What a configuration says about what is kept on disk.
+//! Tests of the persistence settings.
 
 use super::*;
 
@@ -11,7 +11,7 @@ fn warnings(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_store_says_by_a_word_or_a_map_how_it_is_kept() {
+fn store_persistence_is_a_mode_or_a_map() {
     let kept = |line: &str| loaded(&store(line)).stores[0].persistence.clone();
     let usual = Persistence::default();
     for (word, mode) in [
@@ -36,7 +36,7 @@ fn a_store_says_by_a_word_or_a_map_how_it_is_kept() {
 }
 
 #[test]
-fn what_a_store_does_not_say_is_said_for_all() {
+fn stores_inherit_the_persistence_defaults() {
     let text = "persistence: {mode: aof+snapshot, fsync: always, snapshot_interval: 1m}\nstores:\n  - name: a\n  - name: b\n    \
                 persistence: disabled\n  - name: c\n    persistence: {fsync: never}\n";
     let config = loaded(text);
@@ -58,7 +58,7 @@ fn what_a_store_does_not_say_is_said_for_all() {
 }
 
 #[test]
-fn flags_and_variables_say_it_for_all_stores() {
+fn flags_and_variables_set_the_persistence_defaults() {
     let file =
         File::new("persistence: {mode: aof_only, batch_size: 7}\nstores: [{name: a, persistence: disabled}]");
     let flags = file.flags().with("--fsync", "persistence.fsync", "always").with(
@@ -78,16 +78,16 @@ fn flags_and_variables_say_it_for_all_stores() {
     assert_eq!(config.stores[1].persistence.mode, PersistenceMode::Disabled);
     assert_eq!(config.persistence.recovery, Recovery::Repair);
     assert_eq!(config.persistence.recover_to, Some(RecoverTo::Record(9)));
-    // It would take back what was written since at each start.
+    // A rendered `recover_to` would discard later writes at every restart.
     assert_eq!(loaded(&config.to_yaml()).persistence.recover_to, None);
 }
 
 #[test]
-fn a_node_that_keeps_nothing_says_so_where_stores_ask_for_more() {
+fn disabling_persistence_overrides_stores_with_a_warning() {
     let text = "persistence:\n  enabled: false\n  mode: aof_only\nstores:\n  - name: a\n    persistence: snapshot_only\n";
     let found = File::new(text).load().unwrap();
     assert!(found.config.stores.iter().all(|store| store.persistence.mode == PersistenceMode::Disabled));
-    assert_eq!(found.config.persistence.stores.mode, PersistenceMode::Disabled, "for stores to come");
+    assert_eq!(found.config.persistence.stores.mode, PersistenceMode::Disabled, "default for new stores");
     assert_eq!(found.warnings.len(), 1);
     let warning = found.warnings[0].to_string();
     let expected = "x.yaml:2: persistence.enabled: is false, which overrides the persistence settings of these stores: default, a";
@@ -98,7 +98,7 @@ fn a_node_that_keeps_nothing_says_so_where_stores_ask_for_more() {
 }
 
 #[test]
-fn faults_are_told_with_their_line() {
+fn persistence_errors_name_the_line() {
     for (line, expected) in [
         (
             "persistence: disk",
@@ -131,7 +131,7 @@ fn faults_are_told_with_their_line() {
         ("rewrite_percentage: -1", "rewrite_percentage: expected a whole number"),
         ("recovery: lenient", "recovery: \"lenient\" is not valid: expected one of strict, repair"),
         ("recover_to: record:5", "recover_to: applies to one start only: use --recover-to"),
-        // A store that has it from here is not blamed as well.
+        // The error is not repeated for a store that inherits the value.
         ("batch_size: 0", "batch_size: is 0, must be 1 to"),
     ] {
         let text = format!("persistence:\n  {line}\nstores:\n  - name: default\n");

@@ -155,7 +155,7 @@ fn errors_name_the_file_the_line_and_the_directive() {
 }
 
 #[test]
-fn what_affects_security_or_durability_is_refused() {
+fn unsupported_security_and_durability_directives_are_rejected() {
     for line in [
         "min-replicas-to-write 1",
         "cluster-enabled yes",

@@ -1,9 +1,9 @@
-//! Encryption.
+//! Tests of the TLS settings.
 
 use super::*;
 
 #[test]
-fn what_is_said_of_encryption_is_read_and_written_again() {
+fn tls_settings_round_trip() {
     let text = "security:\n  tls: {cert_file: a.crt, key_file: a.key, ca_cert_file: ca.crt, auth_clients: optional, require: http, \
                 cluster: true, handshake_timeout: 2s}\ntelemetry:\n  tracing: {endpoint: 'https://h:1', ca_cert_file: b.crt}\n";
     let config = loaded(text);
@@ -15,7 +15,7 @@ fn what_is_said_of_encryption_is_read_and_written_again() {
 }
 
 #[test]
-fn the_standard_variable_names_the_authorities_of_the_receiver() {
+fn the_otel_certificate_variable_sets_the_ca_file() {
     let variables =
         [("OTEL_EXPORTER_OTLP_CERTIFICATE", "a.crt"), ("OTEL_EXPORTER_OTLP_ENDPOINT", "https://h:1")];
     let tracing =
@@ -24,7 +24,7 @@ fn the_standard_variable_names_the_authorities_of_the_receiver() {
 }
 
 #[test]
-fn half_of_what_encryption_needs_is_refused() {
+fn incomplete_or_invalid_tls_settings_are_rejected() {
     for (said, expected) in [
         ("cert_file: a", "x.yaml:2: security.tls.cert_file: requires a private key"),
         ("key_file: a", "x.yaml:2: security.tls.key_file: requires a certificate"),
@@ -47,7 +47,7 @@ fn half_of_what_encryption_needs_is_refused() {
 }
 
 #[test]
-fn a_cluster_that_only_seems_to_encrypt_is_warned_of() {
+fn client_tls_without_cluster_tls_is_a_warning() {
     let text = |more: &str| {
         format!(
             "cluster: {{enabled: true, rpc_addr: '10.0.0.1:7966', secret: 0123456789abcdef}}\n\
