@@ -1,24 +1,23 @@
-//! The biggest keys of a shard by type, kept in step with what is written: a few of each, by their hashes alone.
+//! Tracks the hashes of a shard's largest keys of each type, updated on every write.
 //!
-//! A key that is bigger than the smallest of them takes its place. So where one of them leaves, a key that was smaller than all of
-//! them comes in when it is written the next time.
+//! A key larger than the smallest tracked key replaces it. After a tracked key is removed, a smaller key is
+//! not picked up until its next write.
 
 use crate::value::view::TYPE_NAMES;
 
-/// Keys that are kept of each type in each shard.
+/// Keys tracked per type and shard.
 const KEPT: usize = 8;
-/// A key that takes fewer bytes is not big.
+/// Minimum size of a big key, in bytes.
 pub const BYTES_MIN: usize = 1024;
 
-/// The keys.
 #[derive(Debug, Default)]
 pub(super) struct Biggest {
-    /// Hashes and bytes, without order.
+    /// Unordered pairs of hash and size.
     kinds: [Vec<(u64, usize)>; TYPE_NAMES.len()],
 }
 
 impl Biggest {
-    /// Notes that the key of this hash has another type or size: pairs of type and bytes, none of them where it is not there.
+    /// Records a change of a key's type or size. Each pair is `(type, bytes)`; a missing key has 0 bytes.
     #[inline]
     pub(super) fn note(&mut self, hash: u64, before: (u8, usize), after: (u8, usize)) {
         if before.1 >= BYTES_MIN || after.1 >= BYTES_MIN {
@@ -47,7 +46,7 @@ impl Biggest {
         }
     }
 
-    /// Hashes of the biggest keys of a type, by its place among `TYPE_NAMES`.
+    /// Hashes of the largest keys of a type. `kind` is an index into `TYPE_NAMES`.
     pub(super) fn hashes(&self, kind: usize) -> impl Iterator<Item = u64> {
         self.kinds.get(kind).into_iter().flatten().map(|(hash, _)| *hash)
     }
@@ -63,7 +62,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn while_none_shrinks_the_biggest_are_known(
+        fn tracks_the_largest_keys_if_none_shrinks(
             writes in prop::collection::vec((0..40_u64, 0..2_u8, 0..5000_usize), 1..200),
         ) {
             let (mut biggest, mut model) = (Biggest::default(), BTreeMap::<u64, (u8, usize)>::new());
@@ -85,7 +84,7 @@ mod tests {
         }
 
         #[test]
-        fn only_keys_that_are_big_and_of_the_type_are_kept(
+        fn tracks_only_big_keys_of_the_right_type(
             writes in prop::collection::vec((0..30_u64, 0..3_u8, 0..3000_usize), 1..300),
         ) {
             let (mut biggest, mut model) = (Biggest::default(), BTreeMap::<u64, (u8, usize)>::new());

@@ -1,8 +1,9 @@
-//! What a shard held at one moment, handed over piece by piece while it goes on changing.
+//! Incremental point-in-time capture of a shard that keeps accepting writes.
 //!
-//! Copy-on-write by entry: a walker goes through the table in the order of hashes, and whoever is about to change what lies
-//! ahead of it hands that over first. Entries that share a hash are handed over together, so nobody has to know which of
-//! them were there at the beginning. Reads are no changes: access data are as they are when an entry is handed over.
+//! The capture is copy-on-write per entry. A walk visits the table in hash order, and a write to an entry
+//! ahead of the walk captures that entry first. Entries with the same hash are captured together, so there is
+//! no need to track which of them existed at the start. Reads do not count as changes: access metadata is
+//! recorded as of the time the entry is captured.
 
 use std::borrow::Borrow;
 use std::fmt::Debug;
@@ -19,14 +20,14 @@ use crate::value::string::StrRef;
 /// An entry of this size is frozen instead of being encoded under the lock.
 pub const LARGE_BYTES: usize = 512 << 10;
 
-/// An entry with what its shard knows of it.
+/// An entry with the metadata that its shard holds for it.
 #[derive(Debug, Clone, Copy)]
 pub struct Captured<E> {
     /// The entry.
     pub entry: E,
-    /// How long its session lives, where keys live and go by session.
+    /// The session's lifetime, in session mode.
     pub lifetime: Option<Lifetime>,
-    /// How often its key was asked for lately, from 0 to 15, where that is counted.
+    /// The key's recent access frequency, from 0 to 15, if tracked.
     pub frequency: Option<u8>,
 }
 
@@ -38,7 +39,7 @@ impl<E: Borrow<Entry>> Captured<E> {
         Captured { entry, lifetime: self.lifetime, frequency: self.frequency }
     }
 
-    /// When it expires; none: never.
+    /// The expiration time, if any.
     pub fn deadline(&self) -> Option<UnixMillis> {
         match self.lifetime {
             Some(lifetime) => Some(lifetime.deadline).filter(|deadline| *deadline != 0),
@@ -58,33 +59,33 @@ pub struct LargeEntry {
     pub bytes: usize,
 }
 
-/// Takes over what a shard held. Called under the shard's lock, mostly by commands: it must not wait.
+/// Receives captured entries. Called under the shard lock, mostly by commands, so it must not block.
 pub trait Keeper: Debug + Send {
-    /// Takes over an entry: each that was there once, in no order.
+    /// Receives each entry exactly once, in no particular order.
     fn keep(&mut self, captured: Captured<&Entry>);
 
     /// As `keep`, for an entry of at least `LARGE_BYTES`.
     fn keep_large(&mut self, entry: LargeEntry);
 
-    /// All is handed over.
+    /// Called after the last entry.
     fn finish(self: Box<Self>);
 
-    /// Whether nobody wants the rest any more.
+    /// Whether the capture has been cancelled.
     fn is_over(&self) -> bool;
 }
 
-/// A capture that is under way.
+/// A capture in progress.
 #[derive(Debug)]
 pub(super) struct Capture {
     pub(super) id: u64,
     pub(super) keeper: Box<dyn Keeper>,
-    /// The rank in the table before which all is handed over. None when the walk is complete.
+    /// All entries below this table rank have been captured. `None` when the walk is complete.
     pub(super) reached: Option<u64>,
     /// The hashes and headers of the large entries that the current step has found.
     pub(super) large: Vec<(u64, Captured<Entry>)>,
-    /// Hashes beyond it with which the walker has nothing to do any more: handed over, or not there at the beginning.
+    /// Hashes ahead of the walk that it must skip: already captured, or created after the start.
     pub(super) settled: HashSet<u64>,
-    /// How long sessions lived that were given another time since, or have ended.
+    /// The original lifetimes of sessions that have ended or changed their TTL since the start.
     pub(super) lifetimes: HashMap<u64, Lifetime>,
 }
 

@@ -1,21 +1,21 @@
-//! Why an entry leaves its shard.
+//! Reasons for removing an entry.
 
-/// Why an entry leaves its shard.
+/// Why an entry was removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Departure {
-    /// A command has removed it, or its last element.
+    /// A command deleted the key or its last element.
     Deleted,
-    /// Its time was over.
+    /// The key expired.
     Expired,
-    /// It had to make room.
+    /// The key was evicted.
     Evicted,
 }
 
 impl Departure {
-    /// All reasons, in their order.
+    /// All reasons, in declaration order.
     pub const ALL: [Self; 3] = [Self::Deleted, Self::Expired, Self::Evicted];
 
-    /// The word for it.
+    /// The lowercase name.
     pub fn word(self) -> &'static str {
         match self {
             Self::Deleted => "deleted",

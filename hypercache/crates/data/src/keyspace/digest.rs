@@ -1,4 +1,4 @@
-//! Digests of values: equal for equal values, whatever their encoding and the order of parts that have none.
+//! Value digests, independent of the encoding and of the element order in unordered collections.
 
 use xxhash_rust::xxh3::Xxh3;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -12,15 +12,15 @@ use crate::value::stream::Stream;
 use crate::value::stream::idempotency::Retention;
 use crate::value::view::ValueRef;
 
-/// Bytes of a digest, as many as Redis's have.
+/// Digest length, the same as in Redis.
 const BYTES: usize = 20;
 
-/// A digest: against mistakes, not against forgery.
+/// A non-cryptographic digest. It detects accidental differences, not tampering.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Digest([u8; BYTES]);
 
 impl Digest {
-    /// Adds something without regard to the order.
+    /// Adds bytes. The order of calls does not matter.
     fn add(&mut self, bytes: &[u8]) {
         let wide = xxh3_128(bytes).to_be_bytes();
         let narrow = xxh3_64_with_seed(bytes, 1).to_be_bytes();
@@ -28,12 +28,12 @@ impl Digest {
         self.0.iter_mut().zip(hash).for_each(|(byte, hash)| *byte ^= hash);
     }
 
-    /// Adds another digest without regard to the order.
+    /// Adds another digest. The order of calls does not matter.
     pub fn join(&mut self, other: Self) {
         self.add(&other.0);
     }
 
-    /// Adds something after what is there already.
+    /// Adds bytes. The order of calls matters.
     pub fn mix(&mut self, bytes: &[u8]) {
         self.add(bytes);
         let before = std::mem::take(self);
@@ -51,14 +51,14 @@ impl Digest {
     }
 }
 
-/// Of a key and its value.
+/// The digest of a key and its value.
 pub fn of_entry(entry: &Entry, expires: bool, now: UnixMillis) -> Digest {
     let mut digest = of_value(entry, expires, now);
     digest.mix(entry.key());
     digest
 }
 
-/// Of a value without the parts whose time is over, and whether it has a deadline.
+/// The digest of a value and of whether it has a TTL. Expired parts are excluded.
 pub fn of_value(entry: &Entry, expires: bool, now: UnixMillis) -> Digest {
     let mut digest = of_content(entry.value(), now);
     if expires {
@@ -67,7 +67,7 @@ pub fn of_value(entry: &Entry, expires: bool, now: UnixMillis) -> Digest {
     digest
 }
 
-/// Of a value without its expired parts.
+/// The digest of a value, excluding expired parts.
 pub fn of_content(value: ValueRef<'_>, now: UnixMillis) -> Digest {
     let mut digest = Digest::default();
     digest.mix(value.type_name().as_bytes());

@@ -1,13 +1,13 @@
-//! Which segment a hash belongs to: the directory of extendible hashing (Fagin, Nievergelt, Pippenger and Strong,
-//! "Extendible hashing: a fast access method for dynamic files", ACM TODS 1979).
+//! Maps hashes to segments by extendible hashing (Fagin, Nievergelt, Pippenger and Strong, "Extendible
+//! hashing: a fast access method for dynamic files", ACM TODS 1979).
 //!
-//! It is indexed by the leading bits of the hash, as many as its deepest segment is told apart by. A segment of less depth
-//! has a run of neighbours to itself. So segments partition the hashes in order, and nothing but two of them is touched
-//! where one is split or two are joined.
+//! The directory is indexed by as many leading hash bits as the depth of its deepest segment. A shallower
+//! segment occupies several consecutive indexes. Segments therefore partition the hash space in order, and a
+//! split or merge touches only two of them.
 
 use std::ops::Range;
 
-/// Numbers of segments by the leading bits of hashes.
+/// Segment numbers, indexed by the leading bits of a hash.
 #[derive(Debug)]
 pub struct Directory {
     /// Leading bits that all hashes share; those that follow are the index.
@@ -17,7 +17,8 @@ pub struct Directory {
 }
 
 impl Directory {
-    /// One for hashes that share `prefix_bits` leading bits, with 2 to the power of `depth` segments numbered in order.
+    /// Creates a directory of `2^depth` segments, numbered in order, for hashes that share `prefix_bits`
+    /// leading bits.
     pub fn new(prefix_bits: u32, depth: u32) -> Self {
         Self { prefix_bits, depth, segments: (0..1 << depth).collect() }
     }
@@ -27,12 +28,12 @@ impl Directory {
         self.prefix_bits
     }
 
-    /// Places in it, at least one.
+    /// The number of directory entries, at least one.
     pub fn places(&self) -> usize {
         self.segments.len()
     }
 
-    /// The segment at a place.
+    /// The segment at an index.
     #[inline]
     pub fn at(&self, place: usize) -> usize {
         self.segments[place] as usize
@@ -44,13 +45,13 @@ impl Directory {
         self.at(self.place_of(hash))
     }
 
-    /// The lowest hash at a place, those bits that all share left out.
+    /// The lowest hash at an index, without the shared prefix.
     pub fn hash_of(&self, place: usize) -> u64 {
         if self.depth == 0 { 0 } else { (place as u64) << (64 - self.depth) >> self.prefix_bits }
     }
 
-    /// Gives the upper half of what a segment of `depth` has, that of `hash`, to `twin`. Whether each place became two for
-    /// it.
+    /// Assigns the upper half of the segment of `hash`, whose depth is `depth`, to `twin`. Returns whether
+    /// the directory doubled.
     pub fn split(&mut self, hash: u64, depth: u32, twin: u32) -> bool {
         let doubled = depth == self.depth;
         if doubled {
@@ -63,13 +64,15 @@ impl Directory {
         doubled
     }
 
-    /// The first and the last segment of all those that agree with `hash` in `depth` bits: twins, if both have one more.
+    /// The first and last segments that share `depth` bits with `hash`. They are siblings if both have depth
+    /// `depth + 1`.
     pub fn ends(&self, hash: u64, depth: u32) -> (usize, usize) {
         let run = self.run(hash, depth);
         (self.at(run.start), self.at(run.end - 1))
     }
 
-    /// Gives all that agrees with `hash` in `depth` bits to one segment. How often two places each became one after it.
+    /// Assigns all hashes that share `depth` bits with `hash` to one segment. Returns how many times the
+    /// directory was halved.
     pub fn join(&mut self, hash: u64, depth: u32, segment: u32) -> u32 {
         let run = self.run(hash, depth);
         self.segments[run].fill(segment);
@@ -82,12 +85,12 @@ impl Directory {
         before - self.depth
     }
 
-    /// Gives each segment another number; asked for every place.
+    /// Renumbers the segments, calling `number` for every directory entry.
     pub fn renumber(&mut self, mut number: impl FnMut(usize) -> u32) {
         self.segments.iter_mut().for_each(|segment| *segment = number(*segment as usize));
     }
 
-    /// Bytes on the heap, as the allocator is asked for them.
+    /// Heap bytes requested from the allocator.
     pub fn heap_bytes(&self) -> usize {
         self.segments.capacity() * size_of::<u32>()
     }
@@ -97,7 +100,7 @@ impl Directory {
         if self.depth == 0 { 0 } else { ((hash << self.prefix_bits) >> (64 - self.depth)) as usize }
     }
 
-    /// The places of all that agrees with `hash` in `depth` bits.
+    /// The indexes of the hashes that share `depth` bits with `hash`.
     fn run(&self, hash: u64, depth: u32) -> Range<usize> {
         let width = 1 << (self.depth - depth);
         let first = self.place_of(hash) / width * width;
@@ -110,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn halves_are_given_away_and_come_back() {
+    fn segments_split_and_merge() {
         let mut directory = Directory::new(4, 0);
         let hash = |bits: u64| bits << 52;
         assert!(directory.split(hash(0x00), 0, 1));
@@ -118,14 +121,14 @@ mod tests {
         let segments =
             |directory: &Directory| [0x00, 0x40, 0x80, 0xc0].map(|bits| directory.segment_of(hash(bits)));
         assert_eq!((segments(&directory), directory.places()), ([0, 0, 1, 2], 4));
-        assert!(!directory.split(hash(0x00), 1, 3), "there is a place for it");
+        assert!(!directory.split(hash(0x00), 1, 3), "the directory need not grow");
         assert_eq!(segments(&directory), [0, 3, 1, 2]);
         assert_eq!(
             (0..4).map(|place| directory.hash_of(place) >> 52).collect::<Vec<_>>(),
             [0x00, 0x40, 0x80, 0xc0]
         );
         assert_eq!((directory.ends(hash(0x00), 1), directory.ends(hash(0xc0), 0)), ((0, 3), (0, 2)));
-        assert_eq!(directory.join(hash(0x40), 1, 0), 0, "the other half is still two");
+        assert_eq!(directory.join(hash(0x40), 1, 0), 0, "the other half is still split");
         assert_eq!(directory.join(hash(0x80), 1, 1), 1);
         assert_eq!((segments(&directory), directory.places()), ([0, 0, 1, 1], 2));
         directory.renumber(|segment| segment as u32 + 5);

@@ -1,4 +1,4 @@
-//! What is kept for one key.
+//! The entry stored for each key.
 
 mod given;
 mod layout;
@@ -22,7 +22,7 @@ pub use layout::Access;
 /// Milliseconds since the Unix epoch.
 pub type UnixMillis = u64;
 
-/// Sixteenths of seconds: fine enough to tell what was used in one second apart, wrapping after 8.5 years.
+/// Sixteenths of a second, to order accesses within one second. Wraps after 8.5 years.
 pub type Ticks = u32;
 
 const TICKS_PER_SECOND: Ticks = 16;
@@ -30,10 +30,12 @@ const TICKS_PER_SECOND: Ticks = 16;
 /// The period of `Ticks`. Times that differ by a multiple of it give a key the same idle time and age.
 pub const TICKS_PERIOD_MS: u64 = (1 << Ticks::BITS) / TICKS_PER_SECOND as u64 * 1000;
 
-/// A value that takes more is not moved: others would have to wait for it, and most of it has pages of its own.
+/// Larger values are not defragmented: copying them would block other requests, and they mostly occupy whole
+/// pages.
 const MOVED_BYTES_MAX: usize = 16 * 1024;
 
-/// A key with its value, deadline and access data; one pointer to one piece of memory, in which a short string lies, too.
+/// A key with its value, deadline and access metadata. It is one pointer to one allocation, which also holds
+/// a short string value inline.
 pub struct Entry(Piece);
 
 impl Entry {
@@ -43,17 +45,17 @@ impl Entry {
         value.with_content(|content| Self(Piece::new(access, told(deadline), key, content)))
     }
 
-    /// An entry as it was before, whose key has less than 4 GiB.
+    /// Restores an entry with its saved access metadata. The key must be shorter than 4 GiB.
     pub fn again(key: &[u8], value: Given<'_>, deadline: Option<UnixMillis>, access: Access) -> Self {
         value.with_content(|content| Self(Piece::new(access, told(deadline), key, content)))
     }
 
-    /// Has the processor bring its front into the cache, and does not wait for it.
+    /// Prefetches the start of the entry.
     pub(super) fn prefetch(&self) {
         self.0.prefetch();
     }
 
-    /// As `prefetch`, for a value that has memory of its own; waits for the front of the entry.
+    /// Prefetches a separately allocated value. This has to load the start of the entry.
     pub(super) fn prefetch_value(&self) {
         self.0.prefetch_own();
     }
@@ -70,26 +72,26 @@ impl Entry {
         self.0.value()
     }
 
-    /// When it expires; none: never.
+    /// The expiration time, if any.
     #[inline]
     pub fn deadline(&self) -> Option<UnixMillis> {
         self.0.deadline()
     }
 
-    /// Whether its time is over at `now`, or that of every part of its value.
+    /// Whether the key, or every field of its value, has expired at `now`.
     #[inline]
     pub fn expired(&self, now: UnixMillis) -> bool {
         self.deadline().is_some_and(|deadline| deadline <= now)
             || self.0.hash().is_some_and(|hash| hash.lapsed(now))
     }
 
-    /// Whether the time of a part of its value is over at `now`.
+    /// Whether any field has expired at `now`.
     #[inline]
     pub fn part_expired(&self, now: UnixMillis) -> bool {
         self.earliest_part().is_some_and(|earliest| earliest <= now)
     }
 
-    /// The earliest deadline of a part of its value.
+    /// The earliest field deadline.
     #[inline]
     pub fn earliest_part(&self) -> Option<UnixMillis> {
         self.0.hash().and_then(Hash::earliest)
@@ -100,17 +102,17 @@ impl Entry {
         (self.idle_ticks(now) / TICKS_PER_SECOND).into()
     }
 
-    /// As `idle_seconds`, finer.
+    /// Like `idle_seconds`, in ticks.
     pub fn idle_ticks(&self, now: UnixMillis) -> Ticks {
         since(self.0.access().touched, now)
     }
 
-    /// Seconds since it was made or last written whole.
+    /// Seconds since the key was created or last overwritten.
     pub fn age_seconds(&self, now: UnixMillis) -> u64 {
         (self.age_ticks(now) / TICKS_PER_SECOND).into()
     }
 
-    /// As `age_seconds`, finer.
+    /// Like `age_seconds`, in ticks.
     pub fn age_ticks(&self, now: UnixMillis) -> Ticks {
         since(self.0.access().written, now)
     }
@@ -120,12 +122,12 @@ impl Entry {
         self.0.access()
     }
 
-    /// Reads since it was made or last written whole, 65,535 for more.
+    /// Reads since the key was created or last overwritten. Saturates at 65,535.
     pub fn hits(&self) -> u16 {
         self.0.access().hits
     }
 
-    /// Bytes that the allocator takes for it, its key and its value; the share of the table not counted.
+    /// Bytes allocated for the entry, key and value, excluding table overhead.
     #[inline]
     pub fn footprint(&self) -> usize {
         self.0.bytes() + if self.0.is_whole() { 0 } else { self.own_bytes() }
@@ -155,7 +157,7 @@ impl Entry {
         (kind, bin, self.0.bytes() + own_bytes)
     }
 
-    /// Bytes of the memory that the value has of its own.
+    /// Bytes allocated separately for the value.
     fn own_bytes(&self) -> usize {
         match (self.0.boxed_string(), self.value()) {
             (Some(string), _) => size_class(size_of::<Str>()) + size_class(string.heap_bytes()),
@@ -169,7 +171,7 @@ impl Entry {
         self.take_or_copy()
     }
 
-    /// Takes the value out if it has memory of its own; none where it lies in the entry itself.
+    /// Takes a separately allocated value. Returns `None` for an inline value.
     pub(super) fn take_own(&mut self) -> Option<Value> {
         if self.0.is_whole() { None } else { self.0.take_own() }
     }
@@ -179,34 +181,34 @@ impl Entry {
         self.0.set_access(Access { touched: ticks(now), ..self.0.access() });
     }
 
-    /// Notes a read.
+    /// Records a read.
     #[inline]
     pub(super) fn hit(&mut self, now: UnixMillis) {
         let access = self.0.access();
         self.0.set_access(Access { touched: ticks(now), hits: access.hits.saturating_add(1), ..access });
     }
 
-    /// Writes it whole.
+    /// Overwrites the value and the deadline, and resets the access metadata.
     pub(super) fn rewrite(&mut self, value: Given<'_>, deadline: Option<UnixMillis>, now: UnixMillis) {
         value.with_content(|content| self.0.put(told(deadline), content));
         let now = ticks(now);
         self.0.set_access(Access { touched: now, written: now, hits: 0 });
     }
 
-    /// Lets `change` work on the value. A string that lies in the entry is copied out and in again.
+    /// Applies `change` to the value. An inline string is copied out and back.
     pub(super) fn change<R>(&mut self, change: impl FnOnce(&mut Value) -> R) -> R {
         let value = self.take_or_copy();
         let mut changing = Changing { entry: self, value };
         change(&mut changing.value)
     }
 
-    /// Gives it another string in the place of its value, and leaves all else as it is.
+    /// Replaces the value with a string, preserving the deadline and access metadata.
     pub(super) fn replace(&mut self, string: StrRef<'_>) {
         let deadline = self.deadline();
         Given::Str(string).with_content(|content| self.0.put(deadline, content));
     }
 
-    /// Moves each part of it of which `is_sparse` says, by its address, that it lies where it should not; bytes that were moved.
+    /// Moves each allocation whose address `is_sparse` selects. Returns the bytes moved.
     pub(super) fn relocate(&mut self, is_sparse: IsSparse<'_>) -> usize {
         let mut moved = 0;
         if is_sparse(self.0.address()) {
@@ -225,7 +227,7 @@ impl Entry {
         moved
     }
 
-    /// Where the value lies, if it has memory of its own: a string's bytes, the first piece of anything else.
+    /// The address of a separately allocated value: a string's bytes, or another type's first allocation.
     fn own_address(&self) -> Option<*const u8> {
         match self.0.boxed_string() {
             Some(Str::Fixed(bytes)) => Some(bytes.as_ptr()),
@@ -255,7 +257,7 @@ impl fmt::Debug for Entry {
     }
 }
 
-/// A value that is out of its entry and goes back, even where the change panics.
+/// A guard that returns a value to its entry, even if the change panics.
 struct Changing<'a> {
     entry: &'a mut Entry,
     value: Value,
@@ -269,7 +271,7 @@ impl Drop for Changing<'_> {
     }
 }
 
-/// A deadline as it is kept: no key expires at the epoch itself.
+/// Normalizes a deadline: 0 means no expiration.
 fn told(deadline: Option<UnixMillis>) -> Option<UnixMillis> {
     deadline.filter(|deadline| *deadline != 0)
 }
@@ -280,13 +282,13 @@ pub(super) fn unix_ticks(now: UnixMillis) -> u64 {
     now / 1000 * u64::from(TICKS_PER_SECOND) + now % 1000 * u64::from(TICKS_PER_SECOND) / 1000
 }
 
-/// A time as entries note it: what does not fit is cut off, only differences count.
+/// A time in ticks, truncated to 32 bits. Only differences are meaningful.
 #[inline]
 pub(super) fn ticks(now: UnixMillis) -> Ticks {
     unix_ticks(now) as Ticks
 }
 
-/// Ticks from `then` to `now`; none where `then` is yet to come, as far as that can be told.
+/// Ticks from `then` to `now`, or 0 if `then` appears to be in the future.
 fn since(then: Ticks, now: UnixMillis) -> Ticks {
     let since = ticks(now).wrapping_sub(then);
     if since > Ticks::MAX / 2 { 0 } else { since }

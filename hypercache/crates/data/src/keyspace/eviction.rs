@@ -1,4 +1,4 @@
-//! What has to make room: by which order entries go, and the best candidates seen so far.
+//! Eviction policies and the candidate pool.
 
 pub mod pool;
 pub mod popularity;
@@ -7,30 +7,30 @@ pub use pool::Candidate;
 pub use pool::Pool;
 pub use popularity::Popularity;
 
-/// What makes an entry go before others.
+/// The eviction order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Order {
-    /// It was not used for longest.
+    /// Least recently used first (LRU).
     Recency,
-    /// It is used least often, by what its shard's sketch remembers.
+    /// Least frequently used first (LFU), as estimated by the shard's sketch.
     Frequency,
-    /// Nothing: any may go.
+    /// Random.
     Chance,
-    /// Its time is over soonest.
+    /// Shortest TTL first.
     Deadline,
 }
 
-/// Which entries may go, and in which order.
+/// Which entries can be evicted, and in which order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Policy {
     /// The order.
     pub order: Order,
-    /// Only entries with a deadline may go.
+    /// Evict only entries with a TTL.
     pub expiring_only: bool,
 }
 
-/// How much an entry deserves to go; the highest goes first. Only ranks by the same policy can be compared.
+/// Eviction priority, highest first. Ranks are comparable only within one policy.
 pub type Rank = u64;
 
-/// The rank of what goes before all else: its time is over.
+/// The rank of an expired entry, which is removed before any other.
 pub const OVERDUE: Rank = Rank::MAX;

@@ -1,7 +1,7 @@
-//! Which keys expire when: exact, so that no key is looked at before its time.
+//! An exact index of expiration times, so that active expiry visits only keys that are due.
 //!
-//! Each segment of a table has the deadlines of its entries in order, each with so many bits of the hash that the entry is
-//! found by them: eight bytes for a key. A tournament over the segments tells the earliest of all.
+//! Each table segment keeps its deadlines sorted, each with enough hash bits to find the entry: eight bytes
+//! per key. A tournament tree over the segments yields the earliest deadline.
 
 mod earliest;
 mod fields;
@@ -14,12 +14,12 @@ use crate::keyspace::relocation::IsSparse;
 use crate::keyspace::relocation::relocate_list;
 use crate::value::size_class::size_class;
 
-/// Bits of the hash beside a deadline: the lowest, by which entries within a segment are found.
+/// Low hash bits stored with a deadline. They locate the entry within its segment.
 const MARK_BITS: u32 = 20;
-/// Later deadlines, beyond the year 2500, count as this one.
+/// Later deadlines, beyond the year 2500, are clamped to this.
 const DEADLINE_MAX: UnixMillis = (u64::MAX >> MARK_BITS) - 1;
 
-/// A deadline with the mark of its key's hash, in the order of deadlines.
+/// A deadline packed with the low bits of its key's hash. Ordered by deadline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Due(u64);
 
@@ -32,37 +32,37 @@ impl Due {
         Self(deadline.min(DEADLINE_MAX) << MARK_BITS | hash & ((1 << MARK_BITS) - 1))
     }
 
-    /// The deadline, or the latest that can be told here.
+    /// The deadline, clamped to `DEADLINE_MAX`.
     pub fn deadline(self) -> UnixMillis {
         self.0 >> MARK_BITS
     }
 
-    /// Whether it is of this deadline, whatever the hash.
+    /// Whether it has this deadline, ignoring the hash.
     pub fn is(self, deadline: UnixMillis) -> bool {
         deadline.min(DEADLINE_MAX) == self.deadline()
     }
 
-    /// The lowest bits of the key's hash, above them others.
+    /// A value whose low bits are those of the key's hash. The other bits are unrelated.
     pub fn hash(self) -> u64 {
         self.0
     }
 }
 
-/// Deadlines in order; two that are equal are both kept.
+/// A sorted list of deadlines that allows duplicates.
 #[derive(Debug, Default)]
 pub struct Timed {
     ordered: Vec<Due>,
 }
 
 impl Timed {
-    /// Moves them if `is_sparse` says so; how many bytes were moved.
+    /// Moves the list if `is_sparse` selects it. Returns the bytes moved.
     pub(super) fn relocate(&mut self, is_sparse: IsSparse<'_>) -> usize {
         relocate_list(&mut self.ordered, is_sparse)
     }
 
-    /// Notes a deadline.
+    /// Inserts a deadline.
     pub fn insert(&mut self, due: Due) {
-        // Deadlines mostly come in order: the same time to live from ever later moments.
+        // Deadlines mostly arrive in order, because successive writes use the same TTL.
         let at = match self.ordered.last() {
             Some(last) if *last > due => self.ordered.partition_point(|other| *other <= due),
             _ => self.ordered.len(),
@@ -71,7 +71,7 @@ impl Timed {
         self.ordered.insert(at, due);
     }
 
-    /// Forgets a deadline that was noted.
+    /// Removes one occurrence of a deadline.
     pub fn remove(&mut self, due: Due) {
         if let Ok(at) = self.ordered.binary_search(&due) {
             self.ordered.remove(at);
@@ -86,7 +86,7 @@ impl Timed {
         self.ordered.first().copied()
     }
 
-    /// Adds a deadline, if it is one, before all are put in order by `sorted`.
+    /// Appends a deadline, if any, without sorting. Call `sorted` afterwards.
     pub fn add(&mut self, due: Option<Due>) {
         if let Some(due) = due {
             self.make_room();
@@ -94,24 +94,24 @@ impl Timed {
         }
     }
 
-    /// In order again.
+    /// Sorts the deadlines.
     pub fn sorted(mut self) -> Self {
         self.ordered.sort_unstable();
         self
     }
 
-    /// Adds all of another.
+    /// Merges in the deadlines of `other`.
     pub fn append(&mut self, other: Self) {
         self.ordered.extend(other.ordered);
         self.ordered.sort_unstable();
     }
 
-    /// Bytes that the allocator takes for them.
+    /// Allocated bytes.
     pub fn bytes(&self) -> usize {
         size_class(self.ordered.capacity() * size_of::<Due>())
     }
 
-    /// Room for one more: to the end of a size class, of which each is a quarter larger than the one before at the most.
+    /// Reserves one more element, rounded up to a size class. Size classes grow by at most 25%.
     fn make_room(&mut self) {
         let len = self.ordered.len();
         if len == self.ordered.capacity() {

@@ -1,11 +1,12 @@
-//! A filter of the keys in a shard: it answers at once, and never wrongly, that a key is not there.
+//! A per-shard key filter that detects missing keys quickly, with no false negatives.
 //!
-//! A cuckoo filter (Bin Fan, Dave G. Andersen, Michael Kaminsky, Michael D. Mitzenmacher: Cuckoo Filter: Practically Better
-//! Than Bloom, CoNEXT 2014) in segments that are found as the segments of the shard's table are, by extendible hashing. A
-//! full segment is split in two and two sparse ones are joined, and both are filled anew from the keys that the table
-//! has: a few hundred, so that no step takes long. A key is looked for in one segment only, however often the filter has
-//! grown, and errors do not add up. What has to be built for keys that are there already is built in the same way, segment
-//! by segment; one that is not built yet is not asked.
+//! It is a cuckoo filter (Bin Fan, Dave G. Andersen, Michael Kaminsky, Michael D. Mitzenmacher: Cuckoo
+//! Filter: Practically Better Than Bloom, CoNEXT 2014), segmented by extendible hashing like the shard's
+//! table. Full segments are split and sparse ones merged. Either operation refills them with a few hundred
+//! keys from the table, so each step is short. A lookup checks only one segment, so the false positive rate
+//! does not accumulate as the filter grows.
+//!
+//! A filter over existing keys is built the same way, one segment at a time. Lookups bypass unbuilt segments.
 
 pub mod segment;
 pub mod standing;
@@ -21,40 +22,40 @@ use crate::keyspace::table::Table;
 
 /// Keys that a segment takes before it is split: 15 of 16 slots.
 const SEGMENT_ITEMS_MAX: usize = SLOTS / 16 * 15;
-/// Two neighbours with fewer keys together are joined; far enough below the maximum not to split again at once.
+/// Merge threshold for two sibling segments. It is far enough below the maximum to avoid an immediate split.
 const JOINED_ITEMS_MAX: usize = SLOTS * 5 / 16;
-/// A segment with fewer keys that has no room is not split: its keys collide, and would again.
+/// A segment that overflows with fewer keys is not split, because its keys would collide again.
 const COLLIDING_ITEMS_MAX: usize = SLOTS / 2;
-/// Keys in a segment that is built for keys that are there.
+/// Target number of keys per segment when building over existing keys.
 const BUILT_ITEMS: usize = SLOTS * 3 / 4;
-/// Bits that may choose a segment.
+/// Maximum number of hash bits that select a segment.
 const DEPTH_MAX: u32 = 24;
-/// The whole of the hashes of a shard, in parts as small as the smallest segment stands for.
+/// A shard's hash space, in units of the smallest segment's range.
 const WHOLE: u64 = 1 << DEPTH_MAX;
 
 /// The filter.
 #[derive(Debug)]
 pub struct Filter {
     width: Width,
-    /// The bits that all hashes share are those that chose the shard.
+    /// Its shared prefix is the bits that select the shard.
     directory: Directory,
     segments: Vec<Segment>,
     unused: Vec<u32>,
-    /// Where the search for what is not built goes on.
+    /// Where the search for unbuilt segments resumes.
     built_to: usize,
     sums: Sums,
 }
 
-/// What the filter knows of all its segments, kept in step.
+/// Running totals over all segments.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 struct Sums {
-    /// Keys in segments that answer.
+    /// Keys in built segments.
     items: usize,
-    /// Slots that there are memory for.
+    /// Allocated slots.
     slots: usize,
-    /// The part of the hashes that is answered for, of `WHOLE`.
+    /// The hash space covered by built segments, out of `WHOLE`.
     covered: u64,
-    /// Keys of each segment times the part of the hashes that it stands for.
+    /// The sum of each segment's key count times its share of the hash space.
     load: u64,
     unbuilt: usize,
     overflown: usize,
@@ -91,8 +92,8 @@ impl Sums {
 }
 
 impl Filter {
-    /// A filter for a shard whose keys share `prefix_bits` leading bits of their hash. Where it has keys already the filter
-    /// is made for so many, and is to be built.
+    /// Creates a filter for a shard whose hashes share `prefix_bits` leading bits. If `keys` is not 0, the
+    /// filter is sized for that many existing keys and starts unbuilt.
     pub fn new(width: Width, prefix_bits: u32, keys: usize) -> Self {
         let depth = keys.div_ceil(BUILT_ITEMS).max(1).next_power_of_two().trailing_zeros().min(DEPTH_MAX);
         let state = if keys == 0 { State::Built } else { State::Unbuilt };
@@ -114,7 +115,7 @@ impl Filter {
         self.width
     }
 
-    /// Whether a key seems to be there; none where the filter cannot tell.
+    /// Whether the key may exist. `None` if its segment is unbuilt or has overflowed.
     pub fn answer(&self, hash: u64) -> Option<bool> {
         let segment = &self.segments[self.segment_of(hash)];
         (segment.state() == State::Built).then(|| segment.contains(hash, self.width))
@@ -133,7 +134,7 @@ impl Filter {
             + self.segments.capacity() * size_of::<Segment>()
     }
 
-    /// Puts a key in that is about to be put into the table.
+    /// Adds a key. Call this before inserting the key into the table.
     pub fn insert(&mut self, hash: u64, table: &Table, tally: &mut Tally) {
         let mut at = self.segment_of(hash);
         if self.segments[at].state() == State::Built && self.segments[at].items() >= SEGMENT_ITEMS_MAX {
@@ -162,7 +163,7 @@ impl Filter {
         }
     }
 
-    /// Takes a key out that was taken out of the table.
+    /// Removes a key. Call this after removing the key from the table.
     pub fn remove(&mut self, hash: u64, table: &Table, tally: &mut Tally) {
         let (at, width) = (self.segment_of(hash), self.width);
         if self.segments[at].state() != State::Built {
@@ -171,14 +172,14 @@ impl Filter {
         let removed = self.change(at, |segment| segment.remove(hash, width));
         debug_assert!(removed, "each key in the table is in the filter");
         if !removed {
-            // Whatever went wrong, a filter that is not asked answers nothing wrongly.
+            // Fail safe: lookups bypass an unbuilt segment, so it cannot give a wrong answer.
             self.replace(at, State::Unbuilt);
         } else if self.segments[at].items() < JOINED_ITEMS_MAX / 2 {
             self.join(hash, table, tally);
         }
     }
 
-    /// Builds a few segments that are not built yet; whether there are more.
+    /// Builds up to `segments` unbuilt segments. Returns whether any remain.
     pub fn build(&mut self, table: &Table, start: u64, segments: usize, tally: &mut Tally) -> bool {
         for _ in 0..segments {
             if self.sums.unbuilt == 0 {
@@ -194,7 +195,7 @@ impl Filter {
             let keys = self.fill(hash, table, tally);
             tally.built += 1;
             if keys >= COLLIDING_ITEMS_MAX && self.segments[at].state() == State::Overflown {
-                // There are more keys now than it was made for.
+                // The segment now has more keys than it was sized for.
                 self.divide(hash);
             }
         }
@@ -205,7 +206,7 @@ impl Filter {
         self.directory.segment_of(hash)
     }
 
-    /// Changes a segment and keeps the sums in step.
+    /// Modifies a segment and updates the totals.
     fn change<R>(&mut self, at: usize, change: impl FnOnce(&mut Segment) -> R) -> R {
         self.sums.subtract(&self.segments[at]);
         let result = change(&mut self.segments[at]);
@@ -213,13 +214,13 @@ impl Filter {
         result
     }
 
-    /// Puts an empty segment in the place of one.
+    /// Replaces a segment with an empty one.
     fn replace(&mut self, at: usize, state: State) {
         self.change(at, |segment| *segment = Segment::new(segment.depth(), state));
     }
 
-    /// Fills the segment of `hash` anew from the table; how many keys there are for it. It is overflown where they do not
-    /// fit.
+    /// Refills the segment of `hash` from the table and returns its key count. Marks it `Overflown` if the
+    /// keys do not fit.
     fn fill(&mut self, hash: u64, table: &Table, tally: &mut Tally) -> usize {
         let (at, width) = (self.segment_of(hash), self.width);
         let depth = self.segments[at].depth();
@@ -238,7 +239,7 @@ impl Filter {
         keys
     }
 
-    /// Puts two empty segments that are not built in the place of that of `hash`, unless it stands for too small a part.
+    /// Replaces the segment of `hash` with two unbuilt segments, unless it is at the maximum depth.
     fn divide(&mut self, hash: u64) -> bool {
         let at = self.segment_of(hash);
         let depth = self.segments[at].depth();
@@ -273,7 +274,7 @@ impl Filter {
             .expect("there are at most as many segments as depths tell apart")
     }
 
-    /// Joins the segment of `hash` with its twin where both are sparse.
+    /// Merges the segment of `hash` with its sibling if both are sparse.
     fn join(&mut self, hash: u64, table: &Table, tally: &mut Tally) {
         let depth = self.segments[self.segment_of(hash)].depth();
         let Some(parent) = depth.checked_sub(1) else { return };
@@ -287,7 +288,7 @@ impl Filter {
             return;
         }
         self.sums.subtract(&self.segments[high]);
-        // An unused segment counts for nothing.
+        // Unused segments are excluded from the totals.
         self.segments[high] = Segment::new(parent, State::Unbuilt);
         self.unused.push(high as u32);
         self.change(low, |segment| *segment = Segment::new(parent, State::Unbuilt));

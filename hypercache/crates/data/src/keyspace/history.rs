@@ -1,21 +1,20 @@
-//! Which keys have left, and why, in bounded memory.
+//! Records which keys were removed and why, in bounded memory.
 //!
-//! Of each departed key a 14-bit tag and 2 bits of reason are kept, in buckets of eight such cells. The key's hash chooses
-//! bucket and tag, after it was mixed: bits that choose the shard, or that keys of one kind share, count for nothing by
-//! themselves. A bucket that is full forgets its oldest cell.
+//! Each removal is a cell with a 14-bit tag and a 2-bit reason, in a bucket of eight cells. The key's hash
+//! selects the bucket and the tag. It is mixed first, so that shared bits such as the shard prefix cause no
+//! bias. A full bucket drops its oldest cell.
 //!
-//! **Taken for another.** A key that never was here finds a tag that equals its own in one of eight cells with a chance of
-//! at most 8 / 2¹⁴ = 0.049 %: so many of the misses on such keys are told with a reason at the most.
+//! **False positives.** A key that never existed matches one of the eight tags with a probability of at most
+//! 8 / 2¹⁴ = 0.049%. At most that fraction of the misses on such keys is reported with a reason.
 //!
-//! **Forgotten.** A departure is remembered until eight others have gone into its bucket. With `C` cells, `n` later
-//! departures bring a bucket 8n/C on average, with Poisson's distribution: of the last C/4 departures 99.9 % of the oldest
-//! are still known, of the last C/2 94.9 %, of the last C 45.3 %. What is forgotten counts as never seen.
+//! **Retention.** A removal is retained until eight more enter its bucket. With `C` cells, `n` later removals
+//! add a Poisson-distributed number to each bucket, with mean 8n/C. A record survives C/4 later removals with
+//! a probability of 99.9%, C/2 with 94.9%, and C with 45.3%. A dropped key counts as never seen.
 //!
-//! **Growth.** The table begins with 1 KiB and becomes four times as large whenever an eighth of its cells has been filled,
-//! until it has its size: 16 to 64 bytes for each departure. All four parts then begin with what the whole held. Each cell is
-//! right in one of them, and in the others it is older than what comes, and soon gone. So growing loses nothing, though the
-//! cells hold too little of a hash to be told apart anew; for each time that the table has grown since, one more departure on
-//! average counts among those that have gone into a departure's bucket.
+//! **Growth.** The table starts at 1 KiB and quadruples whenever an eighth of its cells has been filled, up
+//! to its limit: 16 to 64 bytes per removal. Cells hold too few hash bits to rehash, so each quarter starts
+//! as a copy of the old table. Every cell is valid in one quarter and soon ages out of the others. Growth
+//! therefore loses nothing, but on average each growth counts as one more removal in a record's bucket.
 
 use wide::u16x8;
 
@@ -24,46 +23,47 @@ use crate::prefetch::prefetch;
 
 /// Cells of a bucket: 16 bytes, a part of one cache line.
 const WAYS: usize = 8;
-/// Buckets at the beginning, where there is room for so many.
+/// Initial bucket count, if the limit allows it.
 const BUCKETS_FIRST: usize = 64;
-/// Fewer are none: a cache line.
+/// One cache line. A smaller limit disables the history.
 const BUCKETS_MIN: usize = 4;
-/// How many times as large a table becomes that grows.
+/// Growth factor.
 const GROWTH: usize = 4;
 const BUCKET_BYTES: usize = size_of::<Bucket>();
-/// The bits of a cell that tell the reason; 0: the cell is empty.
+/// The reason bits of a cell; 0 marks an empty cell.
 const REASON: u16 = 0b11;
 
 /// The newest cell first, the empty ones last.
 type Bucket = [u16; WAYS];
 
-/// The memory of one shard.
+/// The removal history of one shard.
 #[derive(Debug, Default)]
 pub struct History {
     buckets: Vec<Bucket>,
-    /// Departures that have come since the table last grew.
+    /// Removals recorded since the table last grew.
     since_growth: usize,
-    /// A power of two, or 0: remembers nothing.
+    /// A power of two, or 0 if disabled.
     buckets_max: usize,
 }
 
 impl History {
-    /// One that takes up to `bytes`, rounded down to a power of two; less than a cache line: it remembers nothing.
+    /// Creates a history limited to `bytes`, rounded down to a power of two. Less than a cache line disables
+    /// it.
     pub fn new(bytes: usize) -> Self {
         Self { buckets_max: buckets_in(bytes), ..Self::default() }
     }
 
-    /// Bytes it takes now.
+    /// Memory usage in bytes.
     pub fn bytes(&self) -> usize {
         self.buckets.capacity() * BUCKET_BYTES
     }
 
-    /// Departures it has room for now.
+    /// The current capacity, in removals.
     pub fn cells(&self) -> usize {
         self.buckets.len() * WAYS
     }
 
-    /// Why a key that is not here has left; none: it never was here, or is forgotten.
+    /// Why a missing key was removed. `None` if it never existed or its record was dropped.
     pub fn reason(&self, hash: u64) -> Option<Departure> {
         if self.buckets.is_empty() {
             return None;
@@ -73,14 +73,14 @@ impl History {
         position(bucket, tag).and_then(|at| departure(bucket[at]))
     }
 
-    /// Has the processor bring what is known of a key into its cache.
+    /// Prefetches a key's bucket.
     pub fn prefetch(&self, hash: u64) {
         if !self.buckets.is_empty() {
             prefetch::<1>(self.buckets.as_ptr().wrapping_add(self.place(hash).0));
         }
     }
 
-    /// Remembers that a key has left.
+    /// Records a key's removal.
     pub fn insert(&mut self, hash: u64, why: Departure) {
         if self.buckets_max == 0 {
             return;
@@ -101,7 +101,7 @@ impl History {
         }
     }
 
-    /// Forgets a key that has come back.
+    /// Drops the record of a key that was created again.
     pub fn remove(&mut self, hash: u64) {
         if self.buckets.is_empty() {
             return;
@@ -114,17 +114,17 @@ impl History {
         }
     }
 
-    /// Lets it take up to `bytes` from here on, and forgets the oldest that no longer fit.
+    /// Sets the memory limit, dropping the oldest records that no longer fit.
     pub fn limit(&mut self, bytes: usize) {
         self.set_buckets_max(buckets_in(bytes));
     }
 
-    /// Forgets everything.
+    /// Drops all records.
     pub fn clear(&mut self) {
         *self = Self { buckets_max: self.buckets_max, ..Self::default() };
     }
 
-    /// Exchanges the limits of two histories that have changed places.
+    /// Swaps the limits back after two histories were swapped.
     pub fn exchange_limits(&mut self, other: &mut Self) {
         let (mine, others) = (self.buckets_max, other.buckets_max);
         self.set_buckets_max(others);
@@ -153,13 +153,13 @@ impl History {
         self.since_growth = 0;
     }
 
-    /// Joins each bucket with its twin: the newest of both stay.
+    /// Merges each bucket with its sibling, keeping the newest cells of both.
     fn halve(&mut self) {
         let twins = self.buckets.split_off(self.buckets.len() / 2);
         for (bucket, twin) in self.buckets.iter_mut().zip(twins) {
             let (mut joined, mut filled) = ([0; WAYS], 0);
             for cell in bucket.iter().zip(&twin).flat_map(|(one, other)| [*one, *other]) {
-                // What was copied when the table grew may stand in both.
+                // Cells copied during growth may be in both buckets.
                 if cell != 0 && filled < WAYS && position(&joined, cell & !REASON).is_none() {
                     joined[filled] = cell;
                     filled += 1;
@@ -170,26 +170,25 @@ impl History {
         self.buckets.shrink_to_fit();
     }
 
-    /// The bucket of a key, and its tag where that stands in a cell.
+    /// A key's bucket index and its tag, shifted to its position in a cell.
     fn place(&self, hash: u64) -> (usize, u16) {
         let mixed = mix(hash);
         (mixed as usize & (self.buckets.len() - 1), (mixed >> 48) as u16 & !REASON)
     }
 }
 
-/// Buckets that fit: a power of two, or none.
+/// The number of buckets that fit: a power of two, or 0.
 fn buckets_in(bytes: usize) -> usize {
     let fit = bytes / BUCKET_BYTES;
     if fit < BUCKETS_MIN { 0 } else { 1 << fit.ilog2().min(31) }
 }
 
-/// Lets each bit of the result depend on all bits of the hash: both halves of its product with 2⁶⁴/φ.
+/// Makes every output bit depend on every input bit, by folding the hash's product with 2⁶⁴/φ.
 fn mix(hash: u64) -> u64 {
     let product = u128::from(hash) * 0x9e37_79b9_7f4a_7c15;
     product as u64 ^ (product >> 64) as u64
 }
 
-/// Where a tag stands in a bucket.
 fn position(bucket: &Bucket, tag: u16) -> Option<usize> {
     let cells = u16x8::from(*bucket);
     let same = (cells & u16x8::splat(!REASON)).simd_eq(u16x8::splat(tag)) & !cells.simd_eq(u16x8::ZERO);

@@ -1,8 +1,8 @@
-//! What has lately happened to keys, and by whom: a ring of facts, bounded in number.
+//! A bounded ring buffer of recent key events and the clients that caused them.
 //!
-//! A fact names its key by hash, never by its text: whoever asks has to know the key, and two keys that share a 64-bit hash
-//! are taken for each other. Names of users and clients are numbers here (`store::names`), so that a fact is a plain record
-//! that is copied into its place.
+//! An event (`Fact`) identifies its key only by hash. A query must therefore name the key, and keys with the
+//! same 64-bit hash are indistinguishable. User and client names are interned (`store::names`), so an event
+//! is a plain `Copy` record.
 
 use core::net::IpAddr;
 use core::net::Ipv6Addr;
@@ -13,26 +13,26 @@ use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
 use crate::prefetch::prefetch;
 
-/// Facts that there is room for when the first comes.
+/// Initial capacity of the ring.
 const FACTS_MIN: usize = 4;
 
-/// What has happened to a key.
+/// The kind of key event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum What {
-    /// It was made.
+    /// The key was created.
     Created,
-    /// It was there and has been written whole.
+    /// An existing key was overwritten.
     Overwritten,
     /// Its value was changed in place.
     Changed,
-    /// It was given another deadline, or none.
+    /// Its TTL was changed or removed.
     Retimed,
-    /// It has left.
+    /// The key was removed.
     Left(Departure),
 }
 
 impl What {
-    /// The word for it.
+    /// The event's name.
     pub fn word(self) -> &'static str {
         match self {
             Self::Created => "created",
@@ -49,7 +49,7 @@ impl What {
     }
 }
 
-/// The way by which a command came.
+/// The interface through which a command arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Via {
     /// The Redis protocol.
@@ -61,7 +61,7 @@ pub enum Via {
 }
 
 impl Via {
-    /// The word for it.
+    /// The lowercase name.
     pub fn word(self) -> &'static str {
         match self {
             Self::Resp => "resp",
@@ -71,18 +71,18 @@ impl Via {
     }
 }
 
-/// On whose behalf something happens.
-// Packed, so that a fact has 96 bytes and lies in two cache lines.
+/// The client that caused an event.
+// Packed, so that a `Fact` is 96 bytes and fits in two cache lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(Rust, packed(4))]
 pub struct Author {
-    /// Number of the connection.
+    /// The connection ID.
     pub client: u64,
-    /// Number of the user's name; 0: none.
+    /// The interned user name, or 0 for none.
     pub user: u32,
-    /// Number of the name that the client goes by; 0: none.
+    /// The interned client name, or 0 for none.
     pub name: u32,
-    /// How it came.
+    /// The interface used.
     pub via: Via,
     trace: [u8; 16],
     address: Ipv6Addr,
@@ -90,7 +90,7 @@ pub struct Author {
 }
 
 impl Author {
-    /// A client that connects from `address`, without names; `trace` is what the request takes part in, 0 for none.
+    /// Creates an unnamed author. `trace` is the request's trace ID, or 0 for none.
     #[inline]
     pub fn new(client: u64, address: SocketAddr, via: Via, trace: u128) -> Self {
         let ip = match address.ip() {
@@ -100,43 +100,43 @@ impl Author {
         Self { client, user: 0, name: 0, via, trace: trace.to_ne_bytes(), address: ip, port: address.port() }
     }
 
-    /// The trace that the request takes part in.
+    /// The request's trace ID.
     pub fn trace(&self) -> Option<u128> {
         Some(u128::from_ne_bytes(self.trace)).filter(|trace| *trace != 0)
     }
 
-    /// Where it connects from.
+    /// The client's address.
     pub fn address(&self) -> SocketAddr {
         SocketAddr::new(self.address.to_canonical(), self.port)
     }
 }
 
-/// Something that has happened to a key.
+/// A key event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fact {
     hash: u64,
-    /// What it was.
+    /// The kind of event.
     pub what: What,
-    /// When.
+    /// The time of the event.
     pub at: UnixMillis,
-    /// On whose behalf; none: by time, by lack of room, or nobody knows.
+    /// The client responsible. `None` for expiry, for eviction, or if unknown.
     pub author: Option<Author>,
-    /// Bytes of the entry after it; of one that has left, before.
+    /// The entry's size after the event, or before it for a removal.
     pub bytes: u64,
     /// 0: none.
     deadline: UnixMillis,
     life: Life,
 }
 
-/// What an entry was like when it left.
+/// An entry's access statistics at the time of its removal.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 #[repr(Rust, packed(2))]
 pub struct Life {
-    /// Seconds since it was made or last written whole.
+    /// Seconds since it was created or last overwritten.
     pub age: u32,
     /// Seconds since it was last read or written.
     pub idle: u32,
-    /// Reads since it was made or last written whole.
+    /// Reads since it was created or last overwritten.
     pub hits: u16,
 }
 
@@ -146,12 +146,12 @@ impl Fact {
         Self { hash, what, at, author: None, bytes, deadline, life: Life::default() }
     }
 
-    /// The deadline after it; of an entry that has left, before. None: there was none.
+    /// The key's deadline, if any, after the event, or before it for a removal.
     pub fn deadline(&self) -> Option<UnixMillis> {
         (self.deadline != 0).then_some(self.deadline)
     }
 
-    /// Why the entry has left, if it has.
+    /// The reason, if the event is a removal.
     pub fn departure(&self) -> Option<Departure> {
         match self.what {
             What::Left(why) => Some(why),
@@ -159,54 +159,54 @@ impl Fact {
         }
     }
 
-    /// Of an entry that has left: what it was like.
+    /// The entry's access statistics, if the event is a removal.
     pub fn life(&self) -> Option<Life> {
         self.departure().map(|_| self.life)
     }
 }
 
-/// That all keys have been taken out at once.
+/// A flush of all keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Flush {
-    /// When.
+    /// The time of the flush.
     pub at: UnixMillis,
-    /// On whose behalf.
+    /// The client responsible.
     pub author: Option<Author>,
 }
 
-/// The ring of one shard. It takes memory as facts come, up to its limit.
+/// The journal of one shard. It grows on demand, up to its limit.
 #[derive(Debug, Default)]
 pub struct Journal {
     ring: Vec<Fact>,
-    /// Where the next fact goes once the ring is full.
+    /// The next write position once the ring is full.
     next: usize,
     facts_max: usize,
     flush: Option<Flush>,
 }
 
 impl Journal {
-    /// One that keeps so many facts; 0: it keeps none.
+    /// Creates a journal that retains `facts` events; 0 disables it.
     pub fn new(facts: usize) -> Self {
         Self { facts_max: facts, ..Self::default() }
     }
 
-    /// Bytes it takes now.
+    /// Memory usage in bytes.
     pub fn bytes(&self) -> usize {
         self.ring.capacity() * size_of::<Fact>()
     }
 
-    /// The facts about the key of this hash, the newest first.
+    /// The events for a key hash, newest first.
     pub fn about(&self, hash: u64) -> impl Iterator<Item = &Fact> {
         let (later, earlier) = self.ring.split_at(self.next);
         later.iter().rev().chain(earlier.iter().rev()).filter(move |fact| fact.hash == hash)
     }
 
-    /// When all keys were last taken out at once.
+    /// The most recent flush.
     pub fn flush(&self) -> Option<Flush> {
         self.flush
     }
 
-    /// Notes that an entry was made or written whole.
+    /// Records that an entry was created or overwritten.
     pub fn written(
         &mut self,
         hash: u64,
@@ -219,8 +219,8 @@ impl Journal {
         self.add(Fact::new(hash, what, at, bytes, deadline));
     }
 
-    /// Notes that a value was changed in place. Of changes in a row only the last is kept, and none where the same command
-    /// has written the entry.
+    /// Records an in-place change. It is merged into an immediately preceding change of the same key, or into
+    /// a write of that key by the same command.
     pub fn changed(&mut self, hash: u64, bytes: usize, deadline: Option<UnixMillis>, at: UnixMillis) {
         if let Some(newest) = self.newest_mut().filter(|newest| newest.hash == hash)
             && (newest.what == What::Changed || newest.what.is_write() && newest.author.is_none())
@@ -231,12 +231,12 @@ impl Journal {
         self.add(Fact::new(hash, What::Changed, at, bytes, deadline));
     }
 
-    /// Notes that an entry was given another deadline.
+    /// Records a TTL change.
     pub fn retimed(&mut self, hash: u64, bytes: usize, deadline: Option<UnixMillis>, at: UnixMillis) {
         self.add(Fact::new(hash, What::Retimed, at, bytes, deadline));
     }
 
-    /// Notes that an entry has left.
+    /// Records a removal.
     pub fn left(&mut self, hash: u64, entry: &Entry, why: Departure, at: UnixMillis) {
         if self.facts_max == 0 {
             return;
@@ -250,14 +250,14 @@ impl Journal {
         self.add(Fact { life, ..fact });
     }
 
-    /// Notes that all keys were taken out.
+    /// Records a flush.
     pub fn flushed(&mut self, at: UnixMillis, author: Option<Author>) {
         if self.facts_max != 0 {
             self.flush = Some(Flush { at, author });
         }
     }
 
-    /// Tells on whose behalf the newest fact came about, which is about the key of this hash.
+    /// Sets the author of the newest event, if that event is for this key hash.
     #[inline]
     pub fn sign(&mut self, hash: u64, author: Option<&Author>) {
         if let (Some(newest), Some(author)) = (self.newest_mut(), author)
@@ -267,7 +267,7 @@ impl Journal {
         }
     }
 
-    /// Lets it keep so many facts from here on; the oldest that are too many are forgotten.
+    /// Sets the number of events to retain, dropping the oldest if necessary.
     pub fn limit(&mut self, facts: usize) {
         if facts != self.facts_max {
             self.ring.rotate_left(self.next);
@@ -277,12 +277,12 @@ impl Journal {
         }
     }
 
-    /// Forgets everything.
+    /// Drops all events.
     pub fn clear(&mut self) {
         *self = Self::new(self.facts_max);
     }
 
-    /// Exchanges the limits of two journals that have changed places.
+    /// Swaps the limits back after two journals were swapped.
     pub fn exchange_limits(&mut self, other: &mut Self) {
         let (mine, others) = (self.facts_max, other.facts_max);
         self.limit(others);
@@ -307,7 +307,7 @@ impl Journal {
         } else if let Some(oldest) = self.ring.get_mut(self.next) {
             *oldest = fact;
             self.next = if self.next + 1 == self.facts_max { 0 } else { self.next + 1 };
-            // The oldest fact has long left the caches, and a lock is not given back before what was written under it is there.
+            // The oldest event is no longer in the CPU caches, and unlocking waits for pending stores.
             prefetch::<2>(self.ring.as_ptr().wrapping_add(self.next));
         }
     }

@@ -5,8 +5,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::keyspace::slot::partition_of;
 use crate::keyspace::slot::slot_of;
 
-/// The secret start of every hash (XXH3, <https://xxhash.com>), drawn once per node so that nobody can choose keys that
-/// collide. All stores of a node share it.
+/// The secret hash seed (XXH3, <https://xxhash.com>). It is generated once per node so that clients cannot
+/// choose colliding keys. All stores of a node share it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HashSeed(pub u64);
 
@@ -21,23 +21,23 @@ impl HashSeed {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyHasher {
     seed: HashSeed,
-    /// Leading bits that come from the key's session, those of its partition among them; 0: none.
+    /// Leading bits taken from the session's hash, including the partition bits. 0 if unused.
     session_bits: u32,
-    /// Leading bits that are the number of the key's partition in a cluster; 0: none.
+    /// Leading bits that hold the partition number in a cluster. 0 if unused.
     partition_bits: u32,
 }
 
 impl KeyHasher {
-    /// For keys in shards that the leading `shard_bits` bits choose, fewer than 64: where keys live and go by session, these
-    /// bits come from the session.
+    /// Creates a hasher whose leading `shard_bits` bits, fewer than 64, select the shard. In session mode
+    /// these bits come from the session.
     #[inline]
     pub fn of_shards(seed: HashSeed, by_session: bool, shard_bits: u32) -> Self {
         debug_assert!(shard_bits < 64, "some bits have to tell keys of a session apart");
         Self { seed, session_bits: if by_session { shard_bits } else { 0 }, partition_bits: 0 }
     }
 
-    /// The same in a cluster, where so many leading bits, no more than choose the shard, are the number of the partition: that
-    /// of the key's slot, or of its session's name.
+    /// Puts the partition number in the leading `partition_bits` bits, which must not exceed the shard bits.
+    /// The partition follows from the slot of the key, or of its session's name.
     #[must_use]
     pub fn in_partitions(self, partition_bits: u32) -> Self {
         Self { partition_bits, ..self }
@@ -53,7 +53,7 @@ impl KeyHasher {
         self.placed(own, key)
     }
 
-    /// The hash of a key whose leading bits are not its `own`.
+    /// Replaces the leading bits of `own` with those of the key's session or partition.
     #[inline(never)]
     fn placed(self, own: u64, key: &[u8]) -> u64 {
         if self.session_bits == 0 {
@@ -69,7 +69,7 @@ impl KeyHasher {
         self.place(self.seed.hash(name), name)
     }
 
-    /// A hash that begins with the partition of a name, where there are partitions.
+    /// Replaces the leading bits of `hash` with the partition of `name`, if there are partitions.
     fn place(self, hash: u64, name: &[u8]) -> u64 {
         if self.partition_bits == 0 {
             return hash;
@@ -86,9 +86,9 @@ impl From<HashSeed> for KeyHasher {
     }
 }
 
-/// The session that a key belongs to: what stands between the first `{` and the first `}` after it, unless nothing does
-/// (the rule for hash tags of Redis Cluster), else what stands before the last `:`, else the whole key. So `u1` belongs to
-/// the session of `u1:cart`, which it names.
+/// A key's session: its Redis Cluster hash tag (non-empty text between the first `{` and the next `}`),
+/// otherwise the text before the last `:`, otherwise the whole key. For example, `u1` and `u1:cart` both
+/// belong to session `u1`.
 pub fn session_of(key: &[u8]) -> &[u8] {
     if let Some(begin) = key.iter().position(|byte| *byte == b'{') {
         let tag = key[begin + 1..].split(|byte| *byte == b'}').next().unwrap_or_default();
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_is_the_tag_or_what_stands_before_the_last_colon() {
+    fn the_session_is_the_hash_tag_or_the_text_before_the_last_colon() {
         for (key, session) in [
             ("u1", "u1"),
             ("u1:cart", "u1"),
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_a_session_share_as_many_bits_as_they_should() {
+    fn keys_of_a_session_share_only_the_shard_bits() {
         let (hasher, plain) = (KeyHasher::of_shards(HashSeed(9), true, 4), KeyHasher::from(HashSeed(9)));
         let keys: Vec<String> = (0..200).map(|n| format!("u1:{n}")).collect();
         let mut hashes: Vec<u64> = keys.iter().map(|key| hasher.hash(key.as_bytes())).collect();

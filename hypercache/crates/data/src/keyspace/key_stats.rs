@@ -1,6 +1,7 @@
 //! The histograms of `INFO keysizes`, and the mean deadline of the keys with a TTL.
 //!
-//! A shard updates them with every write, and publishes what has changed when it is unlocked. Readers take no lock.
+//! A shard updates them with every write, and publishes what has changed when it is unlocked. Readers take no
+//! lock.
 
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::AtomicU64;
@@ -16,7 +17,8 @@ use crate::value::view::ValueRef;
 
 /// The first types of `TYPE_NAMES` have a histogram: string, list, set, sorted set and hash.
 pub const TYPES: usize = 5;
-/// Bin 0 counts empty values, and bin `n` counts lengths from `2^(n-1)` to `2^n - 1`. The last bin has no upper bound.
+/// Bin 0 counts empty values, and bin `n` counts lengths from `2^(n-1)` to `2^n - 1`. The last bin has no
+/// upper bound.
 const BINS: usize = 34;
 /// The bin of a missing key, and of a type that has no histogram.
 pub(super) const NO_BIN: u8 = u8::MAX;
@@ -72,7 +74,8 @@ fn bins_in(mask: u64) -> impl Iterator<Item = usize> {
 #[derive(Debug)]
 #[repr(C)]
 pub(super) struct KeyStats {
-    /// A bit for each part that is not published yet. It is atomic only because `publish` has a shared reference.
+    /// A bit for each part that is not published yet. It is atomic only because `publish` has a shared
+    /// reference.
     changed: AtomicU64,
     deadline_sum: u128,
     counts: [[u32; TYPES]; BINS],
@@ -151,7 +154,8 @@ impl Default for PublishedKeyStats {
     }
 }
 
-/// Numbers of keys by length and type. The length of a string is in bytes, and that of a collection in elements.
+/// Numbers of keys by length and type. The length of a string is in bytes, and that of a collection in
+/// elements.
 #[derive(Debug, Default, Clone, Serialize, Deserialize)]
 pub struct KeySizes(Vec<[u64; TYPES]>);
 

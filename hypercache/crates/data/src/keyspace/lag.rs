@@ -1,7 +1,7 @@
-//! How late expired keys are removed.
+//! A histogram of the delay between a key's expiration and its removal.
 
-/// Buckets: the first for what is removed within the millisecond, each other for twice as much as the one before, the last
-/// for all above.
+/// The number of buckets. The first is for lags under 1 ms, each further bound doubles, and the last is
+/// unbounded.
 pub const BUCKETS: usize = 24;
 
 /// How long keys had been overdue when they were removed, counted in powers of two.
@@ -13,7 +13,7 @@ pub struct Lags {
 }
 
 impl Lags {
-    /// Counts a key that had been overdue for so many milliseconds.
+    /// Records the lag of one key.
     pub fn count(&mut self, millis: u64) {
         let bucket = ((u64::BITS - millis.leading_zeros()) as usize).min(BUCKETS - 1);
         self.counts[bucket] = self.counts[bucket].saturating_add(1);
@@ -21,7 +21,7 @@ impl Lags {
         self.max_ms = self.max_ms.max(millis);
     }
 
-    /// Adds what was counted elsewhere.
+    /// Merges in another histogram.
     pub fn add(&mut self, other: &Self) {
         for (count, more) in self.counts.iter_mut().zip(other.counts) {
             *count = count.saturating_add(more);
@@ -30,8 +30,7 @@ impl Lags {
         self.max_ms = self.max_ms.max(other.max_ms);
     }
 
-    /// How many keys there were in each bucket: in number `n` those that were less than 2 to the power of `n` milliseconds
-    /// late.
+    /// Keys per bucket. The exclusive upper bound of bucket `n` is `2^n` milliseconds.
     pub fn counts(&self) -> &[u32; BUCKETS] {
         &self.counts
     }

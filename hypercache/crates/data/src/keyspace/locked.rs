@@ -1,4 +1,4 @@
-//! A shard under its lock, and what is told of it when that is given back.
+//! The shard lock guard, which publishes the shard's sizes on unlock.
 
 use std::ops::Deref;
 use std::ops::DerefMut;
@@ -14,17 +14,19 @@ use crate::keyspace::key::HashedKey;
 use crate::keyspace::shard::Met;
 use crate::keyspace::shard::Shard;
 
-/// Changes of a shard's bytes that it need not tell the total: most writes are smaller, and all threads share that line.
+/// How far a shard's size may drift before it updates the total. Most writes are smaller than this, and all
+/// threads contend for the total's cache line.
 pub(super) const UNTOLD_BYTES: usize = 1024;
 
 /// A shard under its lock.
 ///
-/// What reading commands do with a shard has methods here, too: they leave its sizes as they are, which are then not told anew.
+/// Read commands have their own methods here. They leave the sizes unchanged, which avoids publishing them
+/// again.
 pub struct LockedShard<'a> {
     shard: MutexGuard<'a, Shard>,
     sizes: &'a Sizes,
     keyspace: &'a Keyspace,
-    /// Its sizes may be others than those that were told.
+    /// The published sizes may be stale.
     is_changed: bool,
 }
 
@@ -65,7 +67,7 @@ impl<'a> LockedShard<'a> {
         self.shard.asked(hash);
     }
 
-    /// Lets `census` tell the sizes as they are now, before the lock is given back.
+    /// Publishes the current sizes to `census` without releasing the lock.
     #[inline(never)]
     pub fn publish_sizes(&self) {
         let total = &self.keyspace.total;
@@ -81,7 +83,7 @@ impl<'a> LockedShard<'a> {
         self.sizes.recall.store(self.shard.recall_bytes(), Relaxed);
         let (told, now) = (self.sizes.told.load(Relaxed), entries + table);
         if told.abs_diff(now) >= UNTOLD_BYTES {
-            // Only who holds the shard's lock writes what it has told.
+            // Only the holder of the shard lock writes `told`.
             self.sizes.told.store(now, Relaxed);
             for sum in [&total.bytes, &total.joint] {
                 sum.0.fetch_add(now.wrapping_sub(told), Relaxed);

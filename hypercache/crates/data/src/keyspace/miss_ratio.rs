@@ -1,18 +1,19 @@
-//! How often a store would miss if it had more memory, or less: its miss-ratio curve, from a sample of its keys.
+//! Estimates a store's miss-ratio curve (miss ratio by memory size) from a sample of its keys.
 //!
-//! Keys are sampled by their hash (SHARDS: Waldspurger, Park, Garthwaite and Ahmad, "Efficient MRC Construction with SHARDS", FAST
-//! 2015): whichever hash is below a threshold is followed, so either all touches of a key are seen or none, and the distance
-//! between two of them, scaled by the sampling rate, stands for that among all keys. As many keys are followed as there is room
-//! for; when that is used up the threshold is lowered (`SHARDS_max`). What the sample has too many or too few lookups of, compared
-//! with those that all keys had, is added to the shortest distances (`SHARDS-adj`).
+//! Keys are sampled by hash (SHARDS: Waldspurger, Park, Garthwaite and Ahmad, "Efficient MRC Construction
+//! with SHARDS", FAST 2015). A key is tracked if its hash is below a threshold, so the sampler sees all of
+//! its accesses or none. Reuse distances in the sample, scaled by the sampling rate, estimate those among all
+//! keys. The threshold is lowered when the sample is full (`SHARDS_max`). The difference between the actual
+//! and the estimated lookup count is added to the shortest distances (`SHARDS-adj`).
 //!
-//! A distance is in bytes: those of the keys used since, and the key's own. A cache that gives way by least use holds a key just
-//! if that is within its size.
+//! A reuse distance is in bytes: the size of the key plus that of all keys used since its last access. An LRU
+//! cache holds the key exactly when this distance is within its capacity.
 //!
-//! **What counts.** Lookups count, writes do not: a key that is missed and then written for it is one reference, and one that is
-//! written before anybody asks for it is a hit. Both lay the key on top. A key comes into the stack when it is written, leaves it
-//! when it is deleted or expires, and stays when it is evicted: that is how the curve knows of more memory than there is. So the
-//! curve is that of the same commands on a store of another size whose clients write what they have missed.
+//! **What counts.** Only lookups count as references. A miss followed by a write is one reference, and a key
+//! written before its first lookup is a hit. Lookups and writes both move the key to the top of the stack. A
+//! key enters the stack when written and leaves it when deleted or expired. Evicted keys stay, which lets the
+//! curve extend beyond the current memory size. The curve thus models the same commands on a store of another
+//! size, with clients that write each key they miss.
 
 mod distances;
 mod order;
@@ -27,26 +28,26 @@ use crate::keyspace::miss_ratio::distances::Distances;
 use crate::keyspace::miss_ratio::stack::Stack;
 use crate::keyspace::miss_ratio::touches::Touch;
 
-/// Keys that are followed at the most: about 0.5 MB for a store that is sampled.
+/// Maximum number of tracked keys: about 0.5 MB per sampled store.
 const KEYS_MAX: usize = 8192;
-/// Share of the keys that is left when the threshold is lowered for want of room.
+/// The fraction of keys retained when the sample is full.
 const KEPT: f64 = 7.0 / 8.0;
-/// Fewer keys are not followed for the sake of speed: they would tell nothing.
+/// Saving CPU never shrinks the sample below this size, where it would be meaningless.
 const KEYS_MIN: usize = 128;
-/// Touches between two ticks, a second, that are worth their time, half a percent of a processor; of more, fewer keys are followed.
+/// Budget of sampled accesses per one-second tick, about 0.5% of a core. Exceeding it shrinks the sample.
 const TOUCHES_MAX: u64 = 20_000;
 /// The threshold that samples every key.
 const EVERY_KEY: u64 = 1 << 32;
 /// Ticks between two steps of aging.
 const AGING_TICKS: u64 = 60;
-/// What is left of a count after one step of aging: half after ten of them.
+/// Decay factor per aging step. Ten steps halve a count.
 const AGING: f64 = 0.933_032_991_536_807_4;
-/// Ticks after which what was counted counts for half.
+/// The half-life of the counts, in ticks.
 pub const HALF_LIFE_TICKS: u64 = 600;
-/// Sizes that are of interest at the least, in bytes.
+/// The curve covers sizes up to at least this many bytes.
 const HORIZON_MIN: u64 = 1 << 24;
 
-/// Follows the sampled keys of a keyspace.
+/// Tracks the sampled keys of a keyspace.
 #[derive(Debug)]
 pub struct Sampler {
     state: Mutex<State>,
@@ -58,7 +59,7 @@ struct State {
     threshold: u64,
     stack: Stack,
     distances: Distances,
-    /// Lookups at all distances, and those of keys that were not in the stack, each by how many it stands for.
+    /// Sampled lookups, including those of keys not in the stack, weighted by the inverse sampling rate.
     seen: f64,
     /// Lookups of all keys.
     lookups: f64,
@@ -73,30 +74,31 @@ struct State {
 pub struct Curve {
     distances: Distances,
     seen: f64,
-    /// Lookups that it is made from, older ones counted for less.
+    /// The number of lookups behind the curve, decayed by age.
     pub lookups: f64,
     /// Lookups since the keyspace was made.
     pub lookups_ever: u64,
-    /// Share of the keys that is followed.
+    /// The fraction of keys sampled.
     pub sampling_ratio: f64,
-    /// Keys that are followed, those evicted among them.
+    /// The number of tracked keys, including evicted ones.
     pub sampled_keys: usize,
     /// Ticks since the keyspace was made.
     pub ticks: u64,
 }
 
 impl Sampler {
-    /// One that follows no keys.
+    /// Creates a disabled sampler.
     pub fn off() -> Self {
         Self { state: Mutex::new(State::new(0)) }
     }
 
-    /// Begins to follow keys, or begins anew. Shards take part once they have been asked what they have seen.
+    /// Starts or restarts sampling. Each shard joins when its accesses are next collected.
     pub fn start(&self) {
         *self.state.lock() = State::new(EVERY_KEY);
     }
 
-    /// Takes what a shard has seen, unless somebody else is at it: the shard keeps it until its lock is given back the next time.
+    /// Collects a shard's pending accesses. If the sampler is busy, the shard keeps them until its next
+    /// unlock.
     #[inline]
     pub fn take(&self, touches: &mut Touches) {
         if touches.any() {
@@ -104,7 +106,7 @@ impl Sampler {
         }
     }
 
-    /// As `take`, also where no sampled key was touched.
+    /// Like `take`, even if no sampled key was accessed.
     #[cold]
     pub fn take_now(&self, touches: &mut Touches) {
         if let Some(mut state) = self.state.try_lock() {
@@ -114,20 +116,20 @@ impl Sampler {
         }
     }
 
-    /// To be called once a second or so: ages what was counted, and fits the number of keys that are followed to what they cost.
-    /// Sizes of up to `horizon` bytes are of interest. Whether keys are followed.
+    /// Ages the counts and adapts the sample size to its cost. Call it about once per second. `horizon` is
+    /// the largest size of interest, in bytes. Returns whether sampling is enabled.
     pub fn tick(&self, horizon: u64) -> bool {
         let mut state = self.state.lock();
         state.tick(horizon.max(HORIZON_MIN));
         state.threshold > 0
     }
 
-    /// Bytes that the keys it follows take.
+    /// Bytes used to track the sampled keys.
     pub fn held_bytes(&self) -> usize {
         self.state.lock().stack.held_bytes()
     }
 
-    /// The curve; none where no key is followed.
+    /// The curve, or `None` if sampling is disabled.
     pub fn curve(&self) -> Option<Curve> {
         let state = self.state.lock();
         (state.threshold > 0).then(|| Curve {
@@ -181,7 +183,7 @@ impl State {
             Touch::Emptied => {}
             Touch::Hit { hash, bytes, deadline, now } => {
                 if !self.look_up(hash, now) {
-                    // It was written before it was followed: nothing is known of when it was used.
+                    // The key was written before it was sampled, so its previous access is unknown.
                     self.put(hash, bytes, deadline);
                 }
             }
@@ -204,7 +206,7 @@ impl State {
         EVERY_KEY as f64 / self.threshold as f64
     }
 
-    /// Counts a lookup of a key in the stack; whether it is there.
+    /// Counts a lookup if the key is in the stack. Returns whether it is.
     fn look_up(&mut self, hash: u64, now: u64) -> bool {
         let Some(depth) = self.stack.use_key(hash, now) else { return false };
         let weight = self.weight();
@@ -221,7 +223,7 @@ impl State {
         }
     }
 
-    /// Lowers the threshold so far that this share of the keys is still followed.
+    /// Lowers the threshold to retain this fraction of the tracked keys.
     fn lower(&mut self, share: f64) {
         let mut hashes: Vec<u32> = self.stack.hashes().map(|hash| hash as u32).collect();
         let kept = (hashes.len() as f64 * share) as usize;
@@ -229,7 +231,7 @@ impl State {
             return;
         }
         let (_, first_gone, _) = hashes.select_nth_unstable(kept);
-        // At least one, however hashes may agree: none would mean that sampling is off.
+        // At least 1, even if hashes collide, because 0 disables sampling.
         self.threshold = u64::from(*first_gone).max(1);
         let threshold = self.threshold;
         self.stack.retain(|hash| follows(threshold, hash));
@@ -245,7 +247,7 @@ impl State {
             self.seen *= AGING;
             self.lookups *= AGING;
         }
-        // What lies deeper tells nothing of sizes that are of interest, and would take room for ever.
+        // Keys beyond the horizon do not affect the sizes of interest and would otherwise never be freed.
         self.stack.trim((horizon as f64 * self.ratio()) as u64);
         if self.stack.len() < KEYS_MAX / 4 && self.touches < TOUCHES_MAX / 4 {
             self.threshold = (self.threshold * 2).min(EVERY_KEY);
@@ -259,13 +261,13 @@ fn follows(threshold: u64, hash: u64) -> bool {
 }
 
 impl Curve {
-    /// Share of lookups that a store of so many bytes would miss, 0 to 1; none where nobody has looked anything up.
+    /// The miss ratio, from 0 to 1, of a store of this size. `None` if there were no lookups.
     pub fn miss_ratio(&self, bytes: u64) -> Option<f64> {
         (self.lookups > 0.0).then(|| self.ratio_of(self.distances.up_to(bytes)))
     }
 
-    /// The curve as sizes in bytes, ascending, with the miss ratio of each: from the smallest size that makes a difference to the
-    /// largest. Empty where nothing was found twice.
+    /// Pairs of size in bytes and miss ratio, in ascending size, over the range in which the ratio changes.
+    /// Empty if no key was reused.
     pub fn points(&self) -> Vec<(u64, f64)> {
         if self.lookups == 0.0 {
             return Vec::new();
@@ -273,7 +275,7 @@ impl Curve {
         let mut points: Vec<(u64, f64)> = Vec::new();
         for (bytes, hits) in self.distances.steps() {
             let ratio = self.ratio_of(hits);
-            // What nobody could see in a picture of it need not be told.
+            // Skip differences too small to see in a plot.
             if points.last().is_none_or(|(_, before)| before - ratio >= POINT_STEP) {
                 points.push((bytes, ratio));
             }
@@ -286,7 +288,7 @@ impl Curve {
         points
     }
 
-    /// The miss ratio where so much was found within a size.
+    /// The miss ratio for a weighted hit count.
     fn ratio_of(&self, found: f64) -> f64 {
         let adjustment = self.lookups - self.seen;
         (1.0 - (found + adjustment) / self.lookups).clamp(0.0, 1.0)

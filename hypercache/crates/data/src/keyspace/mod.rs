@@ -1,7 +1,7 @@
-//! The sharded map of keys to entries: synchronous, without a clock of its own, telling nobody anything.
+//! The sharded map from keys to entries. It is synchronous, reads no clock and emits no notifications.
 //!
-//! The leading bits of a key's hash choose its shard, each shard has its own short lock. Whoever needs several locks
-//! them in ascending order, and so nobody waits in a circle.
+//! The leading bits of a key's hash select its shard, and each shard has its own briefly held lock. To avoid
+//! deadlocks, lock multiple shards in ascending order.
 
 pub mod biggest;
 pub mod capture;
@@ -58,13 +58,13 @@ use crate::keyspace::shard::Shard;
 use crate::keyspace::table::Position;
 use crate::prefetch::prefetch;
 
-/// A map in shards.
+/// A sharded map of keys.
 #[derive(Debug)]
 pub struct Keyspace {
     seed: HashSeed,
     partition_bits: u32,
     by_session: AtomicBool,
-    /// The rate of the filters' false positives, as its bits; 0: no filters.
+    /// The filters' false positive rate as `f64` bits; 0 disables filters.
     filter: AtomicU64,
     miss_history: AtomicUsize,
     key_journal: AtomicUsize,
@@ -74,26 +74,27 @@ pub struct Keyspace {
     total: Total,
 }
 
-/// Bytes that shards have told of. On a line of its own: shards are locked without touching it.
+/// The sum of the sizes that shards have published. It has its own cache line, so locking a shard does not
+/// touch it.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub struct ByteSum(AtomicUsize);
 
 impl ByteSum {
-    /// The sum: wrong by up to `locked::UNTOLD_BYTES` for each shard.
+    /// The sum, accurate to `locked::UNTOLD_BYTES` per shard.
     pub fn get(&self) -> usize {
-        // Shards that tell of less may for a moment be ahead of those that tell of more.
+        // The sum can be briefly negative if a decrease is published before an increase.
         isize::try_from(self.0.load(Relaxed)).map_or(0, isize::unsigned_abs)
     }
 }
 
 #[derive(Debug, Default)]
 struct Total {
-    /// Bytes of all shards, entries and tables, up to what each shard has not told yet.
+    /// Bytes of all entries and tables, excluding unpublished changes.
     bytes: ByteSum,
-    /// The same together with other keyspaces.
+    /// The same sum, shared with other keyspaces.
     joint: Arc<ByteSum>,
-    /// Bytes of the table of a shard without keys, which count for nobody: nothing can free them.
+    /// The table size of an empty shard. It is not counted, because it cannot be freed.
     empty_table: usize,
 }
 
@@ -104,7 +105,7 @@ struct Slot {
     sizes: Sizes,
 }
 
-/// What a shard measured when its lock was last given back: read by whoever must not wait for the lock.
+/// A shard's sizes as of its last unlock. Readable without the lock.
 #[derive(Debug, Default)]
 struct Sizes {
     keys: AtomicUsize,
@@ -114,7 +115,7 @@ struct Sizes {
     sessions: AtomicUsize,
     table: AtomicUsize,
     recall: AtomicUsize,
-    /// What of both together the keyspace's total has been told.
+    /// The value of `bytes + table` last published to the keyspace total.
     told: AtomicUsize,
     filter: Published,
     key_stats: PublishedKeyStats,
@@ -123,7 +124,7 @@ struct Sizes {
 /// Sizes of a whole keyspace.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Census {
-    /// Keys, expired ones that nobody has met yet among them.
+    /// Keys, including expired keys that are not removed yet.
     pub keys: usize,
     /// Keys with a deadline.
     pub expiring: usize,
@@ -131,9 +132,9 @@ pub struct Census {
     pub expiring_in_part: usize,
     /// Bytes of the entries.
     pub bytes: usize,
-    /// Sessions, where keys live and go by session.
+    /// Sessions, in session mode.
     pub sessions: usize,
-    /// Bytes of the tables beside them, beyond those that they take without a key.
+    /// Table overhead in bytes, beyond that of empty tables.
     pub table_bytes: usize,
 }
 
@@ -144,7 +145,7 @@ impl Census {
     }
 }
 
-/// There are keys where there must be none.
+/// The operation requires an empty keyspace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NotEmpty;
 
@@ -181,7 +182,7 @@ impl Keyspace {
         self
     }
 
-    /// The secret start of its hashes.
+    /// The secret hash seed.
     pub fn seed(&self) -> HashSeed {
         self.seed
     }
@@ -192,7 +193,7 @@ impl Keyspace {
         self.by_session.load(Relaxed)
     }
 
-    /// What its shards have in common. It stays the same while a shard is locked.
+    /// The configuration of the shards. It cannot change while a shard is locked.
     pub fn setup(&self) -> Setup {
         let bits = self.filter.load(Relaxed);
         let filter = (bits != 0).then(|| f64::from_bits(bits));
@@ -206,9 +207,9 @@ impl Keyspace {
         }
     }
 
-    /// Gives it another setup of the same seed; `shards` are all its shards. An error, and nothing is changed, where that
-    /// needs it to be without keys and it is not. Filters for keys that are there are begun, and not asked before
-    /// `build_filter` has built them.
+    /// Applies a new setup with the same seed. `shards` must be all shards of the keyspace. Fails without
+    /// effect if the change requires an empty keyspace and there are keys. New filters over existing keys are
+    /// bypassed until `build_filter` has built them.
     pub fn reconfigure(&self, setup: Setup, shards: &mut [LockedShard<'_>]) -> Result<(), NotEmpty> {
         debug_assert_eq!((setup.seed, shards.len()), (self.seed, self.shards.len()));
         debug_assert_eq!(setup.partition_bits, self.partition_bits);
@@ -246,7 +247,7 @@ impl Keyspace {
         self.shards.len()
     }
 
-    /// A key with its hash here.
+    /// Hashes a key for this keyspace.
     #[inline]
     pub fn hashed<'a>(&self, key: &'a [u8]) -> HashedKey<'a> {
         HashedKey { bytes: key, hash: self.hasher().hash(key) }
@@ -264,18 +265,18 @@ impl Keyspace {
         LockedShard::new(slot.shard.lock(), &slot.sizes, self)
     }
 
-    /// Bytes that a shard's table takes beside its entries.
+    /// A shard's table overhead in bytes.
     pub fn table_bytes(&self, shard: usize) -> usize {
         self.shards[shard].sizes.table.load(Relaxed) + self.total.empty_table
     }
 
-    /// Bytes of what is remembered of keys beside them: which have left, and what has happened to them.
+    /// Bytes used by the removal history, the key journal and the sampler.
     pub fn recall_bytes(&self) -> usize {
         let shards = self.shards.iter().map(|slot| slot.sizes.recall.load(Relaxed));
         shards.sum::<usize>() + self.sampler.held_bytes()
     }
 
-    /// Bytes that all tables take beside their entries.
+    /// The table overhead of all shards, in bytes.
     pub fn all_table_bytes(&self) -> usize {
         (0..self.shards.len()).map(|shard| self.table_bytes(shard)).sum()
     }
@@ -289,24 +290,24 @@ impl Keyspace {
         locked.map(|shard| LockedShard::new(shard, &slot.sizes, self))
     }
 
-    /// Has the processor bring a shard's lock and what a lookup begins with, and does not wait for it.
+    /// Prefetches a shard's lock and the first fields that a lookup reads.
     #[inline]
     pub fn prefetch(&self, shard: usize) {
         prefetch::<3>(&raw const self.shards[shard].shard);
     }
 
-    /// Locks one shard to look at it, unless somebody else has it.
+    /// Tries to lock a shard for reading, without blocking.
     #[inline]
     pub fn try_peek(&self, shard: usize) -> Option<impl Deref<Target = Shard>> {
         self.shards[shard].shard.try_lock()
     }
 
-    /// Sizes as they were when each shard's lock was last given back; takes no lock.
+    /// The sizes as of each shard's last unlock. Takes no lock.
     pub fn census(&self) -> Census {
         self.census_where(|_| true)
     }
 
-    /// The same of those shards for which this holds.
+    /// Like `census`, for the shards that `holds` selects.
     pub fn census_where(&self, holds: impl Fn(usize) -> bool) -> Census {
         let mut census = Census::default();
         for shard in (0..self.shards.len()).filter(|shard| holds(*shard)) {
@@ -321,7 +322,8 @@ impl Keyspace {
         census
     }
 
-    /// Begins to sample keys for a miss-ratio curve, or begins anew. A shard whose lock is taken joins at the next tick.
+    /// Starts or restarts sampling for the miss-ratio curve. A shard locked by another thread joins at the
+    /// next tick.
     pub fn start_sample(&self, held: &mut [LockedShard<'_>]) {
         self.sampler.start();
         self.collect_touches();
@@ -339,13 +341,13 @@ impl Keyspace {
         }
     }
 
-    /// The miss-ratio curve; none where no keys are sampled. Takes no lock that a command waits for.
+    /// The miss-ratio curve, or `None` if sampling is disabled. Takes no lock that a command waits for.
     pub fn curve(&self) -> Option<Curve> {
         self.sampler.curve()
     }
 
-    /// Collects what the shards have seen of sampled keys, except where their locks are taken, and lets the sampler age. To be
-    /// called once a second or so; sizes of up to `horizon` bytes are of interest.
+    /// Ages the sampler and collects sampled accesses from unlocked shards. Call it about once per second.
+    /// `horizon` is the largest size of interest, in bytes.
     pub fn tick(&self, horizon: u64) {
         if self.sampler.tick(horizon) {
             self.collect_touches();
@@ -366,19 +368,20 @@ impl Keyspace {
         }
     }
 
-    /// Bytes of the entries and of the tables in one load: wrong by up to `locked::UNTOLD_BYTES` for each shard.
+    /// Bytes of the entries and tables, read with one atomic load. Accurate to `locked::UNTOLD_BYTES` per
+    /// shard.
     pub fn about_bytes(&self) -> usize {
         self.total.bytes.get()
     }
 
-    /// Visits entries from `from` on in hash order, shard by shard and each under its lock only while it is read, until
-    /// at least `count` are seen. Where to go on; none at the end. An entry that is there from the first call to the
-    /// last is seen, whatever else changes.
+    /// Visits at least `count` entries in hash order, starting at `from` and locking one shard at a time.
+    /// Returns the next cursor, or `None` at the end. An entry that exists throughout a full scan is always
+    /// visited.
     pub fn scan(&self, from: Position, count: usize, visit: impl FnMut(Seen<'_>)) -> Option<Position> {
         self.scan_by(from, count, visit, |shard, at, count, visit| self.lock(shard).scan(at, count, visit))
     }
 
-    /// As `scan`, for whoever reads the shards in another way, such as by locks that are held already.
+    /// Like `scan`, but accesses shards through `read`, for example to use locks that are already held.
     pub fn scan_by(
         &self,
         from: Position,
@@ -406,13 +409,13 @@ impl Keyspace {
         None
     }
 
-    /// A shard without keys, fit to take the place of any shard here.
+    /// An empty shard that can replace any shard of this keyspace.
     pub fn empty_shard(&self) -> Shard {
         Shard::new(self.setup(), self.shard_bits)
     }
 
-    /// The shard that holds the key of this rank when keys are counted shard by shard, those alone for which `counts` holds, as sizes were
-    /// when each lock was last given back; takes no lock. The last shard where there are fewer keys.
+    /// The shard that holds key number `rank`, counting through the shards that `counts` selects. Uses the
+    /// published sizes and takes no lock. Returns the last shard if `rank` is out of range.
     pub fn shard_of_rank(&self, rank: usize, counts: impl Fn(usize) -> bool) -> usize {
         let mut before = 0;
         let holds = |(shard, slot): (usize, &Slot)| {
@@ -426,7 +429,7 @@ impl Keyspace {
         (0..self.shards.len()).rev().find(|shard| self.first_position(*shard) <= position).unwrap_or(0)
     }
 
-    /// Where a scan comes to a shard.
+    /// The scan position at which a shard starts.
     pub fn first_position(&self, shard: usize) -> Position {
         if self.shard_bits == 0 { 0 } else { table::position((shard as u64) << (64 - self.shard_bits)) }
     }

@@ -1,4 +1,5 @@
-//! The keys of a cluster's partition, which is a run of slots: they lie in a run of shards, and a scan comes to them together.
+//! Key access by cluster partition. A partition is a range of slots that maps to consecutive shards, so a
+//! scan visits its keys together.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -23,7 +24,7 @@ impl Keyspace {
         1 << self.partition_bits
     }
 
-    /// The slot that decides where a key belongs: that of the session's name, where keys live by session.
+    /// A key's hash slot. In session mode, this is the slot of the session's name.
     pub fn slot_of(&self, key: &[u8]) -> u16 {
         slot::slot_of(if self.by_session() { session_of(key) } else { key })
     }
@@ -33,7 +34,7 @@ impl Keyspace {
         slot::partition_of(self.slot_of(key), self.partition_bits)
     }
 
-    /// The partition in which a scan stands.
+    /// The partition that contains a scan position.
     pub fn partition_at(&self, position: Position) -> usize {
         (0..self.partitions())
             .rev()
@@ -41,7 +42,7 @@ impl Keyspace {
             .unwrap_or(0)
     }
 
-    /// Where a scan comes to a partition.
+    /// The scan position at which a partition starts.
     pub fn partition_begin(&self, partition: usize) -> Position {
         if self.partition_bits == 0 {
             0
@@ -50,11 +51,12 @@ impl Keyspace {
         }
     }
 
-    /// Visits the keys of these slots, each with its slot, until `visit` returns false. It scans their partitions in short
-    /// steps, and calls `between` after each, with no lock held.
+    /// Visits the keys of these slots, each with its slot, until `visit` returns false. It scans their
+    /// partitions in short steps, and calls `between` after each, with no lock held.
     ///
     /// # Errors
-    /// A shard stayed locked for `patience`. A caller that holds shard locks must set it, or it could wait for itself.
+    /// A shard stayed locked for `patience`. A caller that holds shard locks must set it, or it could wait
+    /// for itself.
     pub fn visit_slots(
         &self,
         slots: RangeInclusive<u16>,
@@ -112,7 +114,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_partition_is_a_run_of_shards_and_of_positions(
+        fn a_partition_has_contiguous_shards_and_positions(
             keys in prop::collection::btree_set("[a-c]{1,2}(:[0-9]{1,3})?(\\{[a-c]\\})?", 1..80),
             (partition_bits, shard_bits) in (0..5_u32, 0..3_u32),
             by_session in any::<bool>(),
@@ -156,6 +158,6 @@ mod tests {
             asked < 10
         };
         keyspace.visit_slots(slot..=slot, None, first_ten, || ()).unwrap();
-        assert_eq!(asked, 10, "it stops when it is told to");
+        assert_eq!(asked, 10, "the scan stops when the visitor returns false");
     }
 }

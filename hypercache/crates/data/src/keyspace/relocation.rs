@@ -1,18 +1,18 @@
-//! Moving things in memory, which changes nothing but where they lie.
+//! Defragmentation helpers, which move allocations without changing their contents.
 
-/// Says of an address whether what lies there should lie elsewhere.
+/// Returns whether the allocation at an address should be moved.
 pub type IsSparse<'a> = &'a mut dyn FnMut(*const u8) -> bool;
 
-/// What is looked at.
+/// The scope of a defragmentation pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Extent {
-    /// The lists of the tables alone, of which there are two or three for some tens of keys.
+    /// Only the tables' vectors: two or three per few dozen keys.
     Tables,
-    /// Those and all entries.
+    /// The tables' vectors and all entries.
     Everything,
 }
 
-/// Moves a list if `is_sparse` says so, with the room that it has to spare; how many bytes were moved.
+/// Moves a vector if `is_sparse` selects it, preserving its capacity. Returns the bytes moved.
 pub(super) fn relocate_list<T>(list: &mut Vec<T>, is_sparse: IsSparse<'_>) -> usize {
     if list.capacity() == 0 || !is_sparse(list.as_ptr().cast()) {
         return 0;

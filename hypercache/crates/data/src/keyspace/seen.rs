@@ -1,4 +1,4 @@
-//! An entry as whoever visits all of them sees it.
+//! The view of an entry that a scan yields.
 
 use std::ops::Deref;
 
@@ -14,12 +14,12 @@ pub struct Seen<'a> {
 }
 
 impl Seen<'_> {
-    /// When it expires; none: never.
+    /// The expiration time, if any.
     pub fn deadline(self) -> Option<UnixMillis> {
         self.shard.deadline(self.entry)
     }
 
-    /// Whether its time is over at `now`, or that of every part of its value.
+    /// Whether the key, or every field of its value, has expired at `now`.
     pub fn expired(self, now: UnixMillis) -> bool {
         self.shard.expired(self.entry, now)
     }

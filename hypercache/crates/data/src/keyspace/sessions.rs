@@ -1,7 +1,7 @@
-//! The sessions of a shard: which keys belong to each, when it was last touched and when its time is over.
+//! The sessions of a shard, with their keys, last access times and deadlines.
 //!
-//! The time to live belongs to the session, not to its keys: entries of such a shard have no deadline of their own, so all
-//! keys of a session end at one moment for whoever looks, and a touch moves one number however many keys there are.
+//! In session mode the TTL belongs to the session, and entries have no deadline of their own. All keys of a
+//! session therefore expire atomically, and an access updates one deadline regardless of the number of keys.
 
 mod index;
 mod members;
@@ -13,23 +13,24 @@ use crate::keyspace::key::KeyHasher;
 use crate::keyspace::sessions::index::Index;
 use crate::keyspace::sessions::members::Members;
 
-/// With no more sessions than this the longest idle is looked for among all of them.
+/// Up to this many sessions, eviction examines all of them.
 const LOOKED_AT_MAX: usize = 16;
-/// Sessions drawn where there are more: as many as Redis draws keys at its closer setting (`maxmemory-samples 10`).
+/// The sample size for more sessions. It matches Redis's more accurate setting, `maxmemory-samples 10`.
 const DRAWN: usize = 10;
-/// What an entry of a `BTreeSet` of two words takes, its share of the nodes counted.
+/// Bytes per two-word `BTreeSet` element, including node overhead.
 const NOTE_BYTES: usize = 24;
 
-/// The sessions. Two names that share their 64-bit hash are taken for one session.
+/// The sessions of a shard. Names with the same 64-bit hash are treated as one session.
 #[derive(Debug)]
 pub struct Sessions {
     hasher: KeyHasher,
     index: Index,
-    /// Each session with a time to live, at a time no later than its end: a touch need not move it.
+    /// Sessions with a TTL, each scheduled at or before its deadline, so that an access need not reschedule
+    /// it.
     due: BTreeSet<(UnixMillis, u64)>,
-    /// Keys of sessions with a time to live.
+    /// The number of keys in sessions with a TTL.
     expiring: usize,
-    /// Bytes that members take beside the index.
+    /// Heap bytes of the member lists, excluding the index.
     members_bytes: usize,
 }
 
@@ -38,14 +39,14 @@ pub struct Sessions {
 pub struct Lifetime {
     /// When it was last touched.
     pub touched: UnixMillis,
-    /// How long it lives untouched, in milliseconds; 0: for ever.
+    /// The sliding TTL in milliseconds, or 0 for none.
     pub ttl: u64,
-    /// When its time is over; 0: never.
+    /// The expiration time, or 0 for none.
     pub deadline: UnixMillis,
 }
 
 impl Lifetime {
-    /// That of a session with a key that was to live until `deadline`, at `now`.
+    /// The lifetime of a session that is accessed at `now` and expires at `deadline`.
     pub fn until(deadline: Option<UnixMillis>, now: UnixMillis) -> Self {
         let deadline = deadline.unwrap_or(0);
         let ttl = if deadline == 0 { 0 } else { deadline.saturating_sub(now).max(1) };
@@ -58,11 +59,11 @@ struct Session {
     hash: u64,
     members: Members,
     touched: UnixMillis,
-    /// How long it lives untouched, in milliseconds; 0: for ever.
+    /// The sliding TTL in milliseconds, or 0 for none.
     ttl: u64,
-    /// When its time is over; 0: never.
+    /// The expiration time, or 0 for none.
     deadline: UnixMillis,
-    /// Where it stands in `due`; 0: nowhere.
+    /// Its scheduled time in `due`, or 0 if it is not scheduled.
     noted: UnixMillis,
 }
 
@@ -70,12 +71,12 @@ impl Session {
     fn touch(&mut self, now: UnixMillis) {
         self.touched = self.touched.max(now);
         if self.ttl != 0 {
-            // A clock that several threads read may seem to go back; nothing ends earlier for that.
+            // Time can appear to go backwards across threads. That must not shorten the session.
             self.deadline = self.deadline.max(now.saturating_add(self.ttl));
         }
     }
 
-    /// Moves it in `due` to when it ends.
+    /// Reschedules the session at its current deadline.
     fn note(&mut self, due: &mut BTreeSet<(UnixMillis, u64)>) {
         if self.noted != 0 {
             due.remove(&(self.noted, self.hash));
@@ -88,22 +89,22 @@ impl Session {
 }
 
 impl Sessions {
-    /// None so far.
+    /// Creates an empty set of sessions.
     pub fn new(hasher: KeyHasher) -> Self {
         Self { hasher, index: Index::new(), due: BTreeSet::new(), expiring: 0, members_bytes: 0 }
     }
 
-    /// How many there are.
+    /// The number of sessions.
     pub fn count(&self) -> usize {
         self.index.len()
     }
 
-    /// Keys that end with their session.
+    /// The number of keys in sessions with a TTL.
     pub fn expiring(&self) -> usize {
         self.expiring
     }
 
-    /// Bytes that all this takes.
+    /// Memory usage in bytes.
     pub fn bytes(&self) -> usize {
         self.index.bytes() + self.due.len() * NOTE_BYTES + self.members_bytes
     }
@@ -123,18 +124,18 @@ impl Sessions {
         self.index.get(session).is_some()
     }
 
-    /// When the time of a session is over; none: never, or there is no such session.
+    /// A session's expiration time. `None` if it has no TTL or does not exist.
     pub fn deadline(&self, session: u64) -> Option<UnixMillis> {
         self.index.get(session).map(|found| found.deadline).filter(|deadline| *deadline != 0)
     }
 
-    /// How long a session has not been touched, in milliseconds; none: there is no such session.
+    /// A session's idle time in milliseconds, if it exists.
     pub fn idle(&self, session: u64, now: UnixMillis) -> Option<u64> {
         self.index.get(session).map(|found| now.saturating_sub(found.touched))
     }
 
-    /// Begins a session, or touches it where it is there. The caller puts a key into one that begins: there is no session
-    /// without any.
+    /// Creates a session, or touches an existing one. The caller must add a key to a new session, because
+    /// sessions are never empty.
     pub fn begin(&mut self, session: u64, now: UnixMillis) {
         if let Some(found) = self.index.get_mut(session) {
             found.touch(now);
@@ -149,7 +150,7 @@ impl Sessions {
         self.index.get(session).map(|found| found.members.hashes()).unwrap_or_default()
     }
 
-    /// How long a session lives; none: there is no such session.
+    /// A session's lifetime, if it exists.
     pub fn lifetime(&self, session: u64) -> Option<Lifetime> {
         self.index.get(session).map(|found| Lifetime {
             touched: found.touched,
@@ -158,7 +159,7 @@ impl Sessions {
         })
     }
 
-    /// As `begin`, for a session that has lived before. One that is there ends no earlier than it would have.
+    /// Restores a session with a saved lifetime. Never shortens an existing session.
     pub fn begin_again(&mut self, session: u64, life: Lifetime) {
         let Lifetime { touched, ttl, deadline } = life;
         if let Some(found) = self.index.get_mut(session) {
@@ -175,24 +176,24 @@ impl Sessions {
         self.index.insert(begun);
     }
 
-    /// Restarts the idle clock of a session, and its time to live.
+    /// Resets a session's idle time and restarts its TTL.
     pub fn touch(&mut self, session: u64, now: UnixMillis) {
         if let Some(found) = self.index.get_mut(session) {
             found.touch(now);
         }
     }
 
-    /// Restarts the clocks of all sessions.
+    /// Touches every session.
     pub fn touch_all(&mut self, now: UnixMillis) {
         self.index.iter_mut().for_each(|session| session.touch(now));
     }
 
-    /// Gives a session the time from `now` until `deadline` to live from each touch on, or for ever.
+    /// Sets a session's sliding TTL to `deadline - now`, or removes it.
     pub fn set_deadline(&mut self, session: u64, deadline: Option<UnixMillis>, now: UnixMillis) {
         let Some(found) = self.index.get_mut(session) else { return };
         let members = found.members.count();
         self.expiring -= if found.ttl == 0 { 0 } else { members };
-        // One that is over already has the shortest time that there is.
+        // A deadline in the past gives the minimum TTL.
         found.ttl = deadline.map_or(0, |deadline| deadline.saturating_sub(now).max(1));
         found.deadline = deadline.unwrap_or(0);
         found.touched = found.touched.max(now);
@@ -202,7 +203,7 @@ impl Sessions {
         }
     }
 
-    /// Adds a key, by its hash, to a session that is there.
+    /// Adds a key hash to an existing session.
     pub fn join(&mut self, session: u64, key: u64) {
         let Some(found) = self.index.get_mut(session) else { return };
         let before = found.members.bytes();
@@ -211,7 +212,8 @@ impl Sessions {
         self.expiring += usize::from(found.ttl != 0);
     }
 
-    /// Takes a key out of its session, which ends with the last one. Nothing where `take` has taken the session before.
+    /// Removes a key from its session, and the session with its last key. Does nothing after `take` has
+    /// removed the session.
     pub fn leave(&mut self, session: u64, key: u64) {
         let Some(found) = self.index.get_mut(session) else { return };
         let before = found.members.bytes();
@@ -225,7 +227,7 @@ impl Sessions {
         }
     }
 
-    /// Takes a session out: the hashes of its keys, which are to be removed now.
+    /// Removes a session. Returns the hashes of its keys, which the caller must remove.
     pub fn take(&mut self, session: u64) -> Vec<u64> {
         let Some(taken) = self.index.remove(session) else { return Vec::new() };
         if taken.noted != 0 {
@@ -238,7 +240,7 @@ impl Sessions {
         taken.members.into_hashes()
     }
 
-    /// The session whose time has been over for longest at `now`, with its deadline.
+    /// The deadline and hash of the session that expired first, if any has expired at `now`.
     pub fn first_expired(&mut self, now: UnixMillis) -> Option<(UnixMillis, u64)> {
         loop {
             let (noted, session) = *self.due.first()?;
@@ -252,12 +254,12 @@ impl Sessions {
             if found.deadline == noted {
                 return Some((noted, session));
             }
-            // It was touched since.
+            // The session was accessed after it was scheduled.
             found.note(&mut self.due);
         }
     }
 
-    /// The session that was not touched for longest: of all where they are few, else of some that `random` draws.
+    /// The least recently used session. It is exact for few sessions, and sampled with `random` otherwise.
     pub fn longest_idle(&self, random: &mut dyn FnMut() -> u64) -> Option<u64> {
         let oldest = if self.count() <= LOOKED_AT_MAX {
             self.index.iter().min_by_key(|session| session.touched)

@@ -1,4 +1,4 @@
-//! One shard of a keyspace: entries, their deadlines and their bytes, kept in step.
+//! One shard of a keyspace: its entries, expiry indexes and memory accounting.
 
 mod big_keys;
 mod capturing;
@@ -41,30 +41,30 @@ use crate::value::string::Str;
 use crate::value::string::StrRef;
 use crate::value::view::ValueRef;
 
-/// Threads do not disagree about the time by so many milliseconds.
+/// Clock readings of different threads differ by less than this many milliseconds.
 const SET_BACK_MIN: u64 = 10_000;
 
 /// What a sweep for expired keys removed.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Swept {
-    /// Keys removed because their own time was over.
+    /// Expired keys removed.
     pub keys: u64,
-    /// Fields of hashes removed; a hash that lost its last one went with it.
+    /// Hash fields removed. A hash is removed with its last field.
     pub fields: u64,
-    /// Sessions that went with all their keys.
+    /// Sessions removed, with all their keys.
     pub sessions: u64,
-    /// Bytes that they took.
+    /// Bytes freed.
     pub bytes: u64,
     /// How late the keys were removed.
     pub lags: Lags,
-    /// How long the longest overdue of keys and fields had been overdue, in milliseconds.
+    /// The maximum expiry lag of a key or field, in milliseconds.
     pub lag_max: u64,
     /// Whether more is due.
     pub more: bool,
 }
 
 impl Swept {
-    /// Adds what another sweep removed; whether more is due stays as it was.
+    /// Adds the counts of another sweep, leaving `more` unchanged.
     pub fn add(&mut self, other: Self) {
         self.keys += other.keys;
         self.fields += other.fields;
@@ -74,7 +74,7 @@ impl Swept {
         self.lag_max = self.lag_max.max(other.lag_max);
     }
 
-    /// Adds a key that was so many milliseconds late.
+    /// Counts a key removed `lag` milliseconds after its deadline.
     fn expired(&mut self, entry: &Entry, lag: u64) {
         self.keys += 1;
         self.bytes += entry.footprint() as u64;
@@ -83,38 +83,39 @@ impl Swept {
     }
 }
 
-/// What of a key a sweep has removed.
+/// What a sweep removed from a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lapse {
-    /// The key, because its own time was over.
+    /// The key itself expired.
     Key,
-    /// Fields of a hash; whether the key went with its last field.
+    /// Hash fields expired.
     Fields {
-        /// No field is left.
+        /// No field is left, so the key was removed too.
         emptied: bool,
     },
 }
 
-/// How it stands with a key that is looked for.
+/// The result of a key lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Met {
     /// There is no such key.
     Absent,
-    /// Its time is over, or that of its session.
+    /// The key or its session has expired.
     Over,
-    /// It is there.
+    /// The key exists.
     Live {
-        /// The time of a part of its value is over.
+        /// At least one of its fields has expired.
         part_over: bool,
     },
 }
 
 /// The shard.
-// In this order: what even reads write lies right behind the lock, so that few cache lines go from one processor to the next.
+// Field order matters: the fields that even reads modify follow the lock, so that few cache lines move
+// between cores.
 #[derive(Debug)]
 #[repr(C)]
 pub struct Shard {
-    /// The latest time that anybody has come with.
+    /// The latest time passed in by a caller.
     clock: UnixMillis,
     touches: Touches,
     table: Table,
@@ -122,15 +123,15 @@ pub struct Shard {
     watches: Watches,
     waits: Waits,
     biggest: Biggest,
-    /// Where keys live and go by session; their entries have no deadlines then.
+    /// Set in session mode, where entries have no deadlines of their own.
     sessions: Option<Box<Sessions>>,
-    /// How often keys are asked for; none: nobody needs to know.
+    /// Access frequencies, if the eviction policy needs them.
     usage: Option<Box<evict::Usage>>,
     filtering: Filtering,
     history: History,
     journal: Journal,
     entry_bytes: usize,
-    /// Somebody who wants its keys as they were at one moment.
+    /// The point-in-time capture in progress.
     capture: Option<Box<Capture>>,
     /// The keys that a migration has to copy again.
     changes: Option<Box<Changes>>,
@@ -163,26 +164,27 @@ impl Shard {
         }
     }
 
-    /// The time for whoever comes at `now`: threads read their clocks one after the other, and here time does not go back
-    /// for that. So a key whose time was over for one is not there again for the next, and whoever makes the same changes
-    /// again at the same times meets the same keys. A clock that was set back by more than `SET_BACK_MIN` is believed.
+    /// The shard's time for a caller whose clock reads `now`. Threads can arrive with readings out of order,
+    /// but shard time does not go backwards. An expired key therefore never reappears, and replaying the same
+    /// changes at the same times finds the same keys. A step back of `SET_BACK_MIN` or more is accepted as a
+    /// clock adjustment.
     #[inline]
     pub fn time(&self, now: UnixMillis) -> UnixMillis {
         if self.clock.saturating_sub(now) < SET_BACK_MIN { now.max(self.clock) } else { now }
     }
 
-    /// Notes that somebody has come at this time.
+    /// Sets the shard's time.
     pub fn set_time(&mut self, now: UnixMillis) {
         self.clock = now;
     }
 
-    /// Whether reading a key may change what is told of the shard: of its sessions, or of how its filter does.
+    /// Whether a read can change the published session or filter statistics.
     #[inline]
     pub fn tells_of_reads(&self) -> bool {
         self.sessions.is_some() || self.filtering.is_on()
     }
 
-    /// Keys in it, expired ones that nobody has met yet among them.
+    /// The number of keys, including expired keys that are not removed yet.
     pub fn len(&self) -> usize {
         self.table.entries()
     }
@@ -202,7 +204,7 @@ impl Shard {
         self.field_deadlines.count()
     }
 
-    /// Bytes of the entries; the table itself not counted.
+    /// Bytes of the entries, excluding the table.
     pub fn entry_bytes(&self) -> usize {
         self.entry_bytes
     }
@@ -216,17 +218,18 @@ impl Shard {
             + self.filtering.heap_bytes()
     }
 
-    /// Bytes of what it remembers of keys beside them. They do not count against a limit: eviction does not free them.
+    /// Bytes of the removal history and the journal. They do not count toward the memory limit, because
+    /// eviction cannot free them.
     pub fn recall_bytes(&self) -> usize {
         self.history.bytes() + self.journal.bytes()
     }
 
-    /// The entry of `key`, be it expired or not.
+    /// The entry of `key`, even if it has expired.
     pub fn get(&self, key: HashedKey<'_>) -> Option<&Entry> {
         self.table.find(key.hash, key.bytes)
     }
 
-    /// The entry of `key`, noted as read at `now`.
+    /// Returns the entry of `key` and records a read at `now`.
     #[inline]
     pub fn read(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Option<&Entry> {
         self.touch_session(key.bytes, now);
@@ -236,15 +239,15 @@ impl Shard {
         Some(entry)
     }
 
-    /// The entry of `key`, noted as used at `now`.
+    /// Returns the entry of `key` and sets its access time to `now`.
     pub fn touch(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Option<&Entry> {
         let entry = self.table.find_mut(key.hash, key.bytes)?;
         entry.touch(now);
         Some(entry)
     }
 
-    /// Writes `key` whole. What is left to drop of what it held before: of a string that lay in the entry itself, an empty
-    /// one. Where keys go by session `deadline` is the session's, which keeps its own where there is none.
+    /// Creates or overwrites `key`. Returns the old value for the caller to drop, or an empty string if that
+    /// was inline. In session mode `deadline` applies to the session, and `None` preserves the session's TTL.
     pub fn set(
         &mut self,
         key: HashedKey<'_>,
@@ -273,8 +276,8 @@ impl Shard {
         Some(old)
     }
 
-    /// Lets `change` work on the value of `key` in place if `fits` takes it; none, and nobody has used it then, where it does
-    /// not or there is no such key.
+    /// Applies `change` to the value of `key` in place. Returns `None`, without recording an access, if the
+    /// key is missing or `fits` rejects the value.
     pub fn update<R>(
         &mut self,
         key: HashedKey<'_>,
@@ -286,10 +289,11 @@ impl Shard {
         self.update_entry(key, now, plan, |entry, ()| entry.change(change))?.ok()
     }
 
-    /// Gives `key` the string that `make` makes of its value in the place of that; none where there is no such key.
+    /// Replaces the value of `key` with the string that `make` computes. Returns `None` if the key is
+    /// missing.
     ///
     /// # Errors
-    /// That of `make`; nobody has used the key then.
+    /// Returns the error from `make`, without recording an access.
     pub fn remake<'v, E>(
         &mut self,
         key: HashedKey<'_>,
@@ -299,7 +303,7 @@ impl Shard {
         self.update_entry(key, now, make, |entry, string| entry.replace(string))
     }
 
-    /// Lets `change` carry out what `plan` makes of the entry of `key`. It is looked for once.
+    /// Runs `plan` on the entry of `key` and passes the result to `change`, with a single lookup.
     fn update_entry<P, R, E>(
         &mut self,
         key: HashedKey<'_>,
@@ -325,7 +329,8 @@ impl Shard {
         Some(Ok(result))
     }
 
-    /// Removes fields of `key` whose time is over at `now`, which are not all; how many. That is no access.
+    /// Removes the fields of `key` that have expired at `now` and returns their number. At least one field
+    /// must be unexpired. Does not count as an access.
     pub fn remove_due_fields(
         &mut self,
         key: HashedKey<'_>,
@@ -343,7 +348,8 @@ impl Shard {
         removed
     }
 
-    /// Gives `key` another deadline, or none; where keys go by session, the session. Whether there is such a key.
+    /// Sets or clears the deadline of `key`, or of its session in session mode. Returns whether the key
+    /// exists.
     pub fn set_deadline(
         &mut self,
         key: HashedKey<'_>,
@@ -362,7 +368,7 @@ impl Shard {
         true
     }
 
-    /// Notes in the journal that `key` was given the deadline that it has.
+    /// Records the current deadline of `key` in the journal as a TTL change.
     pub fn note_retimed(&mut self, key: HashedKey<'_>, now: UnixMillis) {
         if let Some(entry) = self.table.find(key.hash, key.bytes) {
             let (bytes, deadline) = (entry.footprint(), self.deadline(entry));
@@ -375,7 +381,7 @@ impl Shard {
         self.remove_by(key.hash, why, |entry| entry.key() == key.bytes)
     }
 
-    /// Where a key with this hash lies, to be brought into the caches.
+    /// Starts a prefetch for a key hash.
     #[inline]
     pub fn ahead(&self, hash: u64) -> Ahead<'_> {
         self.table.ahead(hash, &self.history)
@@ -404,7 +410,7 @@ impl Shard {
         Some(entry)
     }
 
-    /// Takes an entry out that leaves beside commands: those who watch its key are told, and it is remembered.
+    /// Removes an entry outside a command, notifies its watchers and records the removal in the journal.
     fn let_go(
         &mut self,
         hash: u64,
@@ -418,7 +424,7 @@ impl Shard {
         Some(entry)
     }
 
-    /// Notes an entry that is about to be put into the table.
+    /// Bookkeeping before an entry is inserted into the table.
     fn arrived(&mut self, hash: u64, entry: &Entry, now: UnixMillis) {
         self.history.remove(hash);
         self.note(hash, Noted::NOTHING, Noted::of(entry));
@@ -427,7 +433,7 @@ impl Shard {
         self.filtering.arrived(hash, &self.table);
     }
 
-    /// Notes an entry that was taken out of the table.
+    /// Bookkeeping after an entry is removed from the table.
     fn departed(&mut self, hash: u64, entry: &Entry, why: Departure) {
         self.history.insert(hash, why);
         if why != Departure::Evicted {
@@ -438,40 +444,40 @@ impl Shard {
         self.filtering.departed(hash, &self.table);
     }
 
-    /// Who watches which keys here.
+    /// The watched keys.
     pub fn watches(&mut self) -> &mut Watches {
         &mut self.watches
     }
 
-    /// Who waits for which keys here.
+    /// The clients blocked on keys.
     pub fn waits(&mut self) -> &mut Waits {
         &mut self.waits
     }
 
-    /// Why a key that is not here has left; none: it never was here, or is forgotten.
+    /// Why a missing key was removed. `None` if it never existed or its record was dropped.
     pub fn departure(&self, hash: u64) -> Option<Departure> {
         self.history.reason(hash)
     }
 
-    /// What has lately happened to keys here.
+    /// The journal of recent key events.
     pub fn journal(&mut self) -> &mut Journal {
         &mut self.journal
     }
 
-    /// Lets what it remembers take up to as much as a setup has it, for keys that share `prefix_bits`.
+    /// Applies the history and journal limits of `setup`, for one of `2^prefix_bits` shards.
     pub fn limit_memory(&mut self, setup: Setup, prefix_bits: u32) {
         self.history.limit(setup.miss_history_of_shard(prefix_bits));
         self.journal.limit(setup.key_journal_of_shard(prefix_bits));
     }
 
-    /// Forgets what it remembers of keys that have been here.
+    /// Clears the removal history and the journal.
     pub fn forget(&mut self) {
         self.history.clear();
         self.journal.clear();
     }
 
-    /// Takes all keys out, and with them who captures them; who watches or waits stays with the shard and is told, and so
-    /// does what it remembers. It does not remember each of the keys that go: that would take as long as they are many.
+    /// Takes all keys, along with any capture in progress. Watchers and blocked clients stay and are
+    /// notified. The history and journal also stay, but do not record each key, which would take O(n) time.
     pub fn take(&mut self, empty: Self) -> Self {
         let mut taken = std::mem::replace(self, empty);
         self.clock = taken.clock;
@@ -488,19 +494,20 @@ impl Shard {
         taken
     }
 
-    /// Exchanges all keys with another shard of the same place, and what is remembered of those that were there, and who
-    /// captures them; who watches or waits stays where it is and is told. A key that was not there and whose time is over at `now` where it is put in its place is still not there.
+    /// Swaps keys, history, journal and captures with the corresponding shard of another keyspace. Watchers
+    /// and blocked clients stay and are notified. A missing key replaced by one that has expired at `now`
+    /// counts as unchanged.
     pub fn exchange(&mut self, other: &mut Self, now: UnixMillis) {
         std::mem::swap(self, other);
         self.key_stats.invalidate();
         other.key_stats.invalidate();
-        // For the keys of both both times have passed.
+        // Time must not go backwards for either set of keys.
         let clock = self.clock.max(other.clock);
         (self.clock, other.clock) = (clock, clock);
         std::mem::swap(&mut self.watches, &mut other.watches);
         std::mem::swap(&mut self.waits, &mut other.waits);
         self.exchange_touches(other);
-        // Whether usage is counted is the store's policy; what was counted begins anew with other keys.
+        // Frequency tracking follows the store's policy. If the policies differ, counting restarts.
         let counts = (self.usage.is_some(), other.usage.is_some());
         if counts.0 != counts.1 {
             self.count_usage(counts.1);
@@ -513,7 +520,7 @@ impl Shard {
         other.note_exchanged(self, now);
     }
 
-    /// Notes what has become different for who watches or waits here; `other` has what was here.
+    /// Notifies watchers and blocked clients after a swap. `other` holds this shard's previous keys.
     fn note_exchanged(&mut self, other: &Self, now: UnixMillis) {
         let (mut watches, mut waits) = (std::mem::take(&mut self.watches), std::mem::take(&mut self.waits));
         let here = |hash| self.table.find_by(hash, |entry| !self.expired(entry, now)).is_some();

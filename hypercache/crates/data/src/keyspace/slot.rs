@@ -1,27 +1,28 @@
-//! The hash slots of Redis Cluster (<https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/>, "Key
-//! distribution model"), by which clients and nodes find out who has a key.
+//! Redis Cluster hash slots, which clients and nodes use to find a key's owner. See "Key distribution model"
+//! in <https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/>.
 
 /// How many slots there are.
 pub const SLOTS: u16 = 16_384;
 
-/// The slot of a key: of its hash tag if it has one, else of all of it.
+/// The slot of a key, computed from its hash tag if it has one.
 pub fn slot_of(key: &[u8]) -> u16 {
     crc16(hash_tag(key).unwrap_or(key)) % SLOTS
 }
 
-/// The partition of a slot, where `bits` leading bits of a slot's number tell it, 14 at the most.
+/// The partition of a slot: the leading `bits` bits of the slot number, at most 14.
 pub fn partition_of(slot: u16, bits: u32) -> usize {
     usize::from(slot % SLOTS) >> (SLOTS.trailing_zeros() - bits)
 }
 
-/// What stands between the first `{` and the first `}` after it, unless nothing does.
+/// The text between the first `{` and the next `}`, unless it is empty.
 pub fn hash_tag(key: &[u8]) -> Option<&[u8]> {
     let begin = memchr::memchr(b'{', key)? + 1;
     let length = key[begin..].iter().position(|byte| *byte == b'}')?;
     (length > 0).then(|| &key[begin..begin + length])
 }
 
-/// CRC-16/XMODEM: polynomial 0x1021, beginning with 0. Eight bytes are looked up side by side (slicing-by-8; Kounavis and Berry, ISCC 2005).
+/// CRC-16/XMODEM: polynomial 0x1021, initial value 0. Processes eight bytes at a time (slicing-by-8; Kounavis
+/// and Berry, ISCC 2005).
 fn crc16(bytes: &[u8]) -> u16 {
     let (slices, rest) = bytes.as_chunks::<SLICE>();
     let crc = slices.iter().fold(0, |crc: u16, slice| {
@@ -33,7 +34,7 @@ fn crc16(bytes: &[u8]) -> u16 {
 
 const SLICE: usize = 8;
 
-/// By `n` and a byte, the sum of that byte with `n` zeros behind it.
+/// `TABLES[n][byte]` is the CRC of `byte` followed by `n` zero bytes.
 static TABLES: [[u16; 256]; SLICE] = {
     let mut tables = [[0; 256]; SLICE];
     let mut byte = 0;
@@ -54,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_sum_is_that_of_the_specification() {
+    fn crc16_matches_the_specification() {
         assert_eq!(crc16(b"123456789"), 0x31C3);
         assert_eq!(slot_of(b"123456789"), 12_739);
         assert_eq!(slot_of(b""), 0);
@@ -62,7 +63,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn the_sum_is_the_remainder_of_a_division_bit_by_bit(bytes: Vec<u8>) {
+        fn crc16_matches_bitwise_division(bytes: Vec<u8>) {
             let step = |crc: u16, _| if crc & 0x8000 == 0 { crc << 1 } else { crc << 1 ^ 0x1021 };
             let divided = bytes.iter().fold(0, |crc, byte| (0..8).fold(crc ^ u16::from(*byte) << 8, step));
             proptest::prop_assert_eq!(crc16(&bytes), divided);
@@ -70,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tag_decides_where_there_is_one() {
+    fn a_hash_tag_determines_the_slot() {
         for (key, tag) in [
             ("{user1000}.following", Some("user1000")),
             ("foo{}{bar}", None),

@@ -1,9 +1,9 @@
 //! Hash table of entries that grows and shrinks in small steps.
 //!
-//! Extendible hashing: a `Directory` points to segments of bounded size. A full segment is split in two, two sparse ones
-//! are joined; no step touches more than one segment, so growing to millions of keys never stops the shard. Segments
-//! partition the hash space in order, so a scan that goes by hash is exact however the table changes under it: a key's hash
-//! does not.
+//! It uses extendible hashing: a `Directory` points to segments of bounded size. A full segment is split and
+//! two sparse ones are merged. Each step moves the entries of only one segment, so growing to millions of
+//! keys never stalls the shard. Segments partition the hash space in order and a key's hash never changes, so
+//! a scan in hash order stays exact while the table is resized.
 
 pub mod ahead;
 mod range;
@@ -24,22 +24,22 @@ use crate::keyspace::table::slots::Slots;
 use crate::value::equality::same_bytes;
 use crate::value::size_class::size_class;
 
-/// Entries a segment holds before it is split: their tags are read one after the other.
+/// Entries per segment before it is split. Lookups scan a segment's tags linearly.
 const SEGMENT_ENTRIES_MAX: usize = 96;
-/// Two neighbours with fewer entries together are joined; far enough below the maximum not to split again at once.
+/// Merge threshold for two sibling segments. It is far enough below the maximum to avoid an immediate split.
 const JOINED_ENTRIES_MAX: usize = 36;
 /// Unused segments that are always kept.
 const UNUSED_MIN: usize = 16;
-/// Beyond this depth hashes are taken to collide on purpose, and a segment grows instead.
+/// At this depth, collisions are assumed to be deliberate, and a segment grows instead of splitting.
 const DEPTH_MAX: u32 = 28;
-/// Bits of the hash that a scan position has. The low 16 bits are left out: positions fit a signed 64-bit integer and
-/// what lies closer together is handed out together.
+/// Low hash bits omitted from a scan position, so that it fits a signed 64-bit integer. Entries that share a
+/// position are returned together.
 const POSITION_SHIFT: u32 = 16;
 
-/// The last position there is.
+/// The highest scan position.
 pub const POSITION_MAX: Position = u64::MAX >> POSITION_SHIFT;
 
-/// Where a scan stands in hash order.
+/// A scan cursor, in hash order.
 pub type Position = u64;
 
 /// The position of a hash.
@@ -48,32 +48,32 @@ pub fn position(hash: u64) -> Position {
 }
 
 /// The table.
-// In this order: what a lookup needs comes first, near the lock of its shard.
+// Field order matters: the fields that a lookup needs come first, near the shard lock.
 #[derive(Debug)]
 #[repr(C)]
 pub struct Table {
-    /// Where the last entry is that somebody has looked for by its key or has added: most commands look for theirs twice.
+    /// Caches the location of the last key looked up or inserted. Most commands look up their key twice.
     last: Cell<Spot>,
-    /// The bits that all hashes share are those that chose this table.
+    /// Its shared prefix is the bits that select this table.
     directory: Directory,
     segments: Vec<Segment>,
     hasher: KeyHasher,
     unused: Vec<u32>,
     len: usize,
-    /// How many of them have a deadline.
+    /// The number of entries with a deadline.
     expiring: usize,
     /// The earliest deadline in each segment.
     earliest: Earliest,
-    /// Bytes of what the segments point to, so that nobody has to look at each of them.
+    /// Running total of the segments' heap bytes, to avoid visiting each segment.
     segment_bytes: usize,
-    /// Bytes of the lists of segments, which every write asks for and hardly any changes.
+    /// Cached size of the segment lists. Every write reads it, and few change it.
     list_bytes: usize,
 }
 
-/// The slot where nothing is.
+/// The slot of a missing entry.
 const NOWHERE: usize = usize::MAX;
 
-/// Where an entry with this hash was when somebody looked; `NOWHERE` where there was none with any key.
+/// An entry's location at the time of a lookup. The slot is `NOWHERE` if no key had this hash.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Spot {
     hash: u64,
@@ -89,7 +89,7 @@ struct Segment {
 }
 
 impl Segment {
-    /// Bytes that the allocator takes for what it points to, the entries not counted.
+    /// Allocated bytes, excluding the entries.
     fn bytes(&self) -> usize {
         self.entries.bytes() + self.deadlines.bytes()
     }
@@ -127,7 +127,7 @@ impl Table {
         }
     }
 
-    /// What it has held; it is empty then.
+    /// Takes the contents, leaving the table empty.
     pub fn take_all(&mut self) -> Self {
         std::mem::replace(self, Self::new(self.hasher, self.directory.prefix_bits()))
     }
@@ -153,19 +153,19 @@ impl Table {
         self.spot_of(hash, key).map(|spot| self.at(spot))
     }
 
-    /// The first entry with this hash that `wanted` takes.
+    /// The first entry with this hash that satisfies `wanted`.
     pub fn find_by(&self, hash: u64, wanted: impl Fn(&Entry) -> bool) -> Option<&Entry> {
         let is_it = |entry: &Entry| wanted(entry) && self.hasher.hash(entry.key()) == hash;
         self.segments[self.segment_of(hash)].entries.find(hash, is_it)
     }
 
-    /// The entry of `key`, to be changed.
+    /// Mutable version of `find`.
     #[inline(always)]
     pub fn find_mut(&mut self, hash: u64, key: &[u8]) -> Option<&mut Entry> {
         self.spot_of(hash, key).map(|spot| self.at_mut(spot))
     }
 
-    /// Where the entry of `key` is, until one comes or goes.
+    /// The location of `key`, valid until the next insertion or removal.
     #[inline(always)]
     pub fn spot_of(&self, hash: u64, key: &[u8]) -> Option<Spot> {
         let last = self.last.get();
@@ -182,7 +182,7 @@ impl Table {
         self.search(hash, key)
     }
 
-    /// As `spot_of`, by the tags.
+    /// Like `spot_of`, but searches the tags without using the cached location.
     #[inline(never)]
     fn search(&self, hash: u64, key: &[u8]) -> Option<Spot> {
         let segment = self.segment_of(hash);
@@ -207,13 +207,13 @@ impl Table {
         self.segments[spot.segment].entries.get(spot.slot).expect("no entry has come or gone since")
     }
 
-    /// The entry at a spot, to be changed.
+    /// Mutable version of `at`.
     #[inline]
     pub fn at_mut(&mut self, spot: Spot) -> &mut Entry {
         self.segments[spot.segment].entries.get_mut(spot.slot).expect("no entry has come or gone since")
     }
 
-    /// The first entry with this hash that `wanted` takes, to be changed.
+    /// Mutable version of `find_by`.
     pub fn find_by_mut(&mut self, hash: u64, wanted: impl Fn(&Entry) -> bool) -> Option<&mut Entry> {
         let (segment, hasher) = (self.segment_of(hash), self.hasher);
         let is_it = |entry: &Entry| wanted(entry) && hasher.hash(entry.key()) == hash;
@@ -234,7 +234,7 @@ impl Table {
         self.retime(hash, None, deadline);
     }
 
-    /// Notes that an entry with this hash has another deadline than before.
+    /// Updates the expiry index after an entry's deadline changed.
     #[inline(always)]
     pub fn retime(&mut self, hash: u64, old: Option<UnixMillis>, new: Option<UnixMillis>) {
         if old != new {
@@ -256,7 +256,7 @@ impl Table {
         self.earliest.set(at, self.segments[at].deadlines.first());
     }
 
-    /// The earliest deadline, if it has come by `now`, with the hash of its key.
+    /// The earliest deadline and its key hash, if it is due at `now`.
     pub fn first_due(&self, now: UnixMillis) -> Option<(UnixMillis, u64)> {
         let (segment, due) = self.earliest.first().filter(|(_, due)| due.deadline() <= now)?;
         let hash_of = |entry: &Entry| self.hasher.hash(entry.key());
@@ -269,14 +269,14 @@ impl Table {
         entry.deadline().filter(|deadline| *deadline <= now).map(|deadline| (deadline, hash_of(entry)))
     }
 
-    /// Takes the first entry with this hash that `wanted` takes out of the table.
+    /// Removes the first entry with this hash that satisfies `wanted`.
     pub fn remove_by(&mut self, hash: u64, wanted: impl Fn(&Entry) -> bool) -> Option<Entry> {
         let (at, hasher) = (self.segment_of(hash), self.hasher);
         let is_it = |entry: &Entry| wanted(entry) && hasher.hash(entry.key()) == hash;
         let mut found = None;
         self.change(at, |segment| found = segment.entries.remove(hash, is_it));
         let entry = found?;
-        // Another has its slot now, which is in no cache: who looks for this key again is not to look at that one.
+        // Another entry now has this slot. Comparing its key on the next lookup would cost a cache miss.
         self.last.take();
         self.len -= 1;
         self.retime(hash, entry.deadline(), None);
@@ -286,8 +286,8 @@ impl Table {
         Some(entry)
     }
 
-    /// Visits at least `count` entries from `from` on in hash order, all of those that share a position together; more
-    /// only where positions are shared. Returns where to go on, none at the end.
+    /// Visits `count` entries in hash order, starting at `from`. Entries that share a position are visited
+    /// together, which can exceed `count`. Returns the next cursor, or `None` at the end.
     pub fn scan(&self, from: Position, count: usize, mut visit: impl FnMut(&Entry)) -> Option<Position> {
         let mut hash = from << POSITION_SHIFT;
         let mut seen = 0;
@@ -322,8 +322,8 @@ impl Table {
         }
     }
 
-    /// Moves a segment in memory if `is_sparse` says so, by its number from 0 on, and lets `relocate` do the same with each of its entries, whose
-    /// hashes are found by the hasher. How many bytes of the segment itself were moved; none: there is no such segment.
+    /// Moves segment number `at` if `is_sparse` selects it, and calls `relocate` with each entry and the
+    /// hasher. Returns the bytes moved, excluding entries, or `None` if `at` is out of range.
     pub fn relocate(
         &mut self,
         at: usize,
@@ -336,13 +336,13 @@ impl Table {
         Some(lists + segment.deadlines.relocate(is_sparse))
     }
 
-    /// An entry chosen by `random`; every entry has a fair chance within the segment that `random` leads to.
+    /// A random entry, uniformly distributed within the segment that `random` selects.
     pub fn sample(&self, random: u64) -> Option<&Entry> {
         if self.len == 0 {
             return None;
         }
         let mut place = (random as usize) % self.directory.places();
-        // An empty segment hands over to the next.
+        // Skip empty segments.
         while self.segments[self.directory.at(place)].entries.is_empty() {
             place = (place + 1) % self.directory.places();
         }
@@ -350,20 +350,20 @@ impl Table {
         Some(entries.nth((random >> 32) as usize % entries.len()))
     }
 
-    /// Bytes that the allocator takes for the table itself and its deadlines, entries not counted; constant time.
+    /// Bytes allocated for the table and its expiry index, excluding entries. O(1).
     pub fn overhead_bytes(&self) -> usize {
         debug_assert_eq!(self.list_bytes, self.measure_lists());
         self.segment_bytes + self.list_bytes + self.earliest.bytes()
     }
 
-    /// Bytes that the allocator takes for the directory and the lists of segments.
+    /// Bytes allocated for the directory and the segment lists.
     fn measure_lists(&self) -> usize {
         size_class(self.directory.heap_bytes())
             + size_class(self.segments.capacity() * size_of::<Segment>())
             + size_class(self.unused.capacity() * size_of::<u32>())
     }
 
-    /// Lets `change` work on a segment, and keeps the bytes in step.
+    /// Modifies a segment and updates `segment_bytes`.
     fn change(&mut self, at: usize, change: impl FnOnce(&mut Segment)) {
         let segment = &mut self.segments[at];
         let before = segment.bytes();
@@ -376,7 +376,7 @@ impl Table {
         self.directory.segment_of(hash)
     }
 
-    /// The hash at which the segment after that of `hash` begins; none after the last.
+    /// The first hash of the next segment, or `None` if `hash` is in the last.
     fn segment_end(&self, hash: u64) -> Option<u64> {
         let prefix_bits = self.directory.prefix_bits();
         let depth = self.segments[self.segment_of(hash)].depth + prefix_bits;
@@ -389,7 +389,6 @@ impl Table {
         same.then_some(next)
     }
 
-    /// Takes all out of a segment.
     fn take(&mut self, at: usize) -> Segment {
         let mut taken = Segment::default();
         self.change(at, |segment| std::mem::swap(segment, &mut taken));
@@ -400,7 +399,7 @@ impl Table {
         let at = self.segment_of(hash);
         let depth = self.segments[at].depth;
         let old = self.take(at);
-        // Segments fill evenly, and so many are split at about the same time.
+        // Segments fill evenly, so splits come in bursts.
         old.entries.iter().for_each(Entry::prefetch);
         let (hasher, bit) = (self.hasher, 63 - self.directory.prefix_bits() - depth);
         let half = || Slots::with_room(old.entries.len() / 2);
@@ -430,7 +429,7 @@ impl Table {
             unused
         } else {
             if self.segments.len() == self.segments.capacity() {
-                // The list is long where there are many keys, and is not to be half empty.
+                // Grow by an eighth: with many keys, doubling would waste a lot of memory.
                 self.segments.reserve_exact(self.segments.len() / 8 + 1);
             }
             self.segments.push(segment);
@@ -441,7 +440,7 @@ impl Table {
         at
     }
 
-    /// Joins the segment of `hash` with its twin where both are sparse, and lets the directory shrink after it.
+    /// Merges the segment of `hash` with its sibling if both are sparse, then shrinks the directory.
     fn join(&mut self, hash: u64) {
         let at = self.segment_of(hash);
         let depth = self.segments[at].depth;
@@ -470,7 +469,7 @@ impl Table {
         self.list_bytes = self.measure_lists();
     }
 
-    /// Leaves unused segments out, which are more than half of them.
+    /// Drops the unused segments. Called when more than half are unused.
     fn compact(&mut self) {
         let mut old = std::mem::take(&mut self.segments);
         let mut moved_to = vec![None; old.len()];

@@ -42,7 +42,7 @@ fn a_scan_over_all_shards_sees_every_key_once() {
 }
 
 #[test]
-fn a_sweep_takes_what_is_due_within_its_budget() {
+fn a_sweep_removes_expired_keys_within_its_budget() {
     let keyspace = Keyspace::new(1, Setup::plain(HashSeed(1)));
     for n in 0..100_u64 {
         with(&keyspace, format!("k{n}").as_bytes(), |shard, key| {
@@ -57,10 +57,10 @@ fn a_sweep_takes_what_is_due_within_its_budget() {
 }
 
 #[test]
-fn deadlines_are_met_in_order_through_splits_and_joins() {
+fn keys_expire_in_order_across_splits_and_merges() {
     let keyspace = Keyspace::new(1, Setup::plain(HashSeed(9)));
     let name = |n: u64| format!("k{n}").into_bytes();
-    // Many at once for each deadline, and not in the order of the deadlines.
+    // Many keys per deadline, inserted out of order.
     let deadline = |n: u64| 1 + n * 7919 % 1000;
     let keys = 0..20_000;
     for n in keys.clone() {
@@ -103,7 +103,7 @@ enum Step {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    // Integers, strings that lie in their entry, and longer ones.
+    // Integers, inline strings and longer strings.
     let bytes = || {
         prop_oneof![
             4 => prop::collection::vec(any::<u8>(), 0..60),

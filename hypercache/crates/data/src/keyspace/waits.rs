@@ -1,12 +1,11 @@
-//! Who waits for which keys, and which of these keys have changed since somebody looked.
+//! Tracks the clients blocked on keys, and which of those keys have changed.
 
 use std::collections::BTreeSet;
 
 use hashbrown::HashMap;
 
-/// The keys of a shard that somebody waits for, by hash. Whoever waits has a number that grows with the time it began, so
-/// that numbers in order are a queue. Two keys that share a hash are taken for each other: whoever waits looks again, and
-/// goes on waiting where it was another key.
+/// A shard's blocked clients, by key hash. Waiter IDs increase over time, so ID order is FIFO order. A hash
+/// collision causes a spurious wakeup: the waiter checks its key and continues to wait.
 #[derive(Debug, Default)]
 pub struct Waits {
     by_hash: HashMap<u64, BTreeSet<u64>>,
@@ -29,29 +28,29 @@ impl Waits {
         }
     }
 
-    /// Whether nobody waits for any key.
+    /// Whether no client is blocked.
     pub fn is_empty(&self) -> bool {
         self.by_hash.is_empty()
     }
 
-    /// Who waits for a key, the longest first.
+    /// A key's waiters, oldest first.
     pub fn queue(&self, hash: u64) -> impl Iterator<Item = u64> {
         self.by_hash.get(&hash).into_iter().flatten().copied()
     }
 
-    /// Who is next in line for a key after the one with this number.
+    /// The next waiter for a key after the ID `after`.
     pub fn next(&self, hash: u64, after: u64) -> Option<u64> {
         self.by_hash.get(&hash)?.range(after + 1..).next().copied()
     }
 
-    /// Notes that a key has changed. Costs next to nothing while nobody waits.
+    /// Records a change to a key. Nearly free if no client is blocked.
     pub fn note(&mut self, hash: u64) {
         if !self.by_hash.is_empty() && self.by_hash.contains_key(&hash) && !self.changed.contains(&hash) {
             self.changed.push(hash);
         }
     }
 
-    /// Notes that each key which somebody waits for and `affected` tells of has changed.
+    /// Records a change to every awaited key that `affected` selects.
     pub fn note_all(&mut self, affected: impl Fn(u64) -> bool) {
         let waited: Vec<u64> = self.by_hash.keys().copied().filter(|hash| affected(*hash)).collect();
         waited.into_iter().for_each(|hash| self.note(hash));
@@ -62,7 +61,7 @@ impl Waits {
         &self.changed
     }
 
-    /// Takes the keys that have changed, in the order in which they did first.
+    /// Takes the changed keys, in the order of their first change.
     pub fn take_changed(&mut self) -> Vec<u64> {
         std::mem::take(&mut self.changed)
     }

@@ -1,9 +1,8 @@
-//! Notices changes to keys that somebody watches.
+//! Detects changes to watched keys.
 
 use hashbrown::HashMap;
 
-/// The watched keys of a shard, by hash: two keys that share one are taken for each other, so that a watcher may be told of
-/// a change that was none, but never the other way round.
+/// A shard's watched keys, by hash. A collision can report a spurious change, but never hides a real one.
 #[derive(Debug, Default)]
 pub struct Watches {
     by_hash: HashMap<u64, Watched>,
@@ -16,14 +15,14 @@ struct Watched {
 }
 
 impl Watches {
-    /// Begins to watch; what `changes` tells now, to be compared later.
+    /// Starts watching a key. Returns the current value of `changes`, for later comparison.
     pub fn begin(&mut self, hash: u64) -> u64 {
         let watched = self.by_hash.entry(hash).or_default();
         watched.watchers += 1;
         watched.changes
     }
 
-    /// Ends what one `begin` began.
+    /// Undoes one call to `begin`.
     pub fn end(&mut self, hash: u64) {
         if let Some(watched) = self.by_hash.get_mut(&hash) {
             watched.watchers -= 1;
@@ -33,12 +32,12 @@ impl Watches {
         }
     }
 
-    /// Changes seen since somebody began to watch.
+    /// The number of changes since the key was first watched.
     pub fn changes(&self, hash: u64) -> u64 {
         self.by_hash.get(&hash).map_or(0, |watched| watched.changes)
     }
 
-    /// Notes a change. Costs next to nothing while nobody watches.
+    /// Records a change. Nearly free if no key is watched.
     pub fn note(&mut self, hash: u64) {
         if !self.by_hash.is_empty()
             && let Some(watched) = self.by_hash.get_mut(&hash)
@@ -47,7 +46,7 @@ impl Watches {
         }
     }
 
-    /// Notes a change of each watched key that `affected` tells of.
+    /// Records a change to every watched key that `affected` selects.
     pub fn note_all(&mut self, affected: impl Fn(u64) -> bool) {
         for (hash, watched) in &mut self.by_hash {
             watched.changes += u64::from(affected(*hash));

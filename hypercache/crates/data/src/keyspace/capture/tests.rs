@@ -24,7 +24,7 @@ use crate::value::string::Str;
 const SEED: HashSeed = HashSeed(7);
 const ID: u64 = 99;
 
-/// A value, and its deadline or its session's time to live.
+/// A value, and its deadline or its session's TTL.
 type Held = (Value, Option<u64>);
 
 #[derive(Debug, Default)]
@@ -57,8 +57,8 @@ impl Keeper for Collector {
     }
 }
 
-/// Two keys with the same hash. Of a key of 16 bytes XXH3 adds up both halves and their product, each after an exclusive or
-/// with a part of its secret: where one half becomes zero by that, they can change places.
+/// Two keys with the same hash. For a 16-byte key, XXH3 XORs each half with part of its secret, then sums the
+/// halves and their product. If one half becomes zero, the halves can be swapped.
 fn twins(number: u64) -> [Vec<u8>; 2] {
     let secret = |words: [u64; 2]| words[0] ^ words[1];
     let low = secret([0x1f67_b3b7_a4a4_4072, 0x78e5_c0cc_4ee6_79cb]).wrapping_add(SEED.0);
@@ -140,7 +140,7 @@ fn change() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// Two stores that have one shard each, and what was taken out of them.
+/// Two stores with one shard each, and the shards flushed from them.
 struct Stores {
     by_session: bool,
     shards: [Shard; 2],
@@ -198,7 +198,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn what_is_handed_over_is_what_was_there(
+    fn a_capture_matches_the_state_at_its_start(
         by_session in any::<bool>(),
         keys in 0usize..600,
         changes in prop::collection::vec((change(), 0usize..700), 0..300),
@@ -240,7 +240,7 @@ fn filled(keys: usize) -> (Shard, Arc<Kept>) {
 }
 
 #[test]
-fn only_what_is_changed_is_handed_over_before_the_walker_comes() {
+fn only_changed_entries_are_captured_ahead_of_the_walk() {
     let (mut shard, kept) = filled(2000);
     for number in 0..2000 {
         shard.read(hashed(&name(number)), 5);
@@ -273,7 +273,7 @@ fn a_lock_is_not_held_for_many_large_entries() {
 }
 
 #[test]
-fn what_is_given_up_costs_nothing_any_more_and_makes_room_for_another() {
+fn a_cancelled_capture_is_released_and_can_be_replaced() {
     let (mut shard, kept) = filled(100);
     let other = Arc::new(Kept::default());
     assert!(!shard.begin_capture(1, Box::new(Collector(Arc::clone(&other)))), "one at a time");

@@ -1,4 +1,4 @@
-//! What a key is given to hold.
+//! The value passed to a write.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::value::string::StrRef;
 use crate::value::string::long;
 use crate::value::string::long::Long;
 
-/// A value on its way into an entry. A string may be lent, since a short one is copied into the entry anyway.
+/// A value to store in an entry. Strings can be borrowed, because short ones are copied inline anyway.
 #[derive(Debug)]
 pub enum Given<'a> {
     /// A string.
@@ -20,7 +20,7 @@ pub enum Given<'a> {
 }
 
 impl Given<'_> {
-    /// The same, but kept where it has arrived if it is a long string that takes up most of this buffer.
+    /// Shares `buffer` instead of copying, if the value is a long string that fills most of it.
     #[must_use]
     pub fn or_part_of(self, buffer: &Arc<Vec<u8>>) -> Self {
         match self {
@@ -32,7 +32,7 @@ impl Given<'_> {
         }
     }
 
-    /// Hands it over as entries keep it.
+    /// Calls `take` with the value in its stored representation.
     pub(super) fn with_content<R>(self, take: impl FnOnce(Content<'_>) -> R) -> R {
         match self {
             Self::Str(string) if is_short(string) => take(Content::Short(string)),

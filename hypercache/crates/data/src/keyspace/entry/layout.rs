@@ -1,9 +1,9 @@
-//! A key and all that is kept for it in one piece of memory, behind a pointer of one word.
+//! The memory layout of an entry: one allocation behind a thin pointer.
 //!
-//! In this order: the header; the deadline, where there is one; the slot, unless the value is a short string; the key; the
-//! bytes of the short string. The slot has an integer, a box, or the head of a collection that is mostly small, which has
-//! two words. The header tells which of them are there, and so how large the piece is: always a whole size class of the
-//! allocator.
+//! The allocation holds, in order, the header, the deadline (if any), the slot (unless the value is a short
+//! string), the key, and the bytes of a short string. The slot holds an integer, a box, or the two-word head
+//! of a collection type that is usually small. The header records which parts are present. That determines
+//! the allocation size, which is always a whole allocator size class.
 
 #![expect(
     unsafe_code,
@@ -32,10 +32,11 @@ use crate::value::string::StrRef;
 use crate::value::view::ValueRef;
 use crate::value::zset::ZSet;
 
-/// Longest string that lies in the piece itself. A longer one would often take a size class more than it does alone.
+/// Maximum length of an inline string. A longer one would often need a larger size class inline than it does
+/// on its own.
 pub(super) const TEXT_BYTES_MAX: usize = 448;
 
-/// Of the header, the deadline and the slot.
+/// Alignment of the header, the deadline and the slot.
 const ALIGN: usize = 8;
 /// Bytes of a deadline or a slot; a wide slot has twice as many.
 const WORD: usize = 8;
@@ -43,11 +44,11 @@ const WORD: usize = 8;
 /// When and how often an entry was used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Access {
-    /// When it was last read or written, in sixteenths of seconds since the Unix epoch of which only 32 bits are kept.
+    /// Time of the last read or write, in sixteenths of a second since the Unix epoch, truncated to 32 bits.
     pub touched: u32,
-    /// When it was made or last written whole, likewise.
+    /// Time of creation or of the last overwrite, in the same unit.
     pub written: u32,
-    /// Reads since then, 65,535 for more.
+    /// Reads since `written`. Saturates at 65,535.
     pub hits: u16,
 }
 
@@ -60,8 +61,8 @@ struct Header {
     shape: Shape,
 }
 
-/// What follows the header: in the lowest bit whether there is a deadline, in the next whether there is a slot, in the third
-/// whether that is wide, four bits for the kind of value, nine for the length of a short string.
+/// Describes what follows the header. Bit 0: has a deadline. Bit 1: has a slot. Bit 2: the slot is wide. The
+/// next four bits are the value kind, and the last nine are the length of an inline string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(transparent)]
 struct Shape(u16);
@@ -73,7 +74,8 @@ const KIND_SHIFT: u32 = 3;
 const KIND_MASK: u16 = 0xf;
 const LEN_SHIFT: u32 = 7;
 
-/// Kinds of values. All but the first two have a slot: with an integer, with a box, and from the hash on a wide one.
+/// Value kinds. All but the first two have a slot, which holds an integer or a box, or is wide from `HASH`
+/// on.
 const TEXT: u16 = 0;
 const GROWN: u16 = 1;
 const INTEGER: u16 = 2;
@@ -87,7 +89,7 @@ const HASH: u16 = 9;
 const LIST: u16 = 10;
 const SET: u16 = 11;
 const ZSET: u16 = 12;
-/// Nothing, where one of the last four was taken out; reads as the integer 0.
+/// An empty wide slot, left after its collection was taken. Reads as the integer 0.
 const VACANT: u16 = 13;
 
 impl Shape {
@@ -125,7 +127,8 @@ impl Shape {
         size_of::<Header>() + WORD * (self.0 & (DEADLINE | SLOT | WIDE)).count_ones() as usize
     }
 
-    /// How the whole piece is asked for. The same for all shapes of one size class, which can take each other's place.
+    /// The allocation's layout. Shapes in one size class have the same layout, so they can reuse an
+    /// allocation.
     #[inline]
     fn layout(self, key_len: usize) -> Layout {
         let bytes = size_class(self.key_at() + key_len + self.text_len());
@@ -133,12 +136,12 @@ impl Shape {
     }
 }
 
-/// What is to be put into an entry.
+/// A value to store in an entry.
 #[derive(Debug)]
 pub(super) enum Content<'a> {
     /// A string of at most `TEXT_BYTES_MAX` bytes, or an integer.
     Short(StrRef<'a>),
-    /// Any other value, which has memory of its own.
+    /// Any other value. It is allocated separately.
     Own(Value),
 }
 
@@ -164,14 +167,15 @@ impl Content<'_> {
     }
 }
 
-/// The piece of memory, owned.
+/// An entry's owned allocation.
 ///
-/// Invariants: the pointer comes from `alloc` with the layout that shape and key length tell; header, key and text are
-/// written, and so are the deadline and the slot where the shape has them, the slot as the shape's kind says.
+/// Invariants: the pointer comes from `alloc`, with the layout given by the shape and key length. The header,
+/// key and text are initialized. So are the deadline and the slot if the shape has them, and the slot's type
+/// matches the shape's kind.
 pub(super) struct Piece(NonNull<Header>);
 
-// SAFETY: a piece owns what it points to, alone, and gives it out only by the rules of its own borrow: it is to threads
-// what the values within are, and `Value` is both (checked below).
+// SAFETY: a piece owns its allocation exclusively and exposes it only through borrows of itself. It is
+// therefore as thread-safe as its contents, and `Value` is `Send` and `Sync` (checked below).
 unsafe impl Send for Piece {}
 // SAFETY: as above; nothing is changed through a shared reference.
 unsafe impl Sync for Piece {}
@@ -197,8 +201,8 @@ impl Piece {
         let Some(start) = NonNull::new(unsafe { alloc(layout) }) else { handle_alloc_error(layout) };
         let Access { touched, written, hits } = access;
         let mut piece = Self(start.cast());
-        // SAFETY: the memory is ours, aligned for a header and, by the layout, large enough for it and for the key where
-        // the shape has it; the key lies elsewhere.
+        // SAFETY: the allocation is ours and aligned for a header. The layout has space for the header and
+        // for the key at the shape's offset. `key` does not overlap the allocation.
         unsafe {
             piece.0.write(Header { touched, written, key_len, hits, shape });
             start.add(shape.key_at()).copy_from_nonoverlapping(NonNull::from(key).cast(), key.len());
@@ -208,12 +212,12 @@ impl Piece {
         piece
     }
 
-    /// Has the processor bring the front of the piece into its cache, with the key if that is short, and does not wait for it.
+    /// Prefetches the start of the allocation, which includes a short key.
     pub(super) fn prefetch(&self) {
         prefetch::<2>(self.0.as_ptr());
     }
 
-    /// As `prefetch`, for memory that the value has of its own; where that is stands in the piece, and that is waited for.
+    /// Prefetches a separately allocated value. This has to load the value's address from the piece.
     pub(super) fn prefetch_own(&self) {
         if self.is_whole() {
             return;
@@ -232,7 +236,7 @@ impl Piece {
 
     #[inline]
     pub(super) fn set_access(&mut self, access: Access) {
-        // SAFETY: the header is written, and ours alone for as long as `self` is borrowed.
+        // SAFETY: the header is initialized, and `&mut self` gives exclusive access.
         let header = unsafe { self.0.as_mut() };
         (header.touched, header.written, header.hits) = (access.touched, access.written, access.hits);
     }
@@ -246,7 +250,8 @@ impl Piece {
 
     #[inline]
     pub(super) fn deadline(&self) -> Option<u64> {
-        // SAFETY: where the shape has a deadline, it follows the header and was written; all words are aligned.
+        // SAFETY: where the shape has a deadline, it follows the header and was written; all words are
+        // aligned.
         self.shape().has_deadline().then(|| unsafe { self.at(size_of::<Header>()).cast::<u64>().read() })
     }
 
@@ -256,13 +261,13 @@ impl Piece {
     /// The shape's kind must be one that keeps a `T` in the slot.
     unsafe fn slot<T>(&self) -> &T {
         debug_assert!(size_of::<T>() == self.shape().key_at() - self.shape().slot_at());
-        // SAFETY: by the caller's word a `T` was written there; all words are aligned.
+        // SAFETY: the caller guarantees that a `T` was written there; all words are aligned.
         unsafe { self.at(self.shape().slot_at()).cast::<T>().as_ref() }
     }
 
     #[inline]
     pub(super) fn value(&self) -> ValueRef<'_> {
-        // SAFETY: each kind has in its slot what `write_content` puts there for it.
+        // SAFETY: the slot holds the type that `write_content` writes for this kind.
         unsafe {
             match self.shape().kind() {
                 TEXT => ValueRef::Str(StrRef::Fixed(self.text())),
@@ -284,7 +289,7 @@ impl Piece {
         }
     }
 
-    /// Whether all of the value lies in the piece itself: a short string, or an integer.
+    /// Whether the value is inline: a short string or an integer.
     #[inline]
     pub(super) fn is_whole(&self) -> bool {
         self.shape().kind() <= INTEGER
@@ -297,19 +302,19 @@ impl Piece {
         (self.shape().kind() == HASH).then(|| unsafe { self.slot() })
     }
 
-    /// The value's own box with a string in it, if it has one.
+    /// The value, if it is a boxed string.
     pub(super) fn boxed_string(&self) -> Option<&Str> {
         // SAFETY: a string that is not in the piece itself is in a box in the slot.
         (self.shape().kind() == STRING).then(|| unsafe { &**self.slot::<Box<Str>>() })
     }
 
-    /// Takes the value out if it has memory of its own; what stays behind reads as the integer 0. None for what lies in the
-    /// piece as a whole.
+    /// Takes a separately allocated value; the piece then reads as the integer 0. Returns `None` for an
+    /// inline value.
     pub(super) fn take_own(&mut self) -> Option<Value> {
         let shape = self.shape();
-        // SAFETY: each kind has in its slot what `write_content` puts there for it, and gives it up here: whatever the
-        // kind was, the shape then says that the slot is an integer, and one is written, or that nothing is in it. The slot
-        // is as wide as before.
+        // SAFETY: the slot holds the type that `write_content` writes for this kind. After the value is moved
+        // out, an integer is written and the shape becomes `INTEGER` or `VACANT`, so the piece no longer owns
+        // the value. The slot keeps its width.
         unsafe {
             let slot = self.at(shape.slot_at());
             let value = match shape.kind() {
@@ -332,7 +337,7 @@ impl Piece {
         }
     }
 
-    /// Puts another value in, which must not lie in this piece, and gives another deadline; drops the old value.
+    /// Replaces the value and the deadline, dropping the old value. `content` must not point into this piece.
     pub(super) fn put(&mut self, deadline: Option<u64>, content: Content<'_>) {
         if !self.is_whole() && self.shape().kind() != VACANT {
             drop(self.take_own());
@@ -347,7 +352,6 @@ impl Piece {
         self.write_content(content);
     }
 
-    /// Gives another deadline.
     pub(super) fn set_deadline(&mut self, deadline: Option<u64>) {
         let old = self.shape();
         if old.has_deadline() == deadline.is_some() {
@@ -364,26 +368,26 @@ impl Piece {
         }
     }
 
-    /// Where it lies.
     pub(super) fn address(&self) -> *const u8 {
         self.0.as_ptr().cast()
     }
 
-    /// Moves it to other memory, which is the allocator's choice.
+    /// Moves the piece to a new allocation.
     pub(super) fn relocate(&mut self) {
         let layout = self.layout();
         // SAFETY: the layout is at least as large as a header.
         let Some(start) = NonNull::new(unsafe { alloc(layout) }) else { handle_alloc_error(layout) };
         let old = std::mem::replace(&mut self.0, start.cast());
-        // SAFETY: both pieces have this layout and are ours. What was in the old one is in the new one alone from here on: a box is moved by moving
-        // its pointer. So nothing in the old one is left to be dropped, and all of its memory came from `alloc`.
+        // SAFETY: both allocations have this layout and are ours. The copy transfers ownership of the
+        // contents, since moving a box only moves its pointer. Nothing remains to drop in the old allocation,
+        // which came from `alloc`.
         unsafe {
             start.copy_from_nonoverlapping(old.cast(), layout.size());
             dealloc(old.as_ptr().cast(), layout);
         }
     }
 
-    /// Bytes that the allocator takes for the piece; for what the value has of its own not counted.
+    /// Bytes allocated for the piece, excluding a separately allocated value.
     #[inline]
     pub(super) fn bytes(&self) -> usize {
         self.layout().size()
@@ -396,8 +400,8 @@ impl Piece {
         }
     }
 
-    /// Makes the piece one of the shape `new`, whose deadline, slot and text are yet to be written, if it is of its size
-    /// class. The slot holds nothing to be dropped.
+    /// Changes the shape in place, if `new` is in the same size class. The slot must hold nothing that needs
+    /// dropping. The caller then writes the deadline, slot and text.
     fn reshape(&mut self, old: Shape, new: Shape) -> bool {
         let key_len = self.header().key_len as usize;
         let is_as_long = old.key_at() + old.text_len() == new.key_at() + new.text_len();
@@ -408,7 +412,7 @@ impl Piece {
             // SAFETY: the piece has room for the key at both places, and `copy_to` lets them overlap.
             unsafe { self.at(old.key_at()).copy_to(self.at(new.key_at()), key_len) };
         }
-        // SAFETY: the header is written, and ours alone for as long as `self` is borrowed.
+        // SAFETY: the header is initialized, and `&mut self` gives exclusive access.
         unsafe { self.0.as_mut().shape = new };
         true
     }
@@ -416,12 +420,14 @@ impl Piece {
     fn write_deadline(&mut self, deadline: Option<u64>) {
         debug_assert_eq!(self.shape().has_deadline(), deadline.is_some());
         if let Some(deadline) = deadline {
-            // SAFETY: the shape has a deadline, so that there is room for one after the header; all words are aligned.
+            // SAFETY: the shape has a deadline, so that there is room for one after the header; all words are
+            // aligned.
             unsafe { self.at(size_of::<Header>()).cast::<u64>().write(deadline) };
         }
     }
 
-    /// Writes slot or text, of the kind and length that the shape tells already; drops nothing.
+    /// Writes the slot or the text, dropping nothing. The shape must already have the content's kind and
+    /// length.
     #[inline(always)]
     fn write_content(&mut self, content: Content<'_>) {
         let (kind, text) = content.kind_and_text();
@@ -462,7 +468,7 @@ impl Piece {
 
     #[inline]
     fn header(&self) -> &Header {
-        // SAFETY: the header is written, and nobody changes it for as long as `self` is borrowed.
+        // SAFETY: the header is initialized and cannot change while `self` is borrowed.
         unsafe { self.0.as_ref() }
     }
 
@@ -482,7 +488,7 @@ impl Piece {
     /// The offset must be within the piece or at its end.
     unsafe fn at(&self, offset: usize) -> NonNull<u8> {
         debug_assert!(offset <= self.layout().size());
-        // SAFETY: by the caller's word.
+        // SAFETY: the caller guarantees that the offset is in bounds.
         unsafe { self.0.cast::<u8>().add(offset) }
     }
 }

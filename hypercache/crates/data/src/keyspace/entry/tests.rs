@@ -13,7 +13,7 @@ fn entry(value: &[u8], deadline: Option<UnixMillis>) -> Entry {
 }
 
 #[test]
-fn a_short_string_is_one_piece_of_memory_and_a_long_one_three() {
+fn a_short_string_uses_one_allocation_and_a_long_one_three() {
     assert_eq!(entry(&text(64), None).footprint(), 96);
     assert_eq!(entry(&text(64), Some(9)).footprint(), 112);
     assert_eq!(entry(&text(64), Some(0)).footprint(), 96, "0 is no deadline");
@@ -42,7 +42,7 @@ fn a_change_in_place_moves_a_string_in_and_out() {
 }
 
 #[test]
-fn a_value_goes_back_where_its_change_panics() {
+fn a_value_is_put_back_if_its_change_panics() {
     for value in [text(3), text(1000)] {
         let mut entry = entry(&value, None);
         let change = || entry.change(|_| panic!("on purpose"));
@@ -53,13 +53,13 @@ fn a_value_goes_back_where_its_change_panics() {
 }
 
 #[test]
-fn what_is_left_to_drop_has_memory_of_its_own() {
+fn take_own_returns_only_separately_allocated_values() {
     assert_eq!(entry(&text(64), None).take_own(), None);
     assert_eq!(entry(&text(1000), None).take_own(), Some(Str::new(&text(1000)).into()));
 }
 
 #[test]
-fn writing_whole_begins_to_count_anew() {
+fn overwriting_resets_access_metadata() {
     let mut entry = entry(&text(64), None);
     entry.hit(7000);
     entry.hit(8000);

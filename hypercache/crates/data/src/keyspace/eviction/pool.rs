@@ -1,31 +1,31 @@
-//! The best candidates of all samples taken so far, so that the next one begins where the last ended.
+//! The eviction pool, which carries the best candidates from one sample to the next.
 
 use smallvec::SmallVec;
 
 use crate::keyspace::eviction::Rank;
 
-/// Candidates kept: with samples of five that is close to a perfect order, as Redis has found with a pool of this size.
+/// Pool size. Redis found that this size approximates the exact order well with samples of five.
 const CANDIDATES_MAX: usize = 16;
 
-/// An entry that may go.
+/// An eviction candidate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Candidate {
-    /// How much it deserved to go when it was seen.
+    /// Its rank when it was sampled.
     pub rank: Rank,
-    /// The shard that it lies in.
+    /// Its shard.
     pub shard: usize,
     /// The hash of its key.
     pub hash: u64,
 }
 
-/// The candidates, the best last. What they tell may no longer hold when they are used.
+/// Eviction candidates, best last. They may be stale by the time they are used.
 #[derive(Debug, Default)]
 pub struct Pool {
     ascending: SmallVec<[Candidate; CANDIDATES_MAX]>,
 }
 
 impl Pool {
-    /// Takes a candidate in, unless all that are there are better.
+    /// Adds a candidate, unless the pool is full of candidates that rank at least as high.
     pub fn offer(&mut self, candidate: Candidate) {
         let same = |known: &Candidate| (known.shard, known.hash) == (candidate.shard, candidate.hash);
         if let Some(known) = self.ascending.iter().position(same) {
@@ -41,17 +41,17 @@ impl Pool {
         self.ascending.insert(at, candidate);
     }
 
-    /// Takes the best out.
+    /// Removes and returns the best candidate.
     pub fn take_best(&mut self) -> Option<Candidate> {
         self.ascending.pop()
     }
 
-    /// The rank of the best.
+    /// The rank of the best candidate.
     pub fn best_rank(&self) -> Option<Rank> {
         self.ascending.last().map(|best| best.rank)
     }
 
-    /// Forgets all: they were ranked by another policy.
+    /// Discards all candidates, after a policy change.
     pub fn clear(&mut self) {
         self.ascending.clear();
     }
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_is_there_once_with_its_latest_rank() {
+    fn offering_an_entry_again_updates_its_rank() {
         let mut pool = Pool::default();
         for rank in [7, 3] {
             pool.offer(Candidate { rank, shard: 1, hash: 9 });

@@ -1,21 +1,22 @@
-//! How often keys were asked for lately, those that are not there among them.
+//! Estimates the recent access frequency of keys, including missing keys.
 //!
-//! A count-min sketch of 4-bit counters (Cormode and Muthukrishnan 2005) that raises only the lowest counters of a key
-//! and halves all of them after a period, as TinyLFU does (Einziger, Friedman and Manes, "TinyLFU: a highly efficient
-//! cache admission policy", ACM TOS 2017). The four counters of a key lie in one block of one cache line (Putze, Sanders
-//! and Singler 2007). Halving goes on over a few accesses after the end of a period, so that none of them takes long.
+//! This is a count-min sketch with 4-bit counters (Cormode and Muthukrishnan 2005). It increments only a
+//! key's lowest counters and periodically halves all counters, as TinyLFU does (Einziger, Friedman and Manes,
+//! "TinyLFU: a highly efficient cache admission policy", ACM TOS 2017). A key's four counters share one block
+//! the size of a cache line (Putze, Sanders and Singler 2007). Halving is spread over several accesses to
+//! bound their latency.
 
-/// Words of a block: a cache line.
+/// Words per block: one cache line.
 const BLOCK_WORDS: usize = 8;
-/// Rows of a block, of two words and so 32 counters each.
+/// Rows per block. Each has two words, or 32 counters.
 const ROWS: usize = 4;
-/// Blocks of the smallest sketch, as a power of two.
+/// Log2 of the minimum block count.
 const BLOCK_BITS_MIN: u32 = 2;
-/// Blocks of the largest, as a power of two: 64 MiB for a shard of 16 million keys.
+/// Log2 of the maximum block count: 64 MiB for a shard of 16 million keys.
 const BLOCK_BITS_MAX: u32 = 20;
-/// Keys for each word: eight counters for a key.
+/// Gives eight counters per key.
 const KEYS_PER_WORD: usize = 2;
-/// Counted accesses for each word until counters are halved: ten for a key.
+/// Accesses per word before the counters are halved: ten per key.
 const PERIOD_PER_WORD: usize = 10 * KEYS_PER_WORD;
 /// Blocks halved with each access while a halving is under way.
 const BLOCKS_PER_ACCESS: usize = 4;
@@ -46,7 +47,7 @@ impl Default for Popularity {
     }
 }
 
-/// Where the counters of a key lie.
+/// The location of a key's counters.
 struct Place {
     block: usize,
     /// Five bits for each row.
@@ -64,7 +65,7 @@ impl Popularity {
     /// Bytes of the smallest sketch.
     pub const LEAST_BYTES: usize = (1 << BLOCK_BITS_MIN) * size_of::<Block>();
 
-    /// Notes an access.
+    /// Records an access.
     pub fn note(&mut self, hash: u64) {
         if self.halving.is_some() {
             self.halve_some();
@@ -88,13 +89,14 @@ impl Popularity {
         }
     }
 
-    /// How often a key was asked for, up to `COUNT_MAX`: never too low by what is remembered, sometimes too high.
+    /// Estimates a key's decayed access count, up to `COUNT_MAX`. It may overestimate but never
+    /// underestimates.
     pub fn estimate(&self, hash: u64) -> u8 {
         let place = self.place(hash);
         lowest(&self.blocks[place.block], &place) as u8
     }
 
-    /// Sets how often a key was asked for, as far as that is more than is known.
+    /// Raises a key's estimate to at least `count`.
     pub fn raise(&mut self, hash: u64, count: u8) {
         let place = self.place(hash);
         let block = &mut self.blocks[place.block];
@@ -109,20 +111,20 @@ impl Popularity {
     /// Grows with the shard.
     pub fn fit(&mut self, keys: usize) {
         while self.blocks.len() * BLOCK_WORDS * KEYS_PER_WORD < keys && self.block_bits < BLOCK_BITS_MAX {
-            // What one block has counted holds for both that take its place.
+            // Both new blocks inherit the old block's counts.
             self.blocks = self.blocks.iter().flat_map(|block| [*block, *block]).collect();
             self.block_bits += 1;
             self.halving = self.halving.map(|block| 2 * block);
         }
     }
 
-    /// Bytes that it takes.
+    /// Heap usage in bytes.
     pub fn heap_bytes(&self) -> usize {
         self.blocks.capacity() * size_of::<Block>()
     }
 
     fn place(&self, hash: u64) -> Place {
-        // All keys of a shard agree in their leading bits; this spreads what tells them apart.
+        // The hashes in a shard share their leading bits, so mix in the others.
         let mixed = (hash ^ hash >> 29).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         Place { block: (mixed >> (64 - self.block_bits)) as usize, counters: mixed ^ mixed >> 21 }
     }
@@ -171,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_counted_fades_and_growing_forgets_nothing() {
+    fn counts_decay_and_survive_growth() {
         let mut sketch = Popularity::default();
         (0..12).for_each(|_| sketch.note(hash(1)));
         assert_eq!(sketch.estimate(hash(1)), 12);
@@ -179,11 +181,11 @@ mod tests {
         assert_eq!((sketch.estimate(hash(1)), sketch.blocks.len()), (12, 32));
         let period = (sketch.blocks.len() * BLOCK_WORDS * PERIOD_PER_WORD) as u64;
         (1000..1000 + 2 * period).for_each(|other| sketch.note(hash(other)));
-        assert!(sketch.estimate(hash(1)) <= 6, "halved at least once, if not overlaid");
+        assert!(sketch.estimate(hash(1)) <= 6, "halved at least once, barring collisions");
     }
 
     #[test]
-    fn a_count_can_be_told() {
+    fn raise_saturates_and_never_lowers_a_count() {
         let mut sketch = Popularity::default();
         sketch.raise(hash(5), 200);
         assert_eq!(sketch.estimate(hash(5)), COUNT_MAX);

@@ -1,21 +1,21 @@
-//! The earliest of the deadlines of many segments.
+//! Finds the earliest deadline across segments.
 
 use crate::keyspace::expiry::Due;
 use crate::value::size_class::size_class;
 
-/// A tournament (Knuth, "The Art of Computer Programming", volume 3, section 5.2.3): a tree in an array in which each node
-/// is the earlier one of the two below it, and the leaves are the segments. The earliest of all is found from the root
-/// down, and a change goes up only as far as it matters.
+/// A tournament tree in an array (Knuth, "The Art of Computer Programming", volume 3, section 5.2.3). The
+/// leaves are the segments, and each node holds the earlier deadline of its two children. A lookup descends
+/// from the root; an update ascends until a node is unchanged.
 #[derive(Debug, Default)]
 pub struct Earliest {
-    /// The root is at 1, the leaves are the second half; none where there is no deadline yet.
+    /// The root is at index 1 and the leaves are the second half. Empty until the first deadline is set.
     nodes: Vec<Due>,
-    /// Bytes that the allocator takes for them.
+    /// Bytes allocated for `nodes`.
     bytes: usize,
 }
 
 impl Earliest {
-    /// Notes the earliest deadline of a segment.
+    /// Sets the earliest deadline of a segment.
     pub fn set(&mut self, segment: usize, due: Option<Due>) {
         if segment >= self.nodes.len() / 2 {
             if due.is_none() {
@@ -45,12 +45,12 @@ impl Earliest {
         Some((at - leaves, first))
     }
 
-    /// Bytes that the allocator takes for it.
+    /// Allocated bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Room for so many segments at least. Takes all anew, which becomes rarer as they become more.
+    /// Rebuilds the tree for at least `segments` leaves. Doubling amortizes the cost.
     fn grow(&mut self, segments: usize) {
         let (old, leaves) = (self.nodes.len() / 2, segments.next_power_of_two());
         let mut nodes = vec![Due::NEVER; 2 * leaves];

@@ -1,26 +1,26 @@
-//! When parts of keys expire.
+//! The index of hash field expiration times.
 
 use std::collections::BTreeSet;
 
 use crate::keyspace::entry::UnixMillis;
 
-/// Bytes of one element in the ordered set, its share of the nodes counted: they are two thirds full on average.
+/// Bytes per element of the B-tree, including node overhead. Nodes are two thirds full on average.
 const ORDERED_BYTES: usize = 24;
 
-/// Of each hash with fields that expire, the earliest deadline of one, with the hash of its key, in order. Such hashes are
-/// few, and so each may take some bytes more than a key with a deadline.
+/// The earliest field deadline and the key hash of each hash with expiring fields, sorted. Such hashes are
+/// rare, so they can afford more bytes each than keys with a TTL.
 #[derive(Debug, Default)]
 pub struct FieldDeadlines {
     ordered: BTreeSet<(UnixMillis, u64)>,
 }
 
 impl FieldDeadlines {
-    /// How many there are, two that agree in hash and deadline counted once.
+    /// The number of distinct pairs of deadline and key hash.
     pub fn count(&self) -> usize {
         self.ordered.len()
     }
 
-    /// Notes that the earliest deadline of a hash is another one than before.
+    /// Updates the earliest field deadline of a hash.
     pub fn retime(&mut self, hash: u64, old: Option<UnixMillis>, new: Option<UnixMillis>) {
         if old == new {
             return;
@@ -33,22 +33,22 @@ impl FieldDeadlines {
         }
     }
 
-    /// Notes a deadline.
+    /// Inserts a deadline.
     pub fn insert(&mut self, deadline: UnixMillis, hash: u64) {
         self.ordered.insert((deadline, hash));
     }
 
-    /// Forgets a deadline.
+    /// Removes a deadline.
     pub fn remove(&mut self, deadline: UnixMillis, hash: u64) {
         self.ordered.remove(&(deadline, hash));
     }
 
-    /// The earliest deadline with its hash, if it has come by `now`.
+    /// The earliest deadline and its key hash, if it is due at `now`.
     pub fn first_due(&self, now: UnixMillis) -> Option<(UnixMillis, u64)> {
         self.ordered.first().copied().filter(|(deadline, _)| *deadline <= now)
     }
 
-    /// Bytes on the heap, about.
+    /// Approximate heap usage in bytes.
     pub fn bytes(&self) -> usize {
         self.ordered.len() * ORDERED_BYTES
     }

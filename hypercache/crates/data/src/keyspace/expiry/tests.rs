@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn a_deadline_goes_before_the_mark_of_its_hash() {
+fn orders_by_deadline_before_hash() {
     let (early, late) = (Due::new(5, u64::MAX), Due::new(6, 0));
     assert!(early < late);
     assert_eq!((early.deadline(), early.hash() as u16, early.is(5)), (5, u16::MAX, true));
@@ -30,7 +30,7 @@ fn a_deadline_takes_little_more_than_eight_bytes() {
 proptest! {
     /// Against a multiset.
     #[test]
-    fn deadlines_are_in_order_and_twins_are_both_kept(
+    fn deadlines_stay_sorted_and_keep_duplicates(
         steps in prop::collection::vec((any::<bool>(), 0u64..20, 0u64..4), 1..200),
     ) {
         let (mut timed, mut model) = (Timed::default(), BTreeMap::<Due, usize>::new());
@@ -52,9 +52,9 @@ proptest! {
         }
     }
 
-    /// Against a search through all.
+    /// Compares with a linear search.
     #[test]
-    fn a_tournament_tells_the_earliest(
+    fn the_tournament_tree_finds_the_earliest_deadline(
         steps in prop::collection::vec((0usize..40, prop::option::of(0u64..30)), 1..200),
     ) {
         let (mut earliest, mut model) = (Earliest::default(), BTreeMap::new());

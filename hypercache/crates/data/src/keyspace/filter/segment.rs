@@ -7,34 +7,34 @@ const BUCKET_BITS: u32 = 7;
 const BUCKETS: usize = 1 << BUCKET_BITS;
 /// Slots of a segment.
 pub const SLOTS: usize = BUCKETS * BUCKET_SLOTS;
-/// Low bits of a key's hash that its fingerprint comes from; those of its bucket lie above them. Together 27 bits, which
-/// neither choose the shard nor the segment.
+/// Low hash bits used for the fingerprint. The bucket index uses the next bits. None of these 27 bits selects
+/// the shard or the segment.
 const PRINT_BITS: u32 = 20;
-/// Fingerprints that move to make room for one.
+/// Maximum number of fingerprints displaced by one insertion.
 const KICKS_MAX: u32 = 100;
 
-/// What a segment can say of the keys whose hashes lead to it.
+/// Whether a segment can answer lookups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// It has them all.
+    /// It contains every key in its range.
     Built,
-    /// It has none of them yet.
+    /// It has not been filled yet.
     Unbuilt,
-    /// More of them agree in their two buckets than there are slots, so it has none.
+    /// It is empty, because more keys share a pair of buckets than fit in them.
     Overflown,
 }
 
-/// A table, and for which part of the hashes it stands.
+/// A cuckoo table for one range of hashes.
 #[derive(Debug)]
 pub struct Segment {
-    /// None until there is an item.
+    /// Allocated on the first insertion.
     slots: Box<[u8]>,
     items: u16,
     depth: u8,
     state: State,
 }
 
-/// Where a key may lie, and what is kept of it.
+/// A key's candidate bucket and fingerprint.
 #[derive(Clone, Copy)]
 struct Print {
     bucket: usize,
@@ -48,7 +48,7 @@ impl Print {
         Self { bucket: (hash >> PRINT_BITS) as usize % BUCKETS, fingerprint }
     }
 
-    /// The other bucket that it may lie in. The difference is odd, so it is another one.
+    /// The alternate bucket. The XOR distance is odd, so the two buckets always differ.
     fn moved(self) -> Self {
         let distance = (self.fingerprint.wrapping_mul(0xc6a4_a793_5bd1_e995) >> 57) as usize | 1;
         Self { bucket: self.bucket ^ distance, ..self }
@@ -56,17 +56,17 @@ impl Print {
 }
 
 impl Segment {
-    /// An empty one for hashes that agree in so many bits after those of the shard.
+    /// Creates an empty segment for hashes that share `depth` bits after the shard prefix.
     pub fn new(depth: u32, state: State) -> Self {
         Self { slots: Box::default(), items: 0, depth: depth as u8, state }
     }
 
-    /// Bits, after those of the shard, in which the hashes agree that lead here.
+    /// The number of bits after the shard prefix that its hashes share.
     pub fn depth(&self) -> u32 {
         self.depth.into()
     }
 
-    /// What it can say.
+    /// Whether it can answer lookups.
     pub fn state(&self) -> State {
         self.state
     }
@@ -81,7 +81,7 @@ impl Segment {
         self.slots.len()
     }
 
-    /// Whether a key seems to be there.
+    /// Whether the key may exist.
     pub fn contains(&self, hash: u64, width: Width) -> bool {
         if self.items == 0 {
             return false;
@@ -92,8 +92,8 @@ impl Segment {
             || width.lane_of(second, print.fingerprint).is_some()
     }
 
-    /// Puts a key in, and counts which fingerprints move for it. Where there is no room a key is lost: the segment is of no
-    /// use any more.
+    /// Inserts a key, counting displacements in `kicks`. On failure a fingerprint is lost, and the segment
+    /// must be discarded.
     pub fn insert(&mut self, hash: u64, width: Width, kicks: &mut u64) -> bool {
         if self.slots.is_empty() {
             self.slots = vec![0; BUCKETS * width.bucket_bytes()].into();
@@ -103,7 +103,7 @@ impl Segment {
             self.items += 1;
             return true;
         }
-        // Who has to move is as good as random.
+        // Choose the fingerprint to displace pseudo-randomly.
         let mut chance = hash;
         for _ in 0..KICKS_MAX {
             chance = chance.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -119,7 +119,7 @@ impl Segment {
         false
     }
 
-    /// Takes a key out; whether it seemed to be there.
+    /// Removes a key. Returns whether its fingerprint was found.
     pub fn remove(&mut self, hash: u64, width: Width) -> bool {
         if self.items == 0 {
             return false;
@@ -146,7 +146,8 @@ impl Segment {
         free.is_some()
     }
 
-    /// Where eight bytes begin that a bucket lies in, and its lowest bit in them: the last ones end with the slots.
+    /// The offset of an eight-byte window that contains the bucket, and the bucket's bit offset in it. The
+    /// window never extends past the slots.
     fn window(&self, bucket: usize, width: Width) -> (usize, u32) {
         let wanted = bucket * width.bucket_bytes();
         let start = wanted.min(self.slots.len() - size_of::<u64>());

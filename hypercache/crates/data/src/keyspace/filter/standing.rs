@@ -1,4 +1,4 @@
-//! What filters have done, and how they stand.
+//! Key filter statistics.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -8,67 +8,67 @@ use crate::keyspace::filter::WHOLE;
 use crate::keyspace::filter::segment::SLOTS;
 use crate::keyspace::filter::width::Width;
 
-/// What the filter of a shard has done, whatever keys it had. Under the shard's lock.
+/// A shard's cumulative filter counters, which outlive its keys. Protected by the shard lock.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Tally {
-    /// Lookups it answered: there is no such key.
+    /// Lookups that the filter rejected.
     pub negatives: u64,
-    /// Lookups it passed on that found their key.
+    /// Lookups that passed the filter and found the key.
     pub true_positives: u64,
-    /// Lookups it passed on that did not.
+    /// Lookups that passed the filter and missed.
     pub false_positives: u64,
-    /// Fingerprints moved to make room for others.
+    /// Fingerprints displaced by insertions.
     pub kicks: u64,
     /// Segments split because they were full.
     pub splits: u64,
     /// Pairs of sparse segments joined.
     pub joins: u64,
-    /// Segments built for keys that were there.
+    /// Segments built from existing keys.
     pub built: u64,
 }
 
-/// The filters of a keyspace, summed up.
+/// Filter statistics for a whole keyspace.
 #[derive(Debug, Default, Clone, Copy, PartialEq)]
 pub struct Standing {
-    /// The rate of false positives that is wanted.
+    /// The target false positive rate.
     pub wanted_rate: f64,
     /// Bits of a fingerprint.
     pub fingerprint_bits: u32,
     /// Keys in it.
     pub items: u64,
-    /// Keys that the slots there are could take.
+    /// Capacity of the allocated slots, in keys.
     pub slots: u64,
-    /// Bytes it takes.
+    /// Memory usage in bytes.
     pub bytes: u64,
-    /// Share of the keys' hashes that it can answer for; less than 1 while it is built.
+    /// The fraction of the hash space covered. Less than 1 while the filter is being built.
     pub covered: f64,
-    /// The rate of false positives to expect with as many keys as there are.
+    /// The expected false positive rate at the current load.
     pub expected_rate: f64,
     /// Segments that are not built yet.
     pub unbuilt: u64,
     /// Segments that cannot answer because their keys collide.
     pub overflown: u64,
-    /// What it has done.
+    /// Cumulative counters.
     pub tally: Tally,
 }
 
 impl Standing {
-    /// The rate of false positives among the lookups of keys that were not there; none before the first.
+    /// The false positive rate among lookups of missing keys. `None` before the first such lookup.
     pub fn measured_rate(&self) -> Option<f64> {
         let absent = self.tally.false_positives + self.tally.negatives;
         (absent > 0).then(|| self.tally.false_positives as f64 / absent as f64)
     }
 
-    /// Whether all keys there are, are in it.
+    /// Whether all segments have been built.
     pub fn is_built(&self) -> bool {
         self.unbuilt == 0
     }
 }
 
-/// What a shard told of its filter when its lock was last given back: read by whoever must not wait for the lock.
+/// A shard's filter statistics as of its last unlock. Readable without the lock.
 #[derive(Debug, Default)]
 pub struct Published {
-    /// Counts changes to what follows it; so that little is written where little happened.
+    /// The revision of the fields below, used to skip redundant writes.
     revision: AtomicU64,
     items: AtomicU64,
     slots: AtomicU64,
@@ -87,14 +87,14 @@ pub struct Published {
 }
 
 impl Published {
-    /// Tells how often keys were looked up.
+    /// Publishes the lookup counters.
     pub fn tell_lookups(&self, tally: &Tally) {
         self.negatives.store(tally.negatives, Relaxed);
         self.true_positives.store(tally.true_positives, Relaxed);
         self.false_positives.store(tally.false_positives, Relaxed);
     }
 
-    /// Tells how the filter stands, if that has become another since `revision` before.
+    /// Publishes the filter's state if `revision` has changed.
     #[inline(always)]
     pub fn tell_changes(&self, revision: u64, filter: Option<&Filter>, tally: &Tally) {
         if self.revision.load(Relaxed) != revision {
@@ -125,7 +125,7 @@ impl Published {
     }
 }
 
-/// Sums up what shards have told of filters for a rate.
+/// Sums the shards' published statistics.
 pub fn sum<'a>(wanted_rate: f64, shards: impl ExactSizeIterator<Item = &'a Published>) -> Standing {
     let width = Width::of_rate(wanted_rate);
     let mut standing = Standing { wanted_rate, fingerprint_bits: width.bits(), ..Standing::default() };

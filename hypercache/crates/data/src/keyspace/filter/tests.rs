@@ -41,7 +41,7 @@ fn found(keyspace: &Keyspace, number: u32) -> bool {
     keyspace.lock(keyspace.shard_of(key.hash)).seek(key).is_some()
 }
 
-/// Gives a keyspace filters of another rate, as a store's new rules do.
+/// Changes the false positive rate, as reconfiguring a store does.
 fn refilter(keyspace: &Keyspace, rate: Option<f64>) {
     let mut shards: Vec<_> = (0..keyspace.shards()).map(|shard| keyspace.lock(shard)).collect();
     keyspace.reconfigure(Setup { filter: rate, ..keyspace.setup() }, &mut shards).unwrap();
@@ -52,7 +52,7 @@ fn build(keyspace: &Keyspace) {
 }
 
 #[test]
-fn a_width_keeps_its_rate_and_no_narrower_one_does() {
+fn picks_the_narrowest_width_that_meets_the_rate() {
     let bits = |rate| Width::of_rate(rate).bits();
     assert_eq!([0.1, 0.0314, 0.01, 0.005, 0.0019, 0.001].map(bits), [8, 8, 10, 12, 14, 14]);
     for rate in [0.1, 0.03, 0.01, 0.003, 0.001] {
@@ -77,7 +77,7 @@ fn lanes_hold_what_is_written() {
 }
 
 #[test]
-fn the_measured_rate_is_near_the_expected_one_and_below_the_wanted_one() {
+fn the_measured_rate_is_near_the_expected_rate_and_below_the_target() {
     for rate in [0.1, 0.01, 0.001] {
         let keyspace = keyspace(4, Some(rate));
         set(&keyspace, 0..40_000, None);
@@ -97,7 +97,7 @@ fn the_measured_rate_is_near_the_expected_one_and_below_the_wanted_one() {
 }
 
 #[test]
-fn memory_goes_with_the_keys() {
+fn removing_keys_frees_filter_memory() {
     let keyspace = keyspace(2, Some(0.01));
     set(&keyspace, 0..50_000, None);
     let full = keyspace.filter_standing().unwrap();
@@ -111,7 +111,7 @@ fn memory_goes_with_the_keys() {
 }
 
 #[test]
-fn keys_that_collide_are_not_answered_for_and_nobody_splits_for_ever() {
+fn colliding_keys_disable_the_segment_without_splitting_it() {
     let table = Table::new(SEED, 0);
     let (mut filter, mut tally) = (Filter::new(Width::of_rate(0.01), 0, 0), Tally::default());
     // Nine keys with one hash do not fit two buckets of four.
@@ -123,7 +123,7 @@ fn keys_that_collide_are_not_answered_for_and_nobody_splits_for_ever() {
 }
 
 #[test]
-fn a_filter_is_built_while_keys_come_and_go() {
+fn a_filter_is_built_during_inserts_and_removals() {
     for (before, after) in [(None, Some(0.01)), (Some(0.1), Some(0.001))] {
         let keyspace = keyspace(4, before);
         set(&keyspace, 0..20_000, None);
@@ -152,7 +152,7 @@ fn a_filter_is_built_while_keys_come_and_go() {
 }
 
 #[test]
-fn a_rate_that_takes_the_same_fingerprints_changes_nothing() {
+fn a_new_rate_with_the_same_width_needs_no_rebuild() {
     let keyspace = keyspace(1, Some(0.01));
     set(&keyspace, 0..5000, None);
     refilter(&keyspace, Some(0.0099));
@@ -275,7 +275,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn never_a_false_no(steps in prop::collection::vec(step(), 1..14)) {
+    fn has_no_false_negatives(steps in prop::collection::vec(step(), 1..14)) {
         let mut world = World {
             keyspaces: [keyspace(2, Some(0.01)), keyspace(2, None)],
             models: Default::default(),

@@ -1,11 +1,11 @@
-//! How wide fingerprints are, and how a bucket of four lies in a word.
+//! Fingerprint widths, and the packing of a four-slot bucket into a word.
 
 /// Fingerprints in a bucket.
 pub const BUCKET_SLOTS: usize = 4;
 /// Widths that make a bucket a whole number of bytes, the narrowest first.
 const WIDTHS: [u32; 4] = [8, 10, 12, 14];
 
-/// Bits of a fingerprint, with what it takes to work on a bucket of them at once.
+/// A fingerprint width, with the mask for operating on a whole bucket in parallel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Width {
     bits: u32,
@@ -14,7 +14,7 @@ pub struct Width {
 }
 
 impl Width {
-    /// The narrowest width whose full buckets keep `rate`; the widest where none does.
+    /// The narrowest width that meets `rate` with full buckets, or the widest if none does.
     pub fn of_rate(rate: f64) -> Self {
         let widths = WIDTHS.map(Self::of_bits);
         *widths.iter().find(|width| width.full_rate() <= rate).unwrap_or(&widths[WIDTHS.len() - 1])
@@ -34,12 +34,12 @@ impl Width {
         self.bits as usize / 2
     }
 
-    /// How often a key that is not there seems to be there when its two buckets are full.
+    /// The false positive rate when both buckets are full.
     pub fn full_rate(self) -> f64 {
         2.0 * BUCKET_SLOTS as f64 / self.values() as f64
     }
 
-    /// Different fingerprints: all but 0, which marks a free slot.
+    /// The number of distinct fingerprints. It excludes 0, which marks a free slot.
     pub fn values(self) -> u64 {
         (1 << self.bits) - 1
     }
@@ -49,8 +49,8 @@ impl Width {
         (1 << (4 * self.bits)) - 1
     }
 
-    /// The first lane of a bucket that holds `fingerprint`. (The test for a zero lane is that of Henry S. Warren, Hacker's
-    /// Delight, section 6-1: a borrow may mark a lane too many, but only above the first that is one.)
+    /// The first lane of a bucket that holds `fingerprint`. Uses the zero-lane test from Henry S. Warren,
+    /// Hacker's Delight, section 6-1: a borrow can mark extra lanes, but only above the first true match.
     pub fn lane_of(self, bucket: u64, fingerprint: u64) -> Option<u32> {
         let differs = bucket ^ (fingerprint * self.ones);
         let zeros = differs.wrapping_sub(self.ones) & !differs & self.ones << (self.bits - 1);

@@ -15,7 +15,7 @@ fn why(number: u64) -> Departure {
 }
 
 #[test]
-fn tells_why_until_the_key_comes_back() {
+fn reports_the_reason_until_the_key_is_recreated() {
     let mut history = History::new(1024);
     for number in 0..100 {
         history.insert(hash(number), why(number));
@@ -32,7 +32,7 @@ fn tells_why_until_the_key_comes_back() {
 }
 
 #[test]
-fn without_room_it_remembers_nothing_and_takes_nothing() {
+fn a_disabled_history_records_and_allocates_nothing() {
     for bytes in [0, 63] {
         let mut history = History::new(bytes);
         history.insert(1, Departure::Expired);
@@ -42,7 +42,7 @@ fn without_room_it_remembers_nothing_and_takes_nothing() {
 }
 
 #[test]
-fn grows_with_what_leaves_up_to_its_limit() {
+fn grows_with_removals_up_to_its_limit() {
     let mut history = History::new(20_000);
     let mut before = 0;
     for number in 0..100_000 {
@@ -60,19 +60,18 @@ fn grows_with_what_leaves_up_to_its_limit() {
     assert_eq!((history.bytes(), history.reason(hash(99_999))), (0, None));
 }
 
-/// The chance of an error is at most 8 / 2¹⁴ for each of a million keys that never were there: 488 on average, so that 600 is
-/// five standard deviations away.
+/// A false positive rate of at most 8 / 2¹⁴ gives a mean of 488 per million unknown keys. 600 is five
+/// standard deviations above that.
 #[test]
-fn a_key_that_never_was_there_is_seldom_taken_for_another() {
+fn false_positives_are_rare() {
     let mut history = History::new(16_384);
     (0..100_000).for_each(|number| history.insert(hash(number), why(number)));
     let wrong = (1_000_000..2_000_000).filter(|number| history.reason(hash(*number)).is_some()).count();
     assert!((300..600).contains(&wrong), "{wrong}");
 }
 
-/// Of what left when so many others have left since, as Poisson's distribution has it.
 #[test]
-fn forgets_as_the_arithmetic_says() {
+fn retention_follows_the_poisson_distribution() {
     let cells = 8192;
     for (later, least) in [(cells / 4, 0.997), (cells / 2, 0.93), (cells, 0.42)] {
         let (mut known, mut asked) = (0, 0);
@@ -90,7 +89,7 @@ fn forgets_as_the_arithmetic_says() {
 }
 
 #[test]
-fn keys_that_share_the_leading_or_the_trailing_bits_of_their_hash_are_told_apart() {
+fn distinguishes_hashes_with_common_leading_or_trailing_bits() {
     for shift in [0, 32] {
         let mut history = History::new(1 << 16);
         (0..2000_u64).for_each(|number| history.insert(number << shift, Departure::Deleted));
@@ -101,7 +100,7 @@ fn keys_that_share_the_leading_or_the_trailing_bits_of_their_hash_are_told_apart
 }
 
 #[test]
-fn limits_stay_where_they_are_when_histories_are_exchanged() {
+fn swapping_histories_does_not_swap_their_limits() {
     let (mut wide, mut off) = (History::new(4096), History::new(0));
     wide.insert(1, Departure::Evicted);
     std::mem::swap(&mut wide, &mut off);
@@ -113,10 +112,10 @@ fn limits_stay_where_they_are_when_histories_are_exchanged() {
 }
 
 proptest! {
-    /// Against a map that forgets nothing: with fewer departures than a bucket has cells nothing is forgotten, and what is
-    /// told differently is told so because two keys share a tag.
+    /// With fewer keys than a bucket has cells, nothing is dropped. Only a tag collision could cause a
+    /// difference.
     #[test]
-    fn agrees_with_a_map_while_little_has_left(steps in prop::collection::vec((0u64..6, 0u64..4), 1..200)) {
+    fn matches_a_map_for_few_removals(steps in prop::collection::vec((0u64..6, 0u64..4), 1..200)) {
         let (mut history, mut model) = (History::new(4096), HashMap::new());
         for (number, step) in steps {
             match step {

@@ -10,7 +10,7 @@ fn whats(journal: &Journal, hash: u64) -> Vec<(What, UnixMillis)> {
 }
 
 #[test]
-fn facts_are_told_newest_first_until_newer_ones_take_their_place() {
+fn events_are_listed_newest_first_until_overwritten() {
     let mut journal = Journal::new(5);
     for at in 0..23 {
         journal.written(at % 2, 10, None, true, at);
@@ -34,7 +34,7 @@ fn a_fact_is_small() {
 }
 
 #[test]
-fn without_room_nothing_is_kept() {
+fn a_disabled_journal_records_nothing() {
     let mut journal = Journal::new(0);
     let entry = Entry::new(b"k", Str::new(b"v").into(), None, 0);
     journal.written(1, 10, None, true, 0);
@@ -47,7 +47,7 @@ fn without_room_nothing_is_kept() {
 }
 
 #[test]
-fn changes_in_a_row_are_one_fact() {
+fn consecutive_changes_are_merged() {
     let mut journal = Journal::new(8);
     journal.written(1, 10, None, true, 0);
     journal.changed(1, 20, None, 0);
@@ -66,7 +66,7 @@ fn changes_in_a_row_are_one_fact() {
 }
 
 #[test]
-fn only_the_fact_that_has_just_come_about_is_signed() {
+fn only_the_newest_event_gets_an_author() {
     let mut journal = Journal::new(8);
     journal.written(1, 10, None, true, 0);
     journal.written(2, 10, None, true, 0);
@@ -76,11 +76,11 @@ fn only_the_fact_that_has_just_come_about_is_signed() {
     journal.sign(2, Some(&author(3)));
     let author = journal.about(2).next().unwrap().author.unwrap();
     assert_eq!((author.client, author.trace()), (3, Some(0xabc)));
-    assert_eq!(author.address(), SocketAddr::from(([10, 0, 0, 7], 51422)), "not as IPv6 shows it");
+    assert_eq!(author.address(), SocketAddr::from(([10, 0, 0, 7], 51422)), "not IPv4-mapped");
 }
 
 #[test]
-fn what_has_left_tells_of_its_life() {
+fn a_removal_records_access_statistics() {
     let mut journal = Journal::new(8);
     let mut entry = Entry::new(b"k", Str::new(b"v").into(), Some(90_000), 10_000);
     entry.hit(15_000);

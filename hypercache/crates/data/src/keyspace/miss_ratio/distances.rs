@@ -1,14 +1,13 @@
-//! How often which reuse distance was seen, in bins that grow with the distance.
+//! A logarithmic histogram of reuse distances.
 
-/// Bins that each doubling of the distance is split into: a bin is 3 % wide at the most.
+/// Makes a bin at most 3% wide.
 const BINS_PER_DOUBLING: usize = 32;
-/// Distances below 2 to this count as that: the smallest entry takes more.
+/// Log2 of the minimum distance; smaller ones are clamped. The smallest entry is larger than this.
 const FIRST_DOUBLING: u32 = 6;
-/// Distances from 2 to this on count as the last below it.
+/// Log2 of the upper bound; larger distances go in the last bin.
 const END_DOUBLING: u32 = 50;
 const BINS: usize = (END_DOUBLING - FIRST_DOUBLING) as usize * BINS_PER_DOUBLING;
 
-/// The counts.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Distances {
     bins: Box<[f64]>,
@@ -24,12 +23,12 @@ impl Distances {
         self.bins[bin(distance)] += weight;
     }
 
-    /// Lets what was counted so far count for less.
+    /// Decays all counts by a factor.
     pub(super) fn scale(&mut self, by: f64) {
         self.bins.iter_mut().for_each(|count| *count *= by);
     }
 
-    /// How much was counted up to this distance; within a bin as if it were spread evenly.
+    /// The cumulative count up to `distance`, interpolated linearly within a bin.
     pub(super) fn up_to(&self, distance: u64) -> f64 {
         if distance < start(0) {
             return 0.0;
@@ -40,7 +39,7 @@ impl Distances {
         below + self.bins[at] * share.min(1.0)
     }
 
-    /// Ends of the bins from the first to the last that hold anything, each with what was counted up to there.
+    /// The upper bound and cumulative count of each bin, from the first non-empty bin to the last.
     pub(super) fn steps(&self) -> impl Iterator<Item = (u64, f64)> {
         let first = self.bins.iter().position(|count| *count > 0.0).unwrap_or(BINS);
         let last = self.bins.iter().rposition(|count| *count > 0.0).map_or(first, |last| last + 1);
@@ -52,7 +51,6 @@ impl Distances {
     }
 }
 
-/// The bin of a distance.
 fn bin(distance: u64) -> usize {
     let distance = distance.clamp(1 << FIRST_DOUBLING, (1 << END_DOUBLING) - 1);
     let doubling = distance.ilog2();
@@ -83,7 +81,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_counted_up_to_a_distance_is_off_by_one_bin_at_the_most(
+        fn cumulative_counts_are_accurate_to_one_bin(
             distances in prop::collection::vec(64..1_000_000_u64, 1..50),
             asked in 0..2_000_000_u64,
         ) {

@@ -1,25 +1,25 @@
-//! Objects in the order of their last use, with the bytes of those used after each: a Fenwick tree (Fenwick 1994) over places
-//! that are given out in ascending order. When few are left, those still in use close ranks, some for each place that is given out:
-//! a request waits meanwhile.
+//! Orders objects by last use and sums the bytes used after each.
+//!
+//! This is a Fenwick tree (Fenwick 1994) over positions assigned in ascending order. When few are free, the
+//! occupied positions are compacted. Compaction is incremental because it runs on the request path.
 
 use std::ops::Range;
 
-/// Places that there are at first.
+/// Initial number of positions.
 const PLACES_MIN: usize = 64;
-/// Ranks begin to close when one of so many places is left.
+/// Compaction starts when `1 / RESERVE` of the positions are left.
 const RESERVE: usize = 8;
-/// Places that are looked at for each that is given out meanwhile: the end is reached before the reserve is used up.
+/// Positions compacted per insertion: enough to finish before the reserve runs out.
 const STEP: usize = 2 * RESERVE;
 
-/// The order.
 #[derive(Debug)]
 pub(super) struct Order {
-    /// Whose each place is, the longest unused first; none: its object has moved on or is gone.
+    /// The object at each position, least recently used first. `None` if it was moved or removed.
     owners: Vec<Option<u64>>,
-    /// The tree over the bytes at each place, counted from 1. Sums wrap while one is changed.
+    /// The 1-based Fenwick tree of bytes per position. Updates use wrapping arithmetic.
     sums: Vec<u64>,
     total: u64,
-    /// While ranks close: the free places between those that have moved up and those that have yet to.
+    /// During compaction, the free range between the compacted positions and the rest.
     gap: Option<Range<usize>>,
 }
 
@@ -28,7 +28,7 @@ impl Order {
         Self { owners: Vec::new(), sums: vec![0; PLACES_MIN + 1], total: 0, gap: None }
     }
 
-    /// Bytes that it takes itself.
+    /// The structure's own memory usage.
     pub(super) fn held_bytes(&self) -> usize {
         self.owners.capacity() * size_of::<Option<u64>>() + self.sums.capacity() * size_of::<u64>()
     }
@@ -38,7 +38,7 @@ impl Order {
         self.total
     }
 
-    /// Gives the last place to `owner`; to be called after `make_room`.
+    /// Appends `owner`. Call `make_room` first.
     pub(super) fn push(&mut self, owner: u64, bytes: u64) -> usize {
         assert!(self.owners.len() < self.places(), "whoever adds has made room");
         let place = self.owners.len();
@@ -47,7 +47,7 @@ impl Order {
         place
     }
 
-    /// Frees a place that holds so many bytes.
+    /// Frees a position whose object has size `bytes`.
     pub(super) fn remove(&mut self, place: usize, bytes: u64) {
         self.owners[place] = None;
         self.add(place, bytes.wrapping_neg());
@@ -63,13 +63,12 @@ impl Order {
         self.total.wrapping_sub(upto)
     }
 
-    /// Those that own a place, the longest unused first.
     pub(super) fn oldest_first(&self) -> impl Iterator<Item = u64> {
         self.owners.iter().copied().flatten()
     }
 
-    /// Sees to it that there is a place for the next object. `moved` is told of each that gets another place for that, at most `STEP`, and says
-    /// how many bytes it has.
+    /// Ensures a free position for the next object. Calls `moved` for each object that moves, at most `STEP`
+    /// times; it must return the object's size.
     pub(super) fn make_room(&mut self, mut moved: impl FnMut(u64, usize) -> u64) {
         let is_short = self.places() - self.owners.len() <= self.places() / RESERVE;
         let Some(mut gap) = self.gap.take().or(is_short.then_some(0..0)) else { return };
@@ -85,7 +84,7 @@ impl Order {
             return;
         }
         self.owners.truncate(gap.start);
-        // Twice as many at most. Of the sums that come with them only the last covers places that are in use.
+        // The tree at most doubles. Of the new sums, only the last covers occupied positions.
         let places = (gap.start + gap.start / 2).next_power_of_two().max(PLACES_MIN);
         self.sums.reserve_exact((places + 1).saturating_sub(self.sums.len()));
         self.sums.resize(places + 1, 0);
@@ -93,12 +92,12 @@ impl Order {
         self.sums[places] = self.total;
     }
 
-    /// How many there are: a power of two.
+    /// The number of positions, a power of two.
     fn places(&self) -> usize {
         self.sums.len() - 1
     }
 
-    /// Counts bytes at another place. Sums that cover both stay as they are.
+    /// Moves bytes between positions. Sums that cover both are unchanged.
     fn shift(&mut self, from: usize, to: usize, bytes: u64) {
         let (mut from, mut to) = (from + 1, to + 1);
         while from != to {

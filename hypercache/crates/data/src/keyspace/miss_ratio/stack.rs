@@ -1,12 +1,11 @@
-//! The sampled keys as a stack, the last used on top (Mattson, Gecsei, Slutz and Traiger 1970): how deep a key lies, in bytes, is
-//! how large a cache has to be that still holds it.
+//! The LRU stack of sampled keys (Mattson, Gecsei, Slutz and Traiger 1970). A key's depth in bytes is the
+//! size of the smallest cache that would still hold it.
 
 use hashbrown::HashMap;
 
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::miss_ratio::order::Order;
 
-/// The stack.
 #[derive(Debug)]
 pub(super) struct Stack {
     keys: HashMap<u64, Sampled>,
@@ -26,7 +25,7 @@ struct Sampled {
 pub(super) struct Depth {
     /// Bytes of the sampled keys above it.
     pub above: u64,
-    /// Its own.
+    /// The key's own size.
     pub own: u64,
 }
 
@@ -43,7 +42,7 @@ impl Stack {
         self.keys.allocation_size() + self.order.held_bytes()
     }
 
-    /// How deep the key lies, which then lies on top; none where it is not there, or its time is over.
+    /// Returns a key's depth and moves it to the top. `None` if it is missing or expired.
     pub(super) fn use_key(&mut self, hash: u64, now: UnixMillis) -> Option<Depth> {
         let Sampled { place, bytes, deadline } = *self.keys.get(&hash)?;
         if deadline <= now {
@@ -57,7 +56,7 @@ impl Stack {
         Some(depth)
     }
 
-    /// Lays a key on top, which has so many bytes and such a deadline from here on.
+    /// Puts a key on top, with a new size and deadline.
     pub(super) fn put(&mut self, hash: u64, bytes: u64, deadline: Option<UnixMillis>) {
         self.lay_on_top(hash, bytes, deadline.unwrap_or(UnixMillis::MAX));
     }
@@ -70,14 +69,13 @@ impl Stack {
         }
     }
 
-    /// Takes a key out, if it is there.
     pub(super) fn remove(&mut self, hash: u64) {
         if let Some(Sampled { place, bytes, .. }) = self.keys.remove(&hash) {
             self.order.remove(place, bytes);
         }
     }
 
-    /// Takes the lowest keys out until at most so many bytes are left.
+    /// Removes keys from the bottom until at most `bytes_max` bytes remain.
     pub(super) fn trim(&mut self, bytes_max: u64) {
         let (mut left, mut surplus) = (self.order.total(), Vec::new());
         for hash in self.order.oldest_first() {
@@ -96,7 +94,6 @@ impl Stack {
         surplus.into_iter().for_each(|hash| self.remove(hash));
     }
 
-    /// The hashes of its keys.
     pub(super) fn hashes(&self) -> impl Iterator<Item = u64> {
         self.keys.keys().copied()
     }
@@ -117,7 +114,7 @@ mod tests {
 
     use super::*;
 
-    /// What each key has, the last used first.
+    /// The hash, size and deadline of each key, most recently used first.
     type Model = Vec<(u64, u64, Option<u64>)>;
 
     fn model_use(model: &mut Model, hash: u64, now: u64) -> Option<Depth> {
@@ -152,7 +149,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn depths_are_those_of_a_list(
+        fn depths_match_a_list_model(
             steps in prop::collection::vec((0..6_u8, 0..40_u64, 1..1000_u64), 0..600),
         ) {
             let (mut stack, mut model) = (Stack::new(), Model::new());

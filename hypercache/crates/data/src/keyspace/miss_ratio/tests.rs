@@ -1,4 +1,4 @@
-//! The curve against caches that are really simulated.
+//! Compares the estimated curve with simulated caches.
 
 mod simulation;
 mod traces;
@@ -7,7 +7,7 @@ use traces::Reference;
 
 use super::*;
 
-/// A sampler that follows keys, and the only shard's part.
+/// A running sampler and the access buffer of a single shard.
 fn started() -> (Sampler, Touches) {
     let (sampler, mut touches) = (Sampler::off(), Touches::default());
     sampler.start();
@@ -24,7 +24,7 @@ fn touch(touches: &mut Touches, hash: u64, found: bool, bytes: u64) {
     }
 }
 
-/// What the sampler makes of a trace whose clients write what they miss, with so many lookups between two ticks.
+/// The curve for a trace whose clients write each key they miss, with `between_ticks` lookups per tick.
 fn sampled(trace: &[Reference], between_ticks: usize) -> Curve {
     let (sampler, mut touches) = started();
     let mut written = std::collections::HashSet::new();
@@ -50,7 +50,7 @@ fn mean_error(trace: &[Reference], between_ticks: usize) -> f64 {
 }
 
 #[test]
-fn curves_of_synthetic_traces_are_those_of_simulated_caches() {
+fn curves_of_synthetic_traces_match_simulated_caches() {
     for (name, trace, most) in [
         ("zipf 0.8", traces::zipf(0.8, 40_000, 100_000, 1), 0.02),
         ("zipf 0.99", traces::zipf(0.99, 40_000, 100_000, 2), 0.02),
@@ -73,7 +73,7 @@ fn the_curve_of_a_small_store_is_exact_up_to_its_bins() {
 }
 
 #[test]
-fn a_busy_store_has_fewer_keys_followed_and_still_a_curve() {
+fn a_busy_store_samples_fewer_keys_and_stays_accurate() {
     let trace = traces::zipf(0.9, 5000, 250_000, 6);
     let curve = sampled(&trace, usize::MAX);
     assert!(curve.sampling_ratio < 0.3 && curve.sampled_keys >= KEYS_MIN, "{curve:?}");
@@ -98,7 +98,7 @@ fn memory_is_bounded_whatever_is_written() {
 }
 
 #[test]
-fn more_keys_are_followed_again_when_few_are_left() {
+fn the_sampling_rate_recovers_when_few_keys_remain() {
     let (sampler, mut touches) = started();
     for n in 0..100_000 {
         touches.written(traces::hash(n), 100, None);
@@ -116,7 +116,7 @@ fn more_keys_are_followed_again_when_few_are_left() {
 }
 
 #[test]
-fn what_lies_too_deep_is_forgotten_and_counts_age() {
+fn ticks_trim_the_stack_and_decay_counts() {
     let (sampler, mut touches) = started();
     for n in 0..1000 {
         touch(&mut touches, traces::hash(n), false, 1 << 20);
@@ -132,7 +132,7 @@ fn what_lies_too_deep_is_forgotten_and_counts_age() {
 }
 
 #[test]
-fn deleted_and_expired_keys_are_misses_and_evicted_ones_know_what_would_have_held_them() {
+fn evicted_keys_keep_their_distance_but_deleted_and_expired_keys_do_not() {
     let (sampler, mut touches) = started();
     let at = |touches: &mut Touches, hash, now| {
         assert!(touches.look_up(hash));
@@ -155,7 +155,7 @@ fn deleted_and_expired_keys_are_misses_and_evicted_ones_know_what_would_have_hel
 }
 
 #[test]
-fn without_lookups_there_is_no_ratio_and_where_it_is_off_no_curve() {
+fn no_ratio_without_lookups_and_no_curve_when_disabled() {
     let (sampler, _) = started();
     let curve = sampler.curve().unwrap();
     assert_eq!((curve.miss_ratio(1000), curve.points()), (None, Vec::new()));

@@ -1,33 +1,34 @@
-//! What a shard has seen of the keys that are sampled, until its lock is given back.
+//! Buffers a shard's accesses to sampled keys until the shard is unlocked.
 
 use crate::keyspace::entry::UnixMillis;
 
-/// Touches that are kept at the most: a script or a transaction holds a lock for long and touches many keys.
+/// Bounds the buffer, because a script or transaction can access many keys under one lock.
 const PENDING_MAX: usize = 4096;
-/// Room that is kept when they are taken.
+/// Capacity retained after draining.
 const ROOM_KEPT: usize = 64;
 
-/// Something that happened to a sampled key.
+/// An event on a sampled key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Touch {
-    /// It was looked for and there.
+    /// A lookup found the key.
     Hit { hash: u64, bytes: u64, deadline: Option<UnixMillis>, now: UnixMillis },
-    /// It was looked for and not there.
+    /// A lookup did not find the key.
     Miss { hash: u64, now: UnixMillis },
-    /// It was written.
+    /// The key was created or changed.
     Written { hash: u64, bytes: u64, deadline: Option<UnixMillis> },
-    /// It was deleted, or its time was over.
+    /// The key was deleted or expired.
     Removed { hash: u64 },
-    /// All keys are gone, or are others.
+    /// The shard was flushed or swapped.
     Emptied,
 }
 
-/// A shard's part in sampling.
+/// A shard's sampling state.
 #[derive(Debug, Default)]
 pub struct Touches {
-    /// Keys are sampled whose hash has lower 32 bits below this; 0: none. May lag behind the sampler's.
+    /// A key is sampled if the low 32 bits of its hash are below this; 0 disables sampling. May lag behind
+    /// the sampler's threshold.
     pub(super) threshold: u64,
-    /// Lookups since they were last counted, of keys that are sampled or not.
+    /// Lookups of all keys since the last collection.
     pub(super) lookups: u64,
     pub(super) pending: Vec<Touch>,
 }
@@ -44,14 +45,14 @@ impl Touches {
         u64::from(hash as u32) < self.threshold
     }
 
-    /// Counts a lookup; whether its key is sampled.
+    /// Counts a lookup. Returns whether the key is sampled.
     #[inline]
     pub fn look_up(&mut self, hash: u64) -> bool {
         self.lookups += 1;
         self.samples(hash)
     }
 
-    /// Notes that a sampled key was looked for: what it takes and when it ends where it was there.
+    /// Records a lookup of a sampled key. On a hit, `found` is its size and deadline.
     pub fn looked_up(&mut self, hash: u64, found: Option<(usize, Option<UnixMillis>)>, now: UnixMillis) {
         self.push(match found {
             Some((bytes, deadline)) => Touch::Hit { hash, bytes: bytes as u64, deadline, now },
@@ -59,7 +60,7 @@ impl Touches {
         });
     }
 
-    /// Notes that a key was written.
+    /// Records a write.
     #[inline]
     pub fn written(&mut self, hash: u64, bytes: usize, deadline: Option<UnixMillis>) {
         if self.samples(hash) {
@@ -67,7 +68,7 @@ impl Touches {
         }
     }
 
-    /// Notes that a key was deleted or has expired.
+    /// Records a deletion or expiration.
     #[inline]
     pub fn removed(&mut self, hash: u64) {
         if self.samples(hash) {
@@ -75,7 +76,7 @@ impl Touches {
         }
     }
 
-    /// Notes that all keys are gone or others.
+    /// Records a flush or swap.
     pub fn emptied(&mut self) {
         self.pending.clear();
         if self.threshold > 0 {
@@ -90,7 +91,7 @@ impl Touches {
         }
     }
 
-    /// Hands what there is to `each`.
+    /// Passes the pending events to `each`.
     pub(super) fn drain(&mut self, each: impl FnMut(Touch)) {
         self.pending.drain(..).for_each(each);
         self.pending.shrink_to(ROOM_KEPT);

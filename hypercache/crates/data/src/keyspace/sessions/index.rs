@@ -1,10 +1,10 @@
-//! The sessions of a shard by hash, any of which can be drawn.
+//! An index of a shard's sessions by hash, with random sampling.
 
 use hashbrown::HashTable;
 
 use crate::keyspace::sessions::Session;
 
-/// Tables that share the sessions of a shard, so that none is ever so big that its growth would stop the shard for long.
+/// Sessions are split across this many tables, so that resizing one never blocks the shard for long.
 const PARTS: usize = 64;
 
 /// Sessions by hash.
@@ -16,9 +16,9 @@ pub(super) struct Index {
 
 #[derive(Debug, Default)]
 struct Part {
-    /// In no order and without gaps.
+    /// Dense and unordered.
     all: Vec<Session>,
-    /// Where each is among them.
+    /// Indexes into `all`.
     places: HashTable<u32>,
 }
 
@@ -50,7 +50,7 @@ impl Index {
         part.place(session).map(|at| &mut part.all[at])
     }
 
-    /// Adds a session that is not there.
+    /// Adds a session, which must not exist yet.
     pub(super) fn insert(&mut self, session: Session) {
         let part = &mut self.parts[part_of(session.hash)];
         let at = u32::try_from(part.all.len()).expect("each has a key, and a shard's keys fit 32 bits");
@@ -87,7 +87,7 @@ impl Index {
         self.parts.iter().flat_map(|part| &part.all)
     }
 
-    /// One that `random` chooses; within the table that it leads to each has the same chance.
+    /// A random session, uniformly distributed within the table that `random` selects.
     pub(super) fn draw(&self, random: u64) -> Option<&Session> {
         if self.len == 0 {
             return None;
@@ -119,7 +119,7 @@ fn part_of(session: u64) -> usize {
     session as usize % PARTS
 }
 
-/// Sessions of a shard agree in the leading bits of their hashes, by which a `HashTable` tells entries apart.
+/// Rotates the hash: a shard's sessions share their leading bits, which `HashTable` uses as tags.
 fn slot(session: u64) -> u64 {
     session.rotate_left(32)
 }

@@ -3,10 +3,10 @@
 use hashbrown::HashTable;
 use smallvec::SmallVec;
 
-/// Up to so many are kept in a list that is searched from end to end.
+/// Up to this many members are stored in a list and searched linearly.
 const LISTED_MAX: usize = 32;
 
-/// Hashes of keys, one that several keys share as often as there are such keys.
+/// A multiset of key hashes. Colliding keys each have an element.
 #[derive(Debug)]
 pub(super) enum Members {
     Few(SmallVec<[u64; 2]>),
@@ -54,7 +54,7 @@ impl Members {
         }
     }
 
-    /// Takes one out, once; whether it was there.
+    /// Removes one occurrence. Returns whether it was found.
     pub(super) fn remove(&mut self, key: u64) -> bool {
         match self {
             Self::Few(hashes) => {

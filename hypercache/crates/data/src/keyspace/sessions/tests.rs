@@ -13,7 +13,7 @@ use crate::keyspace::shard::Shard;
 use crate::value::string::Str;
 
 impl Sessions {
-    /// Whether all that is kept is what counting it anew from `keys`, the keys of the shard with their hashes, tells.
+    /// Asserts that the state matches a recount from `keys`, the shard's keys with their hashes.
     pub(in crate::keyspace) fn agree_with(&self, keys: &[(Vec<u8>, u64)]) {
         let mut by_session: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for (key, hash) in keys {
@@ -27,7 +27,7 @@ impl Sessions {
             kept.insert(session.hash, hashes);
             assert_eq!(session.ttl == 0, session.deadline == 0);
             assert_eq!(session.ttl == 0, session.noted == 0);
-            assert!(session.noted <= session.deadline, "it is looked at no later than it ends");
+            assert!(session.noted <= session.deadline, "scheduled no later than its deadline");
             if session.ttl != 0 {
                 due.insert((session.noted, session.hash));
                 expiring += session.members.count();
@@ -111,7 +111,7 @@ impl Pair {
         Self { keyspace: Keyspace::new(4, setup), model: BTreeMap::new(), now: 1000 }
     }
 
-    /// Runs `work` on the shard of a key as a command does: what is over has to go first.
+    /// Runs `work` on a key's shard. Like a command, it first removes the session if it has expired.
     fn with<R>(
         &mut self,
         key: &[u8],
@@ -215,10 +215,10 @@ impl Pair {
         assert_eq!(evicted.keys, gone.len() as u64);
         let session = session_of(gone.first().unwrap()).to_vec();
         let model = &self.model[&session];
-        assert_eq!((&model.keys, evicted.idle), (&gone, now - model.touched), "the session goes whole");
+        assert_eq!((&model.keys, evicted.idle), (&gone, now - model.touched), "all keys are evicted");
         let over = here.clone().any(|model| model.over(now));
         let why = if over { Departure::Expired } else { Departure::Evicted };
-        assert_eq!((evicted.why, model.over(now)), (why, over), "what is over goes first");
+        assert_eq!((evicted.why, model.over(now)), (why, over), "expired sessions are removed first");
         if !over && here.clone().count() <= LOOKED_AT_MAX {
             assert_eq!(here.map(|model| model.touched).min(), Some(model.touched));
         }
@@ -250,9 +250,9 @@ impl Pair {
 }
 
 proptest! {
-    /// Against a plain model: a session is whole or gone, whatever happens, and the index is what counting anew tells.
+    /// Compares with a simple model, and checks the index against a recount.
     #[test]
-    fn a_session_is_whole_or_gone(steps in prop::collection::vec(step(), 1..400)) {
+    fn sessions_expire_and_are_evicted_atomically(steps in prop::collection::vec(step(), 1..400)) {
         let mut pair = Pair::new();
         for step in &steps {
             pair.run(step);
@@ -262,7 +262,7 @@ proptest! {
 }
 
 #[test]
-fn members_of_a_big_session_go_together_and_memory_comes_back() {
+fn a_large_session_expires_atomically_and_frees_its_memory() {
     let mut pair = Pair::new();
     let empty: usize = (0..4).map(|shard| pair.keyspace.lock(shard).sessions().unwrap().bytes()).sum();
     for n in 0..5000_u32 {

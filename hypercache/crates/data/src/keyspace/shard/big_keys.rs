@@ -1,11 +1,12 @@
-//! What a shard tells of its biggest keys.
+//! Reports a shard's largest keys.
 
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::shard::Shard;
 
 impl Shard {
-    /// Visits the biggest keys of a type, by its place among `TYPE_NAMES`, in no order and as they are at `now`.
+    /// Visits the largest keys of a type that are live at `now`, in no particular order. `kind` is an index
+    /// into `TYPE_NAMES`.
     pub fn visit_biggest<'a>(&'a self, kind: usize, now: UnixMillis, mut visit: impl FnMut(&'a Entry)) {
         for hash in self.biggest.hashes(kind) {
             let wanted = |entry: &Entry| entry.value().type_index() == kind && !self.expired(entry, now);
@@ -27,7 +28,7 @@ mod tests {
     use crate::value::string::Str;
 
     #[test]
-    fn a_key_whose_time_or_whose_sessions_time_is_over_is_not_told() {
+    fn expired_keys_and_sessions_are_not_reported() {
         for by_session in [false, true] {
             let setup = Setup { by_session, ..Setup::plain(HashSeed(3)) };
             let mut shard = Shard::new(setup, 0);

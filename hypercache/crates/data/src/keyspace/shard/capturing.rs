@@ -1,4 +1,4 @@
-//! How a shard hands over what it held when a capture began.
+//! Captures a shard's entries as of one point in time, and restores them.
 
 use crate::keyspace::capture::Capture;
 use crate::keyspace::capture::Captured;
@@ -9,12 +9,12 @@ use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::sessions::Lifetime;
 use crate::keyspace::shard::Shard;
 
-/// Bytes of entries after which a walker gives the lock back, however few they are.
+/// A capture step releases the lock after this many bytes, regardless of the entry count.
 const STEP_BYTES: usize = 64 << 10;
 
 impl Shard {
-    /// Begins to hand over all that is here now. `id` tells this capture from others, wherever the keys go. False, and
-    /// nothing is begun, while another capture of these keys is under way.
+    /// Starts capturing the current entries. `id` identifies the capture even if the keys move to another
+    /// shard. Returns false, without effect, if another capture is in progress.
     pub fn begin_capture(&mut self, id: u64, keeper: Box<dyn Keeper>) -> bool {
         if self.capture.as_ref().is_some_and(|capture| !capture.keeper.is_over()) {
             return false;
@@ -28,20 +28,20 @@ impl Shard {
         true
     }
 
-    /// Hands over some more: goes by about `count` entries, fewer where they are large. Whether anything is left; none
-    /// where this capture is not here.
+    /// Advances a capture by about `count` entries, or fewer if they are large. Returns whether work remains,
+    /// or `None` if this shard does not have the capture.
     pub fn capture_on(&mut self, id: u64, count: usize) -> Option<bool> {
         self.capture.as_ref().filter(|capture| capture.id == id)?;
         Some(self.merge_frozen() || self.walk(count))
     }
 
-    /// Gives a capture up, if it is here.
+    /// Cancels a capture, if this shard has it.
     pub fn end_capture(&mut self, id: u64) {
         self.capture.take_if(|capture| capture.id == id);
     }
 
-    /// Puts an entry back that was captured at `now`, with its access data and its deadline, be that over or not. False, and
-    /// nothing is changed, where there is such a key.
+    /// Restores an entry captured at `now`, with its access metadata and deadline, even if it has expired.
+    /// Returns false, without effect, if the key exists.
     pub fn put_back(&mut self, hash: u64, captured: Captured<Entry>, now: UnixMillis) -> bool {
         let Captured { mut entry, lifetime, frequency } = captured;
         if self.table.find(hash, entry.key()).is_some() {
@@ -64,7 +64,7 @@ impl Shard {
         true
     }
 
-    /// To be called before an entry with this hash is changed or taken out, or a new one is put in.
+    /// Must be called before an entry with this hash is inserted, changed or removed.
     #[inline]
     pub(super) fn about_to_change(&mut self, hash: u64) {
         if self.capture.is_some() {
@@ -75,7 +75,7 @@ impl Shard {
         }
     }
 
-    /// To be called before a session is given another time to live, or ends.
+    /// Must be called before a session's TTL changes or the session ends.
     #[inline]
     pub(super) fn about_to_retime(&mut self, session: u64) {
         if let Some(capture) = &mut self.capture
@@ -99,7 +99,7 @@ impl Shard {
         self.capture = Some(capture);
     }
 
-    /// As `capture_on`, for the capture that is here.
+    /// Like `capture_on`, for the current capture.
     fn walk(&mut self, count: usize) -> bool {
         let Some(mut capture) = self.capture.take().filter(|capture| !capture.keeper.is_over()) else {
             return false;
@@ -152,7 +152,7 @@ impl Shard {
         }
     }
 
-    /// Drops it some dozens of entries at a time, and calls `between` after each such step.
+    /// Drops the shard a few dozen entries at a time, calling `between` after each step.
     pub fn dispose(mut self, mut between: impl FnMut()) {
         while self.walk(64) {
             between();
@@ -161,7 +161,7 @@ impl Shard {
     }
 }
 
-/// Whoever drops keys hands them over first: that may take long, so it is done where nobody waits.
+/// Completes any capture first. That can be slow, so drop shards off the request path.
 impl Drop for Shard {
     fn drop(&mut self) {
         while self.walk(usize::MAX) {}

@@ -1,4 +1,4 @@
-//! What in a shard makes room for others.
+//! Eviction within a shard.
 
 use std::collections::VecDeque;
 
@@ -15,19 +15,19 @@ use crate::keyspace::eviction::Popularity;
 use crate::keyspace::eviction::Rank;
 use crate::keyspace::shard::Shard;
 
-/// Places of the table looked at for one sample, beside some for each candidate wanted.
+/// Table slots examined per sample, plus `SLOTS_PER_CANDIDATE` for each requested candidate.
 const SLOTS: usize = 256;
 const SLOTS_PER_CANDIDATE: usize = 8;
-/// The share of the newest keys that has a time of grace while the least used go, as a divisor: one in a hundred.
+/// Under LFU, the newest `1 / GRACE_SHARE` of the keys have a grace period.
 const GRACE_SHARE: usize = 100;
-/// Keys that may wait for their turn beyond the time of grace.
+/// Maximum number of keys queued for admission after their grace period.
 const NEWEST_SPARE: usize = 64;
-/// How many times the idle time counts of what was not used since it was made.
+/// Idle time multiplier for entries not accessed since they were written.
 const UNPROVEN_WEIGHT: Rank = 8;
-/// Bits of a rank that tell the time of the last use.
+/// Bits of a rank that encode the last access time.
 const SINCE_BITS: u32 = 48;
 
-/// What a shard remembers so that the least used can go.
+/// A shard's LFU state.
 #[derive(Debug, Default)]
 pub struct Usage {
     popularity: Popularity,
@@ -36,19 +36,19 @@ pub struct Usage {
     /// Keys written after this are among the newest.
     grace_from: Ticks,
     grace_next: Ticks,
-    /// Hashes of the newest keys, oldest first: they have yet to stand up to the others.
+    /// Hashes of new keys that await an admission decision, oldest first.
     newest: VecDeque<u64>,
 }
 
 impl Usage {
-    /// Notes that a key was asked for.
+    /// Records an access.
     pub(super) fn note(&mut self, hash: u64) {
         self.popularity.note(hash);
     }
 }
 
 impl Shard {
-    /// Begins or ends to count how often keys are asked for, those that are not there among them.
+    /// Enables or disables access frequency tracking, which includes missing keys.
     pub fn count_usage(&mut self, on: bool) {
         if !on {
             self.usage = None;
@@ -59,19 +59,19 @@ impl Shard {
         }
     }
 
-    /// How often a key was asked for lately, from 0 to 15; none where that is not counted.
+    /// A key's recent access frequency, from 0 to 15, if tracked.
     pub fn frequency(&self, hash: u64) -> Option<u8> {
         self.usage.as_ref().map(|usage| usage.popularity.estimate(hash))
     }
 
-    /// Has a key count as one that was asked for so often, if it is not more already.
+    /// Raises a key's frequency to at least `count`.
     pub fn raise_frequency(&mut self, hash: u64, count: u8) {
         if let Some(usage) = &mut self.usage {
             usage.popularity.raise(hash, count);
         }
     }
 
-    /// Notes that somebody asked for a key, be it there or not.
+    /// Records an access to a key, whether or not it exists.
     #[inline]
     pub fn asked(&mut self, hash: u64) {
         if let Some(usage) = &mut self.usage {
@@ -79,19 +79,19 @@ impl Shard {
         }
     }
 
-    /// Bytes that counting takes.
+    /// Bytes used for frequency tracking.
     pub(super) fn usage_bytes(&self) -> usize {
         self.usage.as_ref().map_or(0, |usage| {
             size_of::<Usage>() + usage.popularity.heap_bytes() + usage.newest.capacity() * size_of::<u64>()
         })
     }
 
-    /// Bytes that counting takes in a shard without keys.
+    /// Bytes used for frequency tracking in an empty shard.
     pub fn least_usage_bytes(&self) -> usize {
         self.usage.as_ref().map_or(0, |_| size_of::<Usage>() + Popularity::LEAST_BYTES)
     }
 
-    /// Notes a key that was not there before.
+    /// Records a new key.
     pub(super) fn note_arrival(&mut self, hash: u64, now: UnixMillis) {
         let keys = self.len() + 1;
         let Some(usage) = &mut self.usage else { return };
@@ -108,9 +108,10 @@ impl Shard {
         }
     }
 
-    /// Tells up to `count` entries that may go, with the hashes of their keys, from a place that `random` chooses on. How
-    /// many there were, beside those whose time of grace is over. Few places are looked at: where only some entries may go
-    /// and none of them is met, the one whose time is over soonest is told.
+    /// Samples up to `count` eviction candidates from a random position and passes each hash and rank to
+    /// `found`. Returns their number, excluding keys also reported because their grace period ended. The
+    /// search is bounded: if a volatile policy finds no eligible entry, it reports the one that expires
+    /// first.
     pub fn candidates(
         &mut self,
         policy: Policy,
@@ -132,7 +133,8 @@ impl Shard {
             found(hash, rank);
             return 1;
         }
-        // As many as of the others: shards are met by chance, and keys would wait long for their turn one by one.
+        // Offer as many new keys as sampled ones. Shards are picked at random, so one per call would drain
+        // the queue too slowly.
         for _ in 0..count {
             let Some(hash) = self.next_of_the_newest() else { break };
             if let Some(rank) = self.rank_at(hash, policy, now) {
@@ -160,21 +162,21 @@ impl Shard {
         seen
     }
 
-    /// The hash of a key whose time of grace is over: whether it may stay is decided once, as by TinyLFU's admission. A
-    /// sample would meet few of them.
+    /// The hash of the next key whose grace period has ended. Each gets one admission decision, as in
+    /// TinyLFU; random sampling would find few of them.
     fn next_of_the_newest(&mut self) -> Option<u64> {
         let grace = self.len() / GRACE_SHARE;
         let usage = self.usage.as_mut()?;
         if usage.newest.len() > grace { usage.newest.pop_front() } else { None }
     }
 
-    /// How much the entry with this hash deserves to go; none where there is none, or it may not go.
+    /// The eviction rank of the entry with this hash. `None` if it is missing or ineligible.
     pub fn rank_at(&self, hash: u64, policy: Policy, now: UnixMillis) -> Option<Rank> {
         let entry = self.table.find_by(hash, |entry| !policy.expiring_only || entry.deadline().is_some())?;
         self.rank(entry, hash, policy, now)
     }
 
-    /// Takes out the entry with this hash to make room, and whether its time was over already.
+    /// Evicts the entry with this hash. Also returns whether it had already expired.
     pub fn evict(&mut self, hash: u64, policy: Policy, now: UnixMillis) -> Option<(Entry, bool)> {
         let may_go = |entry: &Entry| !policy.expiring_only || entry.deadline().is_some();
         let overdue = self.table.find_by(hash, may_go)?.expired(now);
@@ -197,37 +199,37 @@ impl Shard {
         })
     }
 
-    /// How little an entry is used: how seldom it was asked for, where that is equal whether nobody has used it since it
-    /// was made, and then how long ago that was.
+    /// The LFU rank. Orders by frequency, then by whether the entry was accessed since it was written, then
+    /// by idle time.
     fn disuse(&self, entry: &Entry, hash: u64, now: UnixMillis) -> Rank {
         let idle = disuse_since(entry, now);
         let Some(usage) = &self.usage else { return idle };
-        // Seen from now, so that a clock that wraps does not matter.
+        // Compare relative to `now`, so that wraparound does not matter.
         let age = ticks(now).wrapping_sub(usage.grace_from);
         let is_new = entry.age_ticks(now) < age.min(Ticks::MAX / 2) && usage.grace_from != 0;
         if is_new {
             return idle;
         }
         let proven = is_proven(entry, now);
-        // Who asked for it when it was not there has been counted, which is no reason to have it.
+        // Discount the miss that preceded the write: it is no reason to keep the key.
         let asked = 2 * Rank::from(usage.popularity.estimate(hash).saturating_sub(u8::from(!proven)));
         (32 - asked - Rank::from(proven)) << SINCE_BITS | idle
     }
 }
 
-/// Whether an entry was used since it was made or last written whole.
+/// Whether an entry was accessed since it was created or last overwritten.
 fn is_proven(entry: &Entry, now: UnixMillis) -> bool {
     entry.hits() > 0 || entry.idle_ticks(now) < entry.age_ticks(now)
 }
 
-/// For how long an entry was not used, which counts several times where it never was. So what is asked for only once
-/// makes room soon, and keys that come round in a loop larger than memory do not push each other out in turn.
+/// The idle time, weighted more heavily if the entry was never accessed. Keys used only once are evicted
+/// early, and a cyclic scan larger than memory does not thrash the cache.
 fn weighed_idle(entry: &Entry, now: UnixMillis) -> Rank {
     let idle = Rank::from(entry.idle_ticks(now));
     if is_proven(entry, now) { idle } else { UNPROVEN_WEIGHT * idle + UNPROVEN_WEIGHT / 2 }
 }
 
-/// How long ago an entry was used last, in a number that stays the same while time goes on.
+/// A rank that is higher for an older last access and does not change as time passes.
 fn disuse_since(entry: &Entry, now: UnixMillis) -> Rank {
     let used = unix_ticks(now).saturating_sub(entry.idle_ticks(now).into());
     (1 << SINCE_BITS) - 1 - used.min((1 << SINCE_BITS) - 1)

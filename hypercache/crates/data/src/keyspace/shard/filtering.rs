@@ -1,4 +1,4 @@
-//! The filter that a shard keeps of its keys, if it is to have one.
+//! A shard's optional key filter.
 
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
@@ -12,15 +12,15 @@ use crate::keyspace::shard::Met;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::table::Table;
 
-/// A filter, or none, and what filters did here. The filter goes with the keys; what is wanted and what was counted stays
-/// with the place.
+/// The optional filter and its counters. On a flush or swap, the filter moves with the keys, while the
+/// configuration and counters stay.
 #[derive(Debug)]
 pub struct Filtering {
     wanted: Option<Width>,
     prefix_bits: u32,
     filter: Option<Box<Filter>>,
     tally: Tally,
-    /// Counts all that is told of a filter beside its lookups.
+    /// Incremented when any published statistic other than the lookup counters changes.
     revision: u64,
 }
 
@@ -38,7 +38,7 @@ impl Filtering {
         self.filter.is_some()
     }
 
-    /// Notes a key that is about to be put into the table.
+    /// Adds a key before it is inserted into the table.
     pub fn arrived(&mut self, hash: u64, table: &Table) {
         if let Some(filter) = &mut self.filter {
             filter.insert(hash, table, &mut self.tally);
@@ -46,7 +46,7 @@ impl Filtering {
         }
     }
 
-    /// Notes a key that was taken out of the table.
+    /// Removes a key after it was removed from the table.
     pub fn departed(&mut self, hash: u64, table: &Table) {
         if let Some(filter) = &mut self.filter {
             filter.remove(hash, table, &mut self.tally);
@@ -77,7 +77,7 @@ impl Filtering {
         self.filter.as_ref().map_or(0, |filter| size_of::<Filter>() + filter.heap_bytes())
     }
 
-    /// Tells whoever must not wait for the shard's lock how things stand.
+    /// Publishes the statistics for lock-free readers.
     #[inline(always)]
     pub fn publish(&self, to: &Published) {
         to.tell_changes(self.revision, self.filter.as_deref(), &self.tally);
@@ -86,7 +86,7 @@ impl Filtering {
         }
     }
 
-    /// Begins a filter as it is wanted here where there is none for these keys.
+    /// Replaces the filter if it does not match the configured width.
     fn fit(&mut self, keys: usize) {
         self.revision += 1;
         if self.filter.as_ref().map(|filter| filter.width()) != self.wanted {
@@ -95,22 +95,22 @@ impl Filtering {
         }
     }
 
-    /// Takes over what stays with the place from what was here before its keys were taken or exchanged.
+    /// Inherits the configuration and counters from before a flush or swap.
     fn stay(&mut self, before: &Self) {
         (self.wanted, self.tally) = (before.wanted, before.tally);
-        // Never one that was told before.
+        // Never reuse a published revision.
         self.revision = before.revision + 1;
     }
 }
 
 impl Shard {
-    /// The entry of `key`, be it expired or not. The filter is asked first, and how well it answers is counted; with a
-    /// certain no the table is not touched.
+    /// The entry of `key`, even if it has expired. Checks the filter first and counts the outcome. A negative
+    /// answer skips the table.
     pub fn seek(&mut self, key: HashedKey<'_>) -> Option<&Entry> {
         self.filtering.find(&self.table, key)
     }
 
-    /// How it stands with `key` at `now`, found as `seek` does.
+    /// The state of `key` at `now`, looked up as in `seek`.
     #[inline(always)]
     pub fn meet(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Met {
         match self.filtering.find(&self.table, key) {
@@ -120,26 +120,26 @@ impl Shard {
         }
     }
 
-    /// Whether there may be such a key, as the filter knows it; none where it cannot tell. Counts nothing.
+    /// Whether the key may exist, or `None` if the filter cannot answer. Updates no counters.
     pub fn may_have(&self, hash: u64) -> Option<bool> {
         self.filtering.filter.as_ref()?.answer(hash)
     }
 
-    /// Has the shard keep a filter with another rate of false positives, or none. A filter for keys that are there is not
-    /// asked before it is built.
+    /// Sets the false positive rate, or disables the filter. A filter over existing keys is bypassed until it
+    /// is built.
     pub fn set_filter(&mut self, rate: Option<f64>) {
         self.filtering.wanted = rate.map(Width::of_rate);
         self.filtering.fit(self.table.entries());
     }
 
-    /// Forgets what filters did here, for another store that takes the place.
+    /// Resets the filter counters when another store reuses the shard.
     pub fn forget_lookups(&mut self) {
         self.filtering.tally = Tally::default();
         self.filtering.revision += 1;
     }
 
-    /// Builds a few segments, each for some hundred keys, of a filter for keys that were there before it; `start` is the
-    /// lowest hash of this shard. Whether there are more.
+    /// Builds up to `segments` filter segments, each from a few hundred existing keys. `start` is the shard's
+    /// lowest hash. Returns whether any remain.
     pub fn build_filter(&mut self, start: u64, segments: usize) -> bool {
         let Filtering { filter, tally, revision, .. } = &mut self.filtering;
         let Some(filter) = filter else { return false };
@@ -147,14 +147,14 @@ impl Shard {
         filter.build(&self.table, start, segments, tally)
     }
 
-    /// Lets what stays with the place stay, after all keys were taken; `before` has what was here.
+    /// Restores the filter configuration and counters after a flush. `before` is the old shard.
     pub(super) fn filter_stays(&mut self, before: &Self) {
         self.filtering.stay(&before.filtering);
         self.filtering.fit(self.table.entries());
     }
 
-    /// Lets what stays with both places stay, after all keys were exchanged. A filter that came along stays where it is as
-    /// wanted; any other is begun anew.
+    /// Restores both shards' filter configuration and counters after a swap. A filter is rebuilt unless it
+    /// has the width that its new shard requires.
     pub(super) fn filters_stay(&mut self, other: &mut Self) {
         let (left, right) = (&mut self.filtering, &mut other.filtering);
         std::mem::swap(&mut left.wanted, &mut right.wanted);
@@ -165,7 +165,7 @@ impl Shard {
         right.fit(other.table.entries());
     }
 
-    /// What of its keys' filter is told to whoever must not wait.
+    /// Publishes the filter statistics for lock-free readers.
     pub fn publish_filter(&self, to: &Published) {
         self.filtering.publish(to);
     }

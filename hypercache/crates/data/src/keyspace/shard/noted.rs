@@ -1,4 +1,4 @@
-//! What a shard keeps in step with its entries.
+//! Updates a shard's indexes and statistics when an entry changes.
 
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
@@ -6,10 +6,10 @@ use crate::keyspace::key_stats::NO_BIN;
 use crate::keyspace::key_stats::PublishedKeyStats;
 use crate::keyspace::shard::Shard;
 
-/// What the shard notes of an entry beside it.
+/// The properties of an entry that the shard tracks.
 #[derive(Clone, Copy)]
 pub(super) struct Noted {
-    /// The place of its type among `TYPE_NAMES`.
+    /// The index of its type in `TYPE_NAMES`.
     pub(super) kind: u8,
     /// Its bin in the histogram of its type.
     bin: u8,
@@ -37,7 +37,7 @@ impl Shard {
         self.note(hash, before, after);
     }
 
-    /// Keeps bytes and field deadlines in step with an entry that has changed, and notes it for who waits for its key.
+    /// Updates sizes and field deadlines for a changed entry, and marks the key for blocked clients.
     pub(super) fn note(&mut self, hash: u64, before: Noted, after: Noted) {
         self.waits.note(hash);
         if after.bytes > 0 {

@@ -1,14 +1,14 @@
-//! Moves entries in memory, while everything else about them stays as it is.
+//! Defragments a shard by moving its entries in memory.
 
 use crate::keyspace::relocation::Extent;
 use crate::keyspace::relocation::IsSparse;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::shard::noted::Noted;
 
-/// What was moved, and what was not.
+/// Defragmentation counters.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Relocated {
-    /// Keys of which something was moved.
+    /// Keys with at least one allocation moved.
     pub keys: u64,
     /// Keys that stayed where they were.
     pub kept: u64,
@@ -17,7 +17,7 @@ pub struct Relocated {
 }
 
 impl Relocated {
-    /// Adds what else was moved.
+    /// Adds the counts of `other`.
     pub fn add(&mut self, other: Self) {
         self.keys += other.keys;
         self.kept += other.kept;
@@ -26,8 +26,8 @@ impl Relocated {
 }
 
 impl Shard {
-    /// Moves what of one part of the shard lies where it should not: `is_sparse` tells that by an address. Parts are
-    /// numbered from 0 on and have some tens of entries each. None where there is no such part.
+    /// Defragments one part of the shard, moving the allocations that `is_sparse` selects. Parts are numbered
+    /// from 0 and have a few dozen entries each. Returns `None` if `part` is out of range.
     pub fn relocate(&mut self, part: usize, extent: Extent, is_sparse: IsSparse<'_>) -> Option<Relocated> {
         let (mut relocated, biggest, entry_bytes) =
             (Relocated::default(), &mut self.biggest, &mut self.entry_bytes);
@@ -40,7 +40,7 @@ impl Shard {
             let (keys, kept) = if bytes > 0 { (1, 0) } else { (0, 1) };
             relocated.add(Relocated { keys, kept, bytes });
             let after = Noted::of(entry);
-            // A copy has no room to spare.
+            // A copy has no spare capacity.
             if after.bytes != before.bytes {
                 *entry_bytes = *entry_bytes - before.bytes + after.bytes;
                 biggest.note(
@@ -68,7 +68,7 @@ mod tests {
     use crate::value::string::Str;
 
     #[test]
-    fn everything_stays_as_it_is_but_where_it_lies() {
+    fn relocation_preserves_entries() {
         let setup = Setup::plain(HashSeed(3));
         let mut shard = Shard::new(setup, 0);
         let names: Vec<String> = (0..300).map(|number| format!("key:{number}")).collect();
@@ -109,7 +109,7 @@ mod tests {
         let moved = relocate(&mut shard, Extent::Everything, &mut |address| seen.insert(address));
         assert!(
             seen.len() >= 450,
-            "{} addresses: those of 300 entries and 150 values of their own",
+            "{} addresses: those of 300 entries and 150 separately allocated values",
             seen.len()
         );
         assert_eq!((moved.keys, moved.kept), (300, 0));
@@ -117,10 +117,10 @@ mod tests {
         assert!(of_entries <= bytes as u64 && of_entries > bytes as u64 / 2, "{moved:?} of {bytes}");
         assert_eq!(told(&shard), before);
         let footprints: usize = names.iter().map(|name| shard.get(key(name)).unwrap().footprint()).sum();
-        assert_eq!(shard.entry_bytes(), footprints, "75 strings have lost their room to spare");
+        assert_eq!(shard.entry_bytes(), footprints, "75 strings have lost their spare capacity");
         assert!(shard.entry_bytes() < bytes);
         assert_eq!((shard.expiring(), shard.expiring_in_part()), (100, 75));
         let swept = shard.sweep(10_000, 1000);
-        assert_eq!((swept.keys, swept.fields), (100, 50), "deadlines lead to them still");
+        assert_eq!((swept.keys, swept.fields), (100, 50), "moved entries still expire");
     }
 }

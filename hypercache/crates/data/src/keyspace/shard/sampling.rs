@@ -1,4 +1,4 @@
-//! What a shard tells of the keys that are sampled for the miss-ratio curve.
+//! Records a shard's accesses for the miss-ratio curve.
 
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::key::HashedKey;
@@ -6,7 +6,7 @@ use crate::keyspace::miss_ratio::Touches;
 use crate::keyspace::shard::Shard;
 
 impl Shard {
-    /// Counts a lookup of `key`, which was `found` or not: once for each, whatever else is done with the entry.
+    /// Counts a hit or miss of `key`. Call it exactly once per lookup.
     #[inline]
     pub fn looked_up(&mut self, key: HashedKey<'_>, found: bool, now: UnixMillis) {
         if self.touches.look_up(key.hash) {
@@ -20,18 +20,18 @@ impl Shard {
         self.touches.looked_up(key.hash, entry, now);
     }
 
-    /// What was seen of sampled keys.
+    /// The pending accesses to sampled keys.
     pub(in crate::keyspace) fn touches(&mut self) -> &mut Touches {
         &mut self.touches
     }
 
-    /// Sampling goes on where it was; the keys in `taken` are gone from here.
+    /// Keeps the sampling state across a flush, and records that the keys are gone.
     pub(super) fn keep_touches(&mut self, taken: &mut Self) {
         self.touches = std::mem::take(&mut taken.touches);
         self.touches.emptied();
     }
 
-    /// Sampling goes on where it was, for other keys on both sides.
+    /// Keeps each shard's sampling state across a swap, and records that its keys were replaced.
     pub(super) fn exchange_touches(&mut self, other: &mut Self) {
         std::mem::swap(&mut self.touches, &mut other.touches);
         self.touches.emptied();

@@ -1,4 +1,4 @@
-//! What a shard does where keys live and go by session: the time to live is the session's, and a session ends whole.
+//! Shard operations in session mode, where a session owns the TTL and its keys are removed together.
 
 use crate::keyspace::departure::Departure;
 use crate::keyspace::entry::Entry;
@@ -9,21 +9,21 @@ use crate::keyspace::shard::Lapse;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::shard::Swept;
 
-/// A session that had to make room, or was over already.
+/// A session removed by `evict_session`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EvictedSession {
-    /// `Expired` where its time was over, else `Evicted`.
+    /// `Expired` if it had already expired, otherwise `Evicted`.
     pub why: Departure,
-    /// Keys that it had.
+    /// Keys removed.
     pub keys: u64,
-    /// Bytes that they took.
+    /// Bytes freed.
     pub bytes: u64,
-    /// How long it had not been touched, in milliseconds.
+    /// Idle time in milliseconds.
     pub idle: u64,
 }
 
 impl Shard {
-    /// Its sessions; none where keys do not live and go by session.
+    /// The sessions, or `None` outside session mode.
     pub fn sessions(&self) -> Option<&Sessions> {
         self.sessions.as_deref()
     }
@@ -33,8 +33,7 @@ impl Shard {
         self.sessions.as_ref().map_or(0, |sessions| sessions.count())
     }
 
-    /// When an entry of this shard expires; none: never. To be asked in place of the entry, which does not know of its
-    /// session's time.
+    /// An entry's expiration time, if any. Use this instead of `Entry::deadline`, which ignores the session.
     pub fn deadline(&self, entry: &Entry) -> Option<UnixMillis> {
         match &self.sessions {
             None => entry.deadline(),
@@ -42,36 +41,37 @@ impl Shard {
         }
     }
 
-    /// When the session of a key is over; none: never, or there is no such session.
+    /// The expiration time of a key's session. `None` if it has no TTL or does not exist.
     pub fn session_deadline(&self, key: &[u8]) -> Option<UnixMillis> {
         let sessions = self.sessions.as_ref()?;
         sessions.deadline(sessions.of_key(key))
     }
 
-    /// Whether the time of an entry of this shard is over at `now`, or that of every part of its value. To be asked in
-    /// place of the entry, as `deadline`.
+    /// Whether an entry, or all of its fields, has expired at `now`. Use this instead of `Entry::expired`,
+    /// which ignores the session.
     #[inline]
     pub fn expired(&self, entry: &Entry, now: UnixMillis) -> bool {
         entry.expired(now) || self.session_over(entry.key(), now).is_some()
     }
 
-    /// Whether a key that is put here at `now` joins a session that is there, and so that one's time to live.
+    /// Whether a key written at `now` would join a live session and inherit its TTL.
     pub fn joins_session(&self, key: &[u8], now: UnixMillis) -> bool {
         let Some(sessions) = &self.sessions else { return false };
         let session = sessions.of_key(key);
         sessions.holds(session) && sessions.deadline(session).is_none_or(|deadline| deadline > now)
     }
 
-    /// Ends the session of `key` if its time is over at `now`: removes all its keys and hands each over. Whether it was.
+    /// Removes the session of `key` if it has expired at `now`, passing each entry to `take`. Returns whether
+    /// it had expired.
     pub fn expire_session(&mut self, key: &[u8], now: UnixMillis, take: &mut dyn FnMut(Entry)) -> bool {
         let Some(session) = self.session_over(key, now) else { return false };
         self.end_session(session, Departure::Expired, now, take);
         true
     }
 
-    /// Ends a session to make room, whole: one whose time is over at `now`, else the one that was not touched for longest,
-    /// of all where they are few and else of some that `random` draws. Each entry is handed over, so that it can be told of
-    /// and dropped once the lock is given back. None where there is no session.
+    /// Evicts one whole session: an expired one if possible, otherwise the least recently used (sampled with
+    /// `random` if there are many). Passes each entry to `take`, so that the caller can report and drop it
+    /// after unlocking. Returns `None` if there are no sessions.
     pub fn evict_session(
         &mut self,
         now: UnixMillis,
@@ -93,7 +93,7 @@ impl Shard {
         Some(EvictedSession { why, keys, bytes, idle })
     }
 
-    /// Restarts the clocks of a key's session without reading or writing the key.
+    /// Resets the idle time and TTL of a key's session without accessing the key.
     #[inline]
     pub fn touch_session(&mut self, key: &[u8], now: UnixMillis) {
         if let Some(sessions) = &mut self.sessions {
@@ -102,14 +102,14 @@ impl Shard {
         }
     }
 
-    /// Restarts the clocks of all sessions.
+    /// Resets the idle time and TTL of every session.
     pub fn touch_all_sessions(&mut self, now: UnixMillis) {
         if let Some(sessions) = &mut self.sessions {
             sessions.touch_all(now);
         }
     }
 
-    /// Prepares the write of a whole key, with the deadline that its entry is to have.
+    /// Prepares the session for creating or overwriting a key. Returns the deadline to store in the entry.
     pub(super) fn begin_session(
         &mut self,
         key: &[u8],
@@ -119,7 +119,8 @@ impl Shard {
         if self.sessions.is_none() {
             return deadline;
         }
-        // Whoever wants to hear of it has looked at the key before. Nothing of a session that was over may live on.
+        // The write must not revive an expired session's keys. Callers that need expiry notifications have
+        // already looked the key up.
         self.expire_session(key, now, &mut drop);
         let sessions = self.sessions.as_mut()?;
         let session = sessions.of_key(key);
@@ -169,7 +170,7 @@ impl Shard {
         }
     }
 
-    /// Ends sessions whose time is over at `now`, each whole, until at least `budget` keys are removed.
+    /// Removes whole expired sessions until at least `budget` keys are removed.
     pub(super) fn sweep_sessions(
         &mut self,
         now: UnixMillis,

@@ -23,8 +23,8 @@ impl Shard {
         self.sweep_telling(now, budget, &mut |_, _| {}, &mut Vec::new())
     }
 
-    /// As `sweep`; tells each key that lost something, and what, and puts what is to be dropped once the lock is given back
-    /// into `garbage`.
+    /// Like `sweep`, but calls `tell` for each affected key. Adds removed entries to `garbage`, to be dropped
+    /// after unlocking.
     pub fn sweep_telling(
         &mut self,
         now: UnixMillis,
@@ -108,7 +108,7 @@ impl Shard {
                     swept.bytes += entry.footprint() as u64;
                 }
             }
-            // Two hashes may agree in their key's hash and the deadline; one note stands for both.
+            // Two keys with the same hash and field deadline share one index element.
             if self.table.find_by(hash, due).is_some() {
                 self.field_deadlines.insert(deadline, hash);
             }

@@ -1,7 +1,7 @@
-//! Looks entries up before their commands do, several at a time.
+//! Prefetches the entries for a batch of commands.
 //!
-//! A lookup goes from segment to tags to entry, and waits for memory at each step. Done for several keys side by side, a step takes for all of
-//! them about as long as for one.
+//! A lookup stalls on memory at each step: segment, tags, entry. Interleaving several lookups overlaps the
+//! stalls, so a step takes about as long for the batch as for one key.
 
 use crate::keyspace::entry::Entry;
 use crate::keyspace::history::History;
@@ -10,7 +10,7 @@ use crate::keyspace::table::Spot;
 use crate::keyspace::table::Table;
 use crate::prefetch::prefetch;
 
-/// Where a key that is about to be looked up lies, if it is there.
+/// The state of a prefetch for one key.
 #[derive(Debug, Clone, Copy)]
 pub struct Ahead<'a> {
     table: &'a Table,
@@ -19,7 +19,7 @@ pub struct Ahead<'a> {
 }
 
 impl Table {
-    /// Where a key with this hash lies; `history` is asked about one that is not there.
+    /// Starts a prefetch for a key hash. If the key is missing, its `history` bucket is prefetched instead.
     #[inline]
     pub fn ahead<'a>(&'a self, hash: u64, history: &'a History) -> Ahead<'a> {
         let segment = self.segment_of(hash);
@@ -34,8 +34,8 @@ impl Ahead<'_> {
     }
 }
 
-/// Takes the steps of all lookups side by side: tags, places, entries, and what these point to. Each pass is so short that the processor is
-/// at the last keys before what the first ones need is there.
+/// Prefetches for all keys in passes: tags, slots, entries, then values. Each pass is short enough that the
+/// CPU reaches the last key before the first load completes.
 pub fn bring(keys: &mut [Ahead<'_>]) {
     for Ahead { table, spot, .. } in &*keys {
         table.segments[spot.segment].entries.prefetch_tags();
@@ -47,14 +47,14 @@ pub fn bring(keys: &mut [Ahead<'_>]) {
         };
         let entries = &table.segments[spot.segment].entries;
         spot.slot = entries.position(spot.hash, first).unwrap_or_else(|| {
-            // A read tells why it is missing, and a write adds it.
+            // A read will report why the key is missing, and a write will append it.
             history.prefetch(spot.hash);
             entries.prefetch_end();
             NOWHERE
         });
     }
     for key in &*keys {
-        // Whoever looks for it compares the key.
+        // The actual lookup still compares the key.
         key.table.last.set(key.spot);
         key.entry().into_iter().for_each(Entry::prefetch);
     }

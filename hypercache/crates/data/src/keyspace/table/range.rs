@@ -1,11 +1,11 @@
-//! Parts of a table: entries by the leading bits of their hash, by all of it, or in its order.
+//! Visits table entries by hash prefix, by exact hash, or in hash order.
 
 use crate::keyspace::entry::Entry;
 use crate::keyspace::table::Table;
 
 impl Table {
-    /// Visits the hashes of all keys that share their leading `bits` with `start`. Takes as long as there are entries in
-    /// the segments that this part touches.
+    /// Visits the hashes of all keys that share their leading `bits` with `start`. The cost is linear in the
+    /// entries of the overlapping segments.
     pub fn visit_hashes(&self, start: u64, bits: u32, mut visit: impl FnMut(u64)) {
         let beyond = |hash: u64| (hash ^ start).checked_shr(64 - bits).unwrap_or(0) != 0;
         let mut at = start;
@@ -33,13 +33,13 @@ impl Table {
         });
     }
 
-    /// Where a hash stands in the order of this table: without the bits that all hashes here share.
+    /// A hash's sort key in this table: the hash without the shared prefix.
     pub fn rank(&self, hash: u64) -> u64 {
         hash << self.directory.prefix_bits()
     }
 
-    /// Visits entries of one segment in order from a rank on, with their hashes, until `visit` has had enough, and all of
-    /// those that share a hash together. The rank at which to go on; none at the end.
+    /// Visits one segment's entries in order from rank `from`, until `visit` returns false. Entries with the
+    /// same hash are visited together. Returns the rank to resume at, or `None` at the end.
     pub fn walk(&self, from: u64, mut visit: impl FnMut(u64, &Entry) -> bool) -> Option<u64> {
         let segment = &self.segments[self.segment_of(from >> self.directory.prefix_bits())];
         let hashed = segment.entries.iter().map(|entry| (self.hasher.hash(entry.key()), entry));

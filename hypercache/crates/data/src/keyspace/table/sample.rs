@@ -1,23 +1,22 @@
-//! Entries by chance, without a walk from the beginning.
+//! Random sampling of entries without a full scan.
 
 use crate::keyspace::entry::Entry;
 use crate::keyspace::table::Table;
 
-/// Entries that are brought into the cache side by side before a walk: as many as `maxmemory-samples` has by default.
+/// Entries prefetched before a walk: the default of `maxmemory-samples`.
 const AHEAD: usize = 5;
 
 impl Table {
-    /// Visits entries from a place that `random` chooses on, all of a segment and then those of the next one, none twice,
-    /// until `visit` says that it has seen enough or `slots` entries have been looked at. Which keys share a segment is the
-    /// hash's doing. Those beside each other in it came one after the other, and so the walk goes in strides: what it meets
-    /// is as good as drawn one by one.
+    /// Visits distinct entries segment by segment from a random position, until `visit` returns false or
+    /// `slots` entries have been visited. Hashing randomizes which keys share a segment, but within one they
+    /// are in insertion order. The walk therefore uses a stride, which approximates independent samples.
     pub fn visit_from(&self, random: u64, slots: usize, mut visit: impl FnMut(&Entry) -> bool) {
         let mut left = slots;
         let first = random as usize % self.directory.places();
         let mut last = None;
         for offset in 0..self.directory.places() {
             let segment = self.directory.at((first + offset) % self.directory.places());
-            // Neighbours in the directory share segments, and the run of the first may go on where the walk ends.
+            // Adjacent directory entries can share a segment, and the walk can wrap around into the first.
             if last == Some(segment) || offset > 0 && segment == self.directory.at(first) {
                 continue;
             }
@@ -42,8 +41,9 @@ impl Table {
     }
 }
 
-/// Steps of this width meet each of `len` places once, near ones late: as wide as the golden section of all, or a little
-/// wider so that they share no divisor (Knuth, "The Art of Computer Programming", volume 3, section 6.4).
+/// A stride that visits each of `len` positions once and keeps successive visits far apart: the golden
+/// section of `len`, rounded up to be coprime with it (Knuth, "The Art of Computer Programming", volume 3,
+/// section 6.4).
 fn stride(len: usize) -> usize {
     let divisor = |mut a: usize, mut b: usize| {
         while b > 0 {
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn every_entry_is_met_about_as_often() {
+    fn sampling_is_roughly_uniform() {
         let table = table(1000);
         let mut seen: HashMap<Vec<u8>, u32> = HashMap::new();
         for draw in 0..40_000u64 {

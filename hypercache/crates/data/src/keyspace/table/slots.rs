@@ -9,12 +9,12 @@ use crate::prefetch::prefetch;
 use crate::prefetch::prefetch_all;
 use crate::value::size_class::size_class;
 
-/// Tags that are compared at once, in vector registers.
+/// Tags per SIMD comparison.
 const RUN: usize = 16;
 
-/// Entries one after the other in no order, and in the same order two bytes of each one's hash. Looking for one reads all
-/// tags, which for the few entries of a segment takes as long as one look into a hash table, and there are no empty
-/// slots: the table takes little more than ten bytes for a key however many there are.
+/// An unordered, dense array of entries, with a parallel array of two-byte hash tags. A lookup scans all
+/// tags, which for a small segment costs about one hash table probe. With no empty slots, the table needs
+/// just over ten bytes per key at any size.
 #[derive(Debug, Default)]
 pub(super) struct Slots {
     tags: Vec<u16>,
@@ -22,7 +22,7 @@ pub(super) struct Slots {
 }
 
 impl Slots {
-    /// None, with room for so many.
+    /// Creates empty slots with capacity for `entries`.
     pub(super) fn with_room(entries: usize) -> Self {
         Self { tags: Vec::with_capacity(entries), entries: Vec::with_capacity(entries) }
     }
@@ -35,28 +35,26 @@ impl Slots {
         self.entries.is_empty()
     }
 
-    /// Has the processor bring the tags into its cache.
     pub(super) fn prefetch_tags(&self) {
         prefetch::<3>(self.tags.as_ptr());
     }
 
-    /// The same for where entries are added, and where the one is that fills the gap of another.
+    /// Prefetches the end of the array, which insertions and swap-removals access.
     pub(super) fn prefetch_end(&self) {
         prefetch::<1>(self.entries.as_ptr_range().end.wrapping_sub(1));
     }
 
-    /// Has the tags brought and the places of all entries: one lookup by itself waits for them at once then, not for one after the other.
+    /// Prefetches the tags and all entry pointers, so that a single lookup overlaps the cache misses.
     pub(super) fn prefetch_all(&self) {
         self.prefetch_tags();
         prefetch_all(self.entries.as_slice());
     }
 
-    /// The first entry with the tag of this hash that `wanted` takes.
+    /// The first entry with a matching tag that satisfies `wanted`.
     pub(super) fn find(&self, hash: u64, wanted: impl FnMut(&Entry) -> bool) -> Option<&Entry> {
         self.position(hash, wanted).map(|at| &self.entries[at])
     }
 
-    /// As `find`, to be changed.
     pub(super) fn find_mut(&mut self, hash: u64, wanted: impl Fn(&Entry) -> bool) -> Option<&mut Entry> {
         self.position(hash, wanted).map(|at| &mut self.entries[at])
     }
@@ -68,7 +66,7 @@ impl Slots {
         self.entries.push(entry);
     }
 
-    /// Takes the first entry with the tag of this hash that `wanted` takes out.
+    /// Removes the first entry with a matching tag that satisfies `wanted`.
     pub(super) fn remove(&mut self, hash: u64, wanted: impl Fn(&Entry) -> bool) -> Option<Entry> {
         self.prefetch_end();
         let at = self.position(hash, wanted)?;
@@ -90,7 +88,8 @@ impl Slots {
         self.entries.iter()
     }
 
-    /// Moves the lists if `is_sparse` says so, and lets `relocate` do the same with each entry. How many bytes of the lists were moved.
+    /// Moves the vectors that `is_sparse` selects, and calls `relocate` for each entry. Returns the bytes
+    /// moved, excluding entries.
     pub(super) fn relocate(
         &mut self,
         is_sparse: IsSparse<'_>,
@@ -104,30 +103,29 @@ impl Slots {
         self.entries.into_iter()
     }
 
-    /// The entry of a number below `len`.
+    /// The entry at an index, which must be below `len`.
     pub(super) fn nth(&self, number: usize) -> &Entry {
         &self.entries[number]
     }
 
-    /// The entry of a number, if there are so many.
     #[inline]
     pub(super) fn get(&self, number: usize) -> Option<&Entry> {
         self.entries.get(number)
     }
 
-    /// As `get`, to be changed.
     #[inline]
     pub(super) fn get_mut(&mut self, number: usize) -> Option<&mut Entry> {
         self.entries.get_mut(number)
     }
 
-    /// Bytes that the allocator takes for it, for the entries themselves not counted.
+    /// Allocated bytes, excluding the entries.
     pub(super) fn bytes(&self) -> usize {
         size_class(self.tags.capacity() * size_of::<u16>())
             + size_class(self.entries.capacity() * size_of::<Entry>())
     }
 
-    /// The number of the first entry with the tag of this hash that `wanted` takes; it is asked once about each that comes before.
+    /// The index of the first entry with a matching tag that satisfies `wanted`. Calls `wanted` once per
+    /// match, up to that entry.
     #[inline]
     pub(super) fn position(&self, hash: u64, mut wanted: impl FnMut(&Entry) -> bool) -> Option<usize> {
         let tag = tag(hash);
@@ -140,7 +138,7 @@ impl Slots {
         match self.tags.last_chunk::<RUN>() {
             _ if rest.is_empty() => None,
             Some(last) => {
-                // To compare some of them a second time takes less than to compare few one by one.
+                // An overlapping SIMD comparison is faster than a scalar loop over the remainder.
                 let known = RUN - rest.len();
                 self.first_of(same(last, tag) >> known << known, self.tags.len() - RUN, &mut wanted)
             }
@@ -148,7 +146,7 @@ impl Slots {
         }
     }
 
-    /// The first that `wanted` takes of the entries that have a bit set here, the lowest bit being for the one of this number.
+    /// The first entry in the bitmask `entries` that satisfies `wanted`. Bit 0 is index `first`.
     #[inline(always)]
     fn first_of(
         &self,
@@ -167,18 +165,18 @@ impl Slots {
     }
 }
 
-/// A bit for each of these tags that is this one, the lowest for the first.
+/// A bitmask of the tags equal to `tag`. Bit 0 is the first tag.
 #[inline]
 fn same(tags: &[u16; RUN], tag: u16) -> u32 {
     u16x16::from(*tags).simd_eq(u16x16::splat(tag)).to_bitmask()
 }
 
-/// The lowest bits: entries of a segment agree in the leading ones.
+/// Uses the low bits, because a segment's entries share the leading ones.
 fn tag(hash: u64) -> u16 {
     hash as u16
 }
 
-/// Room for one more: to the end of a size class, of which each is a quarter larger than the one before at the most.
+/// Reserves one more element, rounded up to a size class. Size classes grow by at most 25%.
 fn make_room<T>(slots: &mut Vec<T>) {
     let len = slots.len();
     if len == slots.capacity() {
@@ -197,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_with_the_same_tag_are_told_apart_by_who_looks() {
+    fn the_predicate_distinguishes_entries_with_the_same_tag() {
         let mut slots = Slots::default();
         let is = |number: u16| move |entry: &Entry| entry.key() == number.to_be_bytes();
         for number in 0..100 {

@@ -14,7 +14,7 @@ fn entry(key: &[u8]) -> Entry {
     Entry::new(key, Str::new(b"v").into(), (deadline % 3 == 0).then_some(deadline), 0)
 }
 
-/// That the table knows its bytes and deadlines as a look at all segments tells them.
+/// Asserts that the table's byte and deadline totals match a recount.
 fn check_sums(table: &Table) {
     assert_eq!(table.segment_bytes, table.segments.iter().map(Segment::bytes).sum::<usize>());
     let mut dues = Vec::new();
@@ -31,7 +31,7 @@ fn name(number: u32) -> Vec<u8> {
     format!("key:{number}").into_bytes()
 }
 
-/// The hash under which a table with `prefix_bits` would hold the key: leading bits zeroed as its shard has it.
+/// The keys whose hashes start with `prefix_bits` zero bits.
 fn keys_of_prefix(seed: HashSeed, prefix_bits: u32, numbers: std::ops::Range<u32>) -> Vec<Vec<u8>> {
     numbers.map(name).filter(|key| prefix_bits == 0 || seed.hash(key) >> (64 - prefix_bits) == 0).collect()
 }
@@ -55,9 +55,9 @@ fn scanned(table: &Table, count: usize) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn what_was_not_there_is_found_once_it_is() {
+fn a_missed_key_is_found_after_insertion() {
     let mut table = Table::new(HashSeed(7), 0);
-    // Three keys that are taken to have the same hash, as two in 2^64 may.
+    // Simulate a 64-bit hash collision among three keys.
     let keys: [&[u8]; 3] = [b"a", b"b", b"c"];
     for (at, key) in keys.iter().enumerate() {
         assert!(table.find(5, key).is_none());
@@ -91,7 +91,7 @@ fn finds_all_after_growing_and_shrinking() {
 }
 
 #[test]
-fn what_was_looked_up_ahead_is_told_apart_by_its_key() {
+fn a_prefetched_lookup_still_compares_the_key() {
     let seed = HashSeed(5);
     let mut table = Table::new(seed, 0);
     let hash = 7;
@@ -103,7 +103,7 @@ fn what_was_looked_up_ahead_is_told_apart_by_its_key() {
         let found = table.find(hash, key).map(Entry::key);
         assert_eq!(found, Some(&key[..]).filter(|key| **key != b"c"[..]));
     }
-    // Where one goes, another takes its slot.
+    // A removal moves another entry into the freed slot.
     let keys = keys_of_prefix(seed, 0, 0..60);
     fill(&mut table, &keys);
     for (gone, key) in keys.iter().enumerate() {
@@ -138,7 +138,7 @@ fn a_scan_in_small_steps_returns_about_as_many_as_asked() {
 }
 
 #[test]
-fn samples_come_from_everywhere() {
+fn samples_cover_the_table() {
     let mut table = Table::new(HashSeed(3), 0);
     assert!(table.sample(5).is_none());
     fill(&mut table, &keys_of_prefix(HashSeed(3), 0, 0..3_000));
@@ -152,9 +152,9 @@ fn samples_come_from_everywhere() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// Redis's promise: what is there from the beginning to the end of a scan is returned, however the table changes.
+    /// Redis's guarantee: a key that exists throughout a scan is returned, however the table changes.
     #[test]
-    fn a_scan_misses_nothing_that_stays(
+    fn a_scan_returns_every_key_that_exists_throughout(
         stay in 1u32..400, churn in prop::collection::vec((any::<bool>(), 0u32..4000), 1..40), count in 1usize..50,
     ) {
         let seed = HashSeed(11);
@@ -184,7 +184,7 @@ proptest! {
 }
 
 #[test]
-fn what_is_looked_for_by_its_hash_is_not_taken_for_another() {
+fn lookup_by_hash_finds_the_right_entry() {
     let keys: Vec<Vec<u8>> = (0..400).map(name).collect();
     let mut table = Table::new(HashSeed(5), 0);
     fill(&mut table, &keys);

@@ -4,7 +4,7 @@ use crate::value::list::End;
 
 const ACCESS: Access = Access { touched: 7, written: 3, hits: 9 };
 
-/// Values of every kind, strings of every way to keep them and of lengths around the limits.
+/// Sample values, including strings in each representation with lengths around the limits.
 fn values() -> Vec<Value> {
     let limits = Limits::default();
     let mut list = List::new();
@@ -33,7 +33,7 @@ fn content(value: &Value) -> Content<'_> {
     }
 }
 
-/// That the piece holds this, and takes as much memory as it must.
+/// Asserts the piece's contents and allocation size.
 fn check(piece: &Piece, deadline: Option<u64>, key: &[u8], value: &Value) {
     assert_eq!((piece.key(), piece.deadline(), piece.access()), (key, deadline, ACCESS));
     assert_eq!(piece.value(), value.view());
@@ -47,7 +47,7 @@ fn check(piece: &Piece, deadline: Option<u64>, key: &[u8], value: &Value) {
 }
 
 #[test]
-fn every_kind_is_read_as_it_was_written() {
+fn every_kind_round_trips() {
     for value in values() {
         for (deadline, key) in
             [(None, &b""[..]), (Some(u64::MAX), b"k"), (None, &[b'k'; 16]), (Some(1), &[b'k'; 3000])]
@@ -69,7 +69,7 @@ fn every_kind_is_read_as_it_was_written() {
 }
 
 #[test]
-fn any_value_may_take_the_place_of_any_other() {
+fn any_value_can_replace_any_other() {
     let values = values();
     for key in [&b""[..], b"12345678", b"a key of 21 bytes    "] {
         for old in &values {
@@ -85,7 +85,7 @@ fn any_value_may_take_the_place_of_any_other() {
 }
 
 #[test]
-fn a_deadline_comes_and_goes_without_a_change_of_anything_else() {
+fn changing_the_deadline_preserves_the_other_fields() {
     for value in values() {
         for len in 0..20 {
             let key = vec![b'k'; len];
@@ -99,7 +99,7 @@ fn a_deadline_comes_and_goes_without_a_change_of_anything_else() {
 }
 
 #[test]
-fn a_string_of_the_same_size_class_is_written_where_the_old_one_was() {
+fn a_string_of_the_same_size_class_reuses_the_allocation() {
     let old = [b'a'; 64];
     let mut piece = Piece::new(ACCESS, None, &[b'k'; 16], Content::Short(StrRef::Fixed(&old)));
     let start = piece.0;
@@ -109,7 +109,7 @@ fn a_string_of_the_same_size_class_is_written_where_the_old_one_was() {
 }
 
 #[test]
-fn access_is_kept_apart_from_the_rest() {
+fn setting_access_metadata_preserves_the_other_fields() {
     let mut piece = Piece::new(ACCESS, Some(1), b"key", Content::Short(StrRef::Int(5)));
     let access = Access { touched: u32::MAX, written: 0, hits: u16::MAX };
     piece.set_access(access);

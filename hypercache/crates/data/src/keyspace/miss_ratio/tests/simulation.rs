@@ -1,4 +1,4 @@
-//! A cache of a given size that gives way by least use, simulated key by key.
+//! An exact simulation of an LRU cache.
 
 use std::collections::BTreeMap;
 use std::collections::HashMap;
@@ -8,7 +8,7 @@ use super::traces::Reference;
 /// Sizes at which a curve is compared.
 const SIZES: u64 = 10;
 
-/// The mean of the absolute differences between hit ratios by size in bytes, as they are told, and those of simulated caches.
+/// The mean absolute error of the estimated hit ratios, by size in bytes, against simulated caches.
 pub fn mean_error(trace: &[Reference], told: impl Fn(u64) -> f64) -> f64 {
     let all: HashMap<u64, u64> = trace.iter().map(|reference| (reference.hash, reference.bytes)).collect();
     let total: u64 = all.values().sum();
@@ -19,7 +19,7 @@ pub fn mean_error(trace: &[Reference], told: impl Fn(u64) -> f64) -> f64 {
     errors.sum::<f64>() / SIZES as f64
 }
 
-/// Share of a trace's references that such a cache answers; what it misses is written at once.
+/// The hit ratio of a trace when every missed key is written immediately.
 fn hit_ratio(trace: &[Reference], bytes_max: u64) -> f64 {
     let (mut used_at, mut by_use): (HashMap<u64, (u64, u64)>, BTreeMap<u64, u64>) = Default::default();
     let (mut held, mut hits) = (0, 0_u64);

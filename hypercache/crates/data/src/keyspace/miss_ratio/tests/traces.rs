@@ -1,8 +1,8 @@
-//! Sequences of lookups, made by rule.
+//! Synthetic lookup traces.
 
 use crate::value::split_mix;
 
-/// A lookup of a key that takes so many bytes.
+/// A lookup, with the size of its key.
 pub struct Reference {
     pub hash: u64,
     pub bytes: u64,
@@ -48,12 +48,12 @@ pub fn zipf(exponent: f64, keys: usize, length: usize, seed: u64) -> Vec<Referen
     (0..length).map(|_| reference(zipf.next())).collect()
 }
 
-/// All keys one after the other, again and again.
+/// A repeated sequential scan of all keys.
 pub fn cycle(keys: u64, length: u64) -> Vec<Reference> {
     (0..length).map(|n| reference(n % keys)).collect()
 }
 
-/// Zipf's law, and in a third of the lookups a scan over keys that nobody else wants.
+/// A Zipf workload in which every third lookup scans a separate range of keys.
 pub fn scans(keys: usize, length: u64, seed: u64) -> Vec<Reference> {
     let mut zipf = Zipf::new(0.9, keys, seed);
     let scanned = keys as u64..keys as u64 * 2;

@@ -39,7 +39,7 @@ fn model_rank(known: &Known, order: Order) -> (u64, u64) {
 
 proptest! {
     #[test]
-    fn a_sample_of_all_finds_the_victim_of_the_model(
+    fn a_full_sample_evicts_the_same_key_as_the_model(
         steps in proptest::collection::vec(
             (0u8..40, proptest::bool::ANY, proptest::option::of(1_000_000u64..2_000_000)), 1..120),
         order in proptest::sample::select(vec![Order::Recency, Order::Frequency, Order::Chance, Order::Deadline]),
@@ -80,7 +80,7 @@ proptest! {
             let (entry, overdue) = shard.evict(hash, policy, now).unwrap();
             let known = model.remove(&entry.key()[0]).unwrap();
             prop_assert!(!overdue && may_go(&known));
-            // Keys that the sketch cannot tell apart may stand in for each other.
+            // Keys that collide in the sketch can be evicted in either order.
             if order != Order::Frequency {
                 prop_assert_eq!(Some(model_rank(&known, order)), expected);
             } else {
@@ -91,7 +91,7 @@ proptest! {
 }
 
 #[test]
-fn the_overdue_go_first_and_count_as_expired() {
+fn expired_keys_rank_first_and_count_as_expired() {
     let mut shard = Shard::new(Setup::plain(SEED), 0);
     shard.set(hashed(b"old"), Given::Value(Str::Growing(Vec::new()).into()), None, 0);
     shard.set(hashed(b"overdue"), Given::Value(Str::Growing(Vec::new()).into()), Some(5000), 4000);
@@ -104,7 +104,7 @@ fn the_overdue_go_first_and_count_as_expired() {
 }
 
 #[test]
-fn one_of_few_that_may_go_is_found_among_many() {
+fn finds_the_only_volatile_key_among_many() {
     let mut shard = Shard::new(Setup::plain(SEED), 0);
     for key in 0..5000u32 {
         shard.set(hashed(&key.to_le_bytes()), Given::Value(Str::Growing(Vec::new()).into()), None, 0);
