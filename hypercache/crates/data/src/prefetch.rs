@@ -1,30 +1,30 @@
-//! Has the processor bring memory into its caches, without waiting for it.
+//! Non-blocking CPU cache prefetch hints.
 
 #![cfg_attr(
     any(target_arch = "x86_64", target_arch = "aarch64"),
     expect(unsafe_code, reason = "the standard library has no safe prefetch")
 )]
 
-/// Bytes that the processor brings at a time; most do.
+/// The cache line size of most CPUs.
 const CACHE_LINE: usize = 64;
 
-/// Brings all of a value, but not what it points to.
+/// Prefetches a whole value, but not what it points to.
 #[inline(always)]
 pub fn prefetch_all<T: ?Sized>(value: &T) {
     let start = std::ptr::from_ref(value).cast::<u8>();
-    // It need not begin where a line does.
+    // The value may not be aligned to a cache line.
     for line in 0..=size_of_val(value).div_ceil(CACHE_LINE) {
         prefetch::<1>(start.wrapping_add(line * CACHE_LINE));
     }
 }
 
-/// Brings `LINES` cache lines, from that of `address` on. It may point anywhere.
+/// Prefetches `LINES` cache lines, starting at `address`. The address need not be valid.
 #[inline(always)]
 pub fn prefetch<const LINES: usize>(address: *const impl Sized) {
     for line in 0..LINES {
         let address = address.cast::<u8>().wrapping_add(line * CACHE_LINE);
         #[cfg(target_arch = "x86_64")]
-        // SAFETY: a prefetch changes nothing that a program can see, wherever it points.
+        // SAFETY: a prefetch has no observable effect, whatever the address.
         unsafe {
             std::arch::x86_64::_mm_prefetch::<{ std::arch::x86_64::_MM_HINT_T0 }>(address.cast());
         }
