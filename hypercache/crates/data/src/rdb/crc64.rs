@@ -1,10 +1,10 @@
-//! The checksum at the end of RDB files and of `DUMP` payloads: CRC-64 with the polynomial of David T. Jones, reflected,
-//! without start value and final exclusive or (<https://reveng.sourceforge.io/crc-catalogue/all.htm>, CRC-64/REDIS).
+//! The checksum of RDB files and `DUMP` payloads: reflected CRC-64 with David T. Jones's polynomial, initial
+//! value 0 and no final XOR (<https://reveng.sourceforge.io/crc-catalogue/all.htm>, CRC-64/REDIS).
 
 /// The polynomial 0xad93d23594c935a9 with its bits in reverse.
 const POLYNOMIAL: u64 = 0x95ac_9329_ac4b_c9b5;
 
-/// What a byte contributes that has so many bytes behind it, so that eight bytes are taken in at once.
+/// `TABLES[n][byte]` is the CRC of `byte` followed by `n` zero bytes, for slicing-by-8.
 static TABLES: [[u64; 256]; 8] = tables();
 
 const fn tables() -> [[u64; 256]; 8] {
@@ -33,7 +33,7 @@ const fn tables() -> [[u64; 256]; 8] {
     tables
 }
 
-/// The checksum of what `crc` is the checksum of, 0 for nothing, followed by `bytes`.
+/// Updates the checksum `crc` with `bytes`. Start with 0.
 pub fn crc64(crc: u64, bytes: &[u8]) -> u64 {
     let (eights, rest) = bytes.as_chunks::<8>();
     let crc = eights.iter().fold(crc, |crc, eight| {
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_may_be_taken_in_pieces() {
+    fn the_checksum_can_be_computed_incrementally() {
         let text: Vec<u8> = (0..100).collect();
         let whole = crc64(0, &text);
         for cut in 0..text.len() {

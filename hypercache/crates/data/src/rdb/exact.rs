@@ -1,7 +1,7 @@
-//! Values as they were kept, for files that only this program reads.
+//! Reads values with their exact representation, for files that only HyperCache reads.
 //!
-//! A collection comes back in the form that it had, even where a more compact one would do, and its elements in their
-//! order: what later commands do to it, such as `SPOP`, depends on both.
+//! A collection keeps its element order and its encoding, even if a more compact one would fit. The results
+//! of later commands, such as `SPOP`, depend on both.
 
 use std::borrow::Cow;
 
@@ -21,14 +21,14 @@ pub enum Exact<'a> {
     Value(Value),
 }
 
-/// Reads a value that `write_value` has written to `Writer::exact`: the byte that tells its type, and itself. As
-/// `read_value` in all else.
+/// Reads the type byte and the value that `write_value` wrote to a `Writer::exact`. Otherwise like
+/// `read_value`.
 pub fn read_exact<'a>(reader: &mut Reader<'a>, limits: &Limits) -> Result<Exact<'a>, Malformed> {
     let kind = reader.byte()?;
     if kind == kind::STRING {
         return reader.string().map(Exact::Str);
     }
-    // These are written for collections that lie in a table.
+    // These types are written for collections in the hash table encoding.
     let is_large = matches!(kind, kind::SET | kind::HASH | kind::HASH_TIMED | kind::ZSET);
     let none_packed = Limits {
         hash_listpack_entries: 0,
@@ -79,9 +79,9 @@ mod tests {
     }
 
     proptest! {
-        /// What comes after goes the same way on both: members are in the same places.
+        /// Members keep their positions, so later commands behave the same on both sets.
         #[test]
-        fn a_set_has_its_members_where_they_were(
+        fn a_set_keeps_its_member_order(
             changes in prop::collection::vec((0u8..4, 0u8..20), 1..60),
             integers in any::<bool>(),
         ) {
@@ -103,7 +103,7 @@ mod tests {
         }
 
         #[test]
-        fn a_hash_has_its_fields_where_they_were(
+        fn a_hash_keeps_its_field_order(
             changes in prop::collection::vec((0u8..4, 0u8..20, prop::option::of(1u64..99)), 1..60),
         ) {
             let mut hash = Hash::new();
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sorted_set_that_was_large_stays_so() {
+    fn a_shrunken_sorted_set_keeps_its_encoding() {
         let mut zset = ZSet::new();
         for number in 0..9 {
             zset.set(member(number).as_bytes(), number.into(), &LIMITS);

@@ -1,6 +1,6 @@
-//! Whole RDB files: a header with the version, then marks with what belongs to each, and a checksum.
+//! RDB files: a header with the version, opcodes with their operands, and a checksum.
 //!
-//! A file is read and written one value at a time, from and to anything that has bytes or takes them.
+//! Files are streamed one value at a time, from any reader and to any writer.
 
 mod extent;
 mod read;
@@ -19,7 +19,7 @@ use crate::rdb::Loss;
 use crate::rdb::Malformed;
 use crate::value::Value;
 
-/// Bytes of the header: who has written the file, and the version in digits.
+/// Length of the header: the magic string and the version digits.
 pub const HEADER_BYTES: usize = 9;
 /// The type name of an array.
 pub const ARRAY: &str = "array";
@@ -30,55 +30,55 @@ const CHECKSUM_SINCE: u16 = 5;
 /// Bytes of a key that an error shows.
 const SHOWN_BYTES_MAX: usize = 100;
 
-/// The bytes that stand where the type of a value may stand.
+/// Opcodes, which appear in place of a value's type byte.
 mod mark {
     /// In Valkey: the name and the slot ranges of an unfinished slot migration to this node.
     pub const SLOT_IMPORT: u8 = 243;
-    /// Slot, number of keys and of those with a deadline, for the keys that follow, of one slot of a cluster.
+    /// The cluster slot of the keys that follow, their number, and how many have a TTL.
     pub const SLOT: u8 = 244;
     /// The code of a library of functions.
     pub const FUNCTION: u8 = 245;
     /// A function as release candidates of Redis 7.0 wrote it.
     pub const FUNCTION_EARLY: u8 = 246;
-    /// What a module keeps beside its keys.
+    /// A module's auxiliary data.
     pub const MODULE: u8 = 247;
-    /// For how many seconds nobody has used the key that follows.
+    /// The next key's idle time in seconds.
     pub const IDLE: u8 = 248;
-    /// How often the key that follows is used, as a logarithm.
+    /// The next key's logarithmic LFU counter.
     pub const FREQUENCY: u8 = 249;
-    /// A name, and what is told under it.
+    /// An auxiliary field: a name and a value.
     pub const AUX: u8 = 250;
-    /// Number of keys and of those with a deadline, in the database that has begun.
+    /// The number of keys in the current database, and how many have a TTL.
     pub const SIZES: u8 = 251;
     /// The deadline of the key that follows, in milliseconds since the Unix epoch.
     pub const DEADLINE: u8 = 252;
     /// The deadline of the key that follows, in seconds since the Unix epoch.
     pub const DEADLINE_SECONDS: u8 = 253;
-    /// The number of the database that begins.
+    /// Selects the database of the keys that follow.
     pub const DATABASE: u8 = 254;
     /// The end.
     pub const END: u8 = 255;
 }
 
-/// What a file has, in its order.
+/// An item of an RDB file.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Item {
-    /// Something that is told of the file, such as the version of the server.
+    /// File metadata, such as the server version.
     Aux {
-        /// What it is.
+        /// The field's name.
         name: Vec<u8>,
-        /// What is told.
+        /// The field's value.
         value: Vec<u8>,
     },
     /// The code of a library of functions.
     Function(Vec<u8>),
-    /// How many keys a database has, before they come. A file need not tell that.
+    /// Optional key counts that precede a database's keys.
     Sizes {
         /// The number of the database.
         database: u32,
-        /// Its keys.
+        /// The number of keys.
         keys: u64,
-        /// Those of them that have a deadline.
+        /// The number of keys with a TTL.
         expiring: u64,
     },
     /// A key with its value.
@@ -94,20 +94,20 @@ pub enum Item {
     },
 }
 
-/// A key with its value and what belongs to it.
+/// A key with its value and metadata.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Entry {
     /// The number of its database.
     pub database: u32,
     /// Its name.
     pub key: Vec<u8>,
-    /// What it holds.
+    /// Its value.
     pub value: Value,
-    /// When it ends, in milliseconds since the Unix epoch; that may be over.
+    /// The expiration time in milliseconds since the Unix epoch. It may be in the past.
     pub deadline: Option<u64>,
-    /// For how many seconds nobody had used it, where the server evicted by that.
+    /// The idle time in seconds, if the server used LRU eviction.
     pub idle: Option<u64>,
-    /// How often it was used, as Redis's logarithmic counter, where the server evicted by that.
+    /// Redis's logarithmic access counter, if the server used LFU eviction.
     pub frequency: Option<u8>,
 }
 
@@ -118,7 +118,7 @@ pub struct Foreign {
     pub database: u32,
     /// Its name.
     pub key: Vec<u8>,
-    /// The type, as `TYPE` told it.
+    /// The type, as `TYPE` reports it.
     pub type_name: String,
     /// When it expires, in milliseconds since the Unix epoch.
     pub deadline: Option<u64>,
@@ -132,16 +132,16 @@ impl fmt::Display for Foreign {
     }
 }
 
-/// Why a file cannot be read on.
+/// An error that stops reading a file.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// It does not begin as an RDB file.
+    /// The RDB header is missing.
     #[error("not an RDB file")]
     NoRdb,
-    /// It is of a version that is not known.
+    /// The version is unsupported.
     #[error("unsupported RDB version {0}")]
     Version(String),
-    /// Its bytes are not what they should be.
+    /// The data is malformed.
     #[error(transparent)]
     Malformed(#[from] Malformed),
     /// A key has a value that cannot be read.
@@ -152,10 +152,10 @@ pub enum ReadError {
         /// What is wrong.
         fault: Malformed,
     },
-    /// It was changed since it was written.
+    /// The checksum does not match.
     #[error("checksum mismatch")]
     Checksum,
-    /// Its bytes do not come.
+    /// An I/O error.
     #[error(transparent)]
     Source(#[from] io::Error),
 }
@@ -170,7 +170,7 @@ pub fn describe_key(database: u32, key: &[u8]) -> String {
     if database == 0 { shown(key) } else { format!("{} in database {database}", shown(key)) }
 }
 
-/// A key for people to read.
+/// Escapes and truncates a key for display.
 fn shown(key: &[u8]) -> String {
     let (begin, dots) = match key.get(..SHOWN_BYTES_MAX) {
         Some(begin) if key.len() > SHOWN_BYTES_MAX => (begin, "..."),

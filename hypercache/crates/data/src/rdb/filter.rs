@@ -1,5 +1,6 @@
-//! Bloom and cuckoo filters as module types. The type IDs are this server's own, because RedisBloom hashes items
-//! differently and has only one fingerprint width. Each server therefore refuses the other's filters by name.
+//! Bloom and cuckoo filters as module types. The type IDs are this server's own, because RedisBloom hashes
+//! items differently and has only one fingerprint width. Each server therefore refuses the other's filters by
+//! name.
 
 use std::borrow::Cow;
 
@@ -49,7 +50,7 @@ pub fn read(id: u64, reader: &mut Reader<'_>) -> Result<Value, Malformed> {
     module::read_end(reader).map(|()| value)
 }
 
-/// Parts of these lengths. All are there before a filter is made for them.
+/// Reads parts of these lengths. The filter is allocated only after all of them have been read.
 fn parts(reader: &mut Reader<'_>, lengths: impl Iterator<Item = usize>) -> Result<Vec<Vec<u8>>, Malformed> {
     let one = |length| {
         module::read_string(reader)

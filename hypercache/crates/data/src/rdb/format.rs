@@ -3,19 +3,19 @@
 use crate::rdb::version;
 use crate::value::view::ValueRef;
 
-/// The oldest server that is to read what is written. Later ones of the same name read it too, and Valkey 8 reads what is
-/// for Redis 7.2; an older one refuses the whole file.
+/// The oldest server that must be able to read the output. Later versions of the same server can read it too,
+/// and Valkey 8 reads the Redis 7.2 format. An older server refuses the whole file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// Redis 7.0.
     Redis7_0,
     /// Redis 7.2, and all versions of Valkey.
     Redis7_2,
-    /// Redis 7.4: fields of hashes may have deadlines.
+    /// Redis 7.4: hash fields may have TTLs.
     Redis7_4,
     /// Redis 8.8: streams may have idempotency records and released entries.
     Redis8_8,
-    /// Valkey 9: fields of hashes may have deadlines.
+    /// Valkey 9: hash fields may have TTLs.
     Valkey9,
 }
 
@@ -47,7 +47,7 @@ impl Format {
         }
     }
 
-    /// Why such servers could not read a value; none where they can.
+    /// Why this format cannot represent a value, or `None` if it can.
     pub fn refuses(self, value: ValueRef<'_>) -> Option<&'static str> {
         match value {
             ValueRef::Bloom(_) | ValueRef::Cuckoo(_) => {

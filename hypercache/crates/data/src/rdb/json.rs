@@ -67,7 +67,8 @@ pub fn is_type(id: u64) -> bool {
     matches!(id, TREE | INDEXED_TEXT | TEXT | CBOR)
 }
 
-/// The most memory that one byte of a string in this encoding takes once it is loaded. Nested arrays are the worst case.
+/// The most memory that one byte of a string in this encoding takes once it is loaded. Nested arrays are the
+/// worst case.
 pub(super) fn expansion_max(id: u64) -> usize {
     match id {
         TREE => 8,

@@ -1,4 +1,4 @@
-//! The first byte of a value: its type and how it is written.
+//! RDB type bytes, which identify a value's type and encoding.
 
 /// A string.
 pub const STRING: u8 = 0;
@@ -22,11 +22,11 @@ pub const SET_INTEGERS: u8 = 11;
 pub const ZSET_ZIPLIST: u8 = 12;
 /// Fields and values in a ziplist.
 pub const HASH_ZIPLIST: u8 = 13;
-/// Pieces, each a ziplist.
+/// Quicklist nodes, each a ziplist.
 pub const LIST_ZIPLISTS: u8 = 14;
-/// What a module keeps, as release candidates of Redis 4.0 wrote it.
+/// A module value in the format of the Redis 4.0 release candidates.
 pub const MODULE_EARLY: u8 = 6;
-/// What a module keeps: its type, and parts of which each tells what it is.
+/// A module value: a type ID and tagged items.
 pub const MODULE: u8 = 7;
 /// Entries of a stream in listpacks, and its groups.
 pub const STREAM_EARLY: u8 = 15;
@@ -34,9 +34,9 @@ pub const STREAM_EARLY: u8 = 15;
 pub const HASH_LISTPACK: u8 = 16;
 /// Members and scores in a listpack.
 pub const ZSET_LISTPACK: u8 = 17;
-/// Pieces, each a listpack or a single element.
+/// Quicklist nodes, each a listpack or a single element.
 pub const LIST_PIECES: u8 = 18;
-/// As `STREAM_EARLY`, with what is remembered of entries that are gone.
+/// As `STREAM_EARLY`, with the IDs and counters that account for deleted entries.
 pub const STREAM_REMEMBERING: u8 = 19;
 /// Members in a listpack.
 pub const SET_LISTPACK: u8 = 20;
@@ -44,13 +44,14 @@ pub const SET_LISTPACK: u8 = 20;
 pub const STREAM: u8 = 21;
 /// As `HASH_TIMED`, with absolute deadlines, as release candidates of Redis 7.4 wrote it.
 pub const HASH_TIMED_EARLY: u8 = 22;
-/// As `HASH_TIMED_LISTPACK`, without the earliest deadline at its beginning, as release candidates of Redis 7.4 wrote it.
+/// As `HASH_TIMED_LISTPACK`, without the earliest deadline at its beginning, as release candidates of Redis
+/// 7.4 wrote it.
 pub const HASH_TIMED_LISTPACK_EARLY: u8 = 23;
-/// The earliest deadline; deadlines counted from there, fields and values one by one.
+/// The earliest deadline, then each field's relative deadline, name and value.
 pub const HASH_TIMED: u8 = 24;
 /// The earliest deadline; fields, values and deadlines in a listpack.
 pub const HASH_TIMED_LISTPACK: u8 = 25;
-/// As `STREAM`, with the requests that its producers are not to repeat.
+/// As `STREAM`, with its producers' idempotency records.
 pub const STREAM_IDEMPOTENT: u8 = 26;
 /// As `STREAM_IDEMPOTENT`, with the pending entries of each group that `XNACK` has released.
 pub const STREAM_RELEASED: u8 = 27;
@@ -62,13 +63,12 @@ pub const KEY_METADATA: u8 = 243;
 /// In Valkey's versions of the format: fields, values and absolute deadlines one by one.
 pub const VALKEY_HASH_TIMED: u8 = 22;
 
-/// A piece of a list that is a single element.
+/// A quicklist node that is a single element.
 pub const PIECE_PLAIN: u64 = 1;
-/// A piece of a list that is a listpack.
+/// A quicklist node that is a listpack.
 pub const PIECE_PACKED: u64 = 2;
 
-/// A string that is an integer of 8 bits; a length begins with 3 in its two highest bits where a string follows that is
-/// written in a special way.
+/// A string encoded as an 8-bit integer. Special string encodings set both high bits of the length byte.
 pub const INTEGER_8: u8 = 0;
 /// A string that is an integer of 16 bits.
 pub const INTEGER_16: u8 = 1;

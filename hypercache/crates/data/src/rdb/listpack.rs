@@ -1,4 +1,4 @@
-//! Listpacks as wholes: their length in 4 bytes, how many entries there are in 2, the entries, and an end mark
+//! Listpack framing: a 4-byte length, a 2-byte entry count, the entries, and an end marker
 //! (<https://github.com/antirez/listpack/blob/master/listpack.md>).
 
 use crate::rdb::Malformed;
@@ -7,13 +7,12 @@ use crate::value::list::entry::Element;
 
 const HEADER_BYTES: usize = 6;
 const END: u8 = 0xff;
-/// Stands for so many entries and more.
+/// The count stored for this many entries or more.
 const UNCOUNTED: u16 = u16::MAX;
 
 const DAMAGED: Malformed = Malformed("corrupt listpack");
 
-/// What lies between the header and the end mark of a listpack; an error where these do not fit. How many entries there
-/// should be; none where that is not told.
+/// Validates the header and end marker. Returns the bytes between them, and the entry count if it is stored.
 pub fn open(bytes: &[u8]) -> Result<(&[u8], Option<usize>), Malformed> {
     let (length, rest) = bytes.split_first_chunk().ok_or(DAMAGED)?;
     let (told, rest) = rest.split_first_chunk().ok_or(DAMAGED)?;
@@ -25,7 +24,7 @@ pub fn open(bytes: &[u8]) -> Result<(&[u8], Option<usize>), Malformed> {
     Ok((entries, (told != UNCOUNTED).then_some(told.into())))
 }
 
-/// Visits the elements of a listpack, each of them checked; that the whole is one is known when the last was visited.
+/// Validates and visits each element. The listpack as a whole is known to be valid only after the last.
 pub fn visit<'a>(
     bytes: &'a [u8],
     mut visit: impl FnMut(Element<'a>) -> Result<(), Malformed>,
@@ -41,21 +40,21 @@ pub fn visit<'a>(
     if told.is_none_or(|told| told == count) { Ok(()) } else { Err(DAMAGED) }
 }
 
-/// A listpack of these elements; `bytes` are expected.
+/// Encodes elements as a listpack. `bytes` is a capacity hint.
 pub fn write<'a>(elements: impl Iterator<Item = Element<'a>>, bytes: usize) -> Vec<u8> {
     let mut listpack = Listpack::with_room(bytes);
     elements.for_each(|element| listpack.push(element));
     listpack.finish()
 }
 
-/// One that is being written.
+/// A listpack builder.
 pub struct Listpack {
     written: Vec<u8>,
     count: usize,
 }
 
 impl Listpack {
-    /// An empty one; `bytes` are expected.
+    /// Creates an empty listpack. `bytes` is a capacity hint.
     pub fn with_room(bytes: usize) -> Self {
         let mut written = Vec::with_capacity(bytes);
         written.resize(HEADER_BYTES, 0);
@@ -75,7 +74,7 @@ impl Listpack {
     }
 }
 
-/// A listpack of these elements and of others that are written already, so many.
+/// A listpack of `elements` followed by the `count` already encoded elements in `written`.
 pub fn write_before<'a>(
     elements: impl Iterator<Item = Element<'a>>,
     written: &[u8],
@@ -119,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_together_is_refused() {
+    fn inconsistent_listpacks_are_refused() {
         for bytes in [
             &b""[..],
             b"\x06\0\0\0\0\0",

@@ -1,4 +1,4 @@
-//! Reads values in all forms that Redis has written since version 2.
+//! Reads values in every encoding that Redis has written since version 2.
 
 use std::borrow::Cow;
 
@@ -39,13 +39,12 @@ const NO_INTEGERS: Malformed = Malformed("corrupt intset");
 /// The latest deadline of a field, in milliseconds since the Unix epoch: Redis keeps them in 48 bits.
 pub(super) const DEADLINE_MAX: u64 = (1 << 48) - 2;
 
-/// Reads a value that `write_value` has written and whose type the byte before it has told. A collection has at least one
-/// element.
+/// Reads a value written by `write_value`, given its type byte. Empty collections are refused.
 pub fn read_value(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<Value, Malformed> {
     read_value_of(version::REDIS_8_8, kind, reader, limits)
 }
 
-/// As `read_value`, for a value of any version of the format that is known.
+/// Like `read_value`, for any supported RDB version.
 pub fn read_value_of(
     version: u16,
     kind: u8,
@@ -118,7 +117,6 @@ fn read_list(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<List,
     Ok(list)
 }
 
-/// How elements lie packed one after the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Packing {
     Listpack,
@@ -221,7 +219,7 @@ fn read_zset(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result<ZSet,
     Ok(zset)
 }
 
-/// A score as Redis wrote it before version 4: its length and text, or a length that stands for what has none.
+/// Reads a score as written before Redis 4: a length and text, or a special length for NaN or infinity.
 fn score_in_text(reader: &mut Reader<'_>) -> Result<f64, Malformed> {
     match reader.byte()? {
         253 => Err(NO_SCORE),
@@ -290,7 +288,7 @@ fn read_timed_hash(kind: u8, reader: &mut Reader<'_>, limits: &Limits) -> Result
     Ok(hash)
 }
 
-/// A hash as Valkey 9 writes it where fields have deadlines; the highest number stands for none.
+/// Reads a Valkey 9 hash with field TTLs. `u64::MAX` means no TTL.
 fn read_valkey_hash(reader: &mut Reader<'_>, limits: &Limits) -> Result<Hash, Malformed> {
     let mut hash = Hash::new();
     for _ in 0..reader.length()? {

@@ -1,8 +1,8 @@
-//! LZF, the compression of long strings (Marc Lehmann's LibLZF, whose format this is).
+//! LZF compression of long strings, in the format of Marc Lehmann's LibLZF.
 //!
-//! A byte below 32 stands before one more bytes than it says, which are taken as they are. Any other stands for a
-//! repetition: its three highest bits are the length less 2, with one more byte to be added where all three are set; its
-//! five lowest bits and the next byte are the distance less 1.
+//! A control byte `n` below 32 is followed by `n + 1` literal bytes. Any other control byte starts a back
+//! reference. Its three high bits are the length minus 2; if all three are set, the next byte is added to the
+//! length. Its five low bits and the following byte are the distance minus 1.
 
 use crate::rdb::Malformed;
 
@@ -11,26 +11,27 @@ const FEW_LITERALS: usize = 16;
 const DISTANCE_MAX: usize = 1 << 13;
 const REPEAT_MIN: usize = 3;
 const REPEAT_MAX: usize = 264;
-/// Bytes that one byte of compressed text can stand for at the most: three of them stand for the longest repetition.
+/// The maximum expansion ratio: the longest back reference takes three bytes.
 const GROWTH_MAX: usize = REPEAT_MAX / 3;
 const TABLE_BITS_MIN: u32 = 6;
 const TABLE_BITS_MAX: u32 = 14;
 
 const DAMAGED: Malformed = Malformed("corrupt LZF-compressed string");
 
-/// The text of `len` bytes that `bytes` stand for.
+/// Decompresses `bytes`, which must expand to exactly `len` bytes.
 pub fn decompress(bytes: &[u8], len: usize) -> Result<Vec<u8>, Malformed> {
     let mut text = allocate(bytes.len(), len)?;
     expand(bytes, &mut text, len, true)?;
     Ok(text)
 }
 
-/// The buffer for a text of `len` bytes, if so many compressed bytes can stand for it.
+/// Allocates an output buffer, unless `compressed` bytes cannot expand to `len`.
 pub fn allocate(compressed: usize, len: usize) -> Result<Vec<u8>, Malformed> {
     if len > compressed.saturating_mul(GROWTH_MAX) { Err(DAMAGED) } else { Ok(Vec::with_capacity(len)) }
 }
 
-/// Decompresses the next piece of a text of `len` bytes. Returns the input that must precede the following piece.
+/// Decompresses the next piece of a text of `len` bytes. Returns the input that must precede the following
+/// piece.
 pub fn expand<'a>(
     mut bytes: &'a [u8],
     text: &mut Vec<u8>,
@@ -70,10 +71,10 @@ pub fn expand<'a>(
     if !is_last || text.len() == len { Ok(bytes) } else { Err(DAMAGED) }
 }
 
-/// A shorter form of `text`, of `bytes_max` bytes at the most; none where there is none.
+/// Compresses `text`. Returns `None` if the result would exceed `bytes_max`.
 pub fn compress(text: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
     let bits = (usize::BITS - text.len().leading_zeros()).clamp(TABLE_BITS_MIN, TABLE_BITS_MAX);
-    // Where three bytes were seen last, by their hash; 1 more than the place.
+    // Maps the hash of three bytes to their last position plus 1.
     let mut seen = vec![0_u32; 1 << bits];
     let (mut bytes, mut at, mut literals) = (Vec::with_capacity(bytes_max.min(text.len())), 0, 0);
     let three_at = |at: usize| {
@@ -100,7 +101,7 @@ pub fn compress(text: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
     (bytes.len() <= bytes_max).then_some(bytes)
 }
 
-/// With how many of the same bytes both begin.
+/// The length of the common prefix.
 fn in_common(one: &[u8], other: &[u8]) -> usize {
     let mut same = 0;
     for (one, other) in one.as_chunks::<8>().0.iter().zip(other.as_chunks::<8>().0) {
@@ -116,7 +117,7 @@ fn in_common(one: &[u8], other: &[u8]) -> usize {
 /// Appends the first `count` bytes of `rest` as they are.
 #[inline(always)]
 fn push_literals(bytes: &mut Vec<u8>, rest: &[u8], count: usize) {
-    // To copy too many, but always as many, takes no call.
+    // A fixed-size copy followed by a truncation avoids a call to `memcpy`.
     if let (1..=FEW_LITERALS, Some(few)) = (count, rest.first_chunk::<FEW_LITERALS>()) {
         bytes.push(count as u8 - 1);
         bytes.extend_from_slice(few);
@@ -146,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_known_text_has_a_known_form() {
+    fn matches_a_known_encoding() {
         assert_eq!(decompress(b"\x00a\xe0\x10\x00", 26).unwrap(), b"a".repeat(26));
         assert_eq!(compress(&b"a".repeat(26), 22).unwrap(), b"\x00a\xe0\x10\x00");
         assert_eq!(compress(b"abcdefghijklmnopqrstuvwxyz", 22), None);
@@ -168,9 +169,8 @@ mod tests {
     }
 
     proptest! {
-        /// What is compressed comes back, whatever it is.
         #[test]
-        fn texts_come_back(
+        fn compression_round_trips(
             parts in prop::collection::vec((prop::collection::vec(0..4_u8, 1..40), 1..60_usize), 0..60),
         ) {
             let text: Vec<u8> = parts.iter().flat_map(|(part, times)| part.repeat(*times)).collect();
@@ -178,9 +178,9 @@ mod tests {
             prop_assert_eq!(decompress(&bytes, text.len()), Ok(text));
         }
 
-        /// Any bytes are refused or read, and never more than is asked for.
+        /// Arbitrary input is refused or expands to exactly the requested length.
         #[test]
-        fn no_bytes_make_it_panic(bytes in prop::collection::vec(any::<u8>(), 0..60), len in 0..3000_usize) {
+        fn any_input_is_handled(bytes in prop::collection::vec(any::<u8>(), 0..60), len in 0..3000_usize) {
             if let Ok(text) = decompress(&bytes, len) {
                 prop_assert_eq!(text.len(), len);
             }

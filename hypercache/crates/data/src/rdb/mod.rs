@@ -1,8 +1,8 @@
-//! Redis's RDB format: how values are written as bytes, for `DUMP`, `RESTORE` and files
-//! (<https://rdb.fnordig.de/file_format.html>; the types of Redis 7 as its source tells them).
+//! Redis's RDB format, used by `DUMP`, `RESTORE` and files (<https://rdb.fnordig.de/file_format.html>; the
+//! Redis 7 types follow the Redis source).
 //!
-//! Bytes may come from anybody. No length is believed before there are so many bytes, and what is read is checked
-//! element by element: nothing that has been read can be out of order later.
+//! Input is untrusted. A length is not trusted until its bytes have arrived, and every element is validated,
+//! so a loaded value cannot turn out to be inconsistent later.
 
 pub mod crc64;
 mod exact;
@@ -42,7 +42,7 @@ pub use save::write_value_for;
 pub use writer::Sink;
 pub use writer::Writer;
 
-/// Bytes that are not what they should be, and in which way.
+/// An error that describes malformed input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Malformed(pub &'static str);

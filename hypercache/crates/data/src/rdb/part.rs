@@ -1,11 +1,11 @@
 //! Parts of a large value, each of which is the payload of one `RESTORE` command.
 //!
-//! The first part replaces the key and the others extend it, so no request, WAL record or replication message holds
-//! the whole value. A part is `MARK`, the value's type, its size before this part, items that each begin with a tag,
-//! and the trailer of a `DUMP` payload. The size detects a missing or repeated part.
+//! The first part replaces the key and the others extend it, so no request, WAL record or replication message
+//! holds the whole value. A part is `MARK`, the value's type, its size before this part, items that each
+//! begin with a tag, and the trailer of a `DUMP` payload. The size detects a missing or repeated part.
 //!
-//! A JSON document or a sketch is sent as a string that holds its `DUMP` payload. One more part, which has only the tag
-//! `DECODE`, replaces the string with the value.
+//! A JSON document or a sketch is sent as a string that holds its `DUMP` payload. One more part, which has
+//! only the tag `DECODE`, replaces the string with the value.
 
 mod group;
 mod split;
@@ -197,7 +197,8 @@ impl<'a> Part<'a> {
         self.decodes
     }
 
-    /// The memory that it needs beyond its size: all of a string or a filter, or a stream's idempotency records.
+    /// The memory that it needs beyond its size: all of a string or a filter, or a stream's idempotency
+    /// records.
     pub fn bytes(&self) -> usize {
         match &self.begin {
             Some(Begin::String(length)) => *length,

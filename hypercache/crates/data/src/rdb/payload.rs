@@ -1,4 +1,4 @@
-//! What `DUMP` gives and `RESTORE` takes: a value, the version of the format in 2 bytes, and a checksum in 8.
+//! The payload of `DUMP` and `RESTORE`: a value, a 2-byte RDB version and an 8-byte checksum.
 
 use crate::rdb::Format;
 use crate::rdb::Loss;
@@ -30,13 +30,13 @@ pub const UNSUPPORTED_ARRAY: Malformed = Malformed("the value has the unsupporte
 /// Why a value with metadata that must not be dropped is refused.
 pub const UNSUPPORTED_METADATA: Malformed = Malformed("the value has unsupported module metadata");
 
-/// Why a payload is not taken.
+/// Why a payload is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// It is of a newer version, or was changed on its way.
+    /// The version is unsupported or the checksum does not match.
     #[error("unsupported version or checksum mismatch")]
     VersionOrChecksum,
-    /// What it holds is no value.
+    /// The content is not a valid value.
     #[error(transparent)]
     Malformed(#[from] Malformed),
 }
@@ -115,8 +115,8 @@ pub fn losses(payload: &[u8], limits: &Limits) -> Vec<Loss> {
     reader.take_losses()
 }
 
-/// Whether an earlier release may refuse a payload that `value_of` accepts. Such a payload must not reach the WAL or a
-/// replica as it is.
+/// Whether an earlier release may refuse a payload that `value_of` accepts. Such a payload must not reach the
+/// WAL or a replica as it is.
 pub fn needs_recoding(payload: &[u8]) -> bool {
     let Some((content, footer)) = payload.split_last_chunk::<10>() else { return false };
     let version = u16::from_le_bytes([footer[0], footer[1]]);
@@ -124,7 +124,8 @@ pub fn needs_recoding(payload: &[u8]) -> bool {
         || matches!(content.first(), Some(&(kind::KEY_METADATA | kind::VALKEY_HASH_TIMED)))
 }
 
-/// Whether `value_of` has dropped stream blocks without live entries. Earlier releases refuse such a payload too.
+/// Whether `value_of` has dropped stream blocks without live entries. Earlier releases refuse such a payload
+/// too.
 pub fn has_empty_blocks(payload: &[u8], value: ValueRef<'_>) -> bool {
     let mut reader = Reader::new(payload.get(1..).unwrap_or_default());
     value.as_stream().is_some_and(|stream| reader.length() != Ok(stream.log().blocks() as u64))
@@ -139,7 +140,7 @@ pub fn sealed(mut bytes: Vec<u8>, version: u16) -> Vec<u8> {
     bytes
 }
 
-/// What is in front of version and checksum; none where these are not right.
+/// The payload without its version and checksum, or `None` if either is invalid.
 pub fn opened(payload: &[u8]) -> Option<&[u8]> {
     open(payload).map(|(content, _)| content)
 }

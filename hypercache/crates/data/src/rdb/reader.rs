@@ -1,4 +1,4 @@
-//! Reads lengths, strings and numbers from bytes of any origin.
+//! Reads lengths, strings and numbers from untrusted input.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -16,7 +16,8 @@ const NO_LENGTH: Malformed = Malformed("unknown length encoding");
 const NO_STRING: Malformed = Malformed("unknown string encoding");
 const TOO_LONG: Malformed = Malformed("a string exceeds the maximum length");
 
-/// A streaming reader allocates a longer string only after this much of it has arrived, because a length may be false.
+/// A streaming reader allocates a longer string only after this much of it has arrived, because a length may
+/// be false.
 const PROBE_BYTES: usize = 256 << 10;
 
 /// The bytes that are still to be read: a slice, or a stream.
@@ -34,17 +35,16 @@ impl fmt::Debug for Reader<'_> {
     }
 }
 
-/// What stands where a length may stand.
+/// A decoded length field.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Length {
-    /// A length.
     Plain(u64),
-    /// The way in which a string is written that follows.
+    /// The special encoding of the string that follows.
     Special(u8),
 }
 
 impl<'a> Reader<'a> {
-    /// Reads these bytes from the first on.
+    /// Creates a reader over a slice.
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes, source: None, error: None, allows_lzf: true, losses: Vec::new() }
     }
@@ -153,7 +153,7 @@ impl<'a> Reader<'a> {
         self.array::<1>().map(|[byte]| byte)
     }
 
-    /// A 64-bit number, its lowest byte first.
+    /// A little-endian 64-bit number.
     pub fn number(&mut self) -> Result<u64, Malformed> {
         self.array().map(u64::from_le_bytes)
     }
@@ -184,7 +184,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// A string: as it is, as an integer, or compressed.
+    /// A raw, integer-encoded or compressed string.
     pub fn string(&mut self) -> Result<Cow<'a, [u8]>, Malformed> {
         let integer = |number: i64| Ok(Cow::Owned(itoa::Buffer::new().format(number).as_bytes().to_vec()));
         match self.length_or_special()? {
@@ -220,7 +220,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The length of a string, which has its bounds.
+/// Checks a string length against the maximum.
 pub(super) fn string_length(length: u64) -> Result<usize, Malformed> {
     usize::try_from(length).ok().filter(|length| *length <= BYTES_MAX).ok_or(TOO_LONG)
 }

@@ -1,4 +1,4 @@
-//! Writes values, in the compact forms of Redis 7 where they are kept in one.
+//! Writes values. Those stored compactly use the compact encodings of Redis 7.
 
 use crate::rdb::Format;
 use crate::rdb::Writer;
@@ -22,15 +22,15 @@ use crate::value::set::Set;
 use crate::value::view::ValueRef;
 use crate::value::zset::ZSet;
 
-/// Bytes of an integer in an intset, from the narrowest on.
+/// Intset element widths in bytes, in ascending order.
 const INTEGER_WIDTHS: [usize; 3] = [2, 4, 8];
 
-/// Writes a value: the byte that tells its type, and itself.
+/// Writes a value, preceded by its type byte.
 pub fn write_value(value: ValueRef<'_>, writer: &mut Writer) {
     write_value_for(Format::Redis8_8, value, writer);
 }
 
-/// As `write_value`, for servers that do not refuse the value.
+/// Like `write_value`, in a format that must support the value.
 pub fn write_value_for(format: Format, value: ValueRef<'_>, writer: &mut Writer) {
     match value {
         ValueRef::Bloom(bloom) => filter::write_bloom(bloom, writer),
@@ -105,7 +105,7 @@ fn write_set(format: Format, set: &Set, writer: &mut Writer) {
     }
 }
 
-/// The width of each, how many there are, and the integers in ascending order.
+/// Encodes an intset: the element width, the count, and the integers in ascending order.
 fn integers(set: &Set) -> Vec<u8> {
     let numbers = set.iter().filter_map(|member| match member {
         Member::Int(number) => Some(number),
@@ -136,14 +136,14 @@ fn write_zset(zset: &ZSet, writer: &mut Writer) {
     }
     writer.byte(kind::ZSET);
     writer.count(zset.len());
-    // The greatest first, as Redis has it, to which each next one is then the first.
+    // Descending order, as in Redis, whose loader then always inserts at the head.
     for pair in zset.iter().rev() {
         writer.string(pair.member);
         writer.double(pair.score);
     }
 }
 
-/// A score as the C library reads it back, integers as such.
+/// Appends a score as an integer if possible, otherwise as text that `strtod` reads back.
 fn push_score(listpack: &mut Listpack, score: f64) {
     let whole = score as i64;
     // Beyond 2^53 not every integer is a double, and the text with an exponent is as good.

@@ -1,4 +1,5 @@
-//! Sketches as Redis module values. The type names are HyperCache's own, because the layouts differ from RedisBloom's.
+//! Sketches as Redis module values. The type names are HyperCache's own, because the layouts differ from
+//! RedisBloom's.
 
 use crate::rdb::Malformed;
 use crate::rdb::Reader;

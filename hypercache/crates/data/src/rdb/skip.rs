@@ -45,7 +45,8 @@ pub(super) fn array(reader: &mut Reader<'_>) -> Result<(), Malformed> {
     Ok(())
 }
 
-/// Skips the metadata that modules have attached to a key: a 32-bit descriptor and module items for each class.
+/// Skips the metadata that modules have attached to a key: a 32-bit descriptor and module items for each
+/// class.
 pub(super) fn key_metadata(reader: &mut Reader<'_>) -> Result<Loss, Malformed> {
     let mut loss = Loss::OptionalMetadata;
     for _ in 0..reader.length()? {

@@ -1,4 +1,4 @@
-//! Writes and reads streams: their blocks as listpacks, what is remembered of entries that are gone, and the groups.
+//! Writes and reads streams: their blocks as listpacks, their IDs and counters, and their groups.
 
 use std::collections::BTreeMap;
 
@@ -20,9 +20,9 @@ use crate::value::stream::idempotency::Retention;
 use crate::value::stream::log::Log;
 
 pub(super) const ID_BYTES: usize = 16;
-/// Stands for a number of entries read that is not known.
+/// Marks an unknown entries-read counter.
 const UNKNOWN: u64 = u64::MAX;
-/// Stands for the time of a consumer that never was active.
+/// The active time of a consumer that has never been active.
 const NEVER: u64 = u64::MAX;
 
 const DAMAGED: Malformed = Malformed("corrupt stream node");
@@ -31,7 +31,7 @@ const NO_GROUP: Malformed = Malformed("corrupt consumer group");
 const NO_RETENTION: Malformed = Malformed("an IDMP setting is out of range");
 const NO_TIME: Malformed = Malformed("a timestamp is out of range");
 
-/// Writes a stream: the byte that tells its type, and itself.
+/// Writes a stream, preceded by its type byte.
 pub fn write_stream(format: Format, stream: &Stream, writer: &mut Writer) {
     let log = stream.log();
     let kind = match format {
@@ -97,7 +97,8 @@ fn write_group(kind: u8, group: &Group, writer: &mut Writer) {
         writer.number(pending.delivered);
         writer.length(pending.deliveries);
     }
-    // In the older encodings every pending entry needs a consumer. Released ones get the one with an empty name.
+    // In the older encodings every pending entry needs a consumer. Released ones get the one with an empty
+    // name.
     let orphan = group.released().next().filter(|_| kind != kind::STREAM_RELEASED);
     let unnamed = orphan.filter(|_| group.find_consumer(b"").is_none());
     let unnamed = unnamed.map(|id| group.consumer(group.pending()[&id].consumer));
@@ -128,7 +129,7 @@ pub(super) fn write_id(id: Id, writer: &mut Writer) {
     writer.length(id.seq);
 }
 
-/// An ID that is ordered by its bytes.
+/// Encodes an ID as big-endian, so that byte order matches ID order.
 fn id_bytes(id: Id) -> [u8; ID_BYTES] {
     ((u128::from(id.ms) << 64) | u128::from(id.seq)).to_be_bytes()
 }
@@ -229,7 +230,7 @@ fn read_group(kind: u8, stream: &mut Stream, reader: &mut Reader<'_>) -> Result<
     filled.unwrap_or(Err(NO_GROUP))
 }
 
-/// Reads what is pending, and the consumers, to one of which each of that belongs.
+/// Reads the pending entries and the consumers. Each entry must belong to one consumer or be released.
 fn fill_group(kind: u8, group: &mut Group, reader: &mut Reader<'_>) -> Result<(), Malformed> {
     let mut owned_by_nobody = BTreeMap::new();
     for _ in 0..reader.length()? {

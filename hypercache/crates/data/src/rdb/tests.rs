@@ -20,7 +20,7 @@ use crate::value::stream::id::Id;
 use crate::value::string::Str;
 use crate::value::zset::ZSet;
 
-/// Limits that a few elements pass.
+/// Limits that a few elements exceed.
 const NARROW: Limits = Limits {
     hash_listpack_entries: 3,
     hash_listpack_value: 5,
@@ -120,7 +120,7 @@ fn read(bytes: &[u8]) -> Result<Value, Malformed> {
     Ok(value)
 }
 
-/// Values in all forms, each with the first byte that it is written with.
+/// Values in every encoding, each with its RDB type byte.
 pub(super) fn values() -> Vec<(u8, Value)> {
     let wide = Limits::DEFAULT;
     let long = "x".repeat(3000);
@@ -158,7 +158,7 @@ pub(super) fn values() -> Vec<(u8, Value)> {
 }
 
 #[test]
-fn every_form_is_written_and_read() {
+fn every_encoding_round_trips() {
     for (kind, value) in values() {
         let bytes = written(&value);
         assert_eq!(bytes[0], kind, "{value:?}");
@@ -174,7 +174,7 @@ fn every_form_is_written_and_read() {
 }
 
 #[test]
-fn encodings_come_back() {
+fn a_round_trip_preserves_the_encoding() {
     let cases = [
         (list(&["a"; 3], &NARROW), "listpack"),
         (list(&["a"; 4], &NARROW), "quicklist"),
@@ -200,7 +200,7 @@ fn encodings_come_back() {
 }
 
 #[test]
-fn forms_of_older_versions_are_read() {
+fn encodings_of_older_versions_are_read() {
     let pairs = hash(&[("foo", "bar", None), ("hello", "world", None)], &Limits::DEFAULT);
     // Entries: the length of the one before, the length of the text, the text.
     let ziplist = |entries: &[&[u8]]| {
@@ -246,7 +246,7 @@ fn forms_of_older_versions_are_read() {
 }
 
 #[test]
-fn streams_are_read_as_they_were_kept() {
+fn a_round_trip_preserves_stream_blocks_and_consumer_times() {
     let read = read(&written(&stream())).unwrap();
     let (Value::Stream(read), Value::Stream(wanted)) = (read, stream()) else { panic!("no streams") };
     assert!(read.log().written_blocks().eq(wanted.log().written_blocks()), "block by block");
@@ -268,7 +268,7 @@ fn damaged_streams_are_refused() {
         refused += usize::from(read(&damaged).is_err());
     }
     assert!(refused * 2 > stream.len(), "{refused} of {}", stream.len());
-    // What a consumer has must be pending with the group, and all of that must be with one consumer.
+    // A consumer's entries must be pending in the group, and each pending entry needs exactly one consumer.
     let group = |pending: &[u8], owned: &[u8]| {
         let head = b"\x15\0\0\0\0\0\0\0\0\0\x01\x01g\0\0\0";
         [&head[..], pending, b"\x01\x01c\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", owned].concat()
@@ -285,7 +285,7 @@ fn damaged_streams_are_refused() {
 }
 
 #[test]
-fn what_no_value_can_be_is_refused() {
+fn invalid_values_are_refused() {
     let listpack = |entries: &[u8], count: u8| {
         let length = entries.len() as u8 + 7;
         [&[length, length, 0, 0, 0, count, 0], entries, &[0xff]].concat()
@@ -333,8 +333,8 @@ fn what_no_value_can_be_is_refused() {
 }
 
 #[test]
-fn a_payload_shows_its_version_and_its_checksum() {
-    // As Redis 7.0 has it for `SET foo bar`, in its version 10.
+fn a_payloads_version_and_checksum_are_verified() {
+    // Redis 7.0's payload for `SET foo bar`, in RDB version 10.
     let known = b"\x00\x03bar\x0a\x00\xe6\xbeI`\xeef\xfd\x17";
     let sealed = payload::sealed(b"\x00\x03bar".to_vec(), 10);
     assert_eq!(sealed, known);
@@ -352,7 +352,7 @@ fn a_payload_shows_its_version_and_its_checksum() {
     assert!(matches!(payload::value_of(&longer, &Limits::DEFAULT), Err(Refused::Malformed(_))));
 }
 
-/// The same type has another form in Valkey's versions than in Redis's.
+/// The same type byte means different encodings in Valkey and Redis.
 #[test]
 fn a_payload_of_valkey_9_is_read() {
     let bytes = b"\x16\x02\x01f\x01v\x00@\x94R\xa3\x03\x00\x00\x01g\x01w\xff\xff\xff\xff\xff\xff\xff\xff";
@@ -366,9 +366,8 @@ fn a_payload_of_valkey_9_is_read() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
-    /// Strings come back whatever they are, and lengths in all their widths.
     #[test]
-    fn strings_and_lengths_come_back(
+    fn strings_and_lengths_round_trip(
         string in prop_oneof![any::<i64>().prop_map(|n| n.to_string().into_bytes()), prop::collection::vec(0..3_u8, 0..200)],
         length in any::<u64>(),
         shift in 0..64_u32,
@@ -383,10 +382,10 @@ proptest! {
         prop_assert_eq!(reader.remaining(), 0);
     }
 
-    /// Values with some bytes changed, cut or put in, and a checksum that is right again, are refused or read; what is
-    /// read takes no more memory than the longest repetitions allow, and can be written and read once more.
+    /// A mutated value with a valid checksum is either refused or read. Anything that is read must
+    /// round-trip, and its memory is bounded by the maximum LZF expansion.
     #[test]
-    fn damaged_values_are_survived(
+    fn corrupt_values_are_refused_or_round_trip(
         which in any::<prop::sample::Index>(),
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>(), 0..4_u8), 0..6),
         narrow in any::<bool>(),
@@ -406,9 +405,9 @@ proptest! {
         survive(bytes, narrow)?;
     }
 
-    /// So are bytes that were never a value.
+    /// Arbitrary bytes are either refused or round-trip.
     #[test]
-    fn any_bytes_are_survived(kind in 0..27_u8, bytes in prop::collection::vec(any::<u8>(), 0..80), narrow in any::<bool>()) {
+    fn any_bytes_are_handled(kind in 0..27_u8, bytes in prop::collection::vec(any::<u8>(), 0..80), narrow in any::<bool>()) {
         survive([&[kind], &bytes[..]].concat(), narrow)?;
     }
 }

@@ -1,11 +1,11 @@
-//! Versions of the format. Redis counts its own from 1 on and Valkey, since its version 9, from 80 on; a type that both have
-//! added since then may stand for two forms.
+//! RDB versions. Redis numbers its versions from 1, and Valkey 9 and later from 80. A type byte added since
+//! that split can mean different encodings in the two.
 
 /// The version that Redis 7.0 writes.
 pub const REDIS_7_0: u16 = 10;
 /// The version that Redis 7.2 writes.
 pub const REDIS_7_2: u16 = 11;
-/// The version that Redis 7.4 writes: fields of hashes may have deadlines.
+/// The version that Redis 7.4 writes: hash fields may have TTLs.
 pub const REDIS_7_4: u16 = 12;
 /// The version that Redis 8.6 writes: keys may have metadata.
 pub const REDIS_8_6: u16 = 13;
@@ -13,7 +13,7 @@ pub const REDIS_8_6: u16 = 13;
 pub const REDIS_8_8: u16 = 14;
 /// The newest Redis version that can be read.
 pub const REDIS_NEWEST: u16 = REDIS_8_8;
-/// The version that Valkey 9 writes: fields of hashes may have deadlines.
+/// The version that Valkey 9 writes: hash fields may have TTLs.
 pub const VALKEY_9: u16 = 80;
 
 /// Whether `version` is the Redis version `first` or a later one, and not a Valkey version.

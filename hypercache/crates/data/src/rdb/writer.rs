@@ -7,7 +7,7 @@ use crate::rdb::kind;
 use crate::rdb::lzf;
 use crate::value::number;
 
-/// Strings of more digits are no integers of 32 bits.
+/// A longer string cannot be a 32-bit integer.
 const INTEGER_DIGITS_MAX: usize = 11;
 /// Strings of more bytes are compressed where that makes them shorter.
 const PLAIN_BYTES_MAX: usize = 20;
@@ -23,7 +23,7 @@ pub(super) const PIECE_BYTES: usize = 64 << 10;
 /// Receives the output of a streaming writer.
 pub type Sink<'s> = &'s mut dyn FnMut(&[u8]) -> io::Result<()>;
 
-/// What has been written.
+/// An RDB encoder.
 #[derive(Default)]
 pub struct Writer<'s> {
     bytes: Vec<u8>,
@@ -39,13 +39,13 @@ impl fmt::Debug for Writer<'_> {
 }
 
 impl<'s> Writer<'s> {
-    /// Nothing yet.
+    /// Creates an empty writer.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Goes on after these bytes, and writes values for `read_exact`: elements stay in their order, and strings are not
-    /// compressed each by itself.
+    /// Appends to `bytes`, encoding values for `read_exact`: elements keep their order, and strings are not
+    /// compressed individually.
     pub fn exact(bytes: Vec<u8>) -> Self {
         Self { bytes, is_exact: true, sink: None }
     }
@@ -74,22 +74,22 @@ impl<'s> Writer<'s> {
         self.is_exact
     }
 
-    /// What has been written.
+    /// Returns the output.
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
 
-    /// What has been written, for a look.
+    /// The output so far.
     pub fn written(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Forgets what has been written and keeps the memory.
+    /// Clears the output and keeps the capacity.
     pub fn clear(&mut self) {
         self.bytes.clear();
     }
 
-    /// Bytes as they are.
+    /// Raw bytes.
     #[inline]
     pub fn bytes(&mut self, bytes: &[u8]) {
         if self.sink.is_some() && self.bytes.len() + bytes.len() > PIECE_BYTES {
@@ -103,7 +103,7 @@ impl<'s> Writer<'s> {
         self.bytes.push(byte);
     }
 
-    /// A 64-bit number, its lowest byte first.
+    /// A little-endian 64-bit number.
     pub fn number(&mut self, number: u64) {
         self.bytes(&number.to_le_bytes());
     }
@@ -156,7 +156,8 @@ impl<'s> Writer<'s> {
         self.bytes(string);
     }
 
-    /// Writes a string without buffering it. LZF pieces can be concatenated; a first pass finds their total length.
+    /// Writes a string without buffering it. LZF pieces can be concatenated; a first pass finds their total
+    /// length.
     fn long_string(&mut self, string: &[u8]) {
         let pieces = || {
             string

@@ -1,5 +1,5 @@
-//! Ziplists, which Redis wrote before version 7: length, place of the last entry and number of entries, then the entries,
-//! each with the length of the one before it, and an end mark.
+//! Ziplists, which Redis wrote before version 7. The header has the length, the offset of the last entry and
+//! the entry count. Each entry starts with the previous entry's length. An end marker follows the entries.
 
 use crate::rdb::CUT_OFF;
 use crate::rdb::Malformed;
@@ -7,14 +7,14 @@ use crate::value::list::entry::Element;
 
 const HEADER_BYTES: usize = 10;
 const END: u8 = 0xff;
-/// From here on the length of the entry before takes five bytes; the first of them says so.
+/// Marks a five-byte previous-entry length, used for lengths of this value or more.
 const LONG_BEFORE: u8 = 0xfe;
-/// Stands for so many entries and more.
+/// The count stored for this many entries or more.
 const UNCOUNTED: u16 = u16::MAX;
 
 const DAMAGED: Malformed = Malformed("corrupt ziplist");
 
-/// Visits the elements of a ziplist, each of them checked; that the whole is one is known when the last was visited.
+/// Validates and visits each element. The ziplist as a whole is known to be valid only after the last.
 pub fn visit<'a>(
     bytes: &'a [u8],
     mut visit: impl FnMut(Element<'a>) -> Result<(), Malformed>,
@@ -38,7 +38,7 @@ pub fn visit<'a>(
     if counted && tail == last { Ok(()) } else { Err(DAMAGED) }
 }
 
-/// The entry that `bytes` begin with, which follows one of `before` bytes, and how many bytes it has.
+/// Decodes the first entry and returns it with its size. `before` is the size of the previous entry.
 fn entry(bytes: &[u8], before: usize) -> Result<(Element<'_>, usize), Malformed> {
     let (told, prefix) = match *bytes.first().ok_or(DAMAGED)? {
         LONG_BEFORE => {
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_have_their_widths() {
+    fn integers_of_every_width_are_decoded() {
         let entries: [&[u8]; 6] = [
             b"\xc0\x00\x80",
             b"\xd0\x00\x00\x00\x80",

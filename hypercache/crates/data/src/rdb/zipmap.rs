@@ -1,10 +1,10 @@
-//! Zipmaps, in which Redis wrote small hashes before version 2.6: how many fields there are, fields and values, and an end
-//! mark. Behind the length of a value stands how many unused bytes follow it.
+//! Zipmaps, which Redis used for small hashes before version 2.6: a field count, the fields and values, and
+//! an end marker. Each value's length is followed by the number of padding bytes after the value.
 
 use crate::rdb::Malformed;
 
 const END: u8 = 0xff;
-/// From here on a length takes five bytes, and the number of fields is not told; the first byte says so.
+/// Marks a five-byte length. A field count of this value or more means that the count is unknown.
 const LONG: u8 = 0xfe;
 
 const DAMAGED: Malformed = Malformed("corrupt zipmap");
@@ -12,7 +12,7 @@ const DAMAGED: Malformed = Malformed("corrupt zipmap");
 /// A field with its value.
 type Pair<'a> = (&'a [u8], &'a [u8]);
 
-/// Visits fields with their values; that the whole is a zipmap is known when the last was visited.
+/// Visits each field and value. The zipmap as a whole is known to be valid only after the last.
 pub fn visit<'a>(
     bytes: &'a [u8],
     mut visit: impl FnMut(Pair<'a>) -> Result<(), Malformed>,

@@ -11,10 +11,10 @@ use crate::rdb::kind;
 use crate::rdb::reader::Length;
 use crate::rdb::reader::string_length;
 
-/// Bytes that a length takes at the most.
+/// Maximum size of an encoded length.
 pub const LENGTH_BYTES_MAX: usize = 9;
 
-/// Walks over what is ahead.
+/// Scans ahead without consuming input.
 #[derive(Debug)]
 pub struct Extent<'a, R> {
     window: &'a mut Window<R>,
@@ -27,12 +27,12 @@ impl<'a, R: Read> Extent<'a, R> {
         Self { window, bytes: 0 }
     }
 
-    /// Bytes walked over. They are all there.
+    /// The number of bytes scanned, all of which are buffered.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// So many bytes.
+    /// Skips `count` bytes.
     pub fn skip(&mut self, count: usize) -> Result<(), ReadError> {
         let end = self.bytes.checked_add(count).ok_or(CUT_OFF)?;
         if self.window.ahead(end)?.len() < end {
@@ -51,7 +51,7 @@ impl<'a, R: Read> Extent<'a, R> {
         Ok(length)
     }
 
-    /// A length, and what it is.
+    /// Skips a length and returns it.
     pub fn length(&mut self) -> Result<u64, ReadError> {
         match self.length_or_special()? {
             Length::Plain(length) => Ok(length),
@@ -59,7 +59,7 @@ impl<'a, R: Read> Extent<'a, R> {
         }
     }
 
-    /// A string.
+    /// Skips a string.
     pub fn string(&mut self) -> Result<(), ReadError> {
         let count = match self.length_or_special()? {
             Length::Plain(length) => string_length(length)?,

@@ -1,4 +1,4 @@
-//! Reads RDB files of all versions that are known.
+//! Reads RDB files of all supported versions.
 
 use std::collections::VecDeque;
 use std::io;
@@ -38,8 +38,8 @@ const NO_END: Malformed = Malformed("the value uses a pre-release module format 
 const NO_DATABASE: Malformed = Malformed("a database number is out of range");
 const NO_DEADLINE: Malformed = Malformed("an expiration time is out of range");
 
-/// Gives the items of a file, one after the other. After an error there are no more. What follows the file's end is left in
-/// the window.
+/// An iterator over a file's items, which ends after an error. Bytes after the end of the file stay in the
+/// window.
 #[derive(Debug)]
 pub struct FileReader<R> {
     window: Window<R>,
@@ -52,7 +52,7 @@ pub struct FileReader<R> {
     queued: VecDeque<Item>,
 }
 
-/// What is told of a key before it comes.
+/// The metadata that precedes a key.
 #[derive(Debug, Default)]
 struct About {
     deadline: Option<u64>,
@@ -65,7 +65,7 @@ impl<R: Read> FileReader<R> {
     /// Reads the header.
     ///
     /// # Errors
-    /// It is no RDB file, or of a version that is not known.
+    /// The input is not an RDB file, or its version is unsupported.
     pub fn open(mut window: Window<R>, limits: &Limits) -> Result<Self, ReadError> {
         let header: &[u8; HEADER_BYTES] =
             window.ahead(HEADER_BYTES)?.first_chunk().ok_or(ReadError::NoRdb)?;
@@ -90,12 +90,12 @@ impl<R: Read> FileReader<R> {
         })
     }
 
-    /// Where it stands: bytes of the file that have been read.
+    /// The number of bytes read so far.
     pub fn offset(&self) -> u64 {
         self.window.position()
     }
 
-    /// What comes behind the file, once all items have been given.
+    /// The input that follows the file, once all items have been read.
     pub fn into_window(self) -> Window<R> {
         self.window
     }
@@ -194,7 +194,7 @@ impl<R: Read> FileReader<R> {
         Ok(Item::Loss { subject: format!("slots {}", ranges.join(", ")), loss: Loss::SlotImport })
     }
 
-    /// A key; none where its value is a collection without elements, which old versions may have left there.
+    /// Reads a key. Returns `None` for an empty collection, which old versions may have written.
     fn entry(&mut self, kind: u8, about: About) -> Result<Option<Item>, ReadError> {
         let (database, key) = (self.database, self.string()?);
         let About { deadline, idle, frequency, mut losses } = about;
@@ -235,7 +235,7 @@ impl<R: Read> FileReader<R> {
         })
     }
 
-    /// Compares the checksum, if there is one: 0 stands for none.
+    /// Verifies the checksum, if there is one. A value of 0 disables the check.
     fn check(&mut self) -> Result<(), ReadError> {
         let checksum = self.checksum;
         if self.version < CHECKSUM_SINCE {

@@ -19,7 +19,7 @@ fn entry(database: u32, key: &str, value: Value) -> Entry {
     Entry { database, key: key.into(), value, deadline: None, idle: None, frequency: None }
 }
 
-/// Items of all kinds, with a value in each form.
+/// Items of all kinds, with a value in each encoding.
 fn items() -> Vec<Item> {
     let mut items = vec![
         Item::Aux { name: b"redis-ver".to_vec(), value: b"7.2.0".to_vec() },
@@ -49,7 +49,7 @@ fn value(item: &Item) -> Option<&Entry> {
     }
 }
 
-/// A file with these items, and those that it refuses.
+/// Writes these items to a file. Also returns the entries that the format refuses.
 fn written(items: &[Item], format: Format) -> (Vec<u8>, Vec<&Entry>) {
     let (mut writer, mut refused) = (FileWriter::new(Vec::new(), format), Vec::new());
     for item in items {
@@ -73,7 +73,7 @@ fn written(items: &[Item], format: Format) -> (Vec<u8>, Vec<&Entry>) {
 }
 
 #[test]
-fn what_is_written_is_read() {
+fn files_round_trip() {
     let items = items();
     for format in FORMATS {
         let (file, refused) = written(&items, format);
@@ -84,7 +84,7 @@ fn what_is_written_is_read() {
         kept.retain(|item| !matches!(item, Item::Entry(entry) if refused.contains(&entry)));
         let mut found = read(&file).unwrap();
         if format == Format::Redis7_0 {
-            // It does not keep when consumers were last active.
+            // This format does not store a consumer's active time.
             for items in [&mut kept, &mut found] {
                 items.retain(|item| !matches!(item, Item::Entry(entry) if entry.value.as_stream().is_some()));
             }
@@ -94,7 +94,7 @@ fn what_is_written_is_read() {
 }
 
 #[test]
-fn every_changed_byte_and_every_cut_is_found() {
+fn every_corrupt_byte_and_truncation_is_detected() {
     let (file, _) = written(&items(), Format::Redis7_4);
     for at in 0..file.len() {
         let mut damaged = file.clone();
@@ -105,7 +105,7 @@ fn every_changed_byte_and_every_cut_is_found() {
 }
 
 #[test]
-fn a_file_may_lie_in_front_of_something_else() {
+fn bytes_after_the_file_are_left_unread() {
     let (mut file, _) = written(&items(), Format::Valkey9);
     let length = file.len() as u64;
     file.extend_from_slice(b"more");
@@ -116,29 +116,29 @@ fn a_file_may_lie_in_front_of_something_else() {
 }
 
 #[test]
-fn old_marks_are_read() {
+fn old_opcodes_are_read() {
     let text = |key: &str, value: &[u8], deadline| {
         Item::Entry(Entry { deadline, ..entry(0, key, crate::value::string::Str::new(value).into()) })
     };
     let early = b"REDIS0003\xfe\x00\xfd\x02\x00\x00\x00\x00\x01a\x01b\x00\x01c\x01d\xff";
     assert_eq!(read(early).unwrap(), [text("a", b"b", Some(2000)), text("c", b"d", None)]);
-    // A slot, what a module keeps beside its keys, and a checksum that was not made.
+    // Slot info, auxiliary module data, and a disabled checksum.
     let others = b"REDIS0012\xf7\x05\x02\x01\x01\x07\x03abcd\x04abcdefgh\x05\x01x\x00\xf4\x01\x02\x03\x00\x01c\x01d\xff\
         \0\0\0\0\0\0\0\0";
     let module = Item::Loss { subject: "module AAAAAAAAA".to_owned(), loss: Loss::ModuleData };
     assert_eq!(read(others).unwrap(), [module, text("c", b"d", None)]);
 }
 
-/// Redis passes over them, too.
+/// Redis skips them too.
 #[test]
-fn a_collection_without_elements_is_no_key() {
+fn an_empty_collection_is_skipped() {
     let file = b"REDIS0004\xfc\x01\0\0\0\0\0\0\0\x04\x01k\x00\x00\x01c\x01d\xff";
     let value = crate::value::string::Str::new(b"d").into();
     assert_eq!(read(file).unwrap(), [Item::Entry(entry(0, "c", value))]);
 }
 
 #[test]
-fn what_cannot_be_read_is_told() {
+fn read_errors_have_specific_messages() {
     for (file, told) in [
         (&b""[..], "not an RDB file"),
         (b"REDIS001", "not an RDB file"),
@@ -176,10 +176,9 @@ fn what_cannot_be_read_is_told() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
-    /// A file with some bytes changed, cut or put in, whose checksum is not looked at, is refused or read; what is read can be
-    /// written and is read as the same.
+    /// A mutated file without a checksum is either refused or read. Anything that is read must round-trip.
     #[test]
-    fn damaged_files_are_survived(
+    fn corrupt_files_are_refused_or_round_trip(
         which in any::<prop::sample::Index>(),
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>(), 0..4_u8), 1..6),
     ) {

@@ -1,35 +1,35 @@
-//! Looks ahead in a source without taking what is seen.
+//! A buffered reader with lookahead.
 
 use std::io;
 use std::io::Read;
 
-/// Bytes that are read at once at the least.
+/// Minimum size of a read.
 const READ_BYTES: usize = 64 << 10;
-/// Room that is kept when something large has been taken, in bytes.
+/// Buffer capacity retained after a large item is consumed.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
-/// The bytes of a source that come next. It holds no more than somebody has looked at, and what one read has brought.
+/// The upcoming bytes of a source. It buffers at most the requested lookahead plus one read.
 #[derive(Debug)]
 pub struct Window<R> {
     source: R,
     bytes: Vec<u8>,
-    /// Bytes at the front that have been taken.
+    /// Bytes already consumed at the front of the buffer.
     taken: usize,
-    /// Where the bytes lie in the source.
+    /// The buffer's offset in the source.
     offset: u64,
     ended: bool,
 }
 
 impl<R: Read> Window<R> {
-    /// A source from where it stands.
+    /// Starts at the source's current position.
     pub fn new(source: R) -> Self {
         Self { source, bytes: Vec::new(), taken: 0, offset: 0, ended: false }
     }
 
-    /// What comes next: at least `count` bytes, or all there are until the source ends.
+    /// Peeks at least `count` bytes, or all remaining bytes if there are fewer.
     ///
     /// # Errors
-    /// What the source says.
+    /// Reading from the source failed.
     pub fn ahead(&mut self, count: usize) -> io::Result<&[u8]> {
         if self.bytes.len() - self.taken < count && !self.ended {
             self.fill(count)?;
@@ -45,7 +45,7 @@ impl<R: Read> Window<R> {
             self.bytes.shrink_to(KEPT_BYTES_MAX);
         }
         while self.bytes.len() < count && !self.ended {
-            // As much again as there is, however much is asked for: a length may be a lie.
+            // At most double the buffer per read, because `count` may come from an untrusted length.
             let more = self.bytes.len().max(READ_BYTES);
             self.bytes.reserve(more);
             self.ended = (&mut self.source).take(more as u64).read_to_end(&mut self.bytes)? < more;
@@ -53,14 +53,14 @@ impl<R: Read> Window<R> {
         Ok(())
     }
 
-    /// Takes the next bytes, which `ahead` has shown.
+    /// Consumes bytes that `ahead` has returned.
     pub fn take(&mut self, count: usize) -> &[u8] {
         let from = self.taken;
         self.taken += count;
         &self.bytes[from..self.taken]
     }
 
-    /// Bytes taken since the beginning.
+    /// Bytes consumed so far.
     pub fn position(&self) -> u64 {
         self.offset + self.taken as u64
     }
@@ -70,7 +70,7 @@ impl<R: Read> Window<R> {
 mod tests {
     use super::*;
 
-    /// Gives at most so many bytes at once.
+    /// A reader that returns a limited number of bytes per call.
     struct Drops<'a>(&'a [u8], usize);
 
     impl Read for Drops<'_> {
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_come_in_order_however_they_are_asked_for() {
+    fn bytes_arrive_in_order_for_any_lookahead() {
         let bytes: Vec<u8> = (0..300_000_u32).map(|n| (n % 251) as u8).collect();
         let mut window = Window::new(Drops(&bytes, 1000));
         let mut at = 0;
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn room_for_something_large_is_given_back() {
+    fn the_buffer_shrinks_after_a_large_item() {
         let bytes = vec![7; 20 << 20];
         let mut window = Window::new(&bytes[..]);
         window.ahead(9 << 20).unwrap();

@@ -14,19 +14,19 @@ use crate::rdb::file::shown;
 use crate::rdb::write_value_for;
 use crate::value::view::ValueRef;
 
-/// Bytes that are handed on at once at the least, but for the last.
+/// Minimum size of a write, except the last.
 const BATCH_BYTES: usize = 64 << 10;
 
-/// A key with its value and what belongs to it, to be written.
+/// A key to write, with its value and metadata.
 #[derive(Debug, Clone, Copy)]
 pub struct EntryRef<'a> {
     /// Its name.
     pub key: &'a [u8],
-    /// What it holds.
+    /// Its value.
     pub value: ValueRef<'a>,
-    /// When it ends, in milliseconds since the Unix epoch.
+    /// The expiration time in milliseconds since the Unix epoch.
     pub deadline: Option<u64>,
-    /// For how many seconds nobody has used it.
+    /// The idle time in seconds.
     pub idle: Option<u64>,
     /// How often it is used, as Redis's logarithmic counter.
     pub frequency: Option<u8>,
@@ -42,26 +42,27 @@ impl<'a> From<&'a Entry> for EntryRef<'a> {
 /// Why a key is not written.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
-    /// Those for whom the file is could not read its value. Nothing of it was written; the file can go on without it.
+    /// The target format cannot represent the value. Nothing was written for the key, so writing can
+    /// continue.
     #[error("{}: {reason}", shown(.key))]
     Refused {
         /// The key.
         key: Vec<u8>,
-        /// Why not.
+        /// Why it was refused.
         reason: &'static str,
     },
-    /// The bytes cannot be handed on. The file is lost.
+    /// An I/O error. The file is unusable.
     #[error(transparent)]
     Target(#[from] io::Error),
 }
 
-/// Writes a file: what is told of it, libraries of functions, and each database with its keys.
+/// Writes an RDB file: metadata, function libraries, and each database with its keys.
 #[derive(Debug)]
 pub struct FileWriter<W> {
     target: W,
     format: Format,
     batch: Writer<'static>,
-    /// That of the bytes handed on.
+    /// The checksum of the bytes flushed so far.
     checksum: u64,
 }
 
@@ -75,10 +76,10 @@ impl<W: Write> FileWriter<W> {
         Self { target, format, batch, checksum: 0 }
     }
 
-    /// Something that is told of the file, such as `redis-ver`. Servers pass over names that they do not know.
+    /// Writes an auxiliary field, such as `redis-ver`. Servers ignore unknown names.
     ///
     /// # Errors
-    /// The bytes cannot be handed on.
+    /// Writing to the target failed.
     pub fn aux(&mut self, name: &[u8], value: &[u8]) -> io::Result<()> {
         self.batch.byte(mark::AUX);
         self.batch.string(name);
@@ -86,21 +87,20 @@ impl<W: Write> FileWriter<W> {
         self.hand_on(BATCH_BYTES)
     }
 
-    /// The code of a library of functions.
+    /// Writes the code of a function library.
     ///
     /// # Errors
-    /// The bytes cannot be handed on.
+    /// Writing to the target failed.
     pub fn function(&mut self, code: &[u8]) -> io::Result<()> {
         self.batch.byte(mark::FUNCTION);
         self.batch.string(code);
         self.hand_on(BATCH_BYTES)
     }
 
-    /// Begins a database. `keys` and `expiring` tell how many keys it has, and how many of them have deadlines; servers take
-    /// that for a hint.
+    /// Starts a database. `keys` and `expiring` are sizing hints: the number of keys, and of keys with a TTL.
     ///
     /// # Errors
-    /// The bytes cannot be handed on.
+    /// Writing to the target failed.
     pub fn database(&mut self, number: u32, keys: u64, expiring: u64) -> io::Result<()> {
         self.batch.byte(mark::DATABASE);
         self.batch.length(number.into());
@@ -110,10 +110,10 @@ impl<W: Write> FileWriter<W> {
         self.hand_on(BATCH_BYTES)
     }
 
-    /// A key of the database that was begun last.
+    /// Writes a key to the current database.
     ///
     /// # Errors
-    /// Those for whom the file is could not read the value, or the bytes cannot be handed on.
+    /// The format cannot represent the value, or writing to the target failed.
     pub fn entry(&mut self, entry: &EntryRef<'_>) -> Result<(), WriteError> {
         if let Some(reason) = self.format.refuses(entry.value) {
             return Err(WriteError::Refused { key: entry.key.to_vec(), reason });
@@ -132,7 +132,7 @@ impl<W: Write> FileWriter<W> {
         }
         let (format, mut key) = (self.format, Some(entry.key));
         let mut sink = |mut piece: &[u8]| {
-            // The key stands between the type and the rest of the value.
+            // The key goes between the type byte and the rest of the value.
             if let Some(key) = key.take() {
                 self.batch.byte(piece[0]);
                 self.batch.string(key);
@@ -144,10 +144,10 @@ impl<W: Write> FileWriter<W> {
         Ok(Writer::new().stream(&mut sink, |writer| write_value_for(format, entry.value, writer))?)
     }
 
-    /// Ends the file, and gives back what has its bytes.
+    /// Finishes the file and returns the target.
     ///
     /// # Errors
-    /// The bytes cannot be handed on.
+    /// Writing to the target failed.
     pub fn finish(mut self) -> io::Result<W> {
         self.batch.byte(mark::END);
         self.hand_on(0)?;
@@ -157,7 +157,7 @@ impl<W: Write> FileWriter<W> {
         Ok(self.target)
     }
 
-    /// Hands on what is there, if it is so much.
+    /// Flushes the batch if it has at least `bytes_min` bytes.
     fn hand_on(&mut self, bytes_min: usize) -> io::Result<()> {
         let bytes = self.batch.written();
         if bytes.len() >= bytes_min {

@@ -1,4 +1,5 @@
-//! Decodes the subset of CBOR that RedisJSON writes: definite lengths (RFC 8949) and little-endian typed arrays (RFC 8746).
+//! Decodes the subset of CBOR that RedisJSON writes: definite lengths (RFC 8949) and little-endian typed
+//! arrays (RFC 8746).
 
 use crate::rdb::Malformed;
 use crate::rdb::Reader;

@@ -1,4 +1,5 @@
-//! The items that carry a stream's consumer groups. Each has a group, at most one consumer and some of its pending entries.
+//! The items that carry a stream's consumer groups. Each has a group, at most one consumer and some of its
+//! pending entries.
 
 use std::borrow::Cow;
 

@@ -15,7 +15,8 @@ use crate::value::view::ValueRef;
 
 /// The usual size of a part. One element of a collection is never split.
 const PART_BYTES: usize = 256 << 10;
-/// What an element counts besides its bytes. It limits how long the receiver holds its lock for small elements.
+/// What an element counts besides its bytes. It limits how long the receiver holds its lock for small
+/// elements.
 const ELEMENT_COST: usize = 128;
 
 /// A position in a value. Every call must pass the same, unchanged value.

@@ -1,4 +1,5 @@
-//! The items that follow a stream's groups: its released entries, and its idempotency settings, records and counters.
+//! The items that follow a stream's groups: its released entries, and its idempotency settings, records and
+//! counters.
 
 use std::borrow::Cow;
 

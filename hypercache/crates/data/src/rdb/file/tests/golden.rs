@@ -1,7 +1,7 @@
-//! Files that other servers have written are read for ever.
+//! Files written by other servers must stay readable.
 //!
-//! They were made by sending the lines of `tests/golden/rdb.txt`, as far as each server knows them, to servers that keep no
-//! more than 4 elements in the compact forms of collections and evict by use, and then `SAVE`.
+//! Each was made by running the commands of `tests/golden/rdb.txt` that the server supports, then `SAVE`. The
+//! servers limited compact encodings to 4 elements and used LRU or LFU eviction.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ const REDIS_8_6: &[u8] = include_bytes!("../../../../../../tests/golden/redis-8.
 const REDIS_8_8: &[u8] = include_bytes!("../../../../../../tests/golden/redis-8.8.rdb");
 const VALKEY_9_1: &[u8] = include_bytes!("../../../../../../tests/golden/valkey-9.1.rdb");
 
-/// The keys that all servers have, but for the stream.
+/// The keys that all servers have, except the stream.
 fn common() -> Vec<(&'static str, Value)> {
     let limits = Limits::DEFAULT;
     let text = |text: &str| Str::new(text.as_bytes()).into();
@@ -59,7 +59,7 @@ fn timed() -> Vec<(&'static str, Value)> {
     ]
 }
 
-/// Checks all but the values named here, which are given back.
+/// Checks all values except `others`, and returns the unchecked items.
 fn check(file: &[u8], expected: Vec<(&'static str, Value)>, others: &[&str]) -> Vec<Item> {
     let (mut entries, mut rest) = (BTreeMap::new(), Vec::new());
     for item in read(file).unwrap() {
@@ -105,7 +105,6 @@ fn redis_6_0() {
     assert!(rest.contains(&Item::Aux { name: b"redis-ver".to_vec(), value: b"6.0.16".to_vec() }));
 }
 
-/// Whether there is the library of functions.
 fn has_function(items: &[Item]) -> bool {
     items.iter().any(|item| matches!(item, Item::Function(code) if code.starts_with(b"#!lua name=mylib\n")))
 }
