@@ -5,7 +5,7 @@ pub fn get(bytes: &[u8], offset: u64) -> bool {
     byte(bytes, offset / 8) & (0x80 >> (offset % 8)) != 0
 }
 
-/// Changes the bit at `offset`, which must lie within `bytes`; what it was before.
+/// Sets the bit at `offset`, which must be in bounds. Returns its old value.
 pub fn set(bytes: &mut [u8], offset: u64, bit: bool) -> bool {
     let old = get(bytes, offset);
     let (byte, mask) = (&mut bytes[(offset / 8) as usize], 0x80 >> (offset % 8));
@@ -17,7 +17,7 @@ pub fn set(bytes: &mut [u8], offset: u64, bit: bool) -> bool {
     old
 }
 
-/// How many bits from `first` to `last`, both included and within `bytes`, are 1.
+/// Counts the set bits in `first..=last`, which must be in bounds.
 pub fn count(bytes: &[u8], first: u64, last: u64) -> u64 {
     if first > last {
         return 0;
@@ -31,7 +31,7 @@ pub fn count(bytes: &[u8], first: u64, last: u64) -> u64 {
     ones - u64::from(before.count_ones()) - u64::from(after.count_ones())
 }
 
-/// The first bit from `first` to `last`, both included and within `bytes`, that is `bit`.
+/// The position of the first bit equal to `bit` in `first..=last`, which must be in bounds.
 pub fn position(bytes: &[u8], bit: bool, first: u64, last: u64) -> Option<u64> {
     if first > last {
         return None;
@@ -44,7 +44,7 @@ pub fn position(bytes: &[u8], bit: bool, first: u64, last: u64) -> Option<u64> {
         (start, head)
     } else {
         let (blocks, _) = bytes[start + 1..=end].as_chunks::<64>();
-        // Without a way out of a block the compiler takes many of its bytes at once.
+        // With no early exit inside a block, the compiler can vectorize the loop.
         let lacks = |block: &&[u8; 64]| block.iter().fold(0, |found, byte| found | byte ^ flip) == 0;
         let from = start + 1 + 64 * blocks.iter().take_while(lacks).count();
         let at = from + bytes[from..=end].iter().position(|byte| byte ^ flip != 0)?;
@@ -54,7 +54,7 @@ pub fn position(bytes: &[u8], bit: bool, first: u64, last: u64) -> Option<u64> {
     (found <= last).then_some(found)
 }
 
-/// Has each byte combined with that of `other`, which is no longer, and counts as filled up with zeros.
+/// Combines each byte with the corresponding byte of `other`, which is zero-padded and must not be longer.
 pub fn combine(bytes: &mut [u8], other: &[u8], with: impl Fn(u8, u8) -> u8) {
     let (both, rest) = bytes.split_at_mut(other.len());
     both.iter_mut().zip(other).for_each(|(byte, other)| *byte = with(*byte, *other));
@@ -64,7 +64,7 @@ pub fn combine(bytes: &mut [u8], other: &[u8], with: impl Fn(u8, u8) -> u8) {
 /// The `width` (1 to 64) bits from `offset` on as an unsigned number; beyond the end all bits are 0.
 pub fn field(bytes: &[u8], offset: u64, width: u32) -> u64 {
     let first = offset / 8;
-    // 64 bits that do not begin with a byte lie in nine.
+    // An unaligned 64-bit field spans nine bytes.
     let nine = (first..first + 9).fold(0_u128, |number, at| number << 8 | u128::from(byte(bytes, at)));
     let below = 72 - (offset % 8) as u32 - width;
     ((nine >> below) & mask(width)) as u64
@@ -91,12 +91,12 @@ fn mask(width: u32) -> u128 {
     (1 << width) - 1
 }
 
-/// The bits of a byte from that of `offset` on.
+/// A mask of the bit at `offset` and the later bits of its byte.
 fn from_mask(offset: u64) -> u8 {
     0xff >> (offset % 8)
 }
 
-/// The bits of a byte up to that of `offset`.
+/// A mask of the bit at `offset` and the earlier bits of its byte.
 fn to_mask(offset: u64) -> u8 {
     0xff << (7 - offset % 8)
 }
@@ -113,7 +113,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn counts_and_finds_as_a_list_of_bits_does(
+        fn count_and_position_match_a_bit_vector(
             bytes in prop::collection::vec(prop_oneof![Just(0_u8), Just(0xff), any::<u8>()], 1..40),
             first in any::<prop::sample::Index>(),
             last in any::<prop::sample::Index>(),
@@ -130,7 +130,7 @@ mod tests {
         }
 
         #[test]
-        fn fields_are_read_as_they_were_written(
+        fn fields_round_trip(
             mut bytes in prop::collection::vec(any::<u8>(), 20),
             offset in 0_u64..90,
             width in 1_u32..=64,

@@ -1,9 +1,9 @@
-//! Scalable Bloom filters: sets of items of which only bits are kept, so that asking for an item that is not there is
-//! sometimes answered wrongly and asking for one that is there never. (Paulo Sérgio Almeida, Carlos Baquero, Nuno Preguiça,
-//! David Hutchison: Scalable Bloom Filters, Information Processing Letters 101, 2007.)
+//! Scalable Bloom filters: probabilistic sets with false positives but no false negatives (Paulo Sérgio
+//! Almeida, Carlos Baquero, Nuno Preguiça, David Hutchison: Scalable Bloom Filters, Information Processing
+//! Letters 101, 2007).
 //!
-//! A filter that scales gets a further link when the last is full. The first link takes half of the wanted rate of wrong
-//! answers and each further one half of what the one before takes, so that all of them together keep it.
+//! A scaling filter adds a sub-filter, called a link, when the last one is full. The first link gets half of
+//! the target error rate and each later link half of its predecessor's, so the total stays within the target.
 
 pub mod form;
 pub mod link;
@@ -14,23 +14,23 @@ use crate::value::bloom::link::Shape;
 use crate::value::shareable::Merge;
 use crate::value::string;
 
-/// Links of a filter.
+/// Maximum number of links.
 pub const LINKS_MAX: usize = 1000;
-/// Bytes of all links together: a filter is not larger than a string.
+/// Maximum total size of the links, the same as for a string.
 pub const BYTES_MAX: u64 = string::BYTES_MAX as u64;
-/// Items of a filter that nobody said a capacity for; RedisBloom's `bf-initial-size`.
+/// The default capacity; RedisBloom's `bf-initial-size`.
 pub const USUAL_CAPACITY: u64 = 100;
-/// The part of its predecessor's rate that a link may take.
+/// The ratio of a link's error rate to its predecessor's.
 const TIGHTENING: f64 = 0.5;
 
-/// How a filter is made.
+/// Filter parameters.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Settings {
-    /// How often at the most an item that is not there may seem to be there; more than 0 and less than 1.
+    /// The maximum false positive rate, strictly between 0 and 1.
     pub rate: f64,
-    /// How many times as many items as the last link a further one is for; at least 1.
+    /// The capacity of a new link as a multiple of the previous link's; at least 1.
     pub expansion: u32,
-    /// Whether there are further links at all.
+    /// Whether the filter adds links when it is full.
     pub scales: bool,
 }
 
@@ -44,7 +44,8 @@ impl Settings {
         (0..halvings).fold(self.rate, |rate, _| rate * TIGHTENING)
     }
 
-    /// The bytes of the links that a new filter with this capacity needs for `items`. 0 if it cannot be created.
+    /// The bytes of the links that a new filter with this capacity needs for `items`. 0 if it cannot be
+    /// created.
     pub fn bytes_for(&self, capacity: u64, items: u64) -> usize {
         self.bytes_of_links(0, capacity, items.max(1), BYTES_MAX)
     }
@@ -63,12 +64,12 @@ impl Settings {
     }
 }
 
-/// Why an item cannot be put in.
+/// Why an item cannot be inserted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Full {
     /// The filter does not scale.
     Size,
-    /// A further link would be one too many or need too many bytes.
+    /// Another link would exceed the link count or size limit.
     Growth,
 }
 
@@ -81,7 +82,7 @@ pub struct Bloom {
 }
 
 impl Bloom {
-    /// An empty filter for so many items; none where it would need too many bytes.
+    /// Creates an empty filter. Returns `None` if it would exceed the size limit.
     pub fn new(capacity: u64, settings: Settings) -> Option<Self> {
         let shape = Shape::new(capacity, settings.link_rate(0)).filter(|shape| shape.bytes() <= BYTES_MAX)?;
         let mut filter = Self { settings, links: Vec::new(), bit_bytes: 0 };
@@ -99,7 +100,7 @@ impl Bloom {
         self.links.push(link);
     }
 
-    /// How it was made.
+    /// The filter's parameters.
     pub fn settings(&self) -> Settings {
         self.settings
     }
@@ -119,12 +120,12 @@ impl Bloom {
         &self.links
     }
 
-    /// Items that were put in and did not seem to be there before.
+    /// The number of items inserted, excluding those that already appeared to be present.
     pub fn items(&self) -> u64 {
         self.links.iter().fold(0, |sum, link| sum.saturating_add(link.items()))
     }
 
-    /// Items that all links are for.
+    /// The total capacity of the links.
     pub fn capacity(&self) -> u64 {
         self.links.iter().fold(0, |sum, link| sum.saturating_add(link.shape().capacity))
     }
@@ -134,13 +135,14 @@ impl Bloom {
         self.links.capacity() * size_of::<Link>() + self.bit_bytes
     }
 
-    /// Whether an item seems to be there.
+    /// Whether the item may be present.
     pub fn contains(&self, item: &[u8]) -> bool {
         let hashes = Hashes::of(item);
         self.links.iter().rev().any(|link| link.contains(hashes))
     }
 
-    /// Puts an item in; whether it did not seem to be there. Where that fails nothing has changed.
+    /// Inserts an item. Returns false if it already appeared to be present. An error leaves the filter
+    /// unchanged.
     pub fn insert(&mut self, item: &[u8]) -> Result<bool, Full> {
         if self.contains(item) {
             return Ok(false);
@@ -165,7 +167,6 @@ impl Bloom {
         self.settings.bytes_of_links(self.links.len(), capacity, excess, BYTES_MAX - self.bit_bytes as u64)
     }
 
-    /// The shape of a further link.
     fn next_shape(&self) -> Result<Shape, Full> {
         if !self.settings.scales {
             return Err(Full::Size);

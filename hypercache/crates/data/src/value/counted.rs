@@ -1,4 +1,4 @@
-//! Small things one after the other in one piece of memory, behind how many they are.
+//! A compact buffer of small items, prefixed with their count.
 
 #![expect(unsafe_code, reason = "no owner of bytes in the standard library knows their length by four bytes")]
 
@@ -11,55 +11,55 @@ use crate::value::size_class::reserve;
 use crate::value::size_class::size_class;
 use crate::value::varint;
 
-/// The things, each with as many bytes as its owner says, and less than 4 GiB in all. They have always a whole size class of the allocator, so that
-/// most of those that come or go move nothing but what follows them.
+/// A sequence of items, less than 4 GiB in total, whose boundaries the owner defines. The allocation is
+/// always a whole size class, so most insertions and removals only shift the following bytes.
 ///
-/// It takes twelve bytes itself, which leaves four of sixteen to tell what kind of things they are.
+/// The struct is 12 bytes, which leaves room for a tag in a 16-byte enum.
 ///
-/// Invariant: length and start are those of a vector whose capacity is the size class of the length.
+/// Invariant: `len` and `start` are those of a vector whose capacity is the size class of `len`.
 #[repr(C, packed(4))]
 pub struct Counted {
     len: u32,
     start: NonNull<u8>,
 }
 
-// SAFETY: it owns its bytes alone, as the vector that they come from.
+// SAFETY: it owns its bytes exclusively, like the vector they came from.
 unsafe impl Send for Counted {}
 // SAFETY: as above; nothing is changed through a shared reference.
 unsafe impl Sync for Counted {}
 
 impl Counted {
-    /// None.
+    /// Creates an empty buffer.
     pub const fn new() -> Self {
         Self { len: 0, start: NonNull::dangling() }
     }
 
-    /// How many there are.
+    /// The number of items.
     #[inline]
     pub fn len(&self) -> usize {
         self.read().0
     }
 
-    /// The bytes of all of them.
+    /// The bytes of all items.
     pub fn bytes(&self) -> &[u8] {
         self.read().1
     }
 
-    /// How many there are, and their bytes.
+    /// The item count and the items' bytes.
     #[inline]
     pub fn read(&self) -> (usize, &[u8]) {
         if self.len == 0 { (0, &[]) } else { varint::split(self.all()) }
     }
 
-    /// The bytes of all of them, for changing in place.
+    /// Mutable version of `bytes`.
     pub fn bytes_mut(&mut self) -> &mut [u8] {
         let (len, start, from) = (self.len as usize, self.start, self.head());
-        // SAFETY: these bytes are written, by the invariant, and ours alone for as long as `self` is borrowed.
+        // SAFETY: the bytes are initialized, by the invariant, and `&mut self` gives exclusive access.
         let all = unsafe { std::slice::from_raw_parts_mut(start.as_ptr(), len) };
         &mut all[from..]
     }
 
-    /// Puts `parts`, one after the other, in the place of a range of bytes. After that there are `len` things.
+    /// Replaces a byte range with the concatenation of `parts`. `len` is the new item count.
     pub fn splice(&mut self, range: Range<usize>, parts: &[&[u8]], len: usize) {
         let before = self.head();
         let mut all = self.take();
@@ -81,33 +81,34 @@ impl Counted {
         size_class(self.len as usize)
     }
 
-    /// Where its memory begins, if it has any.
+    /// The address of the allocation, if any.
     pub fn address(&self) -> Option<*const u8> {
         let start = self.start;
         (self.len > 0).then_some(start.as_ptr().cast_const())
     }
 
-    /// Bytes of the number that stands before the things.
+    /// The size of the count prefix.
     fn head(&self) -> usize {
         self.len as usize - self.bytes().len()
     }
 
-    /// The number, then the things.
+    /// The count prefix and the items.
     fn all(&self) -> &[u8] {
         let (len, start) = (self.len as usize, self.start);
-        // SAFETY: these bytes are written, by the invariant, and nobody changes them for as long as `self` is borrowed.
+        // SAFETY: the bytes are initialized, by the invariant, and cannot change while `self` is borrowed.
         unsafe { std::slice::from_raw_parts(start.as_ptr(), len) }
     }
 
     fn take(&mut self) -> Vec<u8> {
         let taken = ManuallyDrop::new(std::mem::take(self));
         let (len, start) = (taken.len as usize, taken.start);
-        // SAFETY: by the invariant, and nobody else frees them: what is left behind has none.
+        // SAFETY: by the invariant, these are a vector's raw parts. Nothing else frees them: `self` is now
+        // empty.
         unsafe { Vec::from_raw_parts(start.as_ptr(), len, size_class(len)) }
     }
 }
 
-/// Puts `parts` in the place of a range.
+/// Replaces a range with the concatenation of `parts`.
 fn replace(bytes: &mut Vec<u8>, range: Range<usize>, parts: &[&[u8]]) {
     let new = parts.iter().map(|part| part.len()).sum::<usize>();
     let (mut at, before) = (range.start, bytes.len());
@@ -126,7 +127,7 @@ fn replace(bytes: &mut Vec<u8>, range: Range<usize>, parts: &[&[u8]]) {
 }
 
 impl From<Vec<u8>> for Counted {
-    /// Takes over the number and the things behind it.
+    /// Takes ownership of a buffer that holds the count prefix and the items.
     fn from(mut all: Vec<u8>) -> Self {
         let size = size_class(all.len());
         if all.capacity() < size {
@@ -174,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_leaves_room_to_tell_its_kind() {
+    fn leaves_room_for_an_enum_tag() {
         enum Kind {
             One(Counted),
             Two(Counted),
@@ -190,9 +191,9 @@ mod tests {
     }
 
     proptest! {
-        /// It behaves as a vector does, and copies and threads have what they are given.
+        /// Also checks cloning and sending to another thread.
         #[test]
-        fn things_stay_where_they_are_put(
+        fn splice_matches_a_vector(
             changes in prop::collection::vec((any::<u16>(), any::<u16>(), 0..200_usize, 0..300_usize), 0..40),
         ) {
             let (mut counted, mut model) = (Counted::new(), Vec::new());

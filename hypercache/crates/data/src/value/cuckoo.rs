@@ -1,13 +1,14 @@
-//! Cuckoo filters: sets of items of which only fingerprints are kept, so that asking for an item that is not there is
-//! sometimes answered wrongly and asking for one that is there never. Unlike with Bloom filters, items can be taken out.
-//! (Bin Fan, Dave G. Andersen, Michael Kaminsky, Michael D. Mitzenmacher: Cuckoo Filter: Practically Better Than Bloom,
-//! CoNEXT 2014.)
+//! Cuckoo filters: sets of fingerprints, with false positives but no false negatives. Unlike Bloom filters,
+//! they support deletion (Bin Fan, Dave G. Andersen, Michael Kaminsky, Michael D. Mitzenmacher: Cuckoo
+//! Filter: Practically Better Than Bloom, CoNEXT 2014).
 //!
-//! A filter that is full gets further tables, each at least as large as the one before and with fingerprints at least as
-//! wide. So two items that one table cannot tell apart are not told apart by any earlier one either, which is what makes
-//! two things safe: to move a fingerprint to an earlier table without knowing its item, and to take an item out of the last
-//! table where it seems to be. What is taken out there may be the fingerprint of another item; but then that other item
-//! is found in its stead in the earlier table where the first one lies.
+//! A full filter adds a table that is at least as large as the previous one, with fingerprints at least as
+//! wide. Two items that collide in one table therefore collide in every earlier table. This makes two
+//! operations safe:
+//!
+//! - Moving a fingerprint to an earlier table without knowing its item.
+//! - Deleting an item from the last table that matches it. This may remove another item's fingerprint, but
+//!   that item then matches the deleted item's fingerprint in the earlier table.
 
 pub mod fingerprint;
 pub mod form;
@@ -20,23 +21,24 @@ use crate::value::cuckoo::table::Table;
 use crate::value::shareable::Merge;
 use crate::value::string;
 
-/// Tables of a filter; RedisBloom's `cf-max-expansions`.
+/// Maximum number of tables; RedisBloom's `cf-max-expansions`.
 pub const TABLES_MAX: usize = 32;
-/// Bytes of all tables together: a filter is not larger than a string.
+/// Maximum total size of the tables, the same as for a string.
 pub const BYTES_MAX: u64 = string::BYTES_MAX as u64;
-/// Slots of the last table that one deletion looks at, to move what is in them to earlier tables.
+/// Slots of the last table that each deletion tries to move to earlier tables.
 const COMPACTED_SLOTS: usize = 16;
 
-/// How a filter is made.
+/// Filter parameters.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Settings {
     /// Slots in a bucket, 1 to 255.
     pub bucket_size: u16,
-    /// Fingerprints that move to make room for one, 1 to 65,535.
+    /// Maximum number of fingerprints displaced per insertion, 1 to 65,535.
     pub max_iterations: u16,
-    /// How many times as large as the last one a further table is, rounded up to a power of two; 0: there is none.
+    /// The size of a new table as a multiple of the previous one, rounded up to a power of two. 0 disables
+    /// growth.
     pub expansion: u32,
-    /// How often at the most an item that is not there may seem to be there; more than 0.
+    /// The maximum false positive rate; greater than 0.
     pub rate: f64,
 }
 
@@ -47,17 +49,17 @@ impl Settings {
     }
 }
 
-/// Items of a filter without `CAPACITY`; RedisBloom's `cf-initial-size`.
+/// The default `CAPACITY`; RedisBloom's `cf-initial-size`.
 pub const USUAL_CAPACITY: u64 = 1024;
 
-/// Why an item cannot be put in.
+/// Why an item cannot be inserted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Full {
-    /// The filter does not grow, or no further table would keep its error rate.
+    /// Growth is disabled, or another table would exceed the error rate.
     Size,
-    /// It has as many tables as one may have.
+    /// The table limit has been reached.
     Tables,
-    /// It would need more bytes than it may have.
+    /// Another table would exceed the size or memory limit.
     Bytes,
 }
 
@@ -67,12 +69,13 @@ pub struct Cuckoo {
     settings: Settings,
     tables: Vec<Table>,
     deleted: u64,
-    /// The slot of the last table where compacting goes on.
+    /// The slot of the last table at which compaction resumes.
     compacted_to: usize,
 }
 
 impl Cuckoo {
-    /// An empty filter for so many items; none where it would need too many bytes or no fingerprint keeps the rate.
+    /// Creates an empty filter. Returns `None` if it would be too large or no fingerprint width meets the
+    /// error rate.
     pub fn new(capacity: u64, settings: Settings) -> Option<Self> {
         let settings = Settings { expansion: rounded(settings.expansion), ..settings };
         let tables = vec![Table::new(Self::first_shape(capacity, settings)?)];
@@ -97,7 +100,7 @@ impl Cuckoo {
         Self::new(USUAL_CAPACITY, Settings::usual()).expect("a small filter with the usual rate can be made")
     }
 
-    /// How it was made.
+    /// The filter's parameters.
     pub fn settings(&self) -> Settings {
         self.settings
     }
@@ -122,7 +125,7 @@ impl Cuckoo {
         self.tables.iter().map(Table::used).sum()
     }
 
-    /// Items that were taken out of it.
+    /// The number of items deleted.
     pub fn deleted(&self) -> u64 {
         self.deleted
     }
@@ -133,25 +136,25 @@ impl Cuckoo {
             + self.tables.iter().map(|table| table.data().len()).sum::<usize>()
     }
 
-    /// How often an item that is not in it seems to be there when all its tables are full.
+    /// The false positive rate when all tables are full.
     pub fn full_rate(&self) -> f64 {
         let rate = |table: &Table| rate::of_table(self.settings.bucket_size, table.shape().width);
         self.tables.iter().map(rate).sum()
     }
 
-    /// Whether an item seems to be there.
+    /// Whether the item may be present.
     pub fn contains(&self, item: &[u8]) -> bool {
         let print = Print::of(item);
         self.tables.iter().any(|table| table.contains(print))
     }
 
-    /// How often an item seems to be there; never less often than it is.
+    /// Estimates an item's number of occurrences. Never underestimates.
     pub fn count(&self, item: &[u8]) -> u64 {
         let print = Print::of(item);
         self.tables.iter().map(|table| table.count(print)).sum()
     }
 
-    /// Puts an item in once more. Where that fails nothing has changed.
+    /// Inserts one occurrence of an item. An error leaves the filter unchanged.
     pub fn insert(&mut self, item: &[u8]) -> Result<(), Full> {
         self.insert_with(item, |_| Some(()))
     }
@@ -179,7 +182,6 @@ impl Cuckoo {
         Ok(())
     }
 
-    /// The shape of a further table.
     fn next_shape(&self) -> Result<Shape, Full> {
         let settings = self.settings;
         if settings.expansion == 0 {
@@ -198,7 +200,7 @@ impl Cuckoo {
         bytes.filter(|bytes| *bytes <= BYTES_MAX).map(|_| shape).ok_or(Full::Bytes)
     }
 
-    /// Takes one occurrence of an item out, and compacts a little; whether it seemed to be there.
+    /// Removes one occurrence of an item and runs a compaction step. Returns whether a match was found.
     pub fn remove(&mut self, item: &[u8]) -> bool {
         let print = Print::of(item);
         let removed = self.tables.iter_mut().rev().any(|table| table.remove(print));
@@ -209,7 +211,7 @@ impl Cuckoo {
         removed
     }
 
-    /// Moves what is in a few slots of the last table to earlier tables that have room for it, and drops empty tables.
+    /// Moves a few fingerprints from the last table to earlier ones, and drops empty tables.
     fn compact_a_little(&mut self) {
         let last = self.tables.len() - 1;
         if last == 0 {
@@ -223,7 +225,8 @@ impl Cuckoo {
         self.drop_empty();
     }
 
-    /// Moves all that earlier tables have room for, and drops empty tables. Takes as long as there are slots.
+    /// Moves every fingerprint that fits to an earlier table, and drops empty tables. Linear in the slot
+    /// count.
     pub fn compact(&mut self) {
         for from in (1..self.tables.len()).rev() {
             (0..self.tables[from].slots()).for_each(|slot| self.move_down(from, slot));
@@ -231,7 +234,7 @@ impl Cuckoo {
         self.drop_empty();
     }
 
-    /// Moves what is in a slot to the first earlier table with a free slot for it.
+    /// Moves a slot's fingerprint to the first earlier table that has space for it.
     fn move_down(&mut self, from: usize, slot: usize) {
         let (earlier, rest) = self.tables.split_at_mut(from);
         let table = &mut rest[0];
@@ -251,7 +254,7 @@ impl Cuckoo {
     }
 }
 
-/// The next power of two, where it is not 0.
+/// Rounds up to a power of two, except that 0 stays 0.
 fn rounded(expansion: u32) -> u32 {
     if expansion == 0 { 0 } else { expansion.next_power_of_two() }
 }

@@ -1,4 +1,5 @@
-//! Compares names and keys, most of which are so short that calling `memcmp` takes longer than comparing them.
+//! Compares names and keys, most of which are so short that calling `memcmp` takes longer than comparing
+//! them.
 
 /// As `left == right`; up to 32 bytes without a call.
 #[inline(always)]
@@ -24,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_byte_counts_and_so_does_the_length() {
+    fn compares_every_byte_and_the_length() {
         for length in 0..70 {
             let bytes = vec![7; length];
             assert!(same_bytes(&bytes, &bytes.clone()));

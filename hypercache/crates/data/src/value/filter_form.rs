@@ -1,16 +1,17 @@
-//! What the forms have in common in which filters are written and read.
+//! Serialization helpers shared by Bloom and cuckoo filters.
 
-/// Bytes that are dumped at once at the most.
+/// Maximum size of a dumped chunk.
 pub const CHUNK_BYTES: usize = 16 << 20;
 
-/// Takes the first bytes off; none where there are fewer.
+/// Consumes the first `N` bytes. Returns `None` if there are fewer.
 pub fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
     let (first, rest) = bytes.split_first_chunk()?;
     *bytes = rest;
     Some(*first)
 }
 
-/// Zeroed bytes that are resident. The OS would otherwise provide the pages as items are added, past the memory budget.
+/// Zeroed bytes that are resident. The OS would otherwise provide the pages as items are added, past the
+/// memory budget.
 pub fn resident_zeros(len: usize) -> Vec<u8> {
     const PAGE_BYTES: usize = 4096;
     let mut bytes = vec![0; len];

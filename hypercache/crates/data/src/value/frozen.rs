@@ -8,7 +8,8 @@ use crate::value::Value;
 use crate::value::frozen::string::FrozenString;
 use crate::value::shareable::Merge;
 
-/// A value as it was when it was frozen. It shares its memory with the live value, and outlives it if necessary.
+/// A value as it was when it was frozen. It shares its memory with the live value, and outlives it if
+/// necessary.
 #[derive(Debug)]
 pub struct Frozen(pub(crate) Content);
 

@@ -1,25 +1,27 @@
-//! Places on the earth as scores of a sorted set, as Redis keeps them: 52-bit geohashes (G. M. Niemeyer, 2008), the bits
-//! of longitude and latitude in turn, so that places whose scores are near each other are near each other.
+//! Encodes coordinates as sorted set scores, as Redis does.
+//!
+//! A score is a 52-bit geohash (G. M. Niemeyer, 2008) that interleaves longitude and latitude bits, so close
+//! scores mean nearby locations.
 
 pub mod polygon;
 pub mod shape;
 
 /// Bits of longitude and of latitude in a score.
 const STEPS: u32 = 26;
-/// Radius of the earth that distances are told for, in metres.
+/// The earth's radius used for distances, in metres.
 const EARTH_RADIUS: f64 = 6_372_797.560_856;
-/// Degrees of longitude of a place, at most.
+/// In degrees.
 const LONGITUDE_MAX: f64 = 180.0;
-/// Degrees of latitude of a place, at most: where the Mercator projection (EPSG:3857) ends.
+/// In degrees: the limit of the Mercator projection (EPSG:3857).
 const LATITUDE_MAX: f64 = 85.051_128_78;
-/// Degrees of latitude that a geohash for others begins with: all there are.
+/// Standard geohashes cover all latitudes.
 const STANDARD_LATITUDE_MAX: f64 = 90.0;
-/// Digits of a geohash for others.
+/// The standard geohash alphabet.
 const ALPHABET: [u8; 32] = *b"0123456789bcdefghjkmnpqrstuvwxyz";
-/// Digits that Redis has always told; 52 bits fill ten of them, and the last is zero.
+/// The geohash length that Redis returns. 52 bits fill ten digits, and the last is zero.
 const TEXT_DIGITS: usize = 11;
 
-/// A place.
+/// A geographic location.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Place {
     /// Degrees to the east, from -180 to 180.
@@ -28,7 +30,7 @@ pub struct Place {
     pub latitude: f64,
 }
 
-/// A part of the earth: one of the 2^`steps` times 2^`steps` that it is divided into.
+/// One cell of a `2^steps` by `2^steps` grid over the earth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Cell {
     column: u32,
@@ -37,7 +39,7 @@ struct Cell {
 }
 
 impl Place {
-    /// A place, if these degrees are ones of a place.
+    /// Returns `None` if the coordinates are out of range.
     pub fn new(longitude: f64, latitude: f64) -> Option<Self> {
         let known = longitude.abs() <= LONGITUDE_MAX && latitude.abs() <= LATITUDE_MAX;
         known.then_some(Self { longitude, latitude })
@@ -48,7 +50,7 @@ impl Place {
         self.cell(STEPS, LATITUDE_MAX).bits() as f64
     }
 
-    /// The place that a score stands for: the middle of the cell.
+    /// Decodes a score to the center of its cell.
     pub fn of_score(score: f64) -> Self {
         let bits = score as u64;
         let cell = Cell { column: every_other_bit(bits >> 1), row: every_other_bit(bits), steps: STEPS };
@@ -58,7 +60,7 @@ impl Place {
         Self { longitude: middle(west, east, LONGITUDE_MAX), latitude: middle(south, north, LATITUDE_MAX) }
     }
 
-    /// Its geohash as others write it.
+    /// The standard geohash string.
     pub fn geohash(self) -> String {
         let bits = self.cell(STEPS, STANDARD_LATITUDE_MAX).bits();
         let digit = |at: usize| match (2 * STEPS as usize).checked_sub(5 * (at + 1)) {
@@ -85,7 +87,7 @@ impl Place {
         EARTH_RADIUS * (other.latitude.to_radians() - self.latitude.to_radians()).abs()
     }
 
-    /// The cell that it lies in where latitudes go up to `latitude_max`.
+    /// The cell that contains the location, in a grid that extends to `latitude_max`.
     fn cell(self, steps: u32, latitude_max: f64) -> Cell {
         let index =
             |degrees: f64, most: f64| ((degrees + most) / (2.0 * most) * f64::from(1_u32 << steps)) as u32;
@@ -94,12 +96,12 @@ impl Place {
 }
 
 impl Cell {
-    /// Bits of column and row in turn, the row's last.
+    /// Interleaves the column and row bits. The lowest bit is the row's.
     fn bits(self) -> u64 {
         spread(self.column) << 1 | spread(self.row)
     }
 
-    /// The cell so many columns to the east and rows to the north; beyond the last comes the first.
+    /// The cell at this column and row offset, wrapping around at the edges.
     fn neighbour(self, east: i32, north: i32) -> Self {
         let moved = |index: u32, by: i32| match by {
             0 => index,
@@ -108,7 +110,7 @@ impl Cell {
         Self { column: moved(self.column, east), row: moved(self.row, north), ..self }
     }
 
-    /// Scores of the places in it: from the first on, before the second.
+    /// The cell's half-open score range.
     fn scores(self) -> (f64, f64) {
         let shift = 2 * (STEPS - self.steps);
         ((self.bits() << shift) as f64, ((self.bits() + 1) << shift) as f64)
@@ -130,7 +132,7 @@ impl Cell {
     }
 }
 
-/// The bits of a number, each with a zero before it.
+/// Inserts a zero bit above each bit.
 fn spread(number: u32) -> u64 {
     let mut bits = u64::from(number);
     for (shift, mask) in [
@@ -145,7 +147,7 @@ fn spread(number: u32) -> u64 {
     bits
 }
 
-/// The opposite of `spread`; what stands between the bits is left out.
+/// The inverse of `spread`. Ignores the odd bits.
 fn every_other_bit(bits: u64) -> u32 {
     let mut bits = bits & 0x5555_5555_5555_5555;
     for (shift, mask) in [

@@ -1,6 +1,6 @@
-//! Redis's glob patterns: `*`, `?`, `[a-z]`, `[^a]`, and `\` before a byte that stands for itself.
+//! Redis's glob patterns: `*`, `?`, `[a-z]`, `[^a]`, and `\` to escape a byte.
 
-/// Stars that a match may pass, runs of them counted once: Redis, which goes one level deeper for each, gives up there.
+/// Maximum number of star runs in a match. Redis recurses for each run and gives up at this depth.
 const STARS_MAX: usize = 1000;
 
 /// Whether `text` matches `pattern` as a whole. Linear in the text for each `*`, without recursion.
@@ -15,7 +15,7 @@ pub fn matches_ignoring_case(pattern: &[u8], text: &[u8]) -> bool {
 
 fn matches_folded(pattern: &[u8], text: &[u8], fold: impl Fn(u8) -> u8 + Copy) -> bool {
     let (mut p, mut t) = (0, 0);
-    // Where to go on when what follows the last `*` does not match: after the star, and one byte further in the text.
+    // The backtracking point: on a mismatch, resume after the last `*`, one byte further into the text.
     let mut retry: Option<(usize, usize)> = None;
     let mut stars = 0;
     loop {
@@ -50,7 +50,7 @@ fn matches_folded(pattern: &[u8], text: &[u8], fold: impl Fn(u8) -> u8 + Copy) -
     }
 }
 
-/// Pattern bytes used up by matching `byte`; none where it does not match.
+/// The number of pattern bytes consumed by matching `byte`, or `None` on a mismatch.
 fn one(pattern: &[u8], byte: u8, fold: impl Fn(u8) -> u8 + Copy) -> Option<usize> {
     match pattern {
         [] => None,
@@ -64,8 +64,8 @@ fn one(pattern: &[u8], byte: u8, fold: impl Fn(u8) -> u8 + Copy) -> Option<usize
     }
 }
 
-/// Whether `byte` is in the class that begins here, and the class's length with its `]`. An unclosed class ends with
-/// the pattern, as in Redis.
+/// Whether `byte` is in the class that begins here, and the class's length with its `]`. An unclosed class
+/// ends with the pattern, as in Redis.
 fn class_matches(class: &[u8], byte: u8, fold: impl Fn(u8) -> u8) -> (bool, usize) {
     let negated = class.first() == Some(&b'^');
     let mut at = usize::from(negated);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn many_stars_do_not_explode() {
+    fn many_stars_do_not_take_exponential_time() {
         let (pattern, text) = ("a*".repeat(40) + "b", "a".repeat(20_000));
         assert!(!matches(pattern.as_bytes(), text.as_bytes()));
     }

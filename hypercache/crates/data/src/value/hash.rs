@@ -1,4 +1,4 @@
-//! Hashes: fields with values, each with a deadline of its own where it was given one.
+//! Hashes, with an optional TTL for each field.
 
 mod pair;
 mod times;
@@ -21,7 +21,7 @@ pub struct Hash(Form);
 enum Form {
     /// No field has a deadline.
     Plain(Records<PairLayout>),
-    /// At least one has.
+    /// At least one field has a deadline.
     Timed(Box<(Records<PairLayout>, Times)>),
 }
 
@@ -60,17 +60,17 @@ impl Hash {
         }
     }
 
-    /// How many fields it has, those whose time is over and that nobody has removed yet among them.
+    /// The number of fields, including expired fields that are not removed yet.
     pub fn len(&self) -> usize {
         self.records().len()
     }
 
-    /// Whether it has none.
+    /// Whether it has no fields.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Redis's name for how such a hash is kept.
+    /// The name that `OBJECT ENCODING` returns.
     pub fn encoding(&self) -> &'static str {
         match (self.records().is_packed(), self.times()) {
             (true, None) => "listpack",
@@ -91,15 +91,15 @@ impl Hash {
         self.pair(field).map(|pair| pair.value)
     }
 
-    /// Prepares for `count` fields to be written at once, as Redis does: a hash that may become large is kept as a large
-    /// one from the start.
+    /// Prepares to write `count` fields. As in Redis, converts to a hash table first if `count` exceeds the
+    /// listpack limit.
     pub fn expect(&mut self, count: usize, limits: &Limits) {
         if count > limits.hash_listpack_entries {
             self.make_dense();
         }
     }
 
-    /// Writes a field whole; whether it was not there.
+    /// Sets a field's value and deadline. Returns whether the field is new.
     pub fn set(&mut self, pair: Pair<'_>, limits: &Limits) -> bool {
         let mut found = self.records().find(pair.field);
         let entries = self.len() + usize::from(found.is_none());
@@ -107,7 +107,7 @@ impl Hash {
             && pair.field.len().max(pair.value.len()) <= limits.hash_listpack_value;
         if !fits && self.records().is_packed() {
             self.make_dense();
-            // A place in the packed form is none in the table.
+            // The conversion invalidates positions.
             found = self.records().find(pair.field);
         }
         let record = pair.record();
@@ -128,8 +128,8 @@ impl Hash {
         found.is_none()
     }
 
-    /// Gives a field another deadline, in milliseconds since the Unix epoch and not 0, or none; whether there is such a
-    /// field.
+    /// Sets or clears a field's deadline, a nonzero Unix time in milliseconds. Returns whether the field
+    /// exists.
     pub fn set_deadline(&mut self, field: &[u8], deadline: Option<u64>) -> bool {
         let Some(place) = self.records().find(field) else { return false };
         let pair = Pair::read(self.records().get(place));
@@ -142,23 +142,23 @@ impl Hash {
         true
     }
 
-    /// Removes a field; whether it was there.
+    /// Removes a field. Returns whether it existed.
     pub fn remove(&mut self, field: &[u8]) -> bool {
         let found = self.records().find(field);
         found.inspect(|place| self.remove_at(*place)).is_some()
     }
 
-    /// The field of a number below `len`. Numbers are good until the next change.
+    /// The field at an index below `len`. Indexes are valid until the next change.
     pub fn nth(&self, number: usize) -> Pair<'_> {
         Pair::read(self.records().get(self.records().nth(number)))
     }
 
-    /// The fields of these numbers.
+    /// The fields at these indexes.
     pub fn pick(&self, numbers: &[usize]) -> Vec<Pair<'_>> {
         self.records().pick(numbers).map(Pair::read).collect()
     }
 
-    /// All fields, in an order that follows from what was done to the hash.
+    /// All fields, in an order that depends only on the operations applied to the hash.
     pub fn iter(&self) -> impl Iterator<Item = Pair<'_>> {
         self.records().iter().map(Pair::read)
     }
@@ -174,12 +174,12 @@ impl Hash {
         self.times().map(Times::earliest)
     }
 
-    /// Whether the time of every field is over at `now`.
+    /// Whether every field has expired at `now`.
     pub fn lapsed(&self, now: u64) -> bool {
         self.times().is_some_and(|times| times.count() == self.len() && times.latest() <= now)
     }
 
-    /// Removes fields whose time is over at `now`, the longest overdue first, `budget` of them at most; how many.
+    /// Removes up to `budget` fields that have expired at `now`, earliest first. Returns their number.
     pub fn remove_due(&mut self, now: u64, budget: usize) -> usize {
         self.remove_due_naming(now, budget, None)
     }
@@ -203,7 +203,7 @@ impl Hash {
         removed
     }
 
-    /// Where its own memory begins, if it has any.
+    /// The address of its allocation, if any.
     pub fn address(&self) -> Option<*const u8> {
         match &self.0 {
             Form::Plain(records) => records.address(),
@@ -242,7 +242,7 @@ impl Hash {
         }
     }
 
-    /// Where a field with the earliest deadline is.
+    /// The position of a field with the earliest deadline.
     fn first_timed(&self) -> Option<Place> {
         let times = self.times()?;
         times.first().map(|slot| self.records().nth(slot as usize)).or_else(|| {
@@ -258,7 +258,7 @@ impl Hash {
         if let Some(times) = times
             && !records.is_packed()
         {
-            // The last one will take its place.
+            // The last field will move into the freed slot.
             let last = records.nth(records.len() - 1);
             let moved = Pair::read(records.get(last)).deadline;
             times.remove(deadline, place.slot());
@@ -273,7 +273,7 @@ impl Hash {
         }
     }
 
-    /// Notes that the field at `place` has another deadline now.
+    /// Updates the expiry index after a field's deadline changed.
     fn retime(&mut self, place: Place, old: Option<u64>, new: Option<u64>) {
         if old == new {
             return;
@@ -290,7 +290,7 @@ impl Hash {
         self.settle();
     }
 
-    /// Takes stock after a deadline has come or gone.
+    /// Recomputes the deadline summary, and drops it if no field has a deadline.
     fn settle(&mut self) {
         let Form::Timed(timed) = &mut self.0 else { return };
         let (records, times) = &mut **timed;
@@ -316,7 +316,7 @@ impl Hash {
     }
 }
 
-/// Hashes are equal that have the same fields with the same values and deadlines.
+/// Hashes are equal if they have the same fields, values and deadlines.
 impl PartialEq for Hash {
     fn eq(&self, other: &Self) -> bool {
         self.len() == other.len() && self.iter().all(|pair| other.pair(pair.field) == Some(pair))

@@ -1,8 +1,9 @@
-//! The heaviest of any number of keys, counted in bounded memory: Space-Saving (Metwally, Agrawal and El Abbadi 2005) with
-//! weights.
+//! Finds the heaviest keys in bounded memory, using weighted Space-Saving (Metwally, Agrawal and El Abbadi
+//! 2005).
 //!
-//! There is a counter for each of so many keys. A key without one takes over the smallest counter with what it has counted,
-//! so no count is ever too small, and none is larger than true by more than the total divided by the number of counters.
+//! The number of counters is fixed. An untracked key takes over the smallest counter and inherits its count.
+//! Counts therefore never underestimate, and overestimate by at most the total divided by the number of
+//! counters.
 
 use std::cmp::Reverse;
 use std::hash::BuildHasher;
@@ -10,7 +11,7 @@ use std::hash::BuildHasher;
 use hashbrown::DefaultHashBuilder;
 use hashbrown::HashTable;
 
-/// Room that a counter keeps from one key to the next: where no key is heavy, nearly each takes a counter over.
+/// Key buffer capacity retained for reuse. Without heavy keys, nearly every addition takes over a counter.
 const KEY_BYTES_KEPT: usize = 128;
 
 /// Counters of the heaviest keys.
@@ -19,7 +20,7 @@ pub struct HeavyHitters {
     capacity: usize,
     total: u64,
     counters: Vec<Counter>,
-    /// Their counts as a binary heap, the smallest first. Apart from the keys, so that few cache lines change with it.
+    /// A min-heap of the counts. It is separate from the keys, so that updates touch few cache lines.
     heap: Vec<Count>,
     /// The place of each counter in the heap.
     places: Vec<usize>,
@@ -46,7 +47,7 @@ struct Count {
 }
 
 impl HeavyHitters {
-    /// None yet; there will be as many counters as `capacity`, at least one.
+    /// Creates an empty summary with `capacity` counters, at least one.
     pub fn new(capacity: usize) -> Self {
         Self {
             capacity: capacity.max(1),
@@ -59,7 +60,7 @@ impl HeavyHitters {
         }
     }
 
-    /// All that was added.
+    /// The total weight added.
     pub fn total(&self) -> u64 {
         self.total
     }
@@ -89,7 +90,7 @@ impl HeavyHitters {
         self.raise(at, weight);
     }
 
-    /// The index of a counter that has counted nothing.
+    /// Adds a zero counter and returns its index.
     fn new_counter(&mut self) -> usize {
         let at = self.counters.len();
         self.counters.push(Counter { key: Vec::new(), hash: 0, inherited: 0, samples: 0 });
@@ -99,7 +100,7 @@ impl HeavyHitters {
         at
     }
 
-    /// The index of the smallest counter, which its key has lost.
+    /// Detaches the smallest counter from its key and returns its index.
     fn free_smallest(&mut self) -> usize {
         let at = self.heap[0].of;
         if let Ok(entry) = self.by_key.find_entry(self.counters[at].hash, |other| *other == at) {
@@ -108,10 +109,10 @@ impl HeavyHitters {
         at
     }
 
-    /// Lets all that was counted so far count for half.
+    /// Halves all counts.
     pub fn halve(&mut self) {
         self.total /= 2;
-        // Whoever had no less than another has no less still, so the heap stays one.
+        // Halving preserves the order, so the heap stays valid.
         self.heap.iter_mut().for_each(|counted| counted.count /= 2);
         for counter in &mut self.counters {
             counter.inherited /= 2;
@@ -119,19 +120,19 @@ impl HeavyHitters {
         }
     }
 
-    /// Forgets everything.
+    /// Removes all keys and counts.
     pub fn clear(&mut self) {
         *self = Self::new(self.capacity);
     }
 
-    /// The heaviest keys with what was counted for them, the heaviest first.
+    /// The heaviest keys with their counts, heaviest first.
     pub fn top(&self, count: usize) -> Vec<(&[u8], u64)> {
         let all = self.heap.iter().map(|counted| (&*self.counters[counted.of].key, counted.count));
         Self::heaviest(all.collect(), count)
     }
 
-    /// As `top`, but only keys with at least `samples_min` samples, and without the weight that they took over from
-    /// other keys. These counts are never too large.
+    /// As `top`, but only keys with at least `samples_min` samples, and without the weight that they took
+    /// over from other keys. These counts are never too large.
     pub fn top_confirmed(&self, count: usize, samples_min: u64) -> Vec<(&[u8], u64)> {
         let confirmed = self.heap.iter().filter_map(|counted| {
             let counter = &self.counters[counted.of];
@@ -202,7 +203,7 @@ mod tests {
         }
         assert_eq!(hitters.top(2), [(&b"a"[..], 7), (&b"c"[..], 4)]);
         assert_eq!((hitters.total(), hitters.top(9).len()), (12, 3));
-        // A new key takes the smallest counter over, with what it has counted.
+        // A new key takes over the smallest counter and inherits its count.
         hitters.add(b"d", 1);
         assert_eq!(hitters.top(9), [(&b"a"[..], 7), (&b"c"[..], 4), (&b"d"[..], 2)]);
     }
@@ -250,7 +251,7 @@ mod tests {
         }
 
         #[test]
-        fn counts_are_never_too_small_and_too_large_by_little(
+        fn counts_never_underestimate_and_have_bounded_error(
             capacity in 1..8_usize,
             added in prop::collection::vec((0..20_u8, 0..50_u64), 0..300),
         ) {

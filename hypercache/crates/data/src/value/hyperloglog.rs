@@ -1,8 +1,8 @@
-//! HyperLogLogs: how many different elements were added, told from 16,384 registers in the bytes of a string.
+//! HyperLogLog cardinality estimation, with 16,384 registers stored in a string.
 //!
-//! The bytes are those of Redis: a header of 16 bytes (`HYLL`, the representation, three unused bytes, the cached
-//! cardinality with its highest bit set where it is no longer true), then the registers, densely in 6 bits each or
-//! sparsely as runs. An element's register and rank come from its hash (Flajolet et al. 2007).
+//! The format is Redis's. A 16-byte header holds `HYLL`, the encoding, three unused bytes and the cached
+//! cardinality, whose highest bit marks it stale. The registers follow, either dense (6 bits each) or sparse
+//! (run-length encoded). An element's hash determines its register and rank (Flajolet et al. 2007).
 
 mod dense;
 mod estimate;
@@ -32,12 +32,12 @@ const STALE: u8 = 0x80;
 const DENSE: u8 = 0;
 const SPARSE: u8 = 1;
 
-/// What is wrong with the bytes of a string.
+/// Why a string is not a valid HyperLogLog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// They are no HyperLogLog.
+    /// The header or length is not that of a HyperLogLog.
     Foreign,
-    /// They look like one, and their registers are damaged.
+    /// The header is valid but the registers are corrupt.
     Damaged,
 }
 
@@ -64,8 +64,7 @@ fn header(encoding: u8) -> Vec<u8> {
     bytes
 }
 
-/// How the registers in a string's bytes are represented; an error where these are no HyperLogLog. Says nothing about
-/// whether sparse registers are whole.
+/// The encoding of a HyperLogLog, or an error for any other string. Does not validate sparse registers.
 pub fn encoding(bytes: &[u8]) -> Result<Encoding, Fault> {
     if bytes.len() < HEADER_BYTES || !bytes.starts_with(MAGIC) {
         return Err(Fault::Foreign);
@@ -77,7 +76,7 @@ pub fn encoding(bytes: &[u8]) -> Result<Encoding, Fault> {
     }
 }
 
-/// As `encoding`, and an error where the registers are not whole.
+/// Like `encoding`, but also validates the registers.
 pub fn check(bytes: &[u8]) -> Result<Encoding, Fault> {
     let encoding = encoding(bytes)?;
     if encoding == Encoding::Sparse {
@@ -86,7 +85,7 @@ pub fn check(bytes: &[u8]) -> Result<Encoding, Fault> {
     Ok(encoding)
 }
 
-/// Whether adding an element would change a register of whole ones.
+/// Whether adding an element would change a register. `bytes` must be valid.
 pub fn lacks(bytes: &[u8], element: &[u8]) -> bool {
     let (register, rank) = rank_of(element);
     let registers = &bytes[HEADER_BYTES..];
@@ -98,14 +97,14 @@ pub fn lacks(bytes: &[u8], element: &[u8]) -> bool {
     present < rank
 }
 
-/// Adds an element to whole registers; whether one of them has changed. Sparse registers that would take more than
-/// `sparse_bytes_max` bytes, header and all, become dense.
+/// Adds an element to a valid HyperLogLog. Returns whether a register changed. Converts to the dense encoding
+/// if the sparse one, including the header, would exceed `sparse_bytes_max`.
 pub fn add(bytes: &mut Vec<u8>, element: &[u8], sparse_bytes_max: usize) -> bool {
     let (register, rank) = rank_of(element);
     raise(bytes, register, rank, sparse_bytes_max)
 }
 
-/// Raises one register of whole ones to `rank`; whether it was below.
+/// Raises a register of a valid HyperLogLog to at least `rank`. Returns whether it changed.
 fn raise(bytes: &mut Vec<u8>, register: usize, rank: u8, sparse_bytes_max: usize) -> bool {
     if bytes[ENCODING_AT] == SPARSE {
         match sparse::raise(bytes, register, rank, sparse_bytes_max) {
@@ -116,7 +115,7 @@ fn raise(bytes: &mut Vec<u8>, register: usize, rank: u8, sparse_bytes_max: usize
     dense::raise(&mut bytes[HEADER_BYTES..], register, rank)
 }
 
-/// Represents whole registers densely; the cached cardinality stays as it is.
+/// Converts a valid HyperLogLog to the dense encoding, preserving the cached cardinality.
 pub fn make_dense(bytes: &mut Vec<u8>) {
     if bytes[ENCODING_AT] == DENSE {
         return;
@@ -128,24 +127,24 @@ pub fn make_dense(bytes: &mut Vec<u8>) {
     *bytes = wide;
 }
 
-/// The cached cardinality of a HyperLogLog; none where elements were added since it was computed.
+/// The cached cardinality, or `None` if it is stale.
 pub fn cached(bytes: &[u8]) -> Option<u64> {
     let (eight, _) = bytes[CACHE].as_chunks::<8>();
     (bytes[STALE_AT] & STALE == 0).then(|| u64::from_le_bytes(eight[0]))
 }
 
-/// Keeps a cardinality in a HyperLogLog.
+/// Sets the cached cardinality.
 pub fn cache(bytes: &mut [u8], cardinality: u64) {
     bytes[CACHE].copy_from_slice(&cardinality.to_le_bytes());
 }
 
-/// Marks the cached cardinality of a HyperLogLog as no longer true.
+/// Marks the cached cardinality as stale.
 pub fn forget_cached(bytes: &mut [u8]) {
     bytes[STALE_AT] |= STALE;
 }
 
-/// The runs of sparse registers, as `PFDEBUG DECODE` tells them: `z` and `Z` for zeros, with their length, `v` for
-/// others, with value and length. None where the registers are dense; an error where they are not whole.
+/// Formats sparse runs as `PFDEBUG DECODE` does: `z` or `Z` with a length for zeros, otherwise `v` with a
+/// value and length. Returns `None` for the dense encoding, and an error for invalid input.
 pub fn told_runs(bytes: &[u8]) -> Result<Option<String>, Fault> {
     match check(bytes)? {
         Encoding::Dense => Ok(None),

@@ -1,10 +1,10 @@
 //! JSON documents.
 //!
-//! A document is a tree of [`Node`]s. Each container stores the size of its subtree, so an update touches only the
-//! containers on its path. Containers are copied on write while a snapshot shares them.
+//! A document is a tree of [`Node`]s. Each container stores the size of its subtree, so an update touches
+//! only the containers on its path. Containers are copied on write while a snapshot shares them.
 //!
-//! A write has three steps: a [`Path`] selects nodes, a [`Plan`] validates the edits, and [`Json::apply`] makes them.
-//! Only the first two can fail.
+//! A write has three steps: a [`Path`] selects nodes, a [`Plan`] validates the edits, and [`Json::apply`]
+//! makes them. Only the first two can fail.
 
 mod array;
 mod error;

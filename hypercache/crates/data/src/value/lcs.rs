@@ -1,8 +1,8 @@
-//! The longest common subsequence of two byte strings, by the textbook table of lengths (Wagner and Fischer, "The
-//! string-to-string correction problem", J. ACM 21, 1974).
+//! The longest common subsequence of two byte strings, by the textbook table of lengths (Wagner and Fischer,
+//! "The string-to-string correction problem", J. ACM 21, 1974).
 //!
-//! Only one row of lengths is kept, and of the rest of the table one bit a cell: which way leads back. That is a 32nd of
-//! what a table of lengths takes.
+//! It stores one row of lengths, plus one bit per cell for the backtracking direction. That is 1/32 of the
+//! memory of a full table.
 
 /// A run of bytes that both strings have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,8 +20,8 @@ pub fn length(left: &[u8], right: &[u8]) -> usize {
     walk(left, right, |_, _| {})
 }
 
-/// The runs that make up a longest common subsequence, the last one first; memory for one bit per cell of the table.
-/// Where several subsequences are longest, the one that Redis finds.
+/// The runs of a longest common subsequence, last first. Uses one bit of memory per table cell. Ties are
+/// broken as in Redis.
 pub fn runs(left: &[u8], right: &[u8]) -> Vec<Run> {
     let width = right.len();
     let mut up = vec![0_u64; (left.len() * width).div_ceil(64)];
@@ -50,7 +50,7 @@ pub fn runs(left: &[u8], right: &[u8]) -> Vec<Run> {
     runs
 }
 
-/// Fills the table row by row and names the cells from which the way back leads up, to one byte less of `left`.
+/// Fills the table row by row. Calls `leads_up` for each cell where backtracking skips a byte of `left`.
 fn walk(left: &[u8], right: &[u8], mut leads_up: impl FnMut(usize, usize)) -> usize {
     let mut lengths = vec![0_usize; right.len() + 1];
     for (row, from_left) in left.iter().enumerate() {
@@ -95,7 +95,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn runs_are_common_in_order_and_as_long_as_can_be(left in "[ab]{0,8}", right in "[ab]{0,8}") {
+        fn runs_form_a_longest_common_subsequence(left in "[ab]{0,8}", right in "[ab]{0,8}") {
             let (left, right) = (left.as_bytes(), right.as_bytes());
             let (mut row, mut column, mut total) = (left.len(), right.len(), 0);
             for run in runs(left, right) {

@@ -1,7 +1,7 @@
-//! Up to which size collections are kept in their compact forms.
+//! Size limits of the compact collection encodings.
 
-/// The limits, with the names of Redis's parameters. They decide what `OBJECT ENCODING` tells and in which
-/// order members come, so all who replay the same requests need the same limits.
+/// The limits, named after Redis's parameters. They determine `OBJECT ENCODING` and the order of members, so
+/// all nodes that replay the same requests need the same limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     /// `hash-max-listpack-entries`: fields of a hash.
@@ -10,8 +10,8 @@ pub struct Limits {
     pub hash_listpack_value: usize,
     /// `hll-sparse-max-bytes`: bytes of a HyperLogLog with sparse registers.
     pub hll_sparse_bytes: usize,
-    /// `list-max-listpack-size`: bytes of a piece of a list, -1 to -5 for 4, 8, 16, 32 and 64 KiB; elements of one where
-    /// it is positive.
+    /// `list-max-listpack-size`: elements per list chunk if positive. -1 to -5 limit a chunk to 4, 8, 16, 32
+    /// or 64 KiB.
     pub list_listpack_size: i32,
     /// `set-max-intset-entries`: members of a set of integers.
     pub set_intset_entries: usize,
@@ -23,9 +23,9 @@ pub struct Limits {
     pub stream_idmp_seconds: usize,
     /// `stream-idmp-maxsize`: idempotency records per producer of a new stream.
     pub stream_idmp_records: usize,
-    /// `stream-node-max-bytes`: bytes of a block of a stream; 0 for no bound but `stream::log::BLOCK_BYTES_MAX`.
+    /// `stream-node-max-bytes`: bytes per stream block. With 0, only `stream::log::BLOCK_BYTES_MAX` applies.
     pub stream_node_bytes: usize,
-    /// `stream-node-max-entries`: entries of a block of a stream, deleted ones among them; 0 for no bound.
+    /// `stream-node-max-entries`: entries per stream block, including deleted ones. 0 means no limit.
     pub stream_node_entries: usize,
     /// `zset-max-listpack-entries`: members of a sorted set.
     pub zset_listpack_entries: usize,

@@ -1,7 +1,7 @@
-//! Lists: pieces of bounded size, each of entries one after the other.
+//! Lists, stored as bounded chunks of packed entries.
 //!
-//! Constant time at both ends; finding an element by its number takes as many steps as there are pieces before it, and
-//! within a piece as there are entries before it, counted from the nearer end.
+//! Both ends are accessed in constant time. Access by index scans the chunks, then the entries of one chunk,
+//! in each case from the nearer end.
 
 mod chunk;
 mod entries;
@@ -34,9 +34,9 @@ pub struct List(Form);
 
 #[derive(Debug, Clone)]
 enum Form {
-    /// In one piece, and Redis would keep it so.
+    /// A single chunk, corresponding to Redis's listpack encoding.
     Small(Counted),
-    /// In as many as it takes.
+    /// Any number of chunks, corresponding to a quicklist.
     Large(Box<Pieces>),
 }
 
@@ -61,12 +61,12 @@ impl List {
         }
     }
 
-    /// Whether it has none.
+    /// Whether it has no elements.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Redis's name for how such a list is kept.
+    /// The name that `OBJECT ENCODING` returns.
     pub fn encoding(&self) -> &'static str {
         match &self.0 {
             Form::Small(_) => "listpack",
@@ -74,7 +74,7 @@ impl List {
         }
     }
 
-    /// Where its own memory begins, if it has any.
+    /// The address of its allocation, if any.
     pub fn address(&self) -> Option<*const u8> {
         match &self.0 {
             Form::Small(entries) => entries.address(),
@@ -90,7 +90,8 @@ impl List {
         }
     }
 
-    /// Prepares for elements that are to be added, as Redis does: a list that may become large is a large one from there on.
+    /// Prepares to add `elements`. As in Redis, converts to a quicklist first if they may exceed the listpack
+    /// limit.
     pub fn expect<'a>(&mut self, elements: impl Iterator<Item = &'a [u8]>, limits: &Limits) {
         if let Form::Small(small) = &self.0 {
             let small = read(small);
@@ -103,7 +104,8 @@ impl List {
         }
     }
 
-    /// Notes that elements have been removed or replaced: a list that has become small is a small one again.
+    /// Converts back to a listpack if the list is small enough. Call this after removing or replacing
+    /// elements.
     pub fn settle(&mut self, limits: &Limits) {
         let Form::Large(pieces) = &mut self.0 else { return };
         let Some(only) = pieces.only() else { return };
@@ -141,7 +143,7 @@ impl List {
         }
     }
 
-    /// Removes the element at an end; whether there was one.
+    /// Removes the element at an end. Returns false if the list is empty.
     pub fn pop(&mut self, end: End) -> bool {
         if self.is_empty() {
             return false;
@@ -153,12 +155,12 @@ impl List {
         true
     }
 
-    /// The element of a number.
+    /// The element at an index.
     pub fn get(&self, number: usize) -> Option<Element<'_>> {
         self.iter_from(number).next()
     }
 
-    /// Puts an element in place of that of a number, which is below `len`.
+    /// Replaces the element at an index below `len`.
     pub fn set(&mut self, number: usize, element: &[u8], limits: &Limits) {
         let (entry, size) = (Element::new(element).written(), limits.list_listpack_size);
         match &mut self.0 {
@@ -170,7 +172,7 @@ impl List {
         }
     }
 
-    /// Puts an element before that of a number, which is below `len`.
+    /// Inserts an element before an index below `len`.
     pub fn insert(&mut self, number: usize, element: &[u8], limits: &Limits) {
         let (entry, size) = (Element::new(element).written(), limits.list_listpack_size);
         match &mut self.0 {
@@ -182,7 +184,7 @@ impl List {
         }
     }
 
-    /// Removes so many elements, or all, from an end.
+    /// Removes up to `count` elements from an end.
     pub fn cut(&mut self, end: End, count: usize) {
         let count = count.min(self.len());
         match &mut self.0 {
@@ -192,7 +194,7 @@ impl List {
         }
     }
 
-    /// Removes up to `limit` elements that are equal to these bytes, those nearest to an end; how many.
+    /// Removes up to `limit` elements equal to `bytes`, starting at `end`. Returns their number.
     pub fn remove_equal(&mut self, bytes: &[u8], limit: usize, end: End, limits: &Limits) -> usize {
         let wanted = Element::new(bytes);
         match &mut self.0 {
@@ -212,12 +214,12 @@ impl List {
         self.entries().flat_map(Entries::iter)
     }
 
-    /// The elements piece by piece, each with the bytes of a listpack of its entries.
+    /// Each chunk's size as a listpack, and its elements.
     pub fn pieces(&self) -> impl ExactSizeIterator<Item = (usize, impl Iterator<Item = Element<'_>>)> {
         self.pieces_from(0)
     }
 
-    /// As `pieces`, from the piece at an index on.
+    /// Like `pieces`, starting at chunk `first`.
     pub fn pieces_from(
         &self,
         first: usize,
@@ -251,12 +253,12 @@ impl List {
         }
     }
 
-    /// Notes that Redis would keep it in several pieces.
+    /// Converts to the quicklist encoding.
     pub fn make_quick(&mut self) {
         self.make_large();
     }
 
-    /// The elements from a number on.
+    /// The elements starting at an index.
     pub fn iter_from(&self, number: usize) -> impl Iterator<Item = Element<'_>> {
         let (first, others) = match &self.0 {
             Form::Small(small) => (Some(read(small).iter_from(number.min(small.len()))), None),
@@ -273,7 +275,7 @@ impl List {
             .chain(others.into_iter().flatten().flat_map(|chunk| chunk.entries().iter()))
     }
 
-    /// The entries of each piece.
+    /// The entries of each chunk.
     fn entries(&self) -> impl DoubleEndedIterator<Item = Entries<'_>> {
         let (small, pieces) = match &self.0 {
             Form::Small(small) => (Some(read(small)), None),
@@ -282,7 +284,7 @@ impl List {
         small.into_iter().chain(pieces.into_iter().flatten())
     }
 
-    /// Divides a small list that has become too large for one piece.
+    /// Splits a small list that has outgrown one chunk.
     fn divide(&mut self, size: i32) {
         if matches!(&self.0, Form::Small(small) if read(small).are_too_large(size)) {
             self.make_large().divide(0, size);
@@ -310,7 +312,7 @@ impl List {
     }
 }
 
-/// Lists are equal that have the same elements in the same order.
+/// Lists are equal if they have the same elements in the same order.
 impl PartialEq for List {
     fn eq(&self, other: &Self) -> bool {
         self.len() == other.len() && self.iter().eq(other.iter())
@@ -324,14 +326,14 @@ fn read(small: &Counted) -> Entries<'_> {
     Entries { bytes, len }
 }
 
-/// Puts entries in the place of those of some numbers.
+/// Replaces the entries in an index range.
 fn change(small: &mut Counted, numbers: Range<usize>, entries: &[&[u8]]) {
     let old = read(small);
     let (bytes, len) = (old.offset(numbers.start)..old.offset(numbers.end), old.len - numbers.len());
     small.splice(bytes, entries, len + entries.len());
 }
 
-/// Most bytes of a piece, for sizes that are negative; for others, which count entries, Redis's bound for safety.
+/// A chunk's byte limit. A non-negative `size` counts entries, and gets Redis's safety limit.
 #[inline]
 fn bytes_max(size: i32) -> usize {
     match size {
@@ -343,7 +345,7 @@ fn bytes_max(size: i32) -> usize {
     }
 }
 
-/// Whether a piece of so many bytes and entries is larger than `list-max-listpack-size` allows.
+/// Whether a chunk with this size and entry count exceeds `list-max-listpack-size`.
 #[inline]
 fn exceeds(size: i32, bytes: usize, len: usize) -> bool {
     bytes > bytes_max(size) || usize::try_from(size).is_ok_and(|entries| len > entries.max(1))

@@ -1,4 +1,4 @@
-//! The data types. They know neither keys nor commands, neither clocks nor locks.
+//! The data types, independent of keys, commands, clocks and locks.
 
 pub mod bits;
 pub mod bloom;
@@ -44,12 +44,13 @@ use crate::value::string::StrRef;
 use crate::value::view::ValueRef;
 use crate::value::zset::ZSet;
 
-/// What a key holds. Of those that are mostly small the head lies in the value itself, and so in the entry of a key; others have a box.
+/// A key's value. Types that are usually small store their head inline, and so in the key's entry. The others
+/// are boxed.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
-    /// Bits of items in a Bloom filter.
+    /// A Bloom filter.
     Bloom(Box<Bloom>),
-    /// Fingerprints of items in a cuckoo filter.
+    /// A cuckoo filter.
     Cuckoo(Box<Cuckoo>),
     /// Fields with values.
     Hash(Hash),
@@ -70,7 +71,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// It for reading.
+    /// A borrowed, read-only view.
     #[inline]
     pub fn view(&self) -> ValueRef<'_> {
         match self {
@@ -87,17 +88,17 @@ impl Value {
         }
     }
 
-    /// The name that `TYPE` tells.
+    /// The name that `TYPE` returns.
     pub fn type_name(&self) -> &'static str {
         self.view().type_name()
     }
 
-    /// The name that `OBJECT ENCODING` tells.
+    /// The name that `OBJECT ENCODING` returns.
     pub fn encoding(&self) -> &'static str {
         self.view().encoding()
     }
 
-    /// Drops it. Where each element has memory of its own, `between` is called after some hundreds of them.
+    /// Drops the value. If its elements are allocated separately, calls `between` every few hundred elements.
     pub fn dispose(self, between: &mut dyn FnMut()) {
         match self {
             Self::Hash(hash) => hash.dispose(between),
@@ -107,8 +108,8 @@ impl Value {
         }
     }
 
-    /// Bytes on the heap; constant time. What the value itself points to counts as what the allocator gives for it, what is
-    /// within as what the allocator is asked for.
+    /// Heap bytes, in constant time. The top-level allocation counts as its size class, and nested
+    /// allocations as their requested size.
     pub fn heap_bytes(&self) -> usize {
         match self {
             Self::Str(string) => size_class(string.heap_bytes()),

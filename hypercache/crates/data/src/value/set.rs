@@ -34,7 +34,7 @@ impl Layout for Whole {
     }
 }
 
-/// A member as it is kept.
+/// A member in its stored representation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Member<'a> {
     /// A canonical decimal, kept as a number.
@@ -44,7 +44,7 @@ pub enum Member<'a> {
 }
 
 impl<'a> Member<'a> {
-    /// Its bytes; an integer is spelled out.
+    /// The member's bytes. An integer is formatted as a decimal.
     pub fn bytes(self) -> Cow<'a, [u8]> {
         match self {
             Self::Int(number) => Cow::Owned(itoa::Buffer::new().format(number).as_bytes().to_vec()),
@@ -52,7 +52,7 @@ impl<'a> Member<'a> {
         }
     }
 
-    /// The integer that it is, if it is a canonical one.
+    /// The member's value, if it is a canonical decimal.
     fn number(self) -> Option<i64> {
         match self {
             Self::Int(number) => Some(number),
@@ -81,12 +81,12 @@ impl Set {
         }
     }
 
-    /// Whether it has none.
+    /// Whether it has no members.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Redis's name for how such a set is kept.
+    /// The name that `OBJECT ENCODING` returns.
     pub fn encoding(&self) -> &'static str {
         match &self.0 {
             Form::Integers(_) => "intset",
@@ -108,8 +108,8 @@ impl Set {
         }
     }
 
-    /// Prepares for `count` members to be added at once, as Redis does: a set that may become large is kept as a large one
-    /// from the start.
+    /// Prepares to add `count` members. As in Redis, converts to a hash table first if `count` exceeds the
+    /// compact encoding's limit.
     #[inline]
     pub fn expect(&mut self, count: usize, limits: &Limits) {
         let (packed_max, integers_max) = (limits.set_listpack_entries, limits.set_intset_entries);
@@ -123,12 +123,12 @@ impl Set {
         }
     }
 
-    /// Keeps members as strings from here on, even where all are integers.
+    /// Stores members as strings from now on, even if all are integers.
     pub fn keep_strings(&mut self) {
         self.make_strings(false);
     }
 
-    /// Adds a member; whether it was not there.
+    /// Adds a member. Returns whether it is new.
     pub fn insert(&mut self, member: Member<'_>, limits: &Limits) -> bool {
         if let Form::Integers(integers) = &mut self.0 {
             if let Some(number) = member.number() {
@@ -151,7 +151,7 @@ impl Set {
         true
     }
 
-    /// Removes a member; whether it was there.
+    /// Removes a member. Returns whether it existed.
     pub fn remove(&mut self, member: Member<'_>) -> bool {
         match &mut self.0 {
             Form::Integers(integers) => member.number().is_some_and(|number| integers.remove(number)),
@@ -162,7 +162,7 @@ impl Set {
         }
     }
 
-    /// The member of a number below `len`. Numbers are good until the next change.
+    /// The member at an index below `len`. Indexes are valid until the next change.
     pub fn nth(&self, number: usize) -> Member<'_> {
         match &self.0 {
             Form::Integers(integers) => Member::Int(integers.get(number)),
@@ -170,7 +170,7 @@ impl Set {
         }
     }
 
-    /// The members of these numbers.
+    /// The members at these indexes.
     pub fn pick(&self, numbers: &[usize]) -> Vec<Member<'_>> {
         match &self.0 {
             Form::Integers(integers) => numbers.iter().map(|at| Member::Int(integers.get(*at))).collect(),
@@ -178,7 +178,7 @@ impl Set {
         }
     }
 
-    /// Removes the member of a number below `len`.
+    /// Removes the member at an index below `len`.
     pub fn remove_nth(&mut self, number: usize) {
         match &mut self.0 {
             Form::Integers(integers) => integers.remove_at(number),
@@ -186,7 +186,7 @@ impl Set {
         }
     }
 
-    /// All members, in an order that follows from what was done to the set.
+    /// All members, in an order that depends only on the operations applied to the set.
     pub fn iter(&self) -> impl Iterator<Item = Member<'_>> {
         let (integers, strings) = match &self.0 {
             Form::Integers(integers) => (Some(integers.iter().map(Member::Int)), None),
@@ -195,7 +195,7 @@ impl Set {
         integers.into_iter().flatten().chain(strings.into_iter().flatten())
     }
 
-    /// Visits members from `from` on; see `Records::scan`. Integers are visited all at once.
+    /// Visits members starting at `from`; see `Records::scan`. One call visits a whole intset.
     pub fn scan(&self, from: Position, count: usize, mut visit: impl FnMut(Member<'_>)) -> Option<Position> {
         match &self.0 {
             Form::Integers(integers) => {
@@ -206,7 +206,7 @@ impl Set {
         }
     }
 
-    /// Where its own memory begins, if it has any.
+    /// The address of its allocation, if any.
     pub fn address(&self) -> Option<*const u8> {
         match &self.0 {
             Form::Integers(integers) => integers.address(),
@@ -268,7 +268,7 @@ impl Set {
     }
 }
 
-/// Sets are equal that have the same members.
+/// Sets are equal if they have the same members.
 impl PartialEq for Set {
     fn eq(&self, other: &Self) -> bool {
         self.len() == other.len() && self.iter().all(|member| other.contains(member))

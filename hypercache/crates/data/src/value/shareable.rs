@@ -1,7 +1,7 @@
 //! Containers that can share their content with a reader in constant time.
 //!
-//! While the content is shared it is immutable, and writes go to an overlay. The overlay is merged back when the last
-//! reader is gone. A container that is not shared has no memory overhead.
+//! While the content is shared it is immutable, and writes go to an overlay. The overlay is merged back when
+//! the last reader is gone. A container that is not shared has no memory overhead.
 
 pub mod bytes;
 pub mod deque;

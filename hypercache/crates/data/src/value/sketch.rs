@@ -1,7 +1,8 @@
 //! Sketches: fixed-size summaries of a stream of items or numbers.
 //!
-//! Replicas and WAL replay repeat each write, so every result must be the same on all platforms and in all versions.
-//! The hashes are therefore unseeded, transcendental functions come from `libm`, and reads never change a sketch.
+//! Replicas and WAL replay repeat each write, so every result must be the same on all platforms and in all
+//! versions. The hashes are therefore unseeded, transcendental functions come from `libm`, and reads never
+//! change a sketch.
 
 pub mod count_min;
 pub mod grid;

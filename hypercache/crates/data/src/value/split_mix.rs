@@ -1,16 +1,16 @@
-//! Numbers that look drawn by chance, the same from the same state (SplitMix64: Steele, Lea and Flood, "Fast splittable
+//! A deterministic pseudo-random number generator (SplitMix64: Steele, Lea and Flood, "Fast splittable
 //! pseudorandom number generators", OOPSLA 2014).
 
-/// What a state grows by with each number.
+/// The state increment per number.
 pub const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// Steps on to the next state.
+/// Advances the state.
 #[inline]
 pub fn advance(state: &mut u64) {
     *state = state.wrapping_add(STEP);
 }
 
-/// Steps on, and the number of the new state.
+/// Advances the state and returns the next number.
 pub fn next(state: &mut u64) -> u64 {
     advance(state);
     let mut mixed = *state;
@@ -24,7 +24,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_numbers_are_those_of_the_reference_implementation() {
+    fn matches_the_reference_implementation() {
         let mut state = 1_234_567;
         let numbers: Vec<u64> = (0..3).map(|_| next(&mut state)).collect();
         assert_eq!(

@@ -20,7 +20,7 @@ use crate::value::stream::id::Id;
 use crate::value::stream::idempotency::Idempotency;
 use crate::value::stream::log::Log;
 
-/// Bytes of a group in the map, whose nodes are about half full, without what it has on the heap itself.
+/// Bytes per group in the map, whose nodes are about half full. Excludes the group's own allocations.
 const GROUP_BYTES: usize = 2 * (size_of::<Box<[u8]>>() + size_of::<Group>());
 
 /// A stream.
@@ -50,7 +50,7 @@ impl Stream {
         &mut self.log
     }
 
-    /// Bytes on the heap; constant time. What is in trees is estimated from how many there are.
+    /// Heap bytes, in constant time. B-tree sizes are estimated from their element counts.
     pub fn heap_bytes(&self) -> usize {
         self.log.heap_bytes() + self.group_bytes + self.idempotency.as_deref().map_or(0, Idempotency::bytes)
     }
@@ -115,7 +115,8 @@ impl Stream {
         self.groups.get(name).map(Arc::as_ref)
     }
 
-    /// Lets `change` work on the group of this name beside the entries; none where there is no such group.
+    /// Calls `change` with the named group and the stream's entries. Returns `None` if there is no such
+    /// group.
     pub fn change_group<R>(&mut self, name: &[u8], change: impl FnOnce(&mut Group, &Log) -> R) -> Option<R> {
         let group = self.groups.get_mut(name)?;
         let before = group.heap_bytes();
@@ -124,7 +125,8 @@ impl Stream {
         Some(result)
     }
 
-    /// Adds a group that has read up to an ID and so many entries, where that is known; whether its name was free.
+    /// Adds a group with a last delivered ID and, if known, an entries-read counter. Returns false if the
+    /// name is taken.
     pub fn create_group(&mut self, name: &[u8], last: Id, read: Option<i64>) -> bool {
         if self.groups.contains_key(name) {
             return false;
@@ -135,7 +137,7 @@ impl Stream {
         true
     }
 
-    /// Removes a group; whether there was one.
+    /// Removes a group. Returns whether it existed.
     pub fn remove_group(&mut self, name: &[u8]) -> bool {
         let Some(group) = self.groups.remove(name) else { return false };
         self.group_bytes -= bytes_of(name, &group);
@@ -153,7 +155,7 @@ fn bytes_of(name: &[u8], group: &Group) -> usize {
     GROUP_BYTES + name.len() + group.heap_bytes()
 }
 
-/// A copy has no room to spare.
+/// A clone has no spare capacity.
 impl Clone for Stream {
     fn clone(&self) -> Self {
         let groups: BTreeMap<Box<[u8]>, _> =

@@ -1,9 +1,10 @@
-//! Lengths in as few bytes as they need: seven bits a byte, the lowest first, the high bit set on all but the last.
+//! Variable-length integers: seven bits per byte, least significant first, with the high bit set on all but
+//! the last byte.
 
-/// Most bytes that a number takes.
+/// Maximum encoded size.
 const WIDTH_MAX: usize = (usize::BITS as usize).div_ceil(7);
 
-/// `number` in the first bytes of these, and how many they are.
+/// Encodes `number`. Returns a buffer and the number of bytes used.
 pub fn written(mut number: usize) -> ([u8; WIDTH_MAX], usize) {
     let (mut bytes, mut last) = ([0; WIDTH_MAX], 0);
     while number >= 0x80 {
@@ -30,7 +31,7 @@ pub fn width(number: usize) -> usize {
     (usize::BITS - (number | 1).leading_zeros()).div_ceil(7) as usize
 }
 
-/// Reads the number that `bytes` begin with, and what follows it. The bytes must come from `push`.
+/// Decodes the leading number and returns it with the remaining bytes. The bytes must come from `push`.
 #[inline]
 pub fn split(bytes: &[u8]) -> (usize, &[u8]) {
     let (mut number, mut shift) = (0, 0);
@@ -49,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_come_back() {
+    fn numbers_round_trip() {
         for number in [0, 1, 127, 128, 300, 16_383, 16_384, u32::MAX as usize, usize::MAX] {
             let mut bytes = Vec::new();
             push(&mut bytes, number);

@@ -1,4 +1,4 @@
-//! What a key holds, for reading, wherever and however it is kept.
+//! A borrowed view of a value, independent of how it is stored.
 
 use std::ptr::from_ref;
 
@@ -31,15 +31,15 @@ pub const TYPE_NAMES: [&str; 12] = [
     "TDIS-TYPE",
 ];
 
-/// Values of fewer bytes are dropped at once: handing them over would cost more.
+/// Smaller values are dropped immediately, because passing them to another thread would cost more.
 const LONG_TO_DROP_BYTES: usize = 1 << 20;
 
 /// A value for reading.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum ValueRef<'a> {
-    /// Bits of items in a Bloom filter.
+    /// A Bloom filter.
     Bloom(&'a Bloom),
-    /// Fingerprints of items in a cuckoo filter.
+    /// A cuckoo filter.
     Cuckoo(&'a Cuckoo),
     /// Fields with values.
     Hash(&'a Hash),
@@ -60,12 +60,12 @@ pub enum ValueRef<'a> {
 }
 
 impl<'a> ValueRef<'a> {
-    /// The name that `TYPE` tells.
+    /// The name that `TYPE` returns.
     pub fn type_name(self) -> &'static str {
         TYPE_NAMES[self.type_index()]
     }
 
-    /// The place of its type among `TYPE_NAMES`.
+    /// The index of its type in `TYPE_NAMES`.
     #[inline]
     pub fn type_index(self) -> usize {
         match self {
@@ -82,7 +82,7 @@ impl<'a> ValueRef<'a> {
         }
     }
 
-    /// The name that `OBJECT ENCODING` tells.
+    /// The name that `OBJECT ENCODING` returns.
     pub fn encoding(self) -> &'static str {
         match self {
             Self::Bloom(_) | Self::Cuckoo(_) | Self::Json(_) | Self::Sketch(_) => "raw",
@@ -95,8 +95,8 @@ impl<'a> ValueRef<'a> {
         }
     }
 
-    /// Bytes on the heap; constant time. A box counts as what the allocator gives for it, what is within it as what the
-    /// allocator is asked for, and a string as its bytes, wherever they lie.
+    /// Heap bytes, in constant time. A box counts as its size class, nested allocations as their requested
+    /// size, and a string as its bytes, whether inline or not.
     pub fn heap_bytes(self) -> usize {
         match self {
             Self::Bloom(filter) => size_class(size_of::<Bloom>()) + filter.heap_bytes(),
@@ -112,7 +112,7 @@ impl<'a> ValueRef<'a> {
         }
     }
 
-    /// Where the memory begins that a collection has of its own, if it has any.
+    /// The address of a collection's allocation, if any.
     pub fn address(self) -> Option<*const u8> {
         match self {
             Self::Bloom(filter) => Some(from_ref(filter).cast()),
@@ -128,7 +128,7 @@ impl<'a> ValueRef<'a> {
         }
     }
 
-    /// Whether dropping it takes so long that it is worth being handed over to whoever has the time.
+    /// Whether the value is large enough to be worth dropping in the background.
     #[inline]
     pub fn takes_long_to_drop(self) -> bool {
         self.heap_bytes() >= LONG_TO_DROP_BYTES
@@ -235,8 +235,8 @@ impl<'a> ValueRef<'a> {
         }
     }
 
-    /// Whether it is a collection without elements, which is as good as no value. A stream never is: it knows its last ID
-    /// and its groups; nor is a filter, which was made for a certain size.
+    /// Whether it is an empty collection, which is equivalent to a missing key. Always false for streams,
+    /// which retain their last ID and groups, and for filters, which retain their capacity.
     pub fn is_empty_collection(self) -> bool {
         match self {
             Self::Hash(hash) => hash.is_empty(),
@@ -252,7 +252,7 @@ impl<'a> ValueRef<'a> {
         matches!(self, Self::Json(_) | Self::Sketch(_)) || self.as_stream().is_some_and(Stream::needs_redis_8)
     }
 
-    /// The earliest deadline of a part of it, in milliseconds since the Unix epoch.
+    /// The earliest hash field deadline, in milliseconds since the Unix epoch.
     pub fn earliest_part(self) -> Option<u64> {
         self.as_hash().and_then(Hash::earliest)
     }

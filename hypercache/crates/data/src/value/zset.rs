@@ -1,7 +1,7 @@
-//! Sorted sets: members with scores, in the order of their scores, those with equal scores in the order of their bytes.
+//! Sorted sets: members ordered by score, then lexicographically.
 //!
-//! Few and short members lie packed one after the other. Many or long ones are found by member in constant time and by
-//! rank, score or bytes in logarithmic time.
+//! A few short members are packed into one buffer. Larger sets look up a member in constant time, and a rank,
+//! score or lexicographic bound in logarithmic time.
 
 mod large;
 mod packed;
@@ -30,12 +30,12 @@ enum Form {
 pub struct Pair<'a> {
     /// The member.
     pub member: &'a [u8],
-    /// Its score: any number, infinite ones among them.
+    /// Its score, which may be infinite but not NaN.
     pub score: f64,
 }
 
 impl Pair<'_> {
-    /// Which of two comes first in a sorted set.
+    /// Compares by score, then by member.
     pub fn order(&self, other: &Self) -> Ordering {
         self.score.total_cmp(&other.score).then_with(|| self.member.cmp(other.member))
     }
@@ -53,7 +53,7 @@ impl ZSet {
         Self(Form::Packed(Packed::new()))
     }
 
-    /// Of pairs in any order, each with a member of its own and a score that is a number.
+    /// Builds a sorted set from unordered pairs. Members must be distinct, and scores must not be NaN.
     pub fn of(mut pairs: Vec<Pair<'_>>, limits: &Limits) -> Self {
         // As in `set`.
         pairs.iter_mut().for_each(|pair| pair.score += 0.0);
@@ -75,13 +75,13 @@ impl ZSet {
         }
     }
 
-    /// Whether it has none.
+    /// Whether it has no members.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Redis's name for how such a sorted set is kept.
+    /// The name that `OBJECT ENCODING` returns.
     pub fn encoding(&self) -> &'static str {
         match &self.0 {
             Form::Packed(_) => "listpack",
@@ -89,7 +89,7 @@ impl ZSet {
         }
     }
 
-    /// Where its own memory begins, if it has any.
+    /// The address of its allocation, if any.
     pub fn address(&self) -> Option<*const u8> {
         match &self.0 {
             Form::Packed(packed) => packed.address(),
@@ -136,8 +136,8 @@ impl ZSet {
         }
     }
 
-    /// Prepares for `count` members of up to `longest` bytes to be added at once, as Redis does: what may become large is
-    /// kept as a large one from the start.
+    /// Prepares to add `count` members of up to `longest` bytes. As in Redis, converts to the large encoding
+    /// first if either exceeds its listpack limit.
     pub fn expect(&mut self, count: usize, longest: usize, limits: &Limits) {
         if count > limits.zset_listpack_entries || longest > limits.zset_listpack_value {
             self.make_large();
@@ -164,7 +164,7 @@ impl ZSet {
         }
     }
 
-    /// How many pairs come first whose scores are in `before`, which takes all scores up to some point.
+    /// The number of leading pairs whose scores satisfy `before`, which must hold for a prefix of the order.
     pub fn rank_by_score(&self, before: impl Fn(f64) -> bool) -> usize {
         match &self.0 {
             Form::Packed(packed) => packed.iter().take_while(|pair| before(pair.score)).count(),
@@ -172,8 +172,8 @@ impl ZSet {
         }
     }
 
-    /// How many pairs come first whose members are in `before`, which takes all members up to some point. Means something
-    /// where all scores are equal.
+    /// The number of leading pairs whose members satisfy `before`, which must hold for a prefix of the order.
+    /// Meaningful only if all scores are equal.
     pub fn rank_by_member(&self, before: impl Fn(&[u8]) -> bool) -> usize {
         match &self.0 {
             Form::Packed(packed) => packed.iter().take_while(|pair| before(pair.member)).count(),
@@ -181,10 +181,10 @@ impl ZSet {
         }
     }
 
-    /// Gives a member a score, a number that may be infinite; adds the member where it is not there. The score it had.
+    /// Adds a member or updates its score, which may be infinite but not NaN. Returns the old score.
     pub fn set(&mut self, member: &[u8], score: f64, limits: &Limits) -> Option<f64> {
         debug_assert!(!score.is_nan(), "who reads or adds scores refuses what is not a number");
-        // The negative zero becomes the positive, which it is equal to.
+        // Adding zero turns -0 into 0.
         let pair = Pair { member, score: score + 0.0 };
         let old = self.rank(member);
         match (&mut self.0, old) {
@@ -207,7 +207,7 @@ impl ZSet {
         }
     }
 
-    /// Removes a member; whether it was there.
+    /// Removes a member. Returns whether it existed.
     pub fn remove(&mut self, member: &[u8]) -> bool {
         let rank = self.rank(member);
         rank.inspect(|(rank, _)| self.remove_range(*rank..rank + 1)).is_some()
@@ -233,7 +233,7 @@ impl ZSet {
         }
     }
 
-    /// The pairs with these scores that `make` makes something of, in order, each with that.
+    /// The pairs in a score range for which `make` returns a value, in order, each with that value.
     pub fn sift<T>(
         &self,
         scores: std::ops::Range<f64>,
@@ -264,7 +264,7 @@ impl ZSet {
         }
     }
 
-    /// Visits pairs from `from` on; see `Records::scan`. Packed pairs are visited all at once.
+    /// Visits pairs starting at `from`; see `Records::scan`. One call visits all packed pairs.
     pub fn scan(&self, from: Position, count: usize, visit: impl FnMut(Pair<'_>)) -> Option<Position> {
         match &self.0 {
             Form::Packed(packed) => {
@@ -284,7 +284,7 @@ impl ZSet {
     }
 }
 
-/// Sorted sets are equal that have the same members with the same scores.
+/// Sorted sets are equal if they have the same members and scores.
 impl PartialEq for ZSet {
     fn eq(&self, other: &Self) -> bool {
         self.len() == other.len() && self.iter().eq(other.iter())

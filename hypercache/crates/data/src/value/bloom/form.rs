@@ -1,8 +1,8 @@
-//! Bloom filters as bytes: a header that tells their shape, and the bits of their links.
+//! Bloom filter serialization: a header that describes the shape, and the bits of the links.
 //!
-//! The header is `HCBF`, the version 1, the error rate (8 bytes), the expansion (4), whether it scales (1), the number of
-//! links (2), and for each the capacity (8), the items (8), the bits (8) and the hashes (2); numbers with their lowest byte
-//! first.
+//! The header is `HCBF`, version 1, the error rate (8 bytes), the expansion (4), the scaling flag (1) and the
+//! link count (2). Each link then has its capacity (8), item count (8), bit count (8) and hash count (2).
+//! Numbers are little-endian.
 
 use std::borrow::Cow;
 
@@ -18,7 +18,7 @@ use crate::value::filter_form::take;
 const MARK: &[u8] = b"HCBF\x01";
 const LINK_BYTES: usize = 26;
 
-/// A header that has been read and checked; the links are still to be made.
+/// A validated header. The links are not allocated yet.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Header {
     settings: Settings,
@@ -27,7 +27,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// Reads a header; none where it is not one, or tells of more than a filter may have.
+    /// Parses a header. Returns `None` if it is malformed or exceeds the filter limits.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes.strip_prefix(MARK)?;
         let rate = f64::from_le_bytes(take(&mut rest)?);
@@ -98,20 +98,20 @@ impl Bloom {
         bytes
     }
 
-    /// The bytes from `start` on of all links one after the other, up to the end of a link; none beyond the last.
+    /// A chunk at offset `start` of the concatenated links. It never spans two links. `None` past the end.
     pub fn chunk(&self, start: u64) -> Option<Cow<'_, [u8]>> {
         let (link, start) = self.place_of(start)?;
         Some(self.links[link].data().read(start, CHUNK_BYTES))
     }
 
-    /// Overwrites the bytes from `start` on of all links one after the other; none where there is no such byte, and whether
-    /// they lie within one link.
+    /// Writes `bytes` at offset `start` of the concatenated links. Returns whether they fit within one link,
+    /// or `None` if `start` is out of range.
     pub fn load(&mut self, start: u64, bytes: &[u8]) -> Option<bool> {
         let (link, start) = self.place_of(start)?;
         Some(self.links[link].load(start, bytes))
     }
 
-    /// The link in which a byte lies, and where there.
+    /// Converts a byte offset to a link index and an offset within that link.
     fn place_of(&self, at: u64) -> Option<(usize, usize)> {
         let mut at = usize::try_from(at).ok()?;
         for (link, bytes) in self.links.iter().map(|link| link.data().len()).enumerate() {

@@ -1,4 +1,4 @@
-//! One link of a filter: bits, of which each item sets some.
+//! One link (sub-filter) of a Bloom filter: a bit array in which each item sets several bits.
 
 use crate::value::filter_form::resident_zeros;
 use std::f64::consts::LN_2;
@@ -8,15 +8,17 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::value::shareable::Merge;
 use crate::value::shareable::bytes::ByteArray;
 
-/// The most bits of a link that are set for an item.
+/// Maximum number of bits set per item.
 pub const HASHES_MAX: u16 = 2000;
-/// Bits come in words.
+/// Bit counts are rounded up to whole words.
 const WORD_BITS: u64 = 64;
 
-/// What a filter knows of an item: two halves of its hash (XXH3 with 128 bits and seed 0, <https://xxhash.com>), the same on
-/// every node and in every version, because filters outlive both. All its bits follow from these two (Adam Kirsch, Michael
-/// Mitzenmacher: Less Hashing, Same Performance, 2006; in the enhanced form of Peter C. Dillinger and Panagiotis Manolios: Bloom
-/// Filters in Probabilistic Verification, 2004).
+/// The two halves of an item's hash (128-bit XXH3 with seed 0, <https://xxhash.com>). Filters are persisted
+/// and replicated, so the hash must be the same on every node and in every version.
+///
+/// All bit positions derive from the halves by double hashing (Adam Kirsch, Michael Mitzenmacher: Less
+/// Hashing, Same Performance, 2006), in the enhanced form of Peter C. Dillinger and Panagiotis Manolios
+/// (Bloom Filters in Probabilistic Verification, 2004).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hashes {
     first: u64,
@@ -24,7 +26,7 @@ pub struct Hashes {
 }
 
 impl Hashes {
-    /// Of these bytes.
+    /// Hashes an item.
     pub fn of(item: &[u8]) -> Self {
         let hash = xxh3_128(item);
         Self { first: hash as u64, step: (hash >> 64) as u64 }
@@ -34,16 +36,16 @@ impl Hashes {
 /// How large a link is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shape {
-    /// Items that it is for.
+    /// The capacity in items.
     pub capacity: u64,
-    /// Its bits, whole words.
+    /// The number of bits, a multiple of 64.
     pub bits: u64,
     /// Bits that are set for an item.
     pub hashes: u16,
 }
 
 impl Shape {
-    /// For so many items and this rate: as many bits and hashes as are best for them. None where it cannot be so large.
+    /// The optimal bit and hash counts for a capacity and error rate. `None` if either is too large.
     pub fn new(capacity: u64, rate: f64) -> Option<Self> {
         let bits_per_item = -rate.ln() / (LN_2 * LN_2);
         let bits = capacity as f64 * bits_per_item;
@@ -61,8 +63,8 @@ impl Shape {
         self.bits / 8
     }
 
-    /// The bytes and bits of an item. That the step grows by 1, 2 and so on keeps the bits of two items apart even where
-    /// there are few.
+    /// The byte offsets and bit masks of an item. Growing the step by 1, 2 and so on keeps different items'
+    /// bits apart even in a small link.
     fn places(self, hashes: Hashes) -> impl Iterator<Item = (usize, u8)> {
         let Hashes { mut first, mut step } = hashes;
         (0..u64::from(self.hashes)).map(move |number| {
@@ -73,7 +75,7 @@ impl Shape {
         })
     }
 
-    /// Whether it can be one.
+    /// Whether all fields are in range.
     pub fn is_valid(&self) -> bool {
         self.capacity > 0
             && self.bits > 0
@@ -96,13 +98,13 @@ impl Link {
         Self::with_items(shape, 0)
     }
 
-    /// A link for so many items, whose bits are still to come.
+    /// A zeroed link with a preset item count, whose bits are loaded later.
     pub fn with_items(shape: Shape, items: u64) -> Self {
         let bytes = usize::try_from(shape.bytes()).expect("the caller knows that it is small enough");
         Self::with_data(shape, items, resident_zeros(bytes))
     }
 
-    /// A link with these bits, which are as many as the shape has.
+    /// A link with existing data, whose length must match `shape`.
     pub(super) fn with_data(shape: Shape, items: u64, data: Vec<u8>) -> Self {
         Self { data: ByteArray::Own(data), shape, items }
     }
@@ -117,22 +119,22 @@ impl Link {
         &self.data
     }
 
-    /// Items that were put into it.
+    /// The number of items inserted.
     pub fn items(&self) -> u64 {
         self.items
     }
 
-    /// Whether it has as many items as it is for.
+    /// Whether it has reached its capacity.
     pub fn is_full(&self) -> bool {
         self.items >= self.shape.capacity
     }
 
-    /// Whether an item seems to be there.
+    /// Whether the item may be present.
     pub fn contains(&self, hashes: Hashes) -> bool {
         self.shape.places(hashes).all(|(at, bit)| self.data[at] & bit != 0)
     }
 
-    /// Puts an item in; to be called while it is not full.
+    /// Inserts an item. The link must not be full.
     pub fn insert(&mut self, hashes: Hashes) {
         let places = self.shape.places(hashes);
         places.for_each(|(at, bit)| self.data[at] |= bit);
@@ -149,7 +151,7 @@ impl Link {
         self.data.merge(budget)
     }
 
-    /// Overwrites bytes; whether they lie within.
+    /// Overwrites bytes at `start`. Returns false if they are out of bounds.
     pub fn load(&mut self, start: usize, bytes: &[u8]) -> bool {
         let end = start.checked_add(bytes.len()).filter(|end| *end <= self.data.len());
         end.map(|end| self.data.write(start..end, bytes)).is_some()

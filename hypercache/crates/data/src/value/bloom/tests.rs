@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::value::bloom::form::Header;
 
-/// Through header and chunks into a new filter.
+/// Copies a filter through its header and chunks.
 fn transferred(filter: &Bloom) -> Bloom {
     let mut copy = Header::read(&filter.header()).unwrap().empty();
     let mut start = 0;
@@ -17,9 +17,9 @@ fn transferred(filter: &Bloom) -> Bloom {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 
-    /// What was put in is there, however the filter has grown and wherever it has gone.
+    /// Inserted items are found after any growth or serialization.
     #[test]
-    fn nothing_that_is_there_is_missed(
+    fn has_no_false_negatives(
         (capacity, expansion, scales) in (1..50_u64, 1..4_u32, any::<bool>()),
         rate in 0.001..0.25_f64,
         items in prop::collection::vec(0..2000_u16, 1..300),
@@ -55,9 +55,8 @@ proptest! {
         prop_assert!(filter.heap_bytes() >= bytes);
     }
 
-    /// Whatever bytes are loaded, nothing panics.
     #[test]
-    fn foreign_bytes_do_no_harm(
+    fn loading_arbitrary_bytes_does_not_panic(
         bytes in prop::collection::vec(any::<u8>(), 1..200),
         start in 0..200_u64,
         at in 0..70_usize,
@@ -80,7 +79,7 @@ proptest! {
 }
 
 #[test]
-fn the_wanted_rate_is_kept_however_the_filter_grows() {
+fn the_target_error_rate_holds_as_the_filter_grows() {
     for (rate, expansion, capacity) in [(0.01, 1, 1000), (0.01, 2, 100), (0.001, 4, 100), (0.1, 2, 500)] {
         let mut filter = Bloom::new(capacity, Settings { rate, expansion, scales: true }).unwrap();
         for item in 0..8000_u32 {
@@ -96,18 +95,18 @@ fn the_wanted_rate_is_kept_however_the_filter_grows() {
 }
 
 #[test]
-fn links_are_sized_as_the_paper_has_it() {
-    // 9.585 bits for each item and 6.64 hashes, up to the next whole ones.
+fn link_sizes_match_the_paper() {
+    // 9.585 bits per item and 6.64 hashes, rounded up.
     assert_eq!(Shape::new(1000, 0.01), Some(Shape { capacity: 1000, bits: 9600, hashes: 7 }));
     let filter = Bloom::new(1000, Settings { scales: false, ..Settings::USUAL }).unwrap();
     assert_eq!(filter.links()[0].shape().bits, 9600);
-    // The first of several takes half of the rate.
+    // The first link of a scaling filter gets half of the error rate.
     let filter = Bloom::new(1000, Settings::USUAL).unwrap();
     assert_eq!(filter.links()[0].shape(), Shape::new(1000, 0.005).unwrap());
 }
 
 #[test]
-fn a_filter_has_1000_links_and_512_mib_at_the_most() {
+fn a_filter_is_limited_to_1000_links_and_512_mib() {
     let mut filter = Bloom::new(1, Settings { expansion: 1, ..Settings::USUAL }).unwrap();
     let full = (0..3000_u32).find_map(|item| filter.insert(&item.to_le_bytes()).err());
     assert_eq!((full, filter.links().len()), (Some(Full::Growth), LINKS_MAX));
@@ -124,7 +123,8 @@ fn a_filter_has_1000_links_and_512_mib_at_the_most() {
 
 #[test]
 fn a_known_item_has_known_bits() {
-    // Filters outlive versions: these must never change. XXH3 of nothing is 0x99aa06d3014798d86001c324468d497f.
+    // Filters are persisted, so these bits must never change. XXH3 of the empty string is
+    // 0x99aa06d3014798d86001c324468d497f.
     let mut filter = Bloom::new(1, Settings { rate: 0.1, expansion: 1, scales: false }).unwrap();
     filter.insert(b"").unwrap();
     let first = 0x6001_c324_468d_497f_u64;

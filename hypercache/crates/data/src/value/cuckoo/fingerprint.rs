@@ -1,11 +1,11 @@
-//! What a filter knows of an item: where it may lie, and its fingerprint.
+//! An item's fingerprint and candidate buckets.
 
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Bits of a fingerprint as it is kept.
+/// The stored width of a fingerprint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Width {
-    /// 8 bits, as RedisBloom keeps them.
+    /// 8 bits, as in RedisBloom.
     Eight,
     /// 12 bits.
     Twelve,
@@ -17,7 +17,7 @@ impl Width {
     /// All of them, the narrowest first.
     pub const ALL: [Self; 3] = [Self::Eight, Self::Twelve, Self::Sixteen];
 
-    /// How many bits these are.
+    /// The width in bits.
     pub fn bits(self) -> u32 {
         match self {
             Self::Eight => 8,
@@ -26,12 +26,12 @@ impl Width {
         }
     }
 
-    /// The width of so many bits.
+    /// The width with this number of bits, if supported.
     pub fn of_bits(bits: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|width| width.bits() == u32::from(bits))
     }
 
-    /// The part of a fingerprint that is kept.
+    /// Truncates a fingerprint to this width.
     pub fn cut(self, fingerprint: u16) -> u16 {
         fingerprint & (u16::MAX >> (16 - self.bits()))
     }
@@ -40,8 +40,8 @@ impl Width {
 /// Values of the lowest byte of a fingerprint: all but 0, which marks a free slot.
 const LOW_VALUES: u64 = 255;
 
-/// An item, taken from its hash (XXH3 with 64 bits and seed 0, <https://xxhash.com>): the same on every node and in every
-/// version, because filters outlive both.
+/// An item's bucket and fingerprint, derived from its hash (64-bit XXH3 with seed 0, <https://xxhash.com>).
+/// Filters are persisted and replicated, so these must be the same on every node and in every version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Print {
     /// Its first bucket, to be taken modulo the number of buckets.
@@ -51,7 +51,7 @@ pub struct Print {
 }
 
 impl Print {
-    /// Of these bytes. The bucket comes from the lower bits of the hash, the fingerprint from those above bit 40.
+    /// Hashes an item. The low 40 bits give the bucket, and the rest the fingerprint.
     pub fn of(item: &[u8]) -> Self {
         let hash = xxh3_64(item);
         let low = (hash >> 40 & 0xffff) % LOW_VALUES + 1;
@@ -60,8 +60,8 @@ impl Print {
     }
 }
 
-/// What the two buckets of a fingerprint differ by. It depends on the lowest byte alone, so that a wide fingerprint has the
-/// same two buckets as a narrow one and can be moved to where less of it is kept.
+/// The XOR distance between a fingerprint's two buckets. It depends only on the low byte, so a truncated
+/// fingerprint keeps its buckets and can move to a narrower table.
 pub fn distance(fingerprint: u16) -> u64 {
     u64::from(fingerprint & 0xff).wrapping_mul(0xc6a4_a793_5bd1_e995)
 }

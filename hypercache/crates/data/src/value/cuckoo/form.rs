@@ -1,8 +1,8 @@
-//! Cuckoo filters as bytes: a header that tells their shape, and the slots of their tables.
+//! Cuckoo filter serialization: a header that describes the shape, and the slots of the tables.
 //!
-//! The header is `HCCF`, the version 1, the bucket size (2 bytes), the iterations (2), the expansion (4), the error rate
-//! (8), the number of deletions (8), where compacting goes on (8), the number of tables (1), and for each the binary
-//! logarithm of its buckets (1) and the width of its fingerprints (1); numbers with their lowest byte first.
+//! The header is `HCCF`, version 1, the bucket size (2 bytes), the iterations (2), the expansion (4), the
+//! error rate (8), the deletion count (8), the compaction cursor (8) and the table count (1). Each table then
+//! has the log2 of its bucket count (1) and its fingerprint width (1). Numbers are little-endian.
 
 use std::borrow::Cow;
 
@@ -18,7 +18,7 @@ use crate::value::filter_form::take;
 
 const MARK: &[u8] = b"HCCF\x01";
 
-/// A header that has been read and checked; the tables are still to be made.
+/// A validated header. The tables are not allocated yet.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Header {
     settings: Settings,
@@ -28,7 +28,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// Reads a header; none where it is not one, or tells of more than a filter may have.
+    /// Parses a header. Returns `None` if it is malformed or exceeds the filter limits.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes.strip_prefix(MARK)?;
         let settings = Settings {
@@ -55,7 +55,7 @@ impl Header {
         let mut least = (0, Width::Eight);
         for pair in rest.as_chunks::<2>().0 {
             let (logarithm, width) = (pair[0], Width::of_bits(pair[1])?);
-            // Each table can tell apart what the one before can.
+            // Each table must distinguish all items that the previous table distinguishes.
             if logarithm < least.0 || width < least.1 {
                 return None;
             }
@@ -116,19 +116,20 @@ impl Cuckoo {
         bytes
     }
 
-    /// The bytes from `start` on of all tables one after the other, up to the end of a table; none beyond the last.
+    /// A chunk at offset `start` of the concatenated tables. It never spans two tables. `None` past the end.
     pub fn chunk(&self, start: u64) -> Option<Cow<'_, [u8]>> {
         let (table, start) = self.place_of(start)?;
         Some(self.tables[table].data().read(start, CHUNK_BYTES))
     }
 
-    /// Overwrites the bytes from `start` on of all tables one after the other; whether they lie within one.
+    /// Writes `bytes` at offset `start` of the concatenated tables. Returns whether they fit within one
+    /// table.
     pub fn load(&mut self, start: u64, bytes: &[u8]) -> bool {
         let place = self.place_of(start);
         place.is_some_and(|(table, start)| self.tables[table].load(start, bytes))
     }
 
-    /// The table in which a byte lies, and where there.
+    /// Converts a byte offset to a table index and an offset within that table.
     fn place_of(&self, at: u64) -> Option<(usize, usize)> {
         let mut at = usize::try_from(at).ok()?;
         for (table, bytes) in self.tables.iter().map(|table| table.data().len()).enumerate() {

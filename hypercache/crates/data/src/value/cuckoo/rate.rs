@@ -1,25 +1,25 @@
-//! How often a filter may be wrong about what is not in it, and which width of fingerprints that takes.
+//! Chooses fingerprint widths that meet a false positive rate.
 //!
-//! Whoever asks for an item compares it with the fingerprints of two full buckets in each table, so the rates of the
-//! tables add up. Each table may take half of what is left: the first half of the wanted rate, the second a quarter and so
-//! on, and gets the narrowest fingerprints for that. Where the widest are too narrow for its part, it gets them all the
-//! same as long as the sum stays within the wanted rate; after that the filter does not grow.
+//! A lookup checks two buckets in every table, so the tables' rates add up. The first table is allotted half
+//! of the target rate, the second a quarter, and so on. Each uses the narrowest width that meets its share.
+//! If none does, it uses the widest, provided that the total stays within the target. Beyond that, the filter
+//! stops growing.
 
 use crate::value::cuckoo::fingerprint::Width;
 
-/// The rate of a full table: it has two buckets for an item, and each fingerprint in them is right by chance with a
-/// probability of 1 in 255 for its lowest byte and 1/2 for each further bit.
+/// The false positive rate of a full table. Each fingerprint in an item's two buckets matches with a
+/// probability of 1/255 for the low byte, times 1/2 for each further bit.
 pub fn of_table(bucket_size: u16, width: Width) -> f64 {
     2.0 * f64::from(bucket_size) / (255.0 * f64::from(1_u32 << (width.bits() - 8)))
 }
 
-/// The rate that is promised where none is asked for: the first table has fingerprints of 8 bits, as RedisBloom has them,
-/// and all further ones together are wrong as often as that one.
+/// The default error rate. The first table has 8-bit fingerprints, as in RedisBloom, and all later tables
+/// together may add the same rate again.
 pub fn usual(bucket_size: u16) -> f64 {
     2.0 * of_table(bucket_size, Width::Eight)
 }
 
-/// The width for one more table after these; none where no width keeps the rate.
+/// The width of the next table, or `None` if no width meets the target rate.
 pub fn next_width(bucket_size: u16, wanted: f64, tables: impl Iterator<Item = Width>) -> Option<Width> {
     let (mut share, mut sum, mut last) = (wanted / 2.0, 0.0, Width::Eight);
     for width in tables {

@@ -27,7 +27,7 @@ pub struct Shape {
 }
 
 impl Shape {
-    /// Bytes of such a table; none where they cannot be counted.
+    /// The table's size in bytes, or `None` on overflow.
     pub fn bytes(&self) -> Option<u64> {
         let slots = self.buckets.checked_mul(self.bucket_size.into())?;
         Some(slots.checked_mul(self.width.bits().into())?.div_ceil(8))
@@ -45,7 +45,7 @@ impl Table {
         }
     }
 
-    /// A table with these slots, which are as many as the shape has.
+    /// A table with existing data, whose length must match `shape`.
     pub(super) fn with_data(shape: Shape, data: Vec<u8>) -> Self {
         let table = Self { data: ByteArray::Own(data), shape, used: 0 };
         Self { used: table.counted(0..table.slots()), ..table }
@@ -66,7 +66,7 @@ impl Table {
         self.used
     }
 
-    /// Slots.
+    /// The number of slots.
     pub fn slots(&self) -> usize {
         self.data.len() * 8 / self.shape.width.bits() as usize
     }
@@ -82,7 +82,7 @@ impl Table {
             }
             Width::Sixteen => u16::from_le_bytes([self.data[2 * slot], self.data[2 * slot + 1]]),
         };
-        // Bytes from elsewhere may hold what is no fingerprint.
+        // Loaded data may contain invalid fingerprints.
         if fingerprint & 0xff == 0 { 0 } else { fingerprint }
     }
 
@@ -106,12 +106,12 @@ impl Table {
         }
     }
 
-    /// The bucket that a slot lies in.
+    /// The bucket that contains a slot.
     pub fn bucket_of(&self, slot: usize) -> u64 {
         slot as u64 / u64::from(self.shape.bucket_size)
     }
 
-    /// Both buckets of a fingerprint that may lie in `bucket`, or lies in the bucket that this one is here.
+    /// A fingerprint's two buckets, given either one. `bucket` is reduced modulo this table's size.
     fn buckets(&self, bucket: u64, fingerprint: u16) -> [u64; 2] {
         let mask = self.shape.buckets - 1;
         [bucket & mask, (bucket ^ distance(fingerprint)) & mask]
@@ -123,33 +123,33 @@ impl Table {
         start..start + size
     }
 
-    /// Slots that hold what this item would.
+    /// The slots that match an item's fingerprint.
     fn matches(&self, print: Print) -> impl Iterator<Item = usize> {
         let [first, second] = self.buckets(print.bucket, print.fingerprint);
         let wanted = self.shape.width.cut(print.fingerprint);
-        // Where both buckets are one, its slots count once.
+        // If both buckets are the same, visit it once.
         let second = if first == second { 0..0 } else { self.slots_of(second) };
         self.slots_of(first).chain(second).filter(move |slot| self.get(*slot) == wanted)
     }
 
-    /// How often an item seems to be there.
+    /// The number of matching fingerprints.
     pub fn count(&self, print: Print) -> u64 {
         self.matches(print).count() as u64
     }
 
-    /// Whether an item seems to be there.
+    /// Whether the item may be present.
     pub fn contains(&self, print: Print) -> bool {
         self.matches(print).next().is_some()
     }
 
-    /// Takes one occurrence of an item out; whether there was one.
+    /// Removes one matching fingerprint. Returns whether there was one.
     pub fn remove(&mut self, print: Print) -> bool {
         let found = self.matches(print).next();
         found.into_iter().for_each(|slot| self.set(slot, 0));
         found.is_some()
     }
 
-    /// Puts a fingerprint into a free slot of its two buckets, of which one is told; whether there was one.
+    /// Stores a fingerprint in either of its buckets. Returns false if both are full.
     pub fn place(&mut self, print: Print) -> bool {
         let buckets = self.buckets(print.bucket, print.fingerprint);
         let free = buckets.into_iter().find_map(|bucket| self.free_slot(bucket));
@@ -161,13 +161,13 @@ impl Table {
         self.slots_of(bucket).find(|slot| self.get(*slot) == 0)
     }
 
-    /// Puts a fingerprint into a slot that others make free, each by moving to its other bucket, in up to so many moves.
-    /// Where they do not get there all is put back: nobody is lost.
+    /// Stores a fingerprint by displacing up to `moves_max` others to their alternate buckets. On failure all
+    /// moves are undone, so no fingerprint is lost.
     pub fn place_by_moving(&mut self, print: Print, moves_max: u16) -> bool {
         let mask = self.shape.buckets - 1;
         let mut carried = self.shape.width.cut(print.fingerprint);
         let mut bucket = print.bucket & mask;
-        // Who has to move is as good as random and the same wherever the same is done.
+        // The choice is pseudo-random but deterministic, so replaying the insertion gives the same result.
         let mut chance = print.bucket ^ u64::from(print.fingerprint) << 40;
         let mut moved = Vec::new();
         for _ in 0..moves_max {
@@ -202,7 +202,7 @@ impl Table {
         self.data.merge(budget)
     }
 
-    /// Overwrites bytes of the slots; whether they lie within.
+    /// Overwrites bytes at `start`. Returns false if they are out of bounds.
     pub fn load(&mut self, start: usize, bytes: &[u8]) -> bool {
         let Some(end) = start.checked_add(bytes.len()).filter(|end| *end <= self.data.len()) else {
             return false;

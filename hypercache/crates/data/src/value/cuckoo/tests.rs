@@ -11,7 +11,7 @@ fn small(capacity: u64, bucket_size: u16, expansion: u32) -> Cuckoo {
     Cuckoo::new(capacity, settings).unwrap()
 }
 
-/// Through header and chunks into a new filter.
+/// Copies a filter through its header and chunks.
 fn transferred(filter: &Cuckoo) -> Cuckoo {
     let mut copy = Header::read(&filter.header()).unwrap().empty();
     let mut start = 0;
@@ -42,9 +42,9 @@ fn step() -> impl Strategy<Value = Step> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
 
-    /// What was added more often than removed is there, at least as often, whatever happened in between.
+    /// After any sequence of operations, an item's count is at least its insertions minus its removals.
     #[test]
-    fn nothing_that_is_there_is_missed(
+    fn has_no_false_negatives(
         (capacity, bucket_size, iterations, expansion) in (1..40_u64, 1..5_u16, 1..25_u16, 0..4_u32),
         rate in prop_oneof![Just(None), (0.001..0.5).prop_map(Some)],
         steps in prop::collection::vec(step(), 1..400),
@@ -63,7 +63,7 @@ proptest! {
                     }
                 }
                 Step::Remove(item) => {
-                    // Taking out what was never put in may take out something else.
+                    // Removing an item that was never inserted may remove another item.
                     if let Some(times) = model.get_mut(&item).filter(|times| **times > 0) {
                         *times -= 1;
                         prop_assert!(filter.remove(&item.to_le_bytes()), "{} is not there", item);
@@ -87,7 +87,7 @@ proptest! {
 
     /// Whatever bytes are loaded, nothing panics and the free slots are counted.
     #[test]
-    fn foreign_bytes_do_no_harm(
+    fn loading_arbitrary_bytes_does_not_panic(
         bytes in prop::collection::vec(any::<u8>(), 1..200),
         start in 0..100_u64,
         cut in 0..60_usize,
@@ -111,7 +111,7 @@ proptest! {
     }
 }
 
-/// How many of so many items that were never added seem to be there, of 1.
+/// The measured false positive rate.
 fn measured_rate(filter: &Cuckoo) -> f64 {
     let asked = 40_000_u32;
     let wrong = (0..asked).filter(|item| filter.contains(format!("absent {item}").as_bytes())).count();
@@ -119,7 +119,7 @@ fn measured_rate(filter: &Cuckoo) -> f64 {
 }
 
 #[test]
-fn the_wanted_rate_is_kept_however_the_filter_grows() {
+fn the_target_error_rate_holds_as_the_filter_grows() {
     for (wanted, width) in [(None, Width::Eight), (Some(0.01), Width::Twelve), (Some(0.001), Width::Sixteen)]
     {
         let rate = wanted.unwrap_or(rate::usual(2));
@@ -137,7 +137,7 @@ fn the_wanted_rate_is_kept_however_the_filter_grows() {
 }
 
 #[test]
-fn a_filter_that_could_not_keep_its_rate_does_not_grow() {
+fn a_filter_does_not_grow_beyond_its_error_rate() {
     let settings = Settings { rate: 0.000_1, ..Settings::usual() };
     let mut filter = Cuckoo::new(64, settings).unwrap();
     let full = (0..200_u32).find_map(|item| filter.insert(&item.to_le_bytes()).err());
@@ -162,7 +162,7 @@ fn a_filter_that_does_not_grow_is_full_and_loses_nothing() {
 }
 
 #[test]
-fn a_filter_has_32_tables_and_512_mib_at_the_most() {
+fn a_filter_is_limited_to_32_tables_and_512_mib() {
     let mut filter = small(4, 2, 1);
     let full = (0..1000_u32).find_map(|item| filter.insert(&item.to_le_bytes()).err());
     assert_eq!((full, filter.tables().len()), (Some(Full::Tables), TABLES_MAX));
@@ -174,7 +174,7 @@ fn a_filter_has_32_tables_and_512_mib_at_the_most() {
 }
 
 #[test]
-fn deleting_drops_tables_little_by_little() {
+fn deletions_drop_tables_incrementally() {
     let mut filter = small(128, 2, 1);
     let items: Vec<[u8; 4]> = (0..1000_u32).map(u32::to_le_bytes).collect();
     items.iter().for_each(|item| filter.insert(item).unwrap());
@@ -196,7 +196,7 @@ fn compacting_fills_the_gaps_of_earlier_tables() {
     let mut filter = small(128, 2, 1);
     let items: Vec<[u8; 4]> = (0..600_u32).map(u32::to_le_bytes).collect();
     items.iter().for_each(|item| filter.insert(item).unwrap());
-    // Gaps as a filter of others may have them: its tables are loaded as they were with fewer items.
+    // Create gaps, as an imported filter may have, by zeroing the first table.
     let mut gaps = filter.clone();
     let first = gaps.tables()[0].data().len();
     assert!(gaps.load(0, &vec![0; first]));
@@ -207,7 +207,7 @@ fn compacting_fills_the_gaps_of_earlier_tables() {
 }
 
 #[test]
-fn an_item_may_be_there_several_times() {
+fn an_item_can_be_inserted_several_times() {
     let mut filter = Cuckoo::usual();
     for times in 1..=10 {
         filter.insert(b"twin").unwrap();
@@ -222,12 +222,12 @@ fn an_item_may_be_there_several_times() {
 }
 
 #[test]
-fn headers_that_tell_of_too_much_are_refused() {
+fn out_of_range_headers_are_refused() {
     let header = small(64, 2, 2).header();
     assert!(Header::read(&header).is_some());
     let last = header.len() - 2;
-    // Where it is and what it is then: version, bucket size, iterations, expansion, place of compacting, number of tables,
-    // buckets, width.
+    // Offsets and invalid values for the version, bucket size, iterations, expansion, compaction cursor,
+    // table count, bucket count and width.
     for (at, byte) in [
         (4, 2),
         (6, 1),
@@ -250,8 +250,8 @@ fn headers_that_tell_of_too_much_are_refused() {
 }
 
 #[test]
-fn a_known_item_has_a_known_place() {
-    // Filters outlive versions: these must never change.
+fn a_known_item_has_a_known_bucket_and_fingerprint() {
+    // Filters are persisted, so these values must never change.
     let print = Print::of(b"hello");
     // XXH3 of it is 0x9555e8555c62dcfd.
     assert_eq!((print.bucket, print.fingerprint), (0x55_5c62_dcfd, 0x953f));

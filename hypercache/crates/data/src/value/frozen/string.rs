@@ -1,7 +1,8 @@
 //! Point-in-time views of long strings.
 //!
-//! A string must stay contiguous, so it cannot have an overlay. A write saves the old pages in the view instead, and
-//! then changes the shared buffer in place. A write that does not know the view copies the buffer, which is also correct.
+//! A string must stay contiguous, so it cannot have an overlay. A write saves the old pages in the view
+//! instead, and then changes the shared buffer in place. A write that does not know the view copies the
+//! buffer, which is also correct.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -63,7 +64,8 @@ impl FrozenString {
 pub struct StringViews(pub(crate) Vec<Arc<FrozenString>>);
 
 impl StringViews {
-    /// Runs `change` without copying the buffer. It may overwrite the bytes in `ranges` and append, but nothing else.
+    /// Runs `change` without copying the buffer. It may overwrite the bytes in `ranges` and append, but
+    /// nothing else.
     pub fn patch<R>(
         &self,
         string: &mut Str,

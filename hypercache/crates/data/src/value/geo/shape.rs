@@ -1,4 +1,4 @@
-//! Shapes around a place, and which scores the places inside can have.
+//! Circular and rectangular search areas, and the score ranges that cover them.
 
 use crate::value::geo::Cell;
 use crate::value::geo::EARTH_RADIUS;
@@ -6,24 +6,24 @@ use crate::value::geo::LATITUDE_MAX;
 use crate::value::geo::Place;
 use crate::value::geo::STEPS;
 
-/// Metres from which on the earth is not divided, half way round it.
+/// Half the earth's circumference in metres. From this size on, the grid is not subdivided.
 const WIDEST: f64 = 20_037_726.37;
 
-/// A shape around a place.
+/// A search area.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Shape {
-    /// Its middle.
+    /// Its center.
     pub middle: Place,
-    /// How far it reaches.
+    /// Its dimensions.
     pub extent: Extent,
 }
 
-/// How far a shape reaches, in metres.
+/// The dimensions of a search area, in metres.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Extent {
-    /// As far as this in every direction.
+    /// A circle.
     Radius(f64),
-    /// Half of each to either side.
+    /// A rectangle around the center.
     Box {
         /// From west to east.
         width: f64,
@@ -32,7 +32,7 @@ pub enum Extent {
     },
 }
 
-/// Degrees that a shape lies between.
+/// A bounding box in degrees.
 #[derive(Debug)]
 pub(super) struct Bounds {
     pub(super) west: f64,
@@ -42,7 +42,7 @@ pub(super) struct Bounds {
 }
 
 impl Shape {
-    /// Metres from the middle to a place; none where it lies outside.
+    /// Metres from the center to a location, or `None` if it is outside the area.
     pub fn distance(&self, place: Place) -> Option<f64> {
         let distance = || self.middle.distance(place);
         match self.extent {
@@ -56,8 +56,8 @@ impl Shape {
         }
     }
 
-    /// Scores that places inside can have, from the first of each pair on and before the second: the cell of the middle,
-    /// then those around it, in the order in which Redis tells what it finds there.
+    /// Half-open score ranges that cover the area: the center cell, then its neighbours, in the order in
+    /// which Redis returns results.
     pub fn scores(&self) -> Vec<(f64, f64)> {
         let bounds = self.bounds();
         bounds.scores(self.cell(&bounds))
@@ -91,7 +91,7 @@ impl Shape {
         }
     }
 
-    /// How finely the earth is divided, so that a cell with its neighbours takes the shape in.
+    /// The grid precision at which a cell and its neighbours cover the area.
     fn steps(&self) -> u32 {
         let mut reach = match self.extent {
             Extent::Radius(radius) => radius,
@@ -105,7 +105,7 @@ impl Shape {
             reach *= 2.0;
             steps += 1;
         }
-        // The neighbours take in more than the cell, and columns become narrow near the poles.
+        // The neighbours extend the cell's coverage, and columns narrow near the poles.
         let narrow = [66.0, 80.0].iter().filter(|limit| self.middle.latitude.abs() > **limit).count() as u32;
         steps.saturating_sub(2 + narrow).clamp(1, STEPS)
     }
@@ -125,7 +125,7 @@ impl Bounds {
         found.into_iter().map(Cell::scores).collect()
     }
 
-    /// Whether a cell and those around it reach as far.
+    /// Whether a cell and its neighbours cover the bounds.
     fn are_within_neighbours(&self, cell: Cell) -> bool {
         let (_, north) = cell.neighbour(0, 1).latitudes();
         let (south, _) = cell.neighbour(0, -1).latitudes();
@@ -134,8 +134,8 @@ impl Bounds {
         !(north < self.north || south > self.south || east < self.east || west > self.west)
     }
 
-    /// Whether they go beyond the cell to where that neighbour lies. Where the earth is divided into few cells, one
-    /// may be reached from the other side as well.
+    /// Whether the bounds extend into the given neighbour. In a coarse grid, they may also reach it from the
+    /// other side.
     fn reach(&self, cell: Cell, east: i32, north: i32) -> bool {
         let (west_end, east_end) = cell.longitudes();
         let (south_end, north_end) = cell.latitudes();

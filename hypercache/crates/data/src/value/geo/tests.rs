@@ -25,7 +25,7 @@ fn places_have_the_scores_and_geohashes_of_redis() {
 }
 
 #[test]
-fn distances_are_those_of_redis() {
+fn distances_match_redis() {
     let (palermo, catania) =
         (Place::of_score(3_479_099_956_230_698.0), Place::of_score(3_479_447_370_796_909.0));
     assert_eq!(format!("{:.4}", palermo.distance(catania)), "166274.1516");
@@ -34,7 +34,7 @@ fn distances_are_those_of_redis() {
 }
 
 #[test]
-fn beyond_the_last_column_comes_the_first() {
+fn neighbours_wrap_around() {
     let cell = Cell { column: 3, row: 0, steps: 2 };
     assert_eq!(cell.neighbour(1, -1), Cell { column: 0, row: 3, steps: 2 });
     assert_eq!(cell.neighbour(-1, 1), Cell { column: 2, row: 1, steps: 2 });
@@ -62,15 +62,15 @@ proptest! {
         prop_assert_eq!(every_other_bit(spread(number) | spread(other) << 1), number);
     }
 
-    /// A place that is read from its score lies within half a cell of the one that was written, and has the same score.
+    /// A decoded location is within half a cell of the original, and has the same score.
     #[test]
-    fn a_score_tells_its_place(place in place()) {
+    fn a_score_decodes_to_its_location(place in place()) {
         let read = Place::of_score(place.score());
         prop_assert_eq!(read.score(), place.score());
         prop_assert!(read.distance(place) < 0.6, "{read:?}");
     }
 
-    /// No score is in two ranges, so that no place is told twice.
+    /// Overlapping ranges would return a location twice.
     #[test]
     fn ranges_of_scores_do_not_overlap(middle in place(), extent in extent()) {
         let mut ranges = Shape { middle, extent }.scores();
@@ -79,10 +79,9 @@ proptest! {
         prop_assert!(ranges.windows(2).all(|pair| pair[0].1 <= pair[1].0), "{ranges:?}");
     }
 
-    /// What lies within a shape has a score in one of its ranges. Away from the poles, and from where the longitudes
-    /// begin: there Redis may miss places of large shapes as well.
+    /// Stays away from the poles and the antimeridian, where Redis can also miss locations in large areas.
     #[test]
-    fn all_within_a_shape_is_found(
+    fn score_ranges_cover_every_location_in_the_area(
         middle in (-90.0..90.0_f64, -50.0..50.0_f64),
         offset in (-1.0..1.0_f64, -1.0..1.0_f64),
         extent in (0.0..6.0_f64, 0.0..6.0_f64, any::<bool>()),

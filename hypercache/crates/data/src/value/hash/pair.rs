@@ -5,23 +5,23 @@ use smallvec::SmallVec;
 use crate::value::records::Layout;
 use crate::value::varint;
 
-/// Bytes of a deadline.
 const DEADLINE_BYTES: usize = 8;
-/// Up to here a record is made without asking for memory.
+/// Records up to this size are built without allocating.
 const SHORT_BYTES: usize = 128;
 
-/// A field as it is kept.
+/// A field with its value and deadline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pair<'a> {
     /// The field's name.
     pub field: &'a [u8],
     /// Its value.
     pub value: &'a [u8],
-    /// When it expires, in milliseconds since the Unix epoch; none: never.
+    /// The expiration time, if any, in milliseconds since the Unix epoch.
     pub deadline: Option<u64>,
 }
 
-/// A record: the field's length and, in the lowest bit, whether a deadline follows; the deadline; field; value.
+/// The record layout: a varint with the field's length and a has-deadline flag in bit 0, then the optional
+/// deadline, the field and the value.
 #[derive(Debug, Clone)]
 pub struct PairLayout;
 

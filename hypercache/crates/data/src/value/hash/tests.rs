@@ -25,7 +25,7 @@ fn encodings_change_at_the_limits() {
     assert!(!hash.set(pair("a", "longer", None), &SMALL));
     assert_eq!((hash.encoding(), hash.get(b"a")), ("hashtable", Some(&b"longer"[..])));
     hash.set(pair("a", "value", None), &SMALL);
-    assert_eq!(hash, copy, "the form does not matter");
+    assert_eq!(hash, copy, "equality ignores the encoding");
     let mut hash = copy;
     assert!(hash.set(pair("e", "", None), &SMALL));
     assert_eq!((hash.encoding(), hash.len()), ("hashtable", 5));
@@ -35,7 +35,7 @@ fn encodings_change_at_the_limits() {
 }
 
 #[test]
-fn deadlines_survive_the_change_of_form() {
+fn deadlines_survive_an_encoding_change() {
     let mut hash = Hash::new();
     hash.set(pair("a", "1", Some(30)), &SMALL);
     hash.set(pair("b", "2", None), &SMALL);
@@ -52,7 +52,7 @@ fn deadlines_survive_the_change_of_form() {
 }
 
 #[test]
-fn times_cost_nothing_where_there_are_none() {
+fn field_ttls_use_no_memory_once_removed() {
     let fields: Vec<String> = (0..1000).map(|number| format!("field{number}")).collect();
     let mut hash = Hash::new();
     for field in &fields {
@@ -66,7 +66,6 @@ fn times_cost_nothing_where_there_are_none() {
     assert_eq!(hash.heap_bytes(), plain);
 }
 
-/// What a step does to the hash.
 #[derive(Debug, Clone)]
 enum Step {
     Set(String, String, Option<u64>),
@@ -94,7 +93,8 @@ fn remove_due(model: &mut BTreeMap<String, (String, Option<u64>)>, now: u64, rem
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// A hash behaves as a map of values and deadlines does, whatever its form, and its order depends on no seed.
+    /// Matches a map of values and deadlines in every encoding. The iteration order is independent of the
+    /// seed.
     #[test]
     fn a_hash_behaves_as_a_map(
         steps in prop::collection::vec(step(), 0..80),
@@ -138,12 +138,12 @@ proptest! {
 }
 
 #[test]
-fn a_small_hash_takes_two_small_pieces_of_memory() {
+fn a_small_hash_is_compact() {
     let mut hash = Hash::new();
     for field in 0..10 {
         let field = format!("field{field}");
         hash.set(Pair { field: field.as_bytes(), value: b"ten bytes.", deadline: None }, &Limits::default());
     }
-    // A count of one byte, and two of lengths for each field.
+    // One byte for the count, and two length bytes per field.
     assert_eq!((size_of::<Hash>(), hash.heap_bytes()), (16, 192));
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-/// Bytes that one element of the ordered deadlines takes, its share of the tree's nodes counted.
+/// Bytes per element of `ordered`, including B-tree node overhead.
 const ORDERED_BYTES: usize = 24;
 
-/// The deadlines, of which there is at least one. In order with their slots where the fields lie in a table; where they lie
-/// packed, few as they are, only the first and the last are known.
+/// The deadlines of a hash that has at least one. The table encoding keeps them sorted, with their slots. The
+/// packed encoding has few fields, so it keeps only the count, the earliest and the latest.
 #[derive(Debug, Clone, Default)]
 pub struct Times {
     count: usize,
@@ -33,7 +33,7 @@ impl Times {
         self.latest
     }
 
-    /// The slot with the earliest deadline, where slots are known.
+    /// The slot with the earliest deadline. `None` in the packed encoding.
     pub(super) fn first(&self) -> Option<u32> {
         self.ordered.first().map(|(_, slot)| *slot)
     }
@@ -48,14 +48,14 @@ impl Times {
         }
     }
 
-    /// Takes count, first and last from the ordered deadlines.
+    /// Recomputes the summary from `ordered`.
     pub(super) fn settle(&mut self) {
         let [first, last] =
             [self.ordered.first(), self.ordered.last()].map(|end| end.map_or(0, |(deadline, _)| *deadline));
         (self.count, self.earliest, self.latest) = (self.ordered.len(), first, last);
     }
 
-    /// Takes count, first and last from these deadlines.
+    /// Recomputes the summary from `deadlines`.
     pub(super) fn count_anew(&mut self, deadlines: impl Iterator<Item = u64>) {
         *self = Self::default();
         self.earliest = u64::MAX;

@@ -1,4 +1,4 @@
-//! Registers of 6 bits each, one after the other from the lowest bit of the first byte on.
+//! The dense encoding: 6-bit registers, packed starting at the lowest bit of the first byte.
 
 use crate::value::hyperloglog::REGISTERS;
 use crate::value::hyperloglog::estimate::Histogram;
@@ -8,7 +8,7 @@ const BITS: usize = 6;
 /// Bytes of all registers.
 pub const BYTES: usize = REGISTERS * BITS / 8;
 
-/// Four registers, and the three bytes that they fill.
+/// Loads four registers from three bytes.
 fn quartet(bytes: &[u8]) -> u32 {
     u32::from_le_bytes([bytes[0], bytes[1], bytes[2], 0])
 }
@@ -21,22 +21,23 @@ pub fn all(bytes: &[u8]) -> impl Iterator<Item = u8> {
     })
 }
 
-/// Eight registers, and the six bytes that they fill.
+/// Loads eight registers from six bytes.
 fn octet(six: &[u8; 6]) -> u64 {
     u64::from_le_bytes([six[0], six[1], six[2], six[3], six[4], six[5], 0, 0])
 }
 
-/// Raises each register to that of `other`; both have the same multiple of six bytes.
+/// Takes the register-wise maximum with `other`. Both must have the same length, a multiple of six bytes.
 pub fn merge(bytes: &mut [u8], other: &[u8]) {
-    // Of eight registers two lie within each of three words, and two within the words that begin a byte later.
+    // Of every eight registers, six fit within three 16-bit words. The other two fit in words offset by one
+    // byte.
     raise_fields(bytes, other, [[0x3f, 0x3f << 2, 0x3f << 4], [0x3f << 6, 0x3f << 8, 0x3f << 10]]);
     raise_fields(&mut bytes[1..], &other[1..], [[0x3f << 4, 0x3f << 6, 0]]);
 }
 
-/// Raises fields of words of 16 bits to those of `other`. The masks tell where they lie in three words, and so on in the next three.
+/// Takes the maximum of bit fields in 16-bit words. The masks locate the fields and repeat every three words.
 #[inline(always)]
 fn raise_fields<const N: usize>(bytes: &mut [u8], other: &[u8], masks: [[u16; 3]; N]) {
-    /// As many words as three vector registers have.
+    /// The number of words in three SIMD registers.
     const BLOCK: usize = 24;
     let masks: [[u16; BLOCK]; N] = masks.map(|three| std::array::from_fn(|at| three[at % 3]));
     let raised = |own: [u8; 2], other: [u8; 2], at: usize| {
@@ -58,7 +59,7 @@ fn raise_fields<const N: usize>(bytes: &mut [u8], other: &[u8], masks: [[u16; 3]
 
 /// How many registers have each value.
 pub fn histogram(bytes: &[u8]) -> Histogram {
-    // Neighbours mostly have the same value, and would wait for each other's count.
+    // Adjacent registers are often equal. Separate histograms avoid a dependency chain on one counter.
     let mut apart = [[0; 64]; 8];
     for eight in bytes.as_chunks::<6>().0.iter().map(octet) {
         for (at, histogram) in apart.iter_mut().enumerate() {
@@ -68,7 +69,7 @@ pub fn histogram(bytes: &[u8]) -> Histogram {
     std::array::from_fn(|rank| apart.iter().map(|histogram| histogram[rank]).sum())
 }
 
-/// Raises the registers to those of sparse ones that are whole.
+/// Takes the register-wise maximum with valid sparse runs.
 pub fn merge_sparse(bytes: &mut [u8], runs: &[u8]) {
     let mut first = 0;
     for (rank, run) in sparse::runs(runs) {
@@ -87,7 +88,7 @@ pub fn get(bytes: &[u8], register: usize) -> u8 {
     (quartet(&bytes[register / 4 * 3..]) >> shift) as u8 & 0x3f
 }
 
-/// Raises a register to `rank`, which is below 64; whether it was below.
+/// Raises a register to at least `rank`, which must be below 64. Returns whether it changed.
 pub fn raise(bytes: &mut [u8], register: usize, rank: u8) -> bool {
     if get(bytes, register) >= rank {
         return false;

@@ -1,16 +1,16 @@
-//! The cardinality that a histogram of registers tells (Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog
-//! sketches", arXiv:1702.01284, algorithm 6).
+//! Estimates the cardinality from a register histogram (Otmar Ertl, "New cardinality estimation algorithms
+//! for HyperLogLog sketches", arXiv:1702.01284, algorithm 6).
 
 use crate::value::hyperloglog::RANK_BITS;
 use crate::value::hyperloglog::REGISTERS;
 
-/// How many registers have each value; those of 6 bits have no other values.
+/// The number of registers with each 6-bit value.
 pub type Histogram = [u32; 64];
 
 /// Half the reciprocal of the natural logarithm of 2.
 const ALPHA: f64 = 0.721_347_520_444_481_7;
 
-/// The cardinality; at most what fits a signed integer, which damaged registers may go beyond.
+/// The estimate, capped at `i64::MAX` because corrupt registers can exceed it.
 pub fn cardinality(histogram: &Histogram) -> u64 {
     let registers = REGISTERS as f64;
     let full = f64::from(histogram[RANK_BITS + 1]);
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn histograms_that_no_elements_make_are_survived() {
+    fn impossible_histograms_are_handled() {
         let all = |value: usize| {
             let mut histogram = [0; 64];
             histogram[value] = REGISTERS as u32;

@@ -1,5 +1,5 @@
-//! The hash of elements: MurmurHash2 in its version for 64 bits (Austin Appleby,
-//! <https://github.com/aappleby/smhasher/blob/master/src/MurmurHash2.cpp>), bytes taken lowest first.
+//! The element hash: 64-bit little-endian MurmurHash2 (Austin Appleby,
+//! <https://github.com/aappleby/smhasher/blob/master/src/MurmurHash2.cpp>).
 
 use crate::value::hyperloglog::INDEX_BITS;
 use crate::value::hyperloglog::RANK_BITS;
@@ -26,7 +26,7 @@ fn hash(bytes: &[u8]) -> u64 {
     hash ^ hash >> SHIFT
 }
 
-/// The register of an element, and its rank there: 1 more than the zeros that the rest of its hash ends with.
+/// An element's register and rank. The rank is 1 plus the trailing zeros of the remaining hash bits.
 pub fn rank_of(element: &[u8]) -> (usize, u8) {
     let hash = hash(element);
     let register = hash as usize % REGISTERS;
@@ -47,7 +47,7 @@ mod tests {
             registers.insert(register);
         }
         assert!(registers.len() > 900, "{}", registers.len());
-        // Each length of what is left over after the last whole word takes its own way.
+        // Covers every tail length after the last full word.
         let texts = ["", "a", "ab", "abc", "abcd", "abcde", "abcdef", "abcdefg", "abcdefgh", "abcdefghi"];
         let hashes: std::collections::HashSet<u64> = texts.map(|text| hash(text.as_bytes())).into();
         assert_eq!(hashes.len(), texts.len());

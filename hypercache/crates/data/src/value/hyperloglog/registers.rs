@@ -1,4 +1,4 @@
-//! Registers of several HyperLogLogs brought together, kept densely.
+//! The union of several HyperLogLogs, in the dense encoding.
 
 use std::borrow::Cow;
 
@@ -14,10 +14,10 @@ use crate::value::hyperloglog::estimate;
 use crate::value::hyperloglog::make_dense;
 use crate::value::hyperloglog::raise;
 
-/// The registers of no element.
+/// All-zero registers.
 static NONE: [u8; dense::BYTES] = [0; dense::BYTES];
 
-/// The registers, each the highest of those brought together.
+/// The register-wise maximum of the merged HyperLogLogs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Registers(Cow<'static, [u8]>);
 
@@ -28,22 +28,22 @@ impl Default for Registers {
 }
 
 impl Registers {
-    /// Those of no element.
+    /// Creates all-zero registers.
     pub fn new() -> Self {
         Self(Cow::Borrowed(&NONE))
     }
 
-    /// Those of one HyperLogLog; an error where it is none, or damaged.
+    /// The registers of one HyperLogLog, or an error if it is invalid.
     pub fn of(bytes: &[u8]) -> Result<Self, Fault> {
         let mut registers = Self::new();
         registers.merge(bytes)?;
         Ok(registers)
     }
 
-    /// Takes in those of one more; nothing is taken in where it is none, or damaged.
+    /// Merges in a HyperLogLog. Invalid input returns an error and changes nothing.
     pub fn merge(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         match (check(bytes)?, &bytes[HEADER_BYTES..]) {
-            // The first of several.
+            // The first input can simply be copied.
             (Encoding::Dense, registers) if matches!(self.0, Cow::Borrowed(_)) => {
                 self.0 = registers.to_vec().into()
             }
@@ -53,7 +53,7 @@ impl Registers {
         Ok(())
     }
 
-    /// Gives them to a HyperLogLog that is whole, and among those that were taken in.
+    /// Writes the registers to a valid HyperLogLog, which must be one of the merged inputs.
     pub fn store(&self, bytes: &mut Vec<u8>, sparse_bytes_max: usize) {
         if encoding(bytes) == Ok(Encoding::Dense) {
             return bytes[HEADER_BYTES..].copy_from_slice(&self.0);
@@ -63,7 +63,7 @@ impl Registers {
         }
     }
 
-    /// All in order.
+    /// All registers in order.
     pub fn all(&self) -> impl Iterator<Item = u8> {
         dense::all(&self.0)
     }
@@ -74,11 +74,12 @@ impl Registers {
     }
 }
 
-/// Elements of the self-test, and the bytes from which on its sparse registers become dense.
+/// The self-test's element count and sparse size limit.
 const TEST_ELEMENTS: u64 = 3000;
 const TEST_SPARSE_BYTES: usize = 600;
 
-/// Adds elements made by `random` to dense registers and to sparse ones, and compares them; what went wrong.
+/// Adds random elements to a dense and a sparse HyperLogLog and compares them. The error describes any
+/// failure.
 pub fn self_test(mut random: impl FnMut() -> u64) -> Result<(), String> {
     let (mut narrow, mut wide) = (empty(), empty());
     make_dense(&mut wide);
@@ -100,7 +101,7 @@ pub fn self_test(mut random: impl FnMut() -> u64) -> Result<(), String> {
         else {
             return Err(format!("TESTFAILED dense/sparse disagree after {added} elements"));
         };
-        // Six times the standard error of 1.04 divided by the root of how many registers there are.
+        // Six times the standard error, `1.04 / sqrt(REGISTERS)`.
         if cardinality.abs_diff(added) > added * 49 / 1000 + 1 {
             return Err(format!("TESTFAILED too big error: {cardinality} for {added} elements"));
         }

@@ -1,5 +1,8 @@
-//! Registers as runs: `00` and 6 bits for up to 64 zeros, `01` and 14 bits for up to 16,384, `1` with 5 bits of value
-//! and 2 of length for up to 4 registers of a value up to 32. Values and lengths are written less 1.
+//! The sparse, run-length encoding. Values and lengths are stored minus 1.
+//!
+//! - `00` and 6 bits: up to 64 zeros.
+//! - `01` and 14 bits: up to 16,384 zeros.
+//! - `1`, 5 value bits and 2 length bits: up to 4 registers with a value of up to 32.
 
 use crate::value::hyperloglog::Fault;
 use crate::value::hyperloglog::HEADER_BYTES;
@@ -10,10 +13,10 @@ const VALUE: u8 = 0x80;
 const VALUE_MAX: u8 = 32;
 const VALUE_RUN_MAX: usize = 4;
 const ZEROS_MAX: usize = 64;
-/// Runs that are looked at after a change, from the one before it on, for neighbours to be joined.
+/// Runs checked for merging after a change, starting with the preceding run.
 const JOIN_STEPS: usize = 5;
 
-/// A run: the value of its registers, how many there are, and in how many bytes it is written.
+/// A run's register value, register count and encoded size.
 #[derive(Debug, Clone, Copy)]
 struct Run {
     rank: u8,
@@ -22,7 +25,7 @@ struct Run {
 }
 
 impl Run {
-    /// The run that `bytes` begin with; none where there are no more, or only half a one.
+    /// Decodes the first run. Returns `None` if the input is empty or truncated.
     fn first(bytes: &[u8]) -> Option<Self> {
         let mark = *bytes.first()?;
         Some(match mark {
@@ -60,7 +63,7 @@ fn walk(bytes: &[u8]) -> impl Iterator<Item = Run> {
     })
 }
 
-/// Whether the runs cover all registers and nothing else; stops where there are too many.
+/// Checks that the runs cover exactly all registers. Stops early if they cover too many.
 pub fn check(bytes: &[u8]) -> Result<(), Fault> {
     let (mut registers, mut width) = (0, 0);
     for run in walk(bytes) {
@@ -77,7 +80,7 @@ pub fn runs(bytes: &[u8]) -> impl Iterator<Item = (u8, usize)> {
     walk(bytes).map(|run| (run.rank, run.len))
 }
 
-/// One register of whole ones.
+/// Reads one register from valid runs.
 pub fn get(bytes: &[u8], register: usize) -> u8 {
     let mut end = 0;
     let holds = |run: &Run| {
@@ -87,7 +90,7 @@ pub fn get(bytes: &[u8], register: usize) -> u8 {
     walk(bytes).find(holds).map_or(0, |run| run.rank)
 }
 
-/// The runs in words.
+/// Formats the runs for `PFDEBUG DECODE`.
 pub fn told(bytes: &[u8]) -> String {
     let told = walk(bytes).map(|run| match (run.rank, run.width) {
         (0, 1) => format!("z:{}", run.len),
@@ -97,15 +100,15 @@ pub fn told(bytes: &[u8]) -> String {
     told.collect::<Vec<_>>().join(" ")
 }
 
-/// What came of an attempt to raise a register.
+/// The result of raising a register.
 pub enum Raised {
-    /// Whether it was below.
+    /// Whether the register changed.
     Done(bool),
-    /// It has to be raised, and there is no room for that here; nothing has changed.
+    /// The update needs the dense encoding. Nothing was changed.
     NoRoom,
 }
 
-/// Raises a register of a whole HyperLogLog, header and all, to `rank`.
+/// Raises a register to at least `rank`. `bytes` is a valid HyperLogLog, including its header.
 pub fn raise(bytes: &mut Vec<u8>, register: usize, rank: u8, bytes_max: usize) -> Raised {
     if rank > VALUE_MAX {
         return Raised::NoRoom;
@@ -134,7 +137,7 @@ pub fn raise(bytes: &mut Vec<u8>, register: usize, rank: u8, bytes_max: usize) -
     Raised::Done(true)
 }
 
-/// Joins neighbours of the same value, from the run at `at` on.
+/// Merges adjacent runs with the same value, starting at `at`.
 fn join(bytes: &mut Vec<u8>, mut at: usize) {
     for _ in 0..JOIN_STEPS {
         let Some(run) = Run::first(&bytes[at..]) else { return };

@@ -8,7 +8,7 @@ use crate::value::hyperloglog::hash::rank_of;
 const SPARSE_BYTES: usize = 3000;
 
 #[test]
-fn an_empty_one_is_as_redis_writes_it() {
+fn the_empty_encoding_matches_redis() {
     assert_eq!(empty(), b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\0\x7f\xff");
     assert_eq!((cached(&empty()), Registers::of(&empty()).unwrap().cardinality()), (Some(0), 0));
 }
@@ -41,7 +41,7 @@ fn sparse_registers_become_dense_where_they_are_too_long_or_too_high() {
 }
 
 #[test]
-fn the_cached_cardinality_is_forgotten_and_kept() {
+fn the_cached_cardinality_is_invalidated_and_stored() {
     let mut bytes = empty();
     forget_cached(&mut bytes);
     assert_eq!(cached(&bytes), None);
@@ -52,7 +52,7 @@ fn the_cached_cardinality_is_forgotten_and_kept() {
 }
 
 #[test]
-fn the_error_is_as_small_as_it_should_be() {
+fn the_error_is_within_bounds() {
     for seed in 0..4_u64 {
         let mut state = seed;
         let next = || {
@@ -61,11 +61,11 @@ fn the_error_is_as_small_as_it_should_be() {
         };
         assert_eq!(self_test(next), Ok(()), "{seed}");
     }
-    assert!(self_test(|| 7).is_err(), "one element over and over is one only");
+    assert!(self_test(|| 7).is_err(), "a repeated element counts once");
 }
 
 #[test]
-fn strangers_and_damaged_ones_are_refused() {
+fn other_strings_and_corrupt_registers_are_refused() {
     let long = |encoding: u8, bytes: usize| [&b"HYLL"[..], &[encoding], &vec![0; bytes - 5]].concat();
     for bytes in [
         b"".to_vec(),
@@ -127,7 +127,7 @@ proptest! {
     }
 
     #[test]
-    fn dense_registers_are_merged_and_counted_as_they_are_one_by_one(
+    fn dense_merge_and_histogram_match_a_scalar_loop(
         mut one in prop::collection::vec(any::<u8>(), 96),
         other in prop::collection::vec(any::<u8>(), 96),
     ) {
@@ -139,9 +139,8 @@ proptest! {
         prop_assert_eq!(dense::histogram(&one), histogram);
     }
 
-    /// Whatever a string holds, it is refused or worked on.
     #[test]
-    fn no_bytes_make_it_panic(
+    fn arbitrary_input_does_not_panic(
         runs in prop::collection::vec(any::<u8>(), 0..40),
         encoding in 0..3_u8,
         full in any::<bool>(),

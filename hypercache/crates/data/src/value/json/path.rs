@@ -1,8 +1,8 @@
 //! JSONPath and RedisJSON's legacy paths.
 //!
-//! A path of plain names and indexes is parsed here, without allocation. Any other path is translated to RFC 9535
-//! (`dialect`) and parsed by `jsonpath_rust`. That library's evaluator has no work limit and identifies matches by path
-//! strings, so `select` and `filter` evaluate its syntax tree instead.
+//! A path of plain names and indexes is parsed here, without allocation. Any other path is translated to RFC
+//! 9535 (`dialect`) and parsed by `jsonpath_rust`. That library's evaluator has no work limit and identifies
+//! matches by path strings, so `select` and `filter` evaluate its syntax tree instead.
 
 mod budget;
 mod dialect;

@@ -94,8 +94,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Validates edits to `document`. A node that matched several times is edited once, and edits inside a node that is
-    /// replaced or removed are dropped.
+    /// Validates edits to `document`. A node that matched several times is edited once, and edits inside a
+    /// node that is replaced or removed are dropped.
     pub fn new<'d>(
         document: &'d Json,
         edits: impl IntoIterator<Item = (Match<'d>, Edit)>,

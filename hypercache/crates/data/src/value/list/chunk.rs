@@ -1,4 +1,4 @@
-//! A piece of a list: entries one after the other, with room at either end for some more.
+//! A list chunk: packed entries with spare capacity at both ends.
 
 use crate::value::list::End;
 use crate::value::list::entries::Entries;
@@ -7,22 +7,22 @@ use crate::value::list::entry::Element;
 use crate::value::size_class::reserve;
 use crate::value::size_class::size_class;
 
-/// Nothing is added to a piece that has so many.
+/// A chunk of this size accepts no more entries.
 const FULL_BYTES: usize = 64 << 10;
-/// Spare bytes beyond twice what is in use from which memory is given back.
+/// A chunk shrinks when its capacity exceeds twice its used bytes by more than this.
 const SPARE_BYTES_MAX: usize = 64;
 
-/// The piece.
+/// One node of a quicklist.
 #[derive(Debug, Default)]
 pub struct Chunk {
-    /// Room at the front, then the entries.
+    /// Spare space, then the entries.
     bytes: Vec<u8>,
     /// Where the entries begin.
     start: u32,
     len: u32,
 }
 
-/// A copy has no room to spare.
+/// A clone has no spare capacity.
 impl Clone for Chunk {
     fn clone(&self) -> Self {
         self.entries().into()
@@ -53,7 +53,7 @@ impl Chunk {
         self.cut(end, 1);
     }
 
-    /// Removes so many elements from an end.
+    /// Removes `count` elements from an end.
     pub(super) fn cut(&mut self, end: End, count: usize) {
         match end {
             End::Left => self.begin_at(self.offset(count)),
@@ -67,7 +67,7 @@ impl Chunk {
         self.start as usize
     }
 
-    /// Has the entries begin there.
+    /// Sets the offset of the first entry.
     fn begin_at(&mut self, start: usize) {
         self.start = u32::try_from(start)
             .expect("elements have less than 4 GiB, and only single ones have more than a piece");
@@ -83,7 +83,7 @@ impl Chunk {
         if self.start() < entry.len() {
             let used = self.entries().bytes.len();
             let needed = used + entry.len();
-            // What is full has no use for room at the front, which is written to when it is made.
+            // A full chunk needs no spare space at the front, which would have to be zeroed.
             let size = if needed < FULL_BYTES { size_class(needed) } else { needed };
             let mut bytes = Vec::with_capacity(size);
             bytes.resize(size - used, 0);
@@ -97,7 +97,7 @@ impl Chunk {
         self.len += 1;
     }
 
-    /// Puts an entry before the one of this number, or at the end.
+    /// Inserts an entry at an index, which may equal `len`.
     pub(super) fn insert(&mut self, number: usize, entry: &[u8]) {
         self.make_room(entry.len());
         let at = self.offset(number);
@@ -114,7 +114,7 @@ impl Chunk {
         self.give_back();
     }
 
-    /// Removes up to `limit` elements that are equal to `wanted`, those nearest to an end; how many.
+    /// Removes up to `limit` elements equal to `wanted`, starting at `end`. Returns their number.
     pub(super) fn remove_equal(&mut self, wanted: Element<'_>, limit: usize, end: End) -> usize {
         let (kept, removed) = self.entries().without(wanted, limit, end);
         if removed > 0 {
@@ -125,7 +125,7 @@ impl Chunk {
         removed
     }
 
-    /// Takes the upper half of its bytes out; each half has an element where there are two.
+    /// Splits off the upper half by size. Neither half is empty if there are at least two elements.
     pub(super) fn split(&mut self) -> Self {
         let Entries { bytes, len } = self.entries();
         let (half, mut at, mut number) = (bytes.len() / 2, 0, 0);
@@ -140,7 +140,6 @@ impl Chunk {
         upper
     }
 
-    /// Adds the elements of another piece.
     pub(super) fn append(&mut self, other: &Self) {
         let more = other.entries().bytes;
         self.make_room(more.len());
@@ -148,12 +147,12 @@ impl Chunk {
         self.len += other.len;
     }
 
-    /// Where the entry of this number begins; the end for the number after the last.
+    /// The byte offset of the entry at an index, or the end offset for index `len`.
     fn offset(&self, number: usize) -> usize {
         self.start() + self.entries().offset(number)
     }
 
-    /// Room for so many more bytes at the end.
+    /// Reserves `more` bytes at the end.
     fn make_room(&mut self, more: usize) {
         if self.bytes.capacity() - self.bytes.len() >= more {
             return;
@@ -164,7 +163,7 @@ impl Chunk {
         reserve(&mut self.bytes, more);
     }
 
-    /// Gives up the room at the front.
+    /// Removes the spare space at the front.
     fn close_up(&mut self) {
         self.bytes.drain(..self.start());
         self.start = 0;

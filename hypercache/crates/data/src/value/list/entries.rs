@@ -1,40 +1,40 @@
-//! Entries of a list that lie one after the other, for reading.
+//! A read-only view of packed list entries.
 
 use crate::value::list::End;
 use crate::value::list::entry;
 use crate::value::list::entry::Element;
 use crate::value::list::exceeds;
 
-/// Bytes of a listpack around its entries.
+/// The size of a listpack's header and end marker.
 const FRAME_BYTES: usize = 7;
 
 /// The entries.
 #[derive(Debug, Clone, Copy)]
 pub struct Entries<'a> {
-    /// All of them.
+    /// The encoded entries.
     pub bytes: &'a [u8],
-    /// How many they are.
+    /// The number of entries.
     pub len: usize,
 }
 
 impl<'a> Entries<'a> {
-    /// Bytes that a listpack of them has.
+    /// Their size as a listpack.
     #[inline]
     pub fn listpack_bytes(self) -> usize {
         self.bytes.len() + FRAME_BYTES
     }
 
-    /// Whether there may be another one, as `size` is in `list-max-listpack-size`.
+    /// Whether `entry` still fits. `size` is the value of `list-max-listpack-size`.
     pub fn take(self, entry: &[u8], size: i32) -> bool {
         !exceeds(size, self.listpack_bytes() + entry.len(), self.len + 1)
     }
 
-    /// Whether they are to be divided.
+    /// Whether the entries must be split into several chunks.
     pub fn are_too_large(self, size: i32) -> bool {
         self.len > 1 && exceeds(size, self.listpack_bytes(), self.len)
     }
 
-    /// Where the entry of this number begins; the end for the number after the last.
+    /// The byte offset of the entry at an index, or the end offset for index `len`.
     pub fn offset(self, number: usize) -> usize {
         if number <= self.len / 2 {
             return (0..number).fold(0, |at, _| at + entry::first_width(&self.bytes[at..]));
@@ -47,12 +47,13 @@ impl<'a> Entries<'a> {
         Elements { rest: self.bytes }
     }
 
-    /// The elements from a number on.
+    /// The elements starting at an index.
     pub fn iter_from(self, number: usize) -> Elements<'a> {
         Elements { rest: &self.bytes[self.offset(number)..] }
     }
 
-    /// The entries without up to `limit` of those that are equal to `wanted`, the nearest to an end; how many are left out.
+    /// Copies the entries, omitting up to `limit` that equal `wanted`, starting at `end`. Also returns the
+    /// number omitted.
     pub fn without(self, wanted: Element<'_>, limit: usize, end: End) -> (Vec<u8>, usize) {
         let mut numbers: Vec<usize> = if end == End::Right {
             let equal = self.iter().rev().enumerate().filter(|(_, element)| *element == wanted);
@@ -76,7 +77,7 @@ impl<'a> Entries<'a> {
     }
 }
 
-/// The elements of entries, from either end.
+/// A double-ended iterator over the elements.
 #[derive(Debug, Clone)]
 pub struct Elements<'a> {
     rest: &'a [u8],

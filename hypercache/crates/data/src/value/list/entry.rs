@@ -1,7 +1,7 @@
-//! How an element of a list, or of a block of a stream, is written: as an entry of Redis's listpacks, so that sizes and
-//! thus encodings agree.
+//! The encoding of elements in lists and stream blocks. It is Redis's listpack entry format, so that sizes,
+//! and therefore encodings, match Redis.
 //!
-//! An entry is a mark that tells what it is, its bytes or its number, and its length once more, to be read backwards
+//! An entry is an encoding byte, the string or integer, and a trailing length for reverse traversal
 //! (<https://github.com/antirez/listpack/blob/master/listpack.md>).
 
 use std::borrow::Cow;
@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 use crate::value::number;
 use crate::value::varint;
 
-/// An entry on its way into a list.
+/// An encoded entry.
 pub type Written = SmallVec<[u8; 64]>;
 
 const SHORT_TEXT: u8 = 0x80;
@@ -23,7 +23,7 @@ const INT_24: u8 = 0xf2;
 const INT_32: u8 = 0xf3;
 const INT_64: u8 = 0xf4;
 
-/// An element as it is kept.
+/// An element in its stored representation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Element<'a> {
     /// A canonical decimal, kept as a number.
@@ -33,12 +33,12 @@ pub enum Element<'a> {
 }
 
 impl<'a> Element<'a> {
-    /// The form in which these bytes are kept.
+    /// Uses the integer representation if `bytes` is a canonical decimal.
     pub fn new(bytes: &'a [u8]) -> Self {
         number::decimal(bytes).map_or(Self::Bytes(bytes), Self::Int)
     }
 
-    /// Its bytes; an integer is spelled out.
+    /// The element's bytes. An integer is formatted as a decimal.
     pub fn bytes(self) -> Cow<'a, [u8]> {
         match self {
             Self::Int(number) => Cow::Owned(itoa::Buffer::new().format(number).as_bytes().to_vec()),
@@ -46,7 +46,7 @@ impl<'a> Element<'a> {
         }
     }
 
-    /// The entry that it is written as.
+    /// Encodes the element as an entry.
     pub fn written(self) -> Written {
         let mut entry = Written::new();
         // The header and the trailing length are usually one byte each, which `push` adds without a call.
@@ -60,7 +60,7 @@ impl<'a> Element<'a> {
         entry
     }
 
-    /// Appends that entry.
+    /// Appends the encoded entry to `entries`.
     #[inline]
     pub fn write(self, entries: &mut Vec<u8>) {
         self.write_by(|bytes| entries.extend_from_slice(bytes));
@@ -87,7 +87,7 @@ impl<'a> Element<'a> {
     }
 }
 
-/// Puts bytes, and tells how many.
+/// Writes `bytes` and returns their length.
 #[inline(always)]
 fn counted<const N: usize>(put: &mut impl FnMut(&[u8]), bytes: [u8; N]) -> usize {
     put(&bytes);
@@ -119,7 +119,8 @@ fn write_length(put: &mut impl FnMut(&[u8]), length: usize) -> usize {
     }
 }
 
-/// As `first`, for bytes of any origin; none where they begin with no whole entry, its length at the end among it.
+/// Like `first`, for untrusted input. Returns `None` unless the entry, including its trailing length, is
+/// complete and valid.
 pub fn checked_first(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
     let short = |at: usize| bytes.get(at).map(|byte| usize::from(*byte));
     let length = match *bytes.first()? {
@@ -144,7 +145,7 @@ pub fn checked_first(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
     (told == length && marked).then(|| first(bytes))
 }
 
-/// The entry that `bytes` begin with, and how many bytes it has.
+/// Decodes the first entry and returns it with its size.
 pub(in crate::value) fn first(bytes: &[u8]) -> (Element<'_>, usize) {
     let mark = bytes[0];
     let number = |width: usize| {
@@ -170,7 +171,7 @@ pub(in crate::value) fn first(bytes: &[u8]) -> (Element<'_>, usize) {
     (element, length + varint::width(length))
 }
 
-/// How many bytes the entry has that `bytes` begin with.
+/// The size of the first entry.
 #[inline]
 pub(in crate::value) fn first_width(bytes: &[u8]) -> usize {
     match bytes[0] {
@@ -180,7 +181,7 @@ pub(in crate::value) fn first_width(bytes: &[u8]) -> usize {
     }
 }
 
-/// How many bytes the entry has that `bytes` end with.
+/// The size of the last entry.
 #[inline]
 pub(in crate::value) fn last_width(bytes: &[u8]) -> usize {
     match bytes[bytes.len() - 1] {
@@ -189,7 +190,7 @@ pub(in crate::value) fn last_width(bytes: &[u8]) -> usize {
     }
 }
 
-/// The entry that `bytes` end with, and how many bytes it has.
+/// Decodes the last entry and returns it with its size.
 pub(in crate::value) fn last(bytes: &[u8]) -> (Element<'_>, usize) {
     let (mut length, mut width) = (0, 0);
     for byte in bytes.iter().rev() {
@@ -207,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_are_as_long_as_those_of_listpacks_and_read_from_both_ends() {
+    fn entries_have_listpack_sizes_and_decode_from_both_ends() {
         let texts = [0, 1, 63, 64, 126, 127, 4095, 4096, 20_000, 3_000_000].map(|len| vec![b'x'; len]);
         let numbers = [
             (0, 2),

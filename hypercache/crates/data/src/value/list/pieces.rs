@@ -1,4 +1,4 @@
-//! The pieces of a long list.
+//! The chunks of a long list.
 
 use std::collections::VecDeque;
 
@@ -9,12 +9,12 @@ use crate::value::list::exceeds;
 use crate::value::shareable::Merge;
 use crate::value::shareable::deque::Deque;
 
-/// The pieces, none of them empty.
+/// A sequence of non-empty chunks.
 #[derive(Debug)]
 pub struct Pieces {
     chunks: Deque<Chunk>,
     len: usize,
-    /// Bytes that the pieces have asked for.
+    /// The total capacity of the chunks.
     chunk_bytes: usize,
 }
 
@@ -43,7 +43,7 @@ impl Pieces {
         self.chunks.merge(budget)
     }
 
-    /// The only piece, if there is just one.
+    /// The chunk, if there is exactly one.
     pub(super) fn only(&self) -> Option<&Chunk> {
         if self.chunks.len() == 1 { self.chunks.front() } else { None }
     }
@@ -69,7 +69,7 @@ impl Pieces {
         self.len += 1;
     }
 
-    /// Removes the element at an end; there is one.
+    /// Removes the element at an end. The list must not be empty.
     pub(super) fn pop(&mut self, end: End) {
         let at = self.outer(end);
         self.len -= 1;
@@ -79,14 +79,14 @@ impl Pieces {
         }
     }
 
-    /// Puts an element in place of that of a number, which is below `len`.
+    /// Replaces the element at an index below `len`.
     pub(super) fn replace(&mut self, number: usize, entry: &[u8], size: i32) {
         let (at, within) = self.locate(number).expect("the number is below how many there are");
         self.change(at, |chunk| chunk.replace(within, entry));
         self.divide(at, size);
     }
 
-    /// Puts an element before that of a number, which is below `len`.
+    /// Inserts an element before an index below `len`.
     pub(super) fn insert(&mut self, number: usize, entry: &[u8], size: i32) {
         let (at, within) = self.locate(number).expect("the number is below how many there are");
         self.change(at, |chunk| chunk.insert(within, entry));
@@ -94,7 +94,7 @@ impl Pieces {
         self.divide(at, size);
     }
 
-    /// Removes so many elements, of which there are as many, from an end.
+    /// Removes `count` elements from an end. `count` must not exceed `len`.
     pub(super) fn cut(&mut self, end: End, count: usize) {
         let mut left = count;
         self.len -= left;
@@ -111,13 +111,13 @@ impl Pieces {
         }
     }
 
-    /// Removes up to `limit` elements that are equal to `wanted`, those nearest to an end; how many.
+    /// Removes up to `limit` elements equal to `wanted`, starting at `end`. Returns their number.
     pub(super) fn remove_equal(&mut self, wanted: Element<'_>, limit: usize, end: End, size: i32) -> usize {
         let mut removed = 0;
         let chunks = self.chunks.len();
         for step in 0..chunks {
             let at = if end == End::Left { step } else { chunks - 1 - step };
-            // Changing a shared piece copies it.
+            // Changing a shared chunk copies it.
             if self.chunks.is_shared() && self.chunks[at].entries().iter().all(|element| element != wanted) {
                 continue;
             }
@@ -132,7 +132,7 @@ impl Pieces {
         removed
     }
 
-    /// The piece of the element of a number, and its number within.
+    /// Converts an element index to a chunk index and an index within that chunk.
     pub(super) fn locate(&self, number: usize) -> Option<(usize, usize)> {
         if number >= self.len {
             return None;
@@ -153,7 +153,7 @@ impl Pieces {
         Some((at, number - start))
     }
 
-    /// Divides a piece that has become too large.
+    /// Splits an oversized chunk.
     pub(super) fn divide(&mut self, at: usize, size: i32) {
         let (mut at, mut end) = (at, at + 1);
         while at < end {
@@ -169,10 +169,10 @@ impl Pieces {
         }
     }
 
-    /// Drops empty pieces, and joins neighbours that fill half a piece together.
+    /// Drops empty chunks, and merges neighbours that together fill at most half a chunk.
     fn join(&mut self, size: i32) {
         let Deque::Own(chunks) = &mut self.chunks else {
-            // Joining would copy shared pieces.
+            // Merging would copy shared chunks.
             self.chunks.retain(|chunk| chunk.len() > 0);
             self.len = self.chunks.iter().map(Chunk::len).sum();
             self.chunk_bytes = self.chunks.iter().map(Chunk::heap_bytes).sum();
@@ -198,7 +198,7 @@ impl Pieces {
         *self = Self::of(joined);
     }
 
-    /// The number of the piece at an end.
+    /// The index of the chunk at an end.
     fn outer(&self, end: End) -> usize {
         match end {
             End::Left => 0,
@@ -226,7 +226,7 @@ impl Pieces {
     }
 }
 
-/// A copy has no room to spare.
+/// A clone has no spare capacity.
 impl Clone for Pieces {
     fn clone(&self) -> Self {
         Self::of(self.chunks.iter().cloned().collect())

@@ -20,7 +20,7 @@ fn list(elements: &[&[u8]], limits: &Limits) -> List {
 fn encodings_change_at_the_limits() {
     let limits = limits(-2);
     let mut list = List::new();
-    // 7 bytes around the entries, 103 for each.
+    // 7 bytes of framing, plus 103 per entry.
     let element = [b'x'; 100];
     for _ in 0..79 {
         list.push(End::Left, &element, &limits);
@@ -39,7 +39,7 @@ fn encodings_change_at_the_limits() {
 }
 
 #[test]
-fn sizes_that_are_positive_count_elements() {
+fn a_positive_size_limits_the_element_count() {
     let limits = limits(3);
     let mut list = list(&[b"a", b"b", b"c"], &limits);
     assert_eq!(list.encoding(), "listpack");
@@ -61,7 +61,7 @@ fn small_elements_take_little_memory() {
     assert_eq!(list.get(50_000), Some(Element::Int(50_000)));
     list.cut(End::Left, 99_999);
     assert!(list.heap_bytes() < 9000, "{}", list.heap_bytes());
-    assert_eq!(size_of::<List>(), 16, "an entry has room for that");
+    assert_eq!(size_of::<List>(), 16, "fits in an entry's wide slot");
 }
 
 #[derive(Debug, Clone)]
@@ -160,7 +160,7 @@ fn apply(list: &mut List, model: &mut VecDeque<Vec<u8>>, step: Step, limits: &Li
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// A list behaves as a deque does, from both ends and by number, and knows its memory.
+    /// Checks access from both ends and by index, and the memory accounting.
     #[test]
     fn a_list_behaves_as_a_deque(
         steps in prop::collection::vec(step(), 0..80),

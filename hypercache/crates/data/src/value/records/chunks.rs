@@ -1,13 +1,13 @@
-//! A vector in pieces of bounded size: it grows and shrinks without ever moving more than one of them.
+//! A vector of bounded chunks. Growing or shrinking moves at most one chunk.
 
-/// Elements of a piece.
+/// Elements per chunk.
 const CHUNK: usize = 512;
 
 /// The vector.
 #[derive(Debug)]
 pub struct Chunks<T> {
     chunks: Vec<Vec<T>>,
-    /// Elements that the pieces have room for.
+    /// The total capacity of the chunks, in elements.
     capacity: usize,
 }
 
@@ -38,7 +38,7 @@ impl<T> Chunks<T> {
         &mut self.chunks[at / CHUNK][at % CHUNK]
     }
 
-    /// Puts an element in place of another, which it hands over.
+    /// Replaces an element and returns the old one.
     pub(super) fn replace(&mut self, at: usize, element: T) -> T {
         std::mem::replace(&mut self.chunks[at / CHUNK][at % CHUNK], element)
     }
@@ -58,7 +58,7 @@ impl<T> Chunks<T> {
         });
     }
 
-    /// Takes an element out; the last one takes its place.
+    /// Removes an element and moves the last one to its position.
     pub(super) fn swap_remove(&mut self, at: usize) -> T {
         let last = self.change_last(|last| {
             let element = last.pop();
@@ -77,7 +77,7 @@ impl<T> Chunks<T> {
         if at == self.len() { last } else { self.replace(at, last) }
     }
 
-    /// Drops it piece by piece, and calls `between` after each.
+    /// Drops one chunk at a time, calling `between` after each.
     pub(super) fn dispose(self, between: &mut dyn FnMut()) {
         for chunk in self.chunks {
             drop(chunk);
@@ -85,7 +85,7 @@ impl<T> Chunks<T> {
         }
     }
 
-    /// Bytes on the heap, those of the elements themselves not counted.
+    /// Heap bytes, excluding the elements' own allocations.
     pub(super) fn heap_bytes(&self) -> usize {
         self.capacity * size_of::<T>() + self.chunks.capacity() * size_of::<Vec<T>>()
     }

@@ -1,4 +1,4 @@
-//! Records in a dense table, each in memory of its own, found through an index of their keys' hashes.
+//! A dense table of separately allocated records, with a hash index on their keys.
 
 use std::hash::BuildHasher;
 use std::hash::RandomState;
@@ -13,15 +13,15 @@ use crate::value::records::index::Index;
 use crate::value::records::vector::Vector;
 use crate::value::shareable::Merge;
 
-/// Records up to which looking at each is as fast as an index, and saves it.
+/// Up to this many records, a linear search is as fast as an index and saves its memory.
 const UNINDEXED_MAX: usize = 16;
-/// Records below which an index is given up; far enough from the maximum not to be made again at once.
+/// The index is dropped below this many records. The gap to `UNINDEXED_MAX` avoids an immediate rebuild.
 const INDEXED_MIN: usize = 8;
 
 /// The records.
 #[derive(Debug, Clone)]
 pub struct Dense<L> {
-    /// The secret start of the hashes, so that nobody can choose keys that collide.
+    /// A secret hash seed, so that clients cannot choose colliding keys.
     seed: u64,
     records: Vector,
     index: Option<Index>,
@@ -32,7 +32,7 @@ pub struct Dense<L> {
 impl<L: Layout> Dense<L> {
     pub(super) fn new() -> Self {
         Self {
-            // As the standard library's own tables draw theirs; what a table answers does not depend on it.
+            // Seeded like the standard library's hash maps. Lookup results do not depend on the seed.
             seed: RandomState::new().hash_one(()),
             records: Vector::default(),
             index: None,
@@ -98,7 +98,7 @@ impl<L: Layout> Dense<L> {
         }
     }
 
-    /// See `Records::scan`. Without an index all are visited at once.
+    /// See `Records::scan`. Without an index, one call visits all records.
     pub(super) fn scan(
         &self,
         from: Position,

@@ -1,18 +1,18 @@
-//! Finds slots by a 32-bit hash, in constant time and in hash order, and grows and shrinks in small steps.
+//! An index from 32-bit hashes to slots, with constant-time lookup, scans in hash order and incremental
+//! resizing.
 //!
-//! Extendible hashing, as the keyspace's table does it: a directory indexed by the leading bits of the hash points to
-//! segments of bounded size, which split the hash space in order. A segment is a sorted array; hashes being spread evenly,
-//! the place of one in it follows from its bits nearly to the element (interpolation search, Peterson 1957).
+//! It uses extendible hashing, like the keyspace's table: a directory indexed by the leading hash bits points
+//! to bounded segments, which partition the hash space in order. A segment is a sorted array. Hashes are
+//! uniform, so a hash's value predicts its position almost exactly (interpolation search, Peterson 1957).
 
 use crate::value::records::Position;
 
 /// Slots of a segment before it is split.
 const SEGMENT_SLOTS_MAX: usize = 256;
-/// Two neighbours with fewer slots together are joined; far enough below the maximum not to split again at once.
+/// Merge threshold for two sibling segments. It is far enough below the maximum to avoid an immediate split.
 const JOINED_SLOTS_MAX: usize = 96;
-/// Beyond this depth hashes are taken to collide on purpose, and a segment grows instead.
+/// At this depth, collisions are assumed to be deliberate, and a segment grows instead of splitting.
 const DEPTH_MAX: u32 = 24;
-/// Bits of a hash.
 const HASH_BITS: u32 = 32;
 
 /// The index.
@@ -22,7 +22,7 @@ pub struct Index {
     directory: Vec<u32>,
     segments: Vec<Segment>,
     unused: Vec<u32>,
-    /// Slots that the segments have room for.
+    /// The total capacity of the segments, in slots.
     capacity: usize,
 }
 
@@ -59,7 +59,7 @@ impl Index {
         Self { depth: 0, directory: vec![0], segments, unused: Vec::new(), capacity: 0 }
     }
 
-    /// The first slot with this hash that `wanted` takes.
+    /// The first slot with this hash that satisfies `wanted`.
     pub(super) fn find(&self, hash: Position, wanted: impl Fn(u32) -> bool) -> Option<u32> {
         let segment = &self.segments[self.segment_of(hash)];
         let same = segment.slots[segment.lower_bound(pack(hash, 0))..]
@@ -99,7 +99,8 @@ impl Index {
         }
     }
 
-    /// Visits at least `count` slots from `from` on in hash order, all of a hash together. Where to go on; none at the end.
+    /// Visits at least `count` slots in hash order, starting at `from`. Slots with the same hash are visited
+    /// together. Returns the next cursor, or `None` at the end.
     pub(super) fn scan(&self, from: Position, count: usize, mut visit: impl FnMut(u32)) -> Option<Position> {
         let (mut at, mut seen, mut last) = (from, 0, from);
         loop {
@@ -119,7 +120,6 @@ impl Index {
         }
     }
 
-    /// Bytes on the heap.
     pub(super) fn heap_bytes(&self) -> usize {
         self.capacity * size_of::<Slot>() + self.overhead_bytes()
     }
@@ -130,7 +130,7 @@ impl Index {
     }
 
     fn directory_at(&self, hash: Position) -> usize {
-        // Widened, because a shift by all bits of a number is none.
+        // Widened, because shifting a `u32` by 32 bits would overflow.
         (u64::from(hash) >> (HASH_BITS - self.depth)) as usize
     }
 
@@ -138,7 +138,7 @@ impl Index {
         self.directory[self.directory_at(hash)] as usize
     }
 
-    /// The hash at which the segment after that of `hash` begins; none after the last.
+    /// The first hash of the next segment, or `None` if `hash` is in the last.
     fn segment_end(&self, hash: Position) -> Option<Position> {
         let shift = HASH_BITS - self.segments[self.segment_of(hash)].depth;
         Position::try_from(((u64::from(hash) >> shift) + 1) << shift).ok()
@@ -152,7 +152,7 @@ impl Index {
         result
     }
 
-    /// The run of the directory that points to a segment of `depth` with `index` in it.
+    /// The directory range of the segment that contains `index` and has this depth.
     fn run(&self, index: usize, depth: u32) -> std::ops::Range<usize> {
         let width = 1 << (self.depth - depth);
         let first = index / width * width;
@@ -190,7 +190,7 @@ impl Index {
         u32::try_from(self.segments.len() - 1).expect("there are fewer segments than slots")
     }
 
-    /// Joins the segment of `hash` with its twin where both are sparse, and lets the directory shrink after it.
+    /// Merges the segment of `hash` with its sibling if both are sparse, then shrinks the directory.
     fn join(&mut self, hash: Position) {
         let at = self.segment_of(hash);
         let depth = self.segments[at].depth;
@@ -211,7 +211,7 @@ impl Index {
         self.halve();
     }
 
-    /// Gives memory of a sparse segment back.
+    /// Releases the spare capacity of a sparse segment.
     fn shrink(&mut self, at: usize) {
         self.change(at, |Segment { slots, .. }| {
             if slots.capacity() > 4 * slots.len() + 16 {
@@ -239,7 +239,7 @@ impl Index {
 }
 
 impl Segment {
-    /// Where the first slot that is not below `slot` is.
+    /// The position of the first slot that is not less than `slot`.
     fn lower_bound(&self, slot: Slot) -> usize {
         let slots = self.slots.as_slice();
         // The bits below those that all slots here share, as a fraction of the segment.

@@ -1,7 +1,8 @@
-//! Short byte records that are found by a key within them: what hashes and sets are made of.
+//! Byte records with an embedded key: the storage of hashes and sets.
 //!
-//! Few and short ones lie packed one after the other; many or long ones lie in a dense table with an index. Their order
-//! follows from what was done to them alone, never from hashes, so that a choice by number is the same on every replica.
+//! A few short records are packed into one buffer. Many or long records use a dense table with an index.
+//! Their order depends only on the operations applied, never on hash values, so selecting by index gives the
+//! same record on every replica.
 
 mod chunks;
 mod dense;
@@ -20,26 +21,26 @@ pub trait Layout: std::fmt::Debug + Clone {
     fn key(record: &[u8]) -> &[u8];
 }
 
-/// Where a record is; good until the next change.
+/// A record's position, valid until the next change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Place(u32);
 
 impl Place {
-    /// The number of the record, where it lies in a table.
+    /// The record's index. Meaningful only in the table encoding.
     pub fn slot(self) -> u32 {
         self.0
     }
 }
 
-/// Where a scan stands in hash order.
+/// A scan cursor, in hash order.
 pub type Position = u32;
 
-/// Records with different keys.
+/// Records with distinct keys.
 #[derive(Debug, Clone)]
 pub enum Records<L: Layout> {
-    /// One after the other; looking for one reads all before it.
+    /// One buffer, with linear lookup.
     Packed(Packed<L>),
-    /// In a table; looking for one takes constant time.
+    /// A table, with constant-time lookup.
     Dense(Box<Dense<L>>),
 }
 
@@ -50,12 +51,12 @@ impl<L: Layout> Default for Records<L> {
 }
 
 impl<L: Layout> Records<L> {
-    /// None, packed.
+    /// Creates an empty collection in the packed encoding.
     pub fn new() -> Self {
         Self::Packed(Packed::new())
     }
 
-    /// How many there are.
+    /// The number of records.
     pub fn len(&self) -> usize {
         match self {
             Self::Packed(packed) => packed.len(),
@@ -63,17 +64,17 @@ impl<L: Layout> Records<L> {
         }
     }
 
-    /// Whether there are none.
+    /// Whether there are no records.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Whether they lie packed.
+    /// Whether the encoding is packed.
     pub fn is_packed(&self) -> bool {
         matches!(self, Self::Packed(_))
     }
 
-    /// Puts them into a table if they lie packed.
+    /// Converts to the table encoding, if packed.
     pub fn make_dense(&mut self) {
         if let Self::Packed(packed) = self {
             let mut dense = Box::new(Dense::new());
@@ -84,7 +85,7 @@ impl<L: Layout> Records<L> {
         }
     }
 
-    /// Where the record with this key is.
+    /// The position of the record with this key.
     pub fn find(&self, key: &[u8]) -> Option<Place> {
         match self {
             Self::Packed(packed) => packed.find(key),
@@ -92,7 +93,7 @@ impl<L: Layout> Records<L> {
         }
     }
 
-    /// Where the record of this number is; counting takes linear time where they lie packed.
+    /// The position of the record at an index. Linear in the packed encoding.
     pub fn nth(&self, number: usize) -> Place {
         match self {
             Self::Packed(packed) => packed.nth(number),
@@ -100,7 +101,7 @@ impl<L: Layout> Records<L> {
         }
     }
 
-    /// The records of these numbers, in time that grows with them and, where they lie packed, with the records.
+    /// The records at these indexes. Linear in the number of indexes, plus the number of records if packed.
     pub fn pick(&self, numbers: &[usize]) -> impl Iterator<Item = &[u8]> {
         let packed: Vec<&[u8]> = if self.is_packed() { self.iter().collect() } else { Vec::new() };
         numbers.iter().map(move |number| match self {
@@ -109,7 +110,7 @@ impl<L: Layout> Records<L> {
         })
     }
 
-    /// The record at a place.
+    /// The record at a position.
     pub fn get(&self, place: Place) -> &[u8] {
         match self {
             Self::Packed(packed) => packed.get(place),
@@ -117,7 +118,7 @@ impl<L: Layout> Records<L> {
         }
     }
 
-    /// Adds a record whose key is not there yet, as the last one.
+    /// Appends a record, whose key must be new.
     pub fn push(&mut self, record: &[u8]) {
         match self {
             Self::Packed(packed) => packed.push(record),
@@ -125,7 +126,7 @@ impl<L: Layout> Records<L> {
         }
     }
 
-    /// Puts a record with the same key in place of another.
+    /// Replaces a record with one that has the same key.
     pub fn replace(&mut self, place: Place, record: &[u8]) {
         match self {
             Self::Packed(packed) => packed.replace(place, record),
@@ -159,9 +160,9 @@ impl<L: Layout> Records<L> {
         packed.into_iter().flatten().chain(dense.into_iter().flatten())
     }
 
-    /// Visits at least `count` records from `from` on in hash order, and all of those that share a position together.
-    /// Where to go on; none at the end. Packed records are visited all at once. A record that is there from the first
-    /// call to the last is visited, whatever else changes.
+    /// Visits at least `count` records in hash order, starting at `from`. Returns the next cursor, or `None`
+    /// at the end. Records that share a position are visited in one call, as are all packed records. A record
+    /// that exists throughout a full scan is always visited.
     pub fn scan(&self, from: Position, count: usize, mut visit: impl FnMut(&[u8])) -> Option<Position> {
         match self {
             Self::Packed(packed) => {
@@ -172,7 +173,7 @@ impl<L: Layout> Records<L> {
         }
     }
 
-    /// Where their memory begins, if they have any.
+    /// The address of the allocation, if any.
     pub fn address(&self) -> Option<*const u8> {
         match self {
             Self::Packed(packed) => packed.address(),

@@ -1,4 +1,4 @@
-//! Records one after the other in one piece of memory, each after its length.
+//! Length-prefixed records packed into one allocation.
 
 use std::marker::PhantomData;
 
@@ -24,7 +24,7 @@ impl<L: Layout> Packed<L> {
         self.records.len()
     }
 
-    /// Places with their records.
+    /// Each record with its position.
     fn placed(&self) -> impl Iterator<Item = (Place, &[u8])> {
         let all = self.records.bytes();
         let mut rest = all;
@@ -90,7 +90,7 @@ impl<L: Layout> Packed<L> {
         self.records.splice(range, &[&len[..width], record], count);
     }
 
-    /// Where a record is, with its length before it.
+    /// A record's byte range, including its length prefix.
     fn extent(&self, place: Place) -> std::ops::Range<usize> {
         let (start, all) = (place.0 as usize, self.records.bytes());
         let (len, after) = varint::split(&all[start..]);

@@ -36,7 +36,7 @@ fn dense() -> Records<Prefix> {
     records
 }
 
-/// Keys that a whole scan finds, in steps of `count`; `between` each two steps something else happens.
+/// The keys found by a full scan in steps of `count`. Calls `between` after each step.
 fn scanned(
     records: &mut Records<Prefix>,
     count: usize,
@@ -51,7 +51,7 @@ fn scanned(
 }
 
 #[test]
-fn a_table_finds_all_after_growing_and_gives_memory_back_after_shrinking() {
+fn a_table_finds_all_records_after_growing_and_frees_memory_after_shrinking() {
     let mut records = dense();
     let numbers = 0..100_000_u32;
     numbers.clone().for_each(|number| records.push(&record(number, 3)));
@@ -103,7 +103,7 @@ fn the_order_does_not_depend_on_the_seed() {
 }
 
 #[test]
-fn a_scan_goes_on_where_it_was() {
+fn a_scan_visits_each_record_once() {
     let mut records = dense();
     (0..10_000).for_each(|number| records.push(&record(number, 1)));
     for count in [1, 7, 100, 5000, 100_000] {
@@ -116,7 +116,7 @@ fn a_scan_goes_on_where_it_was() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// Records behave as a map does, in both forms and from one to the other, and know their bytes.
+    /// Checks both encodings, the conversion between them, and the memory accounting.
     #[test]
     fn records_behave_as_a_map(
         steps in prop::collection::vec((0..5_u8, 0..600_u32, any::<u8>()), 0..1500),
@@ -155,9 +155,9 @@ proptest! {
         }
     }
 
-    /// What stays is scanned, while the records grow and shrink and change their form.
+    /// The collection grows, shrinks and changes its encoding during the scan.
     #[test]
-    fn what_stays_is_scanned(
+    fn a_scan_returns_every_record_that_exists_throughout(
         stays in prop::collection::btree_set(0..1000_u32, 1..40),
         changes in prop::collection::vec((1000..9000_u32, 1..400_u32, any::<bool>()), 1..30),
         count in 1..40_usize,

@@ -1,8 +1,8 @@
-//! Integers in ascending order, each in as few bytes as the widest of them needs.
+//! An intset: sorted integers, all stored in the smallest width that fits every one.
 
 use crate::value::counted::Counted;
 
-/// The integers, the lowest byte of each first. All have the same width: 2, 4 or 8 bytes.
+/// Little-endian integers of one width: 2, 4 or 8 bytes.
 #[derive(Debug, Clone)]
 pub struct Integers(Counted);
 
@@ -28,7 +28,7 @@ impl Integers {
         self.0.bytes().chunks_exact(self.width()).map(read)
     }
 
-    /// Where a number is, or else where it would be.
+    /// A number's index, or its insertion point.
     pub(super) fn find(&self, number: i64) -> Result<usize, usize> {
         match (self.width(), self.0.bytes()) {
             (2, bytes) => search::<2>(bytes, number),
@@ -37,7 +37,7 @@ impl Integers {
         }
     }
 
-    /// Adds a number; whether it was not there.
+    /// Adds a number. Returns whether it is new.
     pub(super) fn insert(&mut self, number: i64) -> bool {
         let Err(at) = self.find(number) else { return false };
         self.widen(width_of(number));
@@ -46,7 +46,7 @@ impl Integers {
         true
     }
 
-    /// Removes a number; whether it was there.
+    /// Removes a number. Returns whether it existed.
     pub(super) fn remove(&mut self, number: i64) -> bool {
         self.find(number).map(|at| self.remove_at(at)).is_ok()
     }
@@ -56,7 +56,7 @@ impl Integers {
         self.0.splice(at * width..(at + 1) * width, &[], self.len() - 1);
     }
 
-    /// Digits of the longest of them as decimals, the sign counted.
+    /// The length of the longest member as a decimal, including the sign.
     pub(super) fn digits(&self) -> usize {
         let ends = [0, self.len().saturating_sub(1)];
         let digits = |at| itoa::Buffer::new().format(self.get(at)).len();
@@ -71,7 +71,7 @@ impl Integers {
         self.0.address()
     }
 
-    /// Bytes of each; 2 where there are none.
+    /// Bytes per integer, or 2 if the set is empty.
     fn width(&self) -> usize {
         let (len, bytes) = self.0.read();
         // A division takes longer.
@@ -101,7 +101,7 @@ fn width_of(number: i64) -> usize {
     }
 }
 
-/// The number of 2, 4 or 8 bytes.
+/// Decodes an integer of 2, 4 or 8 bytes.
 fn read(bytes: &[u8]) -> i64 {
     match *bytes {
         [a, b] => i16::from_le_bytes([a, b]).into(),

@@ -36,7 +36,7 @@ fn encodings_change_at_the_limits() {
 }
 
 #[test]
-fn large_sets_are_kept_as_such_from_the_start() {
+fn expecting_many_members_converts_to_a_hash_table() {
     for (first, count, encoding) in [
         (None, 9, "hashtable"),
         (None, 8, "intset"),
@@ -60,7 +60,7 @@ fn integers_are_sorted_and_narrow() {
 }
 
 #[test]
-fn two_forms_of_the_same_members_are_equal() {
+fn equality_ignores_the_encoding() {
     let (mut left, right) = (set(&["1", "2"], &SMALL), set(&["a", "2", "1"], &SMALL));
     assert_ne!(left, right);
     left.insert(Member::Bytes(b"a"), &Limits { set_listpack_entries: 1, ..SMALL });
@@ -71,7 +71,7 @@ fn two_forms_of_the_same_members_are_equal() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
-    /// A set behaves as one of bytes does, whatever its form, and its order depends on no seed.
+    /// Matches a set of byte strings in every encoding. The iteration order is independent of the seed.
     #[test]
     fn a_set_behaves_as_a_set(
         steps in prop::collection::vec((0..3_u8, prop_oneof!["[a-c]{0,3}", "-?[0-9]{1,4}", "x{6}"], any::<u16>()), 0..60),

@@ -1,5 +1,5 @@
-//! The count-min sketch (Cormode and Muthukrishnan, "An Improved Data Stream Summary: The Count-Min Sketch and its
-//! Applications", 2005).
+//! The count-min sketch (Cormode and Muthukrishnan, "An Improved Data Stream Summary: The Count-Min Sketch
+//! and its Applications", 2005).
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -31,7 +31,8 @@ impl CountMin {
         Self { grid: Grid::new(shape), total: 0 }
     }
 
-    /// The dimensions at which an estimate is more than `error * total` too high with at most this `probability`.
+    /// The dimensions at which an estimate is more than `error * total` too high with at most this
+    /// `probability`.
     ///
     /// By Markov's inequality, one row of `2 / error` counters exceeds that bound at most half of the time.
     pub fn shape_for(error: f64, probability: f64) -> Option<Shape> {
@@ -67,7 +68,8 @@ impl CountMin {
         offsets.map(|offset| u32::from_le_bytes(self.grid.get(offset))).fold(u32::MAX, u32::min)
     }
 
-    /// The weighted sum of sketches, which must all have this shape. Fails if a counter would be negative or too large.
+    /// The weighted sum of sketches, which must all have this shape. Fails if a counter would be negative or
+    /// too large.
     pub fn sum(shape: Shape, sources: &[(&Self, i64)]) -> Result<Self, Overflow> {
         let total = sources.iter().try_fold(0_i128, |sum, (source, weight)| {
             sum.checked_add(i128::from(source.total) * i128::from(*weight))

@@ -42,8 +42,8 @@ impl<const CELL: usize> Shape<CELL> {
 
     /// The byte offset of an item's cell in each row.
     ///
-    /// Each row mixes the hash again. With double hashing, two items would collide in all rows with a probability of
-    /// `1 / width²`, whatever the depth.
+    /// Each row mixes the hash again. With double hashing, two items would collide in all rows with a
+    /// probability of `1 / width²`, whatever the depth.
     pub(super) fn offsets(self, mut hash: u64) -> impl Iterator<Item = usize> {
         (0..self.depth).map(move |row| {
             let column = (u128::from(split_mix::next(&mut hash)) * self.width as u128) >> 64;

@@ -1,7 +1,7 @@
 //! The merging t-digest (Dunning and Ertl, "Computing Extremely Accurate Quantiles Using t-Digests", 2019).
 //!
-//! One array holds the sorted centroids, followed by the observations that were added since. It is compressed when it
-//! is full. A query compresses a temporary copy.
+//! One array holds the sorted centroids, followed by the observations that were added since. It is compressed
+//! when it is full. A query compresses a temporary copy.
 
 mod centroid;
 pub mod distribution;
@@ -49,7 +49,8 @@ impl TDigest {
         (6 * compression + 10) * NODE_BYTES
     }
 
-    /// Rebuilds a digest from an array of `bytes_for(compression)` bytes. Returns `None` if the content is invalid.
+    /// Rebuilds a digest from an array of `bytes_for(compression)` bytes. Returns `None` if the content is
+    /// invalid.
     pub(crate) fn restore(
         compression: usize,
         merged: usize,

@@ -1,7 +1,8 @@
-//! The top-k sketch (Gong et al., "HeavyKeeper: An Accurate Algorithm for Finding Top-k Elephant Flows", 2018).
+//! The top-k sketch (Gong et al., "HeavyKeeper: An Accurate Algorithm for Finding Top-k Elephant Flows",
+//! 2018).
 //!
-//! A bucket counts one item, which it identifies by a fingerprint. Other items that map to the bucket decay its count,
-//! and take it over at zero. A heap holds the `k` items with the highest estimates.
+//! A bucket counts one item, which it identifies by a fingerprint. Other items that map to the bucket decay
+//! its count, and take it over at zero. A heap holds the `k` items with the highest estimates.
 
 mod decay;
 pub(crate) mod heap;

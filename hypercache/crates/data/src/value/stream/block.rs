@@ -1,27 +1,27 @@
-//! A block of a stream: some entries one after the other, written as Redis writes a listpack of a stream, so that blocks
-//! begin and end where Redis's do. What is trimmed in whole blocks depends on that.
+//! A block of stream entries. It uses the layout of Redis's stream listpacks, so that block boundaries match
+//! Redis's. Trimming by whole blocks depends on that.
 //!
-//! First stand the names of the first entry's fields. Each entry has a mark, the distance of its ID from the block's
-//! first one, its fields (the values alone where the names are those of the first entry), and how many elements it has,
-//! for reading backwards.
+//! The block starts with the first entry's field names. Each entry has flags, its ID as a delta from the
+//! block's first ID, its fields, and an element count for reverse traversal. Field names are omitted if they
+//! equal those of the first entry.
 
 use crate::value::list::entry;
 use crate::value::list::entry::Element;
 use crate::value::stream::id::Id;
 
-/// Bytes of a listpack around its elements.
+/// The size of a listpack's header and end marker.
 const FRAME_BYTES: usize = 7;
-/// The mark of an entry that is deleted.
+/// Entry flag: the entry is deleted.
 const DELETED: u8 = 1;
-/// The mark of an entry whose field names are those of the block's first.
+/// Entry flag: the field names equal those of the block's first entry.
 const SAME_NAMES: u8 = 2;
-/// Elements before the fields: mark and both parts of the ID.
+/// Elements before the fields: the flags and both parts of the ID.
 const HEAD_ELEMENTS: usize = 3;
 
 /// The block.
 #[derive(Debug, Clone)]
 pub struct Block {
-    /// The names, how many and which, and an end mark; then the entries.
+    /// The field name count, the names and a terminator, followed by the entries.
     bytes: Vec<u8>,
     /// Where the entries begin.
     start: usize,
@@ -52,7 +52,7 @@ impl PartialEq for Entry<'_> {
 /// The fields of an entry: names with values.
 #[derive(Debug, Clone)]
 pub struct Fields<'a> {
-    /// Where they are told apart from the values.
+    /// The field names, if they are stored separately from the values.
     names: Option<&'a [u8]>,
     rest: &'a [u8],
     left: usize,
@@ -74,14 +74,14 @@ impl<'a> Iterator for Fields<'a> {
 
 impl ExactSizeIterator for Fields<'_> {}
 
-/// Takes the first element off.
+/// Consumes the first element.
 fn take<'a>(rest: &mut &'a [u8]) -> Element<'a> {
     let (element, width) = entry::first(rest);
     *rest = &rest[width..];
     element
 }
 
-/// Takes the first element, which is one of the block's own numbers, off.
+/// Consumes the first element, which must be one of the block's metadata integers.
 fn take_number(rest: &mut &[u8]) -> i64 {
     match take(rest) {
         Element::Int(number) => number,
@@ -105,7 +105,7 @@ fn count_element(count: usize) -> Element<'static> {
     Element::Int(i64::try_from(count).expect("less than memory has bytes"))
 }
 
-/// Takes the first element off, whatever the bytes are.
+/// Like `take`, for untrusted input.
 fn checked<'a>(rest: &mut &'a [u8]) -> Option<Element<'a>> {
     let (element, width) = entry::checked_first(rest)?;
     *rest = &rest[width..];
@@ -123,9 +123,9 @@ fn checked_count(rest: &mut &[u8]) -> Option<usize> {
     usize::try_from(checked_number(rest)?).ok()
 }
 
-/// Takes an entry off, whatever the bytes are; its mark and its ID.
+/// Validates and consumes an entry from untrusted input. Returns its flags and ID.
 fn checked_entry(rest: &mut &[u8], first: Id, names: usize) -> Option<(u8, Id)> {
-    // A mark is changed in place later, so it has to lie there as it is written here.
+    // The flags are later modified in place, so they must use the one-byte encoding.
     let mark = *rest.first().filter(|mark| **mark <= DELETED | SAME_NAMES)?;
     checked(rest)?;
     let ms = first.ms.wrapping_add_signed(checked_number(rest)?);
@@ -139,7 +139,7 @@ fn checked_entry(rest: &mut &[u8], first: Id, names: usize) -> Option<(u8, Id)> 
 }
 
 impl Block {
-    /// A block without entries, for one with this ID and these fields.
+    /// Creates an empty block whose first entry will have this ID and these fields.
     pub(super) fn new<'f>(first: Id, fields: impl Iterator<Item = (&'f [u8], &'f [u8])> + Clone) -> Self {
         let (mut bytes, names) = (Vec::new(), fields.clone().count());
         push_count(&mut bytes, names);
@@ -157,9 +157,8 @@ impl Block {
         }
     }
 
-    /// A block of entries that come from anybody: `bytes` are the elements of a stream's listpack that follow its two
-    /// counts, those of live and of deleted entries. None where anything in it is not as it is written here, IDs do not
-    /// ascend, or it has no entry.
+    /// Restores a block from untrusted input. `bytes` holds the listpack elements after the live and deleted
+    /// counts. Returns `None` if the encoding is invalid, the IDs do not ascend, or there are no entries.
     pub(super) fn restore(first: Id, live: usize, deleted: usize, bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes;
         let names = checked_count(&mut rest)?;
@@ -192,7 +191,7 @@ impl Block {
         })
     }
 
-    /// The elements that `restore` takes, and how many they are.
+    /// The encoded elements that `restore` takes, and their number.
     pub(super) fn written(&self) -> (&[u8], usize) {
         let (mut rest, mut count) = (self.bytes.as_slice(), 0);
         while !rest.is_empty() {
@@ -207,12 +206,12 @@ impl Block {
         self.deleted
     }
 
-    /// The least ID that it may have.
+    /// A lower bound on the block's IDs.
     pub(super) fn first(&self) -> Id {
         self.first
     }
 
-    /// The ID of its last entry, be it deleted or not.
+    /// The ID of the last entry, even if it is deleted.
     pub(super) fn last(&self) -> Id {
         self.last
     }
@@ -222,23 +221,22 @@ impl Block {
         self.live
     }
 
-    /// Entries, deleted ones among them.
+    /// The number of entries, including deleted ones.
     pub(super) fn entries(&self) -> usize {
         self.live + self.deleted
     }
 
-    /// Bytes that Redis's listpack of the same entries has.
+    /// The size of Redis's listpack for the same entries.
     pub(super) fn listpack_bytes(&self) -> usize {
         let counts = [self.live, self.deleted].map(|count| count_element(count).written().len());
         FRAME_BYTES + counts[0] + counts[1] + self.bytes.len()
     }
 
-    /// Bytes on the heap.
     pub(super) fn heap_bytes(&self) -> usize {
         self.bytes.capacity()
     }
 
-    /// Adds an entry, whose ID is greater than all here.
+    /// Appends an entry, whose ID must exceed all others in the block.
     pub(super) fn append<'f>(&mut self, id: Id, fields: impl Iterator<Item = (&'f [u8], &'f [u8])> + Clone) {
         let same = self.names_are(fields.clone().map(|(name, _)| name));
         let mark = if same { SAME_NAMES } else { 0 };
@@ -265,7 +263,7 @@ impl Block {
         self.live += 1;
     }
 
-    /// Marks an entry as deleted; whether it was there.
+    /// Marks an entry as deleted. Returns whether it existed.
     pub(super) fn remove(&mut self, id: Id) -> bool {
         let mut raw = self.raw();
         let found = raw.by_ref().take_while(|entry| entry.id <= id).find(|entry| entry.id == id);
@@ -275,7 +273,7 @@ impl Block {
         true
     }
 
-    /// Marks entries as deleted from the first on, as long as `wanted` says so of the next one's ID; how many.
+    /// Marks leading entries as deleted while `wanted` accepts their IDs. Returns their number.
     pub(super) fn remove_while(&mut self, mut wanted: impl FnMut(Id) -> bool) -> usize {
         let entries = self.raw().filter(|entry| !entry.deleted);
         let chosen = entries.take_while(|entry| wanted(entry.id)).map(|entry| self.start + entry.at);
@@ -291,7 +289,7 @@ impl Block {
         chosen.into_iter().for_each(|at| self.mark_deleted(at));
     }
 
-    /// Deletes those at the front, so many.
+    /// Marks the first `count` live entries as deleted.
     pub(super) fn remove_first(&mut self, count: usize) -> usize {
         let mut left = count;
         self.remove_while(|_| {
@@ -301,14 +299,14 @@ impl Block {
         })
     }
 
-    /// A number below 128 is its own element: the mark changes in place.
+    /// An integer below 128 is encoded as its own byte, so the flag can be set in place.
     fn mark_deleted(&mut self, at: usize) {
         self.bytes[at] |= DELETED;
         self.live -= 1;
         self.deleted += 1;
     }
 
-    /// Gives back the room of deleted entries where they are more than the others; for a block that nothing is added to.
+    /// Frees the deleted entries if they outnumber the live ones. Only for blocks that get no more appends.
     pub(super) fn compact(&mut self) {
         if self.deleted <= self.live {
             return;
@@ -325,7 +323,7 @@ impl Block {
         self.is_compacted = true;
     }
 
-    /// Gives back the room for more entries.
+    /// Compacts the block and releases its spare capacity.
     pub(super) fn close(&mut self) {
         self.compact();
         self.bytes.shrink_to_fit();
@@ -359,9 +357,9 @@ impl Block {
     }
 }
 
-/// An entry as it lies there.
+/// An encoded entry.
 struct Raw<'a> {
-    /// Its distance from the first one, in bytes.
+    /// The byte offset from the first entry.
     at: usize,
     width: usize,
     id: Id,
@@ -374,14 +372,14 @@ struct Raw<'a> {
 /// All entries, deleted ones too, from either end.
 struct RawEntries<'a> {
     rest: &'a [u8],
-    /// Bytes before the rest.
+    /// The byte offset of `rest`.
     at: usize,
     first: Id,
     names: usize,
 }
 
 impl<'a> RawEntries<'a> {
-    /// The entry that the rest begins with at `start`.
+    /// Decodes the entry at offset `start` of `rest`.
     fn read(&self, start: usize) -> Raw<'a> {
         let from = &self.rest[start..];
         let mut rest = from;

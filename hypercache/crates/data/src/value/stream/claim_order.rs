@@ -1,5 +1,5 @@
-//! The order in which `XREADGROUP CLAIM` takes pending entries: released entries first, as they were released, then the
-//! others by delivery time and ID.
+//! The order in which `XREADGROUP CLAIM` takes pending entries: released entries first, as they were
+//! released, then the others by delivery time and ID.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;

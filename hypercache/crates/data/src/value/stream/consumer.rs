@@ -1,4 +1,4 @@
-//! Consumers of a group. Each has a number, by which what is pending refers to it.
+//! The consumers of a group. Pending entries refer to them by number.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -8,7 +8,7 @@ use crate::value::stream::id::Id;
 /// Bytes of an ID in a set, whose nodes are about half full.
 pub(super) const PENDING_ID_BYTES: usize = 2 * size_of::<Id>();
 
-/// The number of a consumer; another one gets it when it is gone.
+/// Identifies a consumer. The number is reused after the consumer is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConsumerNumber(u32);
 
@@ -24,9 +24,9 @@ static NO_CONSUMER: LazyLock<Consumer> =
 #[derive(Debug, Clone)]
 pub struct Consumer {
     name: Box<[u8]>,
-    /// When it last tried something, in milliseconds since the Unix epoch.
+    /// The time of its last attempted interaction, in milliseconds since the Unix epoch.
     pub seen: u64,
-    /// When it last got or claimed something, likewise; none where it never did.
+    /// The time of its last successful read or claim, if any, in the same unit.
     pub active: Option<u64>,
     pub(super) pending: BTreeSet<Id>,
 }
@@ -43,7 +43,7 @@ impl Consumer {
     }
 }
 
-/// Equal apart from when they were last seen, which reading commands change too.
+/// Ignores the seen time, which read commands also update.
 impl PartialEq for Consumer {
     fn eq(&self, other: &Self) -> bool {
         self.name == other.name && self.active == other.active && self.pending == other.pending
@@ -73,7 +73,7 @@ impl Consumers {
         self.by_name.get(index).map(|number| self.get(*number))
     }
 
-    /// Bytes on the heap without those of what is pending; constant time.
+    /// Heap bytes, excluding pending entries, in constant time.
     pub(super) fn heap_bytes(&self) -> usize {
         self.by_number.capacity() * size_of::<Option<Consumer>>()
             + self.by_name.capacity() * size_of::<ConsumerNumber>()
@@ -95,7 +95,7 @@ impl Consumers {
         self.place(name).ok().map(|at| self.by_name[at])
     }
 
-    /// Adds a consumer; its number. None where there is one of this name.
+    /// Adds a consumer and returns its number, or `None` if the name is taken.
     pub(super) fn create(&mut self, name: &[u8], now: u64) -> Option<ConsumerNumber> {
         let at = self.place(name).err()?;
         let free = if self.by_name.len() == self.by_number.len() {
@@ -116,7 +116,6 @@ impl Consumers {
         Some(number)
     }
 
-    /// Takes a consumer out.
     pub(super) fn remove(&mut self, name: &[u8]) -> Option<Consumer> {
         let at = self.place(name).ok()?;
         let number = self.by_name.remove(at);
@@ -128,7 +127,7 @@ impl Consumers {
         removed
     }
 
-    /// Where a name stands, or would stand.
+    /// A name's index in `by_name`, or its insertion point.
     fn place(&self, name: &[u8]) -> Result<usize, usize> {
         self.by_name.binary_search_by(|number| self.get(*number).name().cmp(name))
     }

@@ -1,4 +1,4 @@
-//! Consumer groups: how far a group has read, what is pending, and with whom.
+//! Consumer groups: their read positions, pending entries and consumers.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -11,17 +11,17 @@ use crate::value::stream::consumer::PENDING_ID_BYTES;
 use crate::value::stream::id::Id;
 use crate::value::stream::log::Log;
 
-/// Bytes of an entry that is pending: here, in a map whose nodes are about half full, and with its consumer.
+/// Bytes per pending entry: in the group's map, whose nodes are about half full, and in its consumer's set.
 const PENDING_BYTES: usize = 2 * (size_of::<Id>() + size_of::<Pending>()) + PENDING_ID_BYTES;
 
 /// An entry that was delivered and not acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pending {
-    /// Who has it.
+    /// The consumer that owns it.
     pub consumer: ConsumerNumber,
     /// When it was last delivered, in milliseconds since the Unix epoch.
     pub delivered: u64,
-    /// How often it was.
+    /// The delivery count.
     pub deliveries: u64,
 }
 
@@ -61,7 +61,7 @@ pub struct Group {
 }
 
 impl Group {
-    /// A group that has read up to an ID and so many entries, where that is known.
+    /// Creates a group with a last delivered ID and, if known, an entries-read counter.
     pub fn new(last: Id, read: Option<i64>) -> Self {
         Self {
             last,
@@ -77,7 +77,7 @@ impl Group {
         self.last
     }
 
-    /// How many entries the group has read, where that is known.
+    /// The number of entries that the group has read, if known.
     pub fn entries_read(&self) -> Option<i64> {
         self.read
     }
@@ -87,14 +87,14 @@ impl Group {
         (self.last, self.read) = (last, read);
     }
 
-    /// Takes an ID for delivered, if it is after the last one; whether it is.
+    /// Advances the last delivered ID to `id`, if that is greater. Returns whether it advanced.
     pub fn skip_to(&mut self, id: Id) -> bool {
         let ahead = id > self.last;
         self.last = self.last.max(id);
         ahead
     }
 
-    /// How many entries of the stream the group has not read; none where that cannot be told.
+    /// The number of entries that the group has not read, or `None` if it cannot be determined.
     pub fn lag(&self, log: &Log) -> Option<i64> {
         if log.added() == 0 || log.is_empty() {
             return Some(0);
@@ -106,13 +106,13 @@ impl Group {
         read.or_else(|| log.added_up_to(self.last)).map(|read| log.added().saturating_sub(read))
     }
 
-    /// Notes that the group has read up to this entry of the stream.
+    /// Records that the group has read up to `id`.
     pub fn note_read(&mut self, id: Id, log: &Log) {
         if id <= self.last {
             return;
         }
         match self.read {
-            // Counting on is right only if no unread entry has been trimmed or deleted.
+            // Incrementing is correct only if no unread entry has been trimmed or deleted.
             Some(read) if self.last >= log.first_id() && !log.is_broken_after(self.last) => {
                 self.read = Some(read.saturating_add(1))
             }
@@ -127,12 +127,12 @@ impl Group {
         self.pending.len() * PENDING_BYTES + self.order.heap_bytes() + self.consumers.heap_bytes()
     }
 
-    /// What is pending, by ID.
+    /// The pending entries, by ID.
     pub fn pending(&self) -> &BTreeMap<Id, Pending> {
         &self.pending
     }
 
-    /// The first that is pending from this bound on.
+    /// The first pending entry within the lower bound `from`.
     pub fn next_pending(&self, from: Bound<Id>) -> Option<(Id, Pending)> {
         self.pending.range((from, Bound::Unbounded)).next().map(|(id, pending)| (*id, *pending))
     }
@@ -157,17 +157,18 @@ impl Group {
         self.consumers.find(name)
     }
 
-    /// The consumer of a number that is in use.
+    /// The consumer with this number, which must be in use.
     pub fn consumer(&self, number: ConsumerNumber) -> &Consumer {
         self.consumers.get(number)
     }
 
-    /// Adds a consumer; its number. None where there is one of this name.
+    /// Adds a consumer and returns its number, or `None` if the name is taken.
     pub fn create_consumer(&mut self, name: &[u8], now: u64) -> Option<ConsumerNumber> {
         self.consumers.create(name, now)
     }
 
-    /// Removes a consumer with what is pending with it; how much that was. None where there is no such consumer.
+    /// Removes a consumer and its pending entries. Returns their number, or `None` if there is no such
+    /// consumer.
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let consumer = self.consumers.remove(name)?;
         for id in &consumer.pending {
@@ -178,7 +179,7 @@ impl Group {
         Some(consumer.pending.len())
     }
 
-    /// Notes that a consumer has tried something at `now`.
+    /// Sets a consumer's seen time.
     pub fn note_seen(&mut self, consumer: ConsumerNumber, now: u64) {
         self.consumers.get_mut(consumer).seen = now;
     }
@@ -188,7 +189,8 @@ impl Group {
         self.consumers.get_mut(consumer).active = active;
     }
 
-    /// Makes an entry pending with a consumer, whoever had it before. The consumer is active at `now`.
+    /// Assigns a pending entry to a consumer, replacing any previous owner. Sets the consumer's active time
+    /// to `now`.
     pub fn give(&mut self, id: Id, pending: Pending, now: u64) {
         self.put(id, pending);
         let consumer = self.consumers.get_mut(pending.consumer);
@@ -252,7 +254,7 @@ impl Group {
     }
 }
 
-/// Numbers of consumers are not compared, but who has them.
+/// Compares consumers by content, not by number.
 impl PartialEq for Group {
     fn eq(&self, other: &Self) -> bool {
         let told = |pending: &Pending| (pending.delivered, pending.deliveries);

@@ -1,20 +1,20 @@
-//! IDs of entries: a time in milliseconds and a number within it.
+//! Stream entry IDs: a millisecond timestamp and a sequence number.
 
 use smallvec::SmallVec;
 
 /// Bytes of the longest text that is read as an ID.
 const TEXT_BYTES_MAX: usize = 127;
 
-/// An ID. It need not be a real time; all that counts is the order.
+/// An entry ID. Only its order matters; it need not be a real time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
-    /// Milliseconds since the Unix epoch, where it was made by itself.
+    /// Milliseconds since the Unix epoch, if the ID was generated automatically.
     pub ms: u64,
-    /// Which one of these milliseconds, from 0.
+    /// The sequence number within the millisecond, from 0.
     pub seq: u64,
 }
 
-/// The two numbers of a text; the second is none where it is left out.
+/// A parsed ID, whose sequence number may be missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Parts {
     /// Before the hyphen.
@@ -23,24 +23,24 @@ pub struct Parts {
     pub seq: Seq,
 }
 
-/// What a text says of the second number.
+/// The sequence part of a parsed ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Seq {
-    /// This one.
+    /// An explicit number.
     Given(u64),
-    /// Nothing.
+    /// Omitted.
     Missing,
     /// `*`: the next free one.
     Next,
 }
 
 impl Id {
-    /// The least; no entry has it.
+    /// The minimum ID, which no entry can have.
     pub const ZERO: Self = Self { ms: 0, seq: 0 };
-    /// The greatest.
+    /// The maximum ID.
     pub const MAX: Self = Self { ms: u64::MAX, seq: u64::MAX };
 
-    /// The ID right after; none after the greatest.
+    /// The next ID, or `None` after the maximum.
     pub fn next(self) -> Option<Self> {
         match self.seq.checked_add(1) {
             Some(seq) => Some(Self { seq, ..self }),
@@ -48,7 +48,7 @@ impl Id {
         }
     }
 
-    /// The ID right before; none before the least.
+    /// The previous ID, or `None` before the minimum.
     pub fn previous(self) -> Option<Self> {
         match self.seq.checked_sub(1) {
             Some(seq) => Some(Self { seq, ..self }),
@@ -67,7 +67,7 @@ impl Id {
 }
 
 impl Parts {
-    /// Reads `ms`, `ms-seq` or `ms-*`; none where `text` is something else.
+    /// Parses `ms`, `ms-seq` or `ms-*`. Returns `None` for any other text.
     pub fn read(text: &[u8]) -> Option<Self> {
         if text.len() > TEXT_BYTES_MAX {
             return None;
@@ -83,7 +83,7 @@ impl Parts {
     }
 }
 
-/// As C reads it, which Redis leaves it to: white space and a plus may stand before the digits, zeros too.
+/// Accepts leading whitespace, a plus sign and leading zeros, like the C function that Redis uses.
 fn unsigned(text: &[u8]) -> Option<u64> {
     let text = std::str::from_utf8(text).ok()?;
     text.trim_start_matches([' ', '\t', '\n', '\x0b', '\x0c', '\r']).parse().ok()
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_read_as_redis_reads_them() {
+    fn ids_are_parsed_as_in_redis() {
         let longest = format!("{}-{}", u64::MAX, u64::MAX);
         for (text, ms, seq) in [
             ("5", 5, Seq::Missing),

@@ -1,7 +1,7 @@
 //! The records by which `XADD IDMP` detects duplicates.
 //!
-//! A record maps a producer's request ID to the entry that it added, and expires relative to the time in that entry's ID.
-//! Expired records are ignored immediately, and freed by later writes to the stream.
+//! A record maps a producer's request ID to the entry that it added, and expires relative to the time in that
+//! entry's ID. Expired records are ignored immediately, and freed by later writes to the stream.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -18,7 +18,8 @@ use crate::value::stream::id::Id;
 
 type Name = Arc<[u8]>;
 
-/// Bytes of a record without its request ID: in a queue and a tree that are about half full, and the reference counts.
+/// Bytes of a record without its request ID: in a queue and a tree that are about half full, and the
+/// reference counts.
 pub(crate) const RECORD_BYTES: usize = 4 * size_of::<(Name, Id)>() + 2 * size_of::<usize>();
 /// Bytes of a producer without its name and records: in two trees, and the first node of its own tree.
 pub(crate) const PRODUCER_BYTES: usize =
@@ -220,7 +221,8 @@ impl Idempotency {
     }
 }
 
-/// The request ID of `IDMPAUTO`. It ignores the order of the fields, and equals Redis's so that imported records match.
+/// The request ID of `IDMPAUTO`. It ignores the order of the fields, and equals Redis's so that imported
+/// records match.
 pub fn request_of<'f>(fields: impl Iterator<Item = (&'f [u8], &'f [u8])>) -> [u8; 16] {
     let halves = |hash: u128| [hash as u64, (hash >> 64) as u64];
     let (mut sums, mut parity) = ([0_u64; 2], 0);

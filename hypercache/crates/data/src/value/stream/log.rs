@@ -1,4 +1,4 @@
-//! The entries of a stream, in ascending order of their IDs, in blocks, and what is remembered of those that are gone.
+//! A stream's entries, stored in blocks in ID order, with the IDs and counters that outlive deleted entries.
 
 use std::ops::RangeInclusive;
 
@@ -8,13 +8,13 @@ use crate::value::stream::block::Block;
 use crate::value::stream::block::Entry;
 use crate::value::stream::id::Id;
 
-/// Most bytes of a block, whatever the limits say; also of the fields of one entry.
+/// The hard limit on the size of a block, and on the fields of one entry.
 pub const BLOCK_BYTES_MAX: usize = 1 << 30;
 
 /// The entries.
 #[derive(Debug, Default)]
 pub struct Log {
-    /// None of them without a live entry, in the order of their first IDs.
+    /// Sorted by first ID. Each has at least one live entry.
     pub(super) blocks: Deque<Block>,
     block_bytes: usize,
     len: usize,
@@ -30,12 +30,12 @@ impl Log {
         self.len
     }
 
-    /// Whether it has none.
+    /// Whether it has no entries.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// How many blocks they are in.
+    /// The number of blocks.
     pub fn blocks(&self) -> usize {
         self.blocks.len()
     }
@@ -45,7 +45,7 @@ impl Log {
         self.first
     }
 
-    /// The greatest ID that an entry had, or what `set_last_id` put in its place.
+    /// The greatest ID ever added, or the ID set by `set_last_id`.
     pub fn last_id(&self) -> Id {
         self.last
     }
@@ -55,7 +55,7 @@ impl Log {
         self.iter().next_back().map(|entry| entry.id)
     }
 
-    /// The greatest ID of an entry that was deleted by its ID; zero where none was.
+    /// The greatest ID deleted explicitly rather than trimmed, or zero.
     pub fn greatest_deleted_id(&self) -> Id {
         self.greatest_deleted
     }
@@ -111,8 +111,8 @@ impl Log {
         }
     }
 
-    /// Its blocks as they are written: the ID that those in it are counted from, how many entries are live and how many
-    /// deleted, the elements that follow these counts in Redis's listpack, and how many those are.
+    /// For each block: its base ID, its live and deleted entry counts, the listpack elements that follow
+    /// those counts, and the number of those elements.
     pub fn written_blocks(
         &self,
     ) -> impl ExactSizeIterator<Item = (Id, [usize; 2], &[u8], usize)> + DoubleEndedIterator {
@@ -130,8 +130,8 @@ impl Log {
         })
     }
 
-    /// Adds a block that comes from anybody, such as `written_blocks` tells it; whether it is whole and its IDs are greater
-    /// than all before.
+    /// Appends an untrusted block in the format of `written_blocks`. Returns false if it is invalid or its
+    /// IDs do not follow the existing ones.
     pub fn restore_block(&mut self, first: Id, [live, deleted]: [usize; 2], bytes: &[u8]) -> bool {
         if self.blocks.back().is_some_and(|block| first <= block.last()) {
             return false;
@@ -186,7 +186,7 @@ impl Log {
         self.blocks.range(start..end).flat_map(Block::iter).filter(move |entry| ids.contains(&entry.id))
     }
 
-    /// Deletes the entry of an ID and remembers that; whether there was one.
+    /// Deletes an entry and updates the greatest deleted ID. Returns whether the entry existed.
     pub fn remove(&mut self, id: Id) -> bool {
         let at = self.blocks.partition_point(|block| block.last() < id);
         if at == self.blocks.len() || !self.change(at, |block| block.remove(id)) {
@@ -201,8 +201,8 @@ impl Log {
         true
     }
 
-    /// Gives back what a block has no more use for: all of it, where its entries are all deleted. The last one keeps
-    /// deleted entries, which count for when it is full.
+    /// Compacts a block, or removes it if it has no live entries. The last block is not compacted, because
+    /// deleted entries count toward its size limit.
     pub(super) fn tidy(&mut self, at: usize) {
         if self.blocks[at].live() == 0 {
             self.remove_block(at);
@@ -229,23 +229,23 @@ impl Log {
         result
     }
 
-    /// Notes that so many entries are gone from the front.
+    /// Subtracts trimmed entries from the length.
     pub(super) fn note_removed(&mut self, count: usize) {
         self.len -= count;
     }
 
-    /// Looks up the first ID anew.
+    /// Recomputes the first ID.
     pub(super) fn find_first(&mut self) {
         self.first =
             self.blocks.front().and_then(|block| block.iter().next()).map_or(Id::ZERO, |entry| entry.id);
     }
 
-    /// Whether an entry after `id` has been deleted, which makes it unknown how many there were up to there.
+    /// Whether an entry at or after `id` has been deleted, so that the entry count up to `id` is unknown.
     pub(super) fn is_broken_after(&self, id: Id) -> bool {
         self.len > 0 && self.greatest_deleted != Id::ZERO && id <= self.greatest_deleted
     }
 
-    /// How many entries have been added up to this ID; none where that cannot be told.
+    /// The number of entries added up to this ID, or `None` if it cannot be determined.
     pub fn added_up_to(&self, id: Id) -> Option<i64> {
         if self.added == 0 {
             return Some(0);
@@ -269,7 +269,7 @@ impl Log {
     }
 }
 
-/// Whether an entry of so many bytes goes into a new block.
+/// Whether an entry of this size needs a new block.
 fn is_full(block: &Block, bytes: usize, limits: &Limits) -> bool {
     let most = match limits.stream_node_bytes {
         0 => BLOCK_BYTES_MAX,
@@ -287,7 +287,7 @@ impl Clone for Log {
     }
 }
 
-/// Equal are those with the same entries that remember the same.
+/// Logs are equal if they have the same entries, IDs and counters.
 impl PartialEq for Log {
     fn eq(&self, other: &Self) -> bool {
         let told = |log: &Self| (log.len, log.first, log.last, log.greatest_deleted, log.added);

@@ -55,9 +55,11 @@ impl Stream {
         removed
     }
 
-    /// Trims entry by entry, and passes the ascending IDs removed from each block to `report`. Returns their number.
+    /// Trims entry by entry, and passes the ascending IDs removed from each block to `report`. Returns their
+    /// number.
     ///
-    /// As in Redis, `~` only sets the limit, and trimming ends with the first block that is not wholly in excess.
+    /// As in Redis, `~` only sets the limit, and trimming ends with the first block that is not wholly in
+    /// excess.
     pub fn trim_entries(
         &mut self,
         trim: &Trim,

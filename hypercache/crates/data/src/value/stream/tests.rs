@@ -71,7 +71,7 @@ fn names_of_the_first_entry_are_written_once() {
 }
 
 #[test]
-fn a_block_whose_entries_are_mostly_deleted_gives_room_back() {
+fn a_mostly_deleted_block_frees_memory() {
     let mut stream = numbered(1000, &Limits::DEFAULT);
     let before = stream.heap_bytes();
     (1..=1000).filter(|ms| ms % 10 != 0).for_each(|ms| assert!(stream.log_mut().remove(id(ms, 0))));
@@ -83,7 +83,7 @@ fn a_block_whose_entries_are_mostly_deleted_gives_room_back() {
 }
 
 #[test]
-fn distances_may_be_negative_and_as_long_as_numbers_are() {
+fn id_deltas_may_be_negative_or_span_the_full_range() {
     let mut stream = Stream::new();
     let ids = [id(1, u64::MAX), id(2, 0), id(u64::MAX - 1, 7), id(u64::MAX, 0), Id::MAX];
     ids.iter()
@@ -97,7 +97,7 @@ fn distances_may_be_negative_and_as_long_as_numbers_are() {
 }
 
 #[test]
-fn whole_blocks_go_and_no_more_than_allowed() {
+fn trimming_respects_block_boundaries_and_the_limit() {
     let trim = |keep, whole_blocks, limit| {
         let mut stream = numbered(20, &SMALL);
         let removed = stream.log_mut().trim(&Trim { keep, whole_blocks, limit });
@@ -113,7 +113,7 @@ fn whole_blocks_go_and_no_more_than_allowed() {
 }
 
 #[test]
-fn what_is_pending_is_with_one_consumer() {
+fn a_pending_entry_has_one_consumer() {
     let mut stream = numbered(3, &SMALL);
     assert!(stream.create_group(b"g", Id::ZERO, None));
     assert!(!stream.create_group(b"g", Id::ZERO, None));
@@ -135,7 +135,7 @@ fn what_is_pending_is_with_one_consumer() {
         assert!(!group.acknowledge(id(1, 0)));
         assert_eq!((group.remove_consumer(b"b"), group.remove_consumer(b"b")), (Some(1), None));
         assert!(group.pending().is_empty());
-        // The number of one that is gone is free again, and means the new one.
+        // A new consumer reuses the number of a removed one.
         let third = group.create_consumer(b"c", 20).unwrap();
         assert_eq!((third, group.consumer(third).name()), (first, &b"c"[..]));
     });
@@ -146,7 +146,7 @@ fn what_is_pending_is_with_one_consumer() {
 }
 
 #[test]
-fn the_lag_is_known_until_something_is_deleted_ahead() {
+fn the_lag_is_known_until_an_unread_entry_is_deleted() {
     let mut stream = numbered(5, &SMALL);
     stream.create_group(b"g", Id::ZERO, None);
     let lag = |stream: &Stream| stream.group(b"g").unwrap().lag(stream.log());
@@ -161,7 +161,7 @@ fn the_lag_is_known_until_something_is_deleted_ahead() {
     assert_eq!((stream.group(b"g").unwrap().entries_read(), lag(&stream)), (Some(5), Some(0)));
 }
 
-/// The same as plain data.
+/// A simple reference model of a stream.
 #[derive(Default)]
 struct Model {
     entries: Vec<(Id, Pairs)>,
@@ -219,7 +219,7 @@ impl Model {
         found.is_some()
     }
 
-    /// Takes so many off the front; whether that is one of the numbers which the trim may give.
+    /// Drops the first `removed` entries. Returns whether that count is a valid result of `trim`.
     fn trim(&mut self, trim: &Trim, removed: usize) -> bool {
         let most = match trim.keep {
             Keep::Len(len) => self.entries.len().saturating_sub(len),

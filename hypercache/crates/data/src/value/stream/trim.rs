@@ -1,30 +1,30 @@
-//! Shortening a stream from its front.
+//! Trims a stream's oldest entries.
 
 use crate::value::stream::id::Id;
 use crate::value::stream::log::Log;
 
-/// What is to be left.
+/// Which entries to retain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Keep {
-    /// So many entries.
+    /// At most this many entries (`MAXLEN`).
     Len(usize),
-    /// Those from this ID on.
+    /// The entries with at least this ID (`MINID`).
     From(Id),
 }
 
-/// How a stream is shortened.
+/// Trimming options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Trim {
-    /// What is to be left.
+    /// Which entries to retain.
     pub keep: Keep,
-    /// Only blocks that can go as a whole go.
+    /// Remove only whole blocks.
     pub whole_blocks: bool,
-    /// Most entries that go; none for no bound.
+    /// The maximum number of entries to remove, if limited.
     pub limit: Option<usize>,
 }
 
 impl Log {
-    /// Shortens it; how many entries went. They do not count as deleted by their IDs.
+    /// Trims the log and returns the number of entries removed. Does not affect the greatest deleted ID.
     pub fn trim(&mut self, trim: &Trim) -> usize {
         let mut removed = 0;
         while let Some(front) = self.blocks.front() {
@@ -56,7 +56,7 @@ impl Log {
         removed
     }
 
-    /// Deletes entries from the first block, some of which stay.
+    /// Trims part of the first block.
     fn trim_front(&mut self, keep: Keep) -> usize {
         let more = match keep {
             Keep::Len(len) => self.len() - len,

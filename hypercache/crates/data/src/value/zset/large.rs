@@ -1,4 +1,4 @@
-//! Many or long members: a record of each, found by member through a table and by order through a tree.
+//! The large sorted set encoding: one record per member, indexed by a hash table and ordered by a tree.
 
 use std::cmp::Ordering;
 
@@ -49,12 +49,12 @@ impl Large {
         self.tree.rank(&|entry| self.order(entry, of).is_lt())
     }
 
-    /// How many pairs come first that have such scores.
+    /// See `ZSet::rank_by_score`.
     pub(super) fn rank_by_score(&self, before: impl Fn(f64) -> bool) -> usize {
         self.tree.rank(&|entry| before(entry.score()))
     }
 
-    /// How many pairs come first that have such members.
+    /// See `ZSet::rank_by_member`.
     pub(super) fn rank_by_member(&self, before: impl Fn(&[u8]) -> bool) -> usize {
         self.tree.rank(&|entry| before(self.pair(entry.slot).member))
     }
@@ -73,7 +73,7 @@ impl Large {
         self.place(Entry::new(pair.score, slot), pair);
     }
 
-    /// Gives a member that has the score `old` another one.
+    /// Changes a member's score from `old` to `pair.score`.
     pub(super) fn update(&mut self, pair: Pair<'_>, old: f64) {
         let place = self.records.find(pair.member).expect("the member is there, or it would have no score");
         self.tree.remove(self.rank(Pair { score: old, ..pair }));
@@ -85,7 +85,7 @@ impl Large {
     pub(super) fn remove(&mut self, rank: usize) {
         let (slot, last) = (self.tree.remove(rank).slot, self.len() as u32 - 1);
         if slot != last {
-            // The last record takes the place of the one that goes.
+            // The last record moves into the freed slot.
             let moved = self.rank(self.pair(last));
             self.tree.set_slot(moved, slot);
         }
@@ -124,7 +124,7 @@ impl Large {
         Range { large: self, ranks, leaf: &[], leaf_start: 0 }
     }
 
-    /// See `ZSet::sift`. Scores are in the tree, and so the record of a pair that is passed over is not read.
+    /// See `ZSet::sift`. The tree holds the scores, so the records of skipped pairs are not read.
     pub(super) fn sift<T>(
         &self,
         scores: std::ops::Range<f64>,
@@ -160,7 +160,7 @@ fn pair(record: &[u8]) -> Pair<'_> {
     Pair { member, score: f64::from_le_bytes(*score) }
 }
 
-/// Looks at the record only where the scores are equal.
+/// Reads the record only if the scores are equal.
 fn order(records: &Records<Scored>, entry: Entry, other: Pair<'_>) -> Ordering {
     let by_score = entry.score().total_cmp(&other.score);
     by_score.then_with(|| Scored::key(records.get(records.nth(entry.slot as usize))).cmp(other.member))

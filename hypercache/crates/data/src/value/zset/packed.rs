@@ -1,14 +1,14 @@
-//! Few and short members with their scores, in order, in one piece of memory.
+//! The compact sorted set encoding: sorted pairs in one allocation.
 
 use crate::value::counted::Counted;
 use crate::value::equality::same_bytes;
 use crate::value::varint;
 use crate::value::zset::Pair;
 
-/// Bits at the low end of a pair's head that tell how its score is kept; the others are the length of the member.
+/// The low bits of a pair's header, which give the score's encoding. The other bits are the member's length.
 const KIND_BITS: u32 = 2;
 
-/// The pairs: head, score, member of each.
+/// Packed pairs, each a header, a score and a member.
 #[derive(Debug, Clone)]
 pub struct Packed(Counted);
 
@@ -21,7 +21,7 @@ impl Packed {
         self.0.len()
     }
 
-    /// Of pairs that are in order, each with a member of its own.
+    /// Packs sorted pairs with distinct members.
     pub(super) fn of(pairs: &[Pair<'_>]) -> Self {
         let mut bytes = Vec::with_capacity(16 * pairs.len());
         pairs.iter().for_each(|pair| {
@@ -87,7 +87,7 @@ impl Packed {
     }
 }
 
-/// A pair as it is kept, and where it begins.
+/// An encoded pair and its byte offset.
 #[derive(Clone, Copy)]
 struct Placed<'a> {
     at: usize,
@@ -109,16 +109,16 @@ impl<'a> Placed<'a> {
     }
 }
 
-/// Hands over the parts that a pair is kept in.
+/// Calls `put` with the encoded parts of a pair.
 fn write(pair: Pair<'_>, put: impl FnOnce(&[&[u8]])) {
     let (kind, score) = written(pair.score);
     let (head, width) = varint::written(pair.member.len() << KIND_BITS | kind);
     put(&[&head[..width], &score[..1 << kind], pair.member]);
 }
 
-/// How a score is kept: its kind, and its bytes, of which there are as many as two to the power of that.
+/// Encodes a score. Returns its kind and a buffer whose first `2^kind` bytes are used.
 fn written(score: f64) -> (usize, [u8; 8]) {
-    // Most scores are small integers; a cast saturates and so never takes one for another.
+    // Most scores are small integers. The cast saturates, so the comparison rejects all others.
     let whole = score as i32;
     if f64::from(whole) != score {
         return (3, score.to_le_bytes());

@@ -41,7 +41,7 @@ fn encodings_change_at_the_limits_and_stay() {
 }
 
 #[test]
-fn infinite_and_equal_scores_have_their_order() {
+fn infinite_and_equal_scores_are_ordered() {
     let scores =
         [("z", 0.0), ("a", -0.0), ("m", f64::INFINITY), ("n", f64::NEG_INFINITY), ("f", -1.5), ("t", 1e-300)];
     for limits in [SMALL, Limits { zset_listpack_entries: 0, ..SMALL }] {
@@ -54,7 +54,7 @@ fn infinite_and_equal_scores_have_their_order() {
 }
 
 #[test]
-fn small_ones_take_little_memory_and_large_ones_give_it_back() {
+fn small_sets_are_compact_and_large_sets_free_memory() {
     let small = zset(&[("a", 1.0), ("b", 300.0), ("c", -70_000.0), ("d", 0.5)], &Limits::DEFAULT);
     assert_eq!((size_of::<ZSet>(), small.heap_bytes()), (16, 32));
     let mut large = ZSet::new();
@@ -128,7 +128,7 @@ fn check(zset: &ZSet, model: &Model, bound: f64) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
-    /// A sorted set behaves as a sorted vector does, whatever its form, and its order depends on no seed.
+    /// Matches a sorted vector in every encoding. The order is independent of the seed.
     #[test]
     fn a_sorted_set_behaves_as_a_sorted_vector(
         steps in prop::collection::vec((0..8_u8, "[a-e]{0,2}|x{6}", score(), any::<u16>()), 0..80),
@@ -197,9 +197,9 @@ proptest! {
         prop_assert!(zset.is_empty());
     }
 
-    /// A member that is there from the first call of a scan to the last is found, while others come and go.
+    /// Other members are added and removed during the scan.
     #[test]
-    fn a_scan_finds_what_stays(count in 1..50_usize) {
+    fn a_scan_returns_every_member_that_exists_throughout(count in 1..50_usize) {
         let mut zset = ZSet::new();
         let stay: BTreeSet<Vec<u8>> = (0..200).map(|number| format!("stay{number}").into_bytes()).collect();
         stay.iter().for_each(|member| { zset.set(member, 1.0, &SMALL); });

@@ -1,14 +1,14 @@
-//! A B+-tree that counts: finds an entry by rank, and the rank of an entry, in logarithmic time.
+//! An order-statistic B+ tree: finds an entry by rank, or an entry's rank, in logarithmic time.
 //!
-//! It knows scores and the slots of records; who compares entries with equal scores must look at the records, and so the
-//! tree asks its caller which entries come before a place.
+//! The tree stores only scores and record slots. Ordering equal scores requires the records, so the caller
+//! supplies the comparison.
 
 /// Entries of a leaf.
 const LEAF_MAX: usize = 64;
 /// Children of an inner node.
 const INNER_MAX: usize = 32;
 
-/// A score that orders as its bits do, and a slot. In halves, so that it takes 12 bytes.
+/// A score in an order-preserving bit encoding, and a slot. The score is split in halves to fit in 12 bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Entry {
     score: [u32; 2],
@@ -16,7 +16,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// The score must be a number, and not the negative zero.
+    /// The score must not be NaN or negative zero.
     pub(super) fn new(score: f64, slot: u32) -> Self {
         let bits = score.to_bits();
         let ordered = if score.is_sign_negative() { !bits } else { bits | 1 << 63 };
@@ -29,14 +29,14 @@ impl Entry {
     }
 }
 
-/// Which entries come before a place: all up to it, none after.
+/// A partition predicate: true for all entries before a position, and false for the rest.
 pub type Before<'a> = dyn Fn(Entry) -> bool + 'a;
 
 /// The tree.
 #[derive(Debug)]
 pub struct Tree {
     root: Node,
-    /// Bytes that the nodes have asked for.
+    /// The total capacity of the nodes, in bytes.
     bytes: usize,
 }
 
@@ -48,9 +48,9 @@ enum Node {
 
 #[derive(Debug, Clone)]
 struct Child {
-    /// The first entry below.
+    /// The first entry of the subtree.
     first: Entry,
-    /// Entries below.
+    /// The number of entries in the subtree.
     len: u32,
     node: Node,
 }
@@ -68,7 +68,7 @@ impl Tree {
         Self { root: Node::Leaf(Vec::new()), bytes: 0 }
     }
 
-    /// Adds an entry at the place that `before` tells.
+    /// Inserts an entry at the partition point of `before`.
     pub(super) fn insert(&mut self, entry: Entry, before: &Before<'_>) {
         let Some(upper) = self.root.insert(entry, before, &mut self.bytes) else { return };
         let lower = std::mem::replace(&mut self.root, Node::Leaf(Vec::new()));
@@ -80,7 +80,7 @@ impl Tree {
         self.root = Node::Inner(children);
     }
 
-    /// Removes the entry of a rank, which is below their number.
+    /// Removes the entry at a rank, which must be in range.
     pub(super) fn remove(&mut self, rank: usize) -> Entry {
         let removed = self.root.remove(rank, &mut self.bytes);
         if let Node::Inner(children) = &mut self.root
@@ -92,7 +92,7 @@ impl Tree {
         removed
     }
 
-    /// How many entries come before a place.
+    /// The number of entries that satisfy `before`.
     pub(super) fn rank(&self, before: &Before<'_>) -> usize {
         let (mut node, mut rank) = (&self.root, 0);
         loop {
@@ -122,13 +122,13 @@ impl Tree {
         }
     }
 
-    /// The entry of a rank, which is below their number.
+    /// The entry at a rank, which must be in range.
     pub(super) fn get(&self, rank: usize) -> Entry {
         let (entries, start) = self.leaf(rank);
         entries[rank - start]
     }
 
-    /// Gives the entry of a rank another slot.
+    /// Sets the slot of the entry at a rank.
     pub(super) fn set_slot(&mut self, rank: usize, slot: u32) {
         let (mut node, mut rank) = (&mut self.root, rank);
         loop {
@@ -148,7 +148,6 @@ impl Tree {
         }
     }
 
-    /// Bytes on the heap.
     pub(super) fn heap_bytes(&self) -> usize {
         self.bytes
     }
@@ -158,7 +157,7 @@ impl Tree {
         self.root.bytes()
     }
 
-    /// Entries and their number as every node knows them, for tests.
+    /// Asserts that each node's cached first entry and count are correct.
     #[cfg(test)]
     pub(super) fn check(&self) {
         self.root.check();
@@ -186,7 +185,7 @@ impl Node {
         }
     }
 
-    /// Bytes of all nodes from here on.
+    /// Heap bytes of the subtree.
     fn bytes(&self) -> usize {
         match self {
             Self::Leaf(entries) => entries.capacity() * size_of::<Entry>(),
@@ -197,7 +196,7 @@ impl Node {
         }
     }
 
-    /// Adds an entry; the upper part of this node where it had to be divided.
+    /// Inserts an entry. Returns the upper part if the node was split.
     fn insert(&mut self, entry: Entry, before: &Before<'_>, bytes: &mut usize) -> Option<Self> {
         match self {
             Self::Leaf(entries) => {
@@ -244,7 +243,7 @@ impl Node {
         }
     }
 
-    /// How much of the room of a node is in use, and how much there may be.
+    /// The node's current and maximum number of items.
     fn fill(&self) -> (usize, usize) {
         match self {
             Self::Leaf(entries) => (entries.len(), LEAF_MAX),
@@ -269,7 +268,7 @@ impl Node {
     }
 }
 
-/// The child that a place lies in.
+/// The child that contains the partition point of `before`.
 fn child_before(children: &[Child], before: &Before<'_>) -> usize {
     children.partition_point(|child| before(child.first)).saturating_sub(1)
 }
@@ -285,8 +284,8 @@ fn child_of_rank(children: &[Child], mut rank: usize) -> (usize, usize) {
     unreachable!("a rank is below the number of entries")
 }
 
-/// Puts an item in a node of at most `most`; the upper part where it had to be divided. At its end a full node is left
-/// full, so that growing there fills the tree.
+/// Inserts into a node of at most `most` items. Returns the upper part if the node was split. Appending to a
+/// full node leaves it full, so ascending insertions pack the tree densely.
 fn insert_at<T>(items: &mut Vec<T>, at: usize, item: T, most: usize, bytes: &mut usize) -> Option<Vec<T>> {
     if items.len() < most {
         changed(items, bytes, |items| {
@@ -306,7 +305,7 @@ fn insert_at<T>(items: &mut Vec<T>, at: usize, item: T, most: usize, bytes: &mut
     Some(upper)
 }
 
-/// Joins a sparse child with a neighbour where both fit in one node well.
+/// Merges a sparse child with a neighbour if the result is at most three quarters full.
 fn join(children: &mut Vec<Child>, at: usize, bytes: &mut usize) {
     let fits = |left: usize| {
         let (Some(lower), Some(upper)) = (children.get(left), children.get(left + 1)) else { return false };

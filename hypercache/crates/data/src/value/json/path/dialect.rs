@@ -21,7 +21,8 @@ const INDEX_MAX: i64 = (1 << 53) - 1;
 const COMPARISONS: [&str; 7] = ["==", "!=", "<=", ">=", "<", ">", "=~"];
 const FUNCTIONS: [&str; 5] = ["length(", "count(", "value(", "match(", "search("];
 
-/// Translates the segments that begin at byte `start` of `path`. Returns the query, its literals and its parsing cost.
+/// Translates the segments that begin at byte `start` of `path`. Returns the query, its literals and its
+/// parsing cost.
 pub(super) fn translate(path: &str, start: usize) -> Result<(String, Vec<Node>, usize), Error> {
     let mut translator =
         Translator { len: path.len(), rest: &path[start..], literals: Vec::new(), nesting: 0, reread: 0 };

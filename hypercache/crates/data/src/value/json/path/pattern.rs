@@ -12,8 +12,8 @@ const SOURCE_STEPS: usize = 16;
 /// The steps for a character class that a flag may make case-insensitive, which can scan all of Unicode.
 const FOLDED_CLASS_STEPS: usize = 32 << 10;
 const CACHED_MAX: usize = 8;
-/// Limits on the compiled size, each with the steps for searching one byte. Compiling costs steps in proportion to the
-/// limits that are tried.
+/// Limits on the compiled size, each with the steps for searching one byte. Compiling costs steps in
+/// proportion to the limits that are tried.
 const SIZE_TIERS: [(usize, usize); 3] = [(8 << 10, 1), (256 << 10, 4), (4 << 20, 24)];
 
 /// The patterns that a command has compiled most recently.
@@ -27,7 +27,8 @@ pub(super) struct Pattern {
 }
 
 impl Budget<'_> {
-    /// Whether a pattern matches a part of `subject`, or all of it if `is_anchored`. A malformed one matches nothing.
+    /// Whether a pattern matches a part of `subject`, or all of it if `is_anchored`. A malformed one matches
+    /// nothing.
     pub(super) fn search(&mut self, subject: &[u8], source: &[u8], is_anchored: bool) -> Result<bool, Error> {
         self.spend_on_bytes(source.len())?;
         let cached = self

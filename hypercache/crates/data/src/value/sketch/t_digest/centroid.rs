@@ -39,8 +39,9 @@ pub(super) fn interpolate(low: f64, high: f64, fraction: f64) -> f64 {
 
 /// Limits a centroid to one unit of two scale functions, each normalized to a range of `compression` units.
 ///
-/// The arcsine scale (k₁ in the paper) is the stricter one near the median, and the logit scale (k₂) in the tails. Any
-/// two neighbours together exceed a unit of one scale, so at most `4 * compression + 3` centroids remain.
+/// The arcsine scale (k₁ in the paper) is the stricter one near the median, and the logit scale (k₂) in the
+/// tails. Any two neighbours together exceed a unit of one scale, so at most `4 * compression + 3` centroids
+/// remain.
 struct Scale {
     total: f64,
     /// The sine and cosine of one unit of the arcsine scale.

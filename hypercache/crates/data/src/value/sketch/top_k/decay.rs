@@ -14,8 +14,8 @@ pub(super) enum Survivor {
 
 /// Applies `hits` occurrences of another item to a bucket. Both `count` and `hits` must be positive.
 ///
-/// Each hit decrements the count with a probability of `decay` to the power of the count. The hit that empties the
-/// bucket is the newcomer's first.
+/// Each hit decrements the count with a probability of `decay` to the power of the count. The hit that
+/// empties the bucket is the newcomer's first.
 pub(super) fn collide(mut count: u32, mut hits: u32, decay: f64, random: &mut u64) -> Survivor {
     if decay >= 1.0 {
         return if hits < count {
@@ -37,7 +37,8 @@ pub(super) fn collide(mut count: u32, mut hits: u32, decay: f64, random: &mut u6
     expected_survivor(count, hits, decay)
 }
 
-/// Exponentiation by squaring. It is faster than `libm::pow`, and unlike `powi` it is the same on every platform.
+/// Exponentiation by squaring. It is faster than `libm::pow`, and unlike `powi` it is the same on every
+/// platform.
 fn power(mut base: f64, mut exponent: u32) -> f64 {
     let mut result = 1.0;
     while exponent > 0 {

@@ -59,7 +59,8 @@ impl Heap {
         self.find(item, hash).map(|at| self.slots[at].count)
     }
 
-    /// Raises an item's count, or admits the item if its count reaches the minimum. Returns the expelled item.
+    /// Raises an item's count, or admits the item if its count reaches the minimum. Returns the expelled
+    /// item.
     pub(super) fn offer(&mut self, item: &[u8], hash: u64, count: u32) -> Option<Box<[u8]>> {
         if count < self.slots[0].count.max(1) {
             return None;
@@ -82,8 +83,8 @@ impl Heap {
 
     /// Places `slot` at or below the vacant position `start`.
     ///
-    /// It passes an equal count only in its first step. The latest item is then not the next to be expelled, and ties
-    /// resolve as in the examples of the Redis manual.
+    /// It passes an equal count only in its first step. The latest item is then not the next to be expelled,
+    /// and ties resolve as in the examples of the Redis manual.
     fn sift_down(&mut self, start: usize, slot: Slot) {
         let mut at = start;
         loop {
