@@ -18,6 +18,7 @@ const CRATES: &[(&str, &str)] = &[
     ("crates/store", "system config telemetry data"),
     ("crates/persistence", "system protocol config data"),
     ("crates/cluster", "config tls telemetry data persistence"),
+    ("crates/test-support", "protocol"),
     ("../loadgen", "protocol"),
 ];
 

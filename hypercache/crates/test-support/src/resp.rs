@@ -1,38 +1,67 @@
-//! A small blocking client that sees the bytes.
+//! A blocking RESP client.
 
 use std::io::Read;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::net::TcpStream;
 use std::time::Duration;
+use std::mem::MaybeUninit;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
 
-use hypercache::resp::frame::Frame;
-use hypercache::resp::frame::FrameLimits;
-use hypercache::resp::frame::decode;
+use hypercache_protocol::resp::frame::Frame;
+use hypercache_protocol::resp::frame::FrameLimits;
+use hypercache_protocol::resp::frame::decode;
+use socket2::Socket;
 
-use crate::telemetry_support::wait_for;
+use crate::wait::TIMEOUT;
+use crate::wait_for;
 
 /// A connection.
 pub struct Client {
-    stream: TcpStream,
+    stream: Socket,
     buffer: Vec<u8>,
 }
 
 impl Client {
-    pub fn connect(address: SocketAddr) -> Self {
-        let stream = TcpStream::connect(address).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-        stream.set_write_timeout(Some(Duration::from_secs(30))).unwrap();
-        stream.set_nodelay(true).unwrap();
-        Self { stream, buffer: Vec::new() }
-    }
+/// Connects over TCP.
+pub fn connect(address: SocketAddr) -> Self {
+Self::try_connect(address).unwrap_or_else(|error| panic!("cannot connect to {address}: {error}"))
+}
+
+/// Connects to a server that may be down.
+pub fn try_connect(address: SocketAddr) -> std::io::Result<Self> {
+let stream = TcpStream::connect(address)?; stream.set_nodelay(true)?; Self::new(stream.into())
+}
+
+/// Connects to a Unix socket.
+pub fn connect_unix(path: &Path) -> Self { Self::new(UnixStream::connect(path).unwrap().into()).unwrap() }
+
+fn new(stream: Socket) -> std::io::Result<Self> {
+stream.set_read_timeout(Some(TIMEOUT))?; stream.set_write_timeout(Some(TIMEOUT))?; Ok(Self { stream, buffer: Vec::new() })
+}
+
+/// Runs commands that semicolons separate, and returns the last reply with one element per line. A null is empty.
+/// The earlier commands must reply `OK`.
+#[track_caller]
+pub fn query(&mut self, commands: &str) -> String {
+let mut commands = commands.split(';'); let last = commands.next_back().unwrap();
+for command in commands { assert_eq!(self.text(command), "OK", "{command}"); }
+flatten(&self.run(last))
+}
+
+/// As `text`, but returns `None` if the connection ends.
+pub fn try_text(&mut self, line: &str) -> Option<String> {
+self.try_send(&wire(&line.split_whitespace().collect::<Vec<_>>()));
+self.try_reply().as_ref().map(text)
+}
 
     /// Sends bytes as they are.
     pub fn send(&mut self, bytes: impl AsRef<[u8]>) {
         self.stream.write_all(bytes.as_ref()).unwrap();
     }
 
-    /// Sends bytes, and says whether the other side still took them.
+    /// Sends bytes, and returns whether the connection accepted them.
     pub fn try_send(&mut self, bytes: &[u8]) -> bool {
         self.stream.write_all(bytes).is_ok()
     }
@@ -42,7 +71,7 @@ impl Client {
         self.try_reply().expect("the connection ended")
     }
 
-    /// The next reply; none where the connection has ended.
+    /// The next reply, or `None` if the connection has ended.
     pub fn try_reply(&mut self) -> Option<Frame> {
         loop {
             if let Some((frame, used)) = decode(&self.buffer, &FrameLimits::default()).unwrap() {
@@ -70,14 +99,14 @@ impl Client {
         self.reply()
     }
 
-    /// Its reply as text: bulk, status, error and numbers.
+    /// Sends a command of words, and returns its reply as [`text`].
     pub fn text(&mut self, line: &str) -> String {
         text(&self.run(line))
     }
 
     /// Waits until a part of the next reply has arrived.
-    pub fn hears_something(&self) {
-        assert_eq!(self.stream.peek(&mut [0]).unwrap(), 1, "the connection ended");
+    pub fn wait_for_data(&self) {
+        assert_eq!(self.stream.peek(&mut [MaybeUninit::uninit()]).unwrap(), 1, "the connection ended");
     }
 
     /// Whether the other side has ended the connection and sent nothing more.
@@ -85,9 +114,9 @@ impl Client {
         self.try_reply().is_none()
     }
 
-    /// Waits until all that was sent lies in the other side's socket, read or not.
+    /// Waits until the server's kernel has acknowledged all sent bytes. Linux only.
     pub fn delivered(&self) {
-        let port = format!(":{:04X}", self.stream.local_addr().unwrap().port());
+        let port = format!(":{:04X}", self.port());
         wait_for("what was sent is delivered", || {
             let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
             let mut fields = sockets.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
@@ -96,14 +125,14 @@ impl Client {
         });
     }
 
-    /// Ends the connection without a farewell, as a machine does that has just been started again.
+    /// Closes the connection with a TCP reset.
     pub fn reset(self) {
-        socket2::SockRef::from(&self.stream).set_linger(Some(Duration::ZERO)).unwrap();
+        self.stream.set_linger(Some(Duration::ZERO)).unwrap();
     }
 
-    /// Its own port.
+    /// The local port.
     pub fn port(&self) -> u16 {
-        self.stream.local_addr().unwrap().port()
+        self.stream.local_addr().unwrap().as_socket().unwrap().port()
     }
 
     /// Ends the sending half.
@@ -134,3 +163,6 @@ pub fn text(frame: &Frame) -> String {
         other => format!("{other:?}"),
     }
 }
+
+fn flatten(frame: &Frame) -> String { match frame {
+Frame::Array(items) => items.iter().map(flatten).collect::<Vec<_>>().join("\n"), Frame::Null => String::new(), other => text(other), } }

@@ -1,0 +1,64 @@
+//! Switches a cluster's faults on and off. A fault outlasts restarts of the node.
+
+use crate::Cluster;
+use crate::Disk;
+use crate::MemoryCgroup;
+use crate::faults::shim::Shim;
+
+impl Cluster {
+    /// Silently stops gossip and RPC traffic in one direction. Clients are not affected.
+    pub fn cut(&self, from: usize, to: usize) {
+        self.set_cut(from, to, true);
+    }
+
+    /// Cuts both directions between these nodes and all others.
+    pub fn isolate(&self, group: &[usize]) {
+        let crossing = self.pairs().filter(|(from, to)| group.contains(from) != group.contains(to));
+        crossing.for_each(|(from, to)| self.cut(from, to));
+    }
+
+    /// Ends all cuts. As after a real outage, open connections deliver the delayed data.
+    pub fn heal(&self) {
+        self.pairs().for_each(|(from, to)| self.set_cut(from, to, false));
+    }
+
+    /// Sets the behavior of the files in a node's data directory.
+    pub fn set_disk(&self, index: usize, disk: Disk) {
+        self.shim(index).set_disk(disk);
+    }
+
+    /// Sets the limit of a node's memory cgroup. The first call must precede the node's start.
+    pub fn limit_memory(&mut self, index: usize, bytes: u64) {
+        assert!(self.slots[index].cgroup.is_some() || !self.is_running(index), "the node started without a cgroup");
+        self.slots[index].cgroup.get_or_insert_with(MemoryCgroup::create).set_limit(bytes);
+    }
+
+    /// A node's memory cgroup.
+    pub fn cgroup(&self, index: usize) -> &MemoryCgroup {
+        self.slots[index].cgroup.as_ref().expect("call limit_memory first")
+    }
+
+    pub(super) fn route_through_proxies(&mut self) {
+        if self.options.has_faults {
+            for (from, to) in self.pairs() {
+                let target = self.slots[to].rpc.address();
+                let proxy = self.network.proxy(from, to, target);
+                self.shim(from).redirect(target.port(), proxy.port());
+            }
+        }
+    }
+
+    fn set_cut(&self, from: usize, to: usize, is_cut: bool) {
+        self.shim(from).drop_datagrams(self.slots[to].gossip.number(), is_cut);
+        self.network.set_cut(from, to, is_cut);
+    }
+
+    fn pairs(&self) -> impl Iterator<Item = (usize, usize)> + use<> {
+        let size = self.size();
+        (0..size).flat_map(move |from| (0..size).map(move |to| (from, to))).filter(|(from, to)| from != to)
+    }
+
+    fn shim(&self, index: usize) -> &Shim {
+        self.slots[index].shim.as_ref().expect("build the cluster with faults()")
+    }
+}

@@ -1,0 +1,5 @@
+//! The mechanisms behind a cluster's faults.
+
+pub mod cgroup;
+pub mod network;
+pub mod shim;

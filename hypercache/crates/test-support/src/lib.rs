@@ -1,0 +1,99 @@
+//! The harness of the integration tests: real processes, clients, waits and faults.
+//!
+//! ```no_run
+//! use hypercache_test_support::{Cluster, TestNode};
+//!
+//! let node = TestNode::configured("cache: {max_memory: 1MB}");
+//! assert_eq!(node.client().text("SET key value"), "OK");
+//! assert_eq!(node.get("/api/cache/key").json()["value"], "value");
+//!
+//! let mut cluster = Cluster::builder().factor(3).sharded(false).persistence("aof_only").start();
+//! let leader = cluster.leader_of("default", 0);
+//! cluster.fail_over(leader);
+//! assert_eq!(cluster[(leader + 1) % 3].client().text("SET key value"), "OK");
+//! cluster.start(leader);
+//! cluster.wait_until_in_sync();
+//! ```
+//!
+//! Every function panics on failure. Dropping a node, a cluster or a [`Redis`] kills its processes. A failed test
+//! prints the end of the output and logs of each process, including those that have stopped. Wait for a condition with
+//! [`wait_for`] or [`wait_until`] instead of sleeping. For a port that must be known in advance, use [`Port`].
+//!
+//! # Faults
+//!
+//! | Fault | Call | Needs |
+//! | --- | --- | --- |
+//! | Crash | [`Cluster::kill`], [`TestNode::kill`] | |
+//! | Pause | [`TestNode::freeze`], [`TestNode::resume`] | |
+//! | Network cut | [`Cluster::cut`], [`Cluster::isolate`], [`Cluster::heal`] | [`ClusterBuilder::faults`] |
+//! | Full, failing or stalled disk | [`Cluster::set_disk`] | [`ClusterBuilder::faults`] |
+//! | Memory limit | [`Cluster::limit_memory`] | Permission to create a cgroup |
+//!
+//! [`ClusterBuilder::standalone`] gives a standalone node the same faults, and stable ports across restarts.
+//!
+//! # Tiers
+//!
+//! A test's module path selects its tier. The first tier skips these modules:
+//!
+//! | Module | For tests that need |
+//! | --- | --- |
+//! | `against_redis`, `against_redis_8`, `against_valkey` | Redis 7.0, Redis 8.8, Valkey 9.1 |
+//! | `with_tools` | A program other than `cc`, `sh` and coreutils (see [`tool`]), or a non-loopback address |
+//! | `privileged` | Root or cgroups |
+//! | `slow` | More than about 10 seconds in a debug build |
+//! | `cluster`, in the `node` binary | A cluster |
+//!
+//! # Environment
+//!
+//! | Variable | Meaning |
+//! | --- | --- |
+//! | `BINARY` | The server to test, absolute or relative to the repository. Default: the one that Cargo built. |
+//! | `REDIS_SERVER`, `REDIS8_SERVER`, `VALKEY_SERVER` | The paths of those servers |
+//! | `EMITTED_TELEMETRY_DIR` | A directory in which nodes record the events and metrics that they emitted |
+
+#![expect(clippy::unwrap_used, reason = "a failure in the harness fails the test that called it")]
+
+mod cluster;
+mod emitted;
+mod failure_report;
+mod faults;
+mod http;
+mod node;
+mod ports;
+mod process;
+mod program;
+mod redis;
+mod resp;
+mod wait;
+
+pub use crate::cluster::Cluster;
+pub use crate::cluster::builder::ClusterBuilder;
+pub use crate::cluster::builder::STABLE_LEADERS;
+pub use crate::cluster::status::member_state;
+pub use crate::emitted::emitted_telemetry_dir;
+pub use crate::faults::cgroup::MemoryCgroup;
+pub use crate::faults::shim::Disk;
+pub use crate::http::Request;
+pub use crate::http::Response;
+pub use crate::node::FREE_PORTS;
+pub use crate::node::TestNode;
+pub use crate::node::node_command;
+pub use crate::node::temp_dir;
+pub use crate::ports::Port;
+pub use crate::process::Outcome;
+pub use crate::process::Process;
+pub use crate::process::in_own_process;
+pub use crate::program::hypercache;
+pub use crate::program::program;
+pub use crate::program::tool;
+pub use crate::redis::REDIS_7;
+pub use crate::redis::REDIS_8;
+pub use crate::redis::Redis;
+pub use crate::redis::RedisKind;
+pub use crate::redis::VALKEY;
+pub use crate::resp::Client;
+pub use crate::resp::text;
+pub use crate::resp::wire;
+pub use crate::wait::assert_returns;
+pub use crate::wait::wait_for;
+pub use crate::wait::wait_until;

@@ -1,0 +1,38 @@
+//! Finds the server and external tools.
+
+use std::env;
+use std::path::Path;
+use std::path::PathBuf;
+use std::process::Command;
+
+/// The path in an environment variable. Cargo changes the working directory, so it is relative to the repository.
+pub fn path_variable(name: &str) -> Option<PathBuf> {
+    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(3).unwrap();
+    env::var_os(name).filter(|path| !path.is_empty()).map(|path| repository.join(path))
+}
+
+/// The server under test: `$BINARY`, or else the one that Cargo built.
+pub fn program() -> PathBuf {
+    // A test binary that runs without Cargo is in the `deps` directory beside the server.
+    let path = path_variable("BINARY")
+        .or_else(|| path_variable("CARGO_BIN_EXE_hypercache"))
+        .unwrap_or_else(|| env::current_exe().unwrap().parent().unwrap().with_file_name("hypercache"));
+    assert!(path.is_file(), "{} does not exist: build it, or set BINARY", path.display());
+    path
+}
+
+/// The server with an empty environment and this working directory.
+pub fn hypercache(directory: &Path) -> Command {
+    let mut command = Command::new(program());
+    command.env_clear().current_dir(directory);
+    command
+}
+
+/// A program in the `PATH`. Fails with its name if it is missing.
+#[track_caller]
+pub fn tool(name: &str) -> Command {
+    let directories = env::var_os("PATH").unwrap_or_default();
+    let found = env::split_paths(&directories).map(|directory| directory.join(name)).find(|path| path.is_file());
+    let Some(path) = found else { panic!("this test needs {name}, which is not in the PATH") };
+    Command::new(path)
+}
