@@ -41,4 +41,4 @@ if [ ! -s "$folder/cloudphysics.txt" ] || [ ! -s "$folder/twitter.txt" ]; then
 fi
 cd "$root"
 HYPERCACHE_TRACES="$folder/cloudphysics.txt:$folder/twitter.txt" \
-  cargo test --workspace --locked --quiet --test public_traces -- --ignored --nocapture
+  cargo test --workspace --locked --quiet --test node -- public_traces:: --ignored --nocapture

@@ -132,7 +132,7 @@ fn standard_variables(page: &mut String) {
 }
 
 fn flags(page: &mut String) {
-    let mut help = Command::new(env!("CARGO_BIN_EXE_hypercache"));
+    let mut help = Command::new(hypercache_test_support::program());
     let told = help.arg("--help").env_remove("COLUMNS").output().unwrap();
     let told = String::from_utf8(told.stdout).unwrap();
     let options = told.split("Node options:\n").nth(1).unwrap().split("\nExamples:").next().unwrap();

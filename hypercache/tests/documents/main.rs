@@ -3,6 +3,7 @@
 
 mod commands;
 mod configuration;
+mod guarantees;
 mod pages;
 mod telemetry;
 

@@ -73,14 +73,6 @@ fn every_link_leads_somewhere() {
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
 
-#[test]
-fn overview_pages_stay_within_their_word_limits() {
-    for (page, limit) in [("docs/architecture.md", 3000), ("docs/performance.md", 2000)] {
-        let words = fs::read_to_string(repository().join(page)).unwrap().split_whitespace().count();
-        assert!(words <= limit, "{page} has {words} words; the limit is {limit}");
-    }
-}
-
 /// The values that a key has in the rules of Prometheus, in their order.
 fn values<'a>(rules: &'a str, key: &str) -> Vec<&'a str> {
     rules

@@ -1,12 +1,12 @@
 //! Users and what they may do, over real connections.
 
 use hypercache::resp::frame::Frame;
-
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
 const NO_KEY: &str = "NOPERM No permissions to access a key";
 
@@ -76,7 +76,7 @@ fn whoever_waits_is_refused_when_its_key_is_taken() {
     root.run("ACL SETUSER eve on nopass +@all ~*");
     let mut eve = connected(&node, "eve");
     eve.send(wire(&["BLPOP", "list", "0"]));
-    wait_for("it waits", || root.text("INFO clients").contains("blocked_clients:1").then_some(()));
+    wait_until("it waits", || root.text("INFO clients").contains("blocked_clients:1"));
     assert_eq!(root.text("ACL SETUSER eve resetkeys"), "OK");
     assert_eq!(text(&eve.reply()), NO_KEY);
     assert_eq!(root.text("LPUSH list a"), "1");
@@ -134,12 +134,12 @@ fn http_knows_the_same_users() {
     let node = TestNode::start();
     let mut root = node.client();
     root.run("ACL SETUSER eve on >pw +@all ~a");
-    let status = |path: &str, user: &str| node.curl(path, &["-w", "%{http_code}", "-u", user]);
-    assert!(status("/api/cache/a", "eve:pw").contains("404"));
-    let refused = status("/api/cache/b", "eve:pw");
-    assert!(refused.contains("403") && refused.contains("NOPERM"), "{refused}");
-    assert!(status("/api/cache/a", "eve:wrong").contains("401"));
-    assert!(status("/api/cache/b", "default:any").contains("404"));
+    let get = |path, user, password| node.request("GET", path).basic_auth(user, password).send();
+    assert_eq!(get("/api/cache/a", "eve", "pw").status, 404);
+    let refused = get("/api/cache/b", "eve", "pw");
+    assert!(refused.status == 403 && refused.text().contains("NOPERM"), "{}", refused.text());
+    assert_eq!(get("/api/cache/a", "eve", "wrong").status, 401);
+    assert_eq!(get("/api/cache/b", "default", "any").status, 404);
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn a_user_limited_to_a_store_sees_nothing_of_the_others() {
     ] {
         assert!(admin.text(line).contains(foreign) && !tenant.text(line).contains(foreign), "{line}");
     }
-    let get = |path| node.curl(path, &["-u", "tenant:secret"]);
+    let get = |path| node.request("GET", path).basic_auth("tenant", "secret").send().text();
     for path in ["/api/stores", "/api/cache/stats", "/stats"] {
         assert!(get(path).contains("\"own\"") && !get(path).contains("\"foreign\""), "{path}");
     }

@@ -11,76 +11,27 @@ mod files;
 pub mod scripts;
 mod streams;
 
-use std::process::Child;
-use std::process::Stdio;
 use std::time::Instant;
 
 use hypercache::command::spec::Group;
 use hypercache::command::table::table;
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::REDIS_7;
+use hypercache_test_support::REDIS_8;
+use hypercache_test_support::Redis;
+use hypercache_test_support::RedisKind;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::VALKEY;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::wire;
 use rand::RngExt;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use crate::client::Client;
-use crate::client::wire;
-use crate::import::source::Kind;
-use crate::import::source::REDIS_7;
-use crate::import::source::REDIS_8;
-use crate::import::source::VALKEY;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
-
-/// A Redis of its own; ended, by its own number, when dropped.
-struct Redis {
-    child: Child,
-    address: std::net::SocketAddr,
-    folder: tempfile::TempDir,
-}
-
-impl Redis {
-    /// Starts Redis 7.0, from `REDIS_SERVER` or the `PATH`. Any other version fails the test, because error texts and
-    /// options differ between versions.
-    fn start() -> Self {
-        Self::start_in(tempfile::tempdir().unwrap(), &[])
-    }
-
-    /// As `start`, with what a folder has and with more parameters.
-    fn start_in(folder: tempfile::TempDir, parameters: &[&str]) -> Self {
-        Self::launch(REDIS_7, folder, parameters)
-    }
-
-    /// Starts an empty server of this kind.
-    fn of(peer: Kind) -> Self {
-        Self::launch(peer, tempfile::tempdir().unwrap(), &[])
-    }
-
-    fn launch(peer: Kind, folder: tempfile::TempDir, parameters: &[&str]) -> Self {
-        let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let child = peer
-            .command()
-            .current_dir(folder.path())
-            .args(["--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--databases", "2", "--port"])
-            .arg(address.port().to_string())
-            .args(parameters)
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        let redis = Self { child, address, folder };
-        wait_for("Redis listens", || std::net::TcpStream::connect(redis.address).ok());
-        wait_for("Redis has loaded its files", || {
-            (Client::connect(redis.address).text("PING") == "PONG").then_some(())
-        });
-        redis
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        drop(self.child.kill());
-        drop(self.child.wait());
-    }
+/// Starts a server with two databases, like the node of `standalone`.
+fn start_peer(kind: RedisKind) -> Redis {
+    Redis::start_in(kind, &temp_dir(), &["--databases", "2"])
 }
 
 const SCRIPTS: &[(Group, &str)] = &[
@@ -248,7 +199,7 @@ fn every_family_answers_as_redis_does() {
 }
 
 /// The names and texts of the scripts for commands that Redis 7.0 lacks: every file in the peer's directory.
-fn scripts_only_for(peer: Kind) -> Vec<(String, String)> {
+fn scripts_only_for(peer: RedisKind) -> Vec<(String, String)> {
     let directories = [(REDIS_8, "redis-8"), (VALKEY, "valkey")];
     let Some((_, directory)) = directories.iter().find(|(kind, _)| kind.mark == peer.mark) else {
         return Vec::new();
@@ -264,7 +215,7 @@ fn scripts_only_for(peer: Kind) -> Vec<(String, String)> {
 }
 
 /// The names and texts of all scripts for a peer, except the common ones of the `excluded` groups.
-fn scripts_for(peer: Kind, excluded: &[Group]) -> Vec<(String, String)> {
+fn scripts_for(peer: RedisKind, excluded: &[Group]) -> Vec<(String, String)> {
     let common = SCRIPTS.iter().filter(|(group, _)| !excluded.contains(group));
     common
         .map(|(group, text)| (group.name().to_owned(), (*text).to_owned()))
@@ -273,8 +224,8 @@ fn scripts_for(peer: Kind, excluded: &[Group]) -> Vec<(String, String)> {
 }
 
 /// Compares the replies to all lines of the scripts, except those that begin with one of `skipped`.
-pub fn compare_families(peer: Kind, node: &TestNode, skipped: &[&str]) {
-    let redis = Redis::of(peer);
+pub fn compare_families(peer: RedisKind, node: &TestNode, skipped: &[&str]) {
+    let redis = start_peer(peer);
     let mut faults = Vec::new();
     for hello in ["HELLO 2", "HELLO 3"] {
         for (name, script) in scripts_for(peer, &[]) {
@@ -295,7 +246,7 @@ pub fn compare_families(peer: Kind, node: &TestNode, skipped: &[&str]) {
 /// Sparse registers are as long as they get, and become dense, at the same element.
 #[test]
 fn hyperloglogs_of_many_elements_have_the_same_bytes() {
-    let redis = Redis::start();
+    let redis = start_peer(REDIS_7);
     let node = TestNode::start();
     let mut pair = Pair::connect(&redis, &node, "HELLO 2");
     for batch in 0..400 {
@@ -372,8 +323,8 @@ fn long_random_conversations_go_alike() {
     compare_conversations(REDIS_7, &standalone(), CONVERSATION);
 }
 
-pub fn compare_conversations(peer: Kind, node: &TestNode, commands: usize) {
-    let redis = Redis::of(peer);
+pub fn compare_conversations(peer: RedisKind, node: &TestNode, commands: usize) {
+    let redis = start_peer(peer);
     // The same one each time, so that a failure is that of a change; others are tried by hand.
     let seed = std::env::var("TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut random = StdRng::seed_from_u64(seed);

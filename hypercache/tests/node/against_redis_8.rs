@@ -1,5 +1,7 @@
 //! The differential tests against Redis 8.8, the reference.
 
+use hypercache_test_support::REDIS_8;
+
 use crate::against_redis::CONVERSATION;
 use crate::against_redis::command_table;
 use crate::against_redis::compare_conversations;
@@ -7,7 +9,6 @@ use crate::against_redis::compare_families;
 use crate::against_redis::events;
 use crate::against_redis::scripts;
 use crate::against_redis::standalone;
-use crate::import::source::REDIS_8;
 
 #[test]
 fn replies_match() {

@@ -1,5 +1,7 @@
 //! The differential tests against Valkey 9.1.
 
+use hypercache_test_support::VALKEY;
+
 use crate::against_redis::CONVERSATION;
 use crate::against_redis::command_table;
 use crate::against_redis::compare_conversations;
@@ -7,7 +9,6 @@ use crate::against_redis::compare_families;
 use crate::against_redis::events;
 use crate::against_redis::scripts;
 use crate::against_redis::standalone;
-use crate::import::source::VALKEY;
 
 #[test]
 fn replies_match() {

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::thread;
 
 use hypercache::resp::frame::Frame;
-
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
 /// A client that has sent this command and waits.
 fn waiting(node: &TestNode, watcher: &mut Client, line: &str) -> Client {
     let before = blocked(watcher);
     let mut client = node.client();
     client.send(wire(&line.split_whitespace().collect::<Vec<_>>()));
-    wait_for(line, || (blocked(watcher) == before + 1).then_some(()));
+    wait_until(line, || blocked(watcher) == before + 1);
     client
 }
 
@@ -126,9 +126,9 @@ fn time_runs_out_and_others_can_end_it() {
         let id = client.text("CLIENT ID");
         client.send(wire(&["BLPOP", "q", "0"]));
         // The one before may still be counted.
-        wait_for("it waits", || {
+        wait_until("it waits", || {
             let waits = other.text(&format!("CLIENT LIST ID {id}")).contains(" flags=b ");
-            (waits && blocked(&mut other) == 1).then_some(())
+            waits && blocked(&mut other) == 1
         });
         assert_eq!(other.text(&format!("CLIENT UNBLOCK {id} {how}")), "1");
         assert_eq!(text(&client.reply()), answer);
@@ -137,10 +137,10 @@ fn time_runs_out_and_others_can_end_it() {
     let mut client = node.client();
     let id = client.text("CLIENT ID");
     client.send(wire(&["BLPOP", "q", "0"]));
-    wait_for("it waits", || (blocked(&mut other) == 1).then_some(()));
+    wait_until("it waits", || blocked(&mut other) == 1);
     assert_eq!(other.text(&format!("CLIENT KILL ID {id}")), "1");
     assert!(client.has_ended());
-    wait_for("nobody waits", || (blocked(&mut other) == 0).then_some(()));
+    wait_until("nobody waits", || blocked(&mut other) == 0);
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn replies_of_any_length_come_after_the_one_that_was_waited_for() {
             &["PING"],
         ];
         client.send(pipeline.map(wire).concat());
-        wait_for("it waits", || (blocked(&mut other) == 1).then_some(()));
+        wait_until("it waits", || blocked(&mut other) == 1);
         assert_eq!(other.text("RPUSH q item"), "1");
         assert_eq!(texts(&client.reply()), ["q", "item"]);
         assert!(text(&client.reply()) == value, "{length}");
@@ -178,7 +178,7 @@ fn whoever_goes_away_is_given_nothing() {
             0 => drop(gone),
             _ => gone.finish(),
         }
-        wait_for("nobody waits", || (blocked(&mut other) == 0).then_some(()));
+        wait_until("nobody waits", || blocked(&mut other) == 0);
         assert_eq!(other.text("RPUSH b x"), "1");
         assert_eq!(other.text("LPOP b"), "x");
     }
@@ -227,7 +227,7 @@ fn replies_speak_the_clients_protocol_and_come_in_order() {
     client.send(wire(&["BZPOPMIN", "z", "0"]));
     client.send(wire(&["ECHO", "after"]));
     assert_eq!(text(&client.reply()), "before");
-    wait_for("it waits", || (blocked(&mut other) == 1).then_some(()));
+    wait_until("it waits", || blocked(&mut other) == 1);
     other.run("ZADD z 1.5 m");
     let popped = client.reply();
     assert!(matches!(&popped, Frame::Array(items) if items[2] == Frame::Double(1.5)), "{popped:?}");
@@ -277,7 +277,7 @@ fn many_producers_and_consumers_lose_nothing_and_double_nothing() {
     producers.into_iter().for_each(|producer| producer.join().unwrap());
     mover.join().unwrap();
     let mut other = node.client();
-    wait_for("all is taken", || (other.text("EXISTS a b in") == "0").then_some(()));
+    wait_until("all is taken", || other.text("EXISTS a b in") == "0");
     other.run("RPUSH end 1 2 3 4");
     let mut counts = BTreeMap::new();
     for consumer in consumers {
@@ -341,7 +341,7 @@ fn readers_in_a_group_are_told_when_it_goes() {
             "{end}: {reply:?}"
         );
         drop(ahead);
-        wait_for("the list's client is gone", || (blocked(&mut other) == 1).then_some(()));
+        wait_until("the list's client is gone", || blocked(&mut other) == 1);
         other.run("DEL s");
         other.run("XADD s 9-0 f a");
         assert!(format!("{:?}", plain.reply()).contains("9-0"), "{end}");
@@ -361,7 +361,7 @@ fn replicas_that_are_not_there_are_waited_for_until_the_time_is_over() {
             let mut client = node.client();
             let id = client.text("CLIENT ID");
             client.send(wire(&line.split(' ').collect::<Vec<_>>()));
-            wait_for(line, || (blocked(&mut other) == 1).then_some(()));
+            wait_until(line, || blocked(&mut other) == 1);
             assert_eq!(other.text(&format!("CLIENT UNBLOCK {id}{how}")), "1", "{line}");
             assert_eq!(texts(&client.reply()), answer, "{line}{how}");
             assert_eq!(client.text("PING"), "PONG");
@@ -390,10 +390,10 @@ fn a_paused_client_counts_as_blocked_until_it_is_released_or_killed() {
     let [mut popping, mut writing, killed] =
         ["BLPOP l 0", "SET a 1", "SET b 1"].map(|line| waiting(&node, &mut other, line));
     assert_eq!(other.text(&format!("CLIENT KILL 127.0.0.1:{}", killed.port())), "OK");
-    wait_for("the killed client is gone", || (blocked(&mut other) == 2).then_some(()));
+    wait_until("the killed client is gone", || blocked(&mut other) == 2);
     assert_eq!(other.text("CLIENT UNPAUSE"), "OK");
     assert_eq!(text(&writing.reply()), "OK");
     other.run("RPUSH l x");
     assert_eq!(texts(&popping.reply()), ["l", "x"]);
-    wait_for("no client is blocked", || (blocked(&mut other) == 0).then_some(()));
+    wait_until("no client is blocked", || blocked(&mut other) == 0);
 }

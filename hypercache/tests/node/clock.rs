@@ -2,12 +2,12 @@
 
 use std::path::Path;
 use std::path::PathBuf;
-use std::process::Command;
 
-use rustix::process::Signal;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::tool;
+use hypercache_test_support::wire;
 
-use crate::client::wire;
-use crate::process::TestNode;
 use crate::telemetry_support::value_of;
 
 /// Stands between the node and the system's clock: what the file says, in seconds, is added to the time of day.
@@ -38,13 +38,13 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
 fn shim(folder: &Path) -> PathBuf {
     let (source, library) = (folder.join("clock.c"), folder.join("clock.so"));
     std::fs::write(&source, SHIM).unwrap();
-    let built =
-        Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).status().unwrap();
+    let built = tool("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).status().unwrap();
     assert!(built.success());
     library
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_clock_that_jumps_takes_only_what_it_had_to() {
     let folder = tempfile::tempdir().unwrap();
     let (library, ahead) = (shim(folder.path()), folder.path().join("ahead"));
@@ -77,7 +77,7 @@ fn a_clock_that_jumps_takes_only_what_it_had_to() {
     assert!((90..=100).contains(&left), "{left}");
     // What is measured goes by a clock that does not jump.
     assert_eq!(idle.text("PING"), "PONG");
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     assert!(value_of(&page, "hypercache_connections{proto=\"resp\"}") >= 2.0);
     let info = client.text("INFO server");
     let uptime = info.lines().find_map(|line| line.strip_prefix("uptime_in_seconds:")).unwrap();
@@ -90,14 +90,11 @@ fn a_process_that_stood_still_goes_on_where_it_was() {
     let node = TestNode::start();
     let mut client = node.client();
     assert_eq!(client.text("SET k 1"), "OK");
-    node.signal(Signal::STOP);
+    node.freeze();
     client.send([wire(&["INCR", "k"]), wire(&["INCR", "k"])].concat());
     // Longer than any interval at which it looks at itself.
     std::thread::sleep(std::time::Duration::from_millis(2500));
-    node.signal(Signal::CONT);
-    assert_eq!(
-        (crate::client::text(&client.reply()), crate::client::text(&client.reply())),
-        ("2".into(), "3".into())
-    );
+    node.resume();
+    assert_eq!((text(&client.reply()), text(&client.reply())), ("2".into(), "3".into()));
     assert_eq!(node.client().text("GET k"), "3");
 }

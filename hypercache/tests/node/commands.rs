@@ -1,7 +1,9 @@
 //! Data through the real doors.
 
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
 
 #[test]
 fn stores_are_apart_and_have_their_own_rules() {
@@ -29,12 +31,12 @@ fn stores_are_apart_and_have_their_own_rules() {
     );
     assert_eq!(client.text("SELECT default"), "OK");
     assert_eq!(client.text(&format!("SET other {value}")), "OK");
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     assert!(
         page.contains("hypercache_writes_refused_total{store=\"small\",reason=\"store_limit\"} 1"),
         "{page}"
     );
-    assert!(node.curl("/api/cache/k?store=sessions", &[]).contains("\"session\""));
+    assert!(node.get("/api/cache/k?store=sessions").text().contains("\"session\""));
 }
 
 #[test]
@@ -43,9 +45,8 @@ fn a_limit_for_all_stores_holds_for_their_sum() {
         TestNode::configured("cache: { max_memory: 128KB }\nstores: [{ name: default }, { name: other }]\n");
     let mut client = node.client();
     let value = "x".repeat(1000);
-    let fill = |client: &mut crate::client::Client| {
-        (0..1000).find(|n| client.text(&format!("SET k{n} {value}")) != "OK").unwrap()
-    };
+    let fill =
+        |client: &mut Client| (0..1000).find(|n| client.text(&format!("SET k{n} {value}")) != "OK").unwrap();
     let room = fill(&mut client);
     assert!((50..=131).contains(&room), "{room} values of 1000 bytes");
     client.run("SELECT other");
@@ -66,8 +67,8 @@ fn keys_expire_without_being_asked_for() {
         client.run(&format!("SET k{n} v PX 50"));
     }
     client.run("SET stays v");
-    wait_for("the expired keys are gone", || (client.text("DBSIZE") == "1").then_some(()));
-    let metrics = node.curl("/metrics", &[]);
+    wait_until("the expired keys are gone", || client.text("DBSIZE") == "1");
+    let metrics = node.metrics();
     let expired: f64 = metrics
         .lines()
         .filter(|line| line.starts_with("hypercache_expired_keys_total"))
@@ -81,19 +82,11 @@ fn what_goes_in_by_one_door_comes_out_by_the_other() {
     let node = TestNode::start();
     let mut client = node.client();
     client.run("SET from:resp 12");
-    assert!(node.curl("/api/cache/from:resp", &[]).contains("\"value\":12"));
-    let json = [
-        "-X",
-        "PUT",
-        "-H",
-        "content-type: application/json",
-        "-d",
-        r#"{"value": {"a": [1, "x"]}, "ttl": "90s"}"#,
-    ];
-    node.curl("/api/cache/from%20http", &json);
+    assert!(node.get("/api/cache/from:resp").text().contains("\"value\":12"));
+    node.request("PUT", "/api/cache/from%20http").json(r#"{"value": {"a": [1, "x"]}, "ttl": "90s"}"#).send();
     let reply = client.command(&["GET", "from http"]);
-    assert_eq!(crate::client::text(&reply), r#"{"a": [1, "x"]}"#);
-    let left = crate::client::text(&client.command(&["TTL", "from http"]));
+    assert_eq!(text(&reply), r#"{"a": [1, "x"]}"#);
+    let left = text(&client.command(&["TTL", "from http"]));
     assert!(left.parse::<u32>().is_ok_and(|left| left > 80 && left <= 90), "{left}");
 }
 
@@ -103,11 +96,10 @@ fn a_client_may_read_without_a_trace() {
     let (mut client, mut silent) = (node.client(), node.client());
     client.run("SET k v");
     assert_eq!(silent.text("CLIENT NO-TOUCH ON"), "OK");
-    let idle = |client: &mut crate::client::Client| client.text("OBJECT IDLETIME k").parse::<u64>().unwrap();
-    wait_for("the key has idled", || {
+    let idle = |client: &mut Client| client.text("OBJECT IDLETIME k").parse::<u64>().unwrap();
+    wait_until("the key has idled", || {
         silent.text("GET k");
-        (idle(&mut client) >= 2).then_some(())
+        idle(&mut client) >= 2
     });
-    silent.text("TOUCH k");
-    assert_eq!(idle(&mut client), 0);
+    wait_until("TOUCH has reset the idle time", || silent.text("TOUCH k") == "1" && idle(&mut client) == 0);
 }

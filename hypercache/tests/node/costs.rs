@@ -1,20 +1,19 @@
 //! `PREFIXES`, `CLIENT COSTS` and `DIAGNOSE`. `cluster::views` runs the same checks in a cluster.
 
-use std::process::Command;
-
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 use serde_json::Value;
 use serde_json::json;
 
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
 use crate::counting::Metrics;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 fn get(node: &TestNode, path: &str) -> Value {
-    serde_json::from_str(&node.curl(path, &[])).unwrap()
+    node.get(path).json()
 }
 
 /// A reply's strings and numbers, separated by spaces.
@@ -47,7 +46,7 @@ fn assert_has(row: &Value, expected: &Value) {
     }
 }
 
-fn metric(nodes: &[TestNode], name: &str, labels: &[&str]) -> f64 {
+fn metric(nodes: &[&TestNode], name: &str, labels: &[&str]) -> f64 {
     nodes.iter().map(|node| Metrics::of(node).sum(name, labels)).sum()
 }
 
@@ -58,7 +57,7 @@ fn start(keys: &str) -> TestNode {
 }
 
 /// Sends traffic to the first node, and checks that the last one reports it exactly.
-pub fn check_prefixes(nodes: &[TestNode]) {
+pub fn check_prefixes(nodes: &[&TestNode]) {
     let (mut client, asked) = (nodes[0].client(), nodes.last().unwrap());
     pipeline(&mut client, (0..200).map(|n| format!("SET user:{n}:profile {}", "x".repeat(400))));
     pipeline(&mut client, (0..100).map(|n| format!("SET page/{n} x{}", if n < 75 { " EX 900" } else { "" })));
@@ -68,7 +67,7 @@ pub fn check_prefixes(nodes: &[TestNode]) {
         "keys": 90, "reads": 120, "writes": 110, "hits": 90, "misses": 30, "hit_ratio": 0.75, "no_ttl_ratio": 0.2778,
         "misses_by_reason": { "never_seen": 20, "deleted": 10, "expired": 0, "evicted": 0 },
     });
-    wait_for("the census has the keys", || (prefix(asked, "page/*")["keys"] == 90).then_some(()));
+    wait_until("the census has the keys", || prefix(asked, "page/*")["keys"] == 90);
     assert_has(&prefix(asked, "page/*"), &page);
     let users = prefix(asked, "user:*:profile");
     assert_has(
@@ -86,7 +85,7 @@ pub fn check_prefixes(nodes: &[TestNode]) {
 }
 
 /// Checks that a client's commands count once, wherever they run and after it has left.
-pub fn check_clients(nodes: &[TestNode]) {
+pub fn check_clients(nodes: &[&TestNode]) {
     let (name, asked) = (r#"bill"ing\{x}"#, nodes.last().unwrap());
     let lines = |n| [format!("SET bill:{n} x"), format!("LPUSH bill:{n} x"), format!("GET bill:{n}")];
     for node in nodes {
@@ -106,18 +105,17 @@ pub fn check_clients(nodes: &[TestNode]) {
     let library = find(asked, "/api/clients?by=library", "clients", ("library", "lib")).unwrap();
     assert_has(&library, &json!({ "name": null, "commands": 62 * count }));
     assert_eq!(metric(nodes, "client_errors_total", &[r#"bill\"ing\\{x}"#, "lib"]), 20.0 * count as f64);
-    nodes[0].curl("/api/cache/over-http", &[]);
+    nodes[0].get("/api/cache/over-http");
     assert!(find(asked, "/api/clients", "clients", ("library", "http")).is_some());
 }
 
 fn diagnose(node: &TestNode) -> (String, Option<i32>) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_hypercache"));
-    let output = command.args(["diagnose", "--url", &format!("http://{}", node.http)]).output().unwrap();
-    (String::from_utf8(output.stdout).unwrap(), output.status.code())
+    let outcome = node.cli(&["diagnose"]);
+    (outcome.stdout, outcome.code)
 }
 
 /// Plants the incidents that need no sustained load. `scripts/diagnose-drill.sh` plants all of them.
-pub fn check_findings(nodes: &[TestNode]) {
+pub fn check_findings(nodes: &[&TestNode]) {
     let (mut client, asked) = (nodes[0].client(), nodes.last().unwrap());
     let finding = |kind| find(asked, "/api/diagnose", "findings", ("kind", kind));
     assert_eq!((finding("big-value"), finding("stampede")), (None, None));
@@ -126,7 +124,7 @@ pub fn check_findings(nodes: &[TestNode]) {
 
     let mut herd: Vec<_> = (0..40).map(|_| nodes[0].client()).collect();
     assert_eq!(client.text("SET front:page old PX 1"), "OK");
-    wait_for("the key has expired", || (client.text("GET front:page") == "(nil)").then_some(()));
+    wait_until("the key has expired", || client.text("GET front:page") == "(nil)");
     herd.iter_mut().for_each(|client| client.send(wire(&["GET", "front:page"])));
     herd.iter_mut().for_each(|client| assert_eq!(text(&client.reply()), "(nil)"));
     assert_eq!(client.text("SET front:page new"), "OK");
@@ -141,8 +139,8 @@ pub fn check_findings(nodes: &[TestNode]) {
 
 #[test]
 fn a_standalone_node_reports_costs_and_findings() {
-    let nodes = [start("plain")];
-    assert_eq!(diagnose(&nodes[0]), ("Healthy: no problems found.\n".to_owned(), Some(0)));
+    let nodes = [&start("plain")];
+    assert_eq!(diagnose(nodes[0]), ("Healthy: no problems found.\n".to_owned(), Some(0)));
     assert!(words(&nodes[0].client().run("DIAGNOSE")).contains("status healthy"));
     check_prefixes(&nodes);
     check_clients(&nodes);
@@ -200,7 +198,7 @@ fn labels_show_patterns_only_where_keys_may_be_logged() {
         let node = start(keys);
         assert_eq!(node.client().text("SET hush\"\\:1 v"), "OK");
         let label = prefix(&node, "hush\"\\:*")["label"].clone();
-        let page = node.curl("/metrics", &[]);
+        let page = node.metrics();
         assert_eq!(page.contains("hush"), has_text, "{keys}");
         assert_eq!(page.contains("\nhypercache_prefix_"), has_series, "{keys}");
         assert_eq!(
@@ -226,7 +224,10 @@ fn users_see_only_their_stores_and_keys() {
     }
     let mut app = node.client();
     assert_eq!(app.text("AUTH app pw"), "OK");
-    for report in [words(&app.run("PREFIXES")), node.curl("/api/prefixes", &["--user", "app:pw"])] {
+    for report in [
+        words(&app.run("PREFIXES")),
+        node.request("GET", "/api/prefixes").basic_auth("app", "pw").send().text(),
+    ] {
         assert!(
             report.contains("app:own:*") && !report.contains("private") && !report.contains("abroad"),
             "{report}"
@@ -239,7 +240,11 @@ fn users_see_only_their_stores_and_keys() {
         [("prefixes?store=second", "app"), ("prefixes", "plain"), ("clients", "app"), ("diagnose", "plain")]
     {
         assert!(
-            node.curl(&format!("/api/{path}"), &["--user", &format!("{user}:pw")]).contains("NOPERM"),
+            node.request("GET", &format!("/api/{path}"))
+                .basic_auth(user, "pw")
+                .send()
+                .text()
+                .contains("NOPERM"),
             "{path}"
         );
     }

@@ -9,13 +9,13 @@ use hypercache::resp::frame::Frame;
 use hypercache::telemetry::catalogue::CATALOGUE;
 use hypercache::telemetry::definition::Kind;
 use hypercache::telemetry::definition::Source;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
 use crate::databases::expect;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 /// Histograms with too many label combinations to create in advance. Each has its totals in another metric, or only feeds quantiles.
 const CREATED_ON_USE: [&str; 5] = [
@@ -36,7 +36,7 @@ pub struct Metrics(BTreeMap<String, f64>);
 
 impl Metrics {
     pub fn of(node: &TestNode) -> Self {
-        let page = node.curl("/metrics", &[]);
+        let page = node.metrics();
         let samples =
             page.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '));
         Self(samples.map(|(series, value)| (series.to_owned(), value.parse().unwrap())).collect())
@@ -151,10 +151,7 @@ pub fn assert_counted_once(node: &TestNode, others: &[&TestNode], store: &str) -
         let lines: Vec<String> = script.split(',').map(|line| line.replace(';', ",")).collect();
         lines.chunks([1, 3, lines.len()][round as usize % 3]).for_each(|lines| counted.pipeline(lines));
         let body = format!(r#"["INCR", "n{round}"]"#);
-        node.curl(
-            &format!("/api/command?store={store}"),
-            &["--fail", "-H", "content-type: application/json", "-d", &body],
-        );
+        node.request("POST", &format!("/api/command?store={store}")).json(&body).send().success();
         *counted.sent.entry("INCR".to_owned()).or_default() += 1;
     }
     let own = before.increase(node);
@@ -204,7 +201,7 @@ pub fn assert_blocking_is_not_latency(node: &TestNode) {
 
 fn start_with_fsync() -> TestNode {
     let node = TestNode::configured("persistence:\n  mode: aof+snapshot\n  fsync: always\n");
-    wait_for("the node has loaded", || (node.client().text("EXISTS k") == "0").then_some(()));
+    wait_until("the node has loaded", || node.client().text("EXISTS k") == "0");
     node
 }
 
@@ -258,9 +255,8 @@ fn a_first_burst_of_oom_replies_and_evictions_is_an_increase() {
     assert_eq!(client.text("STORE ALTER pages EVICTION lru"), "OK");
     (0..200).for_each(|key| assert_eq!(client.text(&format!("SET b{key} {value}")), "OK"));
     assert_eq!(before.increase(&node).sum("errors_total", &["OOM", "server"]), refused);
-    wait_for("every eviction is counted", || {
+    wait_until("every eviction is counted", || {
         let evicted = 400.0 - refused - client.text("DBSIZE").parse::<f64>().unwrap();
-        (evicted > 0.0 && before.increase(&node).sum("evicted_keys_total", &["pages"]) == evicted)
-            .then_some(())
+        evicted > 0.0 && before.increase(&node).sum("evicted_keys_total", &["pages"]) == evicted
     });
 }

@@ -1,16 +1,14 @@
 //! The numbered databases of a standalone node.
 
 use std::process::Command;
-use std::sync::Arc;
 
-use rustix::process::Signal;
-use tempfile::TempDir;
-
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::hypercache;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wire;
 
 const OUT_OF_RANGE: &str = "ERR DB index is out of range";
 
@@ -52,14 +50,9 @@ pub fn use_through_every_command(node: &TestNode) {
     client.run("EXEC");
     expect(&mut client, &[("GET k", "a"), ("SELECT 7", "OK"), ("GET k", "b")]);
 
-    let put = ["-X", "PUT", "-H", "content-type: text/plain", "-d", "web"];
-    node.curl("/api/cache/k?store=8", &put);
-    node.curl("/api/stores/9/strings/k", &put);
+    node.request("PUT", "/api/cache/k?store=8").body("text/plain", "web").send();
+    node.request("PUT", "/api/stores/9/strings/k").body("text/plain", "web").send();
     expect(&mut client, &[("SELECT 8", "OK"), ("GET k", "web"), ("SELECT 9", "OK"), ("GET k", "web")]);
-}
-
-fn directory() -> Arc<TempDir> {
-    Arc::new(tempfile::tempdir().unwrap())
 }
 
 fn with(arguments: &[&str]) -> impl FnOnce(&mut Command) {
@@ -88,8 +81,8 @@ fn every_command_that_names_a_database_creates_it() {
 fn unused_databases_do_not_exist() {
     let node = TestNode::start();
     let mut client = node.client();
-    assert!(!node.curl("/metrics", &[]).contains("store=\"db"));
-    assert!(node.curl("/api/stores/3", &[]).contains("NO_SUCH_STORE"));
+    assert!(!node.metrics().contains("store=\"db"));
+    assert!(node.get("/api/stores/3").text().contains("NO_SUCH_STORE"));
     assert!(!client.text("STORE LIST").contains("db"));
     expect(&mut client, &[("STORE CREATE pages", "1"), ("SELECT 2", "OK"), ("STORE CREATE db4", "3")]);
     expect(&mut client, &[("SELECT 4", "OK"), ("SET k 4", "OK"), ("SELECT db4", "OK"), ("GET k", "(nil)")]);
@@ -97,7 +90,7 @@ fn unused_databases_do_not_exist() {
         ["1", "2", "3", "4"].map(|index| setting(&node, index, "name")),
         ["pages", "db2", "db4", "db4-2"]
     );
-    assert!(node.curl("/metrics", &[]).contains("store=\"db2\""));
+    assert!(node.metrics().contains("store=\"db2\""));
     wait_for("the creation is in the audit log", || {
         let is_it = |line: &serde_json::Value| line["hypercache.store"] == "db2";
         node.lines("audit").into_iter().find(is_it).filter(|line| line["event.action"] == "store-created")
@@ -117,7 +110,7 @@ fn the_number_of_databases_is_configurable() {
 
 #[test]
 fn config_set_applies_to_all_numbered_databases_and_no_named_store() {
-    let directory = directory();
+    let directory = temp_dir();
     let mut node = TestNode::start_in(&directory, with(&[]));
     let mut client = node.client();
     expect(&mut client, &[("STORE CREATE pages EVICTION lfu", "1"), ("SELECT 2", "OK")]);
@@ -131,22 +124,20 @@ fn config_set_applies_to_all_numbered_databases_and_no_named_store() {
     }
     assert_eq!([setting(&node, "1", "eviction"), setting(&node, "1", "persistence")], ["lfu", "disabled"]);
     expect(&mut client, &[("SET k 3", "OK")]);
-    node.signal(Signal::KILL);
-    node.ended();
+    node.kill();
     let node = TestNode::start_in(&directory, with(&["--persistence", "aof_only"]));
     expect(&mut node.client(), &[("SELECT 3", "OK"), ("GET k", "3")]);
 }
 
 #[test]
 fn after_a_restart_databases_keep_their_keys_and_follow_the_configuration() {
-    let directory = directory();
+    let directory = temp_dir();
     let mut node =
         TestNode::start_in(&directory, with(&["--persistence", "aof+snapshot", "--fsync", "never"]));
     let mut client = node.client();
     expect(&mut client, &[("SELECT 7", "OK"), ("SET k 7", "OK"), ("COPY k copy DB 7", "1")]);
     expect(&mut client, &[("SWAPDB 7 2", "OK"), ("STORE ALTER 7 EVICTION lfu", "OK")]);
-    node.signal(Signal::KILL);
-    node.ended();
+    node.kill();
     let node = TestNode::start_in(&directory, with(&["--persistence", "aof+snapshot", "--fsync", "always"]));
     let mut client = node.client();
     expect(&mut client, &[("SELECT 2", "OK"), ("GET k", "7"), ("GET copy", "7")]);
@@ -157,22 +148,20 @@ fn after_a_restart_databases_keep_their_keys_and_follow_the_configuration() {
 
 #[test]
 fn keys_swapped_into_a_new_database_are_in_the_last_snapshot() {
-    let directory = directory();
+    let directory = temp_dir();
     let start = || TestNode::start_in(&directory, with(&["--persistence", "snapshot_only"]));
     let mut node = start();
     expect(&mut node.client(), &[("SET k 0", "OK"), ("SWAPDB 0 1", "OK")]);
-    node.signal(Signal::TERM);
-    node.ended();
+    node.stop();
     expect(&mut start().client(), &[("GET k", "(nil)"), ("SELECT 1", "OK"), ("GET k", "0")]);
 }
 
 #[test]
 fn a_database_displaced_by_a_configured_store_does_not_become_another_database() {
-    let directory = directory();
+    let directory = temp_dir();
     let mut node = TestNode::start_in(&directory, with(&["--persistence", "aof_only"]));
     expect(&mut node.client(), &[("SELECT 1", "OK"), ("SET k 1", "OK")]);
-    node.signal(Signal::TERM);
-    node.ended();
+    node.stop();
     std::fs::write(directory.path().join("node.yaml"), "stores:\n  - name: default\n  - name: pages\n")
         .unwrap();
     let node = TestNode::start_in(&directory, with(&["--persistence", "aof_only", "--config", "node.yaml"]));
@@ -187,7 +176,7 @@ fn a_database_displaced_by_a_configured_store_does_not_become_another_database()
 
 #[test]
 fn a_client_whose_select_fails_cannot_flush_the_previous_database() {
-    let directory = directory();
+    let directory = temp_dir();
     let node = TestNode::start_in(&directory, with(&["--persistence", "aof_only", "--data-dir", "data"]));
     let mut client = node.client();
     expect(&mut client, &[("SET job 1", "OK")]);
@@ -214,13 +203,12 @@ fn acl_rules_decide_who_creates_a_database() {
 
 #[test]
 fn an_import_keeps_database_numbers() {
-    let directory = directory();
+    let directory = temp_dir();
     let commands =
         ["SELECT 100", "SET k 100", "SELECT 5", "SET k 5", "COPY k k DB 9", "SELECT 63", "SET k 63"];
     let file = commands.map(|line| wire(&line.split(' ').collect::<Vec<_>>())).concat();
     std::fs::write(directory.path().join("appendonly.aof"), file).unwrap();
-    let mut import = Command::new(env!("CARGO_BIN_EXE_hypercache"));
-    import.env_clear().current_dir(directory.path());
+    let mut import = hypercache(directory.path());
     let output = import.args(["import", "appendonly.aof", "--persistence", "aof_only"]).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let node = TestNode::start_in(&directory, with(&["--persistence", "aof_only"]));

@@ -1,13 +1,13 @@
-//! Triggers the events and metrics that no other test of a node waits for, so that `tests/told.rs` finds them.
+//! Triggers the events and metrics that no other test of a node waits for, so that `catalogue_coverage` finds them.
 
 use std::fs;
-use std::sync::Arc;
 
-use serde_json::Value;
-
-use crate::client::Client;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
 
 fn wait_for_events(node: &TestNode, actions: &[&str]) {
     for action in actions {
@@ -19,15 +19,15 @@ fn wait_for_events(node: &TestNode, actions: &[&str]) {
 }
 
 fn wait_for_counter(node: &TestNode, name: &str) {
-    wait_for(&format!("{name} is above zero"), || {
-        let page = node.curl("/metrics", &[]);
-        page.lines().any(|line| line.starts_with(name) && !line.ends_with(" 0")).then_some(())
+    wait_until(&format!("{name} is above zero"), || {
+        let page = node.metrics();
+        page.lines().any(|line| line.starts_with(name) && !line.ends_with(" 0"))
     });
 }
 
 #[test]
 fn administrative_changes_are_logged() {
-    let directory = Arc::new(tempfile::tempdir().unwrap());
+    let directory = temp_dir();
     let users = directory.path().join("users");
     fs::write(&users, "user default on nopass ~* &* +@all\n").unwrap();
     let node = TestNode::start_in(&directory, |command| {
@@ -53,29 +53,29 @@ fn expired_hash_fields_are_counted() {
     let mut client = node.client();
     assert_eq!(client.text("HSET hash short 1 long 2"), "2");
     client.run("HPEXPIRE hash 1 FIELDS 1 short");
-    wait_for("the field has expired", || (client.text("HGET hash short") == "(nil)").then_some(()));
+    wait_until("the field has expired", || client.text("HGET hash short") == "(nil)");
     wait_for_counter(&node, "hypercache_expired_fields_total");
 }
 
 #[test]
 fn wal_rotation_and_failed_snapshots_and_backups_are_logged() {
-    let directory = Arc::new(tempfile::tempdir().unwrap());
+    let directory = temp_dir();
     let node = TestNode::start_in(&directory, |command| {
         command.args(["--persistence", "aof+snapshot", "--data-dir", "data", "--log-level", "debug"]);
     });
     let mut client = node.client();
-    wait_for("the node accepts writes", || (client.text("SET key 1") == "OK").then_some(()));
+    wait_until("the node accepts writes", || client.text("SET key 1") == "OK");
     client.run("BGREWRITEAOF");
-    wait_for("the rewrite has finished", || {
+    wait_until("the rewrite has finished", || {
         let is_written = node.lines("node").iter().any(|line| line["event.action"] == "snapshot-written");
-        (is_written && client.text("SAVE") == "OK").then_some(())
+        is_written && client.text("SAVE") == "OK"
     });
     wait_for_events(&node, &["log-rotated"]);
 
     // A file in place of a directory makes writes fail even for root.
     let data = directory.path().join("data");
     fs::write(data.join("backups"), "").unwrap();
-    node.curl("/api/admin/backup", &["-X", "POST"]);
+    node.post("/api/admin/backup");
     fs::rename(data.join("snapshots"), data.join("moved")).unwrap();
     fs::write(data.join("snapshots"), "").unwrap();
     assert_eq!(client.text("SET key 2"), "OK");
@@ -87,19 +87,6 @@ fn wal_rotation_and_failed_snapshots_and_backups_are_logged() {
     wait_for_counter(&node, r#"hypercache_errors_total{error_type="ERR",fault="server"}"#);
 }
 
-fn cluster_status(node: &TestNode) -> Value {
-    serde_json::from_str(&node.curl("/api/cluster", &[])).unwrap()
-}
-
-fn start_cluster_node(id: &str, seeds: &str) -> TestNode {
-    TestNode::start_with(|command| {
-        command.args(["--node-id", id, "--log-dir", "logs/node-1", "--log-level", "debug"]);
-        command.args(["--cluster-enabled", "true", "--cluster-expect", "2", "--replication-factor", "2"]);
-        command.args(["--cluster-addr", "127.0.0.1:0", "--rpc-addr", "127.0.0.1:0"]);
-        command.args(["--gossip-addr", "127.0.0.1:0", "--cluster-seeds", seeds]);
-    })
-}
-
 fn listener(node: &TestNode, protocol: &str) -> String {
     let line = wait_for("the listener is logged", || {
         let mut lines = node.lines("node").into_iter();
@@ -109,46 +96,45 @@ fn listener(node: &TestNode, protocol: &str) -> String {
 }
 
 #[test]
-fn cluster_routing_and_a_new_node_are_reported() {
-    let first = start_cluster_node("node-1", "");
-    let seed = listener(&first, "gossip");
-    let second = start_cluster_node("node-2", &seed);
-    wait_for("the cluster is healthy", || (cluster_status(&first)["state"] == "ok").then_some(()));
-    let keys: Vec<String> = (0..100).map(|number| format!("key:{number}")).collect();
-
-    assert_eq!(first.client().text(&format!("EXISTS {}", keys.join(" "))), "0");
-    wait_for_counter(&first, "hypercache_cluster_split_commands_total");
-
-    let mut direct = Client::connect(listener(&first, "cluster").parse().unwrap());
-    let is_moved = |key: &&String| direct.text(&format!("GET {key}")).starts_with("MOVED");
-    let remote = keys.iter().find(is_moved).unwrap();
-    wait_for_counter(&first, "hypercache_cluster_redirections_total");
-    assert_eq!(direct.text("READONLY"), "OK");
-    wait_for("the replica serves reads", || (direct.text(&format!("GET {remote}")) == "(nil)").then_some(()));
-    wait_for_counter(&first, "hypercache_cluster_copy_reads_total");
-
-    let third = start_cluster_node("node-3", &seed);
-    wait_for("the new node is admitted", || {
-        let mut lines = [&first, &second, &third].into_iter().flat_map(|node| node.lines("node"));
-        lines.find(|line| line["event.action"] == "cluster-node-admitted")
-    });
-    wait_for_events(&first, &["peer-connected"]);
-    let lines = || [&first, &second, &third].into_iter().flat_map(|node| node.lines("node"));
-    wait_for("a partition has moved", || {
-        lines().find(|line| line["event.action"] == "replication-handed-over")
-    });
-    for line in lines() {
-        let peer = line["hypercache.cluster.node"].as_str();
-        if peer.is_some() || line["hypercache.cluster.node_number"].is_u64() {
-            assert!(matches!(peer, Some("node-1" | "node-2" | "node-3" | "nobody")), "{line}");
-        }
-    }
-}
-
-#[test]
 fn the_import_at_the_first_start_is_logged() {
     let dump = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/redis-6.0.rdb");
     let node = TestNode::configured(&format!("persistence: {{mode: aof_only, import_from: {dump:?}}}"));
     wait_for_events(&node, &["recovery-imported"]);
     assert_ne!(node.client().text("DBSIZE"), "0");
+}
+
+mod cluster {
+    use super::*;
+
+    #[test]
+    fn cluster_routing_and_a_new_node_are_reported() {
+        let mut cluster = Cluster::builder().size(2).factor(2).flags(&["--log-level", "debug"]).start();
+        let keys: Vec<String> = (0..100).map(|number| format!("key:{number}")).collect();
+
+        assert_eq!(cluster[0].client().text(&format!("EXISTS {}", keys.join(" "))), "0");
+        wait_for_counter(&cluster[0], "hypercache_cluster_split_commands_total");
+
+        let mut direct = Client::connect(listener(&cluster[0], "cluster").parse().unwrap());
+        let is_moved = |key: &&String| direct.text(&format!("GET {key}")).starts_with("MOVED");
+        let remote = keys.iter().find(is_moved).unwrap();
+        wait_for_counter(&cluster[0], "hypercache_cluster_redirections_total");
+        assert_eq!(direct.text("READONLY"), "OK");
+        wait_until("the replica serves reads", || direct.text(&format!("GET {remote}")) == "(nil)");
+        wait_for_counter(&cluster[0], "hypercache_cluster_copy_reads_total");
+
+        let third = cluster.add();
+        cluster.start(third);
+        cluster.wait_for_event("cluster-node-admitted");
+        wait_for_events(&cluster[0], &["peer-connected"]);
+        let lines = || cluster.running().flat_map(|node| node.lines("node"));
+        wait_for("a partition has moved", || {
+            lines().find(|line| line["event.action"] == "replication-handed-over")
+        });
+        for line in lines() {
+            let peer = line["hypercache.cluster.node"].as_str();
+            if peer.is_some() || line["hypercache.cluster.node_number"].is_u64() {
+                assert!(matches!(peer, Some("node-1" | "node-2" | "node-3" | "nobody")), "{line}");
+            }
+        }
+    }
 }

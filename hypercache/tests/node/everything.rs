@@ -6,13 +6,14 @@ use hypercache::command::Command;
 use hypercache::command::spec::Flags;
 use hypercache::command::spec::Run;
 use hypercache::command::table::table;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 use serde_json::Value;
 
-use crate::client::wire;
-use crate::process::TestNode;
 use crate::telemetry_support::Collector;
 use crate::telemetry_support::attribute;
-use crate::telemetry_support::wait_for;
 
 /// Commands after which a connection, or the node, is no use to the ones that follow: sent with an argument that they refuse.
 const LAST: &[&str] = &[
@@ -61,7 +62,7 @@ fn each_command_is_told_as_done_or_failed_and_as_refused() {
             assert!(answer.starts_with("NOPERM"), "{name}: {answer}");
         }
     }
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     let lines = wait_for("every command has its line", || {
         let lines = node.lines("command");
         let told: BTreeSet<String> =
@@ -115,19 +116,17 @@ fn what_seldom_happens_is_told() {
         "script-logged",
         "script-warned",
     ] {
-        wait_for(action, || {
-            node.lines("node").iter().any(|line| line["event.action"] == action).then_some(())
-        });
+        wait_until(action, || node.lines("node").iter().any(|line| line["event.action"] == action));
     }
     let flushes = "hypercache_operation_duration_seconds_count{operation=\"store.flush\",outcome=\"ok\"} 1";
-    assert!(node.curl("/metrics", &[]).contains(flushes));
+    assert!(node.metrics().contains(flushes));
 }
 
 #[test]
 fn each_path_over_http_is_told() {
     let collector = Collector::start();
     let node = all_told(&collector);
-    let description: Value = serde_json::from_str(&node.curl("/api/openapi.json", &[])).unwrap();
+    let description: Value = node.get("/api/openapi.json").json();
     let mut requests = Vec::new();
     for (path, methods) in description["paths"].as_object().unwrap() {
         for method in methods.as_object().unwrap().keys().filter(|key| *key != "parameters") {
@@ -135,36 +134,32 @@ fn each_path_over_http_is_told() {
             // Whatever stands for the parts of a path: found or not, it counts.
             let parts: Vec<&str> =
                 path.split('/').map(|part| if part.starts_with('{') { "x" } else { part }).collect();
-            let asked = match method.as_str() {
-                // Asked in another way, curl would wait for a body.
-                "HEAD" => vec!["--head"],
-                _ => vec!["-X", &method, "-d", "{}", "-H", "Content-Type: application/json"],
-            };
-            node.curl(&parts.join("/"), &asked);
+            let request = node.request(&method, &parts.join("/"));
+            if method == "HEAD" { request } else { request.json("{}") }.send();
             requests.push((method, path.clone()));
         }
     }
     assert!(requests.len() > 30, "{requests:?}");
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     for (method, path) in &requests {
         let series = format!(
             "http_server_request_duration_seconds_count{{http_request_method=\"{method}\",http_route=\"{path}\","
         );
         assert!(page.contains(&series), "{method} {path} is not on the page");
     }
-    wait_for("every request has its line", || {
+    wait_until("every request has its line", || {
         let lines = node.lines("command");
         let told = |(method, path): &(String, String)| {
             lines.iter().any(|line| line["http.request.method"] == **method && line["url.path"] == **path)
         };
-        requests.iter().all(told).then_some(())
+        requests.iter().all(told)
     });
-    wait_for("every request has its span", || {
+    wait_until("every request has its span", || {
         let spans = collector.spans();
         let told = |(method, path): &(String, String)| {
             spans.iter().any(|span| span.name == format!("{method} {path}"))
         };
-        requests.iter().all(told).then_some(())
+        requests.iter().all(told)
     });
 }
 
@@ -186,7 +181,7 @@ fn a_pipeline_is_one_span_with_its_commands_below() {
         assert!(span.start_time_unix_nano >= pipeline.start_time_unix_nano, "{span:?} {pipeline:?}");
         assert!(span.end_time_unix_nano <= pipeline.end_time_unix_nano, "{span:?} {pipeline:?}");
     }
-    let page = node.curl("/metrics", &["-H", "Accept: application/openmetrics-text"]);
+    let page = node.request("GET", "/metrics").header("accept", "application/openmetrics-text").send().text();
     assert!(page.ends_with("# EOF\n"), "{page}");
     let id: String = pipeline.trace_id.iter().map(|byte| format!("{byte:02x}")).collect();
     assert!(page.contains(&format!("# {{trace_id=\"{id}\"")), "no exemplar leads to the trace");

@@ -1,11 +1,13 @@
 //! What users see when memory is at its limit.
 
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
+
 use crate::counting::Metrics;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 fn info(client: &mut Client, field: &str) -> String {
     let page = client.text("INFO everything");
@@ -103,9 +105,7 @@ fn what_grows_more_than_it_brings_is_soon_made_up_for() {
         assert_eq!(client.text(&format!("SETRANGE grown:{round} 1999999 x")), "2000000");
         assert_eq!(client.text("SET more 1"), "OK");
         // A write works for others' debts as long as `maxmemory-eviction-tenacity` says; the rest is done in the background.
-        wait_for("memory is below its limit", || {
-            (number(&mut client, "used_memory_dataset") <= 8 << 20).then_some(())
-        });
+        wait_until("memory is below its limit", || number(&mut client, "used_memory_dataset") <= 8 << 20);
     }
     assert!(client.text("DBSIZE").parse::<u64>().unwrap() > 500, "no more goes than has to");
 }

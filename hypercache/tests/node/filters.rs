@@ -1,20 +1,16 @@
 //! Filters as users meet them: those that stores keep of their keys, and those that are values, over HTTP.
 
+use hypercache_test_support::TestNode;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
 use serde_json::Value;
 use serde_json::json;
 
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
-
 /// A request and the status and body of its answer.
 fn ask(node: &TestNode, method: &str, path: &str, body: &str) -> (u16, Value) {
-    let mut arguments = vec!["-X", method, "-w", "\n%{http_code}"];
-    if !body.is_empty() {
-        arguments.extend(["-H", "content-type: application/json", "-d", body]);
-    }
-    let answer = node.curl(path, &arguments);
-    let (text, status) = answer.rsplit_once('\n').unwrap();
-    (status.parse().unwrap(), serde_json::from_str(text).unwrap_or(Value::Null))
+    let request = node.request(method, path);
+    let response = if body.is_empty() { request } else { request.json(body) }.send();
+    (response.status, serde_json::from_slice(&response.body).unwrap_or(Value::Null))
 }
 
 #[test]
@@ -49,7 +45,7 @@ fn a_store_answers_certain_misses_by_its_filter_and_tells_how_well() {
         (&several["items"][0]["may_exist"], &several["items"][3]["may_exist"]),
         (&json!(true), &json!(true))
     );
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     for line in [
         "hypercache_filter_keys{store=\"known\"} 2997",
         "hypercache_filter_keys{store=\"default\"} 0",
@@ -64,8 +60,8 @@ fn a_store_answers_certain_misses_by_its_filter_and_tells_how_well() {
     assert_eq!(client.text("SWAPDB 0 1"), "OK");
     assert_eq!(ask(&node, "GET", "/api/filter/known", "").1["items"], json!(0));
     assert_eq!(client.text("SWAPDB 0 1"), "OK");
-    wait_for("the filter is built anew", || {
-        (ask(&node, "GET", "/api/filter/known", "").1["items"] == json!(2997)).then_some(())
+    wait_until("the filter is built anew", || {
+        ask(&node, "GET", "/api/filter/known", "").1["items"] == json!(2997)
     });
     assert_eq!(client.text("GET k3"), "v");
     wait_for("it is told", || {

@@ -7,11 +7,12 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
+
 use crate::telemetry_support::value_of;
-use crate::telemetry_support::wait_for;
 
 /// Those of log files are left out: each is opened with its first line, whenever that is written.
 fn descriptors(node: &TestNode) -> usize {
@@ -21,6 +22,7 @@ fn descriptors(node: &TestNode) -> usize {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_storm_of_connections_leaves_nothing_behind() {
     let node = TestNode::start();
     let mut inside = node.client();
@@ -29,16 +31,15 @@ fn a_storm_of_connections_leaves_nothing_behind() {
         let storm: Vec<TcpStream> = (0..300).map(|_| TcpStream::connect(node.resp).unwrap()).collect();
         assert_eq!(inside.text("PING"), "PONG");
         drop(storm);
-        wait_for("all are gone", || {
-            inside.text("INFO clients").contains("connected_clients:1\r\n").then_some(())
-        });
+        wait_until("all are gone", || inside.text("INFO clients").contains("connected_clients:1\r\n"));
         // The first time a few files are opened that stay open.
         let first = *before.get_or_insert_with(|| descriptors(&node));
-        wait_for("no descriptor is left open", || (descriptors(&node) <= first).then_some(()));
+        wait_until("no descriptor is left open", || descriptors(&node) <= first);
     }
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_million_arguments_are_taken_and_given_back() {
     let node = TestNode::start();
     let (mut greedy, mut other) = (node.client(), node.client());
@@ -76,21 +77,25 @@ fn a_client_subscribes_to_so_many_names_and_no_more() {
     client.run("UNSUBSCRIBE a");
     client.run("SUBSCRIBE f");
     assert_eq!(node.client().text("PUBLISH a m"), "0");
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     assert_eq!(value_of(&page, "hypercache_limit_refusals_total{limit=\"subscriptions\"}"), 2.0);
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn whoever_is_silent_is_asked_whether_it_is_still_there() {
     let node = TestNode::start();
     let mut client = node.client();
     assert_eq!(client.text("PING"), "PONG");
     // The kernel's own list: the socket at the node's end waits with a timer for keep-alive probes (02).
     let (port, own) = (format!(":{:04X}", node.resp.port()), format!("{:04X}", client.port()));
-    let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
-    let mut fields = sockets.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let socket = fields.find(|fields| fields[1].ends_with(&port) && fields[2].ends_with(&own)).unwrap();
-    assert!(socket[5].starts_with("02:"), "{socket:?}");
+    wait_until("the keep-alive timer runs", || {
+        let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
+        let mut fields = sockets.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
+        fields.any(|fields| {
+            fields[1].ends_with(&port) && fields[2].ends_with(&own) && fields[5].starts_with("02:")
+        })
+    });
 }
 
 #[test]
@@ -122,23 +127,7 @@ fn http_takes_no_more_than_it_can_hold() {
     assert!(answer.starts_with("HTTP/1.1 415"), "{answer}");
     let answer = send(b"POST /api/command HTTP/1.1\r\nhost: x\r\ncontent-length: 99999999999999\r\n\r\n");
     assert!(answer.starts_with("HTTP/1.1 4"), "{answer}");
-    assert!(node.curl("/health", &["-w", "%{http_code}"]).ends_with("200"));
-}
-
-#[test]
-fn whoever_sends_headers_without_end_is_given_up() {
-    let node = TestNode::start();
-    let mut slow = TcpStream::connect(node.http).unwrap();
-    slow.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n").unwrap();
-    let began = std::time::Instant::now();
-    // A header each second, for ever: each is in time, all together are not.
-    while slow.write_all(b"x: y\r\n").is_ok() {
-        assert!(began.elapsed() < Duration::from_secs(50), "it waits for ever");
-        assert!(node.curl("/health", &["-w", "%{http_code}"]).ends_with("200"));
-        std::thread::sleep(Duration::from_secs(1));
-    }
-    let page = node.curl("/metrics", &[]);
-    assert!(value_of(&page, "hypercache_connections_closed_total{proto=\"http\",reason=\"idle\"}") >= 1.0);
+    assert_eq!(node.get("/health").status, 200);
 }
 
 /// A node that lets nobody wait longer than 20 ms, and a list that takes long to sort.
@@ -165,9 +154,9 @@ fn ask_too_much<A: FnMut() -> bool>(ask: impl Fn() -> A + Sync, mut meanwhile: i
                 }
             });
         }
-        wait_for("some is refused, and some done", || {
+        wait_until("some is refused, and some done", || {
             meanwhile();
-            (refused.load(Relaxed) && done.load(Relaxed)).then_some(())
+            refused.load(Relaxed) && done.load(Relaxed)
         });
         stop.store(true, Relaxed);
     });
@@ -187,13 +176,13 @@ fn more_work_than_it_can_do_is_refused_and_the_rest_done() {
     };
     // Whoever looks after the node is heard all the time.
     ask_too_much(ask, || assert_eq!(observer.text("PING"), "PONG"));
-    wait_for("all is done again", || (observer.text("LLEN list") == "40000").then_some(()));
+    wait_until("all is done again", || observer.text("LLEN list") == "40000");
     assert!(crate::counting::Metrics::of(&node).sum("errors_total", &["BUSY", "server"]) > 0.0);
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     assert!(value_of(&page, "hypercache_limit_refusals_total{limit=\"queue_delay\"}") > 0.0);
-    wait_for("its end is told", || {
+    wait_until("its end is told", || {
         let ended = |line: &serde_json::Value| line["event.action"] == "overload-ended";
-        node.lines("node").iter().any(ended).then_some(())
+        node.lines("node").iter().any(ended)
     });
 }
 
@@ -219,7 +208,29 @@ fn more_work_than_it_can_do_is_refused_over_http_too() {
         }
     };
     ask_too_much(ask, || {});
-    wait_for("all is done again", || {
-        node.curl("/api/command", &["--json", body]).contains("result").then_some(())
+    wait_until("all is done again", || {
+        node.request("POST", "/api/command").json(body).send().text().contains("result")
     });
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn whoever_sends_headers_without_end_is_given_up() {
+        let node = TestNode::start();
+        let mut slow = TcpStream::connect(node.http).unwrap();
+        slow.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n").unwrap();
+        let began = std::time::Instant::now();
+        // A header each second, for ever: each is in time, all together are not.
+        while slow.write_all(b"x: y\r\n").is_ok() {
+            assert!(began.elapsed() < Duration::from_secs(50), "it waits for ever");
+            assert_eq!(node.get("/health").status, 200);
+            std::thread::sleep(Duration::from_secs(1));
+        }
+        let page = node.metrics();
+        assert!(
+            value_of(&page, "hypercache_connections_closed_total{proto=\"http\",reason=\"idle\"}") >= 1.0
+        );
+    }
 }

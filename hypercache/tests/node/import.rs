@@ -8,57 +8,40 @@ mod failures;
 pub mod image;
 pub mod load;
 mod replay;
-pub mod source;
 
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::Outcome;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::hypercache;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::wire;
 use tempfile::TempDir;
 
-use crate::client::Client;
-use crate::client::wire;
-use crate::process::TestNode;
-
-/// The exit status of the program, and its standard output and standard error.
-struct Outcome {
-    code: Option<i32>,
-    text: String,
-}
-
-impl Outcome {
-    #[track_caller]
-    fn assert(&self, code: i32, expected: &str) {
-        assert!(self.code == Some(code) && self.text.contains(expected), "{:?}: {}", self.code, self.text);
-    }
-}
-
-fn directory() -> Arc<TempDir> {
-    Arc::new(tempfile::tempdir().unwrap())
+#[track_caller]
+fn assert_exit(outcome: &Outcome, code: i32, expected: &str) {
+    assert!(outcome.code == Some(code) && outcome.text().contains(expected), "{outcome:?}");
 }
 
 fn import_command(directory: &Path, file: &Path) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_hypercache"));
-    command.env_clear().current_dir(directory).arg("import").arg(file);
+    let mut command = hypercache(directory);
+    command.arg("import").arg(file);
     command
-}
-
-fn outcome(command: &mut Command) -> Outcome {
-    let output = command.output().unwrap();
-    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    Outcome { code: output.status.code(), text }
 }
 
 /// Imports into the default data directory below `directory`.
 fn import(directory: &TempDir, file: &Path, options: &[&str]) -> Outcome {
-    outcome(import_command(directory.path(), file).arg("--persistence=aof+snapshot").args(options))
+    Outcome::of(import_command(directory.path(), file).arg("--persistence=aof+snapshot").args(options))
 }
 
 /// Replaces the keys of a running node.
 fn import_into(node: &TestNode, file: &Path, options: &[&str]) -> Outcome {
     let url = format!("--url=http://{}", node.http);
-    outcome(import_command(file.parent().unwrap(), file).args([&url, "--replace"]).args(options))
+    Outcome::of(import_command(file.parent().unwrap(), file).args([&url, "--replace"]).args(options))
 }
 
 fn start(directory: &Arc<TempDir>) -> TestNode {
@@ -69,8 +52,8 @@ fn start(directory: &Arc<TempDir>) -> TestNode {
 
 /// A node that has started on an offline import.
 fn imported(file: &Path) -> TestNode {
-    let directory = directory();
-    import(&directory, file, &[]).assert(0, " keys and ");
+    let directory = temp_dir();
+    assert_exit(&import(&directory, file, &[]), 0, " keys and ");
     start(&directory)
 }
 

@@ -1,20 +1,19 @@
 //! What a node finds out about its keys: what more memory would do, which are hot and which are big.
 
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wire;
 use serde_json::Value;
-
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 /// A number on the page of metrics.
 fn metric(node: &TestNode, series: &str) -> Option<f64> {
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     page.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok())
 }
 
 fn json(node: &TestNode, path: &str) -> Value {
-    serde_json::from_str(&node.curl(path, &[])).unwrap()
+    node.get(path).json()
 }
 
 #[test]
@@ -56,7 +55,7 @@ fn where_curves_are_switched_off_none_is_told() {
     let mut client = node.client();
     assert_eq!(client.text("SET k v"), "OK");
     assert!(client.text("MRC").starts_with("ERR miss-ratio curves are disabled"));
-    assert!(!node.curl("/metrics", &[]).contains("hypercache_store_predicted_hit_ratio{"));
+    assert!(!node.metrics().contains("hypercache_store_predicted_hit_ratio{"));
 }
 
 /// Checks that keys written once are not hot, and that a few reads of a large value are counted exactly.

@@ -1,26 +1,25 @@
 //! Start, stop, and what stands in the way.
 
-use std::io::Read;
 use std::net::TcpListener;
 use std::process::Command;
 
+use hypercache_test_support::Outcome;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::hypercache;
+use hypercache_test_support::node_command;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 use rustix::process::Signal;
-
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::process::command;
-use crate::telemetry_support::wait_for;
 
 /// Runs the program until it ends by itself: exit code and standard error.
 fn fails(change: impl FnOnce(&mut Command)) -> (Option<i32>, String) {
     let folder = tempfile::tempdir().unwrap();
-    let mut command = command(folder.path());
+    let mut command = node_command(folder.path());
     change(&mut command);
-    let mut child = command.spawn().unwrap();
-    let status = wait_for("the program has ended", || child.try_wait().unwrap());
-    let mut words = String::new();
-    child.stderr.take().unwrap().read_to_string(&mut words).unwrap();
-    (status.code(), words)
+    let outcome = Outcome::of(&mut command);
+    (outcome.code, outcome.stderr)
 }
 
 #[test]
@@ -28,10 +27,10 @@ fn a_node_starts_with_nothing_and_stops_on_a_signal() {
     for signal in [Signal::INT, Signal::TERM] {
         let mut node = TestNode::start();
         assert_eq!(node.client().text("PING"), "PONG");
-        assert!(node.curl("/health/ready", &[]).contains("ok"));
+        assert!(node.get("/health/ready").text().contains("ok"));
         node.signal(signal);
-        assert_eq!(node.ended().code(), Some(0));
-        assert!(node.last_words().contains("stopping"));
+        assert_eq!(node.wait_for_exit().code(), Some(0));
+        assert!(node.stderr().contains("stopping"));
         let actions: Vec<_> = node.lines("node").iter().map(|line| line["event.action"].clone()).collect();
         for action in ["node-started", "listener-bound", "node-ready", "node-stopping", "node-stopped"] {
             assert!(actions.contains(&action.into()), "{action} is not among {actions:?}");
@@ -48,14 +47,15 @@ fn what_was_sent_before_the_signal_is_answered() {
         (0..1000).flat_map(|n| wire(&["SET".to_owned(), format!("k{n}"), "v".repeat(100)])).collect();
     client.send(&batch);
     // The first answer shows that the batch has arrived; the signal then finds it under way or done.
-    assert_eq!(crate::client::text(&client.reply()), "OK");
+    assert_eq!(text(&client.reply()), "OK");
     node.signal(Signal::TERM);
     let answered = 1 + std::iter::from_fn(|| client.try_reply()).count();
     assert_eq!(answered, 1000);
-    assert_eq!(node.ended().code(), Some(0));
+    assert_eq!(node.wait_for_exit().code(), Some(0));
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn nobody_is_forgotten_who_had_sent_before_the_signal() {
     // One thread has to notice them all at the moment of the stop.
     let mut node = TestNode::start_with(|command| {
@@ -70,7 +70,7 @@ fn nobody_is_forgotten_who_had_sent_before_the_signal() {
     for client in &mut clients {
         assert_eq!(std::iter::from_fn(|| client.try_reply()).count(), 50);
     }
-    assert_eq!(node.ended().code(), Some(0));
+    assert_eq!(node.wait_for_exit().code(), Some(0));
 }
 
 #[test]
@@ -81,11 +81,11 @@ fn whoever_takes_no_replies_holds_a_stop_up_no_longer_than_allowed() {
     let mut client = node.client();
     client.command(&["SET", "big", &"x".repeat(8 << 20)]);
     client.send((0..20).flat_map(|_| wire(&["GET", "big"])).collect::<Vec<_>>());
-    wait_for("the replies are on their way", || {
-        node.client().text("CLIENT LIST").lines().any(|line| line.contains("cmd=get")).then_some(())
+    wait_until("the replies are on their way", || {
+        node.client().text("CLIENT LIST").lines().any(|line| line.contains("cmd=get"))
     });
     node.signal(Signal::TERM);
-    assert_eq!(node.ended().code(), Some(0));
+    assert_eq!(node.wait_for_exit().code(), Some(0));
     let lines = node.lines("node");
     let stopped = lines.iter().find(|line| line["event.action"] == "node-stopped").unwrap();
     assert!(stopped["event.duration"].as_u64().is_some_and(|took| took >= 200_000_000), "{stopped}");
@@ -100,18 +100,18 @@ fn a_second_signal_ends_it_at_once() {
     client.command(&["SET", "big", &"x".repeat(8 << 20)]);
     // Somebody who asks for more than the socket holds and reads nothing keeps the drain waiting.
     client.send((0..20).flat_map(|_| wire(&["GET", "big"])).collect::<Vec<_>>());
-    wait_for("the replies are on their way", || {
+    wait_until("the replies are on their way", || {
         let clients = node.client().text("CLIENT LIST");
-        clients.lines().any(|line| line.contains("cmd=get")).then_some(())
+        clients.lines().any(|line| line.contains("cmd=get"))
     });
-    let waiting = node.curl("/health", &[]);
+    let waiting = node.get("/health").text();
     assert!(waiting.contains("ok"), "{waiting}");
     node.signal(Signal::TERM);
-    wait_for("it has begun to stop", || {
-        node.lines("node").iter().any(|line| line["event.action"] == "node-stopping").then_some(())
+    wait_until("it has begun to stop", || {
+        node.lines("node").iter().any(|line| line["event.action"] == "node-stopping")
     });
     node.signal(Signal::INT);
-    assert_eq!(node.ended().code(), Some(130));
+    assert_eq!(node.wait_for_exit().code(), Some(130));
 }
 
 #[test]
@@ -122,9 +122,9 @@ fn a_client_may_stop_it() {
     assert_eq!(client.text("SHUTDOWN SAVE"), refused);
     client.send([wire(&["SET", "a", "1"]), wire(&["SHUTDOWN", "NOSAVE"]), wire(&["GET", "a"])].concat());
     // What came before is answered; SHUTDOWN itself and what comes after are not.
-    assert_eq!(crate::client::text(&client.reply()), "OK");
+    assert_eq!(text(&client.reply()), "OK");
     assert!(client.has_ended());
-    assert_eq!(node.ended().code(), Some(0));
+    assert_eq!(node.wait_for_exit().code(), Some(0));
 }
 
 #[test]
@@ -134,10 +134,8 @@ fn an_address_that_is_taken_is_told_with_the_flag_to_change_it() {
     for flag in ["--resp-addr", "--http-addr"] {
         let (code, words) = fails(|command| {
             let other = if flag == "--resp-addr" { "--http-addr" } else { "--resp-addr" };
-            *command = Command::new(env!("CARGO_BIN_EXE_hypercache"));
-            let folder = tempfile::tempdir().unwrap().keep();
-            command.env_clear().current_dir(folder).args([flag, &address, other, "127.0.0.1:0"]);
-            command.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::piped());
+            *command = hypercache(command.get_current_dir().unwrap());
+            command.args([flag, &address, other, "127.0.0.1:0"]);
         });
         assert_eq!(code, Some(1), "{words}");
         assert!(words.contains(&address) && words.contains(flag), "{words}");
@@ -171,11 +169,12 @@ fn a_data_folder_outlives_a_node_that_was_killed() {
     };
     let mut first = start();
     first.signal(Signal::KILL);
-    assert_eq!(first.ended().code(), None);
+    assert_eq!(first.wait_for_exit().code(), None);
     assert_eq!(start().client().text("PING"), "PONG");
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_data_folder_that_cannot_be_is_told_with_the_flag_to_change_it() {
     for (data, reason) in [("node.yaml", "must be a directory"), ("/proc/none", "No such file or directory")]
     {
@@ -207,22 +206,23 @@ fn a_node_outlives_its_terminal_and_begins_a_moved_log_anew() {
     let mut node = TestNode::start();
     let mut client = node.client();
     let log = node.log("node");
-    wait_for("the log has begun", || log.exists().then_some(()));
+    wait_until("the log has begun", || log.exists());
     std::fs::rename(&log, log.with_extension("moved")).unwrap();
     for _ in 0..3 {
         node.signal(Signal::HUP);
         assert_eq!(client.text("PING"), "PONG");
     }
-    wait_for("the log has begun anew", || {
+    wait_until("the log has begun anew", || {
         // Something has to be told.
         assert_eq!(client.text("CONFIG SET loglevel notice"), "OK");
-        log.exists().then_some(())
+        log.exists()
     });
     node.signal(Signal::TERM);
-    assert!(node.ended().success());
+    assert!(node.wait_for_exit().success());
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn threads_rest_for_want_of_processors_and_serve_again() {
     // What this thread starts has the same one processor.
     let mut one = rustix::thread::CpuSet::new();
@@ -246,6 +246,6 @@ fn threads_rest_for_want_of_processors_and_serve_again() {
     });
     assert_eq!(rested["event.reason"], "crowded");
     wait_for("both serve", || told(2));
-    wait_for("the gauge says so", || node.curl("/metrics", &[]).find("hypercache_io_threads_active 2"));
+    wait_for("the gauge says so", || node.metrics().find("hypercache_io_threads_active 2"));
     assert_eq!(clients[1].text("GET n"), sent.to_string());
 }

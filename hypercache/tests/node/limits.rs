@@ -1,14 +1,13 @@
 //! Limits, and what clients do to each other.
 
-use std::process::Stdio;
-
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
 use crate::telemetry_support::value_of;
-use crate::telemetry_support::wait_for;
 
 #[test]
 fn one_client_too_many_is_turned_away_and_room_is_made_again() {
@@ -20,13 +19,13 @@ fn one_client_too_many_is_turned_away_and_room_is_made_again() {
     assert_eq!(text(&third.reply()), "ERR max number of clients reached");
     assert!(third.has_ended());
     assert_eq!(second.text("QUIT"), "OK");
-    wait_for("there is room again", || {
+    wait_until("there is room again", || {
         let mut next = node.client();
         // Turned away, it is closed before it can ask.
         next.try_send(&wire(&["PING"]));
-        (next.try_reply().map(|reply| text(&reply)).as_deref() == Some("PONG")).then_some(())
+        next.try_reply().map(|reply| text(&reply)).as_deref() == Some("PONG")
     });
-    let metrics = node.curl("/metrics", &[]);
+    let metrics = node.metrics();
     let refused = value_of(&metrics, "hypercache_connections_rejected_total{reason=\"max_connections\"}");
     assert!(refused >= 1.0, "{refused}");
 }
@@ -34,13 +33,12 @@ fn one_client_too_many_is_turned_away_and_room_is_made_again() {
 #[test]
 fn the_limit_of_connections_can_be_changed_for_http_too() {
     let node = TestNode::start();
-    assert_eq!(node.client().text("CONFIG SET maxclients 1"), "OK");
+    let mut client = node.client();
+    assert_eq!(client.text("CONFIG SET maxclients 1"), "OK");
     let idle = std::net::TcpStream::connect(node.http).unwrap();
-    wait_for("the first connection takes the only place", || {
-        node.curl("/health", &["-w", "%{http_code}"]).ends_with("503").then_some(())
-    });
-    assert_eq!(node.client().text("CONFIG SET maxclients 10"), "OK");
-    assert!(node.curl("/health", &["-w", "%{http_code}"]).ends_with("200"));
+    wait_until("the first connection takes the only place", || node.get("/health").status == 503);
+    assert_eq!(client.text("CONFIG SET maxclients 10"), "OK");
+    assert_eq!(node.get("/health").status, 200);
     drop(idle);
 }
 
@@ -78,8 +76,14 @@ fn until_it_has_authenticated_a_client_may_send_little() {
     assert_eq!(client.text("AUTH default s3cret"), "OK");
     assert_eq!(client.text("SET a 1"), "OK");
     assert!(!client.text("CONFIG GET requirepass").contains("s3cret"));
-    assert!(node.curl("/api/cache/a", &["-w", "%{http_code}"]).contains("401"));
-    assert!(node.curl("/api/cache/a", &["-u", "default:s3cret"]).contains("\"value\":1"));
+    assert_eq!(node.get("/api/cache/a").status, 401);
+    assert!(
+        node.request("GET", "/api/cache/a")
+            .basic_auth("default", "s3cret")
+            .send()
+            .text()
+            .contains("\"value\":1")
+    );
     for stream in ["node", "command", "audit"] {
         let text = std::fs::read_to_string(node.log(stream)).unwrap_or_default();
         assert!(!text.contains("s3cret"), "the {stream} log shows the password");
@@ -87,6 +91,7 @@ fn until_it_has_authenticated_a_client_may_send_little() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn short_pipelines_of_long_replies_do_not_pile_up() {
     let node = TestNode::start();
     let mut client = node.client();
@@ -106,6 +111,7 @@ fn short_pipelines_of_long_replies_do_not_pile_up() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn long_values_are_not_copied_to_be_kept_or_sent() {
     let node = TestNode::start();
     let mut client = node.client();
@@ -118,7 +124,7 @@ fn long_values_are_not_copied_to_be_kept_or_sent() {
     let mut readers: Vec<_> = (0..8).map(|_| node.client()).collect();
     for reader in &mut readers {
         reader.send([wire(&["GET", "big"]), wire(&["ECHO", "next"])].concat());
-        reader.hears_something();
+        reader.wait_for_data();
     }
     let grown = node.resident_bytes().saturating_sub(before);
     assert!(grown < 32 << 20, "{} MiB for replies that nobody reads", grown >> 20);
@@ -197,25 +203,26 @@ fn a_client_that_does_not_take_its_replies_can_be_killed() {
     let id = victim.text("CLIENT ID");
     victim.command(&["SET", "big", &"x".repeat(8 << 20)]);
     victim.send((0..20).flat_map(|_| wire(&["GET", "big"])).collect::<Vec<_>>());
-    wait_for("the replies are on their way", || {
-        boss.text(&format!("CLIENT LIST ID {id}")).contains("cmd=get").then_some(())
+    wait_until("the replies are on their way", || {
+        boss.text(&format!("CLIENT LIST ID {id}")).contains("cmd=get")
     });
     assert_eq!(boss.text(&format!("CLIENT KILL ID {id}")), "1");
     // The list leaves out who is being closed; the event of the end comes only with the end.
-    wait_for("its connection has ended", || {
+    wait_until("its connection has ended", || {
         let ended = "hypercache_connections_closed_total{proto=\"resp\",reason=\"killed\"} 1";
-        node.curl("/metrics", &[]).contains(ended).then_some(())
+        node.metrics().contains(ended)
     });
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn no_more_clients_are_let_in_than_there_are_descriptors_for() {
     let node = TestNode::start_with(|command| {
         let mut limited = std::process::Command::new("/bin/sh");
         limited.args(["-c", "ulimit -n 256 && exec \"$0\" \"$@\""]).arg(command.get_program());
         limited.args(command.get_args()).env_clear().env("HYPERCACHE_IO_THREADS", "2");
         limited.current_dir(command.get_current_dir().unwrap());
-        limited.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+
         *command = limited;
     });
     let mut client = node.client();
@@ -224,16 +231,14 @@ fn no_more_clients_are_let_in_than_there_are_descriptors_for() {
         node.lines("node").into_iter().find(|line| line.to_string().contains("network.max_connections"))
     });
     assert!(told.to_string().contains("the open file limit is 256"), "{told}");
-    wait_for("the system has room for them before they come", || {
+    wait_until("the system has room for them before they come", || {
         let status = std::fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
         let room = status.lines().find_map(|line| line.strip_prefix("FDSize:")).unwrap();
-        (room.trim().parse::<u64>().unwrap() >= 256).then_some(())
+        room.trim().parse::<u64>().unwrap() >= 256
     });
     let others: Vec<_> = (0..181).map(|_| node.client()).collect();
-    wait_for("all have their places", || {
-        client.text("INFO clients").contains("connected_clients:182").then_some(())
-    });
+    wait_until("all have their places", || client.text("INFO clients").contains("connected_clients:182"));
     assert_eq!(text(&node.client().reply()), "ERR max number of clients reached");
-    assert!(node.curl("/health", &["-w", "%{http_code}"]).ends_with("200"));
+    assert_eq!(node.get("/health").status, 200);
     drop(others);
 }

@@ -1,31 +1,32 @@
-//! The real binary as its users meet it: processes, sockets, signals, files.
+//! Every test that starts a process or opens a socket. `hypercache_test_support` describes the harness and the tiers.
 
 #![expect(clippy::unwrap_used, reason = "an expectation that fails here ends the test that relied on it")]
-
-#[expect(dead_code, reason = "the tests of telemetry alone use the rest")]
-#[path = "../telemetry_support/mod.rs"]
-mod telemetry_support;
 
 mod acl;
 mod against_redis;
 mod against_redis_8;
 mod against_valkey;
-mod backup;
 mod blocking;
-mod client;
+mod catalogue_coverage;
 mod clock;
 mod cluster;
+mod cluster_trace;
 mod commands;
+mod config_cli;
 mod costs;
 mod counting;
 mod databases;
 mod emitted;
 mod everything;
 mod eviction;
+#[cfg(target_os = "linux")]
+mod faults;
 mod filters;
 mod guard;
+mod harness;
 mod hostile;
 mod import;
+mod inputs;
 mod insight;
 mod lifecycle;
 mod limits;
@@ -33,23 +34,31 @@ mod memory;
 mod observe;
 mod otlp;
 mod persistence;
-mod process;
 mod protocol;
+mod public_traces;
 mod pubsub;
+mod redis_conf;
 mod redis_replication;
+mod redis_rs;
 mod released;
 mod repair;
+#[cfg(target_os = "linux")]
 mod reservations;
 mod scripts;
 mod sessions;
+mod spec_config;
 mod stores;
 mod strangers;
+mod streams;
 mod telemetry;
-mod tls;
-mod told;
+mod telemetry_export;
+mod telemetry_support;
+mod three_nodes;
+mod top;
 mod tracking;
 mod transactions;
 mod version;
 mod why;
+mod with_tools;
 
 use hypercache::tls::fixture as certificates;

@@ -2,12 +2,13 @@
 
 use std::fmt::Write;
 
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 use serde_json::Value;
-
-use crate::client::Client;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 /// Share of what the allocator has given out that may be unexplained, in percent.
 const UNEXPLAINED_PERCENT: u64 = 10;
@@ -52,7 +53,7 @@ fn fill(client: &mut Client) -> (Vec<String>, String) {
         }
         for _ in 0..8 {
             number += 1;
-            let reply = crate::client::text(&client.command(&["SET", &format!("k{number}"), &value]));
+            let reply = text(&client.command(&["SET", &format!("k{number}"), &value]));
             if reply != "OK" {
                 return (levels, reply);
             }
@@ -62,6 +63,7 @@ fn fill(client: &mut Client) -> (Vec<String>, String) {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_node_gives_way_by_levels_refuses_in_the_end_and_recovers() {
     let node = limited("96MB");
     let mut client = node.client();
@@ -75,23 +77,21 @@ fn a_node_gives_way_by_levels_refuses_in_the_end_and_recovers() {
     // What takes no memory is served, and the refusals are told by their reason.
     assert_eq!(client.text("GET k1").len(), 4000);
     assert_eq!(node.client().text("PING"), "PONG", "whoever comes to make room is let in");
-    let metrics = node.curl("/metrics", &[]);
+    let metrics = node.metrics();
     let refused = "hypercache_writes_refused_total{store=\"default\",reason=\"memory_pressure\"}";
     assert!(metrics.contains(refused), "{refused} is not in {metrics}");
     assert!(client.text("MEMORY DOCTOR").contains("memory limit"));
     let level = |node: &TestNode| {
-        let metrics = node.curl("/metrics", &[]);
+        let metrics = node.metrics();
         let sample = metrics.lines().find_map(|line| line.strip_prefix("hypercache_memory_pressure_level "));
         sample.unwrap().to_owned()
     };
-    wait_for("whoever looks at the level sees that writes are refused", || {
-        (level(&node) == "3").then_some(())
-    });
+    wait_until("whoever looks at the level sees that writes are refused", || level(&node) == "3");
 
     // Whoever makes room may write before the level has come down.
     assert_eq!(client.text("FLUSHALL"), "OK");
-    wait_for("writes are taken again", || (client.text("SET a 1") == "OK").then_some(()));
-    wait_for("the level is normal", || (level(&node) == "0").then_some(()));
+    wait_until("writes are taken again", || client.text("SET a 1") == "OK");
+    wait_until("the level is normal", || level(&node) == "0");
     let told = wait_for("all changes are told", || {
         Some(changes(&node)).filter(|told| told.last().is_some_and(|(_, _, to)| to == "normal"))
     });
@@ -110,7 +110,7 @@ fn a_node_gives_way_by_levels_refuses_in_the_end_and_recovers() {
     }
     // Whoever looks while keys are being given back may see a level in between.
     assert!((3..=6).contains(&told.len()), "up step by step and down at once: {told:?}");
-    let metrics = node.curl("/metrics", &[]);
+    let metrics = node.metrics();
     let purged = metrics.lines().find_map(|line| line.strip_prefix("hypercache_memory_purged_bytes_total "));
     assert!(purged.unwrap().parse::<u64>().unwrap() > 10 << 20, "{purged:?}");
     assert!(
@@ -123,10 +123,11 @@ fn a_node_gives_way_by_levels_refuses_in_the_end_and_recovers() {
 /// Sends commands at once; how many were refused.
 fn refused(client: &mut Client, commands: &[Vec<String>]) -> usize {
     client.send(commands.iter().flat_map(|words| wire(words)).collect::<Vec<u8>>());
-    commands.iter().filter(|_| crate::client::text(&client.reply()).starts_with("OOM ")).count()
+    commands.iter().filter(|_| text(&client.reply()).starts_with("OOM ")).count()
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn whoever_deletes_keys_here_and_there_may_write_again() {
     let node = limited("96MB");
     let mut client = node.client();
@@ -154,8 +155,8 @@ fn whoever_deletes_keys_here_and_there_may_write_again() {
     }
     let left: u64 = client.text("DBSIZE").parse().unwrap();
     // The program's own pages are half of the limit in a debug build, and cannot be given back.
-    wait_for("memory is given back", || (node.resident_bytes() < empty.midpoint(before)).then_some(()));
-    wait_for("writes are taken again", || (client.text("SET a 1") == "OK").then_some(()));
+    wait_until("memory is given back", || node.resident_bytes() < empty.midpoint(before));
+    wait_until("writes are taken again", || client.text("SET a 1") == "OK");
     // A first pass may come while few keys are deleted yet.
     wait_for("it is told", || {
         node.lines("node").into_iter().find(|line| {
@@ -166,7 +167,7 @@ fn whoever_deletes_keys_here_and_there_may_write_again() {
     assert!(stats.contains("active_defrag_hits:") && !stats.contains("active_defrag_hits:0"), "{stats}");
     assert_eq!(client.text("DBSIZE"), (left + 1).to_string(), "nothing else has gone");
     assert_eq!(client.text("GET key:0:10"), text[70..]);
-    let metrics = node.curl("/metrics", &[]);
+    let metrics = node.metrics();
     assert!(!metrics.contains("\nhypercache_memory_defragmented_bytes_total 0\n"));
 }
 
@@ -178,13 +179,11 @@ fn clients_that_hold_much_give_way_first() {
     hoarder.send(b"*3\r\n$3\r\nSET\r\n$1\r\nh\r\n$15000000\r\n");
     hoarder.send(vec![b'x'; 14 << 20]);
     let mut client = node.client();
-    wait_for("it is held", || {
-        (line(&mut client, "mem_clients_normal").parse::<u64>().unwrap() > 14 << 20).then_some(())
-    });
+    wait_until("it is held", || line(&mut client, "mem_clients_normal").parse::<u64>().unwrap() > 14 << 20);
     fill(&mut client);
     assert!(hoarder.has_ended());
     let closed = "hypercache_connections_closed_total{proto=\"resp\",reason=\"evicted\"} 1";
-    wait_for("its end is counted", || node.curl("/metrics", &[]).contains(closed).then_some(()));
+    wait_until("its end is counted", || node.metrics().contains(closed));
     let shed = wait_for("it is told", || {
         node.lines("node").into_iter().find(|line| line["event.action"] == "memory-clients-shed")
     });
@@ -212,7 +211,7 @@ fn the_areas_come_to_what_the_allocator_has_given_out() {
         client.command(&["SUBSCRIBE", &format!("channel:{number}")]);
         client.command(&["UNSUBSCRIBE"]);
     }
-    let stats: Value = serde_json::from_str(&node.curl("/stats", &[])).unwrap();
+    let stats: Value = node.get("/stats").json();
     let memory = &stats["memory"];
     let area = |name: &str| memory["areas"][name].as_u64().unwrap();
     let mut shown = String::new();
@@ -232,7 +231,7 @@ fn the_areas_come_to_what_the_allocator_has_given_out() {
     assert!(area("clients") > 101 * 500 && area("telemetry") > 400 << 10 && area("program") > 0, "{shown}");
     assert_eq!(memory["process"]["limit_source"], "none");
     assert_eq!(memory["allocator"]["allocated"].as_u64().unwrap().abs_diff(allocated) >> 20, 0);
-    let metrics = node.curl("/metrics", &[]);
+    let metrics = node.metrics();
     for name in [
         "data",
         "tables",

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
 /// A field of `INFO`.
 fn info(client: &mut Client, field: &str) -> String {
@@ -86,12 +87,12 @@ fn whoever_reads_too_little_is_cut_off_and_counted() {
     assert_eq!(admin.text("SETRANGE big 33554431 x"), "33554432");
     lazy.run("CLIENT SETNAME lazy");
     lazy.send(wire(&["GET", "big"]));
-    wait_for("the lazy one is gone", || (!admin.text("CLIENT LIST").contains("name=lazy")).then_some(()));
+    wait_until("the lazy one is gone", || !admin.text("CLIENT LIST").contains("name=lazy"));
     subscriber.run("SUBSCRIBE news");
     let payload = "x".repeat(100_000);
-    wait_for("the subscriber is gone", || {
+    wait_until("the subscriber is gone", || {
         admin.command(&["PUBLISH", "news", &payload]);
-        (!admin.text("CLIENT LIST").contains(" flags=P ")).then_some(())
+        !admin.text("CLIENT LIST").contains(" flags=P ")
     });
     assert_eq!(info(&mut admin, "client_output_buffer_limit_disconnections"), "2");
 }
@@ -111,7 +112,7 @@ fn a_soft_limit_holds_after_its_time() {
         line.contains("name=lazy") && number(line, "omem") > 1 << 20
     });
     assert!(line.contains(" events=rw ") && number(&line, "oll") == 1, "{line}");
-    wait_for("the lazy one is gone", || (!admin.text("CLIENT LIST").contains("name=lazy")).then_some(()));
+    wait_until("the lazy one is gone", || !admin.text("CLIENT LIST").contains("name=lazy"));
     assert_eq!(info(&mut admin, "client_output_buffer_limit_disconnections"), "1");
 }
 
@@ -165,7 +166,7 @@ fn slow_steps_leave_traces() {
     std::thread::sleep(Duration::from_millis(400));
     assert_eq!(client.text("DBSIZE"), "1");
     client.run("DEBUG SET-ACTIVE-EXPIRE 1");
-    wait_for("the key is gone", || (client.text("DBSIZE") == "0").then_some(()));
+    wait_until("the key is gone", || client.text("DBSIZE") == "0");
 }
 
 #[test]

@@ -5,10 +5,12 @@ mod receiver;
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
-use std::process::Stdio;
-use std::sync::Arc;
 
 use hypercache::telemetry::catalogue;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::logs::v1::LogRecord;
@@ -21,10 +23,8 @@ use rustix::process::Signal;
 
 use crate::certificates::Authority;
 use crate::otlp::receiver::Receiver;
-use crate::process::TestNode;
 use crate::telemetry_support::Collector;
 use crate::telemetry_support::value_of;
-use crate::telemetry_support::wait_for;
 
 const PROTOCOLS: [&str; 2] = ["grpc", "http/protobuf"];
 const SIGNALS: [&str; 3] = ["traces", "metrics", "logs"];
@@ -49,7 +49,7 @@ fn has(attributes: &[KeyValue], key: &str, text: &str) -> bool {
 
 fn items(node: &TestNode, signal: &str, result: &str) -> f64 {
     let series = format!("hypercache_telemetry_otlp_items_total{{signal=\"{signal}\",result=\"{result}\"}}");
-    value_of(&node.curl("/metrics", &[]), &series)
+    value_of(&node.metrics(), &series)
 }
 
 /// Waits for a log line about the export of a signal, and returns its error message.
@@ -87,9 +87,9 @@ fn one_endpoint_receives_every_signal_up_to_shutdown() {
         let is_set = |span: &&Span| has(&span.attributes, "db.operation.name", "SET");
         let span =
             wait_for("a span arrives", || receiver.got.spans.lock().items.iter().find(is_set).cloned());
-        let page = node.curl("/metrics", &[]);
+        let page = node.metrics();
         node.signal(Signal::TERM);
-        assert!(node.ended().success());
+        assert!(node.wait_for_exit().success());
 
         let records = receiver.got.logs.lock().items.clone();
         let lines = ["node", "command", "audit"].into_iter().flat_map(|stream| node.lines(stream));
@@ -132,11 +132,11 @@ fn unavailable_is_retried_and_partial_success_is_counted_and_logged() {
             );
         }
         node.client().run("GET key");
-        wait_for("only accepted spans count as exported", || {
+        wait_until("only accepted spans count as exported", || {
             let accepted = receiver.got.spans.lock().items.len();
-            (accepted > 0 && items(&node, "traces", "exported") == accepted as f64).then_some(())
+            accepted > 0 && items(&node, "traces", "exported") == accepted as f64
         });
-        let page = node.curl("/metrics", &[]);
+        let page = node.metrics();
         assert_eq!(value_of(&page, "hypercache_telemetry_spans_dropped_total{stage=\"rejected\"}"), 1.0);
     }
 }
@@ -163,7 +163,7 @@ fn headers_gzip_and_mutual_tls_apply_to_every_signal() {
         assert!(error.contains("certificate") && got.spans.lock().items.is_empty(), "{error}");
         let node = start(&authority);
         for signal in SIGNALS {
-            wait_for(signal, || (items(&node, signal, "exported") > 0.0).then_some(()));
+            wait_until(signal, || items(&node, signal, "exported") > 0.0);
         }
         let sent = [
             got.spans.lock().headers.clone(),
@@ -194,7 +194,7 @@ fn signals_have_their_own_endpoints_and_fail_independently() {
 
 #[test]
 fn eviction_and_persistence_lines_link_to_their_spans() {
-    let (receiver, directory) = (Receiver::start("grpc", None), Arc::new(tempfile::tempdir().unwrap()));
+    let (receiver, directory) = (Receiver::start("grpc", None), temp_dir());
     let start = || {
         TestNode::start_in(&directory, |command| {
             export_all(command, &receiver);
@@ -204,7 +204,7 @@ fn eviction_and_persistence_lines_link_to_their_spans() {
     };
     let node = start();
     let mut client = node.client();
-    wait_for("the node accepts writes", || (client.text("SET key 1") == "OK").then_some(()));
+    wait_until("the node accepts writes", || client.text("SET key 1") == "OK");
     (0..100).for_each(|number| drop(client.run(&format!("SETRANGE key:{number} 50000 x"))));
     assert_span(&receiver, "store-evicted", "store.evict");
     client.run("BGREWRITEAOF");
@@ -216,10 +216,10 @@ fn eviction_and_persistence_lines_link_to_their_spans() {
     let node = start();
     assert_span(&receiver, "recovery-started", "recovery.run");
     let mut client = node.client();
-    wait_for("the data is loaded", || (client.text("SAVE") == "OK").then_some(()));
+    wait_until("the data is loaded", || client.text("SAVE") == "OK");
     let data = directory.path().join("data");
     fs::write(data.join("backups"), "").unwrap();
-    node.curl("/api/admin/backup", &["-X", "POST"]);
+    node.post("/api/admin/backup");
     assert_span(&receiver, "backup-failed", "backup.create");
     fs::rename(data.join("snapshots"), data.join("moved")).unwrap();
     fs::write(data.join("snapshots"), "").unwrap();
@@ -228,6 +228,7 @@ fn eviction_and_persistence_lines_link_to_their_spans() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn every_failed_wal_write_has_a_span() {
     let receiver = Receiver::start("http/protobuf", None);
     let node = TestNode::start_with(|command| {
@@ -238,22 +239,21 @@ fn every_failed_wal_write_has_a_span() {
             .arg(command.get_program())
             .args(command.get_args());
         shell.env_clear().current_dir(command.get_current_dir().unwrap());
-        shell.args(["--persistence", "aof_only"]).stdout(Stdio::null()).stderr(Stdio::piped());
+        shell.args(["--persistence", "aof_only"]);
         export_all(&mut shell, &receiver);
         *command = shell;
     });
     let mut client = node.client();
-    wait_for("the node accepts writes", || (client.text("SET key 1") == "OK").then_some(()));
+    wait_until("the node accepts writes", || client.text("SET key 1") == "OK");
     let usual = rustix::process::getrlimit(Resource::Fsize);
     let limit = |limit| rustix::process::prlimit(Some(node.pid()), Resource::Fsize, limit).unwrap();
     limit(Rlimit { current: Some(0), ..usual });
     client.send("SET key 2\r\n");
     assert_span(&receiver, "log-failed", "log.write");
     let spans = || receiver.got.spans.lock().items.iter().filter(|span| span.name == "log.write").count();
-    wait_for("the third failure, which is not logged, has a span", || (spans() >= 3).then_some(()));
+    wait_until("the third failure, which is not logged, has a span", || spans() >= 3);
     limit(usual);
     assert_span(&receiver, "log-recovered", "log.recover");
-    let failures =
-        value_of(&node.curl("/metrics", &[]), "hypercache_wal_failures_total{operation=\"write\"}");
+    let failures = value_of(&node.metrics(), "hypercache_wal_failures_total{operation=\"write\"}");
     assert_eq!(spans() as f64, failures);
 }

@@ -5,14 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::node_command;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 use rustix::process::Signal;
 use tempfile::TempDir;
-
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 /// Clients that write at the same time.
 const WRITERS: usize = 4;
@@ -51,7 +52,7 @@ fn write_on(mut client: Client, writer: usize, from: u64, acknowledged: &AtomicU
 
 /// Kills a node under load again and again. What was acknowledged is there, in order and without gaps, and no half of a transaction.
 fn survives_being_killed(mode: &str, fsync: &str, rounds: u64) {
-    let folder: Arc<TempDir> = Arc::new(tempfile::tempdir().unwrap());
+    let folder: Arc<TempDir> = temp_dir();
     let mut reached = [0; WRITERS];
     for round in 0..rounds {
         let mut node = TestNode::start_in(&folder, keeping(mode, fsync));
@@ -77,12 +78,11 @@ fn survives_being_killed(mode: &str, fsync: &str, rounds: u64) {
             if round % 2 == 1 {
                 assert_eq!(client.text("BGSAVE"), "Background saving started");
             }
-            wait_for("enough was written", || {
+            wait_until("enough was written", || {
                 let written: u64 = acknowledged.iter().map(|last| last.load(Relaxed)).sum();
-                (written >= reached.iter().sum::<u64>() + wanted).then_some(())
+                written >= reached.iter().sum::<u64>() + wanted
             });
-            node.signal(Signal::KILL);
-            node.ended();
+            node.kill();
         });
         for (reached, last) in reached.iter_mut().zip(&acknowledged) {
             *reached = last.load(Relaxed);
@@ -98,27 +98,26 @@ fn nothing_acknowledged_is_lost_with_the_process() {
 
 #[test]
 fn an_orderly_stop_saves_what_only_snapshots_keep() {
-    let folder: Arc<TempDir> = Arc::new(tempfile::tempdir().unwrap());
+    let folder: Arc<TempDir> = temp_dir();
     let start = || TestNode::start_in(&folder, keeping("snapshot_only", "never"));
     let mut node = start();
     node.client().text("SET a 1");
     node.signal(Signal::TERM);
-    assert_eq!(node.ended().code(), Some(0));
+    assert_eq!(node.wait_for_exit().code(), Some(0));
     let mut node = start();
     assert_eq!(node.client().text("INCR a"), "2");
     node.client().send(wire(&["SHUTDOWN", "NOSAVE"]));
-    node.ended();
+    node.wait_for_exit();
     let mut node = start();
     assert_eq!(node.client().text("GET a"), "1");
     node.client().text("SET a 3");
-    node.signal(Signal::KILL);
-    node.ended();
+    node.kill();
     assert_eq!(start().client().text("GET a"), "1");
 }
 
 #[test]
 fn functions_stores_and_ttls_come_back() {
-    let folder: Arc<TempDir> = Arc::new(tempfile::tempdir().unwrap());
+    let folder: Arc<TempDir> = temp_dir();
     let mut node = TestNode::start_in(&folder, keeping("aof_only", "always"));
     let mut client = node.client();
     let library =
@@ -130,8 +129,7 @@ fn functions_stores_and_ttls_come_back() {
     assert_eq!(client.text("STORE CREATE made PERSISTENCE aof_only"), "2");
     assert_eq!(client.text("SELECT made"), "OK");
     assert_eq!(client.text("SET m 1"), "OK");
-    node.signal(Signal::KILL);
-    node.ended();
+    node.kill();
     let node = TestNode::start_in(&folder, keeping("aof_only", "always"));
     let mut client = node.client();
     assert_eq!(client.text("FCALL f 0"), "2");
@@ -145,13 +143,12 @@ fn functions_stores_and_ttls_come_back() {
 
 #[test]
 fn a_damaged_log_is_told_before_anything_is_changed() {
-    let folder: Arc<TempDir> = Arc::new(tempfile::tempdir().unwrap());
+    let folder: Arc<TempDir> = temp_dir();
     let mut node = TestNode::start_in(&folder, keeping("aof_only", "always"));
     for number in 0..20 {
         node.client().text(&format!("SET key{number} value{number}"));
     }
-    node.signal(Signal::KILL);
-    node.ended();
+    node.kill();
     let logs = folder.path().join("data/node-1/log");
     let log = std::fs::read_dir(logs).unwrap().next().unwrap().unwrap().path();
     let segment = std::fs::read_dir(log).unwrap().next().unwrap().unwrap().path();
@@ -159,7 +156,7 @@ fn a_damaged_log_is_told_before_anything_is_changed() {
     let at = bytes.windows(5).position(|part| part == b"value").unwrap();
     bytes[at] ^= 1;
     std::fs::write(&segment, &bytes).unwrap();
-    let mut command = crate::process::command(folder.path());
+    let mut command = node_command(folder.path());
     keeping("aof_only", "always")(&mut command);
     let output = command.output().unwrap();
     let words = String::from_utf8_lossy(&output.stderr);

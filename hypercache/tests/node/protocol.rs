@@ -1,10 +1,10 @@
 //! The protocol on the wire.
 
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
 #[test]
 fn both_versions_and_inline_commands_are_spoken() {
@@ -56,7 +56,7 @@ fn a_pipeline_may_be_cut_anywhere() {
             })
             .count();
         // Only when the node has read the first piece is the second one a piece of its own.
-        wait_for("the first piece has been read", || (waiting() == left).then_some(()));
+        wait_until("the first piece has been read", || waiting() == left);
         let mut replies: Vec<_> = (0..whole).map(|_| text(&client.reply())).collect();
         client.send(&batch[cut..]);
         replies.extend((whole..3).map(|_| text(&client.reply())));
@@ -143,11 +143,11 @@ fn http_closes_the_connection_and_nothing_after_it_runs() {
         assert_eq!(client.try_reply(), None, "{start}");
         assert_eq!(observer.text("GET /k"), "v", "{start}");
     }
-    wait_for("each connection is logged", || {
+    wait_until("each connection is logged", || {
         let is_warning = |line: &&serde_json::Value| {
             line["event.action"] == "cross-protocol-blocked" && line["log.level"] == "WARN"
         };
-        (node.lines("node").iter().filter(is_warning).count() == starts.len()).then_some(())
+        node.lines("node").iter().filter(is_warning).count() == starts.len()
     });
     observer.send("SET POST Host:\r\nGET POST\r\n");
     assert_eq!([text(&observer.reply()), text(&observer.reply())], ["OK", "Host:"]);

@@ -1,12 +1,12 @@
 //! Publish and subscribe over real connections.
 
 use hypercache::resp::frame::Frame;
-
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
 /// A message or confirmation as words.
 fn words(frame: &Frame) -> Vec<String> {
@@ -52,7 +52,7 @@ fn messages_reach_channels_and_patterns_in_both_protocols() {
         left.sort();
         assert_eq!(left, [["unsubscribe", "news", "2"], ["unsubscribe", "sport", "1"]]);
         drop(listener);
-        wait_for("the listener is forgotten", || (speaker.text("PUBSUB NUMPAT") == "0").then_some(()));
+        wait_until("the listener is forgotten", || speaker.text("PUBSUB NUMPAT") == "0");
     }
 }
 
@@ -99,14 +99,11 @@ fn whoever_does_not_listen_is_cut_off_and_counted() {
     let (mut deaf, mut speaker) = (node.client(), node.client());
     deaf.run("SUBSCRIBE c");
     let payload = "x".repeat(1 << 20);
-    wait_for("the deaf one is cut off", || {
-        (text(&speaker.command(&["PUBLISH", "c", &payload])) == "0").then_some(())
+    wait_until("the deaf one is cut off", || text(&speaker.command(&["PUBLISH", "c", &payload])) == "0");
+    let closed = "hypercache_connections_closed_total{proto=\"resp\",reason=\"output_limit\"} 1";
+    let metrics = wait_for("the disconnection is counted", || {
+        Some(node.metrics()).filter(|page| page.contains(closed))
     });
-    let metrics = node.curl("/metrics", &[]);
-    assert!(
-        metrics.contains("hypercache_connections_closed_total{proto=\"resp\",reason=\"output_limit\"} 1"),
-        "{metrics}"
-    );
     let delivered =
         metrics.lines().find(|line| line.contains("pubsub_messages_total{direction=\"delivered\"}")).unwrap();
     assert!(!delivered.ends_with(" 0"), "{delivered}");

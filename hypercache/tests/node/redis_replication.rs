@@ -8,21 +8,17 @@ mod hostile;
 mod serve;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use hypercache::resp::frame::Frame;
-use tempfile::TempDir;
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
+use hypercache_test_support::wait_until;
 
-use crate::client::Client;
-use crate::cluster;
-use crate::cluster::Plan;
 use crate::import::image;
 use crate::import::load::SHORT_TTL_MS;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
-const STABLE_LEADERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/cluster/stable_leaders.yaml");
 const LIBRARY: &str = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
 
 fn seed() -> u64 {
@@ -44,17 +40,16 @@ fn replica_of(client: &mut Client, primary: SocketAddr) {
 /// Waits until the replica has everything that the primary has now.
 #[track_caller]
 fn catch_up(replica: &mut Client, primary: &mut Client) {
-    wait_for("the link is up", || {
+    wait_until("the link is up", || {
         assert_ne!(info(replica, "master_link_state"), "stopped", "{}", info(replica, "master_link_error"));
-        (info(replica, "master_link_status") == "up"
-            && info(replica, "master_replid") == info(primary, "master_replid"))
-        .then_some(())
+        info(replica, "master_link_status") == "up"
+            && info(replica, "master_replid") == info(primary, "master_replid")
     });
     let offset: u64 = info(primary, "master_repl_offset").parse().unwrap();
-    wait_for("the replica has caught up", || {
+    wait_until("the replica has caught up", || {
         assert_ne!(info(replica, "master_link_state"), "stopped", "{}", info(replica, "master_link_error"));
         let is_up = info(replica, "master_link_status") == "up";
-        (is_up && info(replica, "slave_repl_offset").parse::<u64>().unwrap() >= offset).then_some(())
+        is_up && info(replica, "slave_repl_offset").parse::<u64>().unwrap() >= offset
     });
 }
 
@@ -66,9 +61,9 @@ fn settled_image(replica: &mut Client, primary: &mut Client) -> image::Image {
     // A primary hides an expired field before it deletes it, and a replica waits for the deletion.
     for (database, key) in expected.iter().filter(|(_, it)| it.contains(", hash [")).map(|(key, _)| key) {
         primary.run(&format!("SELECT {database}"));
-        wait_for("the primary has deleted its expired fields", || {
+        wait_until("the primary has deleted its expired fields", || {
             let Frame::Array(fields) = primary.run(&format!("HKEYS {key}")) else { panic!("{key}") };
-            (primary.text(&format!("HLEN {key}")) == fields.len().to_string()).then_some(())
+            primary.text(&format!("HLEN {key}")) == fields.len().to_string()
         });
     }
     catch_up(replica, primary);
@@ -77,35 +72,10 @@ fn settled_image(replica: &mut Client, primary: &mut Client) -> image::Image {
 
 /// Waits for the link to stop, and returns why it has.
 fn stopped(client: &mut Client) -> String {
-    wait_for("the link has stopped", || (info(client, "master_link_state") == "stopped").then_some(()));
+    wait_until("the link has stopped", || info(client, "master_link_state") == "stopped");
     info(client, "master_link_error")
 }
 
-/// Three nodes with replication factor 2.
-struct Cluster {
-    plan: Plan,
-    directories: [Arc<TempDir>; 3],
-    nodes: Vec<TestNode>,
-    is_sharded: bool,
-}
-
-impl Cluster {
-    fn start(is_sharded: bool) -> Self {
-        let directories = [(); 3].map(|()| cluster::folder());
-        let mut cluster = Self { plan: Plan::new(3), directories, nodes: Vec::new(), is_sharded };
-        cluster.nodes = (0..3).map(|index| cluster.start_node(index)).collect();
-        for node in &cluster.nodes {
-            wait_for("the cluster is healthy", || cluster::is_well(node));
-        }
-        let mut client = cluster.nodes[0].client();
-        wait_for("the cluster accepts writes", || (client.text("FLUSHALL") == "OK").then_some(()));
-        cluster
-    }
-
-    fn start_node(&self, index: usize) -> TestNode {
-        self.plan.start_with(index, &self.directories[index], |command| {
-            command.args(["--config", STABLE_LEADERS]);
-            command.args(["--replication-factor", "2", "--cluster-sharded", &self.is_sharded.to_string()]);
-        })
-    }
+fn start_cluster(is_sharded: bool) -> Cluster {
+    Cluster::builder().factor(2).sharded(is_sharded).yaml(STABLE_LEADERS).start()
 }

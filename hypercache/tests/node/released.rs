@@ -2,25 +2,24 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::UdpSocket;
 use std::path::Path;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 
+use flate2::read::GzDecoder;
 use hypercache::resp::frame::Frame;
 use hypercache::telemetry::catalogue::CATALOGUE;
-use rustix::process::Signal;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::ClusterBuilder;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::program;
+use hypercache_test_support::text;
 use serde_json::Value;
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::client::text;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
-
 const CLUSTER_SECRET: &str = "the secret of the demo";
-const CLUSTER_NODES: usize = 3;
 
 /// The first start reads the release's files. The second reads what this build wrote over them.
 const STARTS: [&str; 2] = ["first start", "restart"];
@@ -39,9 +38,7 @@ fn read_json(file: &Path) -> Value {
 
 fn unpack(archive: &Path) -> Arc<TempDir> {
     let directory = tempfile::tempdir().unwrap();
-    let mut tar = Command::new("tar");
-    tar.arg("--no-same-owner").arg("-xzf").arg(archive).arg("-C").arg(directory.path());
-    assert!(tar.status().unwrap().success(), "cannot unpack {}", archive.display());
+    tar::Archive::new(GzDecoder::new(fs::File::open(archive).unwrap())).unpack(directory.path()).unwrap();
     Arc::new(directory)
 }
 
@@ -79,90 +76,69 @@ fn assert_replies(node: &TestNode, file: &Path, context: &str) {
     assert!(differences.is_empty(), "{}, {context}:\n{}", file.display(), differences.join("\n"));
 }
 
-fn wait_until_ready(node: &TestNode) {
-    wait_for("the node is ready", || (http_status(node, "/health/ready", &[]) == "200").then_some(()));
+/// Starts nodes on the directories in `<name>.tar.gz`, and checks `<name>.json` through each of them.
+fn assert_data_loads(release: &Path, name: &str, options: ClusterBuilder) {
+    let unpacked = unpack(&release.join(format!("{name}.tar.gz")));
+    let mut cluster = options.persistence("aof+snapshot").secret(CLUSTER_SECRET).build();
+    for index in 0..cluster.size() {
+        fs::rename(unpacked.path().join("data").join(Cluster::name(index)), cluster.data_dir(index)).unwrap();
+    }
+    for start in STARTS {
+        cluster.start_all();
+        cluster.wait_until_settled();
+        for (index, node) in cluster.running().enumerate() {
+            assert_replies(
+                node,
+                &release.join(format!("{name}.json")),
+                &format!("{start}, {}", Cluster::name(index)),
+            );
+        }
+        cluster.running().for_each(|node| assert_eq!(node.client().text("SAVE"), "OK"));
+        cluster.stop_all();
+    }
 }
 
-fn http_status(node: &TestNode, path: &str, arguments: &[&str]) -> String {
-    node.curl(path, &[&["--output", "/dev/null", "--write-out", "%{http_code}"], arguments].concat())
-}
-
-fn shut_down(nodes: &mut [TestNode]) {
-    for node in nodes.iter() {
-        assert_eq!(node.client().text("SAVE"), "OK");
-    }
-    for node in nodes.iter() {
-        node.signal(Signal::TERM);
-    }
-    for node in nodes {
-        assert!(node.ended().success(), "{}", node.last_words());
-    }
+/// The releases that have a file which the first release lacks.
+fn releases_with(file: &str) -> Vec<PathBuf> {
+    let releases: Vec<_> = releases().into_iter().filter(|release| release.join(file).exists()).collect();
+    assert!(!releases.is_empty(), "no release has {file}");
+    releases
 }
 
 #[test]
 fn standalone_data_loads() {
     for release in releases() {
-        let directory = unpack(&release.join("standalone.tar.gz"));
-        for start in STARTS {
-            let node = TestNode::start_in(&directory, |command| {
-                command.args(["--data-dir", "data/node-1", "--persistence", "aof+snapshot"]);
-            });
-            wait_until_ready(&node);
-            assert_replies(&node, &release.join("standalone.json"), start);
-            shut_down(&mut [node]);
-        }
+        assert_data_loads(&release, "standalone", Cluster::builder().standalone());
     }
-}
-
-fn start_cluster(directory: &Arc<TempDir>) -> Vec<TestNode> {
-    fs::write(directory.path().join("secret"), CLUSTER_SECRET).unwrap();
-    // Each port stays reserved until its node starts.
-    let sockets: Vec<UdpSocket> =
-        (0..CLUSTER_NODES).map(|_| UdpSocket::bind("127.0.0.1:0").unwrap()).collect();
-    let gossip: Vec<String> = sockets.iter().map(|socket| socket.local_addr().unwrap().to_string()).collect();
-    let start = |(index, socket): (usize, UdpSocket)| {
-        let id = format!("node-{}", index + 1);
-        drop(socket);
-        TestNode::start_in(directory, |command| {
-            command.args(["--node-id", &id, "--data-dir", &format!("data/{id}")]);
-            command.args(["--log-dir", &format!("logs/{id}"), "--persistence", "aof+snapshot"]);
-            command.args(["--cluster-enabled", "true", "--replication-factor", "2"]);
-            command.args(["--cluster-addr", "127.0.0.1:0", "--rpc-addr", "127.0.0.1:0"]);
-            command.args(["--gossip-addr", &gossip[index], "--cluster-seeds", &gossip.join(",")]);
-            command.args(["--cluster-secret-file", "secret"]);
-        })
-    };
-    sockets.into_iter().enumerate().map(start).collect()
-}
-
-/// Whether `node` reports a healthy cluster in which every replica is in sync.
-fn is_in_sync(node: &TestNode) -> bool {
-    let status: Value = serde_json::from_str(&node.curl("/api/cluster", &[])).unwrap();
-    let count = |nodes: &Value| nodes.as_array().map(Vec::len);
-    let is_complete = |partition: &Value| count(&partition["in_sync"]) == count(&partition["replicas"]);
-    status["state"] == "ok" && status["partitions"].as_array().unwrap().iter().all(is_complete)
 }
 
 #[test]
 fn cluster_data_loads() {
     for release in releases() {
-        let directory = unpack(&release.join("cluster.tar.gz"));
-        for start in STARTS {
-            let mut nodes = start_cluster(&directory);
-            nodes.iter().for_each(wait_until_ready);
-            wait_for("every replica is in sync", || nodes.iter().all(is_in_sync).then_some(()));
-            for (index, node) in nodes.iter().enumerate() {
-                assert_replies(node, &release.join("cluster.json"), &format!("{start}, node-{}", index + 1));
-            }
-            shut_down(&mut nodes);
-        }
+        assert_data_loads(&release, "cluster", Cluster::builder().factor(2));
+    }
+}
+
+#[test]
+fn unsharded_data_loads() {
+    for release in releases_with("unsharded.tar.gz") {
+        assert_data_loads(&release, "unsharded", Cluster::builder().factor(3).sharded(false));
+    }
+}
+
+#[test]
+fn backup_archive_is_restored() {
+    for release in releases_with("standalone.hcb") {
+        let node = TestNode::start();
+        node.cli(&["restore", release.join("standalone.hcb").to_str().unwrap()]).success();
+        assert_replies(&node, &release.join("standalone.json"), "after a restore");
     }
 }
 
 #[test]
 fn configuration_file_loads() {
     for release in releases() {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_hypercache"));
+        let mut command = Command::new(program());
         let output =
             command.env_clear().arg("check-config").arg(release.join("config.yaml")).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -202,12 +178,13 @@ fn no_config_parameter_is_removed() {
 #[test]
 fn no_route_is_removed() {
     let node = TestNode::start();
-    let description: Value = serde_json::from_str(&node.curl("/api/openapi.json", &[])).unwrap();
+    let description: Value = node.get("/api/openapi.json").json();
     // The reply to a method that no route accepts lists the methods that the router has for the path.
     let is_routed = |method: &str, path: &str| {
-        let headers = node.curl(&path.replace(['{', '}'], ""), &["--include", "--request", "TRACE"]);
-        let allowed = headers.lines().find_map(|line| line.strip_prefix("allow: "));
-        allowed.is_some_and(|methods| methods.split(',').any(|allowed| allowed.trim() == method))
+        let response = node.request("TRACE", &path.replace(['{', '}'], "")).send();
+        response
+            .header("allow")
+            .is_some_and(|methods| methods.split(',').any(|allowed| allowed.trim() == method))
     };
     assert!(!is_routed("GET", "/api/unknown") && !is_routed("DELETE", "/metrics"));
     assert_nothing_removed("routes", |route| {
@@ -218,7 +195,7 @@ fn no_route_is_removed() {
 
 #[test]
 fn no_flag_is_removed() {
-    let output = Command::new(env!("CARGO_BIN_EXE_hypercache")).arg("--help").output().unwrap();
+    let output = Command::new(program()).arg("--help").output().unwrap();
     let help = String::from_utf8(output.stdout).unwrap();
     // Only lines that define a flag count, not descriptions that mention one.
     let definitions = help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"));
@@ -227,7 +204,7 @@ fn no_flag_is_removed() {
     assert_nothing_removed("flags", |flag| flags.contains(flag));
 }
 
-/// `tests/told.rs` checks that nodes export what the catalogue lists.
+/// `catalogue_coverage` checks that nodes export what the catalogue lists.
 #[test]
 fn no_metric_is_removed() {
     assert_nothing_removed("metrics", |name| CATALOGUE.iter().any(|metric| metric.name == name));

@@ -4,10 +4,12 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::process::TestNode;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::node_command;
+use hypercache_test_support::program;
 
 fn log(data: &Path, task: &[&str]) -> (i32, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_hypercache"));
+    let mut command = Command::new(program());
     let output = command.env_clear().arg("log").args(task).arg("--data-dir").arg(data).output().unwrap();
     let told = [output.stdout, output.stderr].concat();
     (output.status.code().unwrap(), String::from_utf8(told).unwrap())
@@ -61,9 +63,8 @@ fn a_damaged_log_is_told_shown_and_repaired() {
     let at = bytes.windows(6).position(|part| part == b"second").unwrap();
     bytes[at] ^= 1;
     std::fs::write(&segment, &bytes).unwrap();
-    let refused = crate::process::command(folder.path())
-        .args(["--persistence", "aof_only", "--data-dir", "data"])
-        .output();
+    let refused =
+        node_command(folder.path()).args(["--persistence", "aof_only", "--data-dir", "data"]).output();
     assert!(String::from_utf8(refused.unwrap().stderr).unwrap().contains("is corrupt at byte"));
     let (code, told) = log(&data, &["verify"]);
     assert!(code == 1 && told.contains("CORRUPT") && told.contains("1 corrupt region"), "{told}");

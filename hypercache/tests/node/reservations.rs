@@ -3,19 +3,19 @@
 use std::io::Read;
 use std::io::Write;
 use std::net::TcpStream;
-use std::sync::Arc;
 
 use hypercache::rdb::payload;
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 use rand::RngExt;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 pub const MB: usize = 1 << 20;
 pub const LIMIT: &str = "160MB";
@@ -164,7 +164,7 @@ fn fill(node: &TestNode, client: &mut Client) {
         let is_full = node.resident_bytes() >> 20 >= 142;
         // The pressure level follows a periodic measurement, which may still include the pages that were just purged.
         let write = format!("SETRANGE filler:{number} {} x", if is_full { 0 } else { MB });
-        wait_for("the node accepts a write that fits", || (!is_oom(&client.run(&write))).then_some(()));
+        wait_until("the node accepts a write that fits", || !is_oom(&client.run(&write)));
         if is_full {
             return;
         }
@@ -176,7 +176,7 @@ fn amplifying_commands_are_refused_and_counted() {
     let node = limited();
     prepare(&mut node.client());
     refuses_amplification(&node, &mut node.client());
-    let metrics = node.curl("/metrics", &[]);
+    let metrics = node.metrics();
     for purpose in ["write", "reply", "script"] {
         let name = format!("hypercache_memory_reservations_refused_total{{purpose=\"{purpose}\"}} ");
         assert_ne!(metrics.lines().find_map(|line| line.strip_prefix(&name)).unwrap(), "0");
@@ -294,7 +294,7 @@ fn concurrent_requests_share_the_budget() {
 
 #[test]
 fn replay_repeats_exactly_what_was_accepted() {
-    let directory = Arc::new(tempfile::tempdir().unwrap());
+    let directory = temp_dir();
     let start = |limit| {
         TestNode::start_in(&directory, |command| {
             command.args(["--memory-limit", limit, "--persistence", "aof_only", "--data-dir", "data"]);
@@ -314,6 +314,6 @@ fn replay_repeats_exactly_what_was_accepted() {
     let before = state(client);
     drop(node);
     let node = start("64MB");
-    wait_for("the WAL is replayed", || (node.client().text("DBSIZE") == "2").then_some(()));
+    wait_until("the WAL is replayed", || node.client().text("DBSIZE") == "2");
     assert_eq!(state(&mut node.client()), before);
 }

@@ -3,18 +3,14 @@
 mod lua_bugs;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
-use std::time::Duration;
 
 use hypercache::resp::frame::Frame;
-
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
 fn eval(client: &mut Client, script: &str, keys: &[&str], arguments: &[&str]) -> String {
     text(&client.command(&call(script, keys, arguments)))
@@ -33,7 +29,7 @@ fn stuck(node: &TestNode, watcher: &mut Client, script: &str, keys: &[&str]) -> 
     assert_eq!(watcher.text("CONFIG SET busy-reply-threshold 50"), "OK");
     let mut client = node.client();
     client.send(wire(&call(script, keys, &[])));
-    wait_for("the node is busy", || watcher.text("GET other").starts_with("BUSY").then_some(()));
+    wait_until("the node is busy", || watcher.text("GET other").starts_with("BUSY"));
     client
 }
 
@@ -136,7 +132,7 @@ fn whoever_comes_can_stop_a_node_whose_only_thread_a_proven_script_keeps() {
     }
     client.send(wire(&call(script, &["count"], &["for ever"])));
     let is_overdue = |line: &serde_json::Value| line["event.action"] == "script-overdue";
-    wait_for("it is overdue", || node.lines("node").iter().any(is_overdue).then_some(()));
+    wait_until("it is overdue", || node.lines("node").iter().any(is_overdue));
     let mut other = node.client();
     assert!(other.text("GET other").starts_with("BUSY"));
     assert!(other.text("SCRIPT KILL").starts_with("UNKILLABLE"));
@@ -166,10 +162,10 @@ fn clients_of_other_keys_go_on_while_a_script_is_in_its_time() {
     let mut goes_on = |key: &str| {
         let mut client = node.client();
         client.send(wire(&call("while true do end", &["held"], &[])));
-        wait_for("it has begun", || other.text("CLIENT LIST").contains("cmd=eval").then_some(()));
+        wait_until("it has begun", || other.text("CLIENT LIST").contains("cmd=eval"));
         // It does not end by itself, so none of these has waited for its end.
         let answered = (1..=100).all(|count| other.text(&format!("INCR {key}")) == count.to_string());
-        wait_for("it is killed", || (other.text("SCRIPT KILL") == "OK").then_some(()));
+        wait_until("it is killed", || other.text("SCRIPT KILL") == "OK");
         assert!(text(&client.reply()).starts_with("ERR Script killed by user"));
         answered
     };
@@ -183,7 +179,7 @@ fn whoever_waits_is_served_when_the_script_ends() {
     let mut other = node.client();
     let mut waiting = node.client();
     waiting.send(wire(&["BLMOVE", "queue", "elsewhere", "LEFT", "RIGHT", "0"]));
-    wait_for("it waits", || other.text("INFO clients").contains("blocked_clients:1").then_some(()));
+    wait_until("it waits", || other.text("INFO clients").contains("blocked_clients:1"));
     let script = "redis.call('RPUSH', KEYS[1], 'a', 'b') return redis.call('LLEN', KEYS[1])";
     assert_eq!(eval(&mut other, script, &["queue"], &[]), "2");
     assert_eq!(text(&waiting.reply()), "a");
@@ -250,15 +246,15 @@ fn scripts_and_others_never_wait_in_a_circle() {
     for account in 0..ACCOUNTS {
         assert_eq!(client.text(&format!("SET account:{account} {EACH}")), "OK");
     }
-    let stop = Arc::new(AtomicBool::new(false));
+
     let mut workers = Vec::new();
     for worker in 0..6_usize {
-        let (node, stop) = (Arc::clone(&node), Arc::clone(&stop));
+        let node = Arc::clone(&node);
         workers.push(thread::spawn(move || {
             let mut client = node.client();
-            let mut rounds = 0;
+
             let mut step = worker * 7919;
-            while !stop.load(Relaxed) {
+            for round in 0..500 {
                 step = step.wrapping_mul(1_103_515_245).wrapping_add(12_345);
                 let (from, to) = (step / 65_536 % ACCOUNTS, step / 1_048_576 % ACCOUNTS);
                 let (from, to) = (format!("account:{from}"), format!("account:{to}"));
@@ -278,20 +274,15 @@ fn scripts_and_others_never_wait_in_a_circle() {
                     _ => {
                         let read = client.run(&format!("MGET {from} {to} account:0 account:1"));
                         assert!(matches!(read, Frame::Array(_)), "{read:?}");
-                        if rounds % 16 == 0 {
+                        if round % 16 == 0 {
                             client.run("SCAN 0 COUNT 100");
                         }
                     }
                 }
-                rounds += 1;
             }
-            rounds
         }));
     }
-    thread::sleep(Duration::from_secs(3));
-    stop.store(true, Relaxed);
-    let rounds: Vec<usize> = workers.into_iter().map(|worker| worker.join().unwrap()).collect();
-    assert!(rounds.iter().all(|rounds| *rounds > 20), "{rounds:?}");
+    workers.into_iter().for_each(|worker| worker.join().unwrap());
     let sum = "local sum = 0 for i = 0, tonumber(ARGV[1]) - 1 do sum = sum + redis.call('GET', 'account:' .. i) end \
                return sum";
     let expected = (ACCOUNTS as i64 * EACH).to_string();

@@ -1,12 +1,13 @@
 //! Stores whose keys live and go by session, over real connections.
 
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
 
 const STORES: &str = "stores:\n- name: default\n- name: sessions\n  eviction: session\n  default_ttl: 2s\n";
 
 fn sample(node: &TestNode, series: &str) -> Option<f64> {
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     page.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok())
 }
 
@@ -28,7 +29,7 @@ fn a_session_lives_while_it_is_used_and_ends_whole() {
     }
     assert!(["1", "2"].contains(&client.text("TTL u1:b").as_str()));
     // Then nobody looks: both go in the background, in one sweep.
-    wait_for("the session has ended", || (client.text("DBSIZE") == "1").then_some(()));
+    wait_until("the session has ended", || client.text("DBSIZE") == "1");
     let swept = wait_for("the count of sessions", || {
         sample(&node, "hypercache_expired_sessions_total{store=\"sessions\",mode=\"active\"} ")
             .filter(|count| *count > 0.0)

@@ -1,20 +1,20 @@
 //! Stores that come, change and go over real connections.
 
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
 use serde_json::Value;
 use serde_json::json;
 
-use crate::client::text;
 use crate::counting::Metrics;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 /// A request with a JSON body; status and answer.
 fn ask(node: &TestNode, method: &str, path: &str, body: &str) -> (String, Value) {
-    let json = ["-X", method, "-H", "content-type: application/json", "-d", body];
-    let answer = node.curl(path, &[&json[..], &["-w", "\n%{http_code} %header{location}"]].concat());
-    let (body, status) = answer.rsplit_once('\n').unwrap();
-    (status.trim().to_owned(), serde_json::from_str(body).unwrap_or(Value::Null))
+    let response = node.request(method, path).json(body).send();
+    let status = format!("{} {}", response.status, response.header("location").unwrap_or_default());
+    (status.trim().to_owned(), serde_json::from_slice(&response.body).unwrap_or(Value::Null))
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn stores_are_made_changed_and_dropped_over_http() {
     assert_eq!(ask(&node, "GET", "/api/stores/sessions-2", "").0, "404");
     assert!(text(&client.run("GET k")).starts_with("NOSTORE"), "its store is gone");
     assert_eq!(client.text("SELECT 0"), "OK");
-    assert!(!node.curl("/metrics", &[]).contains("sessions-2"));
+    assert!(!node.metrics().contains("sessions-2"));
 }
 
 #[test]
@@ -87,8 +87,8 @@ fn who_may_not_change_stores_may_not_over_http() {
     let mut admin = node.client();
     assert_eq!(admin.text("ACL SETUSER alice on >secret ~* +@all -@admin"), "OK");
     let body = r#"{"name": "a"}"#;
-    let arguments = ["-u", "alice:secret", "-X", "POST", "-H", "content-type: application/json", "-d", body];
-    let problem: Value = serde_json::from_str(&node.curl("/api/stores", &arguments)).unwrap();
+    let problem: Value =
+        node.request("POST", "/api/stores").basic_auth("alice", "secret").json(body).send().json();
     assert_eq!((&problem["status"], &problem["code"]), (&json!(403), &json!("NOPERM")));
 }
 
@@ -99,7 +99,7 @@ fn who_waits_in_a_store_that_is_dropped_is_told() {
     admin.run("STORE CREATE a");
     assert_eq!(waiting.text("SELECT a"), "OK");
     waiting.send("BLPOP list 0\r\n");
-    wait_for("somebody waits", || admin.text("INFO clients").contains("blocked_clients:1").then_some(()));
+    wait_until("somebody waits", || admin.text("INFO clients").contains("blocked_clients:1"));
     assert_eq!(admin.text("STORE DROP a"), "OK");
     assert!(text(&waiting.reply()).starts_with("NOSTORE"));
     assert_eq!(waiting.text("SELECT 0"), "OK");
@@ -130,14 +130,14 @@ fn a_store_in_the_place_of_another_begins_at_nothing() {
     let gone = format!("WHY k{}", gone.expect("there is no room for all"));
     client.run("DEL k999");
     client.run("SET k999 1 PX 1");
-    wait_for("a key has expired", || {
-        (!client.text("STORE INFO old").contains("Bulk(b\"expired-keys\"), Integer(0)")).then_some(())
+    wait_until("a key has expired", || {
+        !client.text("STORE INFO old").contains("Bulk(b\"expired-keys\"), Integer(0)")
     });
     assert!(client.text(&gone).contains("evicted"));
     (0..1000).for_each(|_| drop(client.run("TYPE k998")));
     assert!(client.text("HOTKEYS TOP STORE old").contains("Bulk(b\"key\")"));
     let page = wait_for("all gauges are there", || {
-        let page = node.curl("/metrics", &[]);
+        let page = node.metrics();
         let names = ["evicted_keys_total", "store_predicted_hit_ratio", "store_hot_keys_ratio"];
         let told = |name: &&str| lines(&page, "old").iter().any(|line| line.contains(*name));
         let has_evicted = Metrics::of(&node).sum("evicted_keys_total", &["old"]) > 0.0;
@@ -151,14 +151,14 @@ fn a_store_in_the_place_of_another_begins_at_nothing() {
     assert_ne!(before, "evicted_keys:0");
 
     assert_eq!(client.text("STORE DROP old"), "OK");
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     assert!(lines(&page, "old").is_empty() && lines(&page, "").is_empty(), "{:?}", lines(&page, "old"));
     assert_eq!(evicted(&client.text("INFO stats")), before, "the node does not forget");
 
     // What a client does is counted for the index that it has selected.
     client.run("SELECT 0");
     assert_eq!(client.text("STORE CREATE new EVICTION lru FILTER ON"), "1");
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     let told = lines(&page, "new");
     assert!(!told.is_empty() && lines(&page, "old").is_empty());
     for name in ["predicted_hit_ratio", "kind=\"measured\"", "store_sessions{"] {
@@ -176,7 +176,7 @@ fn a_store_in_the_place_of_another_begins_at_nothing() {
     assert!(!client.text("HOTKEYS TOP STORE new").contains("Bulk(b\"key\")"));
     assert!(client.text("FILTER INFO").contains("Bulk(b\"negatives\"), Integer(0)"));
     assert!(client.text(&gone).contains("never_seen"));
-    let curve: Value = serde_json::from_str(&node.curl("/api/stores/new/mrc", &[])).unwrap();
+    let curve: Value = node.get("/api/stores/new/mrc").json();
     assert_eq!((&curve["lookups"], &curve["sampled_keys"]), (&json!(0), &json!(0)), "{curve}");
     assert!(client.text("INFO stores").contains("name=new,keys=0,expires=0,sessions=0,bytes=0,"));
     assert!(client.text("INFO stores").contains("eviction=lru,evicted=0"));

@@ -4,15 +4,15 @@ use hypercache::command::spec::Flags;
 use hypercache::command::spec::Run;
 use hypercache::command::table::table;
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 use rustix::process::Resource;
 use rustix::process::Rlimit;
 
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
 use crate::telemetry_support::value_of;
-use crate::telemetry_support::wait_for;
 
 /// What the node says of a client; nothing once it is gone.
 fn listed(observer: &mut Client, id: &str) -> String {
@@ -20,6 +20,7 @@ fn listed(observer: &mut Client, id: &str) -> String {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_length_that_is_announced_and_never_sent_costs_nothing() {
     let node = TestNode::start();
     let before = node.resident_bytes();
@@ -33,9 +34,9 @@ fn a_length_that_is_announced_and_never_sent_costs_nothing() {
         })
         .collect();
     let mut observer = node.client();
-    wait_for("all of it has been read", || {
+    wait_until("all of it has been read", || {
         let list = observer.text("CLIENT LIST");
-        (list.lines().filter(|line| line.contains(&unread)).count() == clients.len()).then_some(())
+        list.lines().filter(|line| line.contains(&unread)).count() == clients.len()
     });
     let grown = node.resident_bytes().saturating_sub(before);
     assert!(grown < 64 << 20, "{} MiB for what nobody has sent", grown >> 20);
@@ -133,11 +134,11 @@ fn whoever_takes_no_replies_can_be_killed() {
     let id = victim.text("CLIENT ID");
     victim.command(&["SET", "big", &"x".repeat(8 << 20)]);
     victim.send((0..20).flat_map(|_| wire(&["GET", "big"])).collect::<Vec<_>>());
-    wait_for("the replies are on their way", || listed(&mut boss, &id).contains("cmd=get").then_some(()));
+    wait_until("the replies are on their way", || listed(&mut boss, &id).contains("cmd=get"));
     assert_eq!(boss.text(&format!("CLIENT KILL ID {id}")), "1");
-    wait_for("its connection is closed", || {
+    wait_until("its connection is closed", || {
         let killed = "hypercache_connections_closed_total{proto=\"resp\",reason=\"killed\"} 1";
-        node.curl("/metrics", &[]).contains(killed).then_some(())
+        node.metrics().contains(killed)
     });
     assert_eq!(boss.text("PING"), "PONG");
 }
@@ -161,17 +162,18 @@ fn whoever_breaks_off_leaves_nothing_behind() {
     client.send((0..20).flat_map(|_| wire(&["GET", "big"])).collect::<Vec<_>>());
     client.reset();
     for id in gone {
-        wait_for("it is gone", || listed(&mut observer, &id).is_empty().then_some(()));
+        wait_until("it is gone", || listed(&mut observer, &id).is_empty());
     }
     assert_eq!(observer.text("PUBLISH c m"), "0");
     assert_eq!(observer.text("EXISTS a"), "0");
-    wait_for("all ends are counted", || {
-        let page = node.curl("/metrics", &[]);
-        (value_of(&page, "hypercache_connections{proto=\"resp\"}") == 1.0).then_some(())
+    wait_until("all ends are counted", || {
+        let page = node.metrics();
+        value_of(&page, "hypercache_connections{proto=\"resp\"}") == 1.0
     });
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn while_descriptors_are_short_those_inside_are_served_and_room_is_used_again() {
     let node = TestNode::start();
     let mut inside = node.client();
@@ -179,9 +181,9 @@ fn while_descriptors_are_short_those_inside_are_served_and_room_is_used_again() 
     let few = Rlimit { current: Some(48), maximum: Some(48) };
     rustix::process::prlimit(Some(node.pid()), Resource::Nofile, few).unwrap();
     let outside: Vec<_> = (0..64).map(|_| node.client()).collect();
-    wait_for("it cannot accept", || {
+    wait_until("it cannot accept", || {
         let failed = |line: &serde_json::Value| line["event.action"] == "connection-accept-failed";
-        node.lines("node").iter().any(failed).then_some(())
+        node.lines("node").iter().any(failed)
     });
     assert_eq!(inside.text("PING"), "PONG");
     drop(outside);
@@ -198,7 +200,7 @@ fn a_pause_of_all_holds_reads_back_and_ends_by_itself() {
     reader.send([wire(&["PING"]), wire(&["GET", "a"]), wire(&["PING"])].concat());
     assert_eq!(text(&reader.reply()), "PONG");
     let held = wire(&["GET", "a"]).len() + wire(&["PING"]).len();
-    wait_for("it is held", || listed(&mut boss, &id).contains(&format!(" qbuf={held} ")).then_some(()));
+    wait_until("it is held", || listed(&mut boss, &id).contains(&format!(" qbuf={held} ")));
     assert_eq!(boss.text("CLIENT UNPAUSE"), "OK");
     assert_eq!((text(&reader.reply()), text(&reader.reply())), ("(nil)".to_owned(), "PONG".to_owned()));
     assert_eq!(boss.text("CLIENT PAUSE 50"), "OK");
@@ -209,16 +211,16 @@ fn a_pause_of_all_holds_reads_back_and_ends_by_itself() {
 fn a_browser_needs_an_allowed_host_name_and_a_program_does_not() {
     let node = TestNode::configured("security: { allowed_hosts: [cache.test] }\n");
     assert_eq!(node.client().text("SET k secret"), "OK");
-    let read = |headers: &[&str]| {
-        let arguments: Vec<&str> = headers.iter().flat_map(|header| ["-H", *header]).collect();
-        serde_json::from_str::<serde_json::Value>(&node.curl("/api/cache/k", &arguments)).unwrap()
+    let read = |headers: &[(&str, &str)]| {
+        let request = node.request("GET", "/api/cache/k");
+        headers.iter().fold(request, |request, (name, value)| request.header(name, value)).send().json()
     };
-    let problem = read(&["Host: page.test", "Origin: http://page.test"]);
+    let problem = read(&[("Host", "page.test"), ("Origin", "http://page.test")]);
     assert_eq!(problem["status"], 403);
     assert!(problem["detail"].as_str().unwrap().contains("security.allowed_hosts"), "{problem}");
-    assert_eq!(read(&["Host: cache.test", "Origin: http://cache.test"])["value"], "secret");
-    assert_eq!(read(&["Host: page.test"])["value"], "secret");
-    wait_for("the request is logged", || {
-        node.lines("node").iter().any(|line| line["event.action"] == "request-blocked").then_some(())
+    assert_eq!(read(&[("Host", "cache.test"), ("Origin", "http://cache.test")])["value"], "secret");
+    assert_eq!(read(&[("Host", "page.test")])["value"], "secret");
+    wait_until("the request is logged", || {
+        node.lines("node").iter().any(|line| line["event.action"] == "request-blocked")
     });
 }

@@ -1,16 +1,19 @@
 //! What a node really tells: its log, its spans, its page of metrics.
 
-use std::process::Command;
-use std::process::Stdio;
-
 use hypercache::telemetry::catalogue;
+use hypercache_test_support::Port;
+use hypercache_test_support::Process;
+use hypercache_test_support::Request;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::tool;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
-use crate::client::wire;
 use crate::counting::Metrics;
-use crate::process::TestNode;
 use crate::telemetry_support::Collector;
 use crate::telemetry_support::check_line;
-use crate::telemetry_support::wait_for;
+use crate::telemetry_support::promtool;
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const PARENT: &str = "00f067aa0ba902b7";
@@ -71,7 +74,7 @@ fn the_slow_log_leads_to_the_trace_of_a_command() {
     client.run("SET slow v");
     let span =
         wait_for("the span has arrived", || collector.spans().into_iter().find(|span| span.name == "SET"));
-    let told: serde_json::Value = serde_json::from_str(&node.curl("/api/slowlog", &[])).unwrap();
+    let told: serde_json::Value = node.get("/api/slowlog").json();
     let commands = told["commands"].as_array().unwrap();
     let entry = commands.iter().find(|entry| entry["command"][1] == "slow").unwrap();
     assert_eq!(entry["trace_id"], hex(&span.trace_id), "{told}");
@@ -139,9 +142,7 @@ fn a_trace_given_by_itself_is_for_the_next_command_only() {
     client.run("CLIENT TRACECONTEXT OFF");
     client.run("STRLEN third");
     client.run("INCR fails x");
-    wait_for("all is written", || {
-        node.lines("command").iter().any(|line| line["log.level"] == "ERROR").then_some(())
-    });
+    wait_until("all is written", || node.lines("command").iter().any(|line| line["log.level"] == "ERROR"));
     let lines = node.lines("command");
     let traced: Vec<_> = lines
         .iter()
@@ -179,12 +180,11 @@ fn a_trace_given_over_http_goes_down_to_the_command() {
     let node = TestNode::start_with(|command| {
         command.args(["--otlp-endpoint", &collector.endpoint()]);
     });
-    let header = format!("traceparent: 00-{TRACE}-{PARENT}-01");
-    let answer = node.curl("/api/cache/missing", &["-i", "-H", &header]);
-    assert!(
-        answer.contains(&format!("x-hypercache-trace-id: {TRACE}")) && answer.contains("404"),
-        "{answer}"
-    );
+    let response = node
+        .request("GET", "/api/cache/missing")
+        .header("traceparent", &format!("00-{TRACE}-{PARENT}-01"))
+        .send();
+    assert_eq!((response.status, response.header("x-hypercache-trace-id")), (404, Some(TRACE)));
     let (request, command) = wait_for("both spans have arrived", || {
         let spans = collector.spans();
         let find =
@@ -197,22 +197,23 @@ fn a_trace_given_over_http_goes_down_to_the_command() {
 
 #[test]
 fn a_collector_that_is_away_costs_commands_nothing_and_is_counted() {
+    let unused = Port::reserve();
     let node = TestNode::start_with(|command| {
-        // A port that nobody listens on.
-        command.args(["--otlp-endpoint", "http://127.0.0.1:1"]).env("HYPERCACHE_TRACING_MODE", "all");
+        command
+            .args(["--otlp-endpoint", &format!("http://{}", unused.address())])
+            .env("HYPERCACHE_TRACING_MODE", "all");
     });
     let mut client = node.client();
     for _ in 0..20 {
         client.send((0..1000).flat_map(|_| wire(&["SET", "k", "v"])).collect::<Vec<_>>());
         (0..1000).for_each(|_| drop(client.reply()));
     }
-    wait_for("the loss is counted", || {
-        let metrics = node.curl("/metrics", &[]);
+    wait_until("the loss is counted", || {
+        let metrics = node.metrics();
         metrics
             .lines()
             .filter(|line| line.starts_with("hypercache_telemetry_spans_dropped_total"))
             .any(|line| !line.ends_with(" 0"))
-            .then_some(())
     });
 }
 
@@ -269,7 +270,7 @@ fn every_command_is_measured_under_its_own_name() {
             client.run("DISCARD");
         }
     }
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     for name in names.iter().filter(|name| {
         !matches!(name.as_str(), "SHUTDOWN" | "QUIT" | "CLIENT|REPLY" | "CLIENT|PAUSE" | "RESET")
     }) {
@@ -291,11 +292,9 @@ fn deprecated_metric_names_have_the_same_samples_as_their_replacements() {
         command.env("HYPERCACHE_PERSISTENCE", "aof+snapshot");
     });
     node.client().run("SET key value");
-    wait_for("the WAL is synced", || {
-        (Metrics::of(&node).sum("wal_fsync_duration_seconds_count", &[]) > 0.0).then_some(())
-    });
-    for accept in ["Accept: text/plain", "Accept: application/openmetrics-text"] {
-        let page = node.curl("/metrics", &["-H", accept]);
+    wait_until("the WAL is synced", || Metrics::of(&node).sum("wal_fsync_duration_seconds_count", &[]) > 0.0);
+    for accept in ["text/plain", "application/openmetrics-text"] {
+        let page = node.request("GET", "/metrics").header("accept", accept).send().text();
         for (alias, replacement) in catalogue::aliases() {
             assert_eq!(samples(&page, alias.name), samples(&page, replacement), "{}", alias.name);
         }
@@ -308,50 +307,6 @@ fn deprecated_metric_names_have_the_same_samples_as_their_replacements() {
             "{page}"
         );
     }
-}
-
-#[test]
-fn a_real_prometheus_scrapes_the_node() {
-    let node = TestNode::start();
-    let mut client = node.client();
-    (0..100).for_each(|n| drop(client.run(&format!("SET k{n} v"))));
-    let page = node.curl("/metrics", &[]);
-    let mut check = Command::new("promtool")
-        .args(["check", "metrics"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    std::io::Write::write_all(&mut check.stdin.take().unwrap(), page.as_bytes()).unwrap();
-    assert!(check.wait().unwrap().success(), "promtool finds fault with the page");
-
-    let folder = tempfile::tempdir().unwrap();
-    let config = format!(
-        "global: {{ scrape_interval: 1s }}\nscrape_configs:\n- job_name: hypercache\n  static_configs: [{{ targets: ['{}'] }}]\n",
-        node.http
-    );
-    std::fs::write(folder.path().join("prometheus.yml"), config).unwrap();
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-    let mut prometheus = Command::new("prometheus")
-        .current_dir(folder.path())
-        .args(["--config.file=prometheus.yml", "--storage.tsdb.path=data", "--log.level=error"])
-        .arg(format!("--web.listen-address=127.0.0.1:{port}"))
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
-    let query = format!(
-        "http://127.0.0.1:{port}/api/v1/query?query=hypercache_command_duration_seconds_count%7Bcommand%3D%22SET%22%7D"
-    );
-    let found = std::panic::catch_unwind(|| {
-        wait_for("Prometheus has the number", || {
-            let output = Command::new("curl").args(["-s", &query]).output().unwrap();
-            String::from_utf8_lossy(&output.stdout).contains("\"100\"").then_some(())
-        });
-    });
-    prometheus.kill().unwrap();
-    prometheus.wait().unwrap();
-    found.unwrap();
 }
 
 #[test]
@@ -368,4 +323,37 @@ fn spans_go_with_the_headers_and_the_compression_that_the_environment_names() {
         command.env("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip");
     });
     collector.wait_for_spans(1);
+}
+
+mod with_tools {
+    use super::*;
+
+    #[test]
+    fn a_real_prometheus_scrapes_the_node() {
+        let node = TestNode::start();
+        let mut client = node.client();
+        (0..100).for_each(|n| drop(client.run(&format!("SET k{n} v"))));
+        let page = node.metrics();
+        promtool(&page);
+
+        let folder = tempfile::tempdir().unwrap();
+        let config = format!(
+            "global: {{ scrape_interval: 1s }}\nscrape_configs:\n- job_name: hypercache\n  static_configs: [{{ targets: ['{}'] }}]\n",
+            node.http
+        );
+        std::fs::write(folder.path().join("prometheus.yml"), config).unwrap();
+        let port = Port::reserve();
+        let _prometheus = Process::spawn(
+            tool("prometheus")
+                .current_dir(folder.path())
+                .args(["--config.file=prometheus.yml", "--storage.tsdb.path=data", "--log.level=error"])
+                .arg(format!("--web.listen-address={}", port.address())),
+        );
+        let query = "/api/v1/query?query=hypercache_command_duration_seconds_count%7Bcommand%3D%22SET%22%7D";
+        wait_until("Prometheus has the number", || {
+            Request::new(port.address(), "GET", query)
+                .try_send()
+                .is_ok_and(|response| response.text().contains("\"100\""))
+        });
+    }
 }

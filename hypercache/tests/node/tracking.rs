@@ -4,12 +4,11 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 
 use hypercache::resp::frame::Frame;
-
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
 /// A message as its parts with a blank between them; the keys in it likewise.
 fn shown(frame: &Frame) -> String {
@@ -93,14 +92,14 @@ fn a_client_that_waited_is_told_after_its_reply() {
     other.run("RPUSH to a");
     waiting.run("LRANGE to 0 -1");
     waiting.send(wire(&["BLMOVE", "from", "to", "LEFT", "LEFT", "0"]));
-    wait_for("it waits", || other.text("INFO clients").contains("blocked_clients:1").then_some(()));
+    wait_until("it waits", || other.text("INFO clients").contains("blocked_clients:1"));
     other.run("RPUSH from x");
     assert_eq!(text(&waiting.reply()), "x");
     assert_eq!(hear(&mut waiting), "invalidate to");
     // While it waits it hears of others.
     waiting.run("GET k");
     waiting.send(wire(&["BLPOP", "from", "0"]));
-    wait_for("it waits", || other.text("INFO clients").contains("blocked_clients:1").then_some(()));
+    wait_until("it waits", || other.text("INFO clients").contains("blocked_clients:1"));
     other.run("SET k 1");
     assert_eq!(hear(&mut waiting), "invalidate k");
     other.run("RPUSH from y");
@@ -151,9 +150,7 @@ fn changes_are_broadcast_by_prefix() {
     assert_eq!(hear(&mut some), "invalidate c:1");
     assert!(writer.text("INFO stats").contains("tracking_total_prefixes:4"));
     drop((some, quiet));
-    wait_for("both are forgotten", || {
-        writer.text("INFO clients").contains("tracking_clients:0").then_some(())
-    });
+    wait_until("both are forgotten", || writer.text("INFO clients").contains("tracking_clients:0"));
     assert!(writer.text("INFO stats").contains("tracking_total_prefixes:0"));
 }
 
@@ -297,7 +294,7 @@ fn a_cache_that_listens_is_never_left_with_what_has_changed() {
             }
             // Whatever was under way has been told once a reply to something later has come.
             let mut fresh = node.client();
-            wait_for("cache and store agree", || {
+            wait_until("cache and store agree", || {
                 reader.send(wire(&["PING"]));
                 while let message @ Frame::Push(_) = reader.reply() {
                     forget(&mut cache, &message);
@@ -305,7 +302,7 @@ fn a_cache_that_listens_is_never_left_with_what_has_changed() {
                 let agree = |(key, cached): (usize, &Option<String>)| {
                     cached.as_ref().is_none_or(|cached| *cached == fresh.text(&format!("GET k{key}")))
                 };
-                cache.iter().enumerate().all(agree).then_some(())
+                cache.iter().enumerate().all(agree)
             });
         });
     });

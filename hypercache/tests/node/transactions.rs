@@ -1,11 +1,11 @@
 //! Transactions over real connections, many at a time.
 
 use hypercache::resp::frame::Frame;
-
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
 /// The replies of a transaction as texts; none where it was not run.
 fn exec(client: &mut Client, lines: &[&str]) -> Option<Vec<String>> {
@@ -134,15 +134,13 @@ fn a_change_of_a_watched_key_stops_it() {
     assert_eq!(client.text("UNWATCH"), "OK");
     assert_eq!(exec(&mut client, &["GET a"]).unwrap(), ["2"]);
     // A key whose time is over has changed, whether or not anybody has met it yet.
-    crate::telemetry_support::wait_for("the key is watched before it expires", || {
+    wait_until("the key is watched before it expires", || {
         client.run("UNWATCH");
         client.run("SET short 1 PX 200");
         client.run("WATCH short");
-        (client.text("EXISTS short") == "1").then_some(())
+        client.text("EXISTS short") == "1"
     });
-    crate::telemetry_support::wait_for("its time is over", || {
-        (other.text("EXISTS short") == "0").then_some(())
-    });
+    wait_until("its time is over", || other.text("EXISTS short") == "0");
     assert_eq!(exec(&mut client, &["PING"]), None);
 }
 

@@ -1,7 +1,7 @@
 //! The Redis version that a node reports.
 
-use crate::client::text;
-use crate::process::TestNode;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
 
 #[test]
 fn every_interface_reports_the_configured_version() {
@@ -14,7 +14,7 @@ fn every_interface_reports_the_configured_version() {
         for line in ["INFO server", "HELLO", "LOLWUT", "EVAL return(redis.REDIS_VERSION) 0"] {
             assert!(client.text(line).contains(version), "{line}");
         }
-        assert!(node.curl("/health", &[]).contains(version));
+        assert!(node.get("/health").text().contains(version));
         let library = "#!lua name=l\nlocal n = redis.REDIS_VERSION_NUM redis.register_function('f', function() return n end)";
         assert_eq!(text(&client.command(&["FUNCTION", "LOAD", library])), "l");
         assert_eq!(client.text("FCALL f 0"), number.to_string());

@@ -1,16 +1,16 @@
 //! Why a key is not there, and who has written it.
 
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
 use serde_json::Value;
 use serde_json::json;
-
-use crate::client::text;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 
 fn known(node: &TestNode, path: &str) -> Value {
-    let answer = node.curl(path, &[]);
+    let answer = node.get(path).text();
     serde_json::from_str(&answer).unwrap_or_else(|_| panic!("{answer}"))
 }
 
@@ -38,7 +38,7 @@ fn a_key_tells_who_has_written_it_and_why_it_has_gone() {
     assert!((1..=600_000).contains(&here["ttl_ms"].as_u64().unwrap()), "{here}");
 
     drop(writer);
-    wait_for("the writer is gone", || (!reader.text("CLIENT LIST").contains("billing")).then_some(()));
+    wait_until("the writer is gone", || !reader.text("CLIENT LIST").contains("billing"));
     assert_eq!(&known(&node, "/api/why/k")["written_by"], by, "it is remembered");
 
     let reader_id: u64 = reader.text("CLIENT ID").parse().unwrap();
@@ -49,7 +49,7 @@ fn a_key_tells_who_has_written_it_and_why_it_has_gone() {
     assert_eq!(gone["events"][0]["by"]["client"], json!(reader_id));
     assert_eq!(gone["events"][0]["by"]["trace_id"], Value::Null, "that was another request");
 
-    node.curl("/api/cache/h", &["-X", "PUT", "-d", "1"]);
+    node.request("PUT", "/api/cache/h").body("application/x-www-form-urlencoded", "1").send();
     let by = &known(&node, "/api/why/h")["written_by"];
     assert_eq!(by["via"], json!("http"));
     assert_eq!(by["trace_id"].as_str().unwrap().len(), 32);
@@ -65,12 +65,12 @@ fn every_miss_is_told_with_its_reason() {
     let mut client = node.client();
     client.run("MSET d 1 stays 1");
     client.run("SET e v PX 1");
-    wait_for("the key has expired", || (client.text("DBSIZE") == "2").then_some(()));
+    wait_until("the key has expired", || client.text("DBSIZE") == "2");
     client.run("DEL d");
     for line in ["GET none", "GET d", "GET e", "EXISTS e d", "GET stays", "WHY d", "WHY e"] {
         client.run(line);
     }
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     for (reason, count) in [("never_seen", 1), ("deleted", 2), ("expired", 2), ("evicted", 0)] {
         let series =
             format!("hypercache_store_misses_total{{store=\"default\",reason=\"{reason}\"}} {count}\n");
@@ -79,7 +79,7 @@ fn every_miss_is_told_with_its_reason() {
         assert!(client.text("INFO stats").contains(&line), "{line}");
     }
     assert!(page.contains("hypercache_store_lookups_total{store=\"default\",result=\"miss\"} 5\n"), "{page}");
-    let stats: Value = serde_json::from_str(&node.curl("/stats", &[])).unwrap();
+    let stats: Value = node.get("/stats").json();
     let reasons = json!({ "never_seen": 1, "deleted": 2, "expired": 2, "evicted": 0 });
     assert_eq!(stats["cache"]["misses_by_reason"], reasons);
     assert_eq!(stats["stores"][0]["cache"]["misses_by_reason"], reasons);
@@ -117,7 +117,7 @@ fn a_key_that_had_to_make_room_was_evicted_by_the_policy() {
     );
     let told = client.text(&format!("WHY {key}"));
     assert!(told.contains("evicted") && told.contains("lru"), "{told}");
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     let series = "hypercache_store_misses_total{store=\"default\",reason=\"evicted\"} 1\n";
     assert!(page.contains(series), "{page}");
     let info = client.text("STORE INFO default");
@@ -134,7 +134,7 @@ fn a_store_may_remember_nothing() {
     client.run("GET d");
     let known = known(&node, "/api/why/d");
     assert_eq!((&known["state"], &known["events"]), (&json!("never_seen"), &json!([])));
-    let page = node.curl("/metrics", &[]);
+    let page = node.metrics();
     assert!(!page.contains("store=\"\""), "places of stores that are not there have no lines");
     assert!(
         page.contains("hypercache_store_misses_total{store=\"default\",reason=\"never_seen\"} 1\n"),

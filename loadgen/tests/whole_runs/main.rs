@@ -1,10 +1,9 @@
 //! Whole runs of the generator: exit status, report and what servers saw.
 
+mod against_redis;
 mod cluster;
 mod history;
 mod http;
-mod incidents;
-mod redis;
 mod replay;
 mod report;
 mod resp;

@@ -1,21 +1,18 @@
 //! Whole runs against a server inside the test.
 
-use std::io::BufRead;
-use std::io::BufReader;
-use std::io::Read;
-use std::io::Write;
-use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
-use std::time::Instant;
+
+use hypercache_test_support::Port;
+use hypercache_test_support::Process;
+use hypercache_test_support::Request;
+use hypercache_test_support::wait_for;
+use rustix::process::Signal;
 
 use crate::support::Behaviour;
 use crate::support::Server;
 use crate::support::command;
 use crate::support::run;
-
-/// A time no test waits for unless something is broken.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
 fn an_open_loop_sends_what_was_asked_and_reports_it() {
@@ -97,13 +94,14 @@ fn missed_targets_give_status_1() {
 
 #[test]
 fn wrong_usage_gives_status_2() {
+    let unused = Port::reserve();
     for (flags, says) in [
         ("--rate fast", "max for a closed loop"),
         ("--scenario tour --mix get=1", "--mix cannot be used with"),
         ("--metrics-addr 203.0.113.1:1", "--metrics-addr"),
         ("--bogus", "unexpected argument"),
     ] {
-        let ended = run(flags);
+        let ended = run(&format!("--target {} {flags}", unused.address()));
         assert_eq!(ended.code, 2, "{flags}: {}", ended.stderr);
         assert!(ended.stderr.contains(says), "{flags}: {}", ended.stderr);
     }
@@ -111,7 +109,8 @@ fn wrong_usage_gives_status_2() {
 
 #[test]
 fn no_server_or_one_that_refuses_gives_status_3() {
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let unused = Port::reserve();
+    let free = unused.address();
     let ended = run(&format!("--target {free} --wait 0s"));
     assert_eq!((ended.code, ended.report), (3, None));
     assert!(ended.stderr.contains("could not connect"), "{}", ended.stderr);
@@ -198,31 +197,19 @@ fn a_warm_up_is_not_reported() {
 fn metrics_are_served_during_a_run_and_a_signal_ends_it_with_a_report() {
     let server = Server::start(Behaviour::default());
     let flags = "--rate 500 --duration forever --metrics-addr 127.0.0.1:0";
-    let mut child = command(&format!("--target {} {flags}", server.addr)).spawn().unwrap();
-    let mut stderr = BufReader::new(child.stderr.take().unwrap());
-    let mut line = String::new();
-    while !line.contains("metrics at http://") {
-        line.clear();
-        assert!(stderr.read_line(&mut line).unwrap() > 0, "no address was told");
-    }
-    let addr = line.split("http://").nth(1).unwrap().split('/').next().unwrap().to_owned();
-    let since = Instant::now();
-    loop {
-        let mut page = String::new();
-        let mut stream = TcpStream::connect(&addr).unwrap();
-        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
-        stream.read_to_string(&mut page).unwrap();
-        if page.contains("loadgen_request_duration_seconds_bucket{operation=\"GET\",le=\"+Inf\"}") {
-            assert!(page.contains("\nloadgen_target_rate 500\n"), "{page}");
-            break;
-        }
-        assert!(since.elapsed() < PATIENCE, "{page}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    assert!(Command::new("kill").args(["-TERM", &child.id().to_string()]).status().unwrap().success());
-    let output = child.wait_with_output().unwrap();
-    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!((output.status.code(), &report["interrupted"]), (Some(0), &true.into()));
+    let process = Process::spawn(&mut command(&format!("--target {} {flags}", server.addr)));
+    let address = wait_for("the metrics address is printed", || {
+        process.stderr().split_once("metrics at http://")?.1.split_once('/')?.0.parse().ok()
+    });
+    let series = "loadgen_request_duration_seconds_bucket{operation=\"GET\",le=\"+Inf\"}";
+    let page = wait_for("a request is counted", || {
+        Some(Request::new(address, "GET", "/metrics").send().text()).filter(|page| page.contains(series))
+    });
+    assert!(page.contains("\nloadgen_target_rate 500\n"), "{page}");
+    process.signal(Signal::TERM);
+    let status = process.wait_for_exit();
+    let report: serde_json::Value = serde_json::from_str(&process.stdout()).unwrap();
+    assert_eq!((status.code(), &report["interrupted"]), (Some(0), &true.into()));
     assert!(report["total"]["requests"].as_u64().unwrap() > 0);
 }
 

@@ -56,7 +56,8 @@ impl Cluster {
     }
 
     fn new(options: ClusterBuilder) -> Self {
-        let mut cluster = Self { options, network: Network::default(), slots: Vec::new(), retired_ports: Vec::new() };
+        let mut cluster =
+            Self { options, network: Network::default(), slots: Vec::new(), retired_ports: Vec::new() };
         for _ in 0..cluster.options.size {
             cluster.add();
         }
@@ -67,7 +68,18 @@ impl Cluster {
     pub fn add(&mut self) -> usize {
         let [resp, http, cluster, rpc, gossip] = [(); 5].map(|()| Port::reserve());
         let (program, directory, shim) = (program(), temp_dir(), self.options.has_faults.then(Shim::build));
-        self.slots.push(Slot { node: None, program, directory, resp, http, cluster, rpc, gossip, shim, cgroup: None });
+        self.slots.push(Slot {
+            node: None,
+            program,
+            directory,
+            resp,
+            http,
+            cluster,
+            rpc,
+            gossip,
+            shim,
+            cgroup: None,
+        });
         self.route_through_proxies();
         self.size() - 1
     }
@@ -128,7 +140,11 @@ impl Cluster {
         self.apply_options(index, &mut command);
         let mut ports = vec![("--resp-addr", &slot.resp), ("--http-addr", &slot.http)];
         if !options.is_standalone {
-            ports.extend([("--cluster-addr", &slot.cluster), ("--rpc-addr", &slot.rpc), ("--gossip-addr", &slot.gossip)]);
+            ports.extend([
+                ("--cluster-addr", &slot.cluster),
+                ("--rpc-addr", &slot.rpc),
+                ("--gossip-addr", &slot.gossip),
+            ]);
             let seeds: Vec<_> = self.slots.iter().map(|slot| slot.gossip.address().to_string()).collect();
             command.args(["--cluster-enabled", "true", "--cluster-seeds", &seeds.join(",")]);
             command.args(["--cluster-expect", &options.founders.unwrap_or(options.size).to_string()]);

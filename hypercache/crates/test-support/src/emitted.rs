@@ -22,7 +22,8 @@ pub fn emitted_telemetry_dir() -> Option<PathBuf> {
 pub fn record(node: &TestNode) {
     let Some(directory) = emitted_telemetry_dir() else { return };
     let page = scrape_when_logs_are_written(node);
-    let mut emitted: BTreeSet<String> = node.events().iter().map(|action| format!("event {action}\n")).collect();
+    let mut emitted: BTreeSet<String> =
+        node.events().iter().map(|action| format!("event {action}\n")).collect();
     let gauges: BTreeSet<&str> =
         page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" gauge")).collect();
     for line in page.lines().filter(|line| !line.starts_with('#')) {
@@ -47,7 +48,10 @@ fn scrape_when_logs_are_written(node: &TestNode) -> String {
         poll(Duration::from_secs(2), || {
             let response = node.request("GET", "/metrics").timeout(Duration::from_secs(5)).try_send();
             page = response.map(|response| response.text()).unwrap_or_default();
-            page.lines().find_map(|line| line.strip_prefix(LOG_QUEUE)).is_none_or(|bytes| bytes == "0").then_some(())
+            page.lines()
+                .find_map(|line| line.strip_prefix(LOG_QUEUE))
+                .is_none_or(|bytes| bytes == "0")
+                .then_some(())
         });
     }
     page

@@ -82,7 +82,8 @@ impl Request {
         let mut stream = TcpStream::connect_timeout(&self.address, self.timeout)?;
         stream.set_read_timeout(Some(self.timeout))?;
         stream.set_write_timeout(Some(self.timeout))?;
-        let headers: String = self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
+        let headers: String =
+            self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
         let head = format!("{} {} HTTP/1.1\r\n{headers}\r\n", self.method, self.path);
         // The server may respond and close the connection before it has read the body.
         drop(stream.write_all(&[head.as_bytes(), &self.body].concat()));
@@ -126,7 +127,8 @@ impl Response {
     }
 
     fn read(input: &mut BufReader<TcpStream>, has_body: bool) -> io::Result<Self> {
-        let status = read_line(input)?.split(' ').nth(1).unwrap_or_default().parse().map_err(io::Error::other)?;
+        let status =
+            read_line(input)?.split(' ').nth(1).unwrap_or_default().parse().map_err(io::Error::other)?;
         let mut response = Self { status, body: Vec::new(), headers: BTreeMap::new() };
         while let Some((name, value)) = read_line(input)?.split_once(':') {
             response.headers.insert(name.to_lowercase(), value.trim().to_owned());

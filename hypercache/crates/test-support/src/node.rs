@@ -191,7 +191,9 @@ impl TestNode {
 
     /// Runs a subcommand with this node's `--url`.
     pub fn cli(&self, arguments: &[&str]) -> Outcome {
-        Outcome::of(hypercache(temp_dir().path()).args(arguments).args(["--url", &format!("http://{}", self.http)]))
+        Outcome::of(
+            hypercache(temp_dir().path()).args(arguments).args(["--url", &format!("http://{}", self.http)]),
+        )
     }
 
     /// The standard error so far.
@@ -208,7 +210,9 @@ impl TestNode {
     pub fn lines(&self, stream: &str) -> Vec<Value> {
         let text = fs::read_to_string(self.log(stream)).unwrap_or_default();
         let complete = text.split_inclusive('\n').filter(|line| line.ends_with('\n'));
-        complete.map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("not JSON: {line}"))).collect()
+        complete
+            .map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("not JSON: {line}")))
+            .collect()
     }
 
     /// The `event.action` of each line in the node and audit logs so far.

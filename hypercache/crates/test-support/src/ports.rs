@@ -82,7 +82,8 @@ fn check_unused(port: u16) -> io::Result<()> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     socket.set_reuse_address(true)?;
     socket.bind(&SocketAddr::from(([0; 4], port)).into())?;
-    let has_port = |table| fs::read_to_string(table).is_ok_and(|text| text.contains(&format!(":{port:04X} ")));
+    let has_port =
+        |table| fs::read_to_string(table).is_ok_and(|text| text.contains(&format!(":{port:04X} ")));
     if ["/proc/net/udp", "/proc/net/udp6"].into_iter().any(has_port) {
         return Err(io::ErrorKind::AddrInUse.into());
     }

@@ -20,7 +20,7 @@ use crate::wait_for;
 /// A child process. Dropping it kills the process.
 pub struct Process {
     pub(crate) name: String,
-    
+
     child: Mutex<Child>,
     stdout: NamedTempFile,
     stderr: NamedTempFile,
@@ -34,7 +34,7 @@ impl Process {
         let program = command.get_program().display().to_string();
         let child = command.spawn().unwrap_or_else(|error| panic!("cannot run {program}: {error}"));
         let name = format!("{program} (process {})", child.id());
-        Self { name,  child: Mutex::new(child), stdout, stderr }
+        Self { name, child: Mutex::new(child), stdout, stderr }
     }
 
     /// The process ID.
@@ -74,7 +74,8 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        let state = self.exit_status().map_or_else(|| "still running".to_owned(), |status| status.to_string());
+        let state =
+            self.exit_status().map_or_else(|| "still running".to_owned(), |status| status.to_string());
         drop(self.child.get_mut().kill());
         drop(self.child.get_mut().wait());
         failure_report::add(&format!("stderr of {}, {state}", self.name), self.stderr.path());
@@ -101,7 +102,9 @@ impl Outcome {
     /// Runs a command. Fails if it hangs.
     pub fn of(command: &mut Command) -> Self {
         let process = Process::spawn(command);
-        let Some(status) = poll(3 * TIMEOUT, || process.exit_status()) else { panic!("{command:?} did not exit") };
+        let Some(status) = poll(3 * TIMEOUT, || process.exit_status()) else {
+            panic!("{command:?} did not exit")
+        };
         Self { code: status.code(), stdout: process.stdout(), stderr: process.stderr() }
     }
 

@@ -32,7 +32,8 @@ pub fn hypercache(directory: &Path) -> Command {
 #[track_caller]
 pub fn tool(name: &str) -> Command {
     let directories = env::var_os("PATH").unwrap_or_default();
-    let found = env::split_paths(&directories).map(|directory| directory.join(name)).find(|path| path.is_file());
+    let found =
+        env::split_paths(&directories).map(|directory| directory.join(name)).find(|path| path.is_file());
     let Some(path) = found else { panic!("this test needs {name}, which is not in the PATH") };
     Command::new(path)
 }

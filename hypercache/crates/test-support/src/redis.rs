@@ -30,11 +30,14 @@ pub struct RedisKind {
 }
 
 /// Redis 7.0, for tests in a module `against_redis`.
-pub const REDIS_7: RedisKind = RedisKind { mark: '7', variable: "REDIS_SERVER", program: "redis-server", version: "7.0" };
+pub const REDIS_7: RedisKind =
+    RedisKind { mark: '7', variable: "REDIS_SERVER", program: "redis-server", version: "7.0" };
 /// Redis 8.8, for tests in a module `against_redis_8`.
-pub const REDIS_8: RedisKind = RedisKind { mark: '8', variable: "REDIS8_SERVER", program: "redis-server-8.8", version: "8.8" };
+pub const REDIS_8: RedisKind =
+    RedisKind { mark: '8', variable: "REDIS8_SERVER", program: "redis-server-8.8", version: "8.8" };
 /// Valkey 9.1, for tests in a module `against_valkey`.
-pub const VALKEY: RedisKind = RedisKind { mark: 'v', variable: "VALKEY_SERVER", program: "valkey-server", version: "9.1" };
+pub const VALKEY: RedisKind =
+    RedisKind { mark: 'v', variable: "VALKEY_SERVER", program: "valkey-server", version: "9.1" };
 
 impl RedisKind {
     /// Any other version fails the test, because replies differ between versions.
@@ -117,7 +120,8 @@ impl Redis {
         assert!(reply.starts_with("Background"), "{reply}");
         wait_until("the rewrite has ended", || {
             let info = client.text("INFO persistence");
-            let done = ["aof_rewrite_in_progress:0", "aof_rewrite_scheduled:0", "aof_last_bgrewrite_status:ok"];
+            let done =
+                ["aof_rewrite_in_progress:0", "aof_rewrite_scheduled:0", "aof_last_bgrewrite_status:ok"];
             done.iter().all(|line| info.contains(line))
         });
     }

@@ -2,12 +2,12 @@
 
 use std::io::Read;
 use std::io::Write;
+use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::net::TcpStream;
-use std::time::Duration;
-use std::mem::MaybeUninit;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::time::Duration;
 
 use hypercache_protocol::resp::frame::Frame;
 use hypercache_protocol::resp::frame::FrameLimits;
@@ -24,37 +24,46 @@ pub struct Client {
 }
 
 impl Client {
-/// Connects over TCP.
-pub fn connect(address: SocketAddr) -> Self {
-Self::try_connect(address).unwrap_or_else(|error| panic!("cannot connect to {address}: {error}"))
-}
+    /// Connects over TCP.
+    pub fn connect(address: SocketAddr) -> Self {
+        Self::try_connect(address).unwrap_or_else(|error| panic!("cannot connect to {address}: {error}"))
+    }
 
-/// Connects to a server that may be down.
-pub fn try_connect(address: SocketAddr) -> std::io::Result<Self> {
-let stream = TcpStream::connect(address)?; stream.set_nodelay(true)?; Self::new(stream.into())
-}
+    /// Connects to a server that may be down.
+    pub fn try_connect(address: SocketAddr) -> std::io::Result<Self> {
+        let stream = TcpStream::connect(address)?;
+        stream.set_nodelay(true)?;
+        Self::new(stream.into())
+    }
 
-/// Connects to a Unix socket.
-pub fn connect_unix(path: &Path) -> Self { Self::new(UnixStream::connect(path).unwrap().into()).unwrap() }
+    /// Connects to a Unix socket.
+    pub fn connect_unix(path: &Path) -> Self {
+        Self::new(UnixStream::connect(path).unwrap().into()).unwrap()
+    }
 
-fn new(stream: Socket) -> std::io::Result<Self> {
-stream.set_read_timeout(Some(TIMEOUT))?; stream.set_write_timeout(Some(TIMEOUT))?; Ok(Self { stream, buffer: Vec::new() })
-}
+    fn new(stream: Socket) -> std::io::Result<Self> {
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_write_timeout(Some(TIMEOUT))?;
+        Ok(Self { stream, buffer: Vec::new() })
+    }
 
-/// Runs commands that semicolons separate, and returns the last reply with one element per line. A null is empty.
-/// The earlier commands must reply `OK`.
-#[track_caller]
-pub fn query(&mut self, commands: &str) -> String {
-let mut commands = commands.split(';'); let last = commands.next_back().unwrap();
-for command in commands { assert_eq!(self.text(command), "OK", "{command}"); }
-flatten(&self.run(last))
-}
+    /// Runs commands that semicolons separate, and returns the last reply with one element per line. A null is empty.
+    /// The earlier commands must reply `OK`.
+    #[track_caller]
+    pub fn query(&mut self, commands: &str) -> String {
+        let mut commands = commands.split(';');
+        let last = commands.next_back().unwrap();
+        for command in commands {
+            assert_eq!(self.text(command), "OK", "{command}");
+        }
+        flatten(&self.run(last))
+    }
 
-/// As `text`, but returns `None` if the connection ends.
-pub fn try_text(&mut self, line: &str) -> Option<String> {
-self.try_send(&wire(&line.split_whitespace().collect::<Vec<_>>()));
-self.try_reply().as_ref().map(text)
-}
+    /// As `text`, but returns `None` if the connection ends.
+    pub fn try_text(&mut self, line: &str) -> Option<String> {
+        self.try_send(&wire(&line.split_whitespace().collect::<Vec<_>>()));
+        self.try_reply().as_ref().map(text)
+    }
 
     /// Sends bytes as they are.
     pub fn send(&mut self, bytes: impl AsRef<[u8]>) {
@@ -164,5 +173,10 @@ pub fn text(frame: &Frame) -> String {
     }
 }
 
-fn flatten(frame: &Frame) -> String { match frame {
-Frame::Array(items) => items.iter().map(flatten).collect::<Vec<_>>().join("\n"), Frame::Null => String::new(), other => text(other), } }
+fn flatten(frame: &Frame) -> String {
+    match frame {
+        Frame::Array(items) => items.iter().map(flatten).collect::<Vec<_>>().join("\n"),
+        Frame::Null => String::new(),
+        other => text(other),
+    }
+}

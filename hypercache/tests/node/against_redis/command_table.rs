@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::RedisKind;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
 
-use crate::against_redis::Redis;
-use crate::client::Client;
-use crate::client::text;
-use crate::import::source::Kind;
-use crate::process::TestNode;
+use crate::against_redis::start_peer;
 
 /// The peers' commands that the node lacks, and why.
 const MISSING: &[(&str, &str)] = &[
@@ -89,13 +89,13 @@ fn read(entries: &Frame) -> Table {
 }
 
 /// The tables of the peer and of the node.
-fn tables(peer: Kind, node: &TestNode) -> [Table; 2] {
-    let redis = Redis::of(peer);
+fn tables(peer: RedisKind, node: &TestNode) -> [Table; 2] {
+    let redis = start_peer(peer);
     [redis.address, node.resp].map(|address| read(&Client::connect(address).run("COMMAND")))
 }
 
 /// Checks that the `selected` commands differ exactly as `DIFFERENT` says.
-pub fn compare_entries(peer: Kind, selected: impl Fn(&str) -> bool) {
+pub fn compare_entries(peer: RedisKind, selected: impl Fn(&str) -> bool) {
     let [theirs, ours] = tables(peer, &TestNode::start());
     let (mut compared, mut faults) = (0, Vec::new());
     for (name, theirs) in theirs.iter().filter(|(name, _)| selected(name)) {
@@ -114,7 +114,7 @@ pub fn compare_entries(peer: Kind, selected: impl Fn(&str) -> bool) {
 }
 
 /// Checks that the node lacks exactly the commands in `MISSING`, and that an ACL rule can name each of them.
-pub fn check_missing(peer: Kind) {
+pub fn check_missing(peer: RedisKind) {
     let node = TestNode::start();
     let [theirs, ours] = tables(peer, &node);
     let listed: BTreeSet<&str> = MISSING.iter().flat_map(|(names, _)| names.split(' ')).collect();

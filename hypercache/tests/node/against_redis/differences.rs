@@ -4,9 +4,8 @@ use std::sync::LazyLock;
 
 use hypercache::resp::frame::Frame;
 use hypercache::value::glob;
-
-use crate::import::source::Kind;
-use crate::import::source::VALKEY;
+use hypercache_test_support::RedisKind;
+use hypercache_test_support::VALKEY;
 
 /// One pattern of `differences.txt`, which describes the fields.
 struct Difference {
@@ -35,7 +34,7 @@ const VALKEY_PHRASES: [(&str, &str); 5] = [
     (" redis.", " server."),
 ];
 
-fn is_listed(aspect: &str, peer: Kind, text: &str) -> bool {
+fn is_listed(aspect: &str, peer: RedisKind, text: &str) -> bool {
     DIFFERENCES.iter().any(|it| {
         it.aspect == aspect
             && it.peers.contains(peer.mark)
@@ -44,27 +43,27 @@ fn is_listed(aspect: &str, peer: Kind, text: &str) -> bool {
 }
 
 /// Whether a random sequence omits a command, because later replies could differ too.
-pub fn is_omitted(peer: Kind, line: &str, in_transaction: bool) -> bool {
+pub fn is_omitted(peer: RedisKind, line: &str, in_transaction: bool) -> bool {
     is_listed("random", peer, line) || in_transaction && in_reply(peer, line)
 }
 
 /// Whether the peer's reply to a command may differ.
-pub fn in_reply(peer: Kind, line: &str) -> bool {
+pub fn in_reply(peer: RedisKind, line: &str) -> bool {
     is_listed("reply", peer, line)
 }
 
 /// Whether the peer's keyspace events for a command may differ.
-pub fn in_events(peer: Kind, line: &str) -> bool {
+pub fn in_events(peer: RedisKind, line: &str) -> bool {
     is_listed("events", peer, line)
 }
 
 /// Whether the peer's result of a Lua script may differ.
-pub fn in_script(peer: Kind, script: &str) -> bool {
+pub fn in_script(peer: RedisKind, script: &str) -> bool {
     is_listed("script", peer, script)
 }
 
 /// A script's reply as comparable text. Valkey's errors name neither Redis nor the script's digest.
-pub fn script_reply(peer: Kind, reply: &Frame) -> String {
+pub fn script_reply(peer: RedisKind, reply: &Frame) -> String {
     let mut text = format!("{reply:?}");
     if peer.mark != VALKEY.mark {
         return text;

@@ -2,11 +2,12 @@
 
 use hypercache::rdb::payload;
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::REDIS_7;
+use hypercache_test_support::TestNode;
 
 use super::Pair;
-use super::Redis;
+use super::start_peer;
 use super::words;
-use crate::process::TestNode;
 
 /// The version that Redis 7.0 writes, and the newest that it takes.
 const REDIS_7_0_VERSION: u16 = 10;
@@ -75,7 +76,7 @@ fn bulk(frame: Frame) -> Vec<u8> {
 
 #[test]
 fn values_dumped_in_one_are_restored_in_the_other() {
-    let redis = Redis::start();
+    let redis = start_peer(REDIS_7);
     let node = TestNode::start();
     let mut pair = Pair::connect(&redis, &node, "HELLO 3");
     let mut both_ways = 0;
@@ -116,7 +117,7 @@ fn values_dumped_in_one_are_restored_in_the_other() {
 /// Short values are not compressed, and so come out alike to the last byte but for version and checksum.
 #[test]
 fn short_values_are_dumped_with_the_same_bytes() {
-    let redis = Redis::start();
+    let redis = start_peer(REDIS_7);
     let node = TestNode::start();
     let mut pair = Pair::connect(&redis, &node, "HELLO 2");
     for line in [
@@ -147,7 +148,7 @@ fn modules_are_refused() {
 /// Redis 7.0 does not know the type that Redis 7.2 and the node write, so they go one way only.
 #[test]
 fn a_stream_of_redis_is_restored_with_its_groups() {
-    let redis = Redis::start();
+    let redis = start_peer(REDIS_7);
     let node = TestNode::start();
     let mut pair = Pair::connect(&redis, &node, "HELLO 2");
     let entries = (1..300).map(|number| format!("XADD k {number}-1 f {number} g text"));

@@ -2,25 +2,26 @@
 
 use hypercache::command::spec::Group;
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::REDIS_7;
+use hypercache_test_support::REDIS_8;
+use hypercache_test_support::Redis;
+use hypercache_test_support::RedisKind;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
 use rand::RngExt;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use crate::against_redis::CONVERSATION;
 use crate::against_redis::Pair;
-use crate::against_redis::Redis;
 use crate::against_redis::SHAPES;
 use crate::against_redis::differences;
 use crate::against_redis::filled;
 use crate::against_redis::scripts_for;
 use crate::against_redis::standalone;
+use crate::against_redis::start_peer;
 use crate::against_redis::words;
-use crate::client::Client;
-use crate::client::text;
-use crate::import::source::Kind;
-use crate::import::source::REDIS_7;
-use crate::import::source::REDIS_8;
-use crate::process::TestNode;
 
 /// Hears the events of one server.
 struct Listener {
@@ -29,7 +30,7 @@ struct Listener {
 }
 
 impl Listener {
-    fn connect(peer: Kind, address: std::net::SocketAddr) -> Self {
+    fn connect(peer: RedisKind, address: std::net::SocketAddr) -> Self {
         let [mut ears, mouth] = [address; 2].map(Client::connect);
         // Without the letters for what has expired: when a sweep meets a key is left to each.
         let added = if peer.mark == REDIS_8.mark { "ocSTIV" } else { "" };
@@ -60,7 +61,7 @@ impl Listener {
 struct Listeners([Listener; 2]);
 
 impl Listeners {
-    fn connect(peer: Kind, redis: &Redis, node: &TestNode) -> Self {
+    fn connect(peer: RedisKind, redis: &Redis, node: &TestNode) -> Self {
         Self([redis.address, node.resp].map(|address| Listener::connect(peer, address)))
     }
 
@@ -75,8 +76,8 @@ fn every_family_tells_what_redis_tells() {
     compare_families(REDIS_7, &standalone());
 }
 
-pub fn compare_families(peer: Kind, node: &TestNode) {
-    let redis = Redis::of(peer);
+pub fn compare_families(peer: RedisKind, node: &TestNode) {
+    let redis = start_peer(peer);
     let mut faults = Vec::new();
     let mut listeners = Listeners::connect(peer, &redis, node);
     let mut heard = 0;
@@ -103,8 +104,8 @@ fn long_random_conversations_tell_alike() {
     compare_conversations(REDIS_7, &standalone(), CONVERSATION);
 }
 
-pub fn compare_conversations(peer: Kind, node: &TestNode, commands: usize) {
-    let redis = Redis::of(peer);
+pub fn compare_conversations(peer: RedisKind, node: &TestNode, commands: usize) {
+    let redis = start_peer(peer);
     let seed = std::env::var("TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut random = StdRng::seed_from_u64(seed);
     let shapes: Vec<&str> = SHAPES.lines().filter(|line| !line.starts_with('#')).collect();

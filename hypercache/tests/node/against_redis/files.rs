@@ -1,6 +1,7 @@
 //! Files that Redis has written, taken over and given to another Redis: it has the same data.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use hypercache::persistence::disk::RealDisk;
 use hypercache::persistence::redis_files::Record;
@@ -10,12 +11,17 @@ use hypercache::rdb::Format;
 use hypercache::rdb::file::FileWriter;
 use hypercache::rdb::file::Item;
 use hypercache::value::limits::Limits;
+use hypercache_test_support::Client;
+use hypercache_test_support::REDIS_7;
+use hypercache_test_support::Redis;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::hypercache;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::wait_until;
+use tempfile::TempDir;
 
-use super::Redis;
 use super::dump;
 use super::words;
-use crate::client::Client;
-use crate::telemetry_support::wait_for;
 
 /// Keys are evicted by how often they are used, so files tell that; and it does not fade while the test runs.
 const PARAMETERS: [&str; 8] = [
@@ -59,6 +65,10 @@ const LOOKS: [&str; 8] = [
     "XINFO STREAM stream FULL",
 ];
 
+fn start_redis(directory: &Arc<TempDir>, flags: &[&str]) -> Redis {
+    Redis::start_in(REDIS_7, directory, &[&["--databases", "2"], flags].concat())
+}
+
 fn fill(client: &mut Client) {
     for (_, _, makers) in dump::keys() {
         makers.iter().for_each(|maker| drop(client.command(maker)));
@@ -88,9 +98,9 @@ fn given(records: &[Record]) -> Redis {
             Item::Loss { subject, loss } => panic!("{subject}: {loss}"),
         }
     }
-    let folder = tempfile::tempdir().unwrap();
+    let folder = temp_dir();
     std::fs::write(folder.path().join("dump.rdb"), writer.finish().unwrap()).unwrap();
-    Redis::start_in(folder, &PARAMETERS)
+    start_redis(&folder, &PARAMETERS)
 }
 
 fn assert_same(redis: &Redis, again: &Redis, looks: &[&str]) {
@@ -102,11 +112,11 @@ fn assert_same(redis: &Redis, again: &Redis, looks: &[&str]) {
 
 #[test]
 fn what_redis_saves_comes_back_the_same() {
-    let redis = Redis::start_in(tempfile::tempdir().unwrap(), &PARAMETERS);
+    let redis = start_redis(&temp_dir(), &PARAMETERS);
     let mut client = Client::connect(redis.address);
     fill(&mut client);
     assert_eq!(client.text("SAVE"), "OK");
-    let records = read(&redis.folder.path().join("dump.rdb"));
+    let records = read(&redis.directory().join("dump.rdb"));
     let entries = records.iter().filter(|record| matches!(record, Record::Rdb(Item::Entry(_)))).count();
     assert_eq!(entries, dump::keys().len() + 3);
     assert_same(&redis, &given(&records), &LOOKS);
@@ -119,15 +129,15 @@ fn an_append_only_file_leads_to_the_same_data() {
             ["--appendonly", "yes", "--aof-timestamp-enabled", "yes", "--aof-use-rdb-preamble", preamble];
         // While a sync takes long Redis puts off writing, unless it never syncs.
         let parameters = [&PARAMETERS[..], &more, &["--appendfsync", "no"]].concat();
-        let redis = Redis::start_in(tempfile::tempdir().unwrap(), &parameters);
+        let redis = start_redis(&temp_dir(), &parameters);
         let mut client = Client::connect(redis.address);
         fill(&mut client);
         client.run("BGREWRITEAOF");
-        wait_for("the file is written anew", || {
+        wait_until("the file is written anew", || {
             let told = client.text("INFO persistence");
             let done =
                 ["aof_rewrite_in_progress:0", "aof_rewrite_scheduled:0", "aof_last_bgrewrite_status:ok"];
-            (done.iter().all(|line| told.contains(line)) && told.contains("aof_base_size")).then_some(())
+            done.iter().all(|line| told.contains(line)) && told.contains("aof_base_size")
         });
         for line in [
             "SELECT 1",
@@ -142,7 +152,7 @@ fn an_append_only_file_leads_to_the_same_data() {
         ] {
             client.run(line);
         }
-        let records = read(&redis.folder.path().join("appendonlydir"));
+        let records = read(&redis.directory().join("appendonlydir"));
         assert_eq!(records.iter().any(|record| matches!(record, Record::Rdb(_))), preamble == "yes");
         // A file that was written anew begins with the time, others tell it with the next second.
         let has_time =
@@ -175,9 +185,7 @@ fn an_append_only_file_leads_to_the_same_data() {
 
 /// Runs the program for these arguments in a folder; what it says.
 fn transfer(folder: &Path, arguments: &[&str]) -> String {
-    let program = env!("CARGO_BIN_EXE_hypercache");
-    let output =
-        std::process::Command::new(program).env_clear().current_dir(folder).args(arguments).output().unwrap();
+    let output = hypercache(folder).args(arguments).output().unwrap();
     let said =
         format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert_eq!(output.status.success(), !said.contains("hypercache: "), "{said}");
@@ -187,9 +195,9 @@ fn transfer(folder: &Path, arguments: &[&str]) -> String {
 /// Exports the data of a folder; what was said, and a Redis that has the data.
 fn go_back(folder: &Path) -> (String, Redis) {
     let told = transfer(folder, &["export", "back.rdb", "--persistence=aof+snapshot", "--server=redis-7.0"]);
-    let target = tempfile::tempdir().unwrap();
+    let target = temp_dir();
     std::fs::copy(folder.join("back.rdb"), target.path().join("dump.rdb")).unwrap();
-    (told, Redis::start_in(target, &PARAMETERS))
+    (told, start_redis(&target, &PARAMETERS))
 }
 
 /// Of each kind that Redis notes in another way than it was asked, or that is about more than a key.
@@ -223,7 +231,7 @@ const NOTED: [&str; 23] = [
 fn a_running_redis_leaves_an_append_only_file_that_is_taken_over_whole() {
     let more = ["--appendonly", "yes", "--appendfsync", "no"];
     let parameters = [&PARAMETERS[..], &more].concat();
-    let redis = Redis::start_in(tempfile::tempdir().unwrap(), &parameters);
+    let redis = start_redis(&temp_dir(), &parameters);
     let mut client = Client::connect(redis.address);
     fill(&mut client);
     client.run("SELECT 0");
@@ -231,8 +239,8 @@ fn a_running_redis_leaves_an_append_only_file_that_is_taken_over_whole() {
         let reply = client.command(&words(line));
         assert!(!matches!(reply, hypercache::resp::frame::Frame::Error(_)), "{line}: {reply:?}");
     }
-    let folder = tempfile::tempdir().unwrap();
-    let files = redis.folder.path().join("appendonlydir");
+    let folder = temp_dir();
+    let files = redis.directory().join("appendonlydir");
     let told = transfer(folder.path(), &["import", files.to_str().unwrap(), "--persistence=aof+snapshot"]);
     assert!(told.contains(" keys and 1 function libraries"), "{told}");
     // How often keys were used is not told by commands.
@@ -241,11 +249,11 @@ fn a_running_redis_leaves_an_append_only_file_that_is_taken_over_whole() {
 
 #[test]
 fn people_come_from_redis_and_go_back() {
-    let redis = Redis::start_in(tempfile::tempdir().unwrap(), &PARAMETERS);
+    let redis = start_redis(&temp_dir(), &PARAMETERS);
     fill(&mut Client::connect(redis.address));
     assert_eq!(Client::connect(redis.address).text("SAVE"), "OK");
-    let folder = std::sync::Arc::new(tempfile::tempdir().unwrap());
-    let dump = redis.folder.path().join("dump.rdb");
+    let folder = temp_dir();
+    let dump = redis.directory().join("dump.rdb");
     let dump = dump.to_str().unwrap();
     let refused = transfer(folder.path(), &["import", dump]);
     assert!(refused.contains("--persistence"), "{refused}");
@@ -254,12 +262,11 @@ fn people_come_from_redis_and_go_back() {
     let again = transfer(folder.path(), &["import", dump, "--persistence=aof+snapshot"]);
     assert!(again.contains("already contains data"), "{again}");
     // What has come is what a node then has, and changes.
-    let mut node = crate::process::TestNode::start_in(&folder, |command| {
+    let mut node = TestNode::start_in(&folder, |command| {
         command.arg("--persistence=aof+snapshot");
     });
     assert_eq!(node.client().text("SET more 1"), "OK");
-    node.signal(rustix::process::Signal::TERM);
-    node.ended();
+    node.stop();
     let (told, back) = go_back(folder.path());
     assert!(told.starts_with(&format!("{} keys and ", dump::keys().len() + 4)), "{told}");
     assert_eq!(Client::connect(back.address).text("GETDEL more"), "1");

@@ -1,14 +1,14 @@
 //! Scripts to a real Redis and to a node, in both versions of the protocol.
 
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::REDIS_7;
+use hypercache_test_support::RedisKind;
+use hypercache_test_support::TestNode;
 
-use super::Redis;
 use super::differences;
 use super::ordered;
-use crate::client::Client;
-use crate::import::source::Kind;
-use crate::import::source::REDIS_7;
-use crate::process::TestNode;
+use super::start_peer;
 
 /// What stands between two scripts.
 const BETWEEN: &str = "\n---\n";
@@ -24,8 +24,8 @@ fn scripts_do_and_return_what_they_do_there() {
     compare_scripts(REDIS_7, &super::standalone());
 }
 
-pub fn compare_scripts(peer: Kind, node: &TestNode) {
-    let redis = Redis::of(peer);
+pub fn compare_scripts(peer: RedisKind, node: &TestNode) {
+    let redis = start_peer(peer);
     let (mut there, mut here) = (Client::connect(redis.address), node.client());
     let mut faults = Vec::new();
     for protocol in ["2", "3"] {

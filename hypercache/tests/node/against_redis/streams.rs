@@ -1,8 +1,5 @@
 //! Streams compared with Redis, and the parts of their replies that may differ.
 
-mod load;
-mod redis_8;
-
 use hypercache::resp::frame::Frame;
 
 /// The reply without what the two may tell differently: for how long an entry has been pending, since they do not get it

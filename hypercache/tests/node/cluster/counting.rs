@@ -2,30 +2,39 @@
 
 use std::time::Duration;
 
+use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::replicated::Cluster;
-use crate::client::text;
 use crate::counting::Metrics;
 use crate::counting::ROUNDS;
 use crate::counting::assert_blocking_is_not_latency;
 use crate::counting::assert_counted_once;
 use crate::counting::assert_queried_series_exist;
-use crate::process::TestNode;
 use crate::telemetry_support::Collector;
 use crate::telemetry_support::attribute;
-use crate::telemetry_support::wait_for;
 
 const STALL: Duration = Duration::from_millis(150);
 
+/// An unsharded cluster that logs every command and exports its spans.
+fn observed(collector: &Collector) -> Cluster {
+    let options =
+        Cluster::builder().factor(3).sharded(false).persistence("aof+snapshot").yaml(STABLE_LEADERS);
+    options.flags(&["--command-log", "all", "--otlp-endpoint", &collector.endpoint()]).start()
+}
+
 /// A cluster whose default store is unsharded, and whose store `pages` is sharded.
 fn start(collector: &Collector) -> Cluster {
-    let cluster = Cluster::observed(&collector.endpoint());
-    assert_eq!(cluster.nodes[0].client().text("STORE CREATE pages SHARDED YES"), "1");
-    for node in &cluster.nodes {
-        wait_for("the store exists", || node.client().text("STORE LIST").contains("pages").then_some(()));
+    let cluster = observed(collector);
+    assert_eq!(cluster[0].client().text("STORE CREATE pages SHARDED YES"), "1");
+    for node in cluster.running() {
+        wait_until("the store exists", || node.client().text("STORE LIST").contains("pages"));
     }
     cluster.wait_until_in_sync();
     cluster
@@ -34,7 +43,7 @@ fn start(collector: &Collector) -> Cluster {
 /// The leader of the default store, then the other nodes.
 fn by_role(cluster: &Cluster) -> [&TestNode; 3] {
     let leader = cluster.leader_of("default", 0);
-    [0, 1, 2].map(|offset| &cluster.nodes[(leader + offset) % 3])
+    [0, 1, 2].map(|offset| &cluster[(leader + offset) % 3])
 }
 
 fn lines_of(node: &TestNode, command: &str) -> Vec<Value> {
@@ -44,7 +53,7 @@ fn lines_of(node: &TestNode, command: &str) -> Vec<Value> {
 #[test]
 fn a_command_is_counted_once_by_the_node_that_received_it() {
     let collector = Collector::start();
-    let cluster = start(&collector);
+    let mut cluster = start(&collector);
     let [leader, entry, third] = by_role(&cluster);
     assert_queried_series_exist(entry, "pages", |_| true);
     let [counted, _] = ["default", "pages"].map(|store| assert_counted_once(entry, &[leader, third], store));
@@ -71,9 +80,7 @@ fn a_command_is_counted_once_by_the_node_that_received_it() {
     assert_blocking_is_not_latency(entry);
 
     // A node exports its spans when it stops.
-    let mut nodes = cluster.nodes;
-    nodes.iter().for_each(|node| node.signal(Signal::TERM));
-    nodes.iter_mut().for_each(|node| assert!(node.ended().success()));
+    cluster.stop_all();
     let is_failure = |span: &&Span| span.attributes.iter().any(|it| it.key == "db.response.status_code");
     let spans = collector.spans();
     let failures: Vec<_> = spans.iter().filter(is_failure).map(|span| span.name.as_str()).collect();
@@ -86,12 +93,12 @@ fn with_stalled_replica([leader, _, replica]: [&TestNode; 3], write: impl FnOnce
     let mut client = leader.client();
     let mut keys = || client.text("INFO keyspace");
     let before = keys();
-    replica.signal(Signal::STOP);
+    replica.freeze();
     std::thread::scope(|scope| {
         scope.spawn(write);
-        wait_for("the leader has executed the write", || (keys() != before).then_some(()));
+        wait_until("the leader has executed the write", || keys() != before);
         std::thread::sleep(2 * STALL);
-        replica.signal(Signal::CONT);
+        replica.resume();
     });
 }
 
@@ -128,7 +135,7 @@ fn assert_stall_is_reported(node: &TestNode, increase: &Metrics, command: &str, 
 #[test]
 fn latency_includes_the_wait_for_a_stalled_replica() {
     let collector = Collector::start();
-    let cluster = Cluster::observed(&collector.endpoint());
+    let cluster = observed(&collector);
     let nodes @ [leader, entry, _] = by_role(&cluster);
     assert_eq!(entry.client().text("MSET first 1"), "OK");
     let cases: [(_, _, &[&str]); 6] = [
@@ -145,10 +152,7 @@ fn latency_includes_the_wait_for_a_stalled_replica() {
         cluster.wait_until_in_sync();
         let (before, mut client) = (Metrics::of(node), node.client());
         with_stalled_replica(nodes, || match lines {
-            [] => drop(node.curl(
-                "/api/cache/slow5",
-                &["--fail", "-X", "PUT", "-H", "content-type: text/plain", "-d", "v"],
-            )),
+            [] => drop(node.request("PUT", "/api/cache/slow5").body("text/plain", "v").send().success()),
             _ => lines.iter().for_each(|line| drop(client.run(line))),
         });
         increases.push(before.increase(node));
@@ -176,7 +180,7 @@ fn a_leader_that_does_not_respond_is_a_server_side_failure() {
     for client in [&mut unsharded, &mut sharded] {
         client.send(format!("BLPOP {{{key}}}:list 0\r\n"));
     }
-    wait_for("both are blocked", || (Metrics::of(leader).sum("blocked_clients", &[]) == 2.0).then_some(()));
+    wait_until("both are blocked", || Metrics::of(leader).sum("blocked_clients", &[]) == 2.0);
     leader.signal(Signal::KILL);
 
     assert!(text(&sharded.reply()).starts_with("ERR the node that owns the key did not respond"));

@@ -2,31 +2,29 @@
 
 use std::collections::BTreeMap;
 
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wire;
 use rand::RngExt;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use rustix::process::Signal;
 
-use super::replicated::Cluster;
-use super::status;
-use crate::client::text;
-use crate::client::wire;
 use crate::databases::expect;
 use crate::databases::setting;
 use crate::databases::use_through_every_command;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 #[test]
 fn every_command_that_names_a_database_creates_it() {
-    use_through_every_command(&Cluster::start("disabled").nodes[1]);
+    use_through_every_command(&Cluster::builder().factor(2).start()[1]);
 }
 
 #[test]
 fn clients_of_all_nodes_use_new_databases_concurrently() {
-    let cluster = Cluster::start("aof_only");
+    let cluster = Cluster::builder().factor(2).persistence("aof_only").start();
     std::thread::scope(|threads| {
-        for (number, node) in cluster.nodes.iter().cycle().take(9).enumerate() {
+        for (number, node) in cluster.running().cycle().take(9).enumerate() {
             let mut client = node.client();
             threads.spawn(move || {
                 for database in (1..16).map(|database| database.to_string()) {
@@ -37,7 +35,7 @@ fn clients_of_all_nodes_use_new_databases_concurrently() {
             });
         }
     });
-    let mut client = cluster.nodes[0].client();
+    let mut client = cluster[0].client();
     expect(&mut client, &[("DBSIZE", "0")]);
     for database in (1..16).map(|database| database.to_string()) {
         expect(
@@ -49,8 +47,8 @@ fn clients_of_all_nodes_use_new_databases_concurrently() {
 
 #[test]
 fn config_set_outlasts_the_creation_of_a_database() {
-    let cluster = Cluster::start("disabled");
-    let node = &cluster.nodes[0];
+    let cluster = Cluster::builder().factor(2).start();
+    let node = &cluster[0];
     let before = setting(node, "0", "eviction");
     let mut client = node.client();
     expect(
@@ -64,12 +62,12 @@ fn config_set_outlasts_the_creation_of_a_database() {
 
 #[test]
 fn a_swap_serves_blocked_clients() {
-    let cluster = Cluster::start("disabled");
-    let (mut blocked, mut client) = (cluster.nodes[0].client(), cluster.nodes[1].client());
+    let cluster = Cluster::builder().factor(2).start();
+    let (mut blocked, mut client) = (cluster[0].client(), cluster[1].client());
     expect(&mut client, &[("SELECT 1", "OK"), ("RPUSH jobs first second", "2")]);
     blocked.send(wire(&["BLMOVE", "jobs", "jobs", "LEFT", "RIGHT", "0"]));
     wait_for("the client is blocked", || {
-        cluster.nodes.iter().find(|node| node.client().text("INFO clients").contains("blocked_clients:1"))
+        cluster.running().find(|node| node.client().text("INFO clients").contains("blocked_clients:1"))
     });
     expect(&mut client, &[("SWAPDB 0 1", "OK")]);
     assert_eq!(text(&blocked.reply()), "first");
@@ -78,15 +76,12 @@ fn a_swap_serves_blocked_clients() {
 
 #[test]
 fn select_without_a_quorum_closes_the_connection() {
-    let mut cluster = Cluster::start("disabled");
-    for node in &mut cluster.nodes[1..] {
-        node.signal(Signal::KILL);
-        node.ended();
-    }
-    let mut client = cluster.nodes[0].client();
+    let mut cluster = Cluster::builder().factor(2).start();
+    cluster.kill_nodes(&[1, 2]);
+    let mut client = cluster[0].client();
     assert!(client.text("SELECT 1").starts_with("CLUSTERDOWN"));
     assert!(client.has_ended());
-    assert_eq!(status(&cluster.nodes[0])["state"], "fail");
+    assert_eq!(cluster[0].status()["state"], "fail");
 }
 
 /// The keys of each database.
@@ -129,18 +124,19 @@ fn compare(node: &TestNode, model: &Model) {
 /// Each node in turn misses some swaps, returns, and then has to serve what it has.
 fn swaps_survive_failovers(persistence: &'static str, seed: u64) {
     println!("seed {seed}");
-    let (mut cluster, mut random) = (Cluster::start(persistence), StdRng::seed_from_u64(seed));
+    let (mut cluster, mut random) =
+        (Cluster::builder().factor(2).persistence(persistence).start(), StdRng::seed_from_u64(seed));
     let mut model = Model::default();
     for victim in [0, 1, 2, 0] {
-        change(&cluster.nodes[victim], &mut model, &mut random);
+        change(&cluster[victim], &mut model, &mut random);
         cluster.wait_until_in_sync();
-        cluster.kill(victim);
-        let survivor = &cluster.nodes[(victim + 1) % 3];
+        cluster.fail_over(victim);
+        let survivor = &cluster[(victim + 1) % 3];
         compare(survivor, &model);
         change(survivor, &mut model, &mut random);
-        cluster.nodes[victim] = cluster.start_node(victim);
+        cluster.start(victim);
         cluster.wait_until_in_sync();
-        compare(&cluster.nodes[victim], &model);
+        compare(&cluster[victim], &model);
     }
 }
 

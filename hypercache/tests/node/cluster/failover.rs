@@ -2,87 +2,35 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::member_state;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 use rustix::process::Signal;
 use serde_json::Value;
-use tempfile::TempDir;
 
-use super::Plan;
-use super::folder;
-use super::is_well;
-use super::standing;
-use super::status;
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
-
-/// Three nodes with a WAL.
-struct Cluster {
-    plan: Plan,
-    directories: [Arc<TempDir>; 3],
-    factor: usize,
-    nodes: Vec<TestNode>,
+fn start(factor: usize) -> Cluster {
+    Cluster::builder().factor(factor).persistence("aof+snapshot").start()
 }
 
-impl Cluster {
-    fn start(factor: usize) -> Self {
-        let directories = [folder(), folder(), folder()];
-        let mut cluster = Self { plan: Plan::new(3), directories, factor, nodes: Vec::new() };
-        cluster.nodes = (0..3).map(|index| cluster.start_node(index)).collect();
-        cluster.wait_until_settled();
-        cluster
-    }
-
-    fn start_node(&self, index: usize) -> TestNode {
-        self.plan.start_with(index, &self.directories[index], |command| {
-            command.args(["--replication-factor", &self.factor.to_string(), "--persistence", "aof+snapshot"]);
-        })
-    }
-
-    /// Waits until all replicas are in sync and the preferred ones lead.
-    fn wait_until_settled(&self) {
-        let is_settled = |partition: &Value| {
-            partition["leader"] == partition["replicas"][0] && partition["in_sync"] == partition["replicas"]
-        };
-        for node in &self.nodes {
-            wait_for("the cluster has settled", || {
-                is_well(node).filter(|status| status["partitions"].as_array().unwrap().iter().all(is_settled))
-            });
-        }
-    }
-
-    fn end(&mut self, index: usize, signal: Signal) {
-        self.nodes[index].signal(signal);
-        self.nodes[index].ended();
-    }
-
-    /// A hash tag whose keys this node leads.
-    fn tag_led_by(&self, index: usize) -> String {
-        let (status, mut client) = (status(&self.nodes[index]), self.nodes[index].client());
-        let is_led = |tag: &String| {
-            let slot: usize = client.text(&format!("CLUSTER KEYSLOT {tag}")).parse().unwrap();
-            status["partitions"][slot / 1024]["leader"] == format!("node-{}", index + 1)
-        };
-        (0..1000).map(|number| format!("{{{number}}}")).find(is_led).unwrap()
-    }
-
-    /// Makes a node hand over its partitions, or take them back.
-    fn set_drained(&self, index: usize, is_drained: bool) {
-        let name = format!("node-{}", index + 1);
-        let action = if is_drained { "drain" } else { "join" };
-        self.nodes[index].curl(&format!("/api/cluster/nodes/{name}/{action}"), &["--fail", "-X", "POST"]);
-        wait_for("the partitions have moved", || {
-            let status = status(&self.nodes[index]);
-            let leads = status["partitions"].as_array().unwrap().iter().any(|known| known["leader"] == name);
-            (leads != is_drained).then_some(())
-        });
-    }
+/// Makes a node hand over its partitions, or take them back.
+fn set_drained(cluster: &Cluster, index: usize, is_drained: bool) {
+    let name = format!("node-{}", index + 1);
+    let action = if is_drained { "drain" } else { "join" };
+    cluster[index].post(&format!("/api/cluster/nodes/{name}/{action}")).success();
+    wait_until("the partitions have moved", || {
+        let status = cluster[index].status();
+        let leads = status["partitions"].as_array().unwrap().iter().any(|known| known["leader"] == name);
+        leads != is_drained
+    });
 }
 
 /// Each blocking command that consumes, the command that feeds it, and one that is 1 if nothing was consumed. `K` is the key.
@@ -112,7 +60,7 @@ fn with_key(line: &str, key: &str) -> Vec<String> {
 
 fn wait_until_blocked(node: &TestNode, clients: usize) {
     let (mut client, line) = (node.client(), format!("blocked_clients:{clients}\r"));
-    wait_for(&line, || client.text("INFO clients").contains(&line).then_some(()));
+    wait_until(&line, || client.text("INFO clients").contains(&line));
 }
 
 /// Blocks one client of `through` in each command of `CONSUMERS`, on keys that start with `prefix`.
@@ -153,68 +101,64 @@ fn assert_served(clients: &mut [Client]) {
 
 #[test]
 fn blocked_clients_that_are_gone_consume_nothing() {
-    let mut cluster = Cluster::start(1);
+    let mut cluster = start(1);
     let tag = cluster.tag_led_by(0);
     for fault in ["disconnect", "restart", "kill"] {
         let prefix = format!("{tag}{fault}");
-        let mut clients = block(&cluster.nodes[1], &prefix);
-        wait_until_blocked(&cluster.nodes[0], CONSUMERS.len());
+        let mut clients = block(&cluster[1], &prefix);
+        wait_until_blocked(&cluster[0], CONSUMERS.len());
         match fault {
             "disconnect" => clients.clear(),
-            _ => cluster.end(1, Signal::KILL),
+            _ => cluster.kill(1),
         }
         match fault {
-            "disconnect" => wait_until_blocked(&cluster.nodes[0], 0),
+            "disconnect" => wait_until_blocked(&cluster[0], 0),
             "restart" => {
-                cluster.nodes[1] = cluster.start_node(1);
+                cluster.start(1);
                 cluster.wait_until_settled();
             }
-            _ => wait_for("the node is down", || {
-                (standing(&status(&cluster.nodes[0]), "node-2") == "down").then_some(())
-            }),
+            _ => wait_until("the node is down", || member_state(&cluster[0].status(), "node-2") == "down"),
         }
-        assert_eq!(feed(&cluster.nodes[0], &prefix), [""; 0], "{fault}");
+        assert_eq!(feed(&cluster[0], &prefix), [""; 0], "{fault}");
     }
 }
 
 #[test]
 fn blocked_clients_of_a_frozen_node_consume_nothing_until_it_resumes() {
-    let cluster = Cluster::start(1);
+    let cluster = start(1);
     // The Raft leader is the last to be marked down: an election comes first.
-    let members = status(&cluster.nodes[0])["nodes"].take();
+    let members = cluster[0].status()["nodes"].take();
     let raft_leader = members.as_array().unwrap().iter().find(|member| member["leads"] == true).unwrap();
     let frozen = (0..3).find(|index| raft_leader["name"] == format!("node-{}", index + 1)).unwrap();
-    let (leader, prefix) = (&cluster.nodes[(frozen + 1) % 3], cluster.tag_led_by((frozen + 1) % 3));
-    let mut clients = block(&cluster.nodes[frozen], &prefix);
+    let (leader, prefix) = (&cluster[(frozen + 1) % 3], cluster.tag_led_by((frozen + 1) % 3));
+    let mut clients = block(&cluster[frozen], &prefix);
     wait_until_blocked(leader, CONSUMERS.len());
-    cluster.nodes[frozen].signal(Signal::STOP);
+    cluster[frozen].freeze();
     // A lease is shorter than the election timeout.
     std::thread::sleep(Duration::from_millis(750));
-    wait_for("the leader serves", || {
-        (leader.client().text(&format!("EXISTS {prefix}")) == "0").then_some(())
-    });
+    wait_until("the leader serves", || leader.client().text(&format!("EXISTS {prefix}")) == "0");
     assert_eq!(feed(leader, &prefix), [""; 0]);
-    cluster.nodes[frozen].signal(Signal::CONT);
+    cluster[frozen].resume();
     assert_served(&mut clients);
 }
 
 #[test]
 fn blocked_clients_and_watchers_follow_a_leadership_transfer() {
-    let cluster = Cluster::start(2);
+    let cluster = start(2);
     let tag = cluster.tag_led_by(0);
     let prefixes = [format!("{tag}local"), format!("{tag}forwarded")];
-    let mut clients = [0, 1].map(|index| block(&cluster.nodes[index], &prefixes[index]));
-    let mut watchers = [0, 0, 1, 1].map(|index| cluster.nodes[index].client());
+    let mut clients = [0, 1].map(|index| block(&cluster[index], &prefixes[index]));
+    let mut watchers = [0, 0, 1, 1].map(|index| cluster[index].client());
     for watcher in &mut watchers {
         assert_eq!(watcher.text(&format!("WATCH {tag}watched")), "OK");
     }
-    wait_until_blocked(&cluster.nodes[0], 2 * CONSUMERS.len());
+    wait_until_blocked(&cluster[0], 2 * CONSUMERS.len());
     // Longer than a forwarded command is retried.
     std::thread::sleep(Duration::from_millis(3200));
-    cluster.set_drained(0, true);
+    set_drained(&cluster, 0, true);
     cluster.wait_until_settled();
     for (clients, prefix) in clients.iter_mut().zip(&prefixes) {
-        feed(&cluster.nodes[2], prefix);
+        feed(&cluster[2], prefix);
         assert_served(clients);
     }
     for (number, watcher) in watchers.iter_mut().enumerate() {
@@ -262,33 +206,32 @@ impl Drop for Stop<'_> {
 
 #[test]
 fn scripts_and_transactions_run_exactly_once_while_leaders_change() {
-    let (mut cluster, stop) = (Cluster::start(2), AtomicBool::new(false));
+    let (mut cluster, stop) = (start(2), AtomicBool::new(false));
     std::thread::scope(|scope| {
         let stop = Stop(&stop);
         for name in 0..4 {
-            let (address, stop) = (cluster.nodes[name % 2].resp, stop.0);
+            let (address, stop) = (cluster[name % 2].resp, stop.0);
             scope.spawn(move || increment(address, name, stop));
         }
-        cluster.set_drained(0, true);
-        cluster.set_drained(0, false);
-        cluster.end(2, Signal::TERM);
-        cluster.nodes[2] = cluster.start_node(2);
+        set_drained(&cluster, 0, true);
+        set_drained(&cluster, 0, false);
+        cluster.stop(2);
+        cluster.start(2);
         cluster.wait_until_settled();
     });
 }
 
 /// The status code and body of a health route.
 fn health(node: &TestNode, path: &str) -> (u16, Value) {
-    let response = node.curl(path, &["-w", "\n%{http_code}"]);
-    let (body, code) = response.rsplit_once('\n').unwrap();
-    (code.parse().unwrap(), serde_json::from_str(body).unwrap())
+    let response = node.get(path);
+    (response.status, response.json())
 }
 
 #[test]
 fn commands_wait_for_a_leader_that_restarts() {
-    let mut cluster = Cluster::start(1);
+    let mut cluster = start(1);
     let (own, key) = (cluster.tag_led_by(0), cluster.tag_led_by(1));
-    let mut client = cluster.nodes[0].client();
+    let mut client = cluster[0].client();
     assert_eq!(client.text("STORE CREATE pages"), "1");
     assert_eq!(client.text(&format!("RPUSH {key}list x")), "1");
     let cases = [
@@ -302,17 +245,17 @@ fn commands_wait_for_a_leader_that_restarts() {
         ("KEYS nothing".to_owned(), "Array([])"),
         ("WAIT 0 0".to_owned(), "0"),
     ];
-    cluster.end(1, Signal::TERM);
-    wait_for("its partitions have no leader", || {
-        (status(&cluster.nodes[0])["reason"] == "some partitions have no leader").then_some(())
+    cluster.stop(1);
+    wait_until("its partitions have no leader", || {
+        cluster[0].status()["reason"] == "some partitions have no leader"
     });
     let send = |(lines, _): &(String, &str)| {
-        let mut client = cluster.nodes[0].client();
+        let mut client = cluster[0].client();
         lines.split(';').for_each(|line| client.send(wire(&line.split(' ').collect::<Vec<_>>())));
         client
     };
     let mut clients: Vec<Client> = cases.iter().map(send).collect();
-    cluster.nodes[1] = cluster.start_node(1);
+    cluster.start(1);
     for (client, (lines, expected)) in clients.iter_mut().zip(&cases) {
         let replies: Vec<String> = lines.split(';').map(|_| text(&client.reply())).collect();
         assert_eq!(replies.last().unwrap(), expected, "{lines}: {replies:?}");
@@ -321,10 +264,10 @@ fn commands_wait_for_a_leader_that_restarts() {
 
 #[test]
 fn a_flush_that_reaches_only_some_nodes_says_so() {
-    let cluster = Cluster::start(1);
-    let (key, mut client) = (cluster.tag_led_by(0), cluster.nodes[0].client());
+    let cluster = start(1);
+    let (key, mut client) = (cluster.tag_led_by(0), cluster[0].client());
     assert_eq!(client.text(&format!("SET {key} 1")), "OK");
-    cluster.nodes[1].signal(Signal::KILL);
+    cluster[1].signal(Signal::KILL);
     let reply = client.text("FLUSHDB");
     // If the node was already marked down, the command is refused as a whole.
     let was_refused = reply == "CLUSTERDOWN The cluster is down";
@@ -334,7 +277,7 @@ fn a_flush_that_reaches_only_some_nodes_says_so() {
 
 #[test]
 fn health_checks_report_unavailable_partitions_and_a_lost_quorum() {
-    let mut cluster = Cluster::start(1);
+    let mut cluster = start(1);
     let until_ready_says = |node: &TestNode, code: u16, status: &str| {
         wait_for(status, || Some(health(node, "/health/ready")).filter(|(_, body)| body["status"] == status));
         let (found, body) = health(node, "/health");
@@ -345,32 +288,32 @@ fn health_checks_report_unavailable_partitions_and_a_lost_quorum() {
         assert_eq!((&body["status"], &body["checks"]["ready"]), (&status.into(), &(code == 200).into()));
         (body["cluster"]["quorum"] == true, body["cluster"]["unavailable_partitions"].as_u64().unwrap())
     };
-    assert_eq!(until_ready_says(&cluster.nodes[0], 200, "ok"), (true, 0));
-    let partitions = status(&cluster.nodes[0])["partitions"].take();
+    assert_eq!(until_ready_says(&cluster[0], 200, "ok"), (true, 0));
+    let partitions = cluster[0].status()["partitions"].take();
     let lost = partitions.as_array().unwrap().iter().filter(|known| known["leader"] == "node-3").count();
-    cluster.end(2, Signal::KILL);
-    assert_eq!(until_ready_says(&cluster.nodes[0], 200, "degraded"), (true, lost as u64));
-    cluster.end(1, Signal::KILL);
-    assert_eq!(until_ready_says(&cluster.nodes[0], 503, "no quorum"), (false, 16));
-    assert_eq!(status(&cluster.nodes[0])["state"], "fail", "the operator's routes still respond");
-    cluster.nodes[1] = cluster.start_node(1);
-    cluster.nodes[2] = cluster.start_node(2);
+    cluster.kill(2);
+    assert_eq!(until_ready_says(&cluster[0], 200, "degraded"), (true, lost as u64));
+    cluster.kill(1);
+    assert_eq!(until_ready_says(&cluster[0], 503, "no quorum"), (false, 16));
+    assert_eq!(cluster[0].status()["state"], "fail", "the operator's routes still respond");
+    cluster.start(1);
+    cluster.start(2);
     cluster.wait_until_settled();
-    assert_eq!(until_ready_says(&cluster.nodes[0], 200, "ok"), (true, 0));
+    assert_eq!(until_ready_says(&cluster[0], 200, "ok"), (true, 0));
 }
 
 #[test]
 fn a_node_is_not_ready_while_no_partition_has_a_leader() {
-    let mut cluster = Cluster::start(1);
+    let mut cluster = start(1);
     for index in [0, 1] {
-        cluster.set_drained(index, true);
+        set_drained(&cluster, index, true);
     }
-    cluster.end(2, Signal::KILL);
+    cluster.kill(2);
     let (code, body) = wait_for("all partitions are unavailable", || {
-        Some(health(&cluster.nodes[0], "/health")).filter(|(_, body)| {
+        Some(health(&cluster[0], "/health")).filter(|(_, body)| {
             body["cluster"]["quorum"] == true && body["cluster"]["unavailable_partitions"] == 16
         })
     });
     assert_eq!((code, body["status"].as_str()), (503, Some("no partition has a leader")));
-    assert_eq!(health(&cluster.nodes[0], "/health/ready").0, 503);
+    assert_eq!(health(&cluster[0], "/health/ready").0, 503);
 }

@@ -1,16 +1,19 @@
 //! Forming a cluster from nodes that have data, and recovering a lost quorum.
 
-mod fleet;
+mod contents;
 mod quorum;
 
 use std::fs;
 
-use self::fleet::Fleet;
-use self::fleet::contents;
-use self::fleet::fill;
-use super::status;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+
+use self::contents::assert_contents;
+use self::contents::contents;
+use self::contents::durable;
+use self::contents::fill;
+use self::contents::wait_until_replicated;
 
 const LIBRARY: &str = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)";
 
@@ -22,8 +25,8 @@ fn wait_for_event(node: &TestNode, action: &str) -> String {
 
 #[test]
 fn a_standalone_node_grows_into_a_cluster_with_its_stores_and_functions() {
-    let mut fleet = Fleet::new(3, 2);
-    let alone = fleet.start_standalone(1);
+    let mut cluster = durable(3, 2).build();
+    let alone = cluster.start_standalone(1);
     let mut client = alone.client();
     fill(&alone, "flushed");
     assert_eq!(client.text("FLUSHDB"), "OK");
@@ -46,149 +49,148 @@ fn a_standalone_node_grows_into_a_cluster_with_its_stores_and_functions() {
     }
     assert_eq!(client.text("MSET e 4 f 5"), "OK");
     let expected = contents(&alone, &[0, 1, 5, 9]);
-    fleet::kill(alone);
+    drop(alone);
 
-    fleet.start(0..3);
-    fleet.wait_until_replicated(2);
-    fleet.assert_contents(&expected);
-    for node in fleet.running() {
+    cluster.start_nodes(&[0, 1, 2]);
+    wait_until_replicated(&cluster, 2);
+    assert_contents(&cluster, &expected);
+    for node in cluster.running() {
         assert!(node.client().text("STORE INFO pages").contains("lru"));
         for key in ["a", "b", "c", "d"] {
-            wait_for("the function is loaded", || {
-                (node.client().text(&format!("FCALL answer 1 {key}")) == "42").then_some(())
+            wait_until("the function is loaded", || {
+                node.client().text(&format!("FCALL answer 1 {key}")) == "42"
             });
         }
     }
-    fleet.kill(1);
-    fleet.wait_until_served();
-    fleet.assert_contents(&expected);
+    cluster.kill(1);
+    cluster.wait_until_healthy();
+    assert_contents(&cluster, &expected);
 }
 
 #[test]
 fn imported_keys_spread_to_all_nodes_with_factor_1() {
-    let (source, mut fleet) = (Fleet::new(1, 1), Fleet::new(3, 1));
+    let (source, mut cluster) = (durable(1, 1).build(), durable(3, 1).build());
     let alone = source.start_standalone(0);
     fill(&alone, "key");
     let expected = contents(&alone, &[0, 5]);
-    fleet::kill(alone);
+    drop(alone);
     let file = source.data_dir(0).with_file_name("dump.rdb");
     let file = file.to_str().unwrap();
-    source.run(0, &["export", file, "--data-dir", "data", "--persistence", "aof+snapshot"]).unwrap();
-    fleet.run(2, &["import", file, "--data-dir", "data", "--persistence", "aof+snapshot"]).unwrap();
+    source.cli(0, &["export", file, "--data-dir", "data", "--persistence", "aof+snapshot"]).success();
+    cluster.cli(2, &["import", file, "--data-dir", "data", "--persistence", "aof+snapshot"]).success();
 
-    fleet.start(0..3);
-    fleet.wait_until_replicated(1);
-    fleet.assert_contents(&expected);
-    wait_for("the partitions have moved", || (status(fleet.node(0))["misplaced"] == 0).then_some(()));
-    fleet.assert_contents(&expected);
+    cluster.start_nodes(&[0, 1, 2]);
+    wait_until_replicated(&cluster, 1);
+    assert_contents(&cluster, &expected);
+    wait_until("the partitions have moved", || cluster[0].status()["misplaced"] == 0);
+    assert_contents(&cluster, &expected);
 }
 
 #[test]
 fn founders_with_the_same_keys_serve_each_key_once() {
-    let mut fleet = Fleet::new(2, 1);
+    let mut cluster = durable(2, 1).build();
     let [expected, same] = [0, 1].map(|index| {
-        let alone = fleet.start_standalone(index);
+        let alone = cluster.start_standalone(index);
         assert_eq!(alone.client().text("MSET a 1 b 2 c 3 d 4 e 5 f 6"), "OK");
         contents(&alone, &[0])
     });
     assert_eq!(expected, same);
-    fleet.start(0..2);
-    fleet.wait_until_served();
-    assert_eq!(status(fleet.node(0))["feature_level"], hypercache::cluster::features::SUPPORTED);
-    wait_for("the duplicates are dropped", || (fleet.node(0).client().text("DBSIZE") == "6").then_some(()));
-    fleet.assert_contents(&expected);
+    cluster.start_nodes(&[0, 1]);
+    cluster.wait_until_healthy();
+    assert_eq!(cluster[0].status()["feature_level"], hypercache::cluster::features::SUPPORTED);
+    wait_until("the duplicates are dropped", || cluster[0].client().text("DBSIZE") == "6");
+    assert_contents(&cluster, &expected);
 }
 
 #[test]
 fn per_node_backups_without_cluster_state_form_a_new_cluster() {
-    let mut old = Fleet::new(3, 2);
-    old.start(0..3);
-    old.wait_until_replicated(2);
-    fill(old.node(0), "key");
+    let mut old = durable(3, 2).build();
+    old.start_nodes(&[0, 1, 2]);
+    wait_until_replicated(&old, 2);
+    fill(&old[0], "key");
     // The stores now have IDs that are not their indexes.
-    assert_eq!(old.node(0).client().text("SWAPDB 0 5"), "OK");
-    let expected = contents(old.node(0), &[0, 5]);
-    let mut fleet = Fleet::new(3, 2);
+    assert_eq!(old[0].client().text("SWAPDB 0 5"), "OK");
+    let expected = contents(&old[0], &[0, 5]);
+    let mut cluster = durable(3, 2).build();
     for index in 0..3 {
-        let answer = old.node(index).curl("/api/admin/backup", &["-X", "POST"]);
+        let answer = old[index].post("/api/admin/backup").text();
         let answer: serde_json::Value = serde_json::from_str(&answer).unwrap();
         let backup = old.data_dir(index).join("backups").join(answer["name"].as_str().unwrap());
-        fs::rename(backup, fleet.data_dir((index + 1) % 3)).unwrap();
+        fs::rename(backup, cluster.data_dir((index + 1) % 3)).unwrap();
     }
     drop(old);
 
-    fleet.start(0..3);
-    fleet.wait_until_replicated(2);
-    fleet.assert_contents(&expected);
+    cluster.start_nodes(&[0, 1, 2]);
+    wait_until_replicated(&cluster, 2);
+    assert_contents(&cluster, &expected);
     // The new store IDs must have been persisted.
-    fleet.kill_all();
-    fleet.start(0..3);
-    fleet.wait_until_replicated(2);
-    fleet.assert_contents(&expected);
+    cluster.kill_all();
+    cluster.start_nodes(&[0, 1, 2]);
+    wait_until_replicated(&cluster, 2);
+    assert_contents(&cluster, &expected);
 }
 
 #[test]
 fn conflicting_founders_do_not_form_until_the_operator_chooses() {
-    let mut fleet = Fleet::new(3, 2);
+    let mut cluster = durable(3, 2).build();
     let before = [&["SET {a}1 old"][..], &["SET {a}1 new", "SET {a}2 new"]].map(|lines| {
-        let alone = fleet.start_standalone(lines.len());
+        let alone = cluster.start_standalone(lines.len());
         lines.iter().for_each(|line| assert_eq!(alone.client().text(line), "OK"));
         let keys = contents(&alone, &[0]);
-        fleet::kill(alone);
+        drop(alone);
         keys
     });
-    fleet.start(0..3);
-    for node in fleet.running() {
+    cluster.start_nodes(&[0, 1, 2]);
+    for node in cluster.running() {
         let message = wait_for_event(node, "cluster-data-conflict");
         assert!(message.contains("2/15 (node-2 has 1 keys, node-3 has 2 keys)"), "{message}");
-        assert!(status(node)["reason"].as_str().unwrap().contains("conflicting data"));
+        assert!(node.status()["reason"].as_str().unwrap().contains("conflicting data"));
     }
-    fleet.kill_all();
+    cluster.kill_all();
     for (index, keys) in (1..).zip(&before) {
-        assert_eq!(&contents(&fleet.start_standalone(index), &[0]), keys);
+        assert_eq!(&contents(&cluster.start_standalone(index), &[0]), keys);
     }
 
-    fleet.environment.push(("HYPERCACHE_CLUSTER_KEEP_FULLEST", "true"));
-    fleet.start(0..3);
-    fleet.wait_until_replicated(2);
-    fleet.assert_contents(&before[1]);
-    wait_for_event(fleet.node(1), "replication-replica-set-aside");
-    let copy = fs::read_dir(fleet.data_dir(1).join("set-aside")).unwrap().next().unwrap().unwrap();
-    let other = Fleet::new(1, 1);
+    cluster.configure(|options| options.env("HYPERCACHE_CLUSTER_KEEP_FULLEST", "true"));
+    cluster.start_nodes(&[0, 1, 2]);
+    wait_until_replicated(&cluster, 2);
+    assert_contents(&cluster, &before[1]);
+    wait_for_event(&cluster[1], "replication-replica-set-aside");
+    let copy = fs::read_dir(cluster.data_dir(1).join("set-aside")).unwrap().next().unwrap().unwrap();
+    let other = durable(1, 1).build();
     fs::rename(copy.path(), other.data_dir(0)).unwrap();
     assert_eq!(contents(&other.start_standalone(0), &[0]), before[0]);
 }
 
 #[test]
 fn keys_are_not_lost_by_joining_a_running_cluster_or_by_leaving_one() {
-    let mut fleet = Fleet::new(4, 2);
-    fleet.expect = 3;
-    let alone = fleet.start_standalone(3);
+    let mut cluster = durable(4, 2).founders(3).build();
+    let alone = cluster.start_standalone(3);
     fill(&alone, "key");
     let expected = contents(&alone, &[0, 5]);
-    fleet::kill(alone);
-    fleet.start(0..3);
-    fleet.wait_until_served();
+    drop(alone);
+    cluster.start_nodes(&[0, 1, 2]);
+    cluster.wait_until_healthy();
 
-    fleet.start(3..4);
-    let mut late = fleet.take(3);
-    assert_eq!(late.ended().code(), Some(1));
-    let error = late.last_words();
+    cluster.start(3);
+    let late = &mut cluster[3];
+    assert_eq!(late.wait_for_exit().code(), Some(1));
+    let error = late.stderr();
     assert!(error.contains("hypercache import FILE --url"), "{error}");
-    assert_eq!(status(fleet.node(0))["nodes"].as_array().unwrap().len(), 3);
-    assert_eq!(contents(&fleet.start_standalone(3), &[0, 5]), expected);
+    assert_eq!(cluster[0].status()["nodes"].as_array().unwrap().len(), 3);
+    assert_eq!(contents(&cluster.start_standalone(3), &[0, 5]), expected);
 
-    let url = format!("http://{}", fleet.node(0).http);
-    fleet.run(3, &["export", "keys.rdb", "--data-dir", "data"]).unwrap();
-    fleet.run(3, &["import", "keys.rdb", "--url", &url]).unwrap();
-    fleet.assert_contents(&expected);
+    let url = format!("http://{}", cluster[0].http);
+    cluster.cli(3, &["export", "keys.rdb", "--data-dir", "data"]).success();
+    cluster.cli(3, &["import", "keys.rdb", "--url", &url]).success();
+    assert_contents(&cluster, &expected);
 
-    assert_eq!(fleet.node(0).client().text("FLUSHALL"), "OK");
-    fleet.kill_all();
+    assert_eq!(cluster[0].client().text("FLUSHALL"), "OK");
+    cluster.kill_all();
     let standalone = ["--resp-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0", "--data-dir", "data"];
-    let error = fleet.run(0, &standalone).unwrap_err();
+    let error = cluster.cli(0, &standalone).failure();
     assert!(error.contains("belongs to a cluster member"), "{error}");
-    fs::remove_dir_all(fleet.data_dir(0).join("cluster")).unwrap();
+    fs::remove_dir_all(cluster.data_dir(0).join("cluster")).unwrap();
     // The WAL has a flush for each partition that the node held.
-    assert!(contents(&fleet.start_standalone(0), &[0, 5]).values().all(|keys| keys.is_empty()));
+    assert!(contents(&cluster.start_standalone(0), &[0, 5]).values().all(|keys| keys.is_empty()));
 }

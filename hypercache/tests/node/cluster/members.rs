@@ -1,26 +1,16 @@
 //! Nodes that hand over what they have, come back, and go for good.
 
-use std::process::Command;
-
-use rustix::process::Signal;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::member_state;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
 use serde_json::Value;
-
-use super::Plan;
-use super::actions;
-use super::folder;
-use super::is_well;
-use super::standing;
-use super::status;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 /// What `hypercache cluster …` says at a node, and whether it was done.
 fn ask(node: &TestNode, task: &[&str]) -> (String, bool) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_hypercache"));
-    let output =
-        command.arg("cluster").args(task).args(["--url", &format!("http://{}", node.http)]).output().unwrap();
-    let told = [output.stdout, output.stderr].concat();
-    (String::from_utf8(told).unwrap(), output.status.success())
+    let outcome = node.cli(&[&["cluster"], task].concat());
+    (outcome.text(), outcome.is_success())
 }
 
 /// Partitions that a node answers for or has a copy of.
@@ -32,46 +22,36 @@ fn has(status: &Value, node: &str) -> usize {
 
 #[test]
 fn a_node_hands_over_comes_back_and_goes_without_a_lost_key() {
-    let plan = Plan::new(3);
-    let folders = [folder(), folder(), folder()];
-    let mut nodes: Vec<TestNode> = (0..3).map(|index| plan.start(index, &folders[index])).collect();
-    wait_for("the cluster has formed", || is_well(&nodes[0]));
-    let mut client = nodes[0].client();
+    let mut cluster = Cluster::builder().start();
+    let mut client = cluster[0].client();
     for key in 0..200 {
         assert_eq!(client.text(&format!("SET key:{key} {key}")), "OK");
     }
-    let (told, done) = ask(&nodes[0], &["remove", "node-3"]);
-    assert!(!done && told.contains("drain it and stop it"), "{told}");
-    let (told, done) = ask(&nodes[0], &["drain", "nobody"]);
-    assert!(!done && told.contains("cluster members: node-"), "{told}");
+    let (output, done) = ask(&cluster[0], &["remove", "node-3"]);
+    assert!(!done && output.contains("drain it and stop it"), "{output}");
+    let (output, done) = ask(&cluster[0], &["drain", "nobody"]);
+    assert!(!done && output.contains("cluster members: node-"), "{output}");
 
-    assert_eq!(ask(&nodes[0], &["drain", "node-3"]), ("node-3: draining\n".to_owned(), true));
-    wait_for("it has nothing left", || (has(&status(&nodes[0]), "node-3") == 0).then_some(()));
-    assert_eq!(ask(&nodes[1], &["join", "node-3"]), ("node-3: up\n".to_owned(), true));
-    wait_for("the node that is asked knows", || {
-        (standing(&status(&nodes[0]), "node-3") == "up").then_some(())
-    });
-    let (told, done) = ask(&nodes[0], &["rebalance"]);
-    assert!(done && told.ends_with("0 partitions to move\n"), "{told}");
-    assert!(has(&status(&nodes[0]), "node-3") > 2, "it has its share again");
-    let (told, done) = ask(&nodes[2], &["leave", "node-3", "--wait", "1ms"]);
-    assert!(!done && told.contains("they continue to move"), "{told}");
-    let (told, done) = ask(&nodes[2], &["leave", "node-3"]);
-    assert!(done && told.ends_with("0 partitions to move\nnode-3: draining\n"), "{told}");
+    assert_eq!(ask(&cluster[0], &["drain", "node-3"]), ("node-3: draining\n".to_owned(), true));
+    wait_until("it has nothing left", || has(&cluster[0].status(), "node-3") == 0);
+    assert_eq!(ask(&cluster[1], &["join", "node-3"]), ("node-3: up\n".to_owned(), true));
+    wait_until("the node that is asked knows", || member_state(&cluster[0].status(), "node-3") == "up");
+    let (output, done) = ask(&cluster[0], &["rebalance"]);
+    assert!(done && output.ends_with("0 partitions to move\n"), "{output}");
+    assert!(has(&cluster[0].status(), "node-3") > 2, "it has its share again");
+    let (output, done) = ask(&cluster[2], &["leave", "node-3", "--wait", "1ms"]);
+    assert!(!done && output.contains("they continue to move"), "{output}");
+    let (output, done) = ask(&cluster[2], &["leave", "node-3"]);
+    assert!(done && output.ends_with("0 partitions to move\nnode-3: draining\n"), "{output}");
 
-    nodes[2].signal(Signal::TERM);
-    nodes[2].ended();
-    wait_for("it is down", || (standing(&status(&nodes[0]), "node-3") == "down").then_some(()));
-    assert_eq!(ask(&nodes[0], &["remove", "node-3"]), ("node-3: removed\n".to_owned(), true));
-    wait_for("it is forgotten", || (status(&nodes[0])["nodes"].as_array()?.len() == 2).then_some(()));
+    cluster[2].stop();
+    wait_until("it is down", || member_state(&cluster[0].status(), "node-3") == "down");
+    assert_eq!(ask(&cluster[0], &["remove", "node-3"]), ("node-3: removed\n".to_owned(), true));
+    wait_for("it is forgotten", || (cluster[0].status()["nodes"].as_array()?.len() == 2).then_some(()));
     for key in 0..200 {
         assert_eq!(client.text(&format!("GET key:{key}")), key.to_string());
     }
-    let audit = nodes[0].lines("audit");
-    let told = |action: &str| audit.iter().any(|line| line["event.action"] == action);
-    assert!(
-        told("cluster-member-changed") && told("cluster-member-change-refused"),
-        "{:?}",
-        actions(&nodes[0])
-    );
+    for action in ["cluster-member-changed", "cluster-member-change-refused"] {
+        wait_until(action, || cluster[0].lines("audit").iter().any(|line| line["event.action"] == action));
+    }
 }

@@ -9,23 +9,21 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 use rand::RngExt;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use rustix::process::Signal;
 use serde_json::Value;
 
-use super::actions;
-use super::replicated::Cluster;
-use super::status;
-use super::told;
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
 use crate::databases::expect;
 use crate::databases::setting;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 /// A deadline in 2096.
 const LATER: u64 = 4_000_000_000_000;
@@ -149,7 +147,7 @@ fn alter(node: &TestNode, options: &str) {
 /// Waits until the only migration has copied some keys, but not all.
 fn wait_until_halfway(node: &TestNode) -> Value {
     wait_for("some keys are copied", || {
-        let migration = status(node)["migrations"][0].take();
+        let migration = node.status()["migrations"][0].take();
         let [copied, keys] = ["copied_keys", "keys"].map(|field| migration[field].as_u64().unwrap());
         (copied > 0 && copied < keys).then_some(migration)
     })
@@ -157,8 +155,8 @@ fn wait_until_halfway(node: &TestNode) -> Value {
 
 fn wait_until_placed(node: &TestNode, store: &str, placement: [&str; 2]) {
     let mut last = String::new();
-    wait_for("the migration has finished", || {
-        let status = status(node);
+    wait_until("the migration has finished", || {
+        let status = node.status();
         let is_target = |it: &&Value| it["replication_factor"].as_u64() == placement[1].parse().ok();
         let target = status["partitions"].as_array().unwrap().iter().find(is_target);
         let progress = format!("{} {:?}", status["migrations"], target.map(Value::to_string));
@@ -167,79 +165,77 @@ fn wait_until_placed(node: &TestNode, store: &str, placement: [&str; 2]) {
             last = progress;
         }
         let is_placed = ["sharded", "replication-factor"].map(|name| setting(node, store, name)) == placement;
-        (is_placed && status["migrations"][0].is_null()).then_some(())
+        is_placed && status["migrations"][0].is_null()
     });
 }
 
 #[test]
 fn the_databases_keep_every_key_through_migrations_and_crashes() {
-    let mut cluster = Cluster::start("aof+snapshot");
-    ["0", "2"].iter().for_each(|store| fill(&cluster.nodes[0], store));
+    let mut cluster = Cluster::builder().factor(2).persistence("aof+snapshot").start();
+    ["0", "2"].iter().for_each(|store| fill(&cluster[0], store));
     let fixed = |node: &TestNode| ["0", "2"].map(|store| contents(node, store, "[^w]*"));
-    let before = fixed(&cluster.nodes[0]);
+    let before = fixed(&cluster[0]);
     assert_eq!(before.each_ref().map(BTreeMap::len), [480; 2]);
 
     // A node dies during the copy, and returns after the switch with the old stores on its disk.
-    let writer = Writer::start(cluster.nodes[0].resp, Written::new(), 1);
-    alter(&cluster.nodes[1], "2 SHARDED NO REPLICAS 3 RATE 1kb");
-    assert_eq!(wait_until_halfway(&cluster.nodes[1])["stores"], serde_json::json!(["default", "db2"]));
-    cluster.kill(2);
-    alter(&cluster.nodes[1], "0 SHARDED NO REPLICAS 3 RATE 100mb");
-    wait_until_placed(&cluster.nodes[0], "2", ["no", "3"]);
-    cluster.nodes[2] = cluster.start_node(2);
+    let writer = Writer::start(cluster[0].resp, Written::new(), 1);
+    alter(&cluster[1], "2 SHARDED NO REPLICAS 3 RATE 1kb");
+    assert_eq!(wait_until_halfway(&cluster[1])["stores"], serde_json::json!(["default", "db2"]));
+    cluster.fail_over(2);
+    alter(&cluster[1], "0 SHARDED NO REPLICAS 3 RATE 100mb");
+    wait_until_placed(&cluster[0], "2", ["no", "3"]);
+    cluster.start(2);
     cluster.wait_until_in_sync();
     let (written, _) = writer.finish();
-    assert_eq!(written_keys(&cluster.nodes[2]), written);
-    assert!(fixed(&cluster.nodes[2]) == before);
-    let mut later = client(&cluster.nodes[2], "5");
+    assert_eq!(written_keys(&cluster[2]), written);
+    assert!(fixed(&cluster[2]) == before);
+    let mut later = client(&cluster[2], "5");
     expect(&mut later, &[("MSETNX a 1 b 2 c 3 d 4", "1")]);
 
     // On the way back, the only source leader restarts.
     let leader = cluster.leader_of("default", 0);
     let other = (leader + 1) % 3;
-    let writer = Writer::start(cluster.nodes[other].resp, written, 2);
-    alter(&cluster.nodes[other], "default SHARDED YES REPLICAS 2 RATE 1kb");
-    wait_until_halfway(&cluster.nodes[other]);
-    cluster.kill(leader);
-    cluster.nodes[leader] = cluster.start_node(leader);
-    alter(&cluster.nodes[other], "default SHARDED YES REPLICAS 2 RATE 100mb");
-    wait_until_placed(&cluster.nodes[other], "5", ["yes", "2"]);
+    let writer = Writer::start(cluster[other].resp, written, 2);
+    alter(&cluster[other], "default SHARDED YES REPLICAS 2 RATE 1kb");
+    wait_until_halfway(&cluster[other]);
+    cluster.fail_over(leader);
+    cluster.start(leader);
+    alter(&cluster[other], "default SHARDED YES REPLICAS 2 RATE 100mb");
+    wait_until_placed(&cluster[other], "5", ["yes", "2"]);
     cluster.wait_until_in_sync();
     let (written, _) = writer.finish();
 
     // What the nodes have on disk belongs to the new placement.
-    cluster.nodes.iter().for_each(|node| node.signal(Signal::KILL));
-    cluster.nodes.iter_mut().for_each(|node| assert!(!node.ended().success()));
-    cluster.nodes = (0..3).map(|index| cluster.start_node(index)).collect();
+    cluster.kill_all();
+    cluster.start_all();
     cluster.wait_until_in_sync();
-    assert_eq!(written_keys(&cluster.nodes[0]), written);
-    assert!(fixed(&cluster.nodes[1]) == before);
-    expect(&mut client(&cluster.nodes[2], "5"), &[("DBSIZE", "4"), ("GET d", "4")]);
+    assert_eq!(written_keys(&cluster[0]), written);
+    assert!(fixed(&cluster[1]) == before);
+    expect(&mut client(&cluster[2], "5"), &[("DBSIZE", "4"), ("GET d", "4")]);
 }
 
 #[test]
 fn clients_keep_working_during_a_migration() {
-    let cluster = Cluster::sharded_with_stable_leaders();
-    let (node, other) = (&cluster.nodes[0], &cluster.nodes[1]);
+    let cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
+    let (node, other) = (&cluster[0], &cluster[1]);
     ["0", "1"].iter().for_each(|store| fill(node, store));
     let before = contents(node, "0", "*");
     refusals_change_nothing(node);
 
     alter(node, "0 SHARDED NO RATE 1kb");
     wait_until_halfway(node);
-    let (table, _) = told(node);
+    let table = node.cli(&["cluster", "status"]).stdout;
     assert!(
         table.contains("migrating default, db1 to unsharded with replication factor 2: copying"),
         "{table}"
     );
-    assert!(
-        !node.curl("/metrics", &[]).contains("hypercache_cluster_migration_keys{state=\"remaining\"} 0\n")
-    );
-    let shown = [node.client().text("STORE LIST"), node.curl("/api/stores", &[]), node.curl("/health", &[])];
+    assert!(!node.metrics().contains("hypercache_cluster_migration_keys{state=\"remaining\"} 0\n"));
+    let shown =
+        [node.client().text("STORE LIST"), node.get("/api/stores").text(), node.get("/health").text()];
     assert!(shown.iter().all(|text| text.contains("db1") && !text.contains('~')), "{shown:?}");
     assert_eq!(node.client().text("SELECT 63"), "ERR DB index is out of range");
     alter(other, "0 SHARDED YES");
-    assert!(told(node).0.contains("the last migration of default was cancelled"));
+    assert!(node.cli(&["cluster", "status"]).stdout.contains("the last migration of default was cancelled"));
 
     alter(node, "0 SHARDED NO REPLICAS 3 RATE 1kb");
     wait_until_halfway(node);
@@ -251,19 +247,19 @@ fn clients_keep_working_during_a_migration() {
     let (mut blocked, mut watching) = (client(node, "1"), client(other, "1"));
     blocked.send(wire(&["BLPOP", "jobs", "0"]));
     expect(&mut watching, &[("WATCH absent", "OK")]);
-    let writer = Writer::start(cluster.nodes[2].resp, Written::new(), 3);
+    let writer = Writer::start(cluster[2].resp, Written::new(), 3);
     alter(node, "0 SHARDED NO REPLICAS 3 RATE 1mb");
-    cluster.nodes.iter().for_each(|node| wait_until_placed(node, "3", ["no", "3"]));
+    cluster.running().for_each(|node| wait_until_placed(node, "3", ["no", "3"]));
     let (written, errors) = writer.finish();
     assert_eq!((written_keys(node), errors), (written, Vec::new()));
     assert!(contents(other, "3", "*") == before && contents(other, "0", "[^w]*").is_empty());
     expect(&mut client(node, "1"), &[("RPUSH jobs first", "1"), ("SET absent 1", "OK")]);
     assert!(text(&blocked.reply()).contains("first"));
     expect(&mut watching, &[("MULTI", "OK"), ("SET absent 2", "QUEUED"), ("EXEC", "(nil)")]);
-    wait_for("the migrations are logged", || {
-        let logged = actions(node);
+    wait_until("the migrations are logged", || {
+        let logged = node.events();
         let has = |end: &&str| logged.contains(&format!("store-migration-{end}"));
-        ["started", "cancelled", "finished"].iter().all(has).then_some(())
+        ["started", "cancelled", "finished"].iter().all(has)
     });
     a_session_store_migrates_through_http(node);
 }
@@ -283,7 +279,7 @@ fn refusals_change_nothing(node: &TestNode) {
     refused("STORE ALTER 0 REPLICAS 3", "more bytes during the migration");
     expect(&mut node.client(), &[("CONFIG SET maxmemory 0", "OK")]);
     assert_eq!(["sharded", "max-memory"].map(|name| setting(node, "0", name)), ["yes", "0"]);
-    assert!(status(node)["migrations"][0].is_null());
+    assert!(node.status()["migrations"][0].is_null());
 }
 
 fn a_session_store_migrates_through_http(node: &TestNode) {
@@ -295,8 +291,7 @@ fn a_session_store_migrates_through_http(node: &TestNode) {
     );
     let ttls = |client: &mut Client| ["{a}:user", "{b}:cart"].map(|key| client.text(&format!("TTL {key}")));
     let change = r#"{"sharded": false, "replication_factor": 2}"#;
-    let json = ["-X", "PATCH", "-H", "content-type: application/json", "-d", change];
-    assert!(node.curl("/api/stores/visits", &json).contains("\"visits\""));
+    assert!(node.request("PATCH", "/api/stores/visits").json(change).send().text().contains("\"visits\""));
     wait_until_placed(node, "visits", ["no", "2"]);
     expect(&mut client, &[("DBSIZE", "3"), ("GET {a}:cart", "1")]);
     let [session, endless] = ttls(&mut client);

@@ -1,19 +1,14 @@
 //! The cluster client of the `redis` crate.
 
+use hypercache_test_support::Cluster;
 use redis::TypedCommands as _;
 use redis::cluster::ClusterClient;
 use redis::cluster::cluster_pipe;
 
-use super::Plan;
-use super::folder;
-use super::is_well;
-use crate::telemetry_support::wait_for;
-
 #[test]
 fn the_redis_crate_finds_keys_where_they_belong() {
-    let plan = Plan::new(3);
-    let nodes: Vec<_> = (0..3).map(|index| plan.start(index, &folder())).collect();
-    let status = wait_for("the cluster has formed", || is_well(&nodes[0]));
+    let cluster = Cluster::builder().start();
+    let status = cluster[0].status();
     let address = status["nodes"][0]["addresses"]["cluster"].as_str().unwrap();
     let client = ClusterClient::new(vec![format!("redis://{address}")]).unwrap();
     let mut connection = client.get_connection().unwrap();

@@ -1,48 +1,37 @@
 //! Forwarded requests and replies stay within the memory limits of both nodes.
 
-use super::Plan;
-use super::folder;
-use super::is_well;
-use crate::client::text;
-use crate::client::wire;
-use crate::process::TestNode;
-use crate::reservations::*;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
-const STABLE_LEADERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/cluster/stable_leaders.yaml");
+use crate::reservations::*;
 
 /// Selects a store without replicas that a node leads, on a connection to `via`.
-fn store_led_by(leader: &str, via: &TestNode) -> crate::client::Client {
+fn store_led_by(leader: &str, via: &TestNode) -> Client {
     let store = wait_for("the node leads a store", || {
-        let status = is_well(via)?;
+        let status = via.healthy_status()?;
         let mut led =
             status["partitions"].as_array()?.iter().filter(|partition| partition["leader"] == leader);
         led.find_map(|partition| partition["stores"][0].as_str().map(str::to_owned))
     });
     let mut client = via.client();
-    wait_for("the store exists", || (client.text(&format!("SELECT {store}")) == "OK").then_some(()));
+    wait_until("the store exists", || client.text(&format!("SELECT {store}")) == "OK");
     client
 }
 
 #[test]
 fn the_leader_and_the_forwarding_node_both_refuse() {
-    let plan = Plan::new(3);
-    let start = |index, limit| {
-        plan.start_with(index, &folder(), |command| {
-            command.args([
-                "--replication-factor",
-                "1",
-                "--cluster-sharded",
-                "false",
-                "--config",
-                STABLE_LEADERS,
-            ]);
-            command.args(["--memory-limit", limit, "--persistence", "disabled"]);
-        })
-    };
-    let nodes = [start(0, LIMIT), start(1, LIMIT), start(2, "2GB")];
-    nodes.iter().for_each(|node| drop(wait_for("the cluster has formed", || is_well(node))));
-    let [small, other, large] = &nodes;
+    let mut cluster = Cluster::builder().sharded(false).yaml(STABLE_LEADERS).build();
+    for (index, limit) in [LIMIT, LIMIT, "2GB"].into_iter().enumerate() {
+        cluster.start_with(index, |command| _ = command.args(["--memory-limit", limit]));
+    }
+    cluster.wait_until_settled();
+    let [small, other, large] = [0, 1, 2].map(|index| &cluster[index]);
     for store in ["a", "b"] {
         accept(&mut small.client(), &["STORE", "CREATE", store]);
     }

@@ -4,16 +4,13 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
 use rustix::process::Signal;
-
-use super::Plan;
-use super::folder;
-use super::is_well;
-use super::status;
-use crate::client::Client;
-use crate::client::text;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 type Entry = BTreeMap<String, String>;
 
@@ -145,20 +142,8 @@ fn an_application_user_finds_the_masters_of_its_stores() {
     assert!(client.text("SENTINEL FAILOVER pages").starts_with("NOPERM"));
 }
 
-/// Waits until all replicas are in sync and the preferred ones lead.
-fn wait_until_settled(nodes: &[TestNode]) {
-    let is_settled = |partition: &serde_json::Value| {
-        partition["leader"] == partition["replicas"][0] && partition["in_sync"] == partition["replicas"]
-    };
-    for node in nodes {
-        wait_for("the cluster has settled", || {
-            is_well(node).filter(|status| status["partitions"].as_array().unwrap().iter().all(is_settled))
-        });
-    }
-}
-
 /// The index of the node that all `nodes` report as the master.
-fn agreed_master(nodes: &[TestNode], name: &str) -> usize {
+fn agreed_master(nodes: &[&TestNode], name: &str) -> usize {
     wait_for("the nodes agree on a live master", || {
         let reported: BTreeSet<_> =
             nodes.iter().map(|node| master_address(&mut node.client(), name)).collect();
@@ -167,7 +152,7 @@ fn agreed_master(nodes: &[TestNode], name: &str) -> usize {
 }
 
 /// Checks the entries of a healthy three-node cluster whose numbered databases `leader` leads.
-fn check_healthy(nodes: &[TestNode], leader: usize) {
+fn check_healthy(nodes: &[&TestNode], leader: usize) {
     let ports_without = |skipped: usize| -> BTreeSet<String> {
         (0..3).filter(|index| *index != skipped).map(|index| nodes[index].resp.port().to_string()).collect()
     };
@@ -198,7 +183,7 @@ fn check_healthy(nodes: &[TestNode], leader: usize) {
 /// Checks that a node gives no address for a master.
 fn check_leaderless(node: &TestNode, name: &str) {
     let mut client = node.client();
-    wait_for("the master is down", || master_address(&mut client, name).is_none().then_some(()));
+    wait_until("the master is down", || master_address(&mut client, name).is_none());
     let master = entry(client.run(&format!("SENTINEL MASTER {name}")), MASTER);
     let shown = ["ip", "port", "flags"].map(|field| master[field].as_str());
     assert_eq!(shown, ["?", "0", "s_down,o_down,master,disconnected"]);
@@ -206,7 +191,7 @@ fn check_leaderless(node: &TestNode, name: &str) {
 }
 
 /// Creates unsharded stores without replicas until `leader` leads one, and returns its name.
-fn create_store_led_by(nodes: &[TestNode], leader: usize) -> String {
+fn create_store_led_by(nodes: &[&TestNode], leader: usize) -> String {
     let mut names = (0..50).map(|number| format!("single{number}"));
     let is_led = |name: &String| {
         let reply = nodes[0].client().text(&format!("STORE CREATE {name} SHARDED NO REPLICAS 1"));
@@ -218,29 +203,25 @@ fn create_store_led_by(nodes: &[TestNode], leader: usize) -> String {
 
 #[test]
 fn clients_are_sent_to_the_leader_and_never_to_a_stale_one() {
-    let plan = Plan::new(3);
-    let start = |index| {
-        plan.start_with(index, &folder(), |command| {
-            command.args(["--replication-factor", "3", "--cluster-sharded", "false"]);
-        })
-    };
-    let mut nodes = vec![start(0)];
-    check_leaderless(&nodes[0], "mymaster");
-    nodes.extend([start(1), start(2)]);
-    wait_until_settled(&nodes);
+    let mut cluster = Cluster::builder().factor(3).sharded(false).build();
+    cluster.start(0);
+    check_leaderless(&cluster[0], "mymaster");
+    cluster.start_all();
+    cluster.wait_until_settled();
+    let mut nodes: Vec<_> = cluster.running().collect();
     let leader = agreed_master(&nodes, "mymaster");
-    assert_eq!(status(&nodes[0])["partitions"][0]["leader"], format!("node-{}", leader + 1));
+    assert_eq!(nodes[0].status()["partitions"][0]["leader"], format!("node-{}", leader + 1));
     check_healthy(&nodes, leader);
     assert_eq!(nodes[0].client().text("STORE CREATE spread SHARDED YES"), "1");
     agreed_master(&nodes, "spread");
     let single = create_store_led_by(&nodes, leader);
 
-    let mut killed = nodes.remove(leader);
+    let killed = nodes.remove(leader);
     let mut subscribers: Vec<_> = nodes.iter().map(|node| subscribe(node, "+switch-master")).collect();
     killed.signal(Signal::KILL);
-    killed.ended();
+
     let successor = agreed_master(&nodes, "mymaster");
-    let expected = format!("mymaster {} {}", address(&killed), address(&nodes[successor]));
+    let expected = format!("mymaster {} {}", address(killed), address(nodes[successor]));
     for subscriber in &mut subscribers {
         assert_eq!(next_about(subscriber, "mymaster"), expected);
     }
@@ -250,13 +231,13 @@ fn clients_are_sent_to_the_leader_and_never_to_a_stale_one() {
         assert_eq!(next_about(subscriber, "mymaster"), "mymaster marker");
     }
     agreed_master(&nodes, "spread");
-    check_leaderless(&nodes[0], &single);
+    check_leaderless(nodes[0], &single);
     let replicas = entries(&mut nodes[0].client(), "SENTINEL SLAVES mymaster", REPLICA);
     let dead = replicas.iter().find(|replica| replica["port"] == killed.resp.port().to_string()).unwrap();
     assert_eq!(dead["flags"], "s_down,slave,disconnected");
 
     // The leader loses its quorum.
-    let (isolated, other) = (&nodes[successor], &nodes[1 - successor]);
+    let (isolated, other) = (nodes[successor], nodes[1 - successor]);
     let (mut unsharded, mut sharded) = (isolated.client(), isolated.client());
     assert_eq!((unsharded.text("SET key value"), sharded.text("SELECT spread")), ("OK".into(), "OK".into()));
     other.signal(Signal::KILL);
@@ -271,24 +252,23 @@ fn clients_are_sent_to_the_leader_and_never_to_a_stale_one() {
 
 #[test]
 fn the_master_of_a_sharded_store_is_a_live_node_and_replica_failures_are_published() {
-    let (plan, directories) = (Plan::new(3), [folder(), folder(), folder()]);
-    let mut nodes: Vec<TestNode> = (0..3).map(|index| plan.start(index, &directories[index])).collect();
-    wait_until_settled(&nodes);
+    let cluster = Cluster::builder().start();
+    let mut nodes: Vec<_> = cluster.running().collect();
     let master = agreed_master(&nodes, "mymaster");
     assert_eq!(nodes[0].client().text("SELECT 3"), "OK");
     assert_eq!(agreed_master(&nodes, "db3"), master);
 
     let (replica, observer) = ((master + 1) % 3, (master + 2) % 3);
     let [mut down, mut up, mut switch] =
-        ["+sdown", "-sdown", "+switch-master"].map(|channel| subscribe(&nodes[observer], channel));
-    let (frozen, old) = (&nodes[replica], address(&nodes[master]));
+        ["+sdown", "-sdown", "+switch-master"].map(|channel| subscribe(nodes[observer], channel));
+    let (frozen, old) = (nodes[replica], address(nodes[master]));
     let expected = format!("slave {} {} @ mymaster {old}", frozen.resp, address(frozen));
-    frozen.signal(Signal::STOP);
+    frozen.freeze();
     assert_eq!(next_about(&mut down, "mymaster"), expected);
-    frozen.signal(Signal::CONT);
+    frozen.resume();
     assert_eq!(next_about(&mut up, "mymaster"), expected);
 
     nodes.remove(master).signal(Signal::KILL);
-    let new = address(&nodes[agreed_master(&nodes, "mymaster")]);
+    let new = address(nodes[agreed_master(&nodes, "mymaster")]);
     assert_eq!(next_about(&mut switch, "mymaster"), format!("mymaster {old} {new}"));
 }

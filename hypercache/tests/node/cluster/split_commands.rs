@@ -1,20 +1,21 @@
 //! Commands with options whose keys belong to several nodes.
 
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
+use hypercache_test_support::wait_until;
 
-use super::replicated::Cluster;
 use crate::databases::expect;
-use crate::telemetry_support::wait_for;
 
 #[test]
 fn msetex_is_split_unless_it_has_a_condition() {
-    let cluster = Cluster::start("disabled");
-    let mut client = cluster.nodes[0].client();
+    let cluster = Cluster::builder().factor(2).start();
+    let mut client = cluster[0].client();
     let pairs: Vec<String> = (0..30).map(|key| format!("key:{key} {key}")).collect();
     let command = format!("MSETEX 31 {} NX XX", pairs.join(" "));
-    wait_for("every node accepts MSETEX", || {
+    wait_until("every node accepts MSETEX", || {
         let mut replies = (0..30).map(|key| client.text(&format!("MSETEX 1 key:{key} v XX")));
-        replies.all(|reply| reply == "0").then_some(())
+        replies.all(|reply| reply == "0")
     });
     assert!(client.text(&format!("{command} NX")).contains("CROSSSLOT"));
     assert!(client.text(&format!("{command} EX 0")).contains("invalid expire time"));
@@ -28,8 +29,8 @@ fn msetex_is_split_unless_it_has_a_condition() {
 
 #[test]
 fn json_mget_spans_nodes_and_json_mset_writes_all_keys_or_none() {
-    let cluster = Cluster::sharded_with_stable_leaders();
-    let mut client = cluster.nodes[0].client();
+    let cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
+    let mut client = cluster[0].client();
     let keys: Vec<_> = (0..30).map(|key| key.to_string()).collect();
     keys.iter().for_each(|key| expect(&mut client, &[(&format!("JSON.SET {key} $ {key}"), "OK")]));
     let refusal = client.text(&format!("JSON.MSET {} $ malformed", keys.join(" $ null ")));

@@ -1,15 +1,14 @@
 //! Commands on all keys of a store, while partitions change their leaders.
 
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
-use super::replicated::Cluster;
-use super::status;
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
 use crate::databases::expect;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 const KEYS: usize = 64;
 
@@ -45,7 +44,7 @@ fn check_all_commands(client: &mut Client) {
 }
 
 fn partitions_led_by(node: &TestNode, name: &str) -> usize {
-    status(node)["partitions"]
+    node.status()["partitions"]
         .as_array()
         .unwrap()
         .iter()
@@ -55,19 +54,17 @@ fn partitions_led_by(node: &TestNode, name: &str) -> usize {
 
 #[test]
 fn they_reach_every_key_while_leaders_change() {
-    let cluster = Cluster::start("disabled");
-    let node = &cluster.nodes[0];
+    let cluster = Cluster::builder().factor(2).start();
+    let node = &cluster[0];
     let mut client = node.client();
     std::thread::scope(|threads| {
         let operator = threads.spawn(|| {
             for name in ["node-3", "node-1"] {
                 let share = partitions_led_by(node, name);
-                node.curl(&format!("/api/cluster/nodes/{name}/drain"), &["--fail", "-X", "POST"]);
-                wait_for("the node leads nothing", || (partitions_led_by(node, name) == 0).then_some(()));
-                node.curl(&format!("/api/cluster/nodes/{name}/join"), &["--fail", "-X", "POST"]);
-                wait_for("the node leads again", || {
-                    (partitions_led_by(node, name) > share / 2).then_some(())
-                });
+                node.post(&format!("/api/cluster/nodes/{name}/drain")).success();
+                wait_until("the node leads nothing", || partitions_led_by(node, name) == 0);
+                node.post(&format!("/api/cluster/nodes/{name}/join")).success();
+                wait_until("the node leads again", || partitions_led_by(node, name) > share / 2);
             }
         });
         check_all_commands(&mut client);

@@ -1,27 +1,25 @@
 //! Routing tips in a cluster.
 
-use super::replicated::Cluster;
-use super::status;
-use crate::client::Client;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
+use hypercache_test_support::wait_until;
 
 #[test]
 fn a_client_that_follows_the_tips_counts_each_key_once() {
-    let cluster = Cluster::sharded_with_stable_leaders();
-    let mut writer = cluster.nodes[0].client();
+    let cluster = Cluster::builder().factor(2).yaml(STABLE_LEADERS).start();
+    let mut writer = cluster[0].client();
     assert_eq!(writer.text("STORE CREATE jobs SHARDED NO"), "1");
-    let status = status(&cluster.nodes[0]);
+    let status = cluster[0].status();
     let ports =
         status["nodes"].as_array().unwrap().iter().map(|node| node["addresses"]["cluster"].as_str().unwrap());
     let mut clients: Vec<_> = ports.map(|address| Client::connect(address.parse().unwrap())).collect();
     for (store, asks_all) in [("default", true), ("jobs", false)] {
         for client in clients.iter_mut().chain([&mut writer]) {
-            wait_for("the node has the store", || {
-                (client.text(&format!("SELECT {store}")) == "OK").then_some(())
-            });
+            wait_until("the node has the store", || client.text(&format!("SELECT {store}")) == "OK");
             assert_eq!(client.text("COMMAND INFO dbsize").contains("request_policy:all_shards"), asks_all);
         }
-        wait_for("the store has leaders", || (writer.text("MSET a 1 b 2 c 3 d 4 e 5") == "OK").then_some(()));
+        wait_until("the store has leaders", || writer.text("MSET a 1 b 2 c 3 d 4 e 5") == "OK");
         let asked = if asks_all { &mut clients[..] } else { &mut clients[..1] };
         assert_eq!(
             asked.iter_mut().map(|client| client.text("DBSIZE").parse::<usize>().unwrap()).sum::<usize>(),

@@ -1,25 +1,16 @@
 //! A client's trace, as far as other nodes have a part in it.
 
+use hypercache_test_support::Cluster;
+use hypercache_test_support::wait_for;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 
-use crate::cluster::Plan;
-use crate::cluster::folder;
-use crate::cluster::is_well;
-use crate::process::TestNode;
 use crate::telemetry_support::Collector;
-use crate::telemetry_support::wait_for;
 
 #[test]
 fn copying_a_write_to_another_node_is_a_part_of_its_clients_trace() {
-    let (collector, plan) = (Collector::start(), Plan::new(3));
-    let start = |index| -> TestNode {
-        plan.start_with(index, &folder(), |command| {
-            command.args(["--replication-factor", "2", "--otlp-endpoint", &collector.endpoint()]);
-        })
-    };
-    let nodes = [start(0), start(1), start(2)];
-    nodes.iter().for_each(|node| drop(wait_for("the cluster has formed", || is_well(node))));
-    let mut client = nodes[0].client();
+    let collector = Collector::start();
+    let cluster = Cluster::builder().factor(2).flags(&["--otlp-endpoint", &collector.endpoint()]).start();
+    let mut client = cluster[0].client();
     let (sent, applied) = wait_for("a copy is in the trace", || {
         // Until all copies are in sync not every write has one.
         client.text("CLIENT TRACECONTEXT 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01");

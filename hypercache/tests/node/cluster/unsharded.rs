@@ -6,21 +6,18 @@ mod against_valkey;
 mod one_server;
 
 use std::collections::BTreeSet;
-use std::process::Command;
 
-use rustix::process::Signal;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
 
-use super::is_well;
-use super::replicated::Cluster;
-use super::status;
 use crate::databases::expect;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 const KEYS: usize = 200;
 
 fn partition_names(node: &TestNode) -> Vec<String> {
-    let status = status(node);
+    let status = node.status();
     status["partitions"]
         .as_array()
         .unwrap()
@@ -38,17 +35,23 @@ fn assert_filled(node: &TestNode, store: &str, value: &str) {
     let mut client = node.client();
     expect(&mut client, &[(&format!("SELECT {store}"), "OK"), ("DBSIZE", &KEYS.to_string())]);
     (0..KEYS).for_each(|number| assert_eq!(client.text(&format!("GET key:{number}")), value));
-    let scanned = Command::new("redis-cli")
-        .args(["-p", &node.resp.port().to_string(), "-n", store, "--scan"])
-        .output()
-        .unwrap();
-    assert_eq!(String::from_utf8(scanned.stdout).unwrap().lines().collect::<BTreeSet<_>>().len(), KEYS);
+    let (mut cursor, mut scanned) = ("0".to_owned(), BTreeSet::new());
+    loop {
+        let page = client.query(&format!("SCAN {cursor}"));
+        let mut lines = page.lines().map(str::to_owned);
+        cursor = lines.next().unwrap();
+        scanned.extend(lines);
+        if cursor == "0" {
+            break;
+        }
+    }
+    assert_eq!(scanned.len(), KEYS);
 }
 
 #[test]
 fn each_named_store_has_one_leader_and_the_leaders_are_spread() {
-    let cluster = Cluster::unsharded("disabled");
-    let node = &cluster.nodes[0];
+    let cluster = Cluster::builder().factor(3).sharded(false).start();
+    let node = &cluster[0];
     expect(
         &mut node.client(),
         &[
@@ -65,52 +68,49 @@ fn each_named_store_has_one_leader_and_the_leaders_are_spread() {
     assert_eq!(BTreeSet::from(leaders).len(), 3);
     assert_eq!(cluster.leader_of("db4", 0), leaders[0]);
     for (index, store) in ["0", "1", "2", "4"].into_iter().enumerate() {
-        fill(&cluster.nodes[index % 3], store, store);
-        cluster.nodes.iter().for_each(|node| assert_filled(node, store, store));
+        fill(&cluster[index % 3], store, store);
+        cluster.running().for_each(|node| assert_filled(node, store, store));
     }
     assert!(node.client().text("STORE CREATE bad SHARDED maybe").contains("expected true or false"));
 }
 
 #[test]
 fn the_partition_of_a_dropped_store_needs_no_leader() {
-    let mut cluster = Cluster::unsharded("disabled");
-    expect(&mut cluster.nodes[0].client(), &[("STORE CREATE scratch REPLICAS 1", "1")]);
+    let mut cluster = Cluster::builder().factor(3).sharded(false).start();
+    expect(&mut cluster[0].client(), &[("STORE CREATE scratch REPLICAS 1", "1")]);
     let leader = cluster.leader_of("scratch", 0);
-    expect(&mut cluster.nodes[0].client(), &[("STORE DROP scratch", "OK")]);
-    cluster.kill(leader);
-    let node = &cluster.nodes[(leader + 1) % 3];
+    expect(&mut cluster[0].client(), &[("STORE DROP scratch", "OK")]);
+    cluster.fail_over(leader);
+    let node = &cluster[(leader + 1) % 3];
     assert_eq!(partition_names(node), ["3/db"]);
     expect(&mut node.client(), &[("SET a 1", "OK"), ("FLUSHALL", "OK"), ("DBSIZE", "0")]);
 }
 
 #[test]
 fn keys_and_flushes_survive_a_failover_a_full_sync_and_a_crash_of_all_nodes() {
-    let mut cluster = Cluster::unsharded("aof_only");
+    let mut cluster = Cluster::builder().factor(3).sharded(false).persistence("aof_only").start();
     let first = cluster.leader_of("default", 0);
     let other = (first + 1) % 3;
-    fill(&cluster.nodes[other], "0", "flushed");
-    fill(&cluster.nodes[other], "3", "kept");
-    expect(&mut cluster.nodes[other].client(), &[("FLUSHDB", "OK")]);
+    fill(&cluster[other], "0", "flushed");
+    fill(&cluster[other], "3", "kept");
+    expect(&mut cluster[other].client(), &[("FLUSHDB", "OK")]);
 
-    cluster.kill(first);
-    fill(&cluster.nodes[other], "0", "second");
+    cluster.fail_over(first);
+    fill(&cluster[other], "0", "second");
     cluster.wipe(first);
-    cluster.nodes[first] = cluster.start_node(first);
+    cluster.start(first);
     cluster.wait_until_in_sync();
-    wait_for("the new node votes", || {
-        let status = status(&cluster.nodes[first]);
-        status["nodes"].as_array().unwrap().iter().all(|node| node["votes"] == true).then_some(())
+    wait_until("the new node votes", || {
+        let status = cluster[first].status();
+        status["nodes"].as_array().unwrap().iter().all(|node| node["votes"] == true)
     });
 
-    cluster.nodes.iter().for_each(|node| node.signal(Signal::KILL));
-    for node in &mut cluster.nodes {
-        node.ended();
-    }
+    cluster.kill_all();
     // One of the two has only what the full sync gave it.
     for index in [first, other] {
-        cluster.nodes[index] = cluster.start_node(index);
+        cluster.start(index);
     }
-    wait_for("a quorum serves", || is_well(&cluster.nodes[first]));
-    assert_filled(&cluster.nodes[first], "0", "second");
-    assert_filled(&cluster.nodes[other], "3", "kept");
+    wait_for("a quorum serves", || cluster[first].healthy_status());
+    assert_filled(&cluster[first], "0", "second");
+    assert_filled(&cluster[other], "3", "kept");
 }

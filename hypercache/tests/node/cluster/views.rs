@@ -1,39 +1,23 @@
 //! Any node shows the hot keys, slow log and statistics of the whole cluster.
 
-use std::process::Command;
-
-use rustix::process::Signal;
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wire;
 use serde_json::Value;
 use serde_json::json;
 
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::cluster::Plan;
-use crate::cluster::folder;
-use crate::cluster::is_well;
-use crate::cluster::status;
 use crate::costs;
 use crate::insight::check_noise_floor;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
-
-fn start(plan: &Plan, flags: &[&str]) -> [TestNode; 3] {
-    let nodes = [0, 1, 2].map(|index| {
-        plan.start_with(index, &folder(), |command| {
-            command.args(flags);
-        })
-    });
-    nodes.iter().for_each(|node| drop(wait_for("the cluster has formed", || is_well(node))));
-    nodes
-}
 
 fn get(node: &TestNode, path: &str) -> Value {
-    serde_json::from_str(&node.curl(path, &[])).unwrap()
+    node.get(path).json()
 }
 
 fn cluster_client(node: &TestNode) -> Client {
-    let status = status(node);
+    let status = node.status();
     let own = status["nodes"].as_array().unwrap().iter().find(|it| it["name"] == status["node"]).unwrap();
     Client::connect(own["addresses"]["cluster"].as_str().unwrap().parse().unwrap())
 }
@@ -48,10 +32,8 @@ fn key_led_by(node: &TestNode) -> String {
 
 /// The page of `hypercache top`, and whether it succeeded.
 fn top(node: &TestNode, flags: &[&str]) -> (String, bool) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_hypercache"));
-    command.args(["top", "--once", "--interval", "10ms", "--url", &format!("http://{}", node.http)]);
-    let output = command.args(flags).output().unwrap();
-    (String::from_utf8(output.stdout).unwrap(), output.status.success())
+    let outcome = node.cli(&[&["top", "--once", "--interval", "10ms"], flags].concat());
+    (outcome.stdout.clone(), outcome.is_success())
 }
 
 /// Checks for each command whether its reply contains a text.
@@ -65,13 +47,14 @@ fn check(client: &mut Client, cases: &[(&str, &str, bool)]) {
 
 #[test]
 fn costs_and_findings_cover_the_cluster() {
-    let mut nodes = start(&Plan::new(3), &["--log-keys", "prefix"]);
+    let mut cluster = Cluster::builder().flags(&["--log-keys", "prefix"]).start();
+    let nodes: Vec<_> = cluster.running().collect();
     costs::check_prefixes(&nodes);
     costs::check_clients(&nodes);
     costs::check_findings(&nodes);
-    assert_eq!(nodes[1].client().text("CONFIG SET prefix-patterns user:1*"), "OK");
+    assert_eq!(cluster[1].client().text("CONFIG SET prefix-patterns user:1*"), "OK");
     wait_for("every node has the pinned pattern", || {
-        let rows = get(&nodes[0], "/api/prefixes");
+        let rows = get(&cluster[0], "/api/prefixes");
         rows["prefixes"]
             .as_array()
             .unwrap()
@@ -79,23 +62,22 @@ fn costs_and_findings_cover_the_cluster() {
             .find(|row| row["pinned"] == true && row["keys"] == 111)
             .cloned()
     });
-    assert!(costs::words(&cluster_client(&nodes[0]).run("PREFIXES")).contains("user:1* keys 111 "));
-    nodes[2].signal(Signal::KILL);
-    nodes[2].ended();
-    let diagnosis = get(&nodes[0], "/api/diagnose");
+    assert!(costs::words(&cluster_client(&cluster[0]).run("PREFIXES")).contains("user:1* keys 111 "));
+    cluster[2].kill();
+    let diagnosis = get(&cluster[0], "/api/diagnose");
     let mut findings = diagnosis["findings"].as_array().unwrap().iter();
     let missing = findings.find(|it| it["kind"] == "node-missing").unwrap();
     assert_eq!(missing["culprit"], diagnosis["missing_nodes"][0]["node"], "{diagnosis}");
     check(
-        &mut nodes[0].client(),
+        &mut cluster[0].client(),
         &[("PREFIXES", "missing-nodes", true), ("CLIENT COSTS", "missing-nodes", true)],
     );
 }
 
 #[test]
 fn a_key_on_another_node_shows_in_every_view() {
-    let nodes = start(&Plan::new(3), &[]);
-    let (key, mut client) = (key_led_by(&nodes[1]), nodes[0].client());
+    let cluster = Cluster::builder().start();
+    let (key, mut client) = (key_led_by(&cluster[1]), cluster[0].client());
     assert_eq!(text(&client.command(&["SET", &key, &"x".repeat(2000)])), "OK");
     client.send([wire(&["GET", &key]).repeat(2000), wire(&["HOTKEYS", "TOP"]), wire(&["PING"])].concat());
     (0..2000).for_each(|_| assert_eq!(text(&client.reply()).len(), 2000));
@@ -117,39 +99,38 @@ fn a_key_on_another_node_shows_in_every_view() {
         ],
     );
     check(
-        &mut cluster_client(&nodes[0]),
+        &mut cluster_client(&cluster[0]),
         &[("HOTKEYS TOP", &key, false), ("HOTKEYS TOP NODE node-2", &key, true)],
     );
-    let hot = get(&nodes[0], "/api/hotkeys");
+    let hot = get(&cluster[0], "/api/hotkeys");
     assert_eq!((&hot["keys"][0]["key"], &hot["missing_nodes"]), (&json!(key), &json!([])));
     assert_eq!(hot["nodes"], json!(["node-1", "node-2", "node-3"]));
-    assert_eq!(get(&nodes[0], "/api/hotkeys?node=node-3")["keys"], json!([]));
-    assert_eq!(get(&nodes[0], "/api/hotkeys?node=other")["status"], 404);
-    let command = ["-H", "content-type: application/json", "-d", r#"["HOTKEYS", "TOP"]"#];
-    let response = nodes[0].curl("/api/command", &command);
+    assert_eq!(get(&cluster[0], "/api/hotkeys?node=node-3")["keys"], json!([]));
+    assert_eq!(get(&cluster[0], "/api/hotkeys?node=other")["status"], 404);
+    let response = cluster[0].request("POST", "/api/command").json(r#"["HOTKEYS", "TOP"]"#).send().text();
     assert!(response.contains(&key), "{response}");
     for (query, hits) in [("scope=cluster", 2000), ("node=node-2", 2000), ("node=node-3", 0)] {
-        assert_eq!(get(&nodes[0], &format!("/stats?{query}"))["cache"]["hits"], hits, "{query}");
+        assert_eq!(get(&cluster[0], &format!("/stats?{query}"))["cache"]["hits"], hits, "{query}");
     }
-    assert_eq!(get(&nodes[0], "/stats?scope=other")["status"], 400);
-    assert_eq!(get(&nodes[0], "/api/events?node=node-3")["events"][0]["service.node.name"], "node-3");
-    assert_eq!(get(&nodes[0], "/api/stores/default/mrc?node=node-2")["store"], "default");
-    assert_eq!(get(&nodes[0], "/api/admin/persistence-stats?node=node-2")["kept"], false);
-    let (page, is_complete) = top(&nodes[0], &[]);
+    assert_eq!(get(&cluster[0], "/stats?scope=other")["status"], 400);
+    assert_eq!(get(&cluster[0], "/api/events?node=node-3")["events"][0]["service.node.name"], "node-3");
+    assert_eq!(get(&cluster[0], "/api/stores/default/mrc?node=node-2")["store"], "default");
+    assert_eq!(get(&cluster[0], "/api/admin/persistence-stats?node=node-2")["kept"], false);
+    let (page, is_complete) = top(&cluster[0], &[]);
     assert!(is_complete && page.starts_with("3 of 3 nodes") && page.contains("100.0 %"), "{page}");
     assert!(page.contains(&key), "{page}");
-    let (page, is_complete) = top(&nodes[0], &["--node", "node-3"]);
+    let (page, is_complete) = top(&cluster[0], &["--node", "node-3"]);
     assert!(is_complete && page.starts_with("node-3 ") && !page.contains(&key), "{page}");
-    check_tracking(&nodes, &key);
-    check_permissions(&nodes[0]);
+    check_tracking(&cluster, &key);
+    check_permissions(&cluster[0]);
 }
 
-fn check_tracking(nodes: &[TestNode], key: &str) {
-    let mut client = nodes[0].client();
+fn check_tracking(cluster: &Cluster, key: &str) {
+    let mut client = cluster[0].client();
     assert_eq!(client.text("HOTKEYS START METRICS 1 NET"), "OK");
-    nodes[1].client().run(&format!("GET {key}"));
+    cluster[1].client().run(&format!("GET {key}"));
     check(
-        &mut nodes[2].client(),
+        &mut cluster[2].client(),
         &[
             ("HOTKEYS GET", key, true),
             ("HOTKEYS GET NODE node-1", key, false),
@@ -176,8 +157,7 @@ fn check_permissions(node: &TestNode) {
             ("SLOWLOG GET NODE node-2", "NOPERM", true),
         ],
     );
-    let get =
-        |path: &str| serde_json::from_str::<Value>(&node.curl(path, &["-u", "tenant:password"])).unwrap();
+    let get = |path: &str| node.request("GET", path).basic_auth("tenant", "password").send().json();
     for path in ["/api/hotkeys", "/api/slowlog", "/api/stores/default/mrc"] {
         assert_eq!(get(&format!("{path}?node=node-2"))["status"], 403, "{path}");
     }
@@ -188,19 +168,19 @@ fn check_permissions(node: &TestNode) {
 
 #[test]
 fn the_slow_log_covers_all_nodes_and_a_missing_node_is_named() {
-    let mut nodes = start(&Plan::new(3), &[]);
-    let mut client = nodes[0].client();
+    let mut cluster = Cluster::builder().start();
+    let mut client = cluster[0].client();
     assert_eq!(client.text("CONFIG SET slowlog-log-slower-than 0"), "OK");
-    nodes[1].client().run("ECHO second");
-    nodes[2].client().run("ECHO third");
+    cluster[1].client().run("ECHO second");
+    cluster[2].client().run("ECHO third");
     assert_eq!(client.text("CONFIG SET slowlog-log-slower-than -1"), "OK");
-    let log = get(&nodes[0], "/api/slowlog");
+    let log = get(&cluster[0], "/api/slowlog");
     let entries = log["commands"].as_array().unwrap();
     assert!(entries.iter().rev().is_sorted_by_key(|entry| entry["at"].as_u64()), "{log}");
     assert!(entries.iter().any(|entry| entry["command"][1] == "third" && entry["node"] == "node-3"), "{log}");
     assert_eq!(client.text("SLOWLOG LEN"), entries.len().to_string());
     check(
-        &mut cluster_client(&nodes[1]),
+        &mut cluster_client(&cluster[1]),
         &[("SLOWLOG GET", "second", true), ("SLOWLOG GET", "third", false)],
     );
     check(
@@ -213,13 +193,12 @@ fn the_slow_log_covers_all_nodes_and_a_missing_node_is_named() {
             ("SLOWLOG RESET", "OK", true),
         ],
     );
-    assert_eq!(nodes[2].client().text("SLOWLOG LEN"), "0");
+    assert_eq!(cluster[2].client().text("SLOWLOG LEN"), "0");
 
     // A node that hangs, and then one that is gone.
-    nodes[2].signal(Signal::STOP);
+    cluster[2].freeze();
     let reply = client.text("SLOWLOG GET");
-    nodes[2].signal(Signal::KILL);
-    nodes[2].ended();
+    cluster[2].kill();
     assert!(reply.contains("(missing node)") && reply.contains("node-3"), "{reply}");
     check(
         &mut client,
@@ -231,28 +210,28 @@ fn the_slow_log_covers_all_nodes_and_a_missing_node_is_named() {
         ],
     );
     for path in ["/api/hotkeys?by=count", "/api/slowlog?count=1", "/stats?scope=cluster"] {
-        assert_eq!(get(&nodes[0], path)["missing_nodes"][0]["node"], "node-3", "{path}");
-        assert_eq!(get(&nodes[0], &format!("{path}&node=node-3"))["code"], "NODE_MISSING", "{path}");
+        assert_eq!(get(&cluster[0], path)["missing_nodes"][0]["node"], "node-3", "{path}");
+        assert_eq!(get(&cluster[0], &format!("{path}&node=node-3"))["code"], "NODE_MISSING", "{path}");
     }
-    let (page, is_complete) = top(&nodes[0], &[]);
+    let (page, is_complete) = top(&cluster[0], &[]);
     assert!(!is_complete && page.starts_with("2 of 3 nodes") && page.contains("node-3 is missing"), "{page}");
 }
 
 #[test]
 fn replicas_inflate_neither_hot_keys_nor_bytes_per_key() {
-    let nodes = start(&Plan::new(3), &["--replication-factor", "2"]);
-    check_noise_floor(&nodes[0]);
-    assert_eq!(get(&nodes[2], "/api/hotkeys?by=size")["keys"].as_array().unwrap().len(), 1);
+    let cluster = Cluster::builder().flags(&["--replication-factor", "2"]).start();
+    check_noise_floor(&cluster[0]);
+    assert_eq!(get(&cluster[2], "/api/hotkeys?by=size")["keys"].as_array().unwrap().len(), 1);
     let store = wait_for("every key has a replica", || {
-        Some(get(&nodes[0], "/stats?scope=cluster")["stores"][0].take())
+        Some(get(&cluster[0], "/stats?scope=cluster")["stores"][0].take())
             .filter(|it| it["replica_keys"] == 3001)
     });
     assert_eq!(store["keys"], 3001);
     // 8 MB over 3,001 keys, plus the overhead. Dividing by the leaders' keys alone would double it.
     assert!((2795..4000).contains(&store["bytes_per_key"].as_u64().unwrap()), "{store}");
-    let replicas = get(&nodes[0], "/stats")["stores"][0]["replica_keys"].take();
+    let replicas = get(&cluster[0], "/stats")["stores"][0]["replica_keys"].take();
     let series = format!("hypercache_store_keys{{store=\"default\",kind=\"replica\"}} {replicas}\n");
-    assert!(nodes[0].curl("/metrics", &[]).contains(&series));
+    assert!(cluster[0].metrics().contains(&series));
 }
 
 /// The hash that a node logs for one key now.
@@ -269,25 +248,20 @@ fn logged_hash(node: &TestNode) -> String {
 
 #[test]
 fn a_key_has_one_hash_that_the_configuration_does_not_reveal() {
-    let (plan, folders) = (Plan::new(3), [folder(), folder(), folder()]);
-    let start = |index: usize| {
-        plan.start_with(index, &folders[index], |command| {
-            command.args(["--command-log", "all"]);
-        })
-    };
-    let common_hash = |nodes: &[TestNode; 3]| {
-        nodes.iter().for_each(|node| drop(wait_for("the cluster is healthy", || is_well(node))));
+    let mut cluster = Cluster::builder().flags(&["--command-log", "all"]).start();
+    let common_hash = |cluster: &Cluster| {
+        cluster.wait_until_healthy();
         wait_for("the nodes have exchanged their secrets", || {
-            let [first, second, third] = nodes.each_ref().map(logged_hash);
+            let [first, second, third] = [0, 1, 2].map(|index| logged_hash(&cluster[index]));
             (first == second && first == third).then_some(first)
         })
     };
-    let mut nodes = [0, 1, 2].map(start);
-    let hash = common_hash(&nodes);
-    nodes[0].signal(Signal::KILL);
-    nodes[0].ended();
-    nodes[0] = start(0);
-    assert_eq!(common_hash(&nodes), hash, "it survives the restart of the node that drew the secret");
-    drop(nodes);
-    assert_ne!(common_hash(&[0, 1, 2].map(start)), hash, "the secret is neither derived nor persisted");
+
+    let hash = common_hash(&cluster);
+    cluster[0].kill();
+    cluster.start(0);
+    assert_eq!(common_hash(&cluster), hash, "it survives the restart of the node that drew the secret");
+    cluster.kill_all();
+    cluster.start_all();
+    assert_ne!(common_hash(&cluster), hash, "the secret is neither derived nor persisted");
 }

@@ -1,7 +1,8 @@
 //! Files of Redis 7.0.
 
-use super::source::REDIS_7;
-use super::source::Source;
+use hypercache_test_support::REDIS_7;
+use hypercache_test_support::Redis;
+
 use super::*;
 
 #[test]
@@ -16,7 +17,7 @@ fn an_aof_without_a_preamble_gives_what_a_restart_gives() {
 
 #[test]
 fn databases_keep_their_numbers() {
-    let mut source = Source::start(REDIS_7);
+    let mut source = Redis::start_with_aof(REDIS_7);
     run_all(&mut source.client(), &["SELECT 5", "SET k 5", "SELECT 2", "SET k 2"]);
     source.stop();
     let replies =

@@ -1,7 +1,16 @@
 //! Files and `DUMP` payloads of Redis 8.8.
 
-use super::source::REDIS_8;
-use super::source::Source;
+use hypercache_test_support::Client;
+use hypercache_test_support::Outcome;
+use hypercache_test_support::REDIS_8;
+use hypercache_test_support::Redis;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::program;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::text;
+use hypercache_test_support::tool;
+use hypercache_test_support::wait_until;
+
 use super::*;
 
 #[test]
@@ -21,7 +30,7 @@ fn dump(client: &mut Client, key: &str) -> Vec<u8> {
 
 #[test]
 fn the_keys_of_unsupported_types_that_remain_are_listed() {
-    let mut source = Source::start(REDIS_8);
+    let mut source = Redis::start_with_aof(REDIS_8);
     let mut client = source.client();
     run_all(
         &mut client,
@@ -36,9 +45,7 @@ fn the_keys_of_unsupported_types_that_remain_are_listed() {
     );
     run_all(&mut client, &["VADD vector VALUES 2 1 0 e", "MOVE vector 2", "SWAPDB 2 5"]);
     run_all(&mut client, &["ARINSERT expired x", "PEXPIRE expired 1"]);
-    crate::telemetry_support::wait_for("the key has expired", || {
-        (client.text("EXISTS expired") == "0").then_some(())
-    });
+    wait_until("the key has expired", || client.text("EXISTS expired") == "0");
     source.stop();
     let expected = [
         "skipped: key \"new\": the value has the unsupported type array",
@@ -46,12 +53,13 @@ fn the_keys_of_unsupported_types_that_remain_are_listed() {
         "skipped: key \"vector\" in database 5: the value has the unsupported module type vectorset",
     ];
     let check = |outcome: Outcome, code| {
-        let mut listed: Vec<_> = outcome.text.lines().filter(|line| line.starts_with("skipped:")).collect();
+        let output = outcome.text();
+        let mut listed: Vec<_> = output.lines().filter(|line| line.starts_with("skipped:")).collect();
         listed.sort_unstable();
-        assert_eq!((outcome.code, &listed[..]), (Some(code), &expected[..]), "{}", outcome.text);
+        assert_eq!((outcome.code, &listed[..]), (Some(code), &expected[..]), "{}", outcome.text());
     };
     for file in [source.aof(), source.rdb()] {
-        let directory = directory();
+        let directory = temp_dir();
         check(import(&directory, &file, &[]), 1);
         let node = start(&directory);
         let replies = [("DBSIZE", "2"), ("GET old", "text"), ("LLEN emptied", "1")];
@@ -60,13 +68,13 @@ fn the_keys_of_unsupported_types_that_remain_are_listed() {
         check(import_into(&node, &file, &["--allow-partial"]), 0);
         expect(&mut node.client(), &replies);
         let reply = node.client().command(&[&b"RESTORE"[..], b"array", b"0", &payload[..]]);
-        assert_eq!(crate::client::text(&reply), "ERR the value has the unsupported type array");
+        assert_eq!(text(&reply), "ERR the value has the unsupported type array");
     }
 }
 
 #[test]
 fn released_entries_and_idempotency_records_are_imported_and_exported() {
-    let mut source = Source::start(REDIS_8);
+    let mut source = Redis::start_with_aof(REDIS_8);
     let mut client = source.client();
     run_all(
         &mut client,
@@ -85,35 +93,34 @@ fn released_entries_and_idempotency_records_are_imported_and_exported() {
     };
     source.stop();
     for file in [source.aof(), source.rdb()] {
-        let directory = directory();
+        let directory = temp_dir();
         let result = import(&directory, &file, &[]);
-        assert!(result.code == Some(0) && !result.text.contains("warning: key"), "{}", result.text);
+        assert!(result.code == Some(0) && !result.text().contains("warning: key"), "{}", result.text());
         let exported = directory.path().join("exported.rdb");
         let export = |server| {
-            let mut command = Command::new(env!("CARGO_BIN_EXE_hypercache"));
+            let mut command = Command::new(program());
             command.current_dir(directory.path()).arg("export").arg(&exported);
-            outcome(command.args(["--persistence=aof+snapshot", "--server", server]))
+            Outcome::of(command.args(["--persistence=aof+snapshot", "--server", server]))
         };
         let older = export("redis-7.4");
-        older.assert(0, "warning: key \"s\": entries released by XNACK");
-        older.assert(0, "warning: key \"once\": the state of XADD IDMP is dropped");
-        assert!(!export("redis-8.8").text.contains("warning: key"));
+        assert_exit(&older, 0, "warning: key \"s\": entries released by XNACK");
+        assert_exit(&older, 0, "warning: key \"once\": the state of XADD IDMP is dropped");
+        assert!(!export("redis-8.8").text().contains("warning: key"));
         let flags = ["--dir", directory.path().to_str().unwrap(), "--dbfilename", "exported.rdb"];
-        check(&mut Source::start_with(REDIS_8, &flags).client());
+        check(&mut Redis::start(REDIS_8, &flags).client());
         check(&mut start(&directory).client());
     }
 }
 
 #[test]
 fn the_wal_has_a_restored_value_in_a_format_that_earlier_releases_read() {
-    let source = Source::start(REDIS_8);
+    let source = Redis::start_with_aof(REDIS_8);
     run_all(&mut source.client(), &["XADD s 1 f v"]);
-    let (payload, directory) = (dump(&mut source.client(), "s"), directory());
+    let (payload, directory) = (dump(&mut source.client(), "s"), temp_dir());
     let mut node = start(&directory);
     node.client().command(&[&b"RESTORE"[..], b"s", b"100000000", &payload[..]]);
     let (recoded, deadline) = (dump(&mut node.client(), "s"), node.client().text("PEXPIRETIME s"));
-    node.signal(rustix::process::Signal::TERM);
-    node.ended();
+    node.stop();
     let output = Command::new("sh").args(["-c", "cat data/*/log/*/*"]).current_dir(directory.path()).output();
     let wal = output.unwrap().stdout;
     let has = |payload: &[u8]| wal.windows(payload.len()).any(|bytes| bytes == payload);
@@ -121,27 +128,31 @@ fn the_wal_has_a_restored_value_in_a_format_that_earlier_releases_read() {
     expect(&mut start(&directory).client(), &[("XLEN s", "1"), ("PEXPIRETIME s", &deadline)]);
 }
 
-#[test]
-fn the_copy_script_fails_if_the_target_refuses_keys() {
-    let (source, node) = (Source::start(REDIS_8), TestNode::start());
-    let copy = |options: &[&str]| {
-        let mut command = Command::new("python3");
-        command.arg("-B").arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/copy_from_redis.py"));
-        outcome(
-            command
-                .arg(format!("--source={}", source.address()))
-                .arg(format!("--target={}", node.resp))
-                .args(options),
-        )
-    };
-    run_all(&mut source.client(), &["ARSET array 0 x"]);
-    let all_refused = copy(&[]);
-    run_all(&mut source.client(), &["SET k v"]);
-    for outcome in [all_refused, copy(&["--once"])] {
-        outcome.assert(1, "database 0, array: -ERR the value has the unsupported type array");
-        assert!(!outcome.text.contains("up to date"), "{}", outcome.text);
+mod with_tools {
+    use super::*;
+
+    #[test]
+    fn the_copy_script_fails_if_the_target_refuses_keys() {
+        let (source, node) = (Redis::start_with_aof(REDIS_8), TestNode::start());
+        let copy = |options: &[&str]| {
+            let mut command = tool("python3");
+            command.arg("-B").arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/copy_from_redis.py"));
+            Outcome::of(
+                command
+                    .arg(format!("--source={}", source.address))
+                    .arg(format!("--target={}", node.resp))
+                    .args(options),
+            )
+        };
+        run_all(&mut source.client(), &["ARSET array 0 x"]);
+        let all_refused = copy(&[]);
+        run_all(&mut source.client(), &["SET k v"]);
+        for outcome in [all_refused, copy(&["--once"])] {
+            assert_exit(&outcome, 1, "database 0, array: -ERR the value has the unsupported type array");
+            assert!(!outcome.text().contains("up to date"), "{}", outcome.text());
+        }
+        run_all(&mut source.client(), &["DEL array"]);
+        assert_exit(&copy(&["--once"]), 0, "1 keys copied, up to date");
+        expect(&mut node.client(), &[("GET k", "v")]);
     }
-    run_all(&mut source.client(), &["DEL array"]);
-    copy(&["--once"]).assert(0, "1 keys copied, up to date");
-    expect(&mut node.client(), &[("GET k", "v")]);
 }

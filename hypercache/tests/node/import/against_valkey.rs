@@ -1,6 +1,7 @@
 //! Files of Valkey 9.1.
 
-use super::source::VALKEY;
+use hypercache_test_support::VALKEY;
+
 use super::*;
 
 #[test]

@@ -2,6 +2,12 @@
 
 use std::fs;
 
+use hypercache_test_support::Outcome;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::program;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::wire;
+
 use super::*;
 
 const RDB: &[u8] = include_bytes!("../../golden/valkey-9.1.rdb");
@@ -19,7 +25,7 @@ fn a_damaged_file_changes_nothing() {
     let mut flipped = RDB.to_vec();
     *flipped.last_mut().unwrap() ^= 1;
     let commands = aof(&["SET a 1", "SET b 2"]);
-    let (directory, node) = (directory(), TestNode::start());
+    let (directory, node) = (temp_dir(), TestNode::start());
     run_all(&mut node.client(), &["SET present 1"]);
     fs::create_dir(directory.path().join("existing")).unwrap();
     let file = directory.path().join("file");
@@ -32,30 +38,30 @@ fn a_damaged_file_changes_nothing() {
         (&aof(&["SET a 1", "LPUSH"]), "wrong number of arguments"),
     ] {
         fs::write(&file, bytes).unwrap();
-        import(&directory, &file, &[]).assert(1, expected);
-        import(&directory, &file, &["--data-dir=existing"]).assert(1, expected);
+        assert_exit(&import(&directory, &file, &[]), 1, expected);
+        assert_exit(&import(&directory, &file, &["--data-dir=existing"]), 1, expected);
         assert_eq!(names(directory.path()), ["existing", "file"]);
         assert!(names(&directory.path().join("existing")).is_empty());
-        import_into(&node, &file, &[]).assert(1, expected);
+        assert_exit(&import_into(&node, &file, &[]), 1, expected);
         expect(&mut node.client(), &[("DBSIZE", "1"), ("GET present", "1")]);
     }
     fs::write(&file, &commands[..commands.len() - 3]).unwrap();
-    import(&directory, &file, &["--allow-partial"]).assert(0, "truncated");
-    import_into(&node, &file, &["--allow-partial"]).assert(0, "loaded 1 keys");
+    assert_exit(&import(&directory, &file, &["--allow-partial"]), 0, "truncated");
+    assert_exit(&import_into(&node, &file, &["--allow-partial"]), 0, "loaded 1 keys");
     expect(&mut start(&directory).client(), &[("DBSIZE", "1"), ("GET a", "1")]);
 }
 
 #[test]
 fn a_failed_write_leaves_no_directory() {
-    let directory = directory();
+    let directory = temp_dir();
     let mut random: rand::rngs::StdRng = rand::SeedableRng::seed_from_u64(1);
     let value: Vec<u8> = (0..100_000).map(|_| rand::RngExt::random(&mut random)).collect();
     fs::write(directory.path().join("file"), wire(&[&b"SET"[..], b"k", &value[..]])).unwrap();
     // The snapshot exceeds the file size limit.
     let script = "trap '' XFSZ; ulimit -f 50; exec \"$0\" import file --persistence=aof+snapshot";
     let mut command = Command::new("/bin/sh");
-    command.env_clear().current_dir(directory.path()).args(["-c", script, env!("CARGO_BIN_EXE_hypercache")]);
-    outcome(&mut command).assert(1, "File too large");
+    command.env_clear().current_dir(directory.path()).args(["-c", script]).arg(program());
+    assert_exit(&Outcome::of(&mut command), 1, "File too large");
     assert_eq!(names(directory.path()), ["file"]);
 }
 
@@ -66,25 +72,29 @@ fn data_beyond_the_memory_limit_is_refused() {
     let value = [&b"\xc3\x41\x2e\x80\0\0\x67\x21"[..], &compressed].concat();
     let entries = (0..10_000_u32).flat_map(|key| [&b"\0\x04"[..], &key.to_be_bytes(), &value].concat());
     let rdb = [&b"REDIS0004"[..], &entries.collect::<Vec<_>>(), b"\xff"].concat();
-    let directory = directory();
+    let directory = temp_dir();
     let file = directory.path().join("file");
     for bytes in [rdb, aof(&["SETRANGE k 500000000 x"])] {
         fs::write(&file, bytes).unwrap();
         let mut command = import_command(directory.path(), &file);
         command.arg("--persistence=aof+snapshot").env("HYPERCACHE_MEMORY_LIMIT", "100MB");
-        outcome(&mut command).assert(1, "does not fit in the memory limit of 100MB (node.memory_limit)");
+        assert_exit(
+            &Outcome::of(&mut command),
+            1,
+            "does not fit in the memory limit of 100MB (node.memory_limit)",
+        );
         assert_eq!(names(directory.path()), ["file"]);
     }
 }
 
 #[test]
 fn a_large_import_shows_progress_and_warns_of_eviction() {
-    let directory = directory();
+    let directory = temp_dir();
     let file = directory.path().join("file");
     let commands = (0..30).flat_map(|key| wire(&["SET", &key.to_string(), &"x".repeat(100_000)]));
     fs::write(&file, commands.collect::<Vec<_>>()).unwrap();
     let outcome = import(&directory, &file, &["--max-memory=2MB"]);
-    assert!(outcome.text.matches("loading: ").count() >= 3, "{}", outcome.text);
-    outcome.assert(0, "loading: 100% of 2.86 MiB\nsaving\n");
-    outcome.assert(0, "but cache.max_memory is 2MB");
+    assert!(outcome.text().matches("loading: ").count() >= 3, "{}", outcome.text());
+    assert_exit(&outcome, 0, "loading: 100% of 2.86 MiB\nsaving\n");
+    assert_exit(&outcome, 0, "but cache.max_memory is 2MB");
 }

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use hypercache::resp::frame::Frame;
-
-use crate::client::Client;
-use crate::client::text;
+use hypercache_test_support::Client;
+use hypercache_test_support::text;
 
 pub const DATABASES: [usize; 4] = [0, 2, 5, 15];
 

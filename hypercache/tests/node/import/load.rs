@@ -3,6 +3,11 @@
 use std::time::Duration;
 
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::Redis;
+use hypercache_test_support::RedisKind;
+use hypercache_test_support::text;
+use hypercache_test_support::wire;
 use rand::RngExt;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -12,8 +17,6 @@ use super::image::DATABASES;
 use super::image::Image;
 use super::image::assert_same;
 use super::image::image;
-use super::source::Kind;
-use super::source::Source;
 use super::*;
 
 const SHAPES: &str = include_str!("load.txt");
@@ -30,7 +33,7 @@ pub struct Load {
 }
 
 impl Load {
-    pub fn new(kind: Kind, seed: u64) -> Self {
+    pub fn new(kind: RedisKind, seed: u64) -> Self {
         let group = |text: &'static str| {
             let (name, lines) = text.split_once('\n').unwrap();
             let lines = lines.lines().map(|line| line.split_once(' ').unwrap());
@@ -80,7 +83,7 @@ impl Load {
             };
             client.send(lines.iter().flat_map(&mut command).collect::<Vec<_>>());
             for line in lines {
-                let reply = crate::client::text(&client.reply());
+                let reply = text(&client.reply());
                 let is_misspelled = ["syntax", "unknown", "wrong number"].iter().any(|it| reply.contains(it));
                 assert!(!is_misspelled, "{line}: {reply}");
             }
@@ -89,10 +92,10 @@ impl Load {
 }
 
 /// A stopped server whose AOF has a base file from the middle of the load.
-fn loaded(kind: Kind, preamble: &str) -> Source {
+fn loaded(kind: RedisKind, preamble: &str) -> Redis {
     let seed = std::env::var("TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
     println!("TEST_SEED={seed}");
-    let (mut source, mut load) = (Source::start(kind), Load::new(kind, seed));
+    let (mut source, mut load) = (Redis::start_with_aof(kind), Load::new(kind, seed));
     let mut client = source.client();
     run_all(&mut client, &["CONFIG SET stream-node-max-entries 3"]);
     load.run(&mut client);
@@ -108,25 +111,25 @@ fn loaded(kind: Kind, preamble: &str) -> Source {
     source
 }
 
-fn image_of(source: &Source) -> Image {
+fn image_of(source: &Redis) -> Image {
     let image = image(&mut source.client());
     assert!(image.len() > 30 && image.contains_key(&(0, "library restored".to_owned())), "{image:?}");
     image
 }
 
 /// Imports the AOF and the RDB file, offline and with `--url`, and restores every key's `DUMP`.
-pub fn compare_files(kind: Kind) {
+pub fn compare_files(kind: RedisKind) {
     let source = loaded(kind, "yes");
     let expected = image_of(&source.restart_on_aof());
     let node = imported(&source.aof());
     assert_same("AOF", &mut node.client(), &expected);
-    import_into(&node, &source.aof(), &[]).assert(0, "loaded");
+    assert_exit(&import_into(&node, &source.aof(), &[]), 0, "loaded");
     assert_same("AOF with --url", &mut node.client(), &expected);
 
     let restarted = source.restart_on_rdb();
     let expected = image_of(&restarted);
     assert_same("RDB", &mut imported(&source.rdb()).client(), &expected);
-    import_into(&node, &source.rdb(), &[]).assert(0, "loaded");
+    assert_exit(&import_into(&node, &source.rdb(), &[]), 0, "loaded");
     assert_same("RDB with --url", &mut node.client(), &expected);
 
     let (mut from, mut to) = (restarted.client(), node.client());
@@ -137,13 +140,13 @@ pub fn compare_files(kind: Kind) {
         let Frame::Bulk(payload) = from.run(&format!("DUMP {key}")) else { panic!("{key} is gone") };
         let deadline = from.text(&format!("PEXPIRETIME {key}")).replace("-1", "0");
         let reply = to.command(&[b"RESTORE", key.as_bytes(), deadline.as_bytes(), &payload, b"ABSTTL"]);
-        assert_eq!(crate::client::text(&reply), "OK", "{key}");
+        assert_eq!(text(&reply), "OK", "{key}");
     }
     assert_same("RESTORE", &mut to, &expected);
 }
 
 /// Imports an AOF whose base file consists of commands.
-pub fn compare_aof_without_preamble(kind: Kind) {
+pub fn compare_aof_without_preamble(kind: RedisKind) {
     let source = loaded(kind, "no");
     assert_same("AOF", &mut imported(&source.aof()).client(), &image_of(&source.restart_on_aof()));
 }

@@ -1,5 +1,9 @@
 //! Append-only files that need no server to write them.
 
+use hypercache_test_support::TestNode;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::wire;
+
 use super::*;
 
 fn write(directory: &TempDir, lines: &[&str]) -> std::path::PathBuf {
@@ -11,11 +15,11 @@ fn write(directory: &TempDir, lines: &[&str]) -> std::path::PathBuf {
 /// Checks the replies after an offline import and after one with `--url`.
 #[track_caller]
 fn check(lines: &[&str], replies: &[(&str, &str)]) {
-    let directory = directory();
+    let directory = temp_dir();
     let file = write(&directory, lines);
     let node = imported(&file);
     expect(&mut node.client(), replies);
-    import_into(&node, &file, &[]).assert(0, "loaded");
+    assert_exit(&import_into(&node, &file, &[]), 0, "loaded");
     expect(&mut node.client(), replies);
 }
 
@@ -87,20 +91,20 @@ fn json_and_sketch_commands_are_replayed() {
 
 #[test]
 fn module_commands_leave_their_keys_out() {
-    let directory = directory();
+    let directory = temp_dir();
     let lines =
         ["TS.MADD a 1 1 b 1 2", "DEL b", "BF.LOADCHUNK f 1 foreign", "BF.ADD f x", "FT.CREATE i", "SET k v"];
     let outcome = import(&directory, &write(&directory, &lines), &[]);
-    outcome.assert(1, "key \"a\": the value has the unsupported module type TSDB-TYPE");
-    outcome.assert(1, "key \"f\": the value has the unsupported module type MBbloom--");
-    outcome.assert(1, "warning: command FT.CREATE: module data");
-    outcome.assert(1, "1 keys and ");
-    outcome.assert(1, "lacks 2 keys");
+    assert_exit(&outcome, 1, "key \"a\": the value has the unsupported module type TSDB-TYPE");
+    assert_exit(&outcome, 1, "key \"f\": the value has the unsupported module type MBbloom--");
+    assert_exit(&outcome, 1, "warning: command FT.CREATE: module data");
+    assert_exit(&outcome, 1, "1 keys and ");
+    assert_exit(&outcome, 1, "lacks 2 keys");
 }
 
 #[test]
 fn replayed_keys_have_the_idle_time_of_the_import() {
-    let (directory, began) = (directory(), std::time::Instant::now());
+    let (directory, began) = (temp_dir(), std::time::Instant::now());
     let payload = hypercache::rdb::payload::sealed(b"\0\x01v".to_vec(), 11);
     let file = directory.path().join("appendonly.aof");
     std::fs::write(&file, wire(&[&b"RESTORE"[..], b"k", b"0", &payload[..], b"IDLETIME", b"1000"])).unwrap();
@@ -110,12 +114,12 @@ fn replayed_keys_have_the_idle_time_of_the_import() {
 
 #[test]
 fn a_session_store_gets_the_remaining_ttl() {
-    let directory = directory();
+    let directory = temp_dir();
     let lines =
         ["SET {a}1 v PXAT 1700000000000", "PEXPIRE {a}1 100000000", "SELECT 3", "SET {b}1 v EX 100000"];
     let config = directory.path().join("node.yaml");
     std::fs::write(&config, "{stores: [{name: default, eviction: session}]}").unwrap();
-    import(&directory, &write(&directory, &lines), &["--config=node.yaml"]).assert(0, "2 keys and ");
+    assert_exit(&import(&directory, &write(&directory, &lines), &["--config=node.yaml"]), 0, "2 keys and ");
     let node = TestNode::start_in(&directory, |command| {
         command.args(["--persistence=aof+snapshot", "--config=node.yaml"]);
     });

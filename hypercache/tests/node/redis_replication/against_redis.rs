@@ -5,24 +5,27 @@ mod migrate_tool;
 
 pub(super) use migrate_tool::migrate;
 
-use std::process::Command;
-
+use hypercache_test_support::Port;
+use hypercache_test_support::REDIS_7;
+use hypercache_test_support::Redis;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::text;
+use hypercache_test_support::tool;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 use rustix::process::Signal;
 
 use crate::certificates::Authority;
-use crate::cluster::folder;
 use crate::import::run_all;
-use crate::import::source::REDIS_7;
-use crate::import::source::Source;
-use crate::process::TestNode;
-use crate::redis_replication::Cluster;
 use crate::redis_replication::catch_up;
 use crate::redis_replication::follow;
 use crate::redis_replication::info;
 use crate::redis_replication::replica_of;
 use crate::redis_replication::serve;
+use crate::redis_replication::start_cluster;
 use crate::redis_replication::stopped;
-use crate::telemetry_support::wait_for;
 
 #[test]
 fn a_node_follows() {
@@ -36,36 +39,34 @@ fn a_node_is_followed() {
 
 #[test]
 fn only_the_primary_expires_keys() {
-    let source = Source::start_with(REDIS_7, &["--enable-debug-command", "yes"]);
+    let source = Redis::start(REDIS_7, &["--enable-debug-command", "yes"]);
     let node = TestNode::configured("cache: {default_ttl: 1h, expiry_interval: 10ms}");
     let (mut primary, mut client, mut blocked) = (source.client(), node.client(), node.client());
-    blocked.send(crate::client::wire(&["BLPOP", "list", "0"]));
-    wait_for("the client is blocked", || {
-        client.text("INFO clients").contains("blocked_clients:1").then_some(())
-    });
-    replica_of(&mut client, source.address());
-    assert!(crate::client::text(&blocked.reply()).starts_with("UNBLOCKED"));
+    blocked.send(wire(&["BLPOP", "list", "0"]));
+    wait_until("the client is blocked", || client.text("INFO clients").contains("blocked_clients:1"));
+    replica_of(&mut client, source.address);
+    assert!(text(&blocked.reply()).starts_with("UNBLOCKED"));
     catch_up(&mut client, &mut primary);
     run_all(&mut primary, &["DEBUG SET-ACTIVE-EXPIRE 0", "SET short 1 PX 50", "RPUSH list a"]);
     run_all(&mut primary, &["XGROUP CREATE s g 0 MKSTREAM", "XGROUP CREATECONSUMER s g ada"]);
     catch_up(&mut client, &mut primary);
-    wait_for("the key is hidden", || (client.text("EXISTS short") == "0").then_some(()));
+    wait_until("the key is hidden", || client.text("EXISTS short") == "0");
     assert_eq!([client.text("DBSIZE"), client.text("TTL list")], ["3", "-1"]);
     let consumers = client.text("XINFO CONSUMERS s g");
     let has_real_time = consumers.split(|it: char| !it.is_ascii_digit()).all(|number| number.len() < 7);
     assert!(consumers.contains("ada") && has_real_time, "{consumers}");
-    wait_for("the primary expires the key", || (primary.text("EXISTS short") == "0").then_some(()));
+    wait_until("the primary expires the key", || primary.text("EXISTS short") == "0");
     catch_up(&mut client, &mut primary);
     assert_eq!(client.text("DBSIZE"), "2");
 }
 
 #[test]
 fn large_values_arrive_whole_or_stop_the_link_instead_of_evicting() {
-    let (source, node) = (Source::start_with(REDIS_7, &[]), TestNode::start());
+    let (source, node) = (Redis::start(REDIS_7, &[]), TestNode::start());
     let (mut primary, mut client) = (source.client(), node.client());
     let fill = "for i=1,300 do redis.call('rpush','list',string.rep(i,4000)) end return redis.call('setrange','text',5e6,'x')";
     primary.command(&["EVAL", fill, "0"]);
-    replica_of(&mut client, source.address());
+    replica_of(&mut client, source.address);
     catch_up(&mut client, &mut primary);
     for line in ["LRANGE list 0 -1", "GET text"] {
         assert!(client.run(line) == primary.run(line), "{line}");
@@ -81,15 +82,17 @@ fn a_configured_primary_is_followed_with_tls_until_the_cut_over() {
     let authority = Authority::new();
     let (ca, files) = (authority.file().display().to_string(), authority.sign(&["localhost"]));
     let (cert, key) = (files.cert.display().to_string(), files.key.display().to_string());
+    let tls_port = Port::reserve();
+    let port = tls_port.number().to_string();
     let tls = ["--tls-ca-cert-file", &ca, "--tls-cert-file", &cert, "--tls-key-file", &key];
-    let source = Source::start_with(REDIS_7, &[&tls[..], &["--tls-port", "{port}"]].concat());
+    let source = Redis::start(REDIS_7, &[&tls[..], &["--tls-port", &port]].concat());
     let mut primary = source.client();
     run_all(
         &mut primary,
         &["ACL SETUSER copy on >hunter2 +psync +replconf", "SET k 1", "CONFIG SET requirepass other"],
     );
-    let port = primary.text("CONFIG GET tls-port").replace(|it: char| !it.is_ascii_digit(), "");
-    let directory = folder();
+
+    let directory = temp_dir();
     let start = |password: &str| {
         TestNode::start_in(&directory, |command| {
             command.args([
@@ -108,14 +111,12 @@ fn a_configured_primary_is_followed_with_tls_until_the_cut_over() {
     };
     let restart = |mut node: TestNode, password: &str| {
         node.signal(Signal::TERM);
-        assert!(node.ended().success());
+        assert!(node.wait_for_exit().success());
         start(password)
     };
     let node = start("wrong");
     let mut client = node.client();
-    wait_for("the password is refused", || {
-        info(&mut client, "master_link_error").starts_with("WRONGPASS").then_some(())
-    });
+    wait_until("the password is refused", || info(&mut client, "master_link_error").starts_with("WRONGPASS"));
     assert!(client.text("SET k 2").starts_with("READONLY"));
     run_all(&mut client, &["CONFIG SET masterauth hunter2"]);
     assert!(!client.text("CONFIG GET masterauth").contains("hunter2"));
@@ -136,40 +137,15 @@ fn a_configured_primary_is_followed_with_tls_until_the_cut_over() {
 }
 
 fn backup(node: &TestNode, file: &std::path::Path) -> (bool, String) {
-    let mut command = Command::new("redis-cli");
+    let mut command = tool("redis-cli");
     let output = command.args(["-p", &node.resp.port().to_string(), "--rdb"]).arg(file).output().unwrap();
     (output.status.success(), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
 #[test]
-fn redis_cli_takes_a_backup_that_redis_loads() {
-    let (node, directory) = (TestNode::start(), folder());
-    let (mut client, file) = (node.client(), directory.path().join("backup.rdb"));
-    run_all(&mut client, &["SELECT 5", "SET k v EX 1000", "SADD set a b", "SETRANGE large 5000000 x"]);
-    assert!(backup(&node, &file).0);
-    let restored = Source::start_with(
-        REDIS_7,
-        &["--dir", directory.path().to_str().unwrap(), "--dbfilename", "backup.rdb"],
-    );
-    let mut redis = restored.client();
-    for line in ["SELECT 5", "GET k", "PEXPIRETIME k", "SCARD set", "GET large", "DBSIZE"] {
-        assert!(redis.run(line) == client.run(line), "{line}");
-    }
-    run_all(&mut client, &["JSON.SET document $ 1"]);
-    assert!(backup(&node, &file).0);
-    assert!(node.client().text("SYNC").contains("JSON documents are not sent"));
-    run_all(&mut client, &["BF.ADD filter a"]);
-    let (has_succeeded, message) = backup(&node, &file);
-    assert!(!has_succeeded && message.contains("key \"filter\": other servers cannot read"), "{message}");
-    assert!(Cluster::start(true).nodes[0].client().text("SYNC").contains("SHARDED NO"));
-}
-
-#[test]
 fn a_replica_receives_evictions_and_is_dropped_instead_of_missing_a_write() {
-    let (server, node) = (
-        Source::start_with(REDIS_7, &[]),
-        TestNode::configured("cache: {max_memory: 1MB, eviction_policy: lru}"),
-    );
+    let (server, node) =
+        (Redis::start(REDIS_7, &[]), TestNode::configured("cache: {max_memory: 1MB, eviction_policy: lru}"));
     let (mut primary, mut replica) = (node.client(), server.client());
     replica_of(&mut replica, node.resp);
     catch_up(&mut replica, &mut primary);
@@ -182,10 +158,37 @@ fn a_replica_receives_evictions_and_is_dropped_instead_of_missing_a_write() {
     });
     assert!(keys.parse::<u32>().unwrap() < 30 && replica.text("DBSIZE") == keys, "{keys}");
     run_all(&mut primary, &["BF.ADD filter a"]);
-    wait_for("the replica is dropped", || {
-        node.lines("node").iter().any(|line| line["event.action"] == "redis-replica-dropped").then_some(())
+    wait_until("the replica is dropped", || {
+        node.lines("node").iter().any(|line| line["event.action"] == "redis-replica-dropped")
     });
     run_all(&mut primary, &["DEL filter", "SET later 1"]);
     catch_up(&mut replica, &mut primary);
     assert_eq!(replica.text("GET later"), "1");
+}
+
+mod with_tools {
+    use super::*;
+
+    #[test]
+    fn redis_cli_takes_a_backup_that_redis_loads() {
+        let (node, directory) = (TestNode::start(), temp_dir());
+        let (mut client, file) = (node.client(), directory.path().join("backup.rdb"));
+        run_all(&mut client, &["SELECT 5", "SET k v EX 1000", "SADD set a b", "SETRANGE large 5000000 x"]);
+        assert!(backup(&node, &file).0);
+        let restored = Redis::start(
+            REDIS_7,
+            &["--dir", directory.path().to_str().unwrap(), "--dbfilename", "backup.rdb"],
+        );
+        let mut redis = restored.client();
+        for line in ["SELECT 5", "GET k", "PEXPIRETIME k", "SCARD set", "GET large", "DBSIZE"] {
+            assert!(redis.run(line) == client.run(line), "{line}");
+        }
+        run_all(&mut client, &["JSON.SET document $ 1"]);
+        assert!(backup(&node, &file).0);
+        assert!(node.client().text("SYNC").contains("JSON documents are not sent"));
+        run_all(&mut client, &["BF.ADD filter a"]);
+        let (has_succeeded, message) = backup(&node, &file);
+        assert!(!has_succeeded && message.contains("key \"filter\": other servers cannot read"), "{message}");
+        assert!(start_cluster(true)[0].client().text("SYNC").contains("SHARDED NO"));
+    }
 }

@@ -1,16 +1,17 @@
 //! With Redis 8.8.
 
+use hypercache_test_support::REDIS_8;
+use hypercache_test_support::Redis;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::wait_until;
+
 use crate::import::run_all;
-use crate::import::source::REDIS_8;
-use crate::import::source::Source;
-use crate::process::TestNode;
-use crate::redis_replication::Cluster;
 use crate::redis_replication::catch_up;
 use crate::redis_replication::follow;
 use crate::redis_replication::replica_of;
 use crate::redis_replication::serve;
+use crate::redis_replication::start_cluster;
 use crate::redis_replication::stopped;
-use crate::telemetry_support::wait_for;
 
 #[test]
 fn a_node_follows() {
@@ -24,19 +25,19 @@ fn an_unsharded_cluster_follows() {
 
 #[test]
 fn the_leader_of_an_unsharded_cluster_is_followed() {
-    let cluster = Cluster::start(false);
-    let address = cluster.nodes[0].client().text("SENTINEL GET-MASTER-ADDR-BY-NAME default");
+    let cluster = start_cluster(false);
+    let address = cluster[0].client().text("SENTINEL GET-MASTER-ADDR-BY-NAME default");
     let (leaders, others): (Vec<_>, Vec<_>) =
-        cluster.nodes.iter().partition(|it| address.contains(&it.resp.port().to_string()));
+        cluster.running().partition(|it| address.contains(&it.resp.port().to_string()));
     assert!(others[0].client().text("SYNC").ends_with(&leaders[0].resp.to_string()));
     serve::compare(leaders[0], REDIS_8);
 }
 
 #[test]
 fn an_unsupported_type_stops_the_link_and_loses_nothing() {
-    let (source, node) = (Source::start_with(REDIS_8, &[]), TestNode::start());
+    let (source, node) = (Redis::start(REDIS_8, &[]), TestNode::start());
     let (mut primary, mut client) = (source.client(), node.client());
-    replica_of(&mut client, source.address());
+    replica_of(&mut client, source.address);
     catch_up(&mut client, &mut primary);
     run_all(&mut primary, &["SET before 1", "ARSET secret-name 0 a", "SET after 1"]);
     assert_eq!(
@@ -46,13 +47,13 @@ fn an_unsupported_type_stops_the_link_and_loses_nothing() {
     assert_eq!(client.text("EXISTS before after"), "1");
 
     // The full sync checks the file before it deletes anything.
-    replica_of(&mut client, source.address());
+    replica_of(&mut client, source.address);
     assert_eq!(
         stopped(&mut client),
         "the primary has a key of the unsupported type array: key \"secret-name\""
     );
     assert_eq!(client.text("GET before"), "1");
-    let (code, output) = super::against_redis::migrate(source.address(), TestNode::start().resp, &[]);
+    let (code, output) = super::against_redis::migrate(source.address, TestNode::start().resp, &[]);
     assert!(code == 1 && output.contains("1 keys have the unsupported type array"), "{output}");
     assert!(
         client
@@ -62,6 +63,6 @@ fn an_unsupported_type_stops_the_link_and_loses_nothing() {
     assert_eq!([client.text("REPLICAOF NO ONE"), client.text("SET k v")], ["OK", "OK"]);
     let stops =
         || node.lines("node").iter().filter(|line| line["event.action"] == "primary-link-stopped").count();
-    wait_for("both stops are logged", || (stops() == 2).then_some(()));
+    wait_until("both stops are logged", || stops() == 2);
     assert!(!std::fs::read_to_string(node.log("node")).unwrap().contains("secret-name"));
 }

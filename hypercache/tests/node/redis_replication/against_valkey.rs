@@ -1,14 +1,15 @@
 //! With Valkey 9.1.
 
+use hypercache_test_support::Redis;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::VALKEY;
+use hypercache_test_support::wait_for;
+
 use crate::import::run_all;
-use crate::import::source::Source;
-use crate::import::source::VALKEY;
-use crate::process::TestNode;
 use crate::redis_replication::catch_up;
 use crate::redis_replication::follow;
 use crate::redis_replication::replica_of;
 use crate::redis_replication::serve;
-use crate::telemetry_support::wait_for;
 
 #[test]
 fn a_node_follows() {
@@ -27,9 +28,9 @@ fn a_node_is_followed() {
 
 #[test]
 fn a_field_ttl_beyond_the_maximum_is_shortened_with_a_warning() {
-    let (source, node) = (Source::start_with(VALKEY, &[]), TestNode::start());
+    let (source, node) = (Redis::start(VALKEY, &[]), TestNode::start());
     let (mut primary, mut client) = (source.client(), node.client());
-    replica_of(&mut client, source.address());
+    replica_of(&mut client, source.address);
     catch_up(&mut client, &mut primary);
     run_all(&mut primary, &["HSET h f v", "HPEXPIREAT h 9000000000000000 FIELDS 1 f"]);
     catch_up(&mut client, &mut primary);

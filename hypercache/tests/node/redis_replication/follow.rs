@@ -1,33 +1,34 @@
 //! Follows a primary under a seeded random load, and compares every key, value and TTL.
 
-use rustix::process::Signal;
+use hypercache_test_support::Client;
+use hypercache_test_support::Port;
+use hypercache_test_support::Redis;
+use hypercache_test_support::RedisKind;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
 
-use crate::client::Client;
-use crate::client::text;
-use crate::cluster::folder;
 use crate::import::image::Image;
 use crate::import::image::image;
 use crate::import::load::Load;
 use crate::import::run_all;
-use crate::import::source::Kind;
-use crate::import::source::Source;
-use crate::process::TestNode;
-use crate::redis_replication::Cluster;
 use crate::redis_replication::LIBRARY;
 use crate::redis_replication::catch_up;
 use crate::redis_replication::info;
 use crate::redis_replication::replica_of;
 use crate::redis_replication::seed;
 use crate::redis_replication::settled_image;
-use crate::telemetry_support::wait_for;
+use crate::redis_replication::start_cluster;
 
 const READ_ONLY: &str = "READONLY You can't write against a read only replica.";
 
 /// A primary with data, and the load that wrote it.
-fn loaded(kind: Kind, diskless: &str) -> (Source, Client, Load) {
+fn loaded(kind: RedisKind, diskless: &str) -> (Redis, Client, Load) {
     let flags =
         ["--repl-diskless-sync", diskless, "--stream-node-max-entries", "3", "--repl-backlog-size", "16mb"];
-    let (source, mut load) = (Source::start_with(kind, &flags), Load::new(kind, seed()));
+    let (source, mut load) = (Redis::start(kind, &flags), Load::new(kind, seed()));
     let mut primary = source.client();
     load.run_bursts(&mut primary, 60);
     primary.command(&["FUNCTION", "LOAD", LIBRARY]);
@@ -37,7 +38,7 @@ fn loaded(kind: Kind, diskless: &str) -> (Source, Client, Load) {
 /// Compares all that a primary propagates. None propagates a consumer that an empty `XCLAIM` has created, and Redis 7.0 does not
 /// propagate a group's count of read entries. Consumers with pending entries are still compared.
 #[track_caller]
-fn assert_same(kind: Kind, what: &str, client: &mut Client, expected: &Image) {
+fn assert_same(kind: RedisKind, what: &str, client: &mut Client, expected: &Image) {
     let propagated = |content: &String| {
         let is_local = |part: &&str| {
             part.starts_with("consumer ") || kind.mark == '7' && part.starts_with("entries-read")
@@ -56,9 +57,9 @@ fn assert_same(kind: Kind, what: &str, client: &mut Client, expected: &Image) {
 }
 
 fn assert_read_only(client: &mut Client) {
-    for line in
-        ["SET k v", "FLUSHALL", "BLPOP k 0", "FUNCTION FLUSH", "SWAPDB 0 2", "MIGRATE 127.0.0.1 1 k 0 1"]
-    {
+    let unused = Port::reserve();
+    let migrate = format!("MIGRATE 127.0.0.1 {} k 0 1", unused.number());
+    for line in ["SET k v", "FLUSHALL", "BLPOP k 0", "FUNCTION FLUSH", "SWAPDB 0 2", &migrate] {
         assert_eq!(client.text(line), READ_ONLY, "{line}");
     }
     assert!(client.text("EVAL return(redis.call('set',KEYS[1],1)) 1 k").starts_with("READONLY"));
@@ -66,9 +67,9 @@ fn assert_read_only(client: &mut Client) {
 }
 
 /// Full sync, stream, a dropped link, the cut-over, and a restart from the WAL.
-pub fn standalone(kind: Kind, diskless: &str) {
+pub fn standalone(kind: RedisKind, diskless: &str) {
     let (source, mut primary, mut load) = loaded(kind, diskless);
-    let directory = folder();
+    let directory = temp_dir();
     let start = || {
         TestNode::start_in(&directory, |command| {
             command.args(["--persistence", "aof_only"]);
@@ -78,7 +79,7 @@ pub fn standalone(kind: Kind, diskless: &str) {
     let mut client = node.client();
     // A node with data saves the RDB file before it loads it.
     run_all(&mut client, &[if diskless == "yes" { "PING" } else { "SET stale 1" }]);
-    replica_of(&mut client, source.address());
+    replica_of(&mut client, source.address);
     load.run(&mut primary);
     catch_up(&mut client, &mut primary);
     assert_eq!(primary.text("CLIENT KILL TYPE replica"), "1");
@@ -90,43 +91,39 @@ pub fn standalone(kind: Kind, diskless: &str) {
     assert_eq!([info(&mut primary, "sync_full"), info(&mut primary, "sync_partial_ok")], ["1", "1"]);
     assert_eq!(primary.text("WAIT 1 30000"), "1");
     assert_read_only(&mut client);
-    wait_for("the lag is measured", || {
-        node.curl("/metrics", &[]).contains("hypercache_primary_lag_bytes 0\n").then_some(())
-    });
-    assert!(node.curl("/metrics", &[]).contains("hypercache_primary_link_state{state=\"connected\"} 1\n"));
+    wait_until("the lag is measured", || node.metrics().contains("hypercache_primary_lag_bytes 0\n"));
+    assert!(node.metrics().contains("hypercache_primary_link_state{state=\"connected\"} 1\n"));
 
     assert_eq!(client.text("REPLICAOF NO ONE"), "OK");
     run_all(&mut client, &["SET k v", "DEL k"]);
     assert_same(kind, "after the cut-over", &mut client, &expected);
-    wait_for("the cut-over is logged", || {
-        node.lines("node").iter().any(|line| line["event.action"] == "primary-released").then_some(())
+    wait_until("the cut-over is logged", || {
+        node.lines("node").iter().any(|line| line["event.action"] == "primary-released")
     });
-    node.signal(Signal::KILL);
-    node.ended();
+    node.kill();
     let node = start();
     assert_eq!(info(&mut node.client(), "role"), "master");
     assert_same(kind, "after a restart", &mut node.client(), &expected);
 }
 
 /// The same in a cluster, where the owner of the link is killed. Its replicas then serve its keys.
-pub fn clustered(kind: Kind, is_sharded: bool) {
+pub fn clustered(kind: RedisKind, is_sharded: bool) {
     let (source, mut primary, mut load) = loaded(kind, "yes");
-    let mut cluster = Cluster::start(is_sharded);
-    let mut client = cluster.nodes[0].client();
-    replica_of(&mut client, source.address());
+    let mut cluster = start_cluster(is_sharded);
+    let mut client = cluster[0].client();
+    replica_of(&mut client, source.address);
     catch_up(&mut client, &mut primary);
     load.run_bursts(&mut primary, 60);
     let expected = settled_image(&mut client, &mut primary);
     assert_same(kind, "before the failure", &mut client, &expected);
-    cluster.nodes.iter().for_each(|node| assert_read_only(&mut node.client()));
+    cluster.running().for_each(|node| assert_read_only(&mut node.client()));
 
     let name = info(&mut client, "master_link_owner");
     let owner = name.strip_prefix("node-").unwrap().parse::<usize>().unwrap() - 1;
-    cluster.nodes[owner].signal(Signal::KILL);
-    cluster.nodes[owner].ended();
+    cluster[owner].kill();
     load.run_bursts(&mut primary, 30);
     // If the owner also led Raft, the election can take so long that the other nodes close their connections.
-    let survivor = &cluster.nodes[(owner + 1) % 3];
+    let survivor = &cluster[(owner + 1) % 3];
     let ask = |command: &str| {
         let mut client = survivor.client();
         client
@@ -141,13 +138,13 @@ pub fn clustered(kind: Kind, is_sharded: bool) {
     wait_for("the keys have a leader", || ask("DBSIZE")?.parse::<u64>().ok());
     let mut client = survivor.client();
     catch_up(&mut client, &mut primary);
-    cluster.nodes[owner] = cluster.start_node(owner);
+    cluster.start(owner);
     load.run_bursts(&mut primary, 30);
-    let mut returned = cluster.nodes[owner].client();
-    wait_for("the node is back", || crate::cluster::is_well(&cluster.nodes[owner]));
+    let mut returned = cluster[owner].client();
+    wait_for("the node is back", || cluster[owner].healthy_status());
     let expected = settled_image(&mut returned, &mut primary);
     assert_eq!(returned.text("REPLICAOF NO ONE"), "OK");
-    for node in &cluster.nodes {
+    for node in cluster.running() {
         run_all(&mut node.client(), &["SET k v", "DEL k"]);
     }
     assert_same(kind, "after the cut-over", &mut client, &expected);

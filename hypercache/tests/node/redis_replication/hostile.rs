@@ -11,19 +11,20 @@ use hypercache::rdb::file::EntryRef;
 use hypercache::rdb::file::FileWriter;
 use hypercache::value::string::StrRef;
 use hypercache::value::view::ValueRef;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 use rand::RngExt as _;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
-use crate::client::Client;
-use crate::client::wire;
 use crate::import::run_all;
-use crate::process::TestNode;
 use crate::redis_replication::info;
 use crate::redis_replication::replica_of;
 use crate::redis_replication::seed;
 use crate::redis_replication::stopped;
-use crate::telemetry_support::wait_for;
 
 /// A mock primary.
 struct Mock(TcpListener);
@@ -83,7 +84,7 @@ fn an_interrupted_transfer_keeps_the_old_data_or_is_reported() {
     let mock = Mock::followed_by(&mut client);
     let (mut link, _) = mock.accept();
     link.write_all(&sync[..sync.len() - 3]).unwrap();
-    wait_for("reads are refused", || client.text("GET synced").starts_with("LOADING").then_some(()));
+    wait_until("reads are refused", || client.text("GET synced").starts_with("LOADING"));
     assert!(client.text("REPLICAOF NO ONE").ends_with("data is missing: the full sync had not finished"));
     assert_eq!(client.text("SET own 1"), "OK");
 }
@@ -99,16 +100,14 @@ fn a_link_resumes_before_an_unfinished_transaction_and_in_its_database() {
     let (mut link, _) = mock.accept();
     link.write_all(&[&full_sync()[..], &whole, &rest[..rest.len() - 2]].concat()).unwrap();
     let offset = 100 + whole.len();
-    wait_for("the commands are applied", || {
-        (info(&mut client, "slave_repl_offset") == offset.to_string()).then_some(())
-    });
+    wait_until("the commands are applied", || info(&mut client, "slave_repl_offset") == offset.to_string());
     run_all(&mut client, &["SELECT 3"]);
     assert_eq!(client.text("EXISTS late"), "0");
     link.shutdown(std::net::Shutdown::Both).unwrap();
     let (mut link, position) = mock.accept();
     assert_eq!(position, format!("abc {}", offset + 1));
     link.write_all(&[b"+CONTINUE def\r\n", &rest[..]].concat()).unwrap();
-    wait_for("the transaction is applied", || (client.text("GET late") == "3").then_some(()));
+    wait_until("the transaction is applied", || client.text("GET late") == "3");
     assert_eq!(info(&mut client, "master_replid"), "def");
 }
 

@@ -1,23 +1,24 @@
 //! A real server follows a node under a seeded random load.
 
-use crate::client::Client;
+use hypercache_test_support::Client;
+use hypercache_test_support::REDIS_7;
+use hypercache_test_support::Redis;
+use hypercache_test_support::RedisKind;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::wait_until;
+
 use crate::import::image::assert_same;
 use crate::import::load::Load;
 use crate::import::run_all;
-use crate::import::source::Kind;
-use crate::import::source::REDIS_7;
-use crate::import::source::Source;
-use crate::process::TestNode;
 use crate::redis_replication::LIBRARY;
 use crate::redis_replication::catch_up;
 use crate::redis_replication::info;
 use crate::redis_replication::replica_of;
 use crate::redis_replication::seed;
 use crate::redis_replication::settled_image;
-use crate::telemetry_support::wait_for;
 
 /// Writes whose effect depends on the node's clock or on its settings.
-fn write_ttls(primary: &mut Client, kind: Kind, key: &str) {
+fn write_ttls(primary: &mut Client, kind: RedisKind, key: &str) {
     run_all(primary, &["SELECT 0", &format!("HSET {key} a 1 b 2 c 3 d 4")]);
     if kind.mark != '7' {
         let lines = [
@@ -41,12 +42,12 @@ fn write_ttls(primary: &mut Client, kind: Kind, key: &str) {
 }
 
 /// Full sync, stream, a dropped link, and the promotion of the replica.
-pub fn compare(node: &TestNode, kind: Kind) {
+pub fn compare(node: &TestNode, kind: RedisKind) {
     let (mut primary, mut load) = (node.client(), Load::new(REDIS_7, seed()));
     load.run_bursts(&mut primary, 60);
     write_ttls(&mut primary, kind, "before");
     primary.command(&["FUNCTION", "LOAD", LIBRARY]);
-    let server = Source::start_with(kind, &["--propagation-error-behavior", "panic"]);
+    let server = Redis::start(kind, &["--propagation-error-behavior", "panic"]);
     let mut replica = server.client();
     replica_of(&mut replica, node.resp);
     load.run(&mut primary);
@@ -55,7 +56,7 @@ pub fn compare(node: &TestNode, kind: Kind) {
     load.run_bursts(&mut primary, 60);
     write_ttls(&mut primary, kind, "after");
     primary.command(&["FUNCTION", "LOAD", &LIBRARY.replace("lib", "second").replace("one", "two")]);
-    wait_for("the library has arrived", || replica.text("FUNCTION LIST").contains("second").then_some(()));
+    wait_until("the library has arrived", || replica.text("FUNCTION LIST").contains("second"));
     let expected = settled_image(&mut replica, &mut primary);
     assert_ne!(info(&mut primary, "total_net_repl_output_bytes"), "0");
     assert!(!primary.text("INFO memory").contains("mem_clients_slaves:0"));
@@ -66,7 +67,7 @@ pub fn compare(node: &TestNode, kind: Kind) {
         server.log()
     );
     assert!(
-        primary.text("INFO replication").contains(&format!("port={},state=online", server.address().port()))
+        primary.text("INFO replication").contains(&format!("port={},state=online", server.address.port()))
     );
     run_all(&mut replica, &["SELECT 0"]);
     run_all(&mut primary, &["SELECT 0"]);

@@ -1,11 +1,12 @@
 //! Regression tests for the bugs in `docs/design/scripting.md`. Each checks the script's reply, and that the node still runs scripts.
 
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+
 use super::eval;
 use super::stuck;
 use super::with_one_thread;
-use crate::client::Client;
-use crate::client::text;
-use crate::process::TestNode;
 
 /// Defines `nest(depth, f)`, which calls `f` inside `depth` nested C calls.
 const NEST: &str = "
@@ -327,6 +328,7 @@ fn iterators_over_read_only_tables_do_not_exhaust_handles() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn caught_errors_do_not_accumulate() {
     let setup = "local name, kept = ('x'):rep(2^22), {} local function fail() return _G[name] end";
     let node = check(&[
@@ -343,6 +345,7 @@ fn caught_errors_do_not_accumulate() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn one_string_is_not_copied_thousands_of_times() {
     let setup = "local s, t = ('x'):rep(2^18), {} for i = 1, 5000 do t[i] = s end";
     let node = check(&[

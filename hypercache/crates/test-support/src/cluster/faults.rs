@@ -29,7 +29,10 @@ impl Cluster {
 
     /// Sets the limit of a node's memory cgroup. The first call must precede the node's start.
     pub fn limit_memory(&mut self, index: usize, bytes: u64) {
-        assert!(self.slots[index].cgroup.is_some() || !self.is_running(index), "the node started without a cgroup");
+        assert!(
+            self.slots[index].cgroup.is_some() || !self.is_running(index),
+            "the node started without a cgroup"
+        );
         self.slots[index].cgroup.get_or_insert_with(MemoryCgroup::create).set_limit(bytes);
     }
 

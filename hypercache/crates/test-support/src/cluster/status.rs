@@ -85,7 +85,9 @@ impl Cluster {
                 && list(&partition["in_sync"]).len() == list(&partition["replicas"]).len()
         };
         self.wait_until_healthy_and("the cluster has settled", |status| {
-            is_in_sync(status) && status["misplaced"] == 0 && list(&status["partitions"]).iter().all(is_settled)
+            is_in_sync(status)
+                && status["misplaced"] == 0
+                && list(&status["partitions"]).iter().all(is_settled)
         });
     }
 
@@ -110,7 +112,8 @@ impl Cluster {
     pub fn leader_of(&self, store: &str, asked: usize) -> usize {
         wait_for("the store has a leader", || {
             let status = self[asked].status();
-            let partition = list(&status["partitions"]).iter().find(|it| list(&it["stores"]).contains(&store.into()))?;
+            let partition =
+                list(&status["partitions"]).iter().find(|it| list(&it["stores"]).contains(&store.into()))?;
             (0..self.size()).find(|index| partition["leader"] == Self::name(*index))
         })
     }
@@ -129,6 +132,8 @@ impl Cluster {
     /// Waits until a running node has an event in its logs.
     #[track_caller]
     pub fn wait_for_event(&self, action: &str) {
-        wait_until(&format!("{action} is logged"), || self.running().flat_map(TestNode::events).any(|it| it == action));
+        wait_until(&format!("{action} is logged"), || {
+            self.running().flat_map(TestNode::events).any(|it| it == action)
+        });
     }
 }

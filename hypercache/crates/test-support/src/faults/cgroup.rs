@@ -40,7 +40,10 @@ impl MemoryCgroup {
     /// A command that runs a program in this cgroup.
     pub fn command(&self, program: &Path) -> Command {
         let mut command = Command::new("/bin/sh");
-        command.args(["-c", r#"echo $$ >"$0" && exec "$@""#]).arg(self.path.join("cgroup.procs")).arg(program);
+        command
+            .args(["-c", r#"echo $$ >"$0" && exec "$@""#])
+            .arg(self.path.join("cgroup.procs"))
+            .arg(program);
         command
     }
 
@@ -52,7 +55,11 @@ impl MemoryCgroup {
 
     /// The peak usage, including the page cache.
     pub fn peak_bytes(&self) -> u64 {
-        fs::read_to_string(self.file("memory.max_usage_in_bytes", "memory.peak")).unwrap().trim().parse().unwrap()
+        fs::read_to_string(self.file("memory.max_usage_in_bytes", "memory.peak"))
+            .unwrap()
+            .trim()
+            .parse()
+            .unwrap()
     }
 
     fn file(&self, v1: &str, v2: &str) -> PathBuf {
@@ -82,7 +89,8 @@ fn parent() -> Option<(PathBuf, bool)> {
     }
     // A v2 cgroup that has processes cannot enable a controller for its children, so use the nearest that has.
     let has_controller = |path: &&Path| {
-        fs::read_to_string(path.join("cgroup.subtree_control")).is_ok_and(|enabled| enabled.contains("memory"))
+        fs::read_to_string(path.join("cgroup.subtree_control"))
+            .is_ok_and(|enabled| enabled.contains("memory"))
     };
     Some((Path::new(MOUNT).join(own("")?).ancestors().find(has_controller)?.to_owned(), true))
 }

@@ -97,7 +97,8 @@ impl Links {
         loop {
             let length = input.read(&mut buffer).unwrap_or(0);
             // A cut also delays the end of the stream.
-            if !self.wait_until_open(from, to) || length == 0 || output.write_all(&buffer[..length]).is_err() {
+            if !self.wait_until_open(from, to) || length == 0 || output.write_all(&buffer[..length]).is_err()
+            {
                 break;
             }
         }

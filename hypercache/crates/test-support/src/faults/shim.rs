@@ -18,7 +18,8 @@ const DISK_OFFSET: u64 = 3 << 16;
 static LIBRARY: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("shim.c"), include_str!("shim.c")).unwrap();
-    Outcome::of(tool("cc").args(["-shared", "-fPIC", "-o", "shim.so", "shim.c"]).current_dir(&directory)).success();
+    Outcome::of(tool("cc").args(["-shared", "-fPIC", "-o", "shim.so", "shim.c"]).current_dir(&directory))
+        .success();
     fs::read(directory.path().join("shim.so")).unwrap()
 });
 
@@ -55,7 +56,9 @@ impl Shim {
     /// Makes a command load the library. `data_dir` must be canonical.
     pub fn preload(&self, command: &mut Command, data_dir: &Path) {
         command.env("LD_PRELOAD", self.directory.path().join("shim.so"));
-        command.env("FAULT_CONTROL_FILE", self.directory.path().join("control")).env("FAULT_DATA_DIR", data_dir);
+        command
+            .env("FAULT_CONTROL_FILE", self.directory.path().join("control"))
+            .env("FAULT_DATA_DIR", data_dir);
     }
 
     /// Sends the node's new connections to `port` through a proxy.

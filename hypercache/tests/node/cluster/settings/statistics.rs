@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use hypercache::keyspace::slot::slot_of;
 use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
-use super::Nodes;
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
 use crate::databases::expect;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
 
 const CONFIG: &str = "cluster: {replication_factor: 2}\nstores: [{name: jobs, sharded: false}]";
 
@@ -20,8 +20,8 @@ fn items(frame: &Frame) -> &[Frame] {
     items
 }
 
-fn clients(nodes: &Nodes, store: &str) -> [Client; 3] {
-    let mut clients = [0, 1, 2].map(|index| nodes.client(index));
+fn clients(cluster: &Cluster, store: &str) -> [Client; 3] {
+    let mut clients = [0, 1, 2].map(|index| cluster[index].client());
     run_on_all(&mut clients, &format!("SELECT {store}"));
     clients
 }
@@ -49,9 +49,9 @@ fn info<const N: usize>(client: &mut Client, fields: [&str; N]) -> [u64; N] {
 
 #[test]
 fn the_leader_of_a_slot_counts_each_command_once() {
-    let nodes = Nodes::new(CONFIG);
+    let cluster = Cluster::builder().yaml(CONFIG).start();
     for store in ["0", "jobs"] {
-        let clients = &mut clients(&nodes, store);
+        let clients = &mut clients(&cluster, store);
         run_on_all(clients, "CONFIG SET cluster-slot-stats-enabled no");
         run_on_all(clients, "MSET {a}1 x {a}2 x b x");
         assert_eq!(slot_stats(clients, "a"), [("key-count".to_owned(), 2)].into());
@@ -82,10 +82,10 @@ fn the_leader_of_a_slot_counts_each_command_once() {
 
 #[test]
 fn a_transaction_that_scans_a_slot_does_not_wait_for_its_own_locks() {
-    let nodes = Nodes::new(CONFIG);
+    let cluster = Cluster::builder().yaml(CONFIG).start();
     let slot = slot_of(b"a");
     for scan in [format!("COUNTKEYSINSLOT {slot}"), format!("SLOT-STATS SLOTSRANGE {slot} {slot}")] {
-        let replies = clients(&nodes, "0").map(|mut client| {
+        let replies = clients(&cluster, "0").map(|mut client| {
             expect(
                 &mut client,
                 &[("MULTI", "OK"), ("SET a 1", "QUEUED"), (&format!("CLUSTER {scan}"), "QUEUED")],
@@ -98,13 +98,13 @@ fn a_transaction_that_scans_a_slot_does_not_wait_for_its_own_locks() {
 
 #[test]
 fn every_node_reports_field_ttls_waiting_clients_and_replication_traffic() {
-    let nodes = Nodes::new(CONFIG);
+    let cluster = Cluster::builder().yaml(CONFIG).start();
     for store in ["0", "jobs"] {
-        let mut clients = clients(&nodes, store);
+        let mut clients = clients(&cluster, store);
         (0..30)
             .for_each(|key| expect(&mut clients[0], &[(&format!("HSETEX {key} EX 9999 FIELDS 1 a 1"), "1")]));
         for (index, mut client) in clients.into_iter().enumerate() {
-            let mut watcher = nodes.client(index);
+            let mut watcher = cluster[index].client();
             let keyspace = watcher.text("INFO keyspace");
             assert!(keyspace.ends_with(":keys=30,expires=0,avg_ttl=0,subexpiry=30\r\n"), "{keyspace}");
             assert!(
@@ -112,9 +112,8 @@ fn every_node_reports_field_ttls_waiting_clients_and_replication_traffic() {
                     .contains(&0)
             );
             let mut await_blocked = |count| {
-                wait_for("the blocked clients are counted", || {
-                    (info(&mut watcher, ["blocked_clients", "clients_in_timeout_table"]) == [count; 2])
-                        .then_some(())
+                wait_until("the blocked clients are counted", || {
+                    info(&mut watcher, ["blocked_clients", "clients_in_timeout_table"]) == [count; 2]
                 })
             };
             client.send(wire(&["WAIT", "5", "600000"]));
@@ -140,7 +139,7 @@ fn reads_writes_active_expiry_and_lazy_freeing_are_counted_from_the_last_reset()
             ("HSETEX h PX 20 FIELDS 1 a 1", "1"),
         ],
     );
-    wait_for("the background work is counted", || (info(client, background) == [1, 1, 2, 0]).then_some(()));
+    wait_until("the background work is counted", || info(client, background) == [1, 1, 2, 0]);
     expect(client, &[("CONFIG RESETSTAT", "OK"), ("PING", "PONG")]);
     assert_eq!(
         info(client, ["total_reads_processed", "total_writes_processed", "avg_pipeline_length_cnt"]),

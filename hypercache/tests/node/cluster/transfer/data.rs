@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use hypercache::resp::frame::Frame;
-
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
+use hypercache_test_support::Client;
+use hypercache_test_support::text;
+use hypercache_test_support::wire;
 
 pub const LIBRARY: &str = "#!lua name=answers\nredis.register_function('answer', function() return 42 end)";
 

@@ -4,10 +4,16 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wire;
 use rustix::process::Signal;
 
 use super::*;
-use crate::client::text;
 
 /// Pairs of counters, each in one partition.
 const PAIRS: usize = 32;
@@ -30,21 +36,21 @@ fn files(directory: &Path) -> Vec<String> {
 
 #[test]
 fn a_backup_under_write_load_survives_a_leader_crash() {
-    let (work, mut source) = (folder(), Cluster::start("disabled"));
-    data::fill_common(&mut source.nodes[0].client(), 1, 7);
-    let expected = image(&mut source.nodes[0].client(), &[1]);
-    fill_bulk(&source.nodes[0], 1000);
+    let (work, mut source) = (temp_dir(), Cluster::builder().factor(2).start());
+    data::fill_common(&mut source.cluster[0].client(), 1, 7);
+    let expected = image(&mut source.cluster[0].client(), &[1]);
+    fill_bulk(&source.cluster[0], 1000);
     source.wait_until_in_sync();
     let (is_over, rounds) = (AtomicBool::new(false), AtomicU64::new(0));
-    let (entry, address) = (url(&source.nodes[0]), source.nodes[0].resp);
+    let (entry, address) = (url(&source.cluster[0]), source.cluster[0].resp);
     let acknowledged = std::thread::scope(|scope| {
         scope.spawn(|| {
             let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
             while !is_over.load(Relaxed) && std::time::Instant::now() < deadline {
-                let (mut client, round) = (crate::client::Client::connect(address), rounds.load(Relaxed) + 1);
+                let (mut client, round) = (Client::connect(address), rounds.load(Relaxed) + 1);
                 let is_acknowledged = (0..PAIRS).all(|pair| {
                     let line = format!("MSET {{{pair}}}:a {round} {{{pair}}}:b {round}");
-                    client.try_send(&crate::client::wire(&line.split(' ').collect::<Vec<_>>()))
+                    client.try_send(&wire(&line.split(' ').collect::<Vec<_>>()))
                         && client.try_reply().is_some_and(|reply| text(&reply) == "OK")
                 });
                 rounds.fetch_add(is_acknowledged.into(), Relaxed);
@@ -52,7 +58,7 @@ fn a_backup_under_write_load_survives_a_leader_crash() {
         });
         let acknowledged =
             wait_for("writes are acknowledged", || Some(rounds.load(Relaxed)).filter(|n| *n > 2));
-        let backup = scope.spawn(|| hypercache(work.path(), &format!("backup live.hcb {entry}")));
+        let backup = scope.spawn(|| run_cli(work.path(), &format!("backup live.hcb {entry}")));
         // The first partitions have arrived, and the rest are still to come.
         while !backup.is_finished() {
             let size = |name: &String| std::fs::metadata(work.path().join(name)).map_or(0, |file| file.len());
@@ -61,14 +67,14 @@ fn a_backup_under_write_load_survives_a_leader_crash() {
             }
             std::thread::sleep(std::time::Duration::from_millis(1));
         }
-        source.nodes[1].signal(Signal::KILL);
+        source.cluster[1].signal(Signal::KILL);
         let (success, output) = backup.join().unwrap();
         is_over.store(true, Relaxed);
         assert!(success, "{output}");
         println!("{output}");
         acknowledged
     });
-    source.nodes[1].ended();
+    source.cluster[1].wait_for_exit();
     let target = TestNode::start();
     succeeds(work.path(), &format!("restore live.hcb {}", url(&target)));
     assert_same(&image(&mut target.client(), &[1]), &expected);
@@ -83,19 +89,18 @@ fn a_backup_under_write_load_survives_a_leader_crash() {
 
 #[test]
 fn a_partition_without_a_leader_fails_the_backup_and_keeps_the_previous_archive() {
-    let work = folder();
-    let mut nodes = start_cluster(&Plan::new(3), &[folder(), folder(), folder()], "cluster: {partitions: 4}");
+    let work = temp_dir();
+    let mut cluster = Cluster::builder().yaml("cluster: {partitions: 4}").start();
     // Each partition needs several pages.
-    fill_bulk(&nodes[0], 6000);
-    let backup = format!("backup all.hcb --wait 1s {}", url(&nodes[0]));
+    fill_bulk(&cluster[0], 6000);
+    let backup = format!("backup all.hcb --wait 1s {}", url(&cluster[0]));
     assert!(succeeds(work.path(), &backup).contains("6000 keys"));
     let previous = std::fs::read(work.path().join("all.hcb")).unwrap();
     // With four partitions, one of the three nodes may lead none.
-    let partitions = crate::cluster::status(&nodes[0])["partitions"].take();
+    let partitions = cluster[0].status()["partitions"].take();
     let leads = |name: &str| partitions.as_array().unwrap().iter().any(|it| it["leader"] == name);
-    let victim = &mut nodes[if leads("node-3") { 2 } else { 1 }];
-    victim.signal(Signal::KILL);
-    victim.ended();
+    let victim = &mut cluster[if leads("node-3") { 2 } else { 1 }];
+    victim.kill();
     fails(work.path(), &backup, "has no leader");
     assert_eq!(files(work.path()), ["all.hcb"]);
     assert!(std::fs::read(work.path().join("all.hcb")).unwrap() == previous);
@@ -103,7 +108,7 @@ fn a_partition_without_a_leader_fails_the_backup_and_keeps_the_previous_archive(
 
 #[test]
 fn a_restore_that_cannot_work_changes_nothing() {
-    let (work, source) = (folder(), TestNode::start());
+    let (work, source) = (temp_dir(), TestNode::start());
     let place = work.path();
     data::fill(&mut source.client());
     fill_bulk(&source, 3000);
@@ -173,9 +178,8 @@ fn an_image_keeps_its_moment_while_the_reader_waits() {
         socket.read_exact(&mut byte).unwrap();
         head.extend(byte);
     }
-    let second =
-        node.curl("/api/admin/partition?group=1&number=0", &["-o", "/dev/null", "-w", "%{http_code}"]);
-    assert_eq!(second, "409", "the first capture must still be in progress");
+    let second = node.get("/api/admin/partition?group=1&number=0").status;
+    assert_eq!(second, 409, "the first capture must still be in progress");
     let deletions: Vec<String> = (0..KEYS).step_by(10).map(|number| format!("DEL bulk:{number}")).collect();
     data::run(&mut client, &deletions);
     data::run(&mut client, &["SET late 1", "SWAPDB 0 1", "FLUSHDB"]);
@@ -194,13 +198,13 @@ fn an_image_keeps_its_moment_while_the_reader_waits() {
 
 #[test]
 fn evicted_or_refused_keys_fail_a_restore() {
-    let (work, source) = (folder(), TestNode::start());
+    let (work, source) = (temp_dir(), TestNode::start());
     let lines: Vec<String> = (0..3000).map(|number| format!("SET key:{number} 1")).collect();
     data::run(&mut source.client(), &lines);
     succeeds(work.path(), &format!("backup all.hcb {}", url(&source)));
     // The estimate leaves out the empty slots of the hash tables, so a limit just above it passes the check.
     let tiny = TestNode::configured("stores: [{name: default, max_memory: 64KB}]");
-    let (_, output) = hypercache(work.path(), &format!("restore all.hcb {}", url(&tiny)));
+    let (_, output) = run_cli(work.path(), &format!("restore all.hcb {}", url(&tiny)));
     let estimate = output.split("at least ").nth(1).and_then(|rest| rest.split(',').next()).expect(&output);
     for (policy, reason) in [("lru", "has evicted"), ("none", "HTTP 507")] {
         let stores = format!("stores: [{{name: default, max_memory: {estimate}, eviction: {policy}}}]");
@@ -211,7 +215,7 @@ fn evicted_or_refused_keys_fail_a_restore() {
 
 #[test]
 fn only_an_unrestricted_user_can_back_up_and_restore_also_over_tls() {
-    let work = folder();
+    let work = temp_dir();
     let place = work.path();
     let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     std::fs::write(place.join("cert.pem"), identity.cert.pem()).unwrap();
@@ -238,7 +242,8 @@ fn only_an_unrestricted_user_can_back_up_and_restore_also_over_tls() {
     for (method, path) in
         [("GET", "partition?group=1&number=0"), ("POST", "restore"), ("POST", "restore/keys")]
     {
-        let response = node.curl(&format!("/api/admin/{path}"), &["-X", method, "-u", "app:secret"]);
+        let response =
+            node.request(method, &format!("/api/admin/{path}")).basic_auth("app", "secret").send().text();
         assert!(response.contains("NOPERM"), "{path}: {response}");
     }
 }

@@ -1,12 +1,16 @@
 //! Large values in snapshots, backups, full syncs and migrations.
 
 use hypercache::resp::frame::Frame;
-use rustix::process::Signal;
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::*;
-use crate::client::Client;
-use crate::client::text;
 
 const MIB: u64 = 1 << 20;
 const KEYS: [&str; 10] =
@@ -100,11 +104,12 @@ pub(super) fn start_persistent(directory: &Arc<TempDir>) -> TestNode {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_large_value_is_saved_loaded_backed_up_and_restored_in_bounded_memory() {
     for (template, write, read) in
         [("HSET big # $", "HSET big 5 new", "HGETALL big"), ("APPEND big $", "SETRANGE big 9 new", "GET big")]
     {
-        let directory = folder();
+        let directory = temp_dir();
         let node = start_persistent(&directory);
         let mut client = node.client();
         grow(&mut client, template, 48);
@@ -112,9 +117,9 @@ fn a_large_value_is_saved_loaded_backed_up_and_restored_in_bounded_memory() {
         // Resets the peak, which growing a string has raised.
         std::fs::write(format!("/proc/{}/clear_refs", node.pid().as_raw_nonzero()), "5").unwrap();
         data::run(&mut client, &["BGSAVE"]);
-        wait_for("the snapshot is complete", || {
+        wait_until("the snapshot is complete", || {
             data::run(&mut client, &[write]);
-            client.text("INFO persistence").contains("rdb_bgsave_in_progress:0").then_some(())
+            client.text("INFO persistence").contains("rdb_bgsave_in_progress:0")
         });
         succeeds(directory.path(), &format!("backup all.hcb {}", url(&node)));
         let verify = |node: TestNode, step: &str| {
@@ -132,43 +137,35 @@ fn a_large_value_is_saved_loaded_backed_up_and_restored_in_bounded_memory() {
 
 #[test]
 fn large_values_of_every_type_survive_a_restore_a_migration_and_a_full_sync() {
-    let (work, source) = (folder(), TestNode::start());
+    let (work, source) = (temp_dir(), TestNode::start());
     fill(&mut source.client());
     let expected = content(&source);
     assert!(succeeds(work.path(), &format!("backup all.hcb {}", url(&source))).contains("10 keys"));
 
-    let (plan, mut directories) = (Plan::new(3), [folder(), folder(), folder()]);
-    let configuration = "{cluster: {replication_factor: 2, partitions: 4}, persistence: {mode: aof_only}}";
-    let mut nodes = start_cluster(&plan, &directories, configuration);
-    succeeds(work.path(), &format!("restore all.hcb {}", url(&nodes[0])));
-    assert_eq!(content(&nodes[1]), expected, "restore");
+    let mut cluster =
+        Cluster::builder().factor(2).persistence("aof_only").yaml("cluster: {partitions: 4}").start();
+    succeeds(work.path(), &format!("restore all.hcb {}", url(&cluster[0])));
+    assert_eq!(content(&cluster[1]), expected, "restore");
 
-    data::run(&mut nodes[0].client(), &["STORE ALTER default REPLICAS 3"]);
-    wait_for("the migration is complete", || {
-        (setting(&nodes[0], "default", "replication-factor") == "3").then_some(())
-    });
-    assert_eq!(content(&nodes[0]), expected, "migration");
+    data::run(&mut cluster[0].client(), &["STORE ALTER default REPLICAS 3"]);
+    wait_until("the migration is complete", || setting(&cluster[0], "default", "replication-factor") == "3");
+    assert_eq!(content(&cluster[0]), expected, "migration");
 
     // A node with an empty disk needs a full sync. Afterwards its WAL alone must hold every value.
-    drop(nodes.pop());
-    directories[2] = folder();
-    std::fs::write(directories[2].path().join("node.yaml"), configuration).unwrap();
-    let mut replica = plan.start_with(2, &directories[2], |command| {
-        command.args(["--config", "node.yaml"]);
-    });
+    cluster.kill(2);
+    cluster.wipe(2);
+    cluster.start(2);
+    let replica = &mut cluster[2];
     wait_for("the replica is in sync", || {
-        let status = is_well(&replica)?;
+        let status = replica.healthy_status()?;
         let mut partitions =
             status["partitions"].as_array()?.iter().filter(|one| one["replication_factor"] == 3);
         let is_in_sync = partitions.all(|one| one["in_sync"].as_array().unwrap().len() == 3);
         (is_in_sync && replica.client().text("DBSIZE") == "10").then_some(())
     });
-    replica.signal(Signal::KILL);
-    replica.ended();
-    std::fs::remove_dir_all(directories[2].path().join("data/cluster")).unwrap();
-    let alone = TestNode::start_in(&directories[2], |command| {
-        command.args(["--data-dir", "data", "--config", "node.yaml"]);
-    });
+    replica.kill();
+    std::fs::remove_dir_all(cluster.directory(2).join("data/cluster")).unwrap();
+    let alone = cluster.start_standalone(2);
     wait_for("the data is loaded", || alone.client().text("DBSIZE").parse::<u64>().ok());
     assert_eq!(content(&alone), expected, "full sync");
 }

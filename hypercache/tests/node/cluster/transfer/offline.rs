@@ -1,13 +1,21 @@
 //! The offline tools on the data directories of cluster members.
 
-use rustix::process::Signal;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::temp_dir;
 
 use super::*;
 
 /// The contents of every file except the lock.
-fn fingerprint(directory: &Path) -> Vec<u8> {
-    let script = "find data -type f ! -name node.lock | sort | xargs sha256sum";
-    Command::new("sh").args(["-ec", script]).current_dir(directory).output().unwrap().stdout
+fn fingerprint(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    if path.is_file() {
+        return [(path.to_owned(), std::fs::read(path).unwrap())].into();
+    }
+    let children = std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path());
+    children.filter(|child| !child.ends_with("node.lock")).flat_map(|child| fingerprint(&child)).collect()
 }
 
 /// Exports a stopped node and returns the keys of the file.
@@ -20,25 +28,26 @@ fn exported(directory: &Path) -> data::Image {
 
 #[test]
 fn export_and_repair_keep_every_key_of_a_member_and_import_is_refused() {
-    let directories = [folder(), folder(), folder()];
-    let configuration = "{cluster: {replication_factor: 3, partitions: 8}, persistence: {mode: aof_only}}";
-    let mut nodes = start_cluster(&Plan::new(3), &directories, configuration);
-    let mut client = nodes[0].client();
+    let mut cluster =
+        Cluster::builder().factor(3).persistence("aof_only").yaml("cluster: {partitions: 8}").start();
+    let mut client = cluster[0].client();
     // Every WAL then has a flush of each partition, and must not lose or revive keys when it is replayed.
     data::fill_common(&mut client, 0, 1);
     data::run(&mut client, &["FLUSHALL"]);
     data::fill_common(&mut client, 0, 2);
     data::fill_common(&mut client, 1, 3);
     let expected = image(&mut client, &[0, 1]);
-    nodes.iter().for_each(|node| node.signal(Signal::KILL));
-    assert!(nodes.iter_mut().all(|node| !node.ended().success()));
-    for directory in &directories {
-        let before = fingerprint(directory.path());
-        assert_same(&exported(directory.path()), &expected);
-        fails(directory.path(), "import node.rdb --data-dir data --persistence aof_only", "--url");
-        assert!(!before.is_empty() && fingerprint(directory.path()) == before, "the directory has changed");
+    cluster.kill_all();
+    for directory in (0..3).map(|index| cluster.directory(index)) {
+        let before = fingerprint(&directory.join("data"));
+        assert_same(&exported(directory), &expected);
+        fails(directory, "import node.rdb --data-dir data --persistence aof_only", "--url");
+        assert!(
+            !before.is_empty() && fingerprint(&directory.join("data")) == before,
+            "the directory has changed"
+        );
     }
-    let damaged = directories[0].path();
+    let damaged = cluster.directory(0);
     std::fs::write(damaged.join("data/manifest.copy.json"), "damaged").unwrap();
     succeeds(damaged, "log repair --data-dir data --yes");
     assert_same(&exported(damaged), &expected);
@@ -46,7 +55,7 @@ fn export_and_repair_keep_every_key_of_a_member_and_import_is_refused() {
 
 #[test]
 fn an_export_that_lacks_keys_fails_unless_that_is_allowed() {
-    let work = folder();
+    let work = temp_dir();
     let mut node = TestNode::start_in(&work, |command| {
         command.args(["--persistence", "aof_only", "--data-dir", "data"]);
     });
@@ -60,7 +69,6 @@ fn an_export_that_lacks_keys_fails_unless_that_is_allowed() {
     };
     check(&url(&node));
     check("--archive all.hcb");
-    node.signal(Signal::TERM);
-    node.ended();
+    node.stop();
     check("--data-dir data");
 }

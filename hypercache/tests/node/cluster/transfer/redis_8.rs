@@ -1,10 +1,13 @@
 //! The writes of Redis 8, JSON documents and sketches in the WAL, in snapshots, on replicas and in exports.
 
 use hypercache::resp::frame::Frame;
-use rustix::process::Signal;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
 
 use super::*;
-use crate::client::text;
 
 const WRITES: &str = include_str!("../../../fixtures/redis-8-writes.txt");
 const UPDATES: &str = "JSON.NUMINCRBY @json $.z[*] 0.2
@@ -51,13 +54,12 @@ fn assert_content(node: &TestNode, expected: &[(String, Vec<Frame>)]) {
 
 #[test]
 fn the_wal_and_snapshots_restore_every_value() {
-    let directory = folder();
+    let directory = temp_dir();
     let mut node = large::start_persistent(&directory);
     for commands in [WRITES, UPDATES, "SAVE", UPDATES] {
         write(&node, commands);
         let expected = content(&node);
-        node.signal(Signal::KILL);
-        node.ended();
+        node.kill();
         node = large::start_persistent(&directory);
         assert_content(&node, &expected);
     }
@@ -65,21 +67,21 @@ fn the_wal_and_snapshots_restore_every_value() {
 
 #[test]
 fn replicas_have_every_value_after_a_failover_and_a_full_sync() {
-    let mut cluster = Cluster::start("disabled");
-    write(&cluster.nodes[0], WRITES);
-    write(&cluster.nodes[1], UPDATES);
-    let expected = content(&cluster.nodes[2]);
-    cluster.kill(0);
-    assert_content(&cluster.nodes[1], &expected);
-    cluster.nodes[0] = cluster.start_node(0);
+    let mut cluster = Cluster::builder().factor(2).start();
+    write(&cluster[0], WRITES);
+    write(&cluster[1], UPDATES);
+    let expected = content(&cluster[2]);
+    cluster.fail_over(0);
+    assert_content(&cluster[1], &expected);
+    cluster.start(0);
     cluster.wait_until_in_sync();
-    cluster.kill(1);
-    assert_content(&cluster.nodes[0], &expected);
+    cluster.fail_over(1);
+    assert_content(&cluster[0], &expected);
 }
 
 #[test]
 fn documents_are_exported_and_imported_and_sketches_fail_an_export() {
-    let (work, source, target) = (folder(), TestNode::start(), TestNode::start());
+    let (work, source, target) = (temp_dir(), TestNode::start(), TestNode::start());
     WRITES.lines().filter(|line| line.starts_with("JSON.")).for_each(|line| write(&source, line));
     succeeds(work.path(), &format!("export dump.rdb {}", url(&source)));
     succeeds(work.path(), &format!("import dump.rdb {}", url(&target)));

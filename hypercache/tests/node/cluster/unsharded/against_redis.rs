@@ -1,12 +1,14 @@
 //! The differential tests, through a node that does not lead the databases of an unsharded cluster.
 
+use hypercache_test_support::Cluster;
+use hypercache_test_support::REDIS_7;
+use hypercache_test_support::RedisKind;
+use hypercache_test_support::STABLE_LEADERS;
+
 use crate::against_redis::compare_conversations;
 use crate::against_redis::compare_families;
 use crate::against_redis::events;
 use crate::against_redis::scripts;
-use crate::cluster::replicated::Cluster;
-use crate::import::source::Kind;
-use crate::import::source::REDIS_7;
 
 /// The beginnings of the commands whose replies describe the cluster or count replicas.
 const ABOUT_THE_CLUSTER: &[&str] = &["CLUSTER ", "READONLY", "READWRITE", "WAIT "];
@@ -18,10 +20,10 @@ fn a_node_that_is_not_the_leader_answers_as_redis_does() {
     compare(REDIS_7);
 }
 
-pub fn compare(peer: Kind) {
-    let cluster = Cluster::unsharded_with_stable_leaders();
+pub fn compare(peer: RedisKind) {
+    let cluster = Cluster::builder().factor(3).sharded(false).yaml(STABLE_LEADERS).start();
     let leader = cluster.leader_of("default", 0);
-    let node = &cluster.nodes[(leader + 1) % 3];
+    let node = &cluster[(leader + 1) % 3];
     compare_families(peer, node, ABOUT_THE_CLUSTER);
     scripts::compare_scripts(peer, node);
     compare_conversations(peer, node, COMMANDS);

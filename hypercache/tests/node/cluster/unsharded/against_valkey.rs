@@ -1,6 +1,6 @@
 //! The differential tests through a forwarding node, against Valkey 9.1.
 
-use crate::import::source::VALKEY;
+use hypercache_test_support::VALKEY;
 
 #[test]
 fn a_node_that_is_not_the_leader_matches() {

@@ -5,14 +5,13 @@ mod monitor;
 mod tracking;
 
 use hypercache::resp::frame::Frame;
-
-use crate::client::Client;
-use crate::client::text;
-use crate::client::wire;
-use crate::cluster::actions;
-use crate::cluster::replicated::Cluster;
-use crate::process::TestNode;
-use crate::telemetry_support::wait_for;
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
 
 const CROSS_GROUP: &str = "ERR these stores are in different placement groups, so one command, transaction or script cannot use both";
 
@@ -59,14 +58,14 @@ fn digest(script: &str) -> String {
 
 #[test]
 fn every_node_serves_an_unsharded_store_like_one_server() {
-    let cluster = Cluster::unsharded_with_stable_leaders();
-    for (index, node) in cluster.nodes.iter().enumerate() {
-        let next = &cluster.nodes[(index + 1) % 3];
+    let cluster = Cluster::builder().factor(3).sharded(false).yaml(STABLE_LEADERS).start();
+    for (index, node) in cluster.running().enumerate() {
+        let next = &cluster[(index + 1) % 3];
         transactions_and_scripts(node);
         databases(node, next);
         script_cache(node, next);
         blocking(node, next);
-        messages(node, &cluster.nodes);
+        messages(node, &cluster);
     }
     tracking::in_every_mode(&cluster);
     monitor::on_every_node(&cluster);
@@ -77,7 +76,7 @@ fn every_node_serves_an_unsharded_store_like_one_server() {
 }
 
 fn new_stores_accept_writes(cluster: &Cluster) {
-    for (node, sharded) in cluster.nodes.iter().zip(["NO", "YES", "NO"]) {
+    for (node, sharded) in cluster.running().zip(["NO", "YES", "NO"]) {
         let create = format!("STORE CREATE fresh SHARDED {sharded} REPLICAS 3");
         let mut client = node.client();
         pipeline(&mut client, &create);
@@ -112,9 +111,11 @@ fn transactions_and_scripts(node: &TestNode) {
             ("SET a 1; WAIT 2 0", "2"),
         ],
     );
-    let command =
-        ["-H", "content-type: application/json", "-d", r#"["SORT", "ids", "BY", "w*", "GET", "n*"]"#];
-    let sorted = node.curl("/api/command", &command);
+    let sorted = node
+        .request("POST", "/api/command")
+        .json(r#"["SORT", "ids", "BY", "w*", "GET", "n*"]"#)
+        .send()
+        .text();
     assert!(sorted.contains(r#"["two","one"]"#), "{sorted}");
 }
 
@@ -164,17 +165,15 @@ fn blocking(node: &TestNode, other: &TestNode) {
         ("XREADGROUP GROUP g c BLOCK 0 STREAMS s t > >", "XADD t 1-1 f 1", "[[t [[1-1 [f 1]]]]]"),
     ] {
         client.send(wire(&blocked.split(' ').collect::<Vec<_>>()));
-        wait_for("the client is blocked", || {
-            node.client().text("CLIENT LIST").contains("flags=b").then_some(())
-        });
+        wait_until("the client is blocked", || node.client().text("CLIENT LIST").contains("flags=b"));
         pipeline(&mut other, write);
         assert_eq!(show(&client.reply()), expected, "{blocked}");
     }
 }
 
-fn messages(node: &TestNode, all: &[TestNode]) {
+fn messages(node: &TestNode, cluster: &Cluster) {
     const BURST: usize = 2000;
-    let mut subscribers: Vec<Client> = all.iter().map(TestNode::client).collect();
+    let mut subscribers: Vec<Client> = cluster.running().map(TestNode::client).collect();
     for subscriber in &mut subscribers {
         check(subscriber, &[("CONFIG SET notify-keyspace-events Exe", "OK")]);
         pipeline(subscriber, "SUBSCRIBE c; SUBSCRIBE __keyevent@0__:expired");
@@ -195,7 +194,7 @@ fn messages(node: &TestNode, all: &[TestNode]) {
 fn cluster_port(cluster: &Cluster) {
     let leader = cluster.leader_of("default", 0);
     let address = |index: usize| {
-        let nodes = cluster.nodes[index].client().text("CLUSTER NODES");
+        let nodes = cluster[index].client().text("CLUSTER NODES");
         let own = nodes.lines().find(|line| line.contains("myself")).unwrap();
         own.split([' ', '@']).nth(1).unwrap().parse::<std::net::SocketAddr>().unwrap()
     };
@@ -207,10 +206,10 @@ fn cluster_port(cluster: &Cluster) {
 }
 
 fn other_placement_groups(cluster: &Cluster) {
-    pipeline(&mut cluster.nodes[0].client(), "STORE CREATE jobs; STORE CREATE pages SHARDED YES");
+    pipeline(&mut cluster[0].client(), "STORE CREATE jobs; STORE CREATE pages SHARDED YES");
     cluster.wait_until_in_sync();
     let keys: String = (0..50).map(|number| format!(" key:{number}")).collect();
-    for node in &cluster.nodes {
+    for node in cluster.running() {
         let mut client = node.client();
         for store in ["jobs", "pages"] {
             for commands in [
@@ -237,17 +236,17 @@ fn other_placement_groups(cluster: &Cluster) {
 
 fn memory_limits(cluster: &Cluster) {
     let stores = "STORE CREATE lru MAXMEMORY 256kb EVICTION lru; STORE CREATE full MAXMEMORY 256kb EVICTION volatile-lru";
-    pipeline(&mut cluster.nodes[0].client(), stores);
+    pipeline(&mut cluster[0].client(), stores);
     cluster.wait_until_in_sync();
     let value = "v".repeat(20_000);
     let fill = |store: &str| {
-        let mut client = cluster.nodes[(cluster.leader_of(store, 0) + 1) % 3].client();
+        let mut client = cluster[(cluster.leader_of(store, 0) + 1) % 3].client();
         check(&mut client, &[(&format!("SELECT {store}"), "OK")]);
         let write =
             |number| pipeline(&mut client, &format!("MULTI; SET key:{number} {value}; EXEC")).remove(2);
         (0..40).map(write).collect::<Vec<_>>()
     };
-    let mut subscriber = cluster.nodes[(cluster.leader_of("lru", 0) + 2) % 3].client();
+    let mut subscriber = cluster[(cluster.leader_of("lru", 0) + 2) % 3].client();
     subscriber.run("PSUBSCRIBE __keyevent@*__:evicted");
     assert_eq!(fill("lru"), ["[OK]"; 40]);
     assert!(show(&subscriber.reply()).contains(":evicted key:"));
@@ -255,8 +254,8 @@ fn memory_limits(cluster: &Cluster) {
     assert!(refused.starts_with("EXECABORT Transaction discarded because of: OOM"), "{refused}");
 
     let load = "FUNCTION LOAD `#!lua name=late\nredis.register_function('late', function() end)`";
-    check(&mut cluster.nodes[0].client(), &[("CONFIG SET maxmemory-policy noeviction maxmemory 1", "OK")]);
-    for node in &cluster.nodes {
+    check(&mut cluster[0].client(), &[("CONFIG SET maxmemory-policy noeviction maxmemory 1", "OK")]);
+    for node in cluster.running() {
         let mut client = node.client();
         check_error(&mut client, load, "OOM command not allowed");
         check_error(&mut client, "SETNX refused 1", "OOM command not allowed");
@@ -270,13 +269,13 @@ fn memory_limits(cluster: &Cluster) {
 fn transactions_scripts_and_cached_values_stay_correct_across_a_failover() {
     const SCRIPT: &str =
         "redis.call('set', 'old', 1) redis.call('flushdb') redis.call('mset', 'a', ARGV[1], 'b', ARGV[1])";
-    let mut cluster = Cluster::unsharded("aof_only");
+    let mut cluster = Cluster::builder().factor(3).sharded(false).persistence("aof_only").start();
     let leader = cluster.leader_of("default", 0);
     let followers = [1, 2].map(|offset| (leader + offset) % 3);
-    let mut writer = cluster.nodes[followers[0]].client();
+    let mut writer = cluster[followers[0]].client();
     check(&mut writer, &[("MSET a 0 b 0", "OK")]);
     // A replica never shows a state between two commands of a transaction or script.
-    let mut reader = cluster.nodes[followers[1]].client();
+    let mut reader = cluster[followers[1]].client();
     check(&mut reader, &[("READONLY", "OK")]);
     std::thread::scope(|threads| {
         let writing = threads.spawn(|| {
@@ -296,15 +295,15 @@ fn transactions_scripts_and_cached_values_stay_correct_across_a_failover() {
             );
         }
     });
-    let mut trackers = followers.map(|index| tracking::connect(&cluster.nodes[index], "ON"));
+    let mut trackers = followers.map(|index| tracking::connect(&cluster[index], "ON"));
     trackers.iter_mut().for_each(|tracker| check(tracker, &[("GET a", "x49")]));
-    let mut users = followers.map(|index| cluster.nodes[index].client());
+    let mut users = followers.map(|index| cluster[index].client());
     // The leader may have served this pop without replying.
     writer.send(wire(&["BRPOP", "jobs", "0"]));
-    wait_for("the leader has the blocked client", || {
-        cluster.nodes[leader].curl("/metrics", &[]).contains("hypercache_blocked_clients 1").then_some(())
+    wait_until("the leader has the blocked client", || {
+        cluster[leader].metrics().contains("hypercache_blocked_clients 1")
     });
-    cluster.kill(leader);
+    cluster.fail_over(leader);
     assert!(writer.has_ended());
     for (tracker, user) in trackers.iter_mut().zip(&mut users) {
         assert_eq!(show(&tracker.reply()), "[invalidate (nil)]");
@@ -314,7 +313,7 @@ fn transactions_scripts_and_cached_values_stay_correct_across_a_failover() {
         check(user, &[(&format!("MULTI; EVALSHA {} 0 new; GET b; EXEC", digest(SCRIPT)), "[(nil) new]")]);
     }
     for index in followers {
-        let actions = actions(&cluster.nodes[index]);
+        let actions = cluster[index].events();
         assert!(!actions.iter().any(|action| action.contains("panic")), "{actions:?}");
     }
 }

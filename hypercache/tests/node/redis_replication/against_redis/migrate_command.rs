@@ -1,17 +1,20 @@
 //! `MIGRATE`.
 
-use crate::client::Client;
-use crate::client::text;
+use hypercache_test_support::Client;
+use hypercache_test_support::REDIS_7;
+use hypercache_test_support::Redis;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
+
 use crate::import::run_all;
-use crate::import::source::REDIS_7;
-use crate::import::source::Source;
-use crate::process::TestNode;
-use crate::redis_replication::Cluster;
+use crate::redis_replication::start_cluster;
 
 /// The replies of both servers to a series of migrations, with `""` for an empty argument.
 fn replies(mut from: Client) -> Vec<String> {
-    let server = Source::start_with(REDIS_7, &["--requirepass", "pw"]);
-    let (mut target, migrate) = (server.client(), format!("MIGRATE 127.0.0.1 {}", server.address().port()));
+    let server = Redis::start(REDIS_7, &["--requirepass", "pw"]);
+    let (mut target, migrate) = (server.client(), format!("MIGRATE 127.0.0.1 {}", server.address.port()));
     run_all(&mut target, &["AUTH pw", "SELECT 3", "SET taken old"]);
     run_all(
         &mut from,
@@ -38,7 +41,8 @@ fn replies(mut from: Client) -> Vec<String> {
         }
     }
     assert!((1..=1000).contains(&target.text("TTL a").parse().unwrap()));
-    drop(server);
+    target.send("SHUTDOWN NOSAVE\r\n");
+    assert!(target.has_ended());
     assert!(from.text(&format!("{migrate} b 3 9000")).starts_with("IOERR"));
     assert_eq!(from.text("EXISTS b"), "1");
     replies
@@ -46,29 +50,20 @@ fn replies(mut from: Client) -> Vec<String> {
 
 #[test]
 fn migrate_does_what_redis_does() {
-    let (redis, node, cluster) = (Source::start_with(REDIS_7, &[]), TestNode::start(), Cluster::start(true));
+    let (redis, node, cluster) = (Redis::start(REDIS_7, &[]), TestNode::start(), start_cluster(true));
     let expected = replies(redis.client());
     assert_eq!(replies(node.client()), expected);
-    assert_eq!(replies(cluster.nodes[0].client()), expected);
+    assert_eq!(replies(cluster[0].client()), expected);
 }
 
 #[test]
 fn a_write_during_the_transfer_is_not_lost() {
-    let (server, node) = (Source::start_with(REDIS_7, &[]), TestNode::start());
+    let (server, node) = (Redis::start(REDIS_7, &[]), TestNode::start());
     let (mut client, mut writer, mut target) = (node.client(), node.client(), server.client());
     run_all(&mut client, &["SET k old"]);
     run_all(&mut target, &["CLIENT PAUSE 60000 WRITE"]);
-    client.send(crate::client::wire(&[
-        "MIGRATE",
-        "127.0.0.1",
-        &server.address().port().to_string(),
-        "k",
-        "0",
-        "60000",
-    ]));
-    crate::telemetry_support::wait_for("RESTORE waits", || {
-        target.text("INFO clients").contains("blocked_clients:1").then_some(())
-    });
+    client.send(wire(&["MIGRATE", "127.0.0.1", &server.address.port().to_string(), "k", "0", "60000"]));
+    wait_until("RESTORE waits", || target.text("INFO clients").contains("blocked_clients:1"));
     run_all(&mut writer, &["SET k new"]);
     run_all(&mut target, &["CLIENT UNPAUSE"]);
     assert_eq!([text(&client.reply()), target.text("GET k"), client.text("EXISTS k")], ["OK", "new", "0"]);

@@ -3,21 +3,24 @@
 use std::net::SocketAddr;
 use std::process::Command;
 
+use hypercache_test_support::Port;
+use hypercache_test_support::REDIS_7;
+use hypercache_test_support::Redis;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::program;
+use hypercache_test_support::wait_until;
+
 use crate::import::image::assert_same;
 use crate::import::image::image;
 use crate::import::load::Load;
 use crate::import::run_all;
-use crate::import::source::REDIS_7;
-use crate::import::source::Source;
-use crate::process::TestNode;
 use crate::redis_replication::LIBRARY;
 use crate::redis_replication::info;
 use crate::redis_replication::seed;
-use crate::telemetry_support::wait_for;
 
 /// The exit status and all output.
 pub fn migrate(from: impl std::fmt::Display, to: SocketAddr, flags: &[&str]) -> (i32, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_hypercache"));
+    let mut command = Command::new(program());
     command.args([
         "migrate",
         "--from",
@@ -39,8 +42,8 @@ fn expect((code, output): (i32, String), expected: i32, text: &str) {
     assert!(code == expected && output.contains(text), "{code}: {output}");
 }
 
-fn loaded() -> Source {
-    let source = Source::start_with(REDIS_7, &["--enable-debug-command", "yes"]);
+fn loaded() -> Redis {
+    let source = Redis::start(REDIS_7, &["--enable-debug-command", "yes"]);
     Load::new(REDIS_7, seed()).run(&mut source.client());
     source.client().command(&["FUNCTION", "LOAD", LIBRARY]);
     source
@@ -52,8 +55,8 @@ fn a_source_is_followed_compared_and_released_once_it_is_idle() {
     let (mut primary, mut client) = (source.client(), node.client());
     run_all(&mut primary, &["CONFIG SET requirepass p@ss"]);
     run_all(&mut client, &["SET own 1"]);
-    expect(migrate(source.address(), node.resp, &[]), 1, "NOAUTH");
-    let from = format!(":p%40ss@{}", source.address());
+    expect(migrate(source.address, node.resp, &[]), 1, "NOAUTH");
+    let from = format!(":p%40ss@{}", source.address);
     expect(migrate(&from, node.resp, &[]), 1, "use --replace");
     assert_eq!(client.text("GET own"), "1");
 
@@ -62,9 +65,9 @@ fn a_source_is_followed_compared_and_released_once_it_is_idle() {
             expect(migrate(&from, node.resp, &["--replace"]), 0, "the target follows the source");
             expect(migrate(&from, node.resp, &["--cut-over"]), 1, "the source still receives writes");
         });
-        wait_for("both runs have ended", || {
+        wait_until("both runs have ended", || {
             run_all(&mut primary, &["INCR busy"]);
-            runs.is_finished().then_some(())
+            runs.is_finished()
         });
     });
     // This key is not propagated.
@@ -84,41 +87,38 @@ fn a_source_that_forbids_psync_is_scanned() {
     let (mut primary, mut client) = (source.client(), node.client());
     run_all(&mut primary, &["ACL SETUSER default -psync -sync -replconf -config -client"]);
     run_all(&mut client, &["SET stale 1", "SELECT 9", "SET stale 1"]);
-    expect(migrate(source.address(), node.resp, &["--replace", "--method", "psync"]), 1, "use --method scan");
-    expect(migrate(source.address(), node.resp, &["--replace"]), 0, "copying with SCAN and DUMP");
+    expect(migrate(source.address, node.resp, &["--replace", "--method", "psync"]), 1, "use --method scan");
+    expect(migrate(source.address, node.resp, &["--replace"]), 0, "copying with SCAN and DUMP");
     assert_eq!(client.text("DBSIZE"), "0");
     assert_same("scanned", &mut client, &image(&mut primary));
 
     let small = TestNode::configured("stores: [{name: default, max_memory: 64KB, eviction_policy: lru}]");
     run_all(&mut primary, &["SELECT 0", "DEBUG POPULATE 100 filler 5000"]);
-    expect(
-        migrate(source.address(), small.resp, &["--method", "scan"]),
-        1,
-        "the target may be evicting them",
-    );
+    expect(migrate(source.address, small.resp, &["--method", "scan"]), 1, "the target may be evicting them");
 
     // Most of the memory of small keys is overhead, which counts too.
     run_all(&mut primary, &["FLUSHALL", "DEBUG POPULATE 20000"]);
     run_all(&mut client, &["CONFIG SET maxmemory 1mb"]);
-    expect(migrate(source.address(), node.resp, &["--replace"]), 1, "the data does not fit");
+    expect(migrate(source.address, node.resp, &["--replace"]), 1, "the data does not fit");
 }
 
 #[test]
 fn a_redis_cluster_is_scanned() {
-    let flags = ["--cluster-enabled", "yes", "--cluster-port", "{port}"];
-    let (servers, node) = ([(); 2].map(|()| Source::start_with(REDIS_7, &flags)), TestNode::start());
-    let [mut first, mut second] = servers.each_ref().map(Source::client);
-    let bus = second.text("CONFIG GET cluster-port").replace(|it: char| !it.is_ascii_digit(), "");
+    let buses = [(); 2].map(|()| Port::reserve());
+    let start = |bus: &Port| {
+        Redis::start(REDIS_7, &["--cluster-enabled", "yes", "--cluster-port", &bus.number().to_string()])
+    };
+    let (servers, node) = (buses.each_ref().map(start), TestNode::start());
+    let [mut first, mut second] = servers.each_ref().map(Redis::client);
+    let bus = buses[1].number();
     run_all(&mut second, &["CLUSTER SET-CONFIG-EPOCH 1", "CLUSTER ADDSLOTSRANGE 8192 16383"]);
     run_all(&mut first, &["CLUSTER ADDSLOTSRANGE 0 8191"]);
-    expect(migrate(servers[0].address(), node.resp, &[]), 1, "some hash slots have no primary");
-    run_all(&mut first, &[&format!("CLUSTER MEET 127.0.0.1 {} {bus}", servers[1].address().port())]);
+    expect(migrate(servers[0].address, node.resp, &[]), 1, "some hash slots have no primary");
+    run_all(&mut first, &[&format!("CLUSTER MEET 127.0.0.1 {} {bus}", servers[1].address.port())]);
     for client in [&mut first, &mut second] {
-        wait_for("the cluster is up", || {
-            client.text("CLUSTER INFO").contains("cluster_state:ok").then_some(())
-        });
+        wait_until("the cluster is up", || client.text("CLUSTER INFO").contains("cluster_state:ok"));
         (0..600).for_each(|number| drop(client.run(&format!("SET key:{number} {number} EX 9000"))));
     }
-    expect(migrate(servers[0].address(), node.resp, &[]), 0, "all 600 keys are equal");
+    expect(migrate(servers[0].address, node.resp, &[]), 0, "all 600 keys are equal");
     assert_eq!([node.client().text("DBSIZE"), node.client().text("GET key:599")], ["600", "599"]);
 }

@@ -1,13 +1,14 @@
 //! `MONITOR` shows each command on an unsharded store once, whichever nodes receive and run it.
 
+use hypercache_test_support::Cluster;
+
 use super::check;
 use super::show;
-use crate::cluster::replicated::Cluster;
 
 pub fn on_every_node(cluster: &Cluster) {
-    let mut monitors: Vec<_> = cluster.nodes.iter().map(|node| node.client()).collect();
+    let mut monitors: Vec<_> = cluster.running().map(|node| node.client()).collect();
     monitors.iter_mut().for_each(|monitor| check(monitor, &[("MONITOR", "OK")]));
-    for node in &cluster.nodes {
+    for node in cluster.running() {
         let mut client = node.client();
         let script = "EVAL `return redis.call('get', 'seen')` 0";
         let steps: [(&str, &str, &[&str]); 5] = [

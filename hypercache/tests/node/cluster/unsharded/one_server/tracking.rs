@@ -1,11 +1,12 @@
 //! Client-side caching on every node.
 
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+
 use super::check;
 use super::pipeline;
 use super::show;
-use crate::client::Client;
-use crate::cluster::replicated::Cluster;
-use crate::process::TestNode;
 
 /// A RESP3 connection after `CLIENT TRACKING` with these arguments.
 pub fn connect(node: &TestNode, arguments: &str) -> Client {
@@ -21,8 +22,8 @@ fn assert_next(client: &mut Client, keys: &str) {
 }
 
 pub fn in_every_mode(cluster: &Cluster) {
-    for (index, node) in cluster.nodes.iter().enumerate() {
-        let mut writer = cluster.nodes[(index + 1) % 3].client();
+    for (index, node) in cluster.running().enumerate() {
+        let mut writer = cluster[(index + 1) % 3].client();
         let mut client = connect(node, "ON");
         pipeline(&mut client, "GET a; EVAL `redis.call('get', 'b')` 0; MULTI; GET c; EXEC");
         pipeline(&mut writer, "SET unread 1; SET a 1; SET a 2; SET b 1; SET c 1 EX 1000");
@@ -64,8 +65,8 @@ pub fn in_every_mode(cluster: &Cluster) {
 
 #[test]
 fn keys_of_a_sharded_store_are_tracked_through_one_node() {
-    let cluster = Cluster::start("disabled");
-    let (mut client, mut writer) = (connect(&cluster.nodes[0], "ON"), cluster.nodes[1].client());
+    let cluster = Cluster::builder().factor(2).start();
+    let (mut client, mut writer) = (connect(&cluster[0], "ON"), cluster[1].client());
     let keys: Vec<String> = (0..30).map(|number| format!("key:{number}")).collect();
     client.run(&format!("MGET {}", keys.join(" ")));
     for key in keys {

@@ -1,2 +1,0 @@
-cluster:
-  election_timeout: 5s

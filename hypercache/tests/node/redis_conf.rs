@@ -1,0 +1,312 @@
+//! Real nodes, started like `redis-server`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::Arc;
+
+use hypercache_test_support::Client;
+use hypercache_test_support::FREE_PORTS;
+use hypercache_test_support::Outcome;
+use hypercache_test_support::Port;
+use hypercache_test_support::REDIS_7;
+use hypercache_test_support::Redis;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::hypercache;
+use hypercache_test_support::temp_dir;
+use tempfile::TempDir;
+
+const RDB: &[u8] = include_bytes!("../golden/redis-6.0.rdb");
+
+/// The program with these space-separated arguments, on free ports.
+fn server(directory: &Path, arguments: &str) -> Command {
+    let mut command = hypercache(directory);
+    command.args(arguments.split(' ')).args(FREE_PORTS);
+    command
+}
+
+/// The standard error of a start that must fail.
+fn refusal(command: &mut Command) -> String {
+    TestNode::try_spawn(command).err().unwrap()
+}
+
+/// The exit code, standard output and standard error of `check-config`.
+fn check(directory: &Path, arguments: &str) -> (i32, String, String) {
+    let output = hypercache(directory).arg("check-config").args(arguments.split(' ')).output().unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
+}
+
+/// An append-only file of these space-separated commands.
+fn aof(commands: &[&str]) -> String {
+    let bulk = |word: &str| format!("${}\r\n{word}\r\n", word.len());
+    let array = |line: &&str| {
+        format!("*{}\r\n{}", line.split(' ').count(), String::from_iter(line.split(' ').map(bulk)))
+    };
+    commands.iter().map(array).collect()
+}
+
+#[test]
+fn the_flags_of_redis_server_start_a_node() {
+    let directory = temp_dir();
+    let reserved = Port::reserve();
+    let (host, port) = (reserved.address().ip(), reserved.number());
+    let arguments = format!(
+        "--port {port} --maxmemory 1gb --maxmemory-policy allkeys-lru --appendonly yes --requirepass hunter2 \
+         --bind {host} --maxmemory-samples 9 --http-addr 127.0.0.1:0"
+    );
+    let start = || TestNode::spawn(hypercache(directory.path()).args(arguments.split(' ')));
+    let run = |line: &str| Client::connect(reserved.address()).query(line);
+    let mut node = start();
+    assert_eq!(node.resp.to_string(), format!("{host}:{port}"));
+    assert!(run("PING").starts_with("NOAUTH"));
+    for (name, value) in [
+        ("maxmemory", "1073741824"),
+        ("maxmemory-policy", "allkeys-lru"),
+        ("appendonly", "yes"),
+        ("maxmemory-samples", "9"),
+        ("hypercache.security.requirepass", ""),
+    ] {
+        assert_eq!(
+            run(&format!("AUTH hunter2; CONFIG GET {name}")).lines().nth(1).unwrap_or_default(),
+            value
+        );
+    }
+    assert_eq!(run("AUTH hunter2; SET k v"), "OK");
+    let Outcome { stdout, stderr, .. } = node.stop();
+    assert!(
+        stdout.contains("node ready") && !format!("{stdout}{stderr}").contains("hunter2"),
+        "{stdout}{stderr}"
+    );
+    let _node = start();
+    assert_eq!(run("AUTH hunter2; GET k"), "v");
+}
+
+#[test]
+fn the_image_runs_the_command_of_a_redis_container() {
+    let (volume, elsewhere) = (temp_dir(), temp_dir());
+    fs::write(volume.path().join("redis.conf"), "protected-mode yes\r\ndatabases 3\r\n").unwrap();
+    let start = |command: &mut Command| {
+        command.env("HYPERCACHE_REDIS_DIR", volume.path()).env("HYPERCACHE_DATA_DIR", elsewhere.path());
+        TestNode::spawn(command.env("HYPERCACHE_PROTECTED_MODE", "no"))
+    };
+    let mut node = start(&mut server(elsewhere.path(), "valkey-server redis.conf --databases 4"));
+    assert_eq!(node.query("CONFIG GET protected-mode"), "protected-mode\nyes");
+    assert_eq!(node.query("CONFIG GET databases"), "databases\n4");
+    assert_eq!(node.query("SET k v"), "OK");
+    node.stop();
+    let node = start(hypercache(elsewhere.path()).arg0("/usr/local/bin/redis-server").args(FREE_PORTS));
+    assert_eq!(node.query("GET k"), "v", "snapshots are on by default");
+    assert_eq!(fs::read_dir(elsewhere.path()).unwrap().count(), 0);
+}
+
+#[test]
+fn user_lines_define_the_users() {
+    let directory = temp_dir();
+    let text = "user default off\nuser app on >hunter2 ~app:* +@all -flushall (+get ~other)\n\
+                acl-pubsub-default allchannels\n";
+    fs::write(directory.path().join("redis.conf"), text).unwrap();
+    let node = TestNode::spawn(&mut server(directory.path(), "redis.conf"));
+    let run = |line: &str| node.query(&format!("AUTH app hunter2; {line}"));
+    assert!(node.query("GET app:1").starts_with("NOAUTH"));
+    assert_eq!(
+        (run("SET app:1 v"), run("GET other"), run("PUBLISH a b")),
+        ("OK".into(), String::new(), "0".into())
+    );
+    assert!(run("SET other v").starts_with("NOPERM") && run("FLUSHALL").starts_with("NOPERM"));
+    assert!(!run("CONFIG GET *").contains("hunter2"));
+    drop(node);
+
+    for (rules, expected) in [("+gte", "+gte: Unknown command"), (">two hunter2", "Syntax error")] {
+        let arguments = format!("--user app on {rules}");
+        let (code, _, checked) = check(directory.path(), &arguments);
+        for errors in [checked, refusal(&mut server(directory.path(), &arguments))] {
+            assert!(errors.contains(&format!("user \"app\": {expected}")), "{errors}");
+            assert!(code == 1 && !errors.contains("hunter2"), "{errors}");
+        }
+    }
+}
+
+#[test]
+fn a_directive_that_cannot_be_honoured_stops_the_start() {
+    let directory = temp_dir();
+    fs::write(directory.path().join("redis.conf"), "min-replicas-to-write 1\n\nmaxmemroy 1gb\n").unwrap();
+    assert_eq!(
+        refusal(&mut server(directory.path(), "redis.conf --loadmodule a.so")),
+        "hypercache: redis.conf:1: min-replicas-to-write: not supported: a standalone node has no replicas; see \
+         docs/cluster.md\n\
+         redis.conf:3: maxmemroy: unknown directive; did you mean maxmemory?\n\
+         --loadmodule: not supported: modules cannot be loaded\n"
+    );
+    assert!(
+        refusal(&mut server(directory.path(), "--config redis.conf")).contains("run `hypercache redis.conf`")
+    );
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
+}
+
+#[test]
+fn check_config_prints_the_equivalent_yaml() {
+    let directory = temp_dir();
+    let text =
+        "bind 127.0.0.1\nport 7000\nhz 20\nsave 900 1\nuser a on nopass \"(+get ~k)\"\ndaemonize yes\n";
+    fs::write(directory.path().join("redis.conf"), text).unwrap();
+    fs::write(directory.path().join("dump.rdb"), RDB).unwrap();
+    let (code, yaml, errors) = check(directory.path(), "redis.conf");
+    assert_eq!((code, errors.as_str()), (0, "warning: these directives have no effect here: daemonize\n"));
+    for line in
+        ["resp_addr: \"127.0.0.1:7000\"", "hz: \"20\"", "snapshot_interval: 15m", "import_from: dump.rdb"]
+    {
+        assert!(yaml.contains(line), "{line} is not in {yaml}");
+    }
+    fs::write(directory.path().join("node.yaml"), &yaml).unwrap();
+    assert_eq!(check(directory.path(), "node.yaml --print"), (0, yaml, String::new()));
+    let (code, yaml, errors) = check(directory.path(), "redis.conf --print --requirepass hunter2");
+    assert!(code == 0 && yaml.contains("# requirepass: set") && !(yaml + &errors).contains("hunter2"));
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 3);
+}
+
+#[test]
+fn a_failed_import_stops_every_start() {
+    let directory = temp_dir();
+    let dump = directory.path().join("dump.rdb");
+    for damaged in [&RDB[..RDB.len() / 2], &RDB[..RDB.len() / 2], b""] {
+        fs::write(&dump, damaged).unwrap();
+        let errors = refusal(&mut server(directory.path(), "redis-server"));
+        assert!(errors.contains("cannot import all of dump.rdb"), "{errors}");
+    }
+    // What a crash during an import leaves behind.
+    fs::create_dir_all(directory.path().join("hypercache-data/first-import.tmp/data")).unwrap();
+    fs::write(directory.path().join("hypercache-data/first-import.tmp/data/manifest.json"), "{").unwrap();
+    fs::write(&dump, RDB).unwrap();
+    assert_ne!(TestNode::spawn(&mut server(directory.path(), "redis-server")).query("DBSIZE"), "0");
+}
+
+#[test]
+fn a_partial_import_stops_the_start_until_it_is_accepted() {
+    let directory = temp_dir();
+    // A string, and an empty value of an unknown module. A checksum of 0 is not verified.
+    let rdb = b"REDIS0009\xfe\x00\x00\x01k\x01v\x07\x01m\x81\x01\x02\x03\x04\x05\x06\x07\x08\x00\xff\0\0\0\0\0\0\0\0";
+    fs::write(directory.path().join("dump.rdb"), rdb).unwrap();
+    let [_, errors] = [(); 2].map(|()| refusal(&mut server(directory.path(), "redis-server")));
+    assert!(errors.contains("skipped: "), "{errors}");
+    let (_, advice) = errors.split_once("first run: hypercache ").unwrap();
+    assert!(hypercache(directory.path()).args(advice.split_whitespace()).output().unwrap().status.success());
+    assert_eq!(TestNode::spawn(&mut server(directory.path(), "redis-server")).query("GET k"), "v");
+}
+
+#[test]
+fn an_import_that_was_committed_before_a_crash_is_completed() {
+    let directory = temp_dir();
+    fs::write(directory.path().join("appendonly.aof"), aof(&["SET k v"])).unwrap();
+    let import = "import appendonly.aof --persistence aof_only --data-dir hypercache-data/first-import.done";
+    assert!(hypercache(directory.path()).args(import.split(' ')).output().unwrap().status.success());
+    let data = directory.path().join("hypercache-data");
+    fs::remove_file(data.join("first-import.done/node.lock")).unwrap();
+    fs::rename(data.join("first-import.done/manifest.json"), data.join("manifest.json")).unwrap();
+    fs::remove_file(directory.path().join("appendonly.aof")).unwrap();
+    assert_eq!(TestNode::spawn(&mut server(directory.path(), "--appendonly yes")).query("GET k"), "v");
+}
+
+#[test]
+fn data_that_appears_after_the_first_start_is_reported_and_not_imported() {
+    let directory = temp_dir();
+    let start = || TestNode::spawn(&mut server(directory.path(), "--appendonly yes"));
+    fs::write(directory.path().join("appendonly.aof"), "").unwrap();
+    assert_eq!(start().query("DBSIZE"), "0");
+    fs::write(directory.path().join("appendonly.aof"), aof(&["SET k v"])).unwrap();
+    let mut node = start();
+    assert_eq!(node.query("DBSIZE"), "0");
+    assert!(
+        node.stop().stdout.contains("appendonly.aof is not imported, because this is not the first start")
+    );
+}
+
+/// These tests need Redis 7.0, from `REDIS_SERVER` or the `PATH`.
+mod against_redis {
+    use super::*;
+
+    /// Runs commands on a Redis server in `directory`, which then saves and exits. Returns the replies.
+    fn redis(directory: &Arc<TempDir>, arguments: &str, commands: &str) -> String {
+        let mut server = Redis::start_in(REDIS_7, directory, &arguments.split(' ').collect::<Vec<_>>());
+        let mut client = server.client();
+        let replies: Vec<String> = commands.split(';').map(|command| client.query(command)).collect();
+        server.stop();
+        replies.join("\n")
+    }
+
+    /// The content of Redis's files.
+    fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+        let parts = fs::read_dir(directory.join("appendonlydir")).into_iter().flatten();
+        let paths = parts.map(|entry| entry.unwrap().path()).chain([directory.join("dump.rdb")]);
+        paths.map(|path| (path.clone(), fs::read(path).unwrap())).collect()
+    }
+
+    #[test]
+    fn the_data_of_redis_is_imported_once_and_left_untouched() {
+        for (arguments, is_persistent) in
+            [("--save 60 1", true), ("--appendonly yes", true), ("--save ", false)]
+        {
+            let directory = temp_dir();
+            redis(&directory, arguments, "SET a 1;SET b 2 EX 86400;SELECT 5; RPUSH list x y");
+            let before = files(directory.path());
+            let mut node = TestNode::spawn(&mut server(directory.path(), arguments));
+            assert_eq!(
+                (node.query("MGET a b"), node.query("SELECT 5; LRANGE list 0 -1")),
+                ("1\n2".into(), "x\ny".into())
+            );
+            assert!(node.query("TTL b").parse::<u32>().unwrap() > 80_000);
+            assert_eq!((node.query("DEL a"), node.query("SELECT 5; LPOP list")), ("1".into(), "x".into()));
+            assert!(node.stop().stdout.contains("Redis data imported"));
+
+            let mut node = TestNode::spawn(&mut server(directory.path(), arguments));
+            let expected = if is_persistent { ["b", "y"] } else { ["", ""] };
+            assert_eq!(
+                [node.query("KEYS *"), node.query("SELECT 5; LRANGE list 0 -1")],
+                expected,
+                "{arguments}"
+            );
+            let Outcome { stdout, stderr, .. } = node.stop();
+            assert!(
+                !stdout.contains("Redis data imported") && !stdout.contains("is not imported"),
+                "{stdout}"
+            );
+            assert_eq!(stderr.contains("a restart loses the keys"), !is_persistent, "{stderr}");
+            assert_eq!(files(directory.path()), before);
+        }
+    }
+
+    #[test]
+    fn every_parameter_of_redis_is_accepted_with_its_default() {
+        let directory = temp_dir();
+        let replies = redis(&directory, "--save ", "PING;CONFIG GET *;PING");
+        let mut lines: Vec<&str> = replies.lines().skip(1).collect();
+        lines.pop();
+        let directive = |pair: &[&str]| format!("{} {:?}\n", pair[0], pair.get(1).unwrap_or(&""));
+        let is_unset = |pair: &&[&str]| ["replicaof", "slaveof"].contains(&pair[0]);
+        let text: String = lines.chunks(2).filter(|pair| !is_unset(pair)).map(directive).collect();
+        assert!(text.lines().count() > 150, "{text}");
+        fs::write(directory.path().join("redis.conf"), text).unwrap();
+        let (code, _, errors) = check(directory.path(), "redis.conf --port 7000");
+        assert_eq!(code, 0, "{errors}");
+    }
+
+    /// Only root and the redis user may read the file.
+    mod privileged {
+        use super::*;
+
+        #[test]
+        fn the_stock_file_of_debian_starts_a_node() {
+            const STOCK: &str = "/etc/redis/redis.conf";
+            fs::read(STOCK).expect("this test needs to read /etc/redis/redis.conf of Debian's redis-server");
+            let directory = temp_dir();
+            let mut node =
+                TestNode::spawn(server(directory.path(), STOCK).arg("--dir").arg(directory.path()));
+            assert_eq!(node.query("CONFIG GET hash-max-listpack-entries"), "hash-max-listpack-entries\n512");
+            assert!(directory.path().join("hypercache-data/manifest.json").exists());
+            assert_eq!(node.stop().stderr.matches("these directives have no effect here").count(), 1);
+        }
+    }
+}
