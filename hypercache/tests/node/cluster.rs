@@ -11,6 +11,8 @@ mod recovery;
 mod redis_rs;
 #[cfg(target_os = "linux")]
 mod reservations;
+#[cfg(target_os = "linux")]
+mod routine;
 mod sentinel;
 mod settings;
 mod split_commands;

@@ -209,7 +209,7 @@ fn evicted_or_refused_keys_fail_a_restore() {
     for (policy, reason) in [("lru", "has evicted"), ("none", "HTTP 507")] {
         let stores = format!("stores: [{{name: default, max_memory: {estimate}, eviction: {policy}}}]");
         let target = TestNode::configured(&stores);
-        fails(work.path(), &format!("restore all.hcb {}", url(&target)), reason);
+        fails(work.path(), &format!("restore all.hcb --wait 1s {}", url(&target)), reason);
     }
 }
 

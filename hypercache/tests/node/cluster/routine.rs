@@ -1,0 +1,254 @@
+//! Restarts, snapshots, restores and disk failures that overlap with each other and with writes.
+
+use std::io::Read as _;
+use std::io::Write as _;
+use std::net::TcpStream;
+use std::sync::mpsc;
+use std::time::Duration;
+
+use hypercache_test_support::Cluster;
+use hypercache_test_support::ClusterBuilder;
+use hypercache_test_support::Disk;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
+use serde_json::Value;
+
+const FREQUENT_SNAPSHOTS: &str = "persistence: {snapshot_interval: 1s}";
+
+fn unsharded(persistence: &str) -> ClusterBuilder {
+    Cluster::builder().factor(3).sharded(false).persistence(persistence)
+}
+
+/// The indexes of the leader and of the two replicas.
+fn roles(cluster: &Cluster) -> [usize; 3] {
+    let leader = cluster.leader_of("default", 0);
+    [leader, (leader + 1) % 3, (leader + 2) % 3]
+}
+
+/// Writes values of 1,000 bytes, in pipelines of 100.
+fn fill(node: &TestNode, keys: usize) {
+    let (mut client, value) = (node.client(), "v".repeat(1000));
+    for first in (0..keys).step_by(100) {
+        let batch = (first..first + 100).map(|key| wire(&["SET", &format!("key:{key}"), &value]));
+        client.send(batch.collect::<Vec<_>>().concat());
+        (0..100).for_each(|_| assert_eq!(text(&client.reply()), "OK"));
+    }
+}
+
+fn has_info(node: &TestNode, line: &str) -> bool {
+    node.client().text("INFO persistence").lines().any(|found| found == line)
+}
+
+fn count_events(node: &TestNode, action: &str) -> usize {
+    node.events().iter().filter(|found| *found == action).count()
+}
+
+fn is_listed(nodes: &Value, index: usize) -> bool {
+    nodes.as_array().unwrap().contains(&Cluster::name(index).into())
+}
+
+#[test]
+fn a_replica_with_a_failing_disk_acknowledges_nothing() {
+    for (fsync, disk) in [("periodic", Disk::Full), ("always", Disk::FailingFsync)] {
+        let mut cluster = unsharded("aof+snapshot").flags(&["--fsync", fsync]).faults().start();
+        let [leader, failing, stopped] = roles(&cluster);
+        cluster.fail_over(stopped);
+        wait_until("two nodes accept writes", || cluster[leader].query("SET earlier 1") == "OK");
+
+        cluster.set_disk(failing, disk);
+        let mut client = cluster[leader].client();
+        let writer = std::thread::spawn(move || client.try_text("SET later 1"));
+        // The leader retries several times meanwhile. A slow machine cannot fail the assertion.
+        std::thread::sleep(Duration::from_secs(1));
+        cluster.kill_all();
+        assert_ne!(writer.join().unwrap().as_deref(), Some("OK"), "only one disk has the write ({fsync})");
+
+        cluster.set_disk(failing, Disk::Healthy);
+        cluster.start_nodes(&[failing, stopped, leader]);
+        cluster.wait_until_in_sync();
+        assert_eq!(cluster[stopped].query("GET earlier"), "1");
+    }
+}
+
+#[test]
+fn a_leader_with_a_full_disk_hands_over_and_reports_why() {
+    let cluster = unsharded("aof+snapshot").faults().start();
+    let [leader, other, _] = roles(&cluster);
+    fill(&cluster[other], 100);
+    cluster.set_disk(leader, Disk::Full);
+    wait_until("writes resume", || cluster[other].client().try_text("SET during 1").as_deref() == Some("OK"));
+    assert_ne!(cluster.leader_of("default", other), leader);
+    let health = cluster[leader].get("/health").json();
+    assert_ne!(health["status"], "ok");
+    assert!(health["checks"]["disk_error"].as_str().unwrap().contains("No space left"), "{health}");
+
+    cluster.set_disk(leader, Disk::Healthy);
+    cluster.wait_until_settled();
+    assert_eq!(cluster[leader].query("DBSIZE"), "101");
+    assert_eq!(cluster[leader].get("/health").json()["checks"]["disk_error"], Value::Null);
+}
+
+#[test]
+fn the_snapshots_of_replicas_survive_the_loss_of_the_leaders_disk() {
+    let mut cluster = unsharded("snapshot_only").yaml(FREQUENT_SNAPSHOTS).start();
+    let [leader, other, _] = roles(&cluster);
+    fill(&cluster[other], 500);
+    cluster.wait_until_in_sync();
+    wait_until("all is saved", || {
+        cluster.running().all(|node| has_info(node, "rdb_changes_since_last_save:0"))
+    });
+    cluster.kill_all();
+    cluster.wipe(leader);
+    cluster.start_all();
+    cluster.wait_until_in_sync();
+    assert_eq!(cluster[other].query("DBSIZE"), "500");
+}
+
+#[test]
+fn a_member_without_its_raft_log_keeps_stores_that_the_configuration_has_moved() {
+    for later in ["{name: added}, {name: orders}", "{name: orders, replication_factor: 2, sharded: false}"] {
+        let stores = |more: &str| format!("stores: [{{name: default}}, {more}]");
+        let mut cluster =
+            Cluster::builder().factor(1).persistence("aof+snapshot").yaml(&stores("{name: orders}")).start();
+        let mut client = cluster[0].client();
+        assert_eq!(client.text("SELECT 1"), "OK");
+        (0..100).for_each(|key| assert_eq!(client.text(&format!("SET order:{key} {key}")), "OK"));
+
+        cluster.stop(2);
+        std::fs::remove_file(cluster.data_dir(2).join("cluster/consensus.log")).unwrap();
+        cluster.configure(|options| options.yaml(&stores(later)));
+        cluster.start(2);
+        cluster.wait_until_settled();
+        for key in 0..100 {
+            assert_eq!(client.text(&format!("GET order:{key}")), key.to_string(), "{later}");
+        }
+    }
+}
+
+#[test]
+fn a_restore_deletes_nothing_until_a_running_snapshot_has_ended() {
+    let cluster = Cluster::builder().standalone().persistence("snapshot_only").faults().start();
+    let (node, archive) = (&cluster[0], cluster.directory(0).join("all.hcb"));
+    fill(node, 100);
+    node.cli(&["backup", archive.to_str().unwrap()]).success();
+    assert_eq!(node.query("SET later 1"), "OK");
+    cluster.set_disk(0, Disk::StalledFsync);
+    assert_eq!(node.query("BGSAVE"), "Background saving started");
+
+    let mut command = hypercache_test_support::hypercache(cluster.directory(0));
+    command.args(["restore", "all.hcb", "--replace", "--url", &format!("http://{}", node.http)]);
+    let restore = hypercache_test_support::Process::spawn(&mut command);
+    wait_until("the restore waits", || {
+        restore.stderr().contains("is taking a snapshot") || restore.exit_status().is_some()
+    });
+    assert_eq!(node.query("DBSIZE"), "101");
+    cluster.set_disk(0, Disk::Healthy);
+    assert!(restore.wait_for_exit().success());
+    assert_eq!(node.query("DBSIZE"), "100");
+}
+
+#[test]
+fn a_snapshot_waits_for_a_slow_backup_while_writes_go_on() {
+    let cluster = Cluster::builder().standalone().persistence("snapshot_only").start();
+    let node = &cluster[0];
+    fill(node, 24_000);
+    let mut download = TcpStream::connect(node.http).unwrap();
+    download.write_all(b"GET /api/admin/partition?group=1&number=0 HTTP/1.0\r\n\r\n").unwrap();
+    download.read_exact(&mut [0; 1024]).unwrap();
+    assert_eq!(node.query("BGSAVE"), "Background saving started");
+    // The node attempts the snapshot several times meanwhile.
+    std::thread::sleep(Duration::from_millis(500));
+    assert_eq!(node.query("SET during 1"), "OK");
+    assert!(has_info(node, "rdb_last_bgsave_status:ok") && has_info(node, "rdb_saves:0"));
+    drop(download);
+    wait_until("the snapshot is taken", || has_info(node, "rdb_saves:1"));
+}
+
+#[test]
+fn a_restarted_replica_is_ready_once_one_full_sync_has_converged_under_writes() {
+    let mut cluster = unsharded("disabled")
+        .yaml(hypercache_test_support::STABLE_LEADERS)
+        .flags(&["--memory-limit", "256MB"])
+        .start();
+    let [leader, restarted, _] = roles(&cluster);
+    fill(&cluster[leader], 80_000);
+    cluster.stop(restarted);
+    let (mut client, (stop, stopped)) = (cluster[leader].client(), mpsc::channel::<()>());
+    let writer = std::thread::spawn(move || {
+        let (value, mut writes) = ("w".repeat(100_000), 0);
+        while stopped.try_recv() == Err(mpsc::TryRecvError::Empty) {
+            writes += 1;
+            assert_eq!(
+                text(&client.command(&["MSET", "large", &value, &format!("write:{writes}"), "1"])),
+                "OK"
+            );
+        }
+        writes
+    });
+    cluster.start(restarted);
+    cluster[restarted].wait_until_ready();
+    assert!(is_listed(&cluster[restarted].status()["partitions"][0]["in_sync"], restarted));
+    drop(stop);
+    let keys = 80_001 + writer.join().unwrap();
+    cluster.wait_for_event("replication-copy-sent");
+    assert_eq!(count_events(&cluster[leader], "replication-copy-sent"), 1);
+    assert_eq!(count_events(&cluster[leader], "replication-copy-failed"), 0);
+
+    for other in (0..3).filter(|index| *index != restarted) {
+        cluster[other].post(&format!("/api/cluster/nodes/{}/drain", Cluster::name(other))).success();
+    }
+    wait_until("the synced replica leads", || cluster.leader_of("default", restarted) == restarted);
+    assert_eq!(cluster[restarted].query("DBSIZE"), keys.to_string());
+}
+
+#[test]
+fn leave_returns_when_the_other_nodes_have_all_replicas() {
+    let cluster = unsharded("disabled").size(4).start();
+    fill(&cluster[0], 20_000);
+    let leaving = cluster[0].status()["partitions"][0]["replicas"][1].take();
+    cluster[0].cli(&["cluster", "leave", leaving.as_str().unwrap()]).success();
+    let partition = cluster[0].status()["partitions"][0].take();
+    let others = partition["in_sync"].as_array().unwrap().iter().filter(|node| **node != leaving);
+    assert_eq!(others.count(), 3, "{partition}");
+}
+
+mod privileged {
+    use super::*;
+
+    /// A full LRU cache with the limits of the compose file, in real cgroups.
+    #[test]
+    fn a_replica_that_resyncs_during_a_snapshot_or_after_a_restart_harms_no_client() {
+        let yaml = "cache: {max_memory: 320MB}\nstores: [{name: default, eviction: lru}]\n";
+        let yaml = format!("{yaml}{}", hypercache_test_support::STABLE_LEADERS);
+        let mut cluster = unsharded("aof+snapshot").yaml(&yaml).flags(&["--memory-limit", "512MB"]).build();
+        (0..3).for_each(|index| cluster.limit_memory(index, 512 << 20));
+        cluster.start_all();
+        cluster.wait_until_settled();
+        let [leader, replica, _] = roles(&cluster);
+        fill(&cluster[leader], 330_000);
+        let keys = |cluster: &Cluster| cluster[leader].query("DBSIZE").parse::<u32>().unwrap();
+        let full = keys(&cluster);
+        let write_until_in_sync = |cluster: &Cluster| {
+            wait_until("the replica is in sync", || {
+                fill(&cluster[leader], 100);
+                is_listed(&cluster[leader].status()["partitions"][0]["in_sync"], replica)
+            });
+            assert!(keys(cluster) >= full / 100 * 98, "{} of {full} keys are left", keys(cluster));
+            assert_eq!(cluster.cgroup(replica).oom_kills(), 0);
+        };
+
+        cluster.wait_until_in_sync();
+        wait_until("a snapshot starts", || cluster[replica].query("BGSAVE") == "Background saving started");
+        cluster[replica].freeze();
+        fill(&cluster[leader], 6000);
+        cluster[replica].resume();
+        write_until_in_sync(&cluster);
+
+        cluster.stop(replica);
+        fill(&cluster[leader], 6000);
+        cluster.start(replica);
+        write_until_in_sync(&cluster);
+    }
+}
