@@ -39,5 +39,6 @@ pub use hypercache_protocol::resp;
 pub use hypercache_store as store;
 pub use hypercache_system::allocator;
 use hypercache_system::background;
+pub use hypercache_system::os;
 pub use hypercache_telemetry as telemetry;
 pub use hypercache_tls as tls;

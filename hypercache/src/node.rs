@@ -60,6 +60,7 @@ pub use crate::node::membership::Membership;
 use crate::node::parts::Parts;
 use crate::node::persistence::ArchiveThread;
 use crate::node::stoppable::StoppableThread;
+use crate::os;
 use crate::persistence::DataDir;
 use crate::persistence::Manifest;
 use crate::redis_replication::follower::Supervisor;
@@ -202,7 +203,7 @@ impl Opened {
         }
         .emit();
         config.derive_max_memory();
-        let descriptors = descriptors::raise_limit();
+        let descriptors = os::raise_open_file_limit();
         let tls = Arc::new(Tls::load(config.security.tls.clone())?);
         certificates::report(&tls.now());
         let data_dir = directories::open_data_dir(&mut config)?;

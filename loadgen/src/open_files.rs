@@ -1,17 +1,16 @@
 //! Room for many connections: each takes a socket and a timer.
 
-/// Raises the limit of open files as far as this process may; where it cannot, connecting says so.
-#[cfg(target_os = "linux")]
+use rustix::process::Resource;
+use rustix::process::Rlimit;
+use rustix::process::getrlimit;
+use rustix::process::setrlimit;
+
+/// The limit that macOS always accepts. It can reject its own hard limit, which is infinite.
+const OPEN_MAX: u64 = 10_240;
+
+/// Raises the open file limit as far as the system allows. If it stays too low, connecting reports the error.
 pub fn raise_limit() {
-    use rustix::process::Resource;
-    use rustix::process::getrlimit;
-    use rustix::process::setrlimit;
-
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    setrlimit(Resource::Nofile, limit).ok();
+    let limit = getrlimit(Resource::Nofile);
+    let set = |current| setrlimit(Resource::Nofile, Rlimit { current, ..limit });
+    set(limit.maximum).or_else(|_| set(limit.current.map(|current| current.max(OPEN_MAX)))).ok();
 }
-
-/// Nothing to do here.
-#[cfg(not(target_os = "linux"))]
-pub fn raise_limit() {}

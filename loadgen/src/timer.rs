@@ -74,7 +74,7 @@ mod precise {
     }
 }
 
-#[cfg(not(target_os = "linux"))]
+#[cfg(any(test, not(target_os = "linux")))]
 mod plain {
     use super::Instant;
     use super::io;
@@ -102,6 +102,13 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[tokio::test]
+    async fn the_portable_timer_never_returns_early() {
+        let at = Instant::now() + Duration::from_micros(700);
+        plain::Timer::new().unwrap().until(at).await.unwrap();
+        assert!(Instant::now() >= at);
+    }
 
     #[tokio::test]
     async fn never_returns_early_even_after_an_abandoned_wait() {

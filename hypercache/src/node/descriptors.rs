@@ -1,7 +1,5 @@
 //! Each connection takes a descriptor, and the system lets a process have only so many.
 
-use rustix::process::Resource;
-
 use crate::admin::NodeState;
 use crate::background;
 use crate::cluster::wire::OWN_LINES_MAX;
@@ -18,17 +16,6 @@ const OF_HOST: u64 = 4;
 const OF_PEER: u64 = 12 + 2 * OF_HOST;
 /// Descriptors that are kept for HTTP, so that a node whose clients take all places can still be looked at.
 const HTTP: u64 = 32;
-
-/// Takes as many descriptors as the system lets the process have; how many, none: no limit.
-pub fn raise_limit() -> Option<u64> {
-    let limit = rustix::process::getrlimit(Resource::Nofile);
-    if limit.current != limit.maximum {
-        let raised = rustix::process::Rlimit { current: limit.maximum, ..limit };
-        // Where it is refused the node works with what it has.
-        let _refused = rustix::process::setrlimit(Resource::Nofile, raised);
-    }
-    rustix::process::getrlimit(Resource::Nofile).current
-}
 
 /// Lets no more clients in than there are descriptors for, has room made for theirs, and tells where that is less than was configured.
 pub fn limit_connections(state: &NodeState, descriptors: Option<u64>) {

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use crate::config::PlacementGroup;
+use crate::os;
 use crate::persistence::disk::Disk;
 use crate::persistence::layout::log_folder;
 use crate::persistence::manifest;
@@ -26,7 +27,6 @@ const FORMAT: u32 = 1;
 const BYTES_MAX: u64 = 8 << 20;
 /// Stands for the last record while the node runs.
 const RUNNING: Sequence = Sequence::MAX;
-const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 /// The circumstances of a process that writes positions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +50,7 @@ impl Run {
         let created = std::fs::metadata(log_folder(folder, log_id)).and_then(|metadata| metadata.created());
         let created = created.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         Self {
-            boot_id: std::fs::read_to_string(BOOT_ID).ok().map(|id| id.trim().to_owned()),
+            boot_id: os::boot_id(),
             created: created.and_then(|time| u64::try_from(time.as_nanos()).ok()),
             ..Self::default()
         }

@@ -8,8 +8,7 @@ mod usage;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::process::Pid;
-
+use crate::os::ThreadId;
 use crate::server::adaptation::affinity::Affinity;
 use crate::server::adaptation::affinity::Verdict;
 use crate::server::adaptation::crowding::Crowding;
@@ -24,7 +23,7 @@ const WINDOW: Duration = Duration::from_millis(100);
 const IDLE_WINDOW: Duration = Duration::from_millis(300);
 
 /// Decides who of these threads serves whom, until it is given up. Where the system does not tell how they fare, nothing changes.
-pub(super) async fn watch(seating: Arc<Seating>, threads: Vec<Pid>) {
+pub(super) async fn watch(seating: Arc<Seating>, threads: Vec<ThreadId>) {
     let Some(mut meter) = Meter::open(&threads) else { return };
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let (mut crowding, mut affinity) = (Crowding::new(threads.len(), processors), Affinity::default());

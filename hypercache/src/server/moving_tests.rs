@@ -152,10 +152,7 @@ async fn a_connection_takes_its_session_and_half_a_request_along() {
 
 #[tokio::test]
 async fn connections_tell_where_their_packets_arrive_and_trade_threads() {
-    let mut here = rustix::thread::CpuSet::new();
-    let processor = rustix::thread::sched_getcpu();
-    here.set(processor);
-    rustix::thread::sched_setaffinity(None, &here).unwrap();
+    let Some(processor) = crate::os::pin_to_current_cpu() else { return };
     let server = Server::start();
     let mut streams = [server.connect(false).await, server.connect(true).await];
     let seating = &server.seating;

@@ -5,12 +5,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use socket2::SockRef;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::server::TlsStream;
 
+use crate::os;
 use crate::server::Shared;
 use crate::server::connection;
 use crate::server::connection::Admission;
@@ -114,9 +114,8 @@ impl Open {
                     goes_on?
                 }
             };
-            // A Unix socket reports -1: its data arrives on no particular CPU.
             let socket = self.transport.socket();
-            let processor = || SockRef::from(&*socket).cpu_affinity().ok().filter(|cpu| *cpu != usize::MAX);
+            let processor = || os::incoming_cpu(&*socket);
             if shared.seating.renew(&mut self.conversation.seat, processor) {
                 return Some(self);
             }

@@ -65,7 +65,9 @@ impl Drop for UnixSocket {
 }
 
 fn nonblocking_socket() -> io::Result<Socket> {
-    Socket::new(Domain::UNIX, Type::STREAM.nonblocking(), None)
+    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+    socket.set_nonblocking(true)?;
+    Ok(socket)
 }
 
 /// Removes a socket file on which no process listens.

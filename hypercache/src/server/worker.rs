@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use rustix::process::Pid;
 use tokio::net::TcpStream;
 use tokio::runtime;
 use tokio::runtime::LocalOptions;
@@ -15,6 +14,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::client::overload::Overload;
+use crate::os::ThreadId;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::server::Shared;
@@ -67,7 +67,7 @@ pub struct Worker {
     /// Takes connections for it.
     pub(super) connections: mpsc::UnboundedSender<Arrival>,
     /// What the system knows it by.
-    pub(super) id: Pid,
+    pub(super) id: ThreadId,
     thread: JoinHandle<()>,
 }
 
@@ -111,7 +111,7 @@ impl Worker {
                 .build_local(LocalOptions::default())
             {
                 Ok(runtime) => {
-                    drop(tell.send(Ok(rustix::thread::gettid())));
+                    drop(tell.send(Ok(ThreadId::current())));
                     let (buffers, tasks) = (Rc::new(Buffers::new()), JoinSet::new());
                     runtime.block_on(Serving { number, shared, buffers, others, tasks }.run(arrivals, drain));
                 }

@@ -11,7 +11,7 @@ use crate::sources::report;
 const CRATES: &[(&str, &str)] = &[
     ("crates/system", ""),
     ("crates/protocol", ""),
-    ("crates/config", ""),
+    ("crates/config", "system"),
     ("crates/tls", "config"),
     ("crates/telemetry", "system protocol config tls"),
     ("crates/data", "protocol"),
@@ -26,7 +26,7 @@ const DATA_MODULES: &[(&str, &str)] =
     &[("prefetch", ""), ("value", ""), ("rdb", "value"), ("keyspace", "prefetch value rdb")];
 
 /// What `COMMON` stands for in `MODULES`.
-const COMMON: &str = "budget clock command config keyspace resp store telemetry value";
+const COMMON: &str = "budget clock command config keyspace os resp store telemetry value";
 
 /// The modules of the `hypercache` crate, lowest first, and what each may import.
 const MODULES: &[(&str, &str)] = &[

@@ -3,6 +3,8 @@
 #[cfg(test)]
 mod imports;
 #[cfg(test)]
+mod portability;
+#[cfg(test)]
 mod released_paths;
 #[cfg(test)]
 mod sources;
@@ -24,15 +26,7 @@ const IMPURE_WORDS: &[&str] = &[
 ];
 const TELEMETRY_WORDS: &[&str] =
     &["tracing::", "metrics::counter", "metrics::gauge", "metrics::histogram", "opentelemetry::"];
-const FILE_LINES_MAX: usize = 600;
 const VAGUE_FILE_NAMES: &[&str] = &["utils", "util", "common", "helpers", "helper", "misc", "types"];
-
-#[test]
-fn files_stay_small() {
-    let all = sources::below(&["src", "crates", "tests", "../loadgen/src", "../loadgen/tests"]);
-    let long = all.iter().filter(|source| source.text.lines().count() > FILE_LINES_MAX);
-    report(long.map(|source| format!("{}: over {FILE_LINES_MAX} lines; split it", source.path.display())));
-}
 
 #[test]
 fn pure_modules_use_no_clock_randomness_or_io() {

@@ -374,11 +374,13 @@ fn clusters_keep_their_word_whatever_befalls_them() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "a seed is reproducible only with getrandom(2)")]
 fn the_same_seed_leads_to_the_same() {
     assert_eq!(run_alone(1, None), run_alone(1, None));
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "a seed is reproducible only with getrandom(2)")]
 fn what_nodes_do_wrong_is_found() {
     for (flaw, found) in Flaw::ALL.into_iter().zip([
         "answer for",

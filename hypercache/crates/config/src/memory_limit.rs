@@ -11,6 +11,8 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::LazyLock;
 
+use hypercache_system::os;
+
 use super::Cache;
 use super::Config;
 use super::units::Size;
@@ -101,18 +103,22 @@ impl fmt::Display for ProcessLimit {
 impl MemoryLimit {
     /// The limit that holds on this machine.
     pub fn resolve(self) -> ProcessLimit {
-        self.resolve_below(Path::new("/"))
+        self.resolve_in(os::kernel_files_root())
     }
 
     /// The limit that holds by the files below `root`.
     pub fn resolve_below(self, root: &Path) -> ProcessLimit {
+        self.resolve_in(Some(root))
+    }
+
+    fn resolve_in(self, root: Option<&Path>) -> ProcessLimit {
         let configured = match self {
             Self::Bytes(0) => return ProcessLimit { bytes: 0, source: LimitSource::None },
             Self::Bytes(bytes) => Some(ProcessLimit { bytes, source: LimitSource::Configured }),
             Self::Auto => None,
         };
         // What the kernel allows holds, whatever is configured; of equals, the first tells more.
-        [configured, of_groups(root), of_machine(root)]
+        [configured, root.and_then(of_groups), of_machine(root)]
             .into_iter()
             .flatten()
             .min_by_key(|limit| limit.bytes)
@@ -134,7 +140,9 @@ impl Cache {
 impl Config {
     /// Resolves `cache.max_memory: auto`. Outside a cgroup with a memory limit, the data stays unlimited.
     pub fn derive_max_memory(&mut self) {
-        self.derive_max_memory_below(Path::new("/"));
+        if let Some(root) = os::kernel_files_root() {
+            self.derive_max_memory_below(root);
+        }
     }
 
     fn derive_max_memory_below(&mut self, root: &Path) {
@@ -151,11 +159,14 @@ impl Config {
 /// The machine's memory in bytes, as it was when this was first asked; none where the system does not tell.
 pub fn machine_memory() -> Option<u64> {
     static BYTES: LazyLock<Option<u64>> =
-        LazyLock::new(|| of_machine(Path::new("/")).map(|machine| machine.bytes));
+        LazyLock::new(|| of_machine(os::kernel_files_root()).map(|machine| machine.bytes));
     *BYTES
 }
 
-fn of_machine(root: &Path) -> Option<ProcessLimit> {
+fn of_machine(root: Option<&Path>) -> Option<ProcessLimit> {
+    let Some(root) = root else {
+        return Some(ProcessLimit { bytes: os::physical_memory()?, source: LimitSource::Machine });
+    };
     let text = fs::read_to_string(root.join("proc/meminfo")).ok()?;
     Some(ProcessLimit { bytes: total_memory(&text)?, source: LimitSource::Machine })
 }

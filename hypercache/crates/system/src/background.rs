@@ -17,10 +17,7 @@ const NICENESS: i32 = 10;
 /// The system has no thread.
 pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Result<thread::JoinHandle<()>> {
     let run = move || {
-        // Where the system does not allow it, it only takes more than it should.
-        let thread = Some(rustix::thread::gettid());
-        let own = rustix::process::getpriority_process(thread).unwrap_or(0);
-        rustix::process::setpriority_process(thread, own + NICENESS).ok();
+        crate::os::lower_thread_priority(NICENESS);
         work();
     };
     thread::Builder::new().name(name.to_owned()).spawn(run)
@@ -139,6 +136,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(all(target_os = "linux", not(feature = "portable")))]
     fn others_go_first() {
         let priority = || rustix::process::getpriority_process(Some(rustix::thread::gettid())).unwrap();
         let own = priority();

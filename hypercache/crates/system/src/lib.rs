@@ -1,5 +1,6 @@
-//! Access to the allocator, the scheduler and the page cache.
+//! Access to the allocator and the operating system.
 
 pub mod allocator;
 pub mod background;
+pub mod os;
 pub mod page_cache;

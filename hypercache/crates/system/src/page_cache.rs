@@ -2,14 +2,11 @@
 
 use std::fs::File;
 use std::io;
-use std::num::NonZeroU64;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use rustix::fs::Advice;
-use rustix::fs::fadvise;
-
 use crate::background::Courtesy;
+use crate::os::drop_cached_pages;
 
 /// Pages of a file of up to so many bytes are soon freed.
 const SHORT_BYTES_MAX: u64 = 2 << 20;
@@ -36,12 +33,13 @@ fn release_in_steps(path: &Path) -> io::Result<()> {
     for step in 0..found.len().div_ceil(STEP_BYTES) {
         let (begin, end) = (step * STEP_BYTES, (step + 1) * STEP_BYTES);
         let from = begin - begin % FOLIO_BYTES_MAX;
-        fadvise(&file, from, NonZeroU64::new(end - from), Advice::DontNeed)?;
+        drop_cached_pages(&file, from..end)?;
         courtesy.step();
     }
     Ok(())
 }
 
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
 #[cfg(test)]
 mod tests {
     use std::io::Write;
@@ -68,7 +66,7 @@ mod tests {
             assert!(std::fs::read(&path).unwrap() == bytes);
             from_disks() - before
         };
-        fadvise(&file, 0, None, Advice::DontNeed).unwrap();
+        drop_cached_pages(&file, 0..8 << 20).unwrap();
         let all = missed();
         assert!(all > 0, "this test needs a file system whose disk reads are counted");
         release(&path);

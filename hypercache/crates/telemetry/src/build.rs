@@ -278,7 +278,7 @@ fn outlets(
 }
 
 fn resource(service: &str, node: &NodeIdentity) -> Resource {
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned();
+    let host = hypercache_system::os::host_name();
     Resource::builder()
         .with_attributes([
             KeyValue::new("service.name", service.to_owned()),

@@ -9,9 +9,11 @@ use crate::admin::info::Page;
 use crate::admin::module::BUILT_IN;
 use crate::engine::version::VERSION;
 use crate::keyspace::filter::standing::Standing;
+use crate::os;
 use crate::store::Store;
 
-static OPERATING_SYSTEM: LazyLock<String> = LazyLock::new(operating_system);
+static OPERATING_SYSTEM: LazyLock<String> =
+    LazyLock::new(|| format!("{} {}", os::kernel(), std::env::consts::ARCH));
 static EXECUTABLE: LazyLock<String> = LazyLock::new(|| shown(std::env::current_exe().ok()));
 
 /// `# Server`
@@ -27,7 +29,7 @@ pub fn server(facts: &Facts<'_>, page: &mut Page) {
     page.line("redis_mode", if facts.in_cluster { "cluster" } else { "standalone" });
     page.line("os", &*OPERATING_SYSTEM);
     page.line("arch_bits", usize::BITS);
-    page.line("multiplexing_api", "epoll");
+    page.line("multiplexing_api", os::MULTIPLEXING_API);
     page.line("process_id", std::process::id());
     page.line("process_supervised", "no");
     page.line("run_id", &node.run_id);
@@ -47,15 +49,6 @@ pub fn server(facts: &Facts<'_>, page: &mut Page) {
 
 fn shown(path: Option<std::path::PathBuf>) -> String {
     path.map(|path| path.display().to_string()).unwrap_or_default()
-}
-
-/// As `uname -srm` tells it, where the system has `/proc`.
-fn operating_system() -> String {
-    let kernel = |what: &str| std::fs::read_to_string(format!("/proc/sys/kernel/{what}"));
-    match (kernel("ostype"), kernel("osrelease")) {
-        (Ok(name), Ok(release)) => format!("{} {} {}", name.trim(), release.trim(), std::env::consts::ARCH),
-        _ => format!("{} {}", std::env::consts::OS, std::env::consts::ARCH),
-    }
 }
 
 /// `# Clients`

@@ -1,11 +1,10 @@
-//! What Linux's scheduler tells of the I/O threads and their processors (`Documentation/scheduler/sched-stats.rst`, `proc_stat(5)`).
+//! Measures how long the I/O threads run and wait, and how idle their CPUs are.
 
-use std::fs::File;
-use std::os::unix::fs::FileExt;
 use std::time::Instant;
 
-use rustix::process::Pid;
-use rustix::thread::CpuSet;
+use crate::os;
+use crate::os::SchedulerStats;
+use crate::os::ThreadId;
 
 /// Threads that want less of a processor than this are in nobody's way, and the long page about all processors is not read for them.
 const BUSY: f64 = 0.3;
@@ -35,17 +34,17 @@ impl Usage {
 /// Remembers the last look.
 pub(super) struct Meter {
     /// With the seconds for which each had run and waited.
-    threads: Vec<(File, (f64, f64))>,
+    threads: Vec<(SchedulerStats, (f64, f64))>,
     looked: Instant,
     idle_seconds: Option<f64>,
 }
 
 impl Meter {
     /// For these threads of the process; none where the system keeps no such figures.
-    pub(super) fn open(threads: &[Pid]) -> Option<Self> {
-        let open = |thread: &Pid| {
-            let file = File::open(format!("/proc/self/task/{thread}/schedstat")).ok()?;
-            thread_seconds(&file).map(|seconds| (file, seconds))
+    pub(super) fn open(threads: &[ThreadId]) -> Option<Self> {
+        let open = |thread: &ThreadId| {
+            let stats = SchedulerStats::open(*thread)?;
+            stats.seconds().map(|seconds| (stats, seconds))
         };
         let threads = threads.iter().map(open).collect::<Option<_>>()?;
         Some(Self { threads, looked: Instant::now(), idle_seconds: None })
@@ -56,8 +55,8 @@ impl Meter {
         let seconds = std::mem::replace(&mut self.looked, Instant::now()).elapsed().as_secs_f64();
         let rate = |(now, before): (f64, f64)| (now - before).max(0.0) / seconds;
         let mut usage = Usage { least_wanted: 1.0, ..Usage::default() };
-        for (file, before) in &mut self.threads {
-            let now = thread_seconds(file).unwrap_or(*before);
+        for (stats, before) in &mut self.threads {
+            let now = stats.seconds().unwrap_or(*before);
             let (running, waiting) = (rate((now.0, before.0)), rate((now.1, before.1)));
             *before = now;
             usage.running += running;
@@ -66,48 +65,9 @@ impl Meter {
             usage.least_wanted = usage.least_wanted.min(running + waiting);
         }
         let before = self.idle_seconds.take();
-        if usage.is_busy()
-            && let Ok(allowed) = rustix::thread::sched_getaffinity(None)
-            && let Ok(page) = std::fs::read_to_string("/proc/stat")
-        {
-            let ticks = idle_ticks(&page, &allowed);
-            self.idle_seconds =
-                ticks.map(|ticks| ticks as f64 / rustix::param::clock_ticks_per_second() as f64);
+        if usage.is_busy() {
+            self.idle_seconds = os::idle_cpu_seconds();
         }
         Usage { idle: self.idle_seconds.zip(before).map(rate), ..usage }
-    }
-}
-
-/// For how long a thread has run, and has waited to.
-fn thread_seconds(schedstat: &File) -> Option<(f64, f64)> {
-    let mut line = [0; 64];
-    let read = schedstat.read_at(&mut line, 0).ok()?;
-    let mut fields = str::from_utf8(&line[..read]).ok()?.split(' ');
-    let mut seconds = || Some(fields.next()?.parse::<f64>().ok()? / 1e9);
-    seconds().zip(seconds())
-}
-
-/// For how long these processors have had nothing to do, waits for disks included; none if the page has none of them.
-fn idle_ticks(page: &str, allowed: &CpuSet) -> Option<u64> {
-    let of_line = |line: &str| {
-        let mut fields = line.strip_prefix("cpu")?.split(' ');
-        fields.next()?.parse().ok().filter(|&number| number < CpuSet::MAX_CPU && allowed.is_set(number))?;
-        fields.skip(3).take(2).map(|ticks| ticks.parse::<u64>().ok()).sum::<Option<u64>>()
-    };
-    page.lines().filter_map(of_line).reduce(u64::saturating_add)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_processors_that_may_be_used_count() {
-        let page = "cpu  1 1 1 700 7 0\ncpu0 1 1 1 100 1 9\ncpu1 1 1 1 200 2 9\ncpu2 1 1 1 400 4 9\ncpu99999 1 1 1 1 1\nintr 1 2";
-        let mut allowed = CpuSet::new();
-        assert_eq!(idle_ticks(page, &allowed), None);
-        allowed.set(1);
-        allowed.set(2);
-        assert_eq!(idle_ticks(page, &allowed), Some(606));
     }
 }

@@ -52,6 +52,7 @@ fn a_file_that_is_there_is_continued_and_an_overlong_one_is_rotated_first() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 fn a_full_disk_loses_counted_lines_and_recovers_by_itself() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("node.ndjson");
