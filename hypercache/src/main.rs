@@ -20,6 +20,7 @@ use hypercache::node::transfer;
 use hypercache::node::transfer::ImportOptions;
 use hypercache::node::transfer::Transfer;
 use hypercache::node::transfer::TransferError;
+use hypercache::os;
 use hypercache::security::acl;
 use hypercache::telemetry::Event;
 use hypercache::telemetry::Telemetry;
@@ -58,6 +59,7 @@ fn main() -> ExitCode {
         Invocation::CheckRedisConfig(flags) => cli::check_redis_config(&flags, acl::configured::check),
         Invocation::Healthcheck { url, tls, timeout } => cli::healthcheck(url.as_deref(), &tls, timeout),
         Invocation::Remote(task) => {
+            os::prepare_process(true);
             transfer::limit_memory();
             cli::remote(&task, transfer::replay_in_memory)
         }
@@ -91,6 +93,7 @@ fn transfer(
         Ok(loaded) => loaded.config,
         Err(faults) => return failed(&faults.to_string()),
     };
+    os::prepare_process(config.node.disable_thp);
     // What is to be said is said here, and the log files are the node's.
     (config.telemetry.log.stdout, config.telemetry.log.files) = (false, false);
     let (telemetry, _guard) = match start_telemetry(&config) {
@@ -123,6 +126,7 @@ fn transfer(
 
 fn run(loaded: Loaded) -> ExitCode {
     let Loaded { mut config, mut warnings, source } = loaded;
+    os::prepare_process(config.node.disable_thp);
     warnings.extend(fall_back_to_stdout(&mut config));
     for warning in &warnings {
         eprintln!("warning: {warning}");

@@ -10,10 +10,12 @@ use crate::budget::BUDGET;
 use crate::node::NodeError;
 use crate::node::stoppable::Stop;
 use crate::node::stoppable::StoppableThread;
+use crate::store::Store;
 use crate::store::pressure::Change;
 use crate::store::pressure::Ladder;
 use crate::store::pressure::Level;
 use crate::store::pressure::Reading;
+use crate::store::pressure::ResidentTarget;
 use crate::telemetry::Event;
 use crate::telemetry::events::config::ConfigWarned;
 use crate::telemetry::events::memory::ClientsShed;
@@ -74,6 +76,7 @@ pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
 struct Watch {
     state: Arc<NodeState>,
     ladder: Ladder,
+    target: ResidentTarget,
     began: Instant,
     looked: Duration,
     purged: Option<Duration>,
@@ -81,8 +84,9 @@ struct Watch {
 
 impl Watch {
     fn new(state: Arc<NodeState>) -> Self {
-        let ladder = Ladder::new(state.registry.pressure().limit().bytes, Duration::ZERO);
-        Self { state, ladder, began: Instant::now(), looked: Duration::ZERO, purged: None }
+        let limit = state.registry.pressure().limit().bytes;
+        let (ladder, target) = (Ladder::new(limit, Duration::ZERO), ResidentTarget::new(limit));
+        Self { state, ladder, target, began: Instant::now(), looked: Duration::ZERO, purged: None }
     }
 
     fn run(mut self, stop: &Stop) {
@@ -108,9 +112,13 @@ impl Watch {
         let reading =
             Reading { resident_bytes: usage.resident_bytes, allocated_bytes: usage.allocated_bytes };
         // Whole milliseconds; what is left over counts the next time.
-        let passed = now.saturating_sub(self.looked).as_millis();
-        self.looked += Duration::from_millis(u64::try_from(passed).unwrap_or(u64::MAX));
-        pressure.note(reading, data_bytes, self.ladder.level(), u64::try_from(passed).unwrap_or(u64::MAX));
+        let passed_ms = u64::try_from(now.saturating_sub(self.looked).as_millis()).unwrap_or(u64::MAX);
+        self.looked += Duration::from_millis(passed_ms);
+        let waited_ms = if self.state.diagnostics.defragmentation.is_running() { 0 } else { passed_ms };
+        let target = self.target.step(usage.resident_bytes, data_bytes, self.ladder.level(), waited_ms);
+        // In a cluster the target also lowers the node's capacity, which only helps if a store can evict.
+        let target = target.filter(|_| self.state.registry.all().any(Store::evicts));
+        pressure.note(reading, data_bytes, self.ladder.level(), target, passed_ms);
         if change.is_some() || self.ladder.level() >= Level::High {
             self.state.registry.note_memory_change();
         }
@@ -137,7 +145,9 @@ impl Watch {
     fn wants_purge(&self, usage: &process::MemoryUsage, limit: u64) -> bool {
         let near = self.is_near(usage.resident_bytes, limit);
         let rested = self.purged.is_none_or(|purged| self.began.elapsed() >= purged + PURGE_INTERVAL);
-        near && rested && usage.unused_bytes >= limit / PURGE_SHARE
+        // No key should be evicted for pages that a purge can release.
+        let is_urgent = usage.resident_bytes > self.target.goal_bytes();
+        near && (rested || is_urgent) && usage.unused_bytes >= limit / PURGE_SHARE
     }
 
     fn purge(&mut self, before: process::MemoryUsage) -> process::MemoryUsage {

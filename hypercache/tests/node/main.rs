@@ -25,6 +25,7 @@ mod eviction;
 mod filters;
 mod guard;
 mod hostile;
+mod huge_pages;
 mod import;
 mod insight;
 mod lifecycle;

@@ -48,6 +48,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_NODE_ID", "node.id"),
     ("HYPERCACHE_DATA_DIR", "node.data_dir"),
     ("HYPERCACHE_MEMORY_LIMIT", "node.memory_limit"),
+    ("HYPERCACHE_DISABLE_THP", "node.disable_thp"),
     ("HYPERCACHE_REDIS_VERSION", "node.redis_version"),
     ("HYPERCACHE_RESP_ADDR", "network.resp_addr"),
     ("HYPERCACHE_HTTP_ADDR", "network.http_addr"),

@@ -64,6 +64,7 @@ section! {
         id: String,
         data_dir: PathBuf,
         memory_limit: MemoryLimit,
+        disable_thp: bool,
         redis_version: RedisVersion,
     }
 }

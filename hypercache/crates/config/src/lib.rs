@@ -133,6 +133,8 @@ pub struct Node {
     pub memory_limit: MemoryLimit,
     /// The Redis version that the node reports.
     pub redis_version: RedisVersion,
+    /// Whether the process disables transparent huge pages for itself.
+    pub disable_thp: bool,
 }
 
 /// Listeners and the limits of what comes in through them.
@@ -467,6 +469,7 @@ impl Default for Config {
                 data_dir: PathBuf::from("./data/node-1"),
                 memory_limit: MemoryLimit::Auto,
                 redis_version: RedisVersion::IMPLEMENTED,
+                disable_thp: true,
             },
             network: Network {
                 resp_addr: SocketAddr::from(([127, 0, 0, 1], 8080)),

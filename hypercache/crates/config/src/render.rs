@@ -55,6 +55,7 @@ impl Config {
         page.key(2, "id", quoted(&self.node.id));
         page.key(2, "data_dir", quoted(&self.node.data_dir.to_string_lossy()));
         page.key(2, "memory_limit", self.node.memory_limit);
+        page.key(2, "disable_thp", self.node.disable_thp);
         page.key(2, "redis_version", quoted(&self.node.redis_version.to_string()));
         let network = &self.network;
         page.section(0, "network");

@@ -51,6 +51,7 @@ pub fn resolve(file: File, findings: &mut Findings) -> Config {
     set(&mut config.node.id, node.id);
     config.node.data_dir = node.data_dir.unwrap_or_else(|| Path::new("./data").join(&config.node.id));
     set(&mut config.node.memory_limit, node.memory_limit);
+    set(&mut config.node.disable_thp, node.disable_thp);
     set(&mut config.node.redis_version, node.redis_version);
     network(&mut config, file.network.unwrap_or_default());
     cache(&mut config, file.cache.unwrap_or_default());

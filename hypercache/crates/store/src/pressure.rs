@@ -4,6 +4,7 @@
 //! level is normal that is one load for each write that needs memory.
 
 pub mod ladder;
+pub mod resident;
 
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::AtomicU64;
@@ -12,6 +13,7 @@ use std::sync::atomic::Ordering::Relaxed;
 pub use ladder::Change;
 pub use ladder::Ladder;
 pub use ladder::Level;
+pub use resident::ResidentTarget;
 
 use hypercache_config::LimitSource;
 use hypercache_config::ProcessLimit;
@@ -89,8 +91,15 @@ impl Pressure {
     }
 
     /// Takes note of a reading while the data took `data_bytes`, of the level that it means, and of the time since the one
-    /// before.
-    pub fn note(&self, reading: Reading, data_bytes: u64, level: Level, passed_ms: u64) {
+    /// before. `resident_target` comes from [`ResidentTarget::step`].
+    pub fn note(
+        &self,
+        reading: Reading,
+        data_bytes: u64,
+        level: Level,
+        resident_target: Option<u64>,
+        passed_ms: u64,
+    ) {
         let Reading { resident_bytes, allocated_bytes } = reading;
         self.resident_bytes.store(resident_bytes, Relaxed);
         self.allocated_bytes.store(allocated_bytes, Relaxed);
@@ -101,25 +110,22 @@ impl Pressure {
         };
         let ceiling = match level {
             Level::Normal => NO_LIMIT,
-            Level::Elevated | Level::High => room(Level::Critical.mark(limit), resident_bytes),
-            // Less than led here, or writes would be refused and let through by turns.
-            Level::Critical => room(Level::Critical.leave_mark(limit), resident_bytes),
+            _ => room(level.refusal_mark(limit), resident_bytes),
         };
-        // By what is allocated, not by what is resident: evicting brings the first down at once, and the second only as
-        // pages become empty. Whoever went by the second would empty a store whose memory is fragmented.
+        // Eviction lowers allocated bytes immediately, so this target can follow every reading.
         let eviction = if level >= Level::High {
             room(Level::High.leave_mark(limit), allocated_bytes)
         } else {
             NO_LIMIT
         };
         self.data_ceiling.store(ceiling, Relaxed);
-        self.eviction_limit.store(eviction, Relaxed);
+        self.eviction_limit.store(eviction.min(resident_target.unwrap_or(NO_LIMIT)), Relaxed);
         self.spent_ms[self.level() as usize].fetch_add(passed_ms, Relaxed);
         self.level.store(level as u8, Relaxed);
     }
 
     /// Bytes of data of all stores together that stores which may evict are to come down to; none: as many as their
-    /// limits allow. Holds from `high` on.
+    /// limits allow.
     #[inline]
     pub fn eviction_limit_bytes(&self) -> Option<u64> {
         Some(self.eviction_limit.load(Relaxed)).filter(|limit| *limit != NO_LIMIT)
@@ -185,7 +191,7 @@ mod tests {
 
     fn note(pressure: &Pressure, resident: u64, allocated: u64, data: u64, level: Level) {
         let reading = Reading { resident_bytes: resident * MB, allocated_bytes: allocated * MB };
-        pressure.note(reading, data * MB, level, 100);
+        pressure.note(reading, data * MB, level, None, 100);
     }
 
     #[test]

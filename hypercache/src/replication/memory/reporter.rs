@@ -196,7 +196,10 @@ fn measure(registry: &Registry, map: &ClusterMap) -> Report {
     let limits = Limits {
         max_memory: Some(registry.limit_bytes()).filter(|bytes| *bytes != 0),
         process: Some(pressure.limit().bytes).filter(|bytes| *bytes != 0),
-        pressure_target: pressure.eviction_limit_bytes().map(rounded),
+        pressure_target: pressure
+            .eviction_limit_bytes()
+            .filter(|_| pressure.level() >= Level::High)
+            .map(rounded),
         pressure_ceiling: pressure.data_ceiling_bytes().map(rounded),
     };
     let sizes = map.partitions().filter_map(|(id, _)| {

@@ -172,12 +172,13 @@ const DIRECTIVES: &[(&str, Action)] = &[
     (
         "daemonize supervised pidfile logfile log-format log-timestamp-format syslog-enabled syslog-ident \
          syslog-facility always-show-logo set-proc-title proc-title-template locale-collate crash-log-enabled \
-         crash-memcheck-enabled hide-user-data-from-log oom-score-adj disable-thp jemalloc-bg-thread \
+         crash-memcheck-enabled hide-user-data-from-log oom-score-adj jemalloc-bg-thread \
          server-cpulist server_cpulist bio-cpulist bio_cpulist aof-rewrite-cpulist aof_rewrite_cpulist \
          bgsave-cpulist bgsave_cpulist shutdown-timeout watchdog-period use-exit-on-panic enable-debug-assert \
          debug-context req-res-logfile availability-zone extended-redis-compatibility",
         Ignored,
     ),
+    ("disable-thp", Key("node.disable_thp")),
     ("oom-score-adj-values ignore-warnings rdma-bind", IgnoredList),
     // Settings for which the node is always at least as strict.
     (

@@ -341,7 +341,7 @@ fn who_may_not_evict_is_not_refused_because_the_process_needs_memory() {
         }
         let data = used(store);
         let reading = Reading { resident_bytes: 86 * MB, allocated_bytes: 81 * MB };
-        registry.pressure().note(reading, data, Level::High, 100);
+        registry.pressure().note(reading, data, Level::High, None, 100);
         assert!(registry.eviction_target_bytes() < data, "{rule:?}");
         let (freed, reached) = evictor.make_room(store, 100, 1);
         assert_eq!(reached, None, "{rule:?}");

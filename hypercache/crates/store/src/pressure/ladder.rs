@@ -54,6 +54,11 @@ impl Level {
         share(limit_bytes, self.mark_percent().saturating_sub(GAP_PERCENT))
     }
 
+    /// The resident size from which writes are refused. It is lower at `critical`, so that refusals do not flap.
+    pub(super) fn refusal_mark(self, limit_bytes: u64) -> u64 {
+        if self == Self::Critical { self.leave_mark(limit_bytes) } else { Self::Critical.mark(limit_bytes) }
+    }
+
     fn reached(used_bytes: u64, mark: impl Fn(Self) -> u64) -> Self {
         Self::ALL.into_iter().rev().find(|level| used_bytes >= mark(*level)).unwrap_or(Self::Normal)
     }
