@@ -3,6 +3,7 @@
 pub mod accounting;
 pub mod admin;
 pub mod backup;
+pub mod build_info;
 pub mod cli;
 pub mod client;
 mod clock;

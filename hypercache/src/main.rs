@@ -44,7 +44,14 @@ static ALLOCATOR_OPTIONS: &u8 = &c"slab_sizes:32-32:4|48-48:6|64-64:4|96-96:6|12
 /// How long logs and spans may take to get out at the end.
 const FLUSH_TIME: Duration = Duration::from_secs(5);
 
+/// The commit of this build. It is resolved here so that a new commit does not recompile the library.
+const COMMIT: &str = match option_env!("BUILD_COMMIT") {
+    Some(commit) if !commit.is_empty() => commit,
+    _ => git_version::git_version!(args = ["--always", "--abbrev=7", "--exclude=*"], fallback = "unknown"),
+};
+
 fn main() -> ExitCode {
+    hypercache::build_info::set_commit(COMMIT);
     match cli::parse() {
         Invocation::Log(task) => cli::log(&task, mending::mend),
         Invocation::Cluster(task) => cli::cluster(&task),

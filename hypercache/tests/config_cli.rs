@@ -124,7 +124,7 @@ fn the_allocator_finds_its_options_and_takes_them() {
 #[test]
 fn help_and_version_are_told() {
     let (code, out, _) = run(&mut hypercache(&["--version"]));
-    assert_eq!((code, out), (0, format!("hypercache {}\n", env!("CARGO_PKG_VERSION"))));
+    assert!(code == 0 && out.starts_with(concat!("hypercache ", env!("CARGO_PKG_VERSION"), " (")), "{out}");
     let (code, out, _) = run(&mut hypercache(&["--help"]));
     assert_eq!(code, 0);
     for part in ["check-config", "healthcheck", "--resp-addr", "Examples:", "What to do next:"] {

@@ -39,7 +39,7 @@ Exit status: 0 thresholds met, 1 threshold missed, 2 usage error, 3 connection f
 
 /// Generates load against HyperCache, Redis or Valkey and reports throughput and latency.
 #[derive(Debug, Parser)]
-#[command(name = "loadgen", version, after_help = EXAMPLES, args_conflicts_with_subcommands = true)]
+#[command(name = "loadgen", version = crate::VERSION.as_str(), after_help = EXAMPLES, args_conflicts_with_subcommands = true)]
 pub struct Args {
     /// What to do instead of a run.
     #[command(subcommand)]

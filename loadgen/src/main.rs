@@ -48,6 +48,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::sync::LazyLock;
 
 use anyhow::Context;
 use clap::CommandFactory;
@@ -64,6 +65,15 @@ use crate::recording::Recording;
 use crate::report::Report;
 use crate::tally::Board;
 use crate::trace::Tracer;
+
+/// The commit of this build.
+const COMMIT: &str = match option_env!("BUILD_COMMIT") {
+    Some(commit) if !commit.is_empty() => commit,
+    _ => git_version::git_version!(args = ["--always", "--abbrev=7", "--exclude=*"], fallback = "unknown"),
+};
+
+/// What `--version` prints after the name.
+static VERSION: LazyLock<String> = LazyLock::new(|| format!("{} ({COMMIT})", env!("CARGO_PKG_VERSION")));
 
 fn main() -> ExitCode {
     let args = Args::parse();

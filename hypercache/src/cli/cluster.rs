@@ -258,14 +258,15 @@ fn table(answer: &Value) -> String {
     let reason = &answer["reason"];
     let reason = if reason.is_null() { String::new() } else { format!(" ({})", text(reason)) };
     line(format!("state {}{reason}, reported by {}", text(&answer["state"]), text(&answer["node"])));
-    let nodes: Vec<[String; 6]> = answer["nodes"].as_array().into_iter().flatten().map(row).collect();
+    let nodes: Vec<[String; 8]> = answer["nodes"].as_array().into_iter().flatten().map(row).collect();
     if nodes.is_empty() {
         let sighted: Vec<String> = answer["sighted"].as_array().into_iter().flatten().map(text).collect();
         line(format!("discovered nodes: {}", sighted.join(", ")));
         return page;
     }
-    let heads = ["NODE", "STATE", "PARTITIONS", "ROLE", "RESP", "HTTP"].map(str::to_owned);
-    let widths: [usize; 6] = std::array::from_fn(|column| {
+    let heads =
+        ["NODE", "STATE", "PARTITIONS", "ROLE", "RESP", "HTTP", "VERSION", "COMMIT"].map(str::to_owned);
+    let widths: [usize; 8] = std::array::from_fn(|column| {
         nodes.iter().chain([&heads]).map(|row| row[column].chars().count()).max().unwrap_or(0)
     });
     for row in std::iter::once(&heads).chain(&nodes) {
@@ -297,13 +298,14 @@ fn migrations(answer: &Value) -> Vec<String> {
     answer["migrations"].as_array().into_iter().flatten().map(describe).chain(cancelled).collect()
 }
 
-fn row(node: &Value) -> [String; 6] {
+fn row(node: &Value) -> [String; 8] {
     let role = match (node["leads"] == true, node["votes"] == true) {
         (true, _) => "leader",
         (false, true) => "voter",
         (false, false) => "follower",
     };
     let addresses = &node["addresses"];
+    let optional = |value: &Value| if value.is_null() { "-".to_owned() } else { text(value) };
     [
         text(&node["name"]),
         text(&node["standing"]),
@@ -311,6 +313,8 @@ fn row(node: &Value) -> [String; 6] {
         role.to_owned(),
         text(&addresses["resp"]),
         text(&addresses["http"]),
+        optional(&node["version"]),
+        optional(&node["commit"]),
     ]
 }
 
@@ -324,14 +328,15 @@ mod tests {
     fn an_answer_becomes_a_table() {
         let node = |name: &str, leads: bool| {
             json!({ "name": name, "standing": "up", "partitions": 5, "leads": leads, "votes": true,
+                "version": leads.then_some("0.3.0"), "commit": leads.then_some("1a2b3c4"),
                 "addresses": { "resp": "127.0.0.1:8080", "http": "127.0.0.1:9080" } })
         };
         let answer = json!({ "enabled": true, "node": "node-1", "state": "fail", "reason": "why\u{1b}",
             "nodes": [node("node-1", true), node("node-2", false)] });
         let expected = "state fail (why\u{1b}), reported by node-1\n\
-                        NODE    STATE  PARTITIONS  ROLE    RESP            HTTP\n\
-                        node-1  up     5           leader  127.0.0.1:8080  127.0.0.1:9080\n\
-                        node-2  up     5           voter   127.0.0.1:8080  127.0.0.1:9080\n";
+                        NODE    STATE  PARTITIONS  ROLE    RESP            HTTP            VERSION  COMMIT\n\
+                        node-1  up     5           leader  127.0.0.1:8080  127.0.0.1:9080  0.3.0    1a2b3c4\n\
+                        node-2  up     5           voter   127.0.0.1:8080  127.0.0.1:9080  -        -\n";
         assert_eq!(table(&answer), expected.replace('\u{1b}', ""));
         let waiting = json!({ "enabled": true, "node": "a", "state": "fail", "reason": null, "nodes": [], "sighted": ["a", "b"] });
         assert_eq!(table(&waiting), "state fail, reported by a\ndiscovered nodes: a, b\n");

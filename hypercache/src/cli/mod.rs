@@ -24,6 +24,7 @@ use clap::Subcommand;
 use clap::error::ErrorKind;
 use clap_complete::Shell;
 
+use crate::build_info::version_and_commit;
 use crate::config::Overrides;
 use crate::config::units::HumanDuration;
 use crate::rdb::Format;
@@ -165,7 +166,7 @@ Each option has an environment variable: --resp-addr is HYPERCACHE_RESP_ADDR. Th
 variables are also supported. docs/configuration.md describes every setting.";
 
 #[derive(Debug, Parser)]
-#[command(name = "hypercache", version, about = ABOUT, long_about = LONG_ABOUT, after_help = EXAMPLES)]
+#[command(name = "hypercache", version = version_and_commit(), about = ABOUT, long_about = LONG_ABOUT, after_help = EXAMPLES)]
 #[command(args_conflicts_with_subcommands = true, max_term_width = 100)]
 struct CommandLine {
     #[command(subcommand)]

@@ -47,16 +47,19 @@ fn described(node: &str, status: &Status, inbox: &Inbox) -> Value {
         .map(|member| {
             let leads = |partition: &&Partition| partition.leader == Some(member.id);
             let partitions = map.used_partitions().filter(leads).count();
+            let announced = status.sighted.get(&member.id);
             json!({
                 "id": member.id.0,
                 "name": member.name,
                 "zone": member.zone,
                 "standing": member.standing.word(),
-                "alive": status.sighted.contains_key(&member.id),
+                "alive": announced.is_some(),
                 "leads": status.view.leader == Some(member.id),
                 "votes": status.view.voters.contains(&member.id),
                 "partitions": partitions,
                 "addresses": addresses(&member.endpoints),
+                "version": announced.and_then(|node| node.version.as_deref()),
+                "commit": announced.and_then(|node| node.commit.as_deref()),
             })
         })
         .collect();

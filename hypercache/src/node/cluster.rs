@@ -7,6 +7,7 @@ use std::net::UdpSocket;
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::build_info;
 use crate::clock::unix_millis;
 use crate::cluster::Cluster;
 use crate::cluster::Setup;
@@ -51,6 +52,7 @@ pub fn join(config: &mut Config, data_dir: &Path, tls: &Arc<Tls>) -> Result<Opti
         config: config.cluster.clone(),
         name: config.node.id.clone(),
         version: VERSION,
+        commit: build_info::commit(),
         generation: unix_millis(),
         endpoints,
         gossip_endpoint,

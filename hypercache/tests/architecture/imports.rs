@@ -26,11 +26,12 @@ const DATA_MODULES: &[(&str, &str)] =
     &[("prefetch", ""), ("value", ""), ("rdb", "value"), ("keyspace", "prefetch value rdb")];
 
 /// What `COMMON` stands for in `MODULES`.
-const COMMON: &str = "budget clock command config keyspace os resp store telemetry value";
+const COMMON: &str = "budget build_info clock command config keyspace os resp store telemetry value";
 
 /// The modules of the `hypercache` crate, lowest first, and what each may import.
 const MODULES: &[(&str, &str)] = &[
     ("clock", "keyspace"),
+    ("build_info", ""),
     ("human", ""),
     ("resp_client", "config resp"),
     ("command", "budget keyspace rdb resp store value"),
@@ -68,7 +69,7 @@ const MODULES: &[(&str, &str)] = &[
         "COMMON tls persistence cluster client diagnostics engine recovery durability accounting backup routing security \
          survey insight",
     ),
-    ("cli", "command config human tls persistence cluster keyspace rdb resp resp_client value"),
+    ("cli", "build_info command config human tls persistence cluster keyspace rdb resp resp_client value"),
     (
         "node",
         "COMMON allocator background tls rdb persistence cluster script client pubsub diagnostics engine replication \

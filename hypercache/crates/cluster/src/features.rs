@@ -89,6 +89,8 @@ mod tests {
                 has_formed: true,
                 is_ready: true,
                 feature_level: *level,
+                version: None,
+                commit: None,
             };
             (member.id, announcement)
         };
@@ -117,7 +119,9 @@ mod tests {
     #[test]
     fn an_announcement_without_a_level_has_level_0() {
         let mut json = serde_json::to_value(&sighted(&[1])[&NodeId(1)]).unwrap();
-        json.as_object_mut().unwrap().remove("feature_level").unwrap();
+        for field in ["feature_level", "version", "commit"] {
+            json.as_object_mut().unwrap().remove(field).unwrap();
+        }
         assert_eq!(serde_json::from_value::<Announcement>(json).unwrap().feature_level, 0);
     }
 }

@@ -66,6 +66,10 @@ pub struct Announcement {
     /// The highest feature level that its build supports.
     #[serde(default)]
     pub feature_level: Level,
+    /// Its version. Releases before 0.3.0 announce none.
+    pub version: Option<String>,
+    /// The commit of its build. Releases before 0.3.0 announce none.
+    pub commit: Option<String>,
 }
 
 /// All nodes that live, by number; this one among them.

@@ -135,6 +135,8 @@ pub struct Setup {
     pub name: String,
     /// Version of the program.
     pub version: &'static str,
+    /// The commit that the program was built from.
+    pub commit: &'static str,
     /// Goes up at each start of the node, such as the time.
     pub generation: u64,
     /// Its doors, as others reach them.
@@ -485,6 +487,8 @@ impl Shared {
             has_formed: false,
             is_ready: false,
             feature_level: features::SUPPORTED,
+            version: Some(setup.version.to_owned()),
+            commit: Some(setup.commit.to_owned()),
         };
         let gossip = gossip::Setup {
             socket: network.datagrams,

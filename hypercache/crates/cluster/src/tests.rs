@@ -67,6 +67,7 @@ impl Plan {
             can_persist: true,
             name: name.to_owned(),
             version: "1",
+            commit: "unknown",
             generation: std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64,
             endpoints: Endpoints { resp: at(1), cluster: at(2), http: at(3), rpc: at(rpc) },
             gossip_endpoint: at(gossip),

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use crate::admin::info::Facts;
 use crate::admin::info::Page;
 use crate::admin::module::BUILT_IN;
+use crate::build_info;
 use crate::engine::version::VERSION;
 use crate::keyspace::filter::standing::Standing;
 use crate::os;
@@ -25,6 +26,7 @@ pub fn server(facts: &Facts<'_>, page: &mut Page) {
     page.line("redis_version", node.config.node.redis_version.to_string());
     page.line("server_name", "hypercache");
     page.line("hypercache_version", VERSION);
+    page.line("hypercache_commit", build_info::commit());
     page.line("node_id", &node.config.node.id);
     page.line("redis_mode", if facts.in_cluster { "cluster" } else { "standalone" });
     page.line("os", &*OPERATING_SYSTEM);

@@ -119,6 +119,7 @@ impl Place {
             can_persist: true,
             name: name(self.number),
             version: "1",
+            commit: "unknown",
             generation: self.clock,
             endpoints: Endpoints { resp: at(1), cluster: at(2), http: at(3), rpc: at(rpc) },
             gossip_endpoint: at(gossip),
