@@ -3,6 +3,7 @@
 pub mod accounting;
 pub mod admin;
 pub mod backup;
+pub mod build_info;
 pub mod cli;
 pub mod client;
 mod clock;
@@ -39,5 +40,6 @@ pub use hypercache_protocol::resp;
 pub use hypercache_store as store;
 pub use hypercache_system::allocator;
 use hypercache_system::background;
+pub use hypercache_system::os;
 pub use hypercache_telemetry as telemetry;
 pub use hypercache_tls as tls;

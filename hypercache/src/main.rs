@@ -20,6 +20,7 @@ use hypercache::node::transfer;
 use hypercache::node::transfer::ImportOptions;
 use hypercache::node::transfer::Transfer;
 use hypercache::node::transfer::TransferError;
+use hypercache::os;
 use hypercache::security::acl;
 use hypercache::telemetry::Event;
 use hypercache::telemetry::Telemetry;
@@ -43,7 +44,14 @@ static ALLOCATOR_OPTIONS: &u8 = &c"slab_sizes:32-32:4|48-48:6|64-64:4|96-96:6|12
 /// How long logs and spans may take to get out at the end.
 const FLUSH_TIME: Duration = Duration::from_secs(5);
 
+/// The commit of this build. It is resolved here so that a new commit does not recompile the library.
+const COMMIT: &str = match option_env!("BUILD_COMMIT") {
+    Some(commit) if !commit.is_empty() => commit,
+    _ => git_version::git_version!(args = ["--always", "--abbrev=7", "--exclude=*"], fallback = "unknown"),
+};
+
 fn main() -> ExitCode {
+    hypercache::build_info::set_commit(COMMIT);
     match cli::parse() {
         Invocation::Log(task) => cli::log(&task, mending::mend),
         Invocation::Cluster(task) => cli::cluster(&task),
@@ -58,6 +66,7 @@ fn main() -> ExitCode {
         Invocation::CheckRedisConfig(flags) => cli::check_redis_config(&flags, acl::configured::check),
         Invocation::Healthcheck { url, tls, timeout } => cli::healthcheck(url.as_deref(), &tls, timeout),
         Invocation::Remote(task) => {
+            os::prepare_process(true);
             transfer::limit_memory();
             cli::remote(&task, transfer::replay_in_memory)
         }
@@ -91,6 +100,7 @@ fn transfer(
         Ok(loaded) => loaded.config,
         Err(faults) => return failed(&faults.to_string()),
     };
+    os::prepare_process(config.node.disable_thp);
     // What is to be said is said here, and the log files are the node's.
     (config.telemetry.log.stdout, config.telemetry.log.files) = (false, false);
     let (telemetry, _guard) = match start_telemetry(&config) {
@@ -123,6 +133,7 @@ fn transfer(
 
 fn run(loaded: Loaded) -> ExitCode {
     let Loaded { mut config, mut warnings, source } = loaded;
+    os::prepare_process(config.node.disable_thp);
     warnings.extend(fall_back_to_stdout(&mut config));
     for warning in &warnings {
         eprintln!("warning: {warning}");

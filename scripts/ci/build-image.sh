@@ -7,7 +7,7 @@ esac
 directory=$(realpath --canonicalize-missing "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-BUILD_COMMIT=${BUILD_COMMIT:-$(git rev-parse --short HEAD 2>/dev/null || true)} docker compose build --quiet node-1
+BUILD_COMMIT=${BUILD_COMMIT:-$(git rev-parse --short=7 HEAD 2>/dev/null || true)} docker compose build --quiet node-1
 container=$(docker create hypercache:local)
 trap 'docker rm "$container" >/dev/null' EXIT
 mkdir -p "$directory"

@@ -78,6 +78,12 @@ each_suite() {
   $1 upgrade-first 3 shared 30m 'release git python3' \
     'A rolling upgrade from the first release' \
     'scripts/rolling-upgrade.sh --from a467455'
+  # shellcheck disable=SC2016 # the suite's shell expands it
+  $1 portable 3 shared 60m '' \
+    'A node and a cluster with the fallbacks for other Unix systems' \
+    'target=${CARGO_TARGET_DIR:-target}
+     env -u BINARY CARGO_BUILD_BUILD_DIR="$target" CARGO_TARGET_DIR="$target/portable" cargo test --workspace --locked --quiet \
+       --features hypercache/portable --test node -- three_nodes:: released:: persistence:: eviction:: pubsub::'
   $1 models 3 shared 120m '' \
     'The large model checks of the leadership rules' \
     'cargo test --workspace --locked --quiet --lib -- --ignored metadata::model:: metadata::restarts::'

@@ -25,6 +25,7 @@ mod filters;
 mod guard;
 mod harness;
 mod hostile;
+mod huge_pages;
 mod import;
 mod inputs;
 mod insight;
