@@ -28,7 +28,7 @@ own_folder deploy
 
 install_python deploy/kubernetes/requirements.txt "$home/kubernetes"
 "$home/kubernetes/bin/kubernetes-validate" --strict deploy/kubernetes/{services,nodes,disruption}.yaml
-"$home/kubernetes/bin/python" scripts/kubernetes_test.py "$node" >"$folder/pods" || { cat "$folder/pods"; exit 1; }
+"$home/kubernetes/bin/python" scripts/ci/kubernetes_test.py "$node" >"$folder/pods" || { cat "$folder/pods"; exit 1; }
 grep ' formed a cluster in ' "$folder/pods"
 
 package=$(BINARY=$node scripts/debian-package.sh --output "$folder")

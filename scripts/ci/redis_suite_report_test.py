@@ -1,14 +1,14 @@
-"""Tests of what reads the suite's output and holds the page to it. Run: python3 scripts/redis_suite_report_test.py"""
+"""Tests of what reads the suite's output and holds the page to it. Run: python3 scripts/ci/redis_suite_report_test.py"""
 
 import pathlib
 import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "ci"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
 import redis_suite_report as suite
 
-PAGE = pathlib.Path(__file__).resolve().parent.parent / "docs" / "compatibility.md"
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "compatibility.md"
 
 LOG = """Starting test server at port 21079
 [ready]: 4711

@@ -1,4 +1,4 @@
-"""Tests of the dashboard checker, and of what Grafana asks of the dashboard files. Run: python3 scripts/check_dashboards_test.py"""
+"""Tests of the dashboard checker, and of what Grafana asks of the dashboard files. Run: python3 scripts/ci/check_dashboards_test.py"""
 
 import json
 import pathlib
@@ -7,11 +7,11 @@ import runpy
 import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "ci"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
 import check_dashboards
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "grafana" / "dashboards"
 
 

@@ -17,13 +17,13 @@ import urllib.request
 
 import yaml
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "lib"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from cluster_state import Door, wait_until_whole
 from local_cluster import APART, Routed, run
 from resp_client import Connection
 
-MANIFESTS = pathlib.Path(__file__).resolve().parent.parent / "deploy/kubernetes"
+MANIFESTS = pathlib.Path(__file__).resolve().parents[2] / "deploy/kubernetes"
 SECRETS = {"password": "the password of this test", "cluster-secret": "the cluster secret of this test"}
 
 
