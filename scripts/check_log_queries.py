@@ -51,7 +51,7 @@ def search(target, variables):
     """What Grafana asks for a panel's query, without the range of time."""
     query = target["query"]
     for name, values in variables.items():
-        query = query.replace(f"${{{name}:lucene}}", "(" + " OR ".join(f'"{value}"' for value in sorted(values)) + ")")
+        query = query.replace(f"${{{name}:regex}}", "(" + "|".join(map(re.escape, sorted(values))) + ")")
     asked = {"query": {"query_string": {"query": query, "analyze_wildcard": True}}}
     inner = asked
     for group in target["bucketAggs"]:

@@ -89,8 +89,11 @@ def source(name, kind):
     }
 
 
-NODE = variable("node", 'up{job="hypercache"}')
-STORE = variable("store", 'hypercache_store_keys{node=~"$node"}')
+# Without allValue, "All" expands to the values found in Prometheus, so log panels are empty when it is not running.
+# Grafana inserts allValue verbatim. Log queries must therefore use a regular expression too: /${node:regex}/.
+ANY = {"allValue": ".+"}
+NODE = variable("node", 'up{job="hypercache"}') | ANY
+STORE = variable("store", 'hypercache_store_keys{node=~"$node"}') | ANY
 
 
 def row(title):

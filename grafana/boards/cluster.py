@@ -345,7 +345,7 @@ BOARD = board(
             empty="No traces",
         ),
         log_lines(
-            "Node starts and stops", "Lifecycle events from the node log.", "event.action:node-* AND service.node.name:${node:lucene}", height=10, links=[to("logs")]
+            "Node starts and stops", "Lifecycle events from the node log.", "event.action:node-* AND service.node.name:/${node:regex}/", height=10, links=[to("logs")]
         ),
     ],
 )

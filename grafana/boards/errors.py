@@ -8,7 +8,7 @@ from promql import gauge, more, or_else, quantile, rate, select, share
 COUNT = "hypercache_client_latency_seconds_count"
 ERRORS = "hypercache_command_errors_total"
 BURN = "max by (slo) (cluster:hypercache_slo_bad_commands:ratio_rate%s) / on (slo) slo:hypercache_budget:ratio"
-FAILED = "level:ERROR AND event.dataset:hypercache.command AND service.node.name:${node:lucene}"
+FAILED = "level:ERROR AND event.dataset:hypercache.command AND service.node.name:/${node:regex}/"
 
 BOARD = board(
     "hc-errors",
@@ -228,7 +228,7 @@ BOARD = board(
         log_lines(
             "Node error log",
             "Lines at level ERROR from the node log.",
-            "level:ERROR AND event.dataset:hypercache.node AND service.node.name:${node:lucene}",
+            "level:ERROR AND event.dataset:hypercache.node AND service.node.name:/${node:regex}/",
             links=[to("logs")],
         ),
     ],

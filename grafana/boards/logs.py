@@ -5,8 +5,8 @@ from links import to
 from panels import graph, log_graph, log_lines, log_table
 from promql import rate
 
-NODE = " AND service.node.name:${node:lucene}"
-STORE = " AND hypercache.store:${store:lucene}"
+NODE = " AND service.node.name:/${node:regex}/"
+STORE = " AND hypercache.store:/${store:regex}/"
 COMMANDS = "event.dataset:hypercache.command AND db.operation.name:*" + NODE + STORE
 AUDIT = "event.dataset:hypercache.audit" + NODE
 

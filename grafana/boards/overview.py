@@ -136,7 +136,7 @@ BOARD = board(
         log_lines(
             "Node warnings and errors",
             "From the node log; failed commands are not included. Expand a line to see its fields.",
-            "level:(ERROR OR WARN) AND event.dataset:hypercache.node AND service.node.name:${node:lucene}",
+            "level:(ERROR OR WARN) AND event.dataset:hypercache.node AND service.node.name:/${node:regex}/",
             width=12,
             links=[to("logs")],
         ),

@@ -232,7 +232,7 @@ BOARD = board(
         log_lines(
             "Persistence events",
             "WAL, snapshot and recovery events from the node log.",
-            "event.action:(log-* OR snapshot-* OR recovery-*) AND service.node.name:${node:lucene}",
+            "event.action:(log-* OR snapshot-* OR recovery-*) AND service.node.name:/${node:regex}/",
             links=[to("logs")],
         ),
     ],

@@ -10,7 +10,7 @@ BY_STORE = re.compile(
 
 
 # Other programs have them, too.
-SHARED = re.compile(r"^(up|process_\w+)$")
+SHARED = re.compile(r"^(up|process_\w+|http_server_\w+)$")
 
 
 def select(metric, where=""):

@@ -156,7 +156,7 @@ BOARD = board(
         log_lines(
             "Telemetry events",
             "Failures and recoveries of the telemetry outputs, from the node log.",
-            "event.action:telemetry-* AND service.node.name:${node:lucene}",
+            "event.action:telemetry-* AND service.node.name:/${node:regex}/",
             links=[to("logs")],
         ),
     ],
