@@ -43,6 +43,9 @@ metrics_generator:
       # Spans are sampled. This attribute scales the counts back up.
       span_multiplier_key: hypercache.sampling.ratio
     service_graphs:
+      # A span waits up to 12 seconds for its counterpart, and most server spans have none. The
+      # load generator's tour sends about 2,000 per second, which overflows the default of 10,000.
+      max_items: 100000
       histogram_buckets: [0.0001, 0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1]
       span_multiplier_key: hypercache.sampling.ratio
       # All nodes share one service name; this dimension shows which node calls which.
