@@ -9,7 +9,7 @@ tests:
     interval: 1m
     input_series:
       - { series: 'hypercache_client_latency_seconds_count{cluster="a",node="node-1"}', values: "0+6000x180" }
-      - { series: 'hypercache_errors_total{cluster="a",node="node-1",error_type="ERR",fault="server"}', values: "0x60 0+600x20 12000x100" }
+      - { series: 'hypercache_errors_total{cluster="a",node="node-1",error_type="ERR",fault="server"}', values: "0x60 0+600x70 42000x50" }
       - { series: 'hypercache_client_latency_seconds_count{cluster="b",node="node-1"}', values: "0+6000x180" }
       - { series: 'hypercache_errors_total{cluster="b",node="node-1",error_type="ERR",fault="client"}', values: "0+3000x180" }
       - { series: 'hypercache_errors_total{cluster="b",node="node-1",error_type="ERR",fault="server"}', values: "0x180" }
@@ -21,19 +21,25 @@ tests:
         exp_samples:
           - { labels: 'cluster:hypercache_slo_bad_commands:ratio_rate5m{cluster="a",slo="availability"}', value: 0.1 }
           - { labels: 'cluster:hypercache_slo_bad_commands:ratio_rate5m{cluster="b",slo="availability"}', value: 0 }
+      - expr: count by (cluster) (ALERTS{alertname="CommandsFail",alertstate="firing"})
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{cluster="a"}', value: 1 }
     alert_rule_test:
       - { eval_time: 1h, alertname: CommandsFail, exp_alerts: [] }
-      - eval_time: 80m
+      # The error rate is constant over the whole 1h window here. Before that, the percentage depends
+      # on the version: Prometheus 2 includes the sample at the start of a range, and 3 does not.
+      - eval_time: 130m
         alertname: CommandsFail
         exp_alerts:
           - exp_labels: { severity: page, cluster: a, slo: availability }
             exp_annotations:
-              summary: "2.787% of commands in a fail with server-side errors"
+              summary: "10% of commands in a fail with server-side errors"
               description: "The availability error budget is burning fast. The error code gives the cause: OOM (memory limit), MISCONF (disk), CLUSTERDOWN (no leader or no quorum), BUSY (script or overload), LOADING (startup), ERR (another node did not respond)."
               runbook: docs/runbooks.md#commandsfail
               dashboard: http://localhost:3000/d/hc-errors
       # The 1h window is still over the threshold, but the 5m window has recovered.
-      - { eval_time: 2h, alertname: CommandsFail, exp_alerts: [] }
+      - { eval_time: 170m, alertname: CommandsFail, exp_alerts: [] }
 
   - name: 20% of commands are slow in cluster a, and 1% in b
     interval: 1m
