@@ -1,0 +1,65 @@
+# Pushes and pull requests run the first two test tiers. The weekly run and manual runs run every suite.
+name: Test
+
+on:
+  push:
+    branches: ["**"]
+  pull_request:
+  schedule:
+    - cron: "17 3 * * 0"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: test-${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+env:
+  BUILD_COMMIT: ${{ github.sha }}
+
+jobs:
+  # As a new user runs it: no root, no cache and no additional programs.
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/rust
+      - run: PATH="$HOME/.cargo/bin:/usr/bin:/bin" scripts/test.sh
+
+  ci:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    env:
+      FULL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The upgrade tests build earlier releases.
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Free disk space
+        if: runner.environment == 'github-hosted'
+        run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
+      - uses: ./.github/actions/rust
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: actions/cache@v5
+        with:
+          path: |
+            ~/.cache/hypercache-ci
+            ~/.cargo/registry
+          key: ci-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.ci/*') }}
+          restore-keys: ci-${{ runner.arch }}-
+      - name: Run .ci/run
+        run: |
+          arguments=()
+          if [ "$FULL" = true ]; then arguments=(--full); fi
+          sudo env "PATH=$PATH" "HOME=$HOME" "BUILD_COMMIT=$BUILD_COMMIT" .ci/run "${arguments[@]}"
+      - name: Make the files that root created readable for the cache
+        run: sudo chown -R "$(id -u):$(id -g)" ~/.cache/hypercache-ci ~/.cargo .
