@@ -70,7 +70,10 @@ x-node-environment: &node-environment
 services:
   node-1:
     <<: *node
-    build: { context: . }
+    build:
+      context: .
+      # The commit that `hypercache --version` reports. scripts/start-system.sh sets it.
+      args: { BUILD_COMMIT: "${BUILD_COMMIT:-}" }
     hostname: node-1
     environment:
       <<: *node-environment

@@ -6,6 +6,8 @@
 # serves a restore into any running cluster.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck source=scripts/lib/portable.sh
+. "$root/scripts/lib/portable.sh"
 # shellcheck source=scripts/lib/data-archive.sh
 . "$root/scripts/lib/data-archive.sh"
 # shellcheck source=scripts/lib/require-docker.sh
@@ -65,7 +67,7 @@ case $output in
   '' | *.hcb | *.tar.zst | *.tar.gz) ;;
   *) echo "backup-persistence.sh: --output must end in .hcb, .tar.zst or .tar.gz" >&2; exit 2 ;;
 esac
-require curl tar sha256sum
+require curl tar "${SHA256[0]}"
 # The archive is as confidential as the data.
 umask 077
 
@@ -129,7 +131,7 @@ check_clusters() {
     # `hypercache backup` needs only a leader for each partition.
     if [ -n "$url" ] || [[ $output == *.hcb ]]; then continue; fi
     [ "$(member state)" = ok ] || fail "the cluster is not healthy (see hypercache cluster status); no backup was made"
-    ids[index]=$(member cluster) sizes[index]=$(grep -o '"standing":' <<<"$body" | wc -l)
+    ids[index]=$(member cluster) sizes[index]=$(grep -o '"standing":' <<<"$body" | grep -c .)
   done
   for index in "${!ids[@]}"; do
     found=$(printf '%s\n' "${ids[@]}" | grep -cxF "${ids[index]}")
@@ -165,7 +167,7 @@ copy_node() { # index
   fi
   copies[$1]=$copy names[$1]=$(basename "${copy%/backups/*}") started=${name%%-*}
   if [[ $body == *'"omitted_stores":'* ]]; then
-    memory_only[$1]=$(sed 's/.*"omitted_stores":\[\([^]]*\)\].*/\1/; s/"//g; s/,/\n/g' <<<"$body")
+    memory_only[$1]=$(sed 's/.*"omitted_stores":\[\([^]]*\)\].*/\1/; s/"//g' <<<"$body" | tr , '\n')
   else
     memory_only[$1]=$(find_memory_only_stores "${urls[$1]}")
   fi
@@ -174,7 +176,7 @@ copy_node() { # index
   # shellcheck disable=SC2016 # the inner shell expands it
   on_node "$1" sh -euc 'mkdir "$2/cluster"; cd "$2/cluster"
     for file in identity.json consensus.log; do cp "$1/cluster/$file" .; done
-    [ ! -e "$1/cluster/agreement.json" ] || cp "$1/cluster/agreement.json" .' - "$(realpath -m "${copy%/backups/*}")" "$(realpath -m "$copy")"
+    [ ! -e "$1/cluster/agreement.json" ] || cp "$1/cluster/agreement.json" .' - "$(absolute_path "${copy%/backups/*}")" "$(absolute_path "$copy")"
 }
 
 map_versions() {
@@ -206,9 +208,9 @@ stage_node() { # index
   on_node "$1" "$hypercache" log verify --data-dir "${copies[$1]}" >&2 || fail "the data of ${urls[$1]} is corrupt; no backup was made"
   if [ ${#services[@]} -gt 0 ]; then
     mkdir "$directory"
-    on_node "$1" tar --create --file=- --directory="${copies[$1]}" . | tar --extract --file=- --directory="$directory" --no-same-owner
+    on_node "$1" tar --create --file=- --directory="${copies[$1]}" . | tar_from_pipe --extract --directory="$directory" --no-same-owner
   else
-    ln -s "$(realpath "${copies[$1]}")" "$directory"
+    ln -s "$(absolute_path "${copies[$1]}")" "$directory"
   fi
   add_cluster_archive "$1" "$directory"
   [ -z "${memory_only[$1]}" ] || echo "${memory_only[$1]}" >"$directory/$MEMORY_ONLY"
@@ -216,15 +218,14 @@ stage_node() { # index
 }
 
 # Runs `hypercache backup` once for each cluster and each standalone node.
-declare -A archived
+archived=' '
 add_cluster_archive() { # index, directory
-  local group=group:${groups[$1]}
-  [ -z "${archived[$group]:-}" ] || return 0
+  [[ $archived != *" ${groups[$1]} "* ]] || return 0
   request GET "${urls[$1]}/api/admin/inventory"
   # 403: a user with restrictions. 404 and 409: an older node.
   if [[ $status != 40[349] ]]; then
     download_archive "$1" "$2/$CLUSTER_ARCHIVE" || fail "hypercache backup failed; no backup was made"
-    archived[$group]=true
+    archived+="${groups[$1]} "
     return 0
   fi
   [ -z "${memory_only[$1]}" ] ||
@@ -258,7 +259,7 @@ if [ -z "$output" ]; then
   output=hypercache-$started.tar.gz
   ! command -v zstd >/dev/null 2>&1 || output=${output%.gz}.zst
 fi
-stage=$(mktemp --directory "$output.XXXXXX")
+stage=$(mktemp -d "$output.XXXXXX")
 mkdir "$stage/data"
 for index in "${!urls[@]}"; do stage_node "$index"; done
 
@@ -274,8 +275,8 @@ fi
 partial=$output.partial
 tar_of "$top" <"$stage/names" | pack "$output" >"$partial"
 # Compares contents only. tar --compare would also compare owners, which the archive does not record.
-expected=$(tr '\n' '\0' <"$stage/names" | (cd "$top" && xargs -0 cat) | sha256sum)
-actual=$(unpack "$partial" | tar --extract --file=- --to-stdout | sha256sum) || actual=unreadable
+expected=$(tr '\n' '\0' <"$stage/names" | (cd "$top" && xargs -0 cat) | "${SHA256[@]}")
+actual=$(unpack "$partial" | tar_from_pipe --extract --to-stdout | "${SHA256[@]}") || actual=unreadable
 [ "$actual" = "$expected" ] || fail "the archive failed verification; no backup was made"
 mv -f -- "$partial" "$output"
 partial=''

@@ -55,7 +55,7 @@ while [ $# -gt 0 ]; do
 done
 [[ $days =~ ^[1-9][0-9]{0,4}$ ]] || fail "--days is $days, must be 1 to 99999" 2
 [ ${#names[@]} -gt 0 ] || names=(node-1 node-2 node-3 client)
-for name in "${names[@]}" "${hosts[@]}"; do
+for name in "${names[@]}" ${hosts[@]+"${hosts[@]}"}; do
   # They become names of files and parts of a configuration.
   [[ $name =~ ^[A-Za-z0-9:][A-Za-z0-9._:-]{0,62}$ ]] || fail "$name is neither a host name nor an IP address" 2
 done
@@ -77,7 +77,7 @@ quietly() {
 }
 
 new_key() {
-  quietly openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$1"
+  quietly openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -pkeyopt ec_param_enc:named_curve -out "$1"
 }
 
 # Each file is whole when it gets its name; a certificate may be read by everybody.
@@ -101,7 +101,7 @@ basicConstraints = critical, CA:TRUE
 keyUsage = critical, keyCertSign, cRLSign
 subjectKeyIdentifier = hash
 CONFIG
-  quietly openssl req -new -x509 -days 3650 -key "$work/ca.key" -config "$work/ca.cnf" -out "$work/ca.crt"
+  quietly openssl req -new -x509 -sha256 -days 3650 -key "$work/ca.key" -config "$work/ca.cnf" -out "$work/ca.crt"
   keep ca
   echo "$folder/ca.crt: new"
 fi
@@ -116,7 +116,7 @@ san() {
 least=$((days / 3 < 30 ? days / 3 : 30))
 for name in "${names[@]}"; do
   cert=$folder/$name.crt
-  alternatives=$(for host in "$name" localhost 127.0.0.1 ::1 "${hosts[@]}"; do san "$host"; done)
+  alternatives=$(for host in "$name" localhost 127.0.0.1 ::1 ${hosts[@]+"${hosts[@]}"}; do san "$host"; done)
   alternatives=${alternatives#, }
   if [ "$renew" = false ] && [ -e "$cert" ] && [ -e "$folder/$name.key" ] &&
     openssl x509 -in "$cert" -noout -checkend $((least * 86400)) >/dev/null &&
@@ -140,7 +140,7 @@ subjectAltName = $alternatives
 authorityKeyIdentifier = keyid
 CONFIG
   quietly openssl req -new -key "$work/$name.key" -config "$work/$name.cnf" -out "$work/$name.csr"
-  quietly openssl x509 -req -in "$work/$name.csr" -days "$days" -CA "$folder/ca.crt" -CAkey "$folder/ca.key" \
+  quietly openssl x509 -req -sha256 -in "$work/$name.csr" -days "$days" -CA "$folder/ca.crt" -CAkey "$folder/ca.key" \
     -set_serial "0x$(openssl rand -hex 15)" -extfile "$work/$name.cnf" -extensions certificate -out "$work/$name.crt"
   keep "$name"
   printf '%s\n' "$alternatives" >"$folder/.$name.names"

@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
 # Deletes HyperCache's log data streams from Elasticsearch. Templates and the lifecycle policy stay.
 set -euo pipefail
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck source=scripts/lib/portable.sh
+. "$root/scripts/lib/portable.sh"
 
 usage() {
   cat <<'HELP'
@@ -36,7 +39,8 @@ if ! answer=$(curl -fsS --max-time 10 "$url/_data_stream/logs-hypercache.*?filte
   exit 1
 fi
 # Each by its name: a wildcard in a deletion can be switched off in Elasticsearch.
-mapfile -t streams < <(grep -oE 'logs-hypercache\.[A-Za-z0-9_.-]+' <<<"$answer" | sort -u)
+streams=()
+read_lines streams < <(grep -oE 'logs-hypercache\.[A-Za-z0-9_.-]+' <<<"$answer" | sort -u)
 if [ ${#streams[@]} -eq 0 ]; then
   echo "Nothing to delete."
   exit 0

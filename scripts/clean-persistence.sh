@@ -2,6 +2,8 @@
 # Deletes what the nodes have stored: the data folders below ./data and the data volumes of the compose project.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck source=scripts/lib/portable.sh
+. "$root/scripts/lib/portable.sh"
 # shellcheck source=scripts/lib/require-docker.sh
 . "$root/scripts/lib/require-docker.sh"
 
@@ -41,11 +43,11 @@ if { ! $local && ! $docker; } || { $all && ! { $local && $docker; }; }; then
 fi
 cd "$root"
 
-# The lock also reveals nodes that were started by hand. Without flock, fall back to the PID in the lock file.
+# The lock also reveals nodes that were started by hand. Without flock or perl, fall back to the PID in the lock file.
 is_in_use() { # data directory
   [ -e "$1/node.lock" ] || return 1
-  if command -v flock >/dev/null 2>&1; then
-    if flock --nonblock "$1/node.lock" true; then return 1; fi
+  if can_lock; then
+    if try_lock 9 9<"$1/node.lock"; then return 1; fi
   else
     kill -0 "$(cat "$1/node.lock")" 2>/dev/null
   fi
@@ -77,7 +79,7 @@ elif $docker; then
   fi
   names=(node-1-data node-2-data node-3-data)
   if $logs; then names+=(node-logs); fi
-  mapfile -t volumes < <(project_volumes "${names[@]}")
+  read_lines volumes < <(project_volumes "${names[@]}")
 fi
 
 if [ ${#folders[@]} -eq 0 ] && [ ${#volumes[@]} -eq 0 ]; then

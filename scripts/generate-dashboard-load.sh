@@ -2,6 +2,8 @@
 # Sends traffic to the nodes, so that every panel of the dashboards moves.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck source=scripts/lib/portable.sh
+. "$root/scripts/lib/portable.sh"
 # shellcheck source=scripts/lib/require-docker.sh
 . "$root/scripts/lib/require-docker.sh"
 
@@ -40,10 +42,10 @@ while [ $# -gt 0 ]; do
   esac
 done
 cd "$root"
-load=(--scenario "$scenario" --rate "$rate" --connections "$connections" --repeat "$repeat" "${further[@]}")
+load=(--scenario "$scenario" --rate "$rate" --connections "$connections" --repeat "$repeat" ${further[@]+"${further[@]}"})
 
 nodes=()
-$local || mapfile -t nodes < <(running_docker_nodes)
+$local || read_lines nodes < <(running_docker_nodes)
 
 listens() { # port
   (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null

@@ -2,6 +2,8 @@
 # Restores an archive of backup-persistence.sh into running nodes, or into the data directories of stopped ones.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck source=scripts/lib/portable.sh
+. "$root/scripts/lib/portable.sh"
 # shellcheck source=scripts/lib/data-archive.sh
 . "$root/scripts/lib/data-archive.sh"
 
@@ -82,7 +84,7 @@ if $running || is_cluster_archive "$archive"; then
   restore_running
   exit 0
 fi
-require tar sha256sum
+require diff tar "${SHA256[0]}"
 # The rest of this file restores one node from an archive of one node. Everything else is reduced to that.
 first=$(unpack "$archive" 2>/dev/null | tar --list --file=- 2>/dev/null | head -n 1) || true
 if [ -z "$data_dir" ] || [[ ${first#./} == data/* || $first == "$CONTENTS" ]]; then
@@ -91,7 +93,7 @@ if [ -z "$data_dir" ] || [[ ${first#./} == data/* || $first == "$CONTENTS" ]]; t
   restore_nodes
   exit 0
 fi
-require flock
+can_lock || require flock
 hypercache=$(find_hypercache "$root")
 
 # All that makes the data of a node; what else is in the folder stays.
@@ -120,7 +122,7 @@ undo() {
 }
 
 if $dry_run; then
-  new=$(mktemp --directory)
+  new=$(temporary_directory)
   trap 'rm -rf -- "$new"' EXIT
   [ ! -d "$old" ] || echo "An interrupted restore into $data_dir would be rolled back first."
 else
@@ -129,7 +131,7 @@ fi
 if ! $dry_run || [ -e "$data_dir/node.lock" ]; then
   # The lock is the one that a node takes.
   exec 9>>"$data_dir/node.lock"
-  flock --nonblock 9 || fail "a running node is using $data_dir; stop it first, or use --running"
+  try_lock 9 || fail "a running node is using $data_dir; stop it first, or use --running"
 fi
 $dry_run || undo
 has_data=false
@@ -158,11 +160,7 @@ done <<<"$names"
 mkdir -p -- "$new/data/snapshots" "$new/data/log"
 tar --extract --file="$new/archive.tar" --directory="$new/data" --no-same-owner --no-same-permissions
 rm -- "$new/archive.tar"
-(
-  cd "$new/data"
-  sha256sum --check --strict --quiet "$CHECKSUMS" >&2 &&
-    [ "$(sed 's/^[0-9a-f]*  //' "$CHECKSUMS")" = "$(list_files)" ]
-) || fail "$archive is corrupt or incomplete; nothing was changed"
+checksums_of "$new/data" | diff -- "$new/data/$CHECKSUMS" - >&2 || fail "$archive is corrupt or incomplete; nothing was changed"
 rm -- "$new/data/$CHECKSUMS"
 "$hypercache" log verify --data-dir "$new/data" >&2 || fail "the data in $archive is corrupt; nothing was changed"
 if [ -f "$new/data/$MEMORY_ONLY" ] && ! $persistent_only; then
@@ -186,7 +184,7 @@ if $dry_run; then
   echo "The backup is valid and would be restored into $data_dir."
   exit 0
 fi
-sync --file-system -- "$new/data"
+sync_file_system "$new/data"
 
 mkdir -- "$old"
 for part in "${data[@]}"; do
@@ -204,11 +202,12 @@ rm -f -- "$data_dir/places.json"
 for part in cluster functions snapshots log manifest.json manifest.copy.json; do
   [ ! -e "$new/data/$part" ] || mv -f -- "$new/data/$part" "$data_dir/$part"
 done
-sync --file-system -- "$data_dir"
+sync_file_system "$data_dir"
 if $keep && $has_data; then
-  replaced=$(mktemp --directory "$data_dir/replaced-$(date -u +%Y%m%dT%H%M%SZ).XXX")
+  replaced=$(mktemp -d "$data_dir/replaced-$(date -u +%Y%m%dT%H%M%SZ).XXX")
   rm -f -- "$old/parts" "$old/with-cluster"
-  mv --no-target-directory -- "$old" "$replaced"
+  rmdir -- "$replaced"
+  mv -- "$old" "$replaced"
   echo "Moved the previous data to $replaced; delete it when you no longer need it."
 fi
 rm -rf -- "$old"

@@ -45,7 +45,7 @@ if [ ${#nodes[@]} -eq 0 ]; then
   require_docker
   cd "$scripts/.."
   for service in node-1 node-2 node-3; do
-    address=$(docker compose port "$service" 9080)
+    address=$(published_address "$service" 9080)
     nodes+=("http://$address=docker compose restart $service")
   done
 fi

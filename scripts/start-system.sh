@@ -2,6 +2,10 @@
 # Starts the system, or a part of it, with Docker Compose, and waits until every part is healthy.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck source=scripts/lib/build-commit.sh
+. "$root/scripts/lib/build-commit.sh"
+# shellcheck source=scripts/lib/portable.sh
+. "$root/scripts/lib/portable.sh"
 # shellcheck source=scripts/lib/require-docker.sh
 . "$root/scripts/lib/require-docker.sh"
 
@@ -45,6 +49,7 @@ esac
 
 require_docker
 cd "$root"
+export_build_commit
 
 run() {
   if $dry_run; then
@@ -61,9 +66,9 @@ clean_chosen() {
     holders=(filebeat)
     [ -z "$(docker compose ps --quiet --status running filebeat)" ] || restart=(filebeat)
   fi
-  run docker compose rm --stop --force "${services[@]}" "${holders[@]}"
+  run docker compose rm --stop --force "${services[@]}" ${holders[@]+"${holders[@]}"}
   local found
-  mapfile -t found < <(project_volumes "${volumes[@]}")
+  read_lines found < <(project_volumes "${volumes[@]}")
   [ ${#found[@]} -eq 0 ] || run docker volume rm "${found[@]}"
 }
 
@@ -100,7 +105,7 @@ build=()
 [ "$scope" = monitor ] || build=(--build)
 # Docker would create a missing mount source as root, and local nodes could not log there.
 $dry_run || mkdir -p logs
-run docker compose up --detach "${build[@]}" "${services[@]}"
+run docker compose up --detach ${build[@]+"${build[@]}"} "${services[@]}"
 if [ ${#restart[@]} -gt 0 ]; then
   run docker compose up --detach --no-deps "${restart[@]}"
 fi

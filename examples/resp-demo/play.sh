@@ -3,8 +3,12 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
-coproc cli { exec redis-cli -u "${REDIS_URL:-redis://127.0.0.1:8080}" --no-raw 2>&1; }
-exec {replies}<&"${cli[0]}" {commands}>&"${cli[1]}"
+pipes=$(mktemp -d)
+trap 'rm -rf "$pipes"' EXIT
+mkfifo "$pipes/commands" "$pipes/replies"
+redis-cli -u "${REDIS_URL:-redis://127.0.0.1:8080}" --no-raw <"$pipes/commands" >"$pipes/replies" 2>&1 &
+exec 3>"$pipes/commands" 4<"$pipes/replies"
+commands=3 replies=4
 
 # A reply ends where that to an ECHO begins, but in a transaction, which would queue that: there each is one line.
 queueing=false

@@ -35,4 +35,4 @@ for _ in $(seq 20); do
   page /shell >/dev/null &
 done
 wait
-echo "20 requests, rendered $(wc -l <"$rendered") time"
+echo "20 requests, rendered $(grep -c . "$rendered") time"

@@ -3,7 +3,7 @@
 
 Each test uses a copy of the scripts in a temporary directory, inside private network and PID namespaces.
 cargo, docker and Elasticsearch are mocks; scripts/smoke-compose.sh covers real containers. Uses a debug
-build unless BINARY and LOADGEN name binaries. Requires curl, redis-cli, ip and unshare.
+build unless BINARY and LOADGEN name binaries. Requires curl, redis-cli, bsdtar, perl, ip and unshare.
 """
 
 import http.server
@@ -22,6 +22,7 @@ import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
+import macos_like
 from local_cluster import apart
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -59,6 +60,7 @@ class Checkout(unittest.TestCase):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="hypercache-operations-")))
         for directory in ("scripts", "configs"):
             shutil.copytree(ROOT / directory, self.root / directory)
+        macos_like.reject_empty_arrays(self.root / "scripts")
         (self.root / "target/release").mkdir(parents=True)
         (self.root / "target/release/hypercache").symlink_to(os.environ["BINARY"])
         (self.root / "target/release/loadgen").symlink_to(os.environ["LOADGEN"])
@@ -222,6 +224,17 @@ class Backups(Checkout):
         self.assert_keys(8080, "old")
         self.sh("./scripts/build-and-run.sh run node-2")
         self.fails("./scripts/backup-persistence.sh --output two.hcb", "not one cluster")
+
+
+class BackupsWithBsdPrograms(Checkout):
+    def setUp(self):
+        super().setUp()
+        macos_like.install_programs(self.root / "tools")
+        self.environment["PATH"] = str(self.root / "tools")
+
+    test_cluster = Backups.test_a_cluster_backup_restores_every_key
+    test_standalone = Backups.test_a_standalone_backup_restores_every_key
+    test_running_node = Backups.test_keys_without_persistence_are_not_left_out_silently
 
 
 class LocalNodes(Checkout):

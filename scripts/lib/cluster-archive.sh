@@ -7,10 +7,11 @@ compose() { (cd "$root" && docker compose "$@"); }
 
 # Sets `urls` to the HTTP addresses of the running nodes, and `services` to their compose services if they run in Docker.
 find_nodes() { # 'local', 'docker' or nothing for either
-  local service port
-  [ "${1:-}" = local ] || mapfile -t services < <(cd "$root" && running_docker_nodes)
-  for service in "${services[@]}"; do
-    urls+=("http://$(compose port "$service" 9080)")
+  local service port address
+  [ "${1:-}" = local ] || read_lines services < <(cd "$root" && running_docker_nodes)
+  for service in ${services[@]+"${services[@]}"}; do
+    address=$(cd "$root" && published_address "$service" 9080) || exit
+    urls+=("http://$address")
   done
   [ ${#services[@]} -eq 0 ] || return 0
   [ "${1:-}" != docker ] || fail "no node is running in Docker"
@@ -46,7 +47,7 @@ download_archive() { # node index, file
   run_hypercache "$1" backup "$in_container" >&2 &&
     expected=$(compose exec -T "${services[$1]}" sha256sum "$in_container" </dev/null) &&
     compose exec -T "${services[$1]}" cat "$in_container" </dev/null >"$2" &&
-    [ "$(sha256sum <"$2")" = "${expected%% *}  -" ] || status=1
+    [ "$("${SHA256[@]}" <"$2" | cut -d ' ' -f 1)" = "${expected%% *}" ] || status=1
   compose exec -T "${services[$1]}" rm -f "$in_container" </dev/null || true
   return "$status"
 }

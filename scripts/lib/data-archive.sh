@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # Sourced by the scripts that pack a node's data and bring it back: what an archive consists of.
+# Requires portable.sh.
 
 # The file that has the checksums of all others.
 # shellcheck disable=SC2034  # read by those who source this
@@ -45,22 +46,21 @@ list_files() {
   for part in manifest.json manifest.copy.json snapshots log functions cluster "$CLUSTER_ARCHIVE" "$MEMORY_ONLY"; do
     [ ! -e "$part" ] || parts+=("$part")
   done
-  find "${parts[@]}" -type f | LC_ALL=C sort
+  [ ${#parts[@]} -eq 0 ] || find "${parts[@]}" -type f | LC_ALL=C sort
 }
 
-# Writes the checksum file of a data directory.
+# Prints the checksums of a data directory's files.
+checksums_of() { # directory
+  (cd "$1" && list_files | tr '\n' '\0' | xargs -0 "${SHA256[@]}")
+}
+
 write_checksums() { # directory
-  (cd "$1" && list_files | tr '\n' '\0' | xargs -0 sha256sum >"$CHECKSUMS")
+  checksums_of "$1" >"$1/$CHECKSUMS"
 }
 
 # Prints the names of a data directory's files as they go into an archive, each behind a prefix.
 archive_names() { # directory, prefix
   (cd "$1" && { echo "$CHECKSUMS"; list_files; }) | sed "s|^|${2:-}|"
-}
-
-# Writes an uncompressed archive of the files named on standard input.
-tar_of() { # directory
-  tar --create --file=- --directory="$1" --owner=0 --group=0 --numeric-owner --hard-dereference --verbatim-files-from --files-from=-
 }
 
 # Whether a path may be in an archive.
@@ -70,7 +70,7 @@ is_data() {
 
 # Whether a file is an archive of `hypercache backup`.
 is_cluster_archive() {
-  [ "$(head -c 5 -- "$1" | tr -d '\0')" = HCBAK ]
+  [ "$(head -c 5 -- "$1" | LC_ALL=C tr -d '\0')" = HCBAK ]
 }
 
 # Compresses as the name says.

@@ -27,6 +27,19 @@ running_docker_nodes() {
   docker compose ps --services --status running | { grep '^node-' || true; } | sort
 }
 
+# Prints the host address at which a service's port is published, or fails. Call it from the repository root.
+published_address() { # service, container port
+  local address pattern='^[^[:space:]]+:[1-9][0-9]*$'
+  address=$(docker compose port "$1" "$2") || address=''
+  address=${address%%$'\n'*}
+  # For a port that is not published, Compose may succeed and print nothing, or port 0.
+  if ! [[ $address =~ $pattern ]]; then
+    echo "error: Docker reports no address for port $2 of $1. Check that it is running and publishes the port: docker compose ps" >&2
+    return 1
+  fi
+  echo "$address"
+}
+
 # The names of this project's volumes that a service's short volume names stand for, as far as they exist.
 project_volumes() {
   local project=${COMPOSE_PROJECT_NAME:-hypercache} short

@@ -14,14 +14,16 @@ work='' nodes=()
 unpack_nodes() {
   local directory
   mkdir "$work/unpacked" "$work/data"
-  unpack "$archive" | tar --extract --file=- --ignore-zeros --directory="$work/unpacked" --no-same-owner ||
+  unpack "$archive" | tar_from_pipe --extract --ignore-zeros --directory="$work/unpacked" --no-same-owner ||
     fail "cannot unpack $archive; nothing was changed"
   if [ -d "$work/unpacked/log" ]; then
     mv -- "$work/unpacked" "$work/data/node-1"
   elif [ -d "$work/unpacked/data/log" ] && [ ! -L "$work/unpacked/data" ]; then
     mv -- "$work/unpacked/data" "$work/data/node-1"
   elif [ -d "$work/unpacked/data" ] && [ ! -L "$work/unpacked/data" ]; then
-    find "$work/unpacked/data" -mindepth 1 -maxdepth 1 -type d -exec mv --target-directory="$work/data" {} +
+    for directory in "$work"/unpacked/data/*; do
+      if [ -d "$directory" ] && [ ! -L "$directory" ]; then mv -- "$directory" "$work/data"; fi
+    done
   fi
   for directory in "$work"/data/*; do
     if [ -f "$directory/manifest.json" ]; then
@@ -39,7 +41,7 @@ contents() { # key
 
 # The IDs of the members in a node's latest Raft configuration.
 cluster_members() { # data directory
-  { cat "$1/cluster/agreement.json" "$1/cluster/consensus.log" 2>/dev/null || true; } | tr -d ' \n\0' |
+  { cat "$1/cluster/agreement.json" "$1/cluster/consensus.log" 2>/dev/null || true; } | LC_ALL=C tr -d ' \n\0' |
     { LC_ALL=C grep -ao '"voters":\[[][0-9,]*\],"nodes":\[[0-9,]*' || true; } | tail -n 1 | sed 's/.*\[//; s/,/ /g'
 }
 
@@ -70,7 +72,8 @@ split_off() { # node
   fi
   # Only a restore into running nodes needs this.
   rm -f -- "$directory/$CLUSTER_ARCHIVE"
-  sed -i "/  $CLUSTER_ARCHIVE\$/d" "$directory/$CHECKSUMS"
+  sed "/  $CLUSTER_ARCHIVE\$/d" "$directory/$CHECKSUMS" >"$work/$CHECKSUMS"
+  mv -f -- "$work/$CHECKSUMS" "$directory/$CHECKSUMS"
   archive_names "$directory" | tar_of "$directory" | gzip --fast >"$work/$1.tar.gz"
   rm -rf -- "$directory"
 }
@@ -100,8 +103,8 @@ require_stopped_containers() {
 }
 
 restore_nodes() {
-  local node report options=()
-  work=$(mktemp --directory)
+  local node report split options=()
+  work=$(temporary_directory)
   trap 'rm -rf -- "$work"' EXIT
   trap 'exit 130' INT
   trap 'exit 143' TERM
@@ -121,14 +124,15 @@ restore_nodes() {
 
   for node in "${nodes[@]}"; do
     split_off "$node"
-    if ! report=$("restore_$place" "$node" "${options[@]}" --dry-run 2>&1); then
-      echo "${report//"$work/$node.tar.gz"/$archive}" >&2
+    if ! report=$("restore_$place" "$node" ${options[@]+"${options[@]}"} --dry-run 2>&1); then
+      split=$work/$node.tar.gz
+      echo "${report//"$split"/$archive}" >&2
       fail "cannot restore $node; nothing was changed"
     fi
     if $dry_run; then echo "$report"; fi
   done
   if $dry_run; then return 0; fi
   for node in "${nodes[@]}"; do
-    "restore_$place" "$node" "${options[@]}" || fail "restoring $node failed; run the restore again before starting any node"
+    "restore_$place" "$node" ${options[@]+"${options[@]}"} || fail "restoring $node failed; run the restore again before starting any node"
   done
 }

@@ -13,13 +13,13 @@ urls=() services=() work=''
 extract_cluster_archive() {
   local listing members
   require tar
-  listing=$(unpack "$archive" | tar --list --file=-) || fail "cannot unpack $archive; nothing was changed"
-  mapfile -t members < <(grep -E "(^|/)$CLUSTER_ARCHIVE\$" <<<"$listing")
+  listing=$(unpack "$archive" | tar_from_pipe --list) || fail "cannot unpack $archive; nothing was changed"
+  read_lines members < <(grep -E "(^|/)$CLUSTER_ARCHIVE\$" <<<"$listing")
   [ ${#members[@]} -gt 0 ] || fail "$archive has only data files, which are restored into stopped nodes; omit --running and --url"
   [ ${#members[@]} -eq 1 ] || fail "$archive contains independent nodes; unpack it and restore each $CLUSTER_ARCHIVE with --url"
-  work=$(mktemp --directory)
+  work=$(temporary_directory)
   trap 'rm -rf -- "$work"' EXIT
-  unpack "$archive" | tar --extract --file=- --to-stdout -- "${members[0]}" >"$work/$CLUSTER_ARCHIVE" ||
+  unpack "$archive" | tar_from_pipe --extract --to-stdout -- "${members[0]}" >"$work/$CLUSTER_ARCHIVE" ||
     fail "cannot unpack $archive; nothing was changed"
   archive=$work/$CLUSTER_ARCHIVE
 }
@@ -34,5 +34,5 @@ restore_running() {
   is_cluster_archive "$archive" || extract_cluster_archive
   if $force; then options+=(--replace); fi
   if $dry_run; then options+=(--dry-run); fi
-  upload_archive "$archive" "${options[@]}"
+  upload_archive "$archive" ${options[@]+"${options[@]}"}
 }

@@ -1,0 +1,10 @@
+# shellcheck shell=bash
+# Sourced by the scripts that build the image, whose build context has no .git directory.
+
+# Exports BUILD_COMMIT unless the caller has set it. It is empty outside a Git checkout. Call it from the repository root.
+export_build_commit() {
+  if [ -z "${BUILD_COMMIT:-}" ] && [ -e .git ]; then
+    BUILD_COMMIT=$(git rev-parse --short=7 HEAD 2>/dev/null) || BUILD_COMMIT=''
+  fi
+  export BUILD_COMMIT=${BUILD_COMMIT:-}
+}
