@@ -99,7 +99,10 @@ jobs:
       - name: Assemble the multi-architecture image
         run: |
           buildah manifest create release
-          for archive in assets/*-image-*.tar.gz; do buildah manifest add release "docker-archive:$archive"; done
+          for arch in amd64 arm64; do
+            gunzip <"assets/hypercache-$VERSION-image-$arch.tar.gz" >"$arch.tar"
+            buildah manifest add release "docker-archive:$arch.tar"
+          done
           buildah manifest push --all --format oci release "oci-archive:assets/hypercache-$VERSION-image.oci.tar"
       - name: Push the image
         if: vars.IMAGE_REGISTRY != ''
@@ -110,7 +113,8 @@ jobs:
           REGISTRY_PASSWORD: ${{ vars.REGISTRY_USER == '' && github.token || secrets.REGISTRY_PASSWORD }}
         run: |
           buildah login --username "$REGISTRY_USER" --password-stdin "$REGISTRY" <<<"$REGISTRY_PASSWORD"
-          buildah manifest push --all --format oci release "docker://$REGISTRY/${NAME,,}:$VERSION"
+          # Docker's format, because OCI has no HEALTHCHECK.
+          buildah manifest push --all --format v2s2 release "docker://$REGISTRY/${NAME,,}:$VERSION"
       - name: Create the release
         env:
           GH_TOKEN: ${{ github.token }}
