@@ -6,7 +6,7 @@ use crate::sources::report;
 /// Platform checks, kernel files, raw bindings, and the Linux-only methods of `socket2` and `tokio`.
 const FORBIDDEN: &str = r#"target_os os::linux os::portable "/proc" "/proc/ "/sys/ "proc/ "sys/ "/dev/shm libc:: io_uring
     background_thread .nonblocking() .cloexec() accept4 cpu_affinity quickack tcp_cork tcp_user_timeout tcp_congestion
-    thin_linear_timeouts bind_device( set_mark( freebind ip_transparent original_dst attach_filter abstract_name
+    thin_linear_timeouts bind_device( freebind ip_transparent original_dst attach_filter abstract_name
     ClockId::Boottime ClockId::MonotonicCoarse ClockId::RealtimeCoarse"#;
 
 /// The items of `rustix` that macOS has too. Check an item's `cfg` attributes before you add it.

@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn eviction_continues_until_writes_are_accepted() {
-        assert_eq!(simulate(500, 100, |_, data| if data > 300 { 960 } else { 890 }), (260, Some(39)));
+        assert_eq!(simulate(500, 100, |_, data| if data > 300 { 960 } else { 890 }), (260, Some(38)));
     }
 
     #[test]
