@@ -8,6 +8,7 @@ FROM rust:1.95-bookworm AS skeleton
 WORKDIR /skeleton
 COPY . .
 RUN find hypercache/src hypercache/examples hypercache/crates/*/src loadgen/src -mindepth 1 -delete \
+ && sed -i '/^\[profile\.dev\]/,$d' Cargo.toml \
  && for source in hypercache/src hypercache/crates/*/src; do touch "$source/lib.rs"; done \
  && echo 'fn main() {}' | tee hypercache/src/main.rs > loadgen/src/main.rs
 
