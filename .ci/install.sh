@@ -2,10 +2,10 @@
 # Installs the missing programs of all suites, from Debian or conda-forge as scripts/ci/requirements.sh says.
 # Programs from conda-forge are linked into DIRECTORY/bin, which the caller puts first on the PATH.
 set -euo pipefail
-tools=${1:?Usage: install.sh DIRECTORY}
+tools=$(realpath --canonicalize-missing "${1:?Usage: install.sh DIRECTORY}")
 mkdir -p "$tools/bin"
-# shellcheck source=scripts/ci/suites.sh
-source "$(dirname "${BASH_SOURCE[0]}")/../scripts/ci/suites.sh"
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+source scripts/ci/suites.sh
 
 # Each package has its own prefix, and only the named programs are linked: Valkey must not shadow redis-server.
 from_conda() { # package=version, program[:link] ...
@@ -41,3 +41,4 @@ if [ ${#packages[@]} -gt 0 ]; then
 fi
 # Debian 13 has a later version.
 is_available redis-7.0 || from_conda redis-server=7.0 redis-server
+is_available promtool-3 || scripts/ci/install-promtool.sh "$tools/bin/promtool"

@@ -89,7 +89,13 @@ finish() {
 trap finish EXIT
 trap 'exit 130' INT TERM
 
-host_port() { "${compose[@]}" port "$1" "$2"; }
+host_port() { # service, port
+  "${compose[@]}" port "$1" "$2" | grep -E '^[^:]+:[1-9][0-9]*$' && return
+  echo "error: Docker reports no address for port $2 of $1" >&2
+  # Some callers ignore the status. Their request must fail on this machine.
+  echo 127.0.0.1:0
+  return 1
+}
 healthy() { [ "$("${compose[@]}" ps --format '{{.Health}}' "$1")" = healthy ]; }
 
 eventually() { # command ...

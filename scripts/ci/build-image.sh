@@ -7,7 +7,9 @@ esac
 directory=$(realpath --canonicalize-missing "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-BUILD_COMMIT=${BUILD_COMMIT:-$(git rev-parse --short=7 HEAD 2>/dev/null || true)} docker compose build --quiet node-1
+source scripts/lib/build-commit.sh
+export_build_commit
+docker compose build --quiet node-1
 container=$(docker create hypercache:local)
 trap 'docker rm "$container" >/dev/null' EXIT
 mkdir -p "$directory"

@@ -23,6 +23,7 @@ is_available() { # need
     redis-8.8) has_version 8.8 "${REDIS8_SERVER:-redis-server-8.8}" ;;
     valkey-9.1) has_version 9.1 "${VALKEY_SERVER:-valkey-server}" ;;
     cargo-deny) at_least 0.19 cargo-deny --version ;;
+    promtool-3) at_least 3.0 promtool --version ;;
     node) at_least 20.19 node --version ;;
     npm) at_least 10.0 npm --version ;;
     go) at_least 1.26 go version ;;
@@ -33,7 +34,7 @@ is_available() { # need
 # Prints "debian PACKAGE", "conda-forge PACKAGE PROGRAM[:LINK] ...", or nothing if no package provides the need.
 package_of() { # need
   case $1 in
-    release | image | compose | root | micromamba | apt-get) ;;
+    release | image | compose | root | micromamba | apt-get | promtool-3) ;;
     redis-8.8) echo conda-forge redis-server=8.8 redis-server:redis-server-8.8 ;;
     valkey-9.1) echo conda-forge valkey-server=9.1 valkey-server ;;
     cargo-deny) echo conda-forge cargo-deny=0.19 cargo-deny ;;
@@ -44,6 +45,7 @@ package_of() { # need
     redis-cli) echo debian redis-tools ;;
     promtool) echo debian prometheus ;;
     amtool) echo debian prometheus-alertmanager ;;
+    bsdtar) echo debian libarchive-tools ;;
     tclsh) echo debian tcl ;;
     ip) echo debian iproute2 ;;
     javac) echo debian default-jdk-headless ;;
@@ -62,6 +64,7 @@ how_to_get() { # need
   read -r origin package _ <<<"$(package_of "$1")"
   case $1 in
     image) echo "a running Docker Engine" ;;
+    promtool-3) echo "promtool 3 (scripts/ci/install-promtool.sh)" ;;
     compose) echo "Docker Compose v2" ;;
     redis-8.8) echo "Redis 8.8 ($origin: $package), as redis-server-8.8 or in REDIS8_SERVER" ;;
     *) echo "$1${origin:+ ($origin: $package)}" ;;

@@ -11,9 +11,10 @@ esac
 source scripts/ci/checks.sh
 list_skips_at_exit
 
-step "paths of the scripts"
+step "paths and portability of the scripts"
 if have python3 "paths of the scripts"; then
   python3 scripts/ci/layout_test.py
+  python3 scripts/ci/hosts_test.py
 fi
 
 step "dependencies: licences, bans and sources"

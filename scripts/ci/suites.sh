@@ -41,7 +41,7 @@ each_suite() {
   $1 clients 2 shared 30m "release $runtimes sidekiq chromium redis-7.0 redis-cli curl openssl" \
     'Client libraries, applications and the console' \
     'scripts/compat.sh'
-  $1 lint 2 shared 20m 'git python3 venv node npm shellcheck cargo-deny promtool amtool compose actionlint redis-7.0' \
+  $1 lint 2 shared 20m 'git python3 venv node npm shellcheck cargo-deny bsdtar perl promtool-3 amtool compose actionlint redis-7.0' \
     'Licences; scripts, workflows, dashboards, alert rules and compose files' \
     'nice scripts/ci/static-checks.sh'
   $1 upgrade 2 shared 30m 'release git python3' \
@@ -57,7 +57,7 @@ each_suite() {
   $1 instructions 2 shared 20m 'release python3 valgrind' \
     'Instruction budgets per command' \
     'python3 scripts/bench/instruction_counts.py --node "$BINARY" --keys 20000 --requests 20000 --check'
-  $1 operations 3 shared 15m 'release root python3 ip curl redis-cli' \
+  $1 operations 3 shared 15m 'release root python3 ip curl redis-cli bsdtar perl' \
     'The start, backup, restore and clean scripts' \
     'python3 scripts/ci/operations_test.py'
   $1 examples 3 shared 20m "release $runtimes curl" \
