@@ -89,13 +89,8 @@ finish() {
 trap finish EXIT
 trap 'exit 130' INT TERM
 
-host_port() { # service, port
-  "${compose[@]}" port "$1" "$2" | grep -E '^[^:]+:[1-9][0-9]*$' && return
-  echo "error: Docker reports no address for port $2 of $1" >&2
-  # Some callers ignore the status. Their request must fail on this machine.
-  echo 127.0.0.1:0
-  return 1
-}
+# Some callers ignore the status. Without an address, their request must fail on this machine.
+host_port() { published_address "$1" "$2" || { echo 127.0.0.1:0; return 1; }; }
 healthy() { [ "$("${compose[@]}" ps --format '{{.Health}}' "$1")" = healthy ]; }
 
 eventually() { # command ...
