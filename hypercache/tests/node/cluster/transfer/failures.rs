@@ -37,12 +37,12 @@ fn files(directory: &Path) -> Vec<String> {
 #[test]
 fn a_backup_under_write_load_survives_a_leader_crash() {
     let (work, mut source) = (temp_dir(), Cluster::builder().factor(2).start());
-    data::fill_common(&mut source.cluster[0].client(), 1, 7);
-    let expected = image(&mut source.cluster[0].client(), &[1]);
-    fill_bulk(&source.cluster[0], 1000);
+    data::fill_common(&mut source[0].client(), 1, 7);
+    let expected = image(&mut source[0].client(), &[1]);
+    fill_bulk(&source[0], 1000);
     source.wait_until_in_sync();
     let (is_over, rounds) = (AtomicBool::new(false), AtomicU64::new(0));
-    let (entry, address) = (url(&source.cluster[0]), source.cluster[0].resp);
+    let (entry, address) = (url(&source[0]), source[0].resp);
     let acknowledged = std::thread::scope(|scope| {
         scope.spawn(|| {
             let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
@@ -67,14 +67,14 @@ fn a_backup_under_write_load_survives_a_leader_crash() {
             }
             std::thread::sleep(std::time::Duration::from_millis(1));
         }
-        source.cluster[1].signal(Signal::KILL);
+        source[1].signal(Signal::KILL);
         let (success, output) = backup.join().unwrap();
         is_over.store(true, Relaxed);
         assert!(success, "{output}");
         println!("{output}");
         acknowledged
     });
-    source.cluster[1].wait_for_exit();
+    source[1].wait_for_exit();
     let target = TestNode::start();
     succeeds(work.path(), &format!("restore live.hcb {}", url(&target)));
     assert_same(&image(&mut target.client(), &[1]), &expected);
