@@ -13,7 +13,7 @@ fn durable_node() -> Cluster {
 
 fn increment(node: &TestNode, expected: std::ops::RangeInclusive<u32>) {
     let mut client = node.client();
-    expected.for_each(|count| assert_eq!(client.text("INCR counter"), count.to_string()));
+    expected.for_each(|count| assert_eq!(client.text_when_served("INCR counter"), count.to_string()));
 }
 
 fn assert_refuses_writes_and_recovers(fault: Disk, logged_error: &str) {

@@ -89,13 +89,13 @@ fn a_replica_takes_over_with_every_acknowledged_write() {
     let leader = cluster.leader_of("default", 0);
     let survivor = (leader + 1) % 3;
     let mut client = cluster[survivor].client();
-    (1..=50).for_each(|count| assert_eq!(client.text("INCR counter"), count.to_string()));
+    (1..=50).for_each(|count| assert_eq!(client.text_when_served("INCR counter"), count.to_string()));
 
     cluster.fail_over(leader);
     assert_ne!(cluster.leader_of("default", survivor), leader);
-    assert_eq!(cluster[survivor].query("INCR counter"), "51");
+    assert_eq!(cluster[survivor].client().text_when_served("INCR counter"), "51");
 
     cluster.start(leader);
     cluster.wait_until_settled();
-    cluster.running().for_each(|node| assert_eq!(node.query("GET counter"), "51"));
+    cluster.running().for_each(|node| assert_eq!(node.client().text_when_served("GET counter"), "51"));
 }

@@ -59,6 +59,14 @@ impl Client {
         flatten(&self.run(last))
     }
 
+    /// As `text`, but repeats a single-key command while the cluster refuses it without executing it.
+    #[track_caller]
+    pub fn text_when_served(&mut self, line: &str) -> String {
+        let is_refusal =
+            |reply: &str| ["CLUSTERDOWN", "NOREPLICAS"].iter().any(|code| reply.starts_with(code));
+        wait_for(&format!("{line} is served"), || Some(self.text(line)).filter(|reply| !is_refusal(reply)))
+    }
+
     /// As `text`, but returns `None` if the connection ends.
     pub fn try_text(&mut self, line: &str) -> Option<String> {
         self.try_send(&wire(&line.split_whitespace().collect::<Vec<_>>()));
