@@ -12,8 +12,11 @@ use hypercache::resp::frame::Frame;
 use hypercache::telemetry::catalogue::CATALOGUE;
 use hypercache_test_support::Cluster;
 use hypercache_test_support::ClusterBuilder;
+use hypercache_test_support::Outcome;
 use hypercache_test_support::TestNode;
+use hypercache_test_support::hypercache;
 use hypercache_test_support::program;
+use hypercache_test_support::temp_dir;
 use hypercache_test_support::text;
 use serde_json::Value;
 use serde_json::json;
@@ -201,7 +204,13 @@ fn no_flag_is_removed() {
     let definitions = help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"));
     let flags: BTreeSet<&str> =
         definitions.filter_map(|line| line.split_whitespace().find(|word| word.starts_with("--"))).collect();
-    assert_nothing_removed("flags", |flag| flags.contains(flag));
+    // The help has only examples of the flags of redis-server, such as `--port`.
+    let directory = temp_dir();
+    let is_accepted = |flag: &str| {
+        Outcome::of(hypercache(directory.path()).args(["check-config", flag, "7000"])).is_success()
+    };
+    assert!(!is_accepted("--unknown"));
+    assert_nothing_removed("flags", |flag| flags.contains(flag) || is_accepted(flag));
 }
 
 /// `catalogue_coverage` checks that nodes export what the catalogue lists.
