@@ -24,11 +24,11 @@ const EXEMPT: &[&str] = &[
     "../loadgen/src/timer.rs",
 ];
 
-fn unportable(line: &str) -> bool {
+fn unportable(code: &str) -> bool {
     let is_portable = |path: &str| PORTABLE_RUSTIX.split_whitespace().any(|item| path.starts_with(item));
-    FORBIDDEN.split_whitespace().any(|word| line.contains(word))
-        || !line.split("rustix::").skip(1).all(is_portable)
-        || line.replace("unix::", "").contains("nix::")
+    FORBIDDEN.split_whitespace().any(|word| code.contains(word))
+        || !code.split("rustix::").skip(1).all(is_portable)
+        || code.contains(" nix::")
 }
 
 #[test]
@@ -36,6 +36,10 @@ fn only_the_system_crate_uses_linux_interfaces() {
     let mut violations = Vec::new();
     let all = sources::server().into_iter().chain(sources::below(&["examples", "../loadgen/src"]));
     for source in all.filter(|source| !EXEMPT.iter().any(|exempt| source.path.starts_with(exempt))) {
+        // Checking the whole file first is much faster.
+        if !unportable(source.code()) {
+            continue;
+        }
         for line in source.code().lines().filter(|line| unportable(line)) {
             violations.push(format!("{}: move this to system::os: {}", source.path.display(), line.trim()));
         }
