@@ -17,8 +17,8 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
                 Redis 8 and Valkey 9 added instead, each against the peer that has it. 3 min;
                 requires Redis 8.8 (--redis) and Valkey 9.1 (--valkey)
   json          the cost of updating one field of a 1 MB JSON document, relative to a 1 KB one. 1 min
-  sockets       the cost of socket I/O alone: the node and Valkey against minimal servers, with and
-                without io_uring. 1 min; requires valkey-server and Linux 6.0
+  sockets       the cost of socket I/O alone: the node and Valkey against a minimal server. 1 min;
+                requires valkey-server
   scale         throughput by pipeline depth, value size, and the number of connections, idle
                 connections, keys, stores and threads. 15 min; requires valkey-server
   processors    scaling to more cores than this machine has, simulated with a cgroup CPU quota for
