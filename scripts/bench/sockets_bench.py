@@ -18,7 +18,7 @@ def main():
     options.add_argument("--requests", type=int, default=400_000, help="each run sends one eighth of this many requests")
     chosen = options.parse_args()
     before, client = race.pinned(chosen)
-    commands = race.node_and_valkey(chosen) | {"bare": [*before, chosen.bare, "plain"]}
+    commands = race.node_and_valkey(chosen) | {"bare": [*before, chosen.bare]}
     loads = [race.Load("SET", race.GENERATED["SET"], 1)]
     with tempfile.TemporaryDirectory(prefix="hypercache-sockets-bench.") as folder:
         with race.ready({name: Server(name.lower(), command, pathlib.Path(folder) / name) for name, command in commands.items()}) as servers:

@@ -137,7 +137,10 @@ fn impatient() -> TestNode {
     for part in 0..20 {
         let numbers = (0..2000).map(|number| format!("{}", (number * 7919 + part) % 100_003));
         let parts: Vec<String> = ["RPUSH", "list"].map(str::to_owned).into_iter().chain(numbers).collect();
-        client.command(&parts);
+        // A busy machine can overload it already.
+        wait_until("the elements are added", || {
+            !hypercache_test_support::text(&client.command(&parts)).starts_with("BUSY")
+        });
     }
     node
 }

@@ -94,6 +94,7 @@ fn hot_and_big_keys_are_known_without_being_asked_for() {
     client.command(&["SET", "big", &"x".repeat(100_000)]);
     client.command(&["RPUSH", "list", &"x".repeat(5000)]);
     let gets = [wire(&["GET", "hot"]).repeat(30), wire(&["GET", "big"])].concat().repeat(100);
+    let began = std::time::Instant::now();
     for _ in 0..20 {
         client.send(&gets);
         (0..3100).for_each(|_| drop(client.reply()));
@@ -102,7 +103,8 @@ fn hot_and_big_keys_are_known_without_being_asked_for() {
     let first = &by_count["keys"][0];
     assert!(first["key"] == "hot" && first["share"].as_f64().unwrap() > 0.9, "{by_count}");
     let total = by_count["total"].as_f64().unwrap();
-    assert!((40_000.0..90_000.0).contains(&total), "{by_count}");
+    let half_lives = began.elapsed().as_secs_f64() / by_count["half_life_seconds"].as_f64().unwrap();
+    assert!((40_000.0 / half_lives.exp2()..90_000.0).contains(&total), "{by_count}");
     assert_eq!(json(&node, "/api/hotkeys?by=bytes")["keys"][0]["key"], "big");
     let by_size = json(&node, "/api/hotkeys?by=size&count=1");
     let told = |at: usize| (by_size["keys"][at]["key"].clone(), by_size["keys"][at]["type"].clone());

@@ -71,7 +71,7 @@ fn assert_replies(node: &TestNode, file: &Path, context: &str) {
     let mut differences = Vec::new();
     for case in cases {
         let command: Vec<Vec<u8>> = case["command"].as_array().unwrap().iter().map(latin1).collect();
-        let reply = to_json(&client.command(&command));
+        let reply = to_json(&client.command_when_served(&command));
         if reply != case["reply"] {
             differences.push(format!("{}: expected {}, got {reply}", case["command"], case["reply"]));
         }

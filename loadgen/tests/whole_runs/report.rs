@@ -35,7 +35,10 @@ fn two_reports_are_compared() {
     let server = Server::start(Behaviour::default());
     let files = ["a", "b"].map(|name| folder.path().join(name));
     for (file, rate) in files.iter().zip([400, 200]) {
-        let report = run(&format!("--target {} --rate {rate} --duration 500ms", server.addr)).report.unwrap();
+        let mut report =
+            run(&format!("--target {} --rate {rate} --duration 500ms", server.addr)).report.unwrap();
+        // The achieved rate depends on the machine's load.
+        assert!(std::mem::replace(&mut report["rate_reached"], rate.into()).is_f64());
         std::fs::write(file, report.to_string()).unwrap();
     }
     let compare = |more: &[&str]| {

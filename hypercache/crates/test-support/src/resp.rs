@@ -62,9 +62,14 @@ impl Client {
     /// As `text`, but repeats a single-key command while the cluster refuses it without executing it.
     #[track_caller]
     pub fn text_when_served(&mut self, line: &str) -> String {
-        let is_refusal =
-            |reply: &str| ["CLUSTERDOWN", "NOREPLICAS"].iter().any(|code| reply.starts_with(code));
-        wait_for(&format!("{line} is served"), || Some(self.text(line)).filter(|reply| !is_refusal(reply)))
+        text(&self.command_when_served(&line.split_whitespace().collect::<Vec<_>>()))
+    }
+
+    /// As `text_when_served`, for binary arguments. A busy machine can cause a failover at any time.
+    #[track_caller]
+    pub fn command_when_served<B: AsRef<[u8]>>(&mut self, parts: &[B]) -> Frame {
+        let is_refusal = |reply: &Frame| matches!(reply, Frame::Error(error) if error.starts_with(b"CLUSTERDOWN") || error.starts_with(b"NOREPLICAS"));
+        wait_for("the command is served", || Some(self.command(parts)).filter(|reply| !is_refusal(reply)))
     }
 
     /// As `text`, but returns `None` if the connection ends.
