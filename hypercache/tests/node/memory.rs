@@ -1,5 +1,7 @@
 //! The memory of the process: where it goes, and what gives way when it runs out.
 
+use std::sync::LazyLock;
+
 use std::fmt::Write;
 
 use hypercache_test_support::Client;
@@ -17,6 +19,15 @@ fn limited(size: &str) -> TestNode {
     TestNode::start_with(|command| {
         command.args(["--memory-limit", size]);
     })
+}
+
+/// The resident memory of a node without data. Most of it is code, so it depends on the build.
+pub static IDLE_BYTES: LazyLock<u64> =
+    LazyLock::new(|| line(&mut TestNode::start().client(), "used_memory_rss").parse().unwrap());
+
+/// A limit that leaves at least half for data.
+fn small_limit() -> u64 {
+    (2 * *IDLE_BYTES).max(96 << 20)
 }
 
 /// A line of `INFO memory`.
@@ -65,15 +76,15 @@ fn fill(client: &mut Client) -> (Vec<String>, String) {
 #[test]
 #[cfg(target_os = "linux")]
 fn a_node_gives_way_by_levels_refuses_in_the_end_and_recovers() {
-    let node = limited("96MB");
+    let node = limited(&small_limit().to_string());
     let mut client = node.client();
-    assert_eq!(line(&mut client, "process_memory_limit"), (96 << 20).to_string());
+    assert_eq!(line(&mut client, "process_memory_limit"), small_limit().to_string());
     assert_eq!(line(&mut client, "process_memory_limit_source"), "configured");
     let (levels, refusal) = fill(&mut client);
     assert!(refusal.starts_with("OOM "), "{refusal}");
     // The last write may have been refused before the next look at memory.
     assert_eq!(levels[..3], ["normal", "elevated", "high"], "{levels:?}");
-    assert!(node.resident_bytes() < 96 << 20, "{} bytes", node.resident_bytes());
+    assert!(node.resident_bytes() < small_limit(), "{} bytes", node.resident_bytes());
     // What takes no memory is served, and the refusals are told by their reason.
     assert_eq!(client.text("GET k1").len(), 4000);
     assert_eq!(node.client().text("PING"), "PONG", "whoever comes to make room is let in");
@@ -129,7 +140,7 @@ fn refused(client: &mut Client, commands: &[Vec<String>]) -> usize {
 #[test]
 #[cfg(target_os = "linux")]
 fn whoever_deletes_keys_here_and_there_may_write_again() {
-    let node = limited("96MB");
+    let node = limited(&small_limit().to_string());
     let mut client = node.client();
     let (empty, text) = (node.resident_bytes(), "v".repeat(400));
     let (mut batches, key) = (0, |batch: usize, number: usize| format!("key:{batch}:{number}"));
@@ -173,13 +184,14 @@ fn whoever_deletes_keys_here_and_there_may_write_again() {
 
 #[test]
 fn clients_that_hold_much_give_way_first() {
-    let node = limited("96MB");
+    let node = limited(&small_limit().to_string());
     let mut hoarder = node.client();
     // A tenth of the limit is left to clients at high; this is a request that never ends.
-    hoarder.send(b"*3\r\n$3\r\nSET\r\n$1\r\nh\r\n$15000000\r\n");
-    hoarder.send(vec![b'x'; 14 << 20]);
+    let held = small_limit() / 7;
+    hoarder.send(format!("*3\r\n$3\r\nSET\r\n$1\r\nh\r\n${}\r\n", held + 300_000));
+    hoarder.send(vec![b'x'; held as usize]);
     let mut client = node.client();
-    wait_until("it is held", || line(&mut client, "mem_clients_normal").parse::<u64>().unwrap() > 14 << 20);
+    wait_until("it is held", || line(&mut client, "mem_clients_normal").parse::<u64>().unwrap() > held);
     fill(&mut client);
     assert!(hoarder.has_ended());
     let closed = "hypercache_connections_closed_total{proto=\"resp\",reason=\"evicted\"} 1";

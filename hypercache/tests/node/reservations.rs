@@ -18,21 +18,27 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 pub const MB: usize = 1 << 20;
-pub const LIMIT: &str = "160MB";
+
+/// The memory limit in bytes. A debug build needs more for its code.
+pub fn limit() -> u64 {
+    (*crate::memory::IDLE_BYTES + (112 << 20)).max(160 << 20)
+}
 
 /// Load shedding is off, so that a slow machine does not reply `BUSY`.
 fn limited() -> TestNode {
     TestNode::start_with(|command| {
         let file = command.get_current_dir().unwrap().join("node.yaml");
         std::fs::write(&file, "network: { max_queue_delay: 0 }").unwrap();
-        command.args(["--memory-limit", LIMIT, "--persistence", "disabled", "--config"]).arg(file);
+        command
+            .args(["--memory-limit", &limit().to_string(), "--persistence", "disabled", "--config"])
+            .arg(file);
     })
 }
 
 #[track_caller]
 pub fn assert_within_limit(node: &TestNode, after: &str) {
     let peak = node.resident_bytes_max() >> 20;
-    assert!(peak < 160, "a peak of {peak} MiB after {after:.100}");
+    assert!(peak < limit() >> 20, "a peak of {peak} MiB after {after:.100}");
 }
 
 pub fn is_oom(reply: &Frame) -> bool {
@@ -300,7 +306,7 @@ fn replay_repeats_exactly_what_was_accepted() {
             command.args(["--memory-limit", limit, "--persistence", "aof_only", "--data-dir", "data"]);
         })
     };
-    let node = start(LIMIT);
+    let node = start(&limit().to_string());
     let client = &mut node.client();
     accept(client, &words("BF.RESERVE bf 0.01 50000000"));
     accept(client, &words("CF.RESERVE cf 4096 EXPANSION 32768"));

@@ -27,7 +27,7 @@ fn store_led_by(leader: &str, via: &TestNode) -> Client {
 #[test]
 fn the_leader_and_the_forwarding_node_both_refuse() {
     let mut cluster = Cluster::builder().sharded(false).yaml(STABLE_LEADERS).build();
-    for (index, limit) in [LIMIT, LIMIT, "2GB"].into_iter().enumerate() {
+    for (index, limit) in [limit(), limit(), 2 << 30].map(|bytes| bytes.to_string()).iter().enumerate() {
         cluster.start_with(index, |command| _ = command.args(["--memory-limit", limit]));
     }
     cluster.wait_until_settled();
