@@ -8,12 +8,13 @@ usage() {
 Usage: rust-tests.sh [GROUP ...] [--help]
 
 Runs groups of Rust tests. A failed test is not retried. A test belongs to the first group that
-names a module in its path:
+names a module in its path, or lists it:
 
   privileged     privileged: needs root
   differential   against_redis, against_redis_8, against_valkey: needs that server
   tools          with_tools: needs redis-cli, curl, openssl, python3 or Prometheus
-  slow           slow
+  slow           the integration tests in scripts/ci/slow-tests.txt
+  slow-unit      the unit tests in that file, and more seeds of the cluster simulation
   cluster        cluster, in an integration test
   basic          all other tests
 
@@ -29,7 +30,7 @@ Environment:
   PROPTEST_RNG_SEED       seed of the property tests (default: 1)
   FUZZ_SEED               first seed of the fuzz tests (default: 0)
   TEST_SEED               seed of the differential tests (default: 1)
-  SIMULATION_SEEDS        seeds of the cluster simulation (default: 1-4)
+  SIMULATION_SEEDS        seeds of the cluster simulation (default: 1-1, and 2-4 in slow-unit)
   REDIS_SERVER            Redis 7.0 (default: redis-server)
   REDIS8_SERVER           Redis 8.8 (default: redis-server-8.8)
   VALKEY_SERVER           Valkey 9.1 (default: valkey-server)
@@ -39,7 +40,7 @@ HELP
 
 for argument in "$@"; do
   case $argument in
-    privileged | differential | tools | slow | cluster | basic | catalogue) ;;
+    privileged | differential | tools | slow | slow-unit | cluster | basic | catalogue) ;;
     --help | -h) usage; exit 0 ;;
     *) echo "rust-tests.sh: unknown argument $argument (see --help)" >&2; exit 2 ;;
   esac
@@ -55,10 +56,12 @@ if [ $# = 0 ]; then
     if [ -z "$missing" ]; then set -- "$@" "$group"; else skip "$group tests" "$missing"; fi
   done
   if [ "$*" = "$RUST_SUITES" ]; then set -- "$@" catalogue; else skip catalogue "needs all other groups"; fi
+  set -- "$@" slow-unit
 fi
 
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1} FUZZ_SEED=${FUZZ_SEED:-0} TEST_SEED=${TEST_SEED:-1}
-export SIMULATION_SEEDS=${SIMULATION_SEEDS:-1-4}
+more_seeds=${SIMULATION_SEEDS:-2-4}
+export SIMULATION_SEEDS=${SIMULATION_SEEDS:-1-1}
 echo "seeds: PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED FUZZ_SEED=$FUZZ_SEED TEST_SEED=$TEST_SEED SIMULATION_SEEDS=$SIMULATION_SEEDS"
 # Many tests spend most of their time waiting for a node.
 cores=$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2)
@@ -77,7 +80,10 @@ run_tests() { # arguments of cargo test
 without_root=(--skip privileged::)
 without_peers=("${without_root[@]}" --skip against_redis:: --skip against_redis_8:: --skip against_valkey::)
 without_tools=("${without_peers[@]}" --skip with_tools::)
-quick=("${without_tools[@]}" --skip slow::)
+slow=() quick=("${without_tools[@]}")
+while read -r name; do
+  case $name in '' | '#'*) ;; *) slow+=("$name") quick+=(--skip "$name") ;; esac
+done <scripts/ci/slow-tests.txt
 
 cargo test --workspace --locked --no-run --tests
 echo "built in $SECONDS s"
@@ -86,7 +92,8 @@ for group in "$@"; do
     privileged) run_tests --tests -- privileged:: ;;
     differential) run_tests --tests -- against_redis:: against_redis_8:: against_valkey:: "${without_root[@]}" ;;
     tools) run_tests --tests -- with_tools:: "${without_peers[@]}" ;;
-    slow) run_tests --tests -- slow:: "${without_tools[@]}" ;;
+    slow) run_tests --test '*' -- "${slow[@]}" "${without_tools[@]}" ;;
+    slow-unit) SIMULATION_SEEDS=$more_seeds run_tests --lib --bins -- "${slow[@]}" simulation:: "${without_tools[@]}" ;;
     cluster) run_tests --test '*' -- cluster:: "${quick[@]}" ;;
     basic)
       run_tests --lib --bins -- "${quick[@]}"

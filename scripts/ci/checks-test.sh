@@ -16,7 +16,7 @@ unset CHECKS_LOG CI CI_SKIP_SMOKE SUITE_JOBS
 source scripts/lib/own-processes.sh
 own_folder checks-test
 cp --parents --recursive Cargo.toml ruff.toml mypy.ini scripts/{lint,lint.sh,test.sh,rust-tests.sh,lib/toolchain.sh} \
-  scripts/ci/{checks,install-libraries,requirements,run-suites,suites}.sh "$folder"
+  scripts/ci/{checks,install-libraries,requirements,run-suites,suites}.sh scripts/ci/slow-tests.txt "$folder"
 cd "$folder"
 git init --quiet
 

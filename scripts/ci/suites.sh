@@ -33,7 +33,7 @@ each_suite() {
     'Rust tests that need root' \
     'scripts/rust-tests.sh privileged'
   $1 slow 2 shared 30m 'release' \
-    'Rust tests that are too slow for tier 1' \
+    'Integration tests that are too slow for tier 1' \
     'scripts/rust-tests.sh slow'
   $1 rust-lint 2 shared 30m '' \
     'rustfmt, clippy and rustdoc' \
@@ -57,6 +57,9 @@ each_suite() {
   $1 instructions 2 shared 20m 'release python3 valgrind' \
     'Instruction budgets per command' \
     'python3 scripts/bench/instruction_counts.py --node "$BINARY" --keys 20000 --requests 20000 --check'
+  $1 slow-unit 3 shared 60m '' \
+    'Unit tests and simulations that are too slow for tier 1' \
+    'scripts/rust-tests.sh slow-unit'
   $1 operations 3 shared 15m 'release root python3 ip curl redis-cli bsdtar perl' \
     'The start, backup, restore and clean scripts' \
     'python3 scripts/ci/operations_test.py'
