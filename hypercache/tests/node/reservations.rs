@@ -301,7 +301,7 @@ fn concurrent_requests_share_the_budget() {
 #[test]
 fn replay_repeats_exactly_what_was_accepted() {
     let directory = temp_dir();
-    let start = |limit| {
+    let start = |limit: &str| {
         TestNode::start_in(&directory, |command| {
             command.args(["--memory-limit", limit, "--persistence", "aof_only", "--data-dir", "data"]);
         })
