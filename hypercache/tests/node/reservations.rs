@@ -167,7 +167,7 @@ pub fn post(node: &TestNode, path: &str, body: &str) -> u16 {
 fn fill(node: &TestNode, client: &mut Client) {
     for number in 0.. {
         accept(client, &["MEMORY", "PURGE"]);
-        let is_full = node.resident_bytes() >> 20 >= 142;
+        let is_full = node.resident_bytes() >> 20 >= (limit() >> 20) - 18;
         // The pressure level follows a periodic measurement, which may still include the pages that were just purged.
         let write = format!("SETRANGE filler:{number} {} x", if is_full { 0 } else { MB });
         wait_until("the node accepts a write that fits", || !is_oom(&client.run(&write)));

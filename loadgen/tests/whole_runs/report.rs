@@ -38,7 +38,9 @@ fn two_reports_are_compared() {
         let mut report =
             run(&format!("--target {} --rate {rate} --duration 500ms", server.addr)).report.unwrap();
         // The achieved rate depends on the machine's load.
-        assert!(std::mem::replace(&mut report["rate_reached"], rate.into()).is_f64());
+        for field in ["/total/rate_reached", "/phases/0/rate_reached"] {
+            *report.pointer_mut(field).unwrap() = rate.into();
+        }
         std::fs::write(file, report.to_string()).unwrap();
     }
     let compare = |more: &[&str]| {
