@@ -10,6 +10,7 @@ Usage: rust-tests.sh [GROUP ...] [--help]
 Runs groups of Rust tests. A failed test is not retried. A test belongs to the first group that
 names a module in its path, or lists it:
 
+  full-size      full_size: needs root, a release build and minutes; runs only if named
   privileged     privileged: needs root
   differential   against_redis, against_redis_8, against_valkey: needs that server
   tools          with_tools: needs redis-cli, curl, openssl, python3 or Prometheus
@@ -40,7 +41,7 @@ HELP
 
 for argument in "$@"; do
   case $argument in
-    privileged | differential | tools | slow | slow-unit | cluster | basic | catalogue) ;;
+    full-size | privileged | differential | tools | slow | slow-unit | cluster | basic | catalogue) ;;
     --help | -h) usage; exit 0 ;;
     *) echo "rust-tests.sh: unknown argument $argument (see --help)" >&2; exit 2 ;;
   esac
@@ -77,7 +78,7 @@ run_tests() { # arguments of cargo test
     END { if (!ran) { print "error: no test ran"; exit 1 } }' || status=1
 }
 
-without_root=(--skip privileged::)
+without_root=(--skip privileged:: --skip full_size::)
 without_peers=("${without_root[@]}" --skip against_redis:: --skip against_redis_8:: --skip against_valkey::)
 without_tools=("${without_peers[@]}" --skip with_tools::)
 slow=() quick=("${without_tools[@]}")
@@ -89,6 +90,7 @@ cargo test --workspace --locked --no-run --tests
 echo "built in $SECONDS s"
 for group in "$@"; do
   case $group in
+    full-size) run_tests --tests -- full_size:: ;;
     privileged) run_tests --tests -- privileged:: ;;
     differential) run_tests --tests -- against_redis:: against_redis_8:: against_valkey:: "${without_root[@]}" ;;
     tools) run_tests --tests -- with_tools:: "${without_peers[@]}" ;;

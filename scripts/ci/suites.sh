@@ -50,16 +50,19 @@ each_suite() {
   $1 persistence-faults 2 shared 10m 'release root python3' \
     'Crashes and a full disk in each persistence mode' \
     'scripts/persistence-faults.sh --rounds 10 --seed 1'
-  $1 documents 2 shared 20m 'release root git python3 ip jq curl redis-cli redis-7.0' \
+  $1 documents 3 shared 20m 'release root git python3 ip jq curl redis-cli redis-7.0' \
     'The commands in the documentation' \
     'python3 scripts/ci/documents_test.py'
   # shellcheck disable=SC2016 # the suite's shell expands it
-  $1 instructions 2 shared 20m 'release python3 valgrind' \
+  $1 instructions 3 shared 20m 'release python3 valgrind' \
     'Instruction budgets per command' \
     'python3 scripts/bench/instruction_counts.py --node "$BINARY" --keys 20000 --requests 20000 --check'
   $1 slow-unit 3 shared 60m '' \
     'Unit tests and simulations that are too slow for tier 1' \
     'scripts/rust-tests.sh slow-unit'
+  $1 full-size 3 shared 30m 'release root' \
+    'Full syncs of a full cache, at the sizes of the compose file' \
+    'scripts/rust-tests.sh full-size'
   $1 operations 3 shared 15m 'release root python3 ip curl redis-cli bsdtar perl' \
     'The start, backup, restore and clean scripts' \
     'python3 scripts/ci/operations_test.py'

@@ -214,8 +214,19 @@ fn leave_returns_when_the_other_nodes_have_all_replicas() {
     assert_eq!(others.count(), 3, "{partition}");
 }
 
-mod privileged {
+mod full_size {
+    use std::time::Instant;
+
     use super::*;
+
+    /// As `wait_until`, for conditions behind a snapshot, which paces itself and can take minutes.
+    fn wait_long(what: &str, mut holds: impl FnMut() -> bool) {
+        let deadline = Instant::now() + Duration::from_secs(600);
+        while !holds() {
+            assert!(Instant::now() < deadline, "timed out waiting until {what}");
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
 
     /// A full LRU cache with the limits of the compose file, in real cgroups.
     #[test]
@@ -231,7 +242,7 @@ mod privileged {
         let keys = |cluster: &Cluster| cluster[leader].query("DBSIZE").parse::<u32>().unwrap();
         let full = keys(&cluster);
         let write_until_in_sync = |cluster: &Cluster| {
-            wait_until("the replica is in sync", || {
+            wait_long("the replica is in sync", || {
                 fill(&cluster[leader], 100);
                 is_listed(&cluster[leader].status()["partitions"][0]["in_sync"], replica)
             });
@@ -240,7 +251,7 @@ mod privileged {
         };
 
         cluster.wait_until_in_sync();
-        wait_until("a snapshot starts", || cluster[replica].query("BGSAVE") == "Background saving started");
+        wait_long("a snapshot starts", || cluster[replica].query("BGSAVE") == "Background saving started");
         cluster[replica].freeze();
         fill(&cluster[leader], 6000);
         cluster[replica].resume();
