@@ -266,7 +266,7 @@ fn libraries_on_disk_are_adopted_once() {
         assert_calls(&cluster, index, "deleted", "ERR Function not found");
     }
     let is_logged = || cluster[3].events().contains(&"library-not-adopted".to_owned());
-    wait_until("the conflict is logged", || is_logged());
+    wait_until("the conflict is logged", is_logged);
 }
 
 #[test]
@@ -294,7 +294,7 @@ fn configured_users_are_adopted_and_only_their_changes_apply_later() {
         assert_refused(&cluster, index, "configured");
     }
     let is_logged = || cluster[3].events().contains(&"user-not-adopted".to_owned());
-    wait_until("the conflict is logged", || is_logged());
+    wait_until("the conflict is logged", is_logged);
 
     // An operator who is locked out changes the files of one node and restarts it.
     assert_eq!(admin.text("ACL SETUSER default off -@all"), "OK");

@@ -91,7 +91,7 @@ fn check_admin(node: &TestNode) -> u64 {
 
 fn wait_until_healthy(node: &TestNode) {
     let is_healthy = || run(node, "curl http://localhost:9080/health").1["status"] == "ok";
-    wait_until("the node is healthy", || is_healthy());
+    wait_until("the node is healthy", is_healthy);
 }
 
 #[test]
