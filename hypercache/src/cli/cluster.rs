@@ -37,7 +37,7 @@ To decommission a node, drain it, stop it, and then remove it.";
 
 const LEAVING: &str = "Afterwards, stop the node and run `hypercache cluster remove NODE`.
 
-Exit status: 1 if the node still leads partitions when --wait expires. Draining continues.";
+Exit status: 1 if a partition is still moving or out of sync when --wait expires. Draining continues.";
 
 /// Time between two looks at what still has to move.
 const LOOK: Duration = Duration::from_millis(500);
@@ -209,7 +209,8 @@ impl Connection {
             }
             if began.elapsed() >= patience {
                 return Err(format!(
-                    "timed out with {left} partitions left to move; they continue to move in the background"
+                    "timed out with {left} partitions left to move; they continue to move in the background. \
+                     If a node is down, start or remove it"
                 ));
             }
             std::thread::sleep(LOOK);
