@@ -488,6 +488,9 @@ async fn open(
         snapshot_policy: SnapshotPolicy::LogsSinceLast(SNAPSHOT_EVERY),
         max_in_snapshot_log_to_keep: ENTRIES_KEPT,
         enable_pre_vote: Some(true),
+        // A leader replicates entries before its own disk has them. If it resumed its term after losing
+        // one, it would give the same log ID to another entry.
+        enable_leader_restore: Some(false),
         ..Config::default()
     };
     let config = config.validate().map_err(|error| RaftGroupError::Start(error.to_string()))?;

@@ -91,6 +91,16 @@ fn a_leader_with_a_full_disk_hands_over_and_reports_why() {
 }
 
 #[test]
+fn a_restarted_raft_leader_never_resumes_its_term() {
+    let mut cluster = Cluster::builder().size(1).persistence("aof_only").start();
+    let term = cluster[0].status()["term"].as_u64().unwrap();
+    cluster.kill(0);
+    cluster.start(0);
+    cluster.wait_until_healthy();
+    assert!(cluster[0].status()["term"].as_u64().unwrap() > term);
+}
+
+#[test]
 fn the_snapshots_of_replicas_survive_the_loss_of_the_leaders_disk() {
     let mut cluster = unsharded("snapshot_only").yaml(FREQUENT_SNAPSHOTS).start();
     let [leader, other, _] = roles(&cluster);
