@@ -101,10 +101,13 @@ class Checkout(unittest.TestCase):
         self.wait_until(lambda: all(map(is_settled, (9080, 9081, 9082))))
 
     def fill(self, port, value):
-        self.assertEqual(redis(port, *(f"SET key:{n} {value}{n}" for n in range(KEYS))), ["OK"] * KEYS)
+        # Pipelined: on a busy machine, one round trip per key can exceed the timeout.
+        text = "".join(f"SET key:{n} {value}{n}\r\n" for n in range(KEYS))
+        report = subprocess.check_output(["redis-cli", "-p", str(port), "--pipe"], input=text, text=True, timeout=60)
+        self.assertIn(f"errors: 0, replies: {KEYS}", report)
 
     def assert_keys(self, port, value):
-        found = redis(port, *(f"GET key:{n}" for n in range(KEYS)))
+        found = redis(port, "MGET " + " ".join(f"key:{n}" for n in range(KEYS)))
         self.assertEqual(sum(one == f"{value}{n}" for n, one in enumerate(found)), KEYS)
 
 
