@@ -1,5 +1,6 @@
 //! Whether the node lives, and whether it is ready.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::Json;
@@ -12,6 +13,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use crate::cluster::ClusterMap;
+use crate::cluster::NodeId;
 use crate::cluster::map;
 use crate::cluster::map::PartitionId;
 use crate::engine::version::VERSION;
@@ -55,6 +57,10 @@ pub(super) fn report(state: &HttpState) -> (bool, Value) {
             "quorum": has_quorum(state),
             "partitions": status.agreement.map.used_partitions().count(),
             "unavailable_partitions": unavailable_partitions(state, &status.agreement.map),
+            "unreachable_leaders": unreachable_leaders(state)
+                .into_iter()
+                .map(|node| status.agreement.map.name_of(node))
+                .collect::<Vec<_>>(),
         })),
     });
     (ready, body)
@@ -94,6 +100,7 @@ fn obstacle(state: &HttpState) -> Option<&'static str> {
         () if joins(state) || !state.authenticator.catch_up().is_done() => Some("joining the cluster"),
         () if !has_quorum(state) => Some("no quorum"),
         () if has_no_leader(state) => Some("no partition has a leader"),
+        () if !unreachable_leaders(state).is_empty() => Some("a leader is unreachable"),
         () if state.durability.replication().is_some_and(|it| !it.has_caught_up()) => Some("syncing"),
         () => None,
     }
@@ -115,7 +122,14 @@ fn has_no_leader(state: &HttpState) -> bool {
 
 /// How many partitions this node cannot serve or forward to. Without a quorum its map is stale, so all of them count.
 fn unavailable_partitions(state: &HttpState, map: &ClusterMap) -> usize {
-    if has_quorum(state) { map.unserved() } else { map.used_partitions().count() }
+    let (has_quorum, unreachable) = (has_quorum(state), unreachable_leaders(state));
+    let is_served = |leader: NodeId| has_quorum && !unreachable.contains(&leader);
+    map.used_partitions().filter(|partition| !partition.leader.is_some_and(is_served)).count()
+}
+
+/// The live leaders that this node cannot forward to. Other nodes can, so a load balancer should prefer them.
+fn unreachable_leaders(state: &HttpState) -> BTreeSet<NodeId> {
+    state.router.as_ref().map(|router| router.unreachable_leaders(&router.view().map())).unwrap_or_default()
 }
 
 /// Whether the node has yet to find its place in its cluster: to hear that there is one, and to begin with the keys that it was the first

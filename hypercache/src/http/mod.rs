@@ -72,6 +72,7 @@ use crate::diagnostics::Diagnostics;
 use crate::durability::Durability;
 use crate::engine::Executor;
 use crate::insight::Insight;
+use crate::routing::Router;
 use crate::security::Authenticator;
 use crate::store::Registry;
 use crate::telemetry::Telemetry;
@@ -117,4 +118,6 @@ pub struct HttpState {
     pub load: Load,
     /// The cluster that the node stands in; none: it stands for itself.
     pub cluster: Option<Arc<Cluster>>,
+    /// Forwards commands in a cluster.
+    pub router: Option<Arc<Router>>,
 }

@@ -133,6 +133,7 @@ impl Bench {
             stopping: seen,
             load: Load::default(),
             cluster: None,
+            router: None,
         };
         let state = Arc::new(state);
         Self { router: routes::router(Arc::clone(&state)), state, stopping }

@@ -67,6 +67,7 @@ pub fn forward_handler(
         settings: Arc::clone(&state.settings),
         telemetry: state.telemetry.clone(),
         identify: Box::new(move |name, unrestricted| forwarded::identify(&authenticator, name, unrestricted)),
+        election_timeout: state.config.cluster.election_timeout,
     };
     let handler = ForwardHandler::start(Arc::clone(router), means, state.config.network.io_threads)?;
     for kind in [Kind::Forward, Kind::Publish] {

@@ -197,6 +197,7 @@ fn http_state(
         stopping: stopping.clone(),
         load: Load::default(),
         cluster: state.cluster.clone(),
+        router: state.router.clone(),
     }
 }
 

@@ -12,6 +12,7 @@ mod leaderless;
 pub mod merge;
 mod monitors;
 pub mod plan;
+mod reachability;
 mod redirect;
 pub mod relay;
 pub mod routed;
@@ -54,6 +55,7 @@ use crate::routing::forward::remote_session::RemoteSessions;
 use crate::routing::leaderless::Outage;
 use crate::routing::monitors::RemoteMonitors;
 use crate::routing::plan::Planner;
+use crate::routing::reachability::Reachability;
 use crate::routing::relay::Relay;
 use crate::routing::scripts::ScriptSources;
 use crate::routing::tracking::TrackingClients;
@@ -70,6 +72,7 @@ pub struct Router {
     links: Links,
     remote_sessions: RemoteSessions,
     outage: Outage,
+    reachability: Reachability,
     /// When this process first had a map of its cluster.
     joined: OnceLock<Instant>,
     relay: OnceLock<Arc<Relay>>,
@@ -93,6 +96,7 @@ impl Router {
             links: Links::default(),
             remote_sessions: RemoteSessions::default(),
             outage: Outage::default(),
+            reachability: Reachability::default(),
             joined: OnceLock::new(),
             relay: OnceLock::new(),
             tracking: OnceLock::new(),

@@ -7,6 +7,8 @@ mod founding;
 mod members;
 mod memory;
 mod migration;
+#[cfg(target_os = "linux")]
+mod reachability;
 mod recovery;
 mod redis_rs;
 #[cfg(target_os = "linux")]

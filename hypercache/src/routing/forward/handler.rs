@@ -117,6 +117,8 @@ pub struct Dependencies {
     pub telemetry: Telemetry,
     /// Knows users.
     pub identify: Identify,
+    /// `cluster.election_timeout`, which determines how long a failover takes.
+    pub election_timeout: Duration,
 }
 
 /// Holds what has not run because its keys are changing hands: whoever has them next answers, and no client is told of it. So it is no error that
@@ -170,6 +172,7 @@ impl ForwardHandler {
         }
         router.share_busy_state();
         handle.spawn(follow_leaders(Arc::clone(&router.tracking_clients), Arc::downgrade(&router)));
+        handle.spawn(Router::probe_leaders(Arc::downgrade(&router), means.election_timeout));
         let handler = Arc::new(Self {
             router,
             means,
