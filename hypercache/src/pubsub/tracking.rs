@@ -236,6 +236,15 @@ impl Tracking {
         drop(forgotten);
     }
 
+    /// Flushes the cache of the client with this id.
+    pub fn invalidate_all_for(&self, client: u64) {
+        if let Some(tracker) = self.state.lock().trackers.get(&client)
+            && let Some(mode) = tracker.client.tracking.mode()
+        {
+            message::send(&self.clients, &tracker.client, mode.redirect, Invalid::All);
+        }
+    }
+
     /// Whether somebody wants to hear of changes by prefix. Read under a shard's lock, it knows of all who have read a key
     /// of it since.
     pub fn broadcasts(&self) -> bool {

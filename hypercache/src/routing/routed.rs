@@ -167,6 +167,11 @@ impl<E: Executor> Routed<E> {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
+        if session.redirected
+            && let Some(held) = router.prepare_tracking(call, session)?
+        {
+            return Ok(held);
+        }
         // `CLIENT CACHING` applies to one command, and a forwarded batch has one setting for all.
         let waits = session.may_wait() && (may_wait(call, &parts) || session.client.tracking.caching());
         let leadership = is_store_wide(call.command).then(|| map.leadership());

@@ -42,7 +42,7 @@ const OUTDATED: ReplyError = ReplyError::err(
     "client-side caching is not supported on this port until every node is upgraded; use the cluster port",
 );
 
-/// The tracking clients of the ordinary port.
+/// The tracking clients whose commands may be forwarded.
 #[derive(Debug, Default)]
 pub struct TrackingClients {
     state: Mutex<State>,
@@ -54,6 +54,8 @@ struct State {
     clients: HashMap<u64, Weak<Client>>,
     last_joined: Option<Instant>,
     status: Status,
+    /// The `ClusterMap::leadership` of the last renewal.
+    leadership: u32,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -103,6 +105,9 @@ impl TrackingClients {
 impl Router {
     /// Holds a `CLIENT TRACKING ON` until this node receives the leaders' events. Returns none if the command can go on.
     ///
+    /// A client of the cluster port needs those events only for a store that is forwarded. It may select one later, so each of
+    /// its commands on such a store is checked.
+    ///
     /// # Errors
     /// A leader runs an older build.
     pub(super) fn prepare_tracking(
@@ -112,13 +117,30 @@ impl Router {
     ) -> Result<Option<Execution>, ReplyError> {
         let starts = matches!(call.command.spec.run, Run::Session(SessionCommand::ClientTracking))
             && call.args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"on"));
-        if !starts || session.redirected {
+        let needs_events = if session.redirected {
+            (starts || session.client.tracking.mode().is_some()) && !self.redirects(session.store)
+        } else {
+            starts
+        };
+        if !needs_events {
             return Ok(None);
         }
         match self.tracking_clients.join(&session.client) {
             Status::Unsubscribed => Ok(Some(self.hold(&self.view.map(), session))),
             Status::Subscribed => Ok(None),
             Status::Unsupported => Err(OUTDATED),
+        }
+    }
+
+    /// Flushes a client's cache if its commands have run under leaders that this node has not subscribed to yet. The flush that
+    /// follows the renewal would arrive after their replies.
+    #[cold]
+    pub(super) fn flush_unless_subscribed(&self, client: u64, map: &ClusterMap) {
+        let state = self.tracking_clients.state.lock();
+        let is_behind = state.clients.contains_key(&client) && state.leadership != map.leadership();
+        drop(state);
+        if let Some(tracking) = self.tracking.get().filter(|_| is_behind) {
+            tracking.invalidate_all_for(client);
         }
     }
 
@@ -155,7 +177,11 @@ pub async fn follow_leaders(clients: Arc<TrackingClients>, router: Weak<Router>)
             let is_outdated = failures
                 .iter()
                 .any(|error| matches!(error, CallError::Refused(text) if text == UNKNOWN_REQUEST || text == UNKNOWN_REQUEST_OLD));
-            clients.state.lock().status = if is_outdated { Status::Unsupported } else { Status::Subscribed };
+            {
+                let mut state = clients.state.lock();
+                state.status = if is_outdated { Status::Unsupported } else { Status::Subscribed };
+                state.leadership = coverage.leadership;
+            }
             previous = Some(coverage);
             drop(router);
             drop(tokio::time::timeout(RENEWAL_INTERVAL, view.newer_than(map.version)).await);

@@ -513,13 +513,21 @@ fn conclude(
         reply.truncate(mark);
     }
     session.reply_mode = session.reply_mode.next();
-    // What it was sent meanwhile comes even to those who want no reply.
+    append_messages(session, reply);
+    flow
+}
+
+/// Appends the waiting messages to the replies, even if the client has switched replies off.
+///
+/// They must leave in the same write. A caching client that has the reply to its own write, but not the invalidation, would
+/// serve the old value.
+#[inline(always)]
+fn append_messages(session: &Session, reply: &mut ReplyWriter) {
     let mailbox = &session.client.mailbox;
     if mailbox.waiting_bytes() > 0 {
         cold_path();
         reply.raw(&mailbox.take());
     }
-    flow
 }
 
 /// Whether a command's reply may tell of its own connection's input, which Redis still has in its buffer then.

@@ -7,6 +7,7 @@ mod founding;
 mod members;
 mod memory;
 mod migration;
+mod own_invalidations;
 #[cfg(target_os = "linux")]
 mod reachability;
 mod recovery;

@@ -96,8 +96,7 @@ impl Client {
     /// The next reply, or `None` if the connection has ended.
     pub fn try_reply(&mut self) -> Option<Frame> {
         loop {
-            if let Some((frame, used)) = decode(&self.buffer, &FrameLimits::default()).unwrap() {
-                self.buffer.drain(..used);
+            if let Some(frame) = self.buffered_reply() {
                 return Some(frame);
             }
             let mut more = [0; 64 * 1024];
@@ -108,6 +107,13 @@ impl Client {
                 Err(error) => panic!("{error}"),
             }
         }
+    }
+
+    /// The next frame if it has already been received with an earlier one. It does not read from the socket.
+    pub fn buffered_reply(&mut self) -> Option<Frame> {
+        let (frame, used) = decode(&self.buffer, &FrameLimits::default()).unwrap()?;
+        self.buffer.drain(..used);
+        Some(frame)
     }
 
     /// Sends a command of words and waits for its reply.

@@ -73,6 +73,8 @@ pub struct Outbox {
     bytes: usize,
     /// Some of it was to be answered by this node, and is sent on because its keys are changing hands.
     has_own: bool,
+    /// The client uses client-side caching.
+    is_tracking: bool,
     /// Held until all is answered.
     visit: Option<RemoteSession>,
     deadline: Duration,
@@ -97,6 +99,7 @@ impl Outbox {
             commands: Vec::with_capacity(COMMANDS_RESERVED),
             bytes: 0,
             has_own: false,
+            is_tracking: session.client.tracking.mode().is_some(),
             visit: None,
             deadline: DEADLINE,
         }
@@ -213,6 +216,9 @@ impl Outbox {
         if let Some(first) = self.commands.first_mut() {
             first.remote.waited =
                 rounds.waited(nanoseconds(began.elapsed()), self.deadline == WAITING_DEADLINE);
+        }
+        if self.is_tracking {
+            self.router.flush_unless_subscribed(self.head.client, &self.map);
         }
         self.finish()
     }

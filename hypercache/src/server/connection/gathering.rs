@@ -16,6 +16,7 @@ use crate::routing::routed::closes_connection;
 use crate::server::connection::Connection;
 use crate::server::connection::Progress;
 use crate::server::connection::REPLY_BYTES_KEPT;
+use crate::server::connection::append_messages;
 use crate::server::connection::ending::Ending;
 
 /// A batch that waits for other nodes.
@@ -95,6 +96,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             last = call.command.id;
         }
         reply.raw(&gathering.written[from..]);
+        // After the last reply, because an invalidation must not overtake the read that it invalidates.
+        append_messages(&self.session, reply);
         self.session.end_batch(gathering.commands);
         self.note(last, 0, (0, self.pending.len()), reply.len());
     }

@@ -16,7 +16,7 @@ fn get(node: &TestNode, path: &str) -> Value {
     node.get(path).json()
 }
 
-fn cluster_client(node: &TestNode) -> Client {
+pub(super) fn cluster_client(node: &TestNode) -> Client {
     let status = node.status();
     let own = status["nodes"].as_array().unwrap().iter().find(|it| it["name"] == status["node"]).unwrap();
     Client::connect(own["addresses"]["cluster"].as_str().unwrap().parse().unwrap())
