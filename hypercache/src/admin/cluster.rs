@@ -31,6 +31,7 @@ use crate::keyspace::slot::slot_of;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::routing::Router;
+use crate::routing::forward::outbox::PATIENCE;
 
 /// The table entries.
 pub const COMMANDS: &[Spec] = &[
@@ -247,7 +248,9 @@ fn keys_in_slot(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -
 
 fn info(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let topology = Topology::of(cx.node)?;
-    reply.verbatim("txt", &format_info(&topology.map, &topology.ranges()));
+    // Without a quorum the map is stale, and the node serves no slot. Commands wait out a Raft election, so that does not count.
+    let has_quorum = topology.router.view().had_lease_within(PATIENCE);
+    reply.verbatim("txt", &format_info(&topology.map, &topology.ranges(), has_quorum));
     Ok(Flow::Continue)
 }
 
@@ -392,7 +395,7 @@ fn format_nodes(map: &ClusterMap, me: NodeId, ranges: &[SlotRange<'_>]) -> Strin
     page
 }
 
-fn format_info(map: &ClusterMap, ranges: &[SlotRange<'_>]) -> String {
+fn format_info(map: &ClusterMap, ranges: &[SlotRange<'_>], has_quorum: bool) -> String {
     let served: usize = ranges.iter().map(|range| range.slots.end() - range.slots.start() + 1).sum();
     let assigned = if map.has_formed() { usize::from(SLOTS) } else { 0 };
     let mut leaders: Vec<NodeId> = ranges.iter().map(|range| range.leader.id).collect();
@@ -400,7 +403,7 @@ fn format_info(map: &ClusterMap, ranges: &[SlotRange<'_>]) -> String {
     leaders.dedup();
     let is_whole = served == usize::from(SLOTS);
     let lines = [
-        ("cluster_state", if is_whole { "ok" } else { "fail" }.to_owned()),
+        ("cluster_state", if is_whole && has_quorum { "ok" } else { "fail" }.to_owned()),
         ("cluster_slots_assigned", assigned.to_string()),
         ("cluster_slots_ok", served.to_string()),
         ("cluster_slots_pfail", "0".to_owned()),

@@ -1,5 +1,6 @@
 //! `WAIT`, `WAITAOF` and `FAILOVER`.
 
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
@@ -29,10 +30,12 @@ use crate::command::spec::Route;
 use crate::command::spec::Spec;
 use crate::config::PlacementGroup;
 use crate::persistence::Log;
+use crate::persistence::log::LogFailure;
 use crate::persistence::log::Sequence;
 use crate::resp::Args;
 use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
+use crate::routing::replica_fsyncs::ReplicaFsyncs;
 use crate::store::Store;
 
 /// The table entries.
@@ -147,7 +150,7 @@ fn wait(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     Ok(Flow::Wait)
 }
 
-/// `WAITAOF`: as `WAIT`, for what lies in files.
+/// `WAITAOF`. The local count covers all stores. The replica count covers the selected store, as in `WAIT`.
 fn wait_aof(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (call, session, node) = (cx.call, &mut *cx.session, cx.node);
     let mut cursor = Cursor::at(args, 1);
@@ -167,62 +170,89 @@ fn wait_aof(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
         }
         return Ok(wait_for(replicas > 0, timeout, Unserved::TwoZeros, call, session, reply));
     };
-    let written = session.last_logged();
-    let enough = replicas == 0 && (local == 0 || log.synced() >= written);
-    if enough || !may_block(session) {
-        write_synced(log, written, reply);
+    // In a cluster, the client's writes may have arrived through a remote session or from the previous leader.
+    let written = if node.router.is_some() { log.appended() } else { session.last_logged() };
+    let cluster = node.router.as_ref().zip(node.durability.replication());
+    let fsyncs = (cluster.zip(node.registry.selected(session.selected())))
+        .and_then(|((router, replication), store)| ReplicaFsyncs::new(router, replication, store));
+    let wanted = (local > 0, usize::try_from(replicas).unwrap_or(usize::MAX));
+    let wait = FsyncWait { log: Arc::clone(log), written, fsyncs, wanted };
+    let counts = wait.counts();
+    if counts.0 >= wanted.0 && counts.1 >= wanted.1 || !may_block(session) {
+        write_counts(counts, reply);
         return Ok(Flow::Continue);
     }
     let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
     let parked = Arc::new(Parked::new(call, Some(Unserved::TwoZeros)));
-    // Those who wait for replicas wait in vain, and are told at the end what is on this node's disk.
-    let until = if replicas > 0 { deadline } else { None };
-    if replicas == 0 || until.is_some() {
-        tokio::spawn(answer_when_synced(
-            Arc::clone(log),
-            Arc::clone(&parked),
-            written,
-            until,
-            session.protocol(),
-        ));
-    }
-    let own = if until.is_some() { None } else { deadline };
-    session.park(Waiting::new(parked, own, Slot::EMPTY));
+    tokio::spawn(wait.answer(Arc::clone(&parked), deadline, session.protocol()));
+    session.park(Waiting::new(parked, None, Slot::EMPTY));
     Ok(Flow::Wait)
 }
 
-/// Answers `WAITAOF` when what its client has written is on disk; where there is a time, not before it, and then however
-/// that is.
-async fn answer_when_synced(
+/// What a `WAITAOF` waits for.
+struct FsyncWait {
     log: Arc<Log>,
-    parked: Arc<Parked>,
     written: Sequence,
-    until: Option<Instant>,
-    protocol: Protocol,
-) {
-    match until {
-        Some(until) => tokio::time::sleep_until(until.into()).await,
-        None => {
-            if let Err(failure) = log.until_synced(written).await {
-                let text = format!("Errors writing to the AOF file: {failure}");
-                parked.refuse(&ReplyError { prefix: "MISCONF", text: text.into() });
-                return;
-            }
-        }
-    }
-    parked.answer_if(|| {
-        let mut reply = ReplyWriter::new(protocol);
-        write_synced(&log, written, &mut reply);
-        let result = Ok(Execution::default());
-        Some(Answer::Ran { reply: reply.take(), result, took: Duration::ZERO, due: PendingCommit::default() })
-    });
+    /// None if no replica can fsync the writes.
+    fsyncs: Option<ReplicaFsyncs>,
+    /// `numlocal` and `numreplicas`.
+    wanted: (bool, usize),
 }
 
-/// Whether what was written is on this node's disk, and on how many replicas'.
-fn write_synced(log: &Log, written: Sequence, reply: &mut ReplyWriter) {
+impl FsyncWait {
+    /// Whether this node has fsynced the writes, and how many replicas have.
+    fn counts(&self) -> (bool, usize) {
+        (self.log.synced() >= self.written, self.fsyncs.as_ref().map_or(0, ReplicaFsyncs::count))
+    }
+
+    /// Requests the fsyncs, and returns the counts once they suffice.
+    async fn reached(&self) -> Result<(bool, usize), LogFailure> {
+        let local = async { if self.wanted.0 { self.log.until_synced(self.written).await } else { Ok(()) } };
+        let replicas = async {
+            match (&self.fsyncs, self.wanted.1) {
+                (Some(fsyncs), wanted) => Ok(fsyncs.wait_for(wanted).await),
+                (None, 0) => Ok(0),
+                (None, _) => pending().await,
+            }
+        };
+        let ((), replicas) = tokio::try_join!(local, replicas)?;
+        Ok((self.log.synced() >= self.written, replicas))
+    }
+
+    /// Answers when the counts suffice, or with those at the deadline.
+    async fn answer(self, parked: Arc<Parked>, deadline: Option<Instant>, protocol: Protocol) {
+        let expired = async {
+            match deadline {
+                Some(deadline) => tokio::time::sleep_until(deadline.into()).await,
+                None => pending().await,
+            }
+        };
+        let counts = tokio::select! {
+            biased;
+            // The client has gone, or was unblocked.
+            () = parked.answered() => return,
+            reached = self.reached() => reached,
+            () = expired => Ok(self.counts()),
+        };
+        match counts {
+            Ok(counts) => parked.answer_if(|| {
+                let mut reply = ReplyWriter::new(protocol);
+                write_counts(counts, &mut reply);
+                let (result, due) = (Ok(Execution::default()), PendingCommit::default());
+                Some(Answer::Ran { reply: reply.take(), result, took: Duration::ZERO, due })
+            }),
+            Err(failure) => {
+                let text = format!("Errors writing to the AOF file: {failure}");
+                parked.refuse(&ReplyError { prefix: "MISCONF", text: text.into() })
+            }
+        };
+    }
+}
+
+fn write_counts((local, replicas): (bool, usize), reply: &mut ReplyWriter) {
     reply.array(2);
-    reply.integer(i64::from(log.synced() >= written));
-    reply.integer(0);
+    reply.integer(local.into());
+    reply.count(replicas);
 }
 
 fn may_block(session: &Session) -> bool {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::admin::NodeState;
+use crate::cluster::map::Partition;
 use crate::redis_replication::follower::Phase;
 use crate::resp::ReplyWriter;
 
@@ -16,12 +17,12 @@ pub(super) struct ShownReplica {
     pub lag_seconds: u64,
 }
 
-/// The members first.
+/// The members first, without those that are down.
 pub(super) fn replicas(node: &NodeState) -> Vec<ShownReplica> {
     let members = node.durability.replication().map(|replication| replication.standing()).unwrap_or_default();
     let map = node.router.as_ref().map(|router| Arc::clone(&router.view().map()));
     let members = members.iter().filter_map(|(id, member)| {
-        let endpoint = &map.as_ref()?.members.get(id)?.endpoints.resp;
+        let endpoint = &map.as_ref().filter(|map| map.is_there(*id))?.members.get(id)?.endpoints.resp;
         Some(ShownReplica {
             host: endpoint.host.clone(),
             port: endpoint.port,
@@ -38,6 +39,21 @@ pub(super) fn replicas(node: &NodeState) -> Vec<ShownReplica> {
         lag_seconds: it.acknowledged.elapsed().as_secs(),
     });
     members.chain(others).collect()
+}
+
+/// `connected_slaves`, given the number of listed replicas.
+///
+/// Clients such as Redisson pass it to `WAIT` and `WAITAOF`. The listed members may each replicate other partitions, so only
+/// as many count as every write to the selected store reaches.
+pub(super) fn connected(node: &NodeState, store: usize, listed: usize) -> usize {
+    let Some(router) = &node.router else { return listed };
+    let map = router.view().map();
+    let followers = |partition: &Partition| {
+        let in_sync = partition.in_sync.iter().filter(|id| partition.is_current(**id) && map.is_there(**id));
+        in_sync.filter(|id| Some(**id) != partition.leader).count()
+    };
+    let members = router.planner(&map).partitions(store).and_then(|all| all.iter().map(followers).min());
+    listed.min(members.unwrap_or(0) + node.redis_replication.primary.replicas().len())
 }
 
 /// The offset of a primary: that of the stream for Redis replicas if there is one, or else a count of changes.

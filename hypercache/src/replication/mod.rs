@@ -10,6 +10,7 @@
 pub mod apply;
 pub mod backlog;
 mod commit;
+pub mod fsync_query;
 mod full_sync;
 pub mod isr;
 mod leaderless;

@@ -88,7 +88,7 @@ pub fn join(parts: &[Part], join: Join, reply: &mut ReplyWriter) -> Result<(), R
         Merge::ByKey => by_key(parts, reply),
         Merge::Concat => concat(&replies, reply),
         Merge::Distinct => distinct(&replies, reply),
-        Merge::Least => least(&replies, reply),
+        Merge::Least => least(parts, &replies, reply),
         Merge::Sum => sum(&replies).map(|sum| reply.integer(sum)),
         Merge::Tally => tally(&replies, reply),
     };
@@ -175,20 +175,21 @@ fn distinct(replies: &[&[u8]], reply: &mut ReplyWriter) -> Option<()> {
     Some(())
 }
 
-/// The lowest number; of lists, the lowest at each place.
-fn least(replies: &[&[u8]], reply: &mut ReplyWriter) -> Option<()> {
+/// The lowest number. For lists, the lowest at each place among the parts that contribute to it.
+fn least(parts: &[Part], replies: &[&[u8]], reply: &mut ReplyWriter) -> Option<()> {
     let numbers = replies.iter().map(|reply| integer(reply)).collect::<Option<Vec<_>>>();
     if let Some(lowest) = numbers.and_then(|numbers| numbers.into_iter().min()) {
         reply.integer(lowest);
         return Some(());
     }
-    let lists = replies.iter().map(|reply| elements(reply)).collect::<Option<Vec<_>>>()?;
-    let places = lists.first()?.len();
+    let lists = parts.iter().map(|part| Some((&part.places, elements(part.reply.as_deref()?)?)));
+    let lists = lists.collect::<Option<Vec<_>>>()?;
     let at = |place: usize| {
-        let numbers = lists.iter().map(|list| list.get(place).and_then(|element| integer(element)));
+        let counted = lists.iter().filter(|(places, _)| places.is_empty() || places.contains(&place));
+        let numbers = counted.map(|(_, list)| list.get(place).and_then(|element| integer(element)));
         numbers.reduce(|one, other| Some(one?.min(other?))).flatten()
     };
-    let numbers = (0..places).map(at).collect::<Option<Vec<_>>>()?;
+    let numbers = (0..lists.first()?.1.len()).map(at).collect::<Option<Vec<_>>>()?;
     reply.array(numbers.len());
     numbers.into_iter().for_each(|number| reply.integer(number));
     Some(())
@@ -247,6 +248,7 @@ mod tests {
             (Merge::Concat, &[("*1 $1 a ", &[]), ("*0 ", &[]), ("*1 $1 a ", &[])], "*2 $1 a $1 a "),
             (Merge::Distinct, &[("*2 $1 b $1 a ", &[]), ("*1 $1 a ", &[])], "*2 $1 a $1 b "),
             (Merge::Least, &[("*2 :1 :0 ", &[]), ("*2 :0 :2 ", &[])], "*2 :0 :0 "),
+            (Merge::Least, &[("*2 :0 :0 ", &[0]), ("*2 :1 :2 ", &[])], "*2 :0 :2 "),
             (Merge::Least, &[(":2 ", &[]), (":1 ", &[]), (":3 ", &[])], ":1 "),
             (
                 Merge::Tally,

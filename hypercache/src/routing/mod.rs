@@ -15,6 +15,7 @@ pub mod plan;
 mod reachability;
 mod redirect;
 pub mod relay;
+pub mod replica_fsyncs;
 pub mod routed;
 mod scan;
 pub mod scripts;
@@ -24,6 +25,7 @@ mod tests;
 mod tracking;
 mod transactions;
 mod unsharded;
+mod waits;
 
 pub use forward::failure::LOST;
 pub use forward::handler::ForwardHandler;
@@ -57,6 +59,7 @@ use crate::routing::monitors::RemoteMonitors;
 use crate::routing::plan::Planner;
 use crate::routing::reachability::Reachability;
 use crate::routing::relay::Relay;
+use crate::routing::replica_fsyncs::Confirmations;
 use crate::routing::scripts::ScriptSources;
 use crate::routing::tracking::TrackingClients;
 use crate::store::Registry;
@@ -73,6 +76,7 @@ pub struct Router {
     remote_sessions: RemoteSessions,
     outage: Outage,
     reachability: Reachability,
+    fsyncs: Confirmations,
     /// When this process first had a map of its cluster.
     joined: OnceLock<Instant>,
     relay: OnceLock<Arc<Relay>>,
@@ -97,6 +101,7 @@ impl Router {
             remote_sessions: RemoteSessions::default(),
             outage: Outage::default(),
             reachability: Reachability::default(),
+            fsyncs: Confirmations::default(),
             joined: OnceLock::new(),
             relay: OnceLock::new(),
             tracking: OnceLock::new(),

@@ -81,7 +81,7 @@ pub struct Part {
     pub anchor: Anchor,
     /// What it is asked, where that is not the command as it was sent. The reply to the last request counts.
     pub requests: Vec<OwnedArgs>,
-    /// Which of the command's keys it is asked about, where each has an element of the reply.
+    /// The elements of the reply that it contributes to, if not all: for example, those of the keys that it is asked about.
     pub places: Vec<usize>,
     /// What it has replied, empty where it need not.
     pub reply: Option<Bytes>,
@@ -218,18 +218,18 @@ impl Planner<'_> {
                 owners => Ok(self.whole(owners)),
             },
             Route::Holders(merge) => {
-                let nodes = self.holders(call.command, store)?;
+                let parts = self.holders(call.command, args, store)?;
                 if is_store_wide(call.command) && !self.is_alone() {
-                    return Ok(Plan::Ask(parts_for(nodes), Join::Merge(merge)));
+                    return Ok(Plan::Ask(parts, Join::Merge(merge)));
                 }
-                Ok(self.all(nodes, merge))
+                Ok(self.all(parts, merge))
             }
             Route::Members(merge) => {
                 if let Some(plan) = self.plan_on_leader(call, store) {
                     return Ok(plan);
                 }
                 let members = self.map.members.values().filter(|member| member.standing != Standing::Down);
-                Ok(self.all(members.map(|member| member.id).collect(), merge))
+                Ok(self.all(parts_for(members.map(|member| member.id).collect()), merge))
             }
             Route::Scan => self.scan(args, store),
         }
@@ -277,12 +277,20 @@ impl Planner<'_> {
         self.map.placements.get(&group).map(Vec::as_slice).filter(|partitions| !partitions.is_empty())
     }
 
-    /// The leaders of the selected store's partitions, or of all if the command concerns every store.
+    /// One part for each leader of the selected store's partitions, or of all if the command concerns every store.
     ///
     /// # Errors
     /// One of these partitions has no leader.
-    pub fn holders(&self, command: &Command, store: usize) -> Result<BTreeSet<NodeId>, ReplyError> {
-        let store = Some(store).filter(|_| !matches!(command.name.as_str(), "FLUSHALL" | "WAITAOF"));
+    pub fn holders(&self, command: &Command, args: Args<'_>, store: usize) -> Result<Vec<Part>, ReplyError> {
+        match command.name.as_str() {
+            "FLUSHALL" => self.leaders(None).map(parts_for),
+            "WAITAOF" => self.wait_aof_parts(args, store),
+            _ => self.leaders(Some(store)).map(parts_for),
+        }
+    }
+
+    /// The leaders of one store, or of all.
+    pub(super) fn leaders(&self, store: Option<usize>) -> Result<BTreeSet<NodeId>, ReplyError> {
         let leader = |partition: &Partition| partition.leader.ok_or(DOWN);
         match store {
             Some(store) => self.partitions(store).ok_or(DOWN)?.iter().map(leader).collect(),
@@ -291,11 +299,11 @@ impl Planner<'_> {
         }
     }
 
-    fn all(&self, nodes: BTreeSet<NodeId>, merge: Merge) -> Plan {
-        if nodes.iter().all(|node| Some(*node) == self.me) {
+    fn all(&self, parts: Vec<Part>, merge: Merge) -> Plan {
+        if parts.iter().all(|part| part.to == self.me) {
             return Plan::Here;
         }
-        Plan::Ask(parts_for(nodes), Join::Merge(merge))
+        Plan::Ask(parts, Join::Merge(merge))
     }
 
     pub(super) fn is_alone(&self) -> bool {

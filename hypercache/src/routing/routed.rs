@@ -24,7 +24,6 @@ use crate::command::context::Effects;
 use crate::command::context::wait::Unserved;
 use crate::command::error::NOT_LED;
 use crate::command::spec::Flags;
-use crate::command::spec::NodeCommand;
 use crate::command::spec::Route;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
@@ -53,6 +52,7 @@ use crate::routing::store_wide::is_store_wide;
 use crate::routing::transactions::exec;
 use crate::routing::transactions::watch;
 use crate::routing::unsharded::common_group;
+use crate::routing::waits::is_wait;
 use crate::store::Registry;
 use crate::store::Selected;
 use crate::telemetry::catalogue;
@@ -389,7 +389,7 @@ fn may_wait(call: &Call<'_>, parts: &[Part]) -> bool {
     let spec = call.command.spec;
     spec.flags.has(Flags::BLOCKING)
         || matches!(spec.run, Run::Script(_)) && parts.len() > 1
-        || matches!(spec.run, Run::Node(NodeCommand::Wait | NodeCommand::WaitAof))
+        || is_wait(call.command)
 }
 
 /// Whether a part is one that only the forward handler understands.
@@ -467,8 +467,7 @@ fn wait(
     // Without a leader, the remote session moves to the one that is elected.
     let node = parts.first().and_then(|part| part.to).or(router.view().me());
     let Some(node) = node.filter(|_| call.command.spec.flags.has(Flags::BLOCKING)) else {
-        let is_wait = matches!(call.command.spec.run, Run::Node(NodeCommand::Wait | NodeCommand::WaitAof));
-        let outbox = if is_wait { outbox.patiently() } else { outbox };
+        let outbox = if is_wait(call.command) { outbox.patiently() } else { outbox };
         return park(call, session, outbox, ForwardedCommand::new(call, parts, join), None);
     };
     let outbox = outbox.with_visit(RemoteSession::new(router, node), true).patiently();

@@ -10,12 +10,18 @@ use crate::command::Command;
 use crate::command::spec::Route;
 use crate::command::spec::Run;
 use crate::routing::Router;
+use crate::routing::waits::is_wait;
 use crate::store::streams::Partition;
 
 /// Whether a command is one of these.
 pub fn is_store_wide(command: &Command) -> bool {
     matches!(command.spec.answered_by(), Route::Holders(_) | Route::Scan)
         && matches!(command.spec.run, Run::Data(_))
+}
+
+/// Whether a node's reply to a command describes the partitions that it leads. That also holds for `WAIT` and `WAITAOF`.
+pub fn needs_planned_leaders(command: &Command) -> bool {
+    is_store_wide(command) || is_wait(command)
 }
 
 impl Router {

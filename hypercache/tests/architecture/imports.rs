@@ -48,7 +48,7 @@ const MODULES: &[(&str, &str)] = &[
     ("accounting", "COMMON allocator client pubsub durability"),
     ("backup", "COMMON persistence cluster client durability"),
     ("migration", "COMMON rdb persistence cluster client engine durability"),
-    ("routing", "COMMON cluster client pubsub diagnostics engine recovery durability"),
+    ("routing", "COMMON cluster client pubsub diagnostics engine replication recovery durability"),
     ("security", "COMMON client engine recovery"),
     ("insight", "COMMON human persistence cluster client diagnostics survey replication durability security"),
     (

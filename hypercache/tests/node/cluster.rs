@@ -27,6 +27,8 @@ mod transfer;
 mod unsharded;
 mod users;
 mod views;
+#[cfg(target_os = "linux")]
+mod wait_aof;
 
 use hypercache_test_support::Cluster;
 use hypercache_test_support::Outcome;

@@ -7,6 +7,7 @@ use crate::clock::unix_millis;
 use crate::persistence::log::LogState;
 use crate::persistence::log::Tally;
 use crate::recovery::Reason;
+use crate::store::Store;
 
 fn loading(facts: &Facts<'_>, page: &mut Page) {
     let progress = facts.node.durability.loading.progress();
@@ -69,7 +70,10 @@ pub fn persistence(facts: &Facts<'_>, page: &mut Page) {
     let logs = storage.filter(|_| node.registry.all().any(|store| store.promise().is_some()));
     let log = logs.map(|storage| storage.log());
     let tally = log.map_or_else(Tally::default, |log| log.tally());
-    page.line("aof_enabled", u8::from(log.is_some()));
+    // Redisson chooses `WAITAOF` by this field, and replicas cannot fsync a store that has no WAL.
+    let has_wal = |store: &Store| node.router.is_none() || store.promise().is_some();
+    let is_enabled = log.is_some() && node.registry.get(facts.session.store).is_none_or(has_wal);
+    page.line("aof_enabled", u8::from(is_enabled));
     page.line("aof_rewrite_in_progress", u8::from(rewriting));
     page.line("aof_rewrite_scheduled", u8::from(scheduled));
     let took = rewrite.as_ref().map_or(-1, |round| round.took.as_secs().cast_signed());

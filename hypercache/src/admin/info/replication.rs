@@ -21,7 +21,7 @@ pub fn replication(facts: &Facts<'_>, page: &mut Page) {
     if let Some(report) = &report {
         link(report, page);
     }
-    page.line("connected_slaves", replicas.len());
+    page.line("connected_slaves", role::connected(node, facts.session.store, replicas.len()));
     for (number, ShownReplica { host, port, state, offset, lag_seconds }) in replicas.iter().enumerate() {
         page.line(
             &format!("slave{number}"),

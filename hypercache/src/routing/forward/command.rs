@@ -36,7 +36,6 @@ use crate::routing::plan::Owners;
 use crate::routing::plan::Part;
 use crate::routing::plan::Planner;
 use crate::routing::plan::is_even;
-use crate::routing::plan::parts_for;
 use crate::routing::plan::route;
 use crate::routing::scan::ClusterScan;
 use crate::routing::store_wide::is_store_wide;
@@ -169,7 +168,7 @@ impl ForwardedCommand {
             Some(Anchor::Partition(at)) => self.join = Join::Page(at + 1),
             _ => {
                 let unserved = |_| vec![Part::new(None, Anchor::Node)];
-                self.parts = planner.holders(self.command, store).map_or_else(unserved, parts_for);
+                self.parts = planner.holders(self.command, self.args.view(), store).unwrap_or_else(unserved);
             }
         }
     }

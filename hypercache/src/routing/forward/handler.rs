@@ -40,11 +40,9 @@ use crate::command::context::wait::Unserved;
 use crate::command::error::NOT_LED;
 use crate::command::families::database::unused_databases;
 use crate::command::spec::Flags;
-use crate::command::spec::NodeCommand;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
 use crate::command::table::Recent;
-use crate::config::Fsync;
 use crate::config::database;
 use crate::durability::Durability;
 use crate::engine::Executor;
@@ -76,7 +74,7 @@ use crate::routing::relay;
 use crate::routing::relay::RELAY;
 use crate::routing::relay::Relay;
 use crate::routing::routed::held;
-use crate::routing::store_wide::is_store_wide;
+use crate::routing::store_wide::needs_planned_leaders;
 use crate::routing::tracking::follow_leaders;
 use crate::telemetry::Sent;
 use crate::telemetry::Telemetry;
@@ -236,6 +234,11 @@ impl ForwardHandler {
             }
             ForwardRequest::Track => Ok(Bytes::copy_from_slice(&self.relay.subscribe(from).to_le_bytes())),
             ForwardRequest::Scripts(digests) => Ok(self.router.scripts.export(&digests)),
+            ForwardRequest::Fsync(writes) => {
+                let fsynced =
+                    self.means.durability.replication().ok_or(STOPPED)?.fsync_writes(writes).await?;
+                serde_json::to_vec(&fsynced).map(Bytes::from).map_err(|error| error.to_string())
+            }
             ForwardRequest::Lease { process, left } => {
                 self.leases.renew((from, process), left);
                 Ok(Bytes::new())
@@ -298,7 +301,7 @@ impl ForwardHandler {
             memory::begin_reply(&mut reply, head, command, answer.bytes());
             let is_as_planned = || {
                 head.leadership == 0
-                    || !is_store_wide(command)
+                    || !needs_planned_leaders(command)
                     || self.router.leads_as_planned(head.leadership)
             };
             let mut has_run =
@@ -425,12 +428,6 @@ impl ForwardHandler {
         }
         let received = Instant::now();
         session.begin_batch(received);
-        if matches!(command.spec.run, Run::Node(NodeCommand::WaitAof))
-            && let Some(log) = self.means.durability.log()
-        {
-            // Its client may have written anything here, on behalf of which others have asked.
-            session.note_logged(log.appended(), Fsync::Never);
-        }
         let call = Call { command, args, received, position };
         reply.set_protocol(session.protocol());
         let mut result = gate::shape(command, args).map(|()| Execution::default());

@@ -32,7 +32,7 @@ use crate::routing::forward::report::CommandReport;
 use crate::routing::forward::report::Rounds;
 use crate::routing::merge;
 use crate::routing::plan::Join;
-use crate::routing::store_wide::is_store_wide;
+use crate::routing::store_wide::needs_planned_leaders;
 use crate::routing::together;
 use crate::telemetry::TraceContext;
 use crate::telemetry::nanoseconds;
@@ -132,7 +132,7 @@ impl Outbox {
     /// Adds a command.
     pub fn push(&mut self, forwarded: ForwardedCommand) {
         self.bytes += forwarded.args.view().bytes();
-        if is_store_wide(forwarded.command) {
+        if needs_planned_leaders(forwarded.command) {
             self.head.leadership = self.map.leadership();
         }
         self.commands.push(forwarded);

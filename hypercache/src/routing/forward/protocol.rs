@@ -16,6 +16,7 @@ use crate::client::tracking_mode::Mode;
 use crate::cluster::NodeId;
 use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
+use crate::replication::fsync_query::Writes;
 use crate::resp::Args;
 use crate::resp::Protocol;
 use crate::routing::forward::memory::AnswerLimit;
@@ -101,6 +102,8 @@ pub enum ForwardRequest {
     Track,
     /// Asks for the sources of scripts. The answer has an `Outcome::Ran` for each source that the receiver knows.
     Scripts(Vec<Digest>),
+    /// Asks a replica to fsync these writes. The answer lists those that it has fsynced. Both lists are JSON.
+    Fsync(Vec<Writes>),
     /// The sender's lease. It is written as `STAY 0 process milliseconds`, which has no effect on older builds.
     Lease {
         /// The sender's process; see `visit::process_of`.
@@ -241,6 +244,10 @@ impl ForwardRequest {
             }
             Self::Track => push(letter, [&b"TRACK"[..]].into_iter()),
             Self::Scripts(digests) => push(letter, [&b"SCRIPTS"[..], digests.as_flattened()].into_iter()),
+            Self::Fsync(writes) => {
+                let writes = serde_json::to_vec(writes).expect("the list has only numbers");
+                push(letter, [&b"FSYNC"[..], &writes].into_iter());
+            }
             Self::Lease { process, left } => Self::Stay(vec![0, *process, lease_millis(*left)]).write(letter),
             Self::Leave(visit) => push(letter, [b"LEAVE", visit.to_string().as_bytes()].into_iter()),
         }
@@ -261,6 +268,7 @@ impl ForwardRequest {
             }
             b"TRACK" => Some(Self::Track),
             b"SCRIPTS" => Some(Self::Scripts(args.get(1)?.as_chunks().0.to_vec())),
+            b"FSYNC" => serde_json::from_slice(args.get(1)?).ok().map(Self::Fsync),
             b"LEAVE" => args.get(1).and_then(unsigned).map(Self::Leave),
             _ => None,
         }

@@ -110,7 +110,8 @@ fn a_client_reads_its_own_writes_while_the_leader_changes() {
     std::thread::scope(|scope| {
         // One of these nodes becomes the leader, and the other forwards to it.
         for index in [(first + 1) % 3, (first + 2) % 3] {
-            let mut client = CachingClient::new(cluster[index].client(), "CLIENT TRACKING ON", &index.to_string());
+            let mut client =
+                CachingClient::new(cluster[index].client(), "CLIENT TRACKING ON", &index.to_string());
             let (is_done, began) = (&is_done, std::time::Instant::now());
             scope.spawn(move || {
                 // The time limit ends the thread if the test has failed.

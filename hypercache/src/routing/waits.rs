@@ -1,0 +1,34 @@
+//! The routing of `WAIT` and `WAITAOF`. Each leader counts the replicas of its own partitions, and the lowest count is the reply.
+
+use crate::command::Command;
+use crate::command::ReplyError;
+use crate::command::spec::NodeCommand;
+use crate::command::spec::Run;
+use crate::resp::Args;
+use crate::resp::OwnedArgs;
+use crate::routing::plan::Anchor;
+use crate::routing::plan::Part;
+use crate::routing::plan::Planner;
+use crate::routing::plan::parts_for;
+
+/// Whether a command is one of these.
+pub fn is_wait(command: &Command) -> bool {
+    matches!(command.spec.run, Run::Node(NodeCommand::Wait | NodeCommand::WaitAof))
+}
+
+impl Planner<'_> {
+    /// The parts of a `WAITAOF`. The client may have written to any store, so every leader syncs its own WAL. Only the leaders
+    /// of the selected store wait for replicas and count them.
+    pub(super) fn wait_aof_parts(&self, args: Args<'_>, store: usize) -> Result<Vec<Part>, ReplyError> {
+        let (selected, all) = (self.leaders(Some(store))?, self.leaders(None)?);
+        let local_only =
+            OwnedArgs::new(args.iter().enumerate().map(|(at, arg)| if at == 2 { b"0" } else { arg }));
+        let others = all.difference(&selected).map(|node| Part {
+            requests: vec![local_only.clone()],
+            places: vec![0],
+            ..Part::new(Some(*node), Anchor::Node)
+        });
+        let others: Vec<Part> = others.collect();
+        Ok(parts_for(selected).into_iter().chain(others).collect())
+    }
+}
