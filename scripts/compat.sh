@@ -15,6 +15,7 @@ Suites (default: all):
   redis-py, ioredis, node-redis
   go             go-redis
   java           Jedis and Lettuce
+  redisson       Redisson's locks in Sentinel and cluster mode, on a sharded and an unsharded cluster
   applications   BullMQ, Celery, RQ, rate limiters, locks and web sessions
   sidekiq        Sidekiq
   unsharded      the two suites above on an unsharded cluster, through a node that is not the leader
@@ -43,12 +44,12 @@ wanted=()
 for argument in "$@"; do
   case $argument in
     redis-py | ioredis | node-redis | go | java | applications | django | cli | cluster | console | migration) wanted+=("$argument") ;;
-    sidekiq | unsharded | failover | sentinel | hooks) wanted+=("$argument") ;;
+    redisson | sidekiq | unsharded | failover | sentinel | hooks) wanted+=("$argument") ;;
     --help | -h) usage; exit 0 ;;
     *) echo "compat.sh: unknown argument $argument (see --help)" >&2; exit 2 ;;
   esac
 done
-[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java applications sidekiq unsharded failover sentinel django cli cluster console migration hooks)
+[ ${#wanted[@]} -gt 0 ] || wanted=(redis-py ioredis node-redis go java redisson applications sidekiq unsharded failover sentinel django cli cluster console migration hooks)
 
 source scripts/ci/client-libraries.sh
 clients=$root/hypercache/tests/clients
@@ -97,13 +98,9 @@ start_cluster() { # prefix of the nodes' names, configuration file
   export COMPAT_CLUSTER COMPAT_NODES COMPAT_NODES_HTTP
 }
 
-# Starts a cluster with the layout of docker-compose.yml, for the calling suite only. Sets `leader_pid` to the process that leads
-# the numbered databases, and `follower` to the client address of another node.
-start_unsharded_cluster() {
-  local leader nodes first=${#processes[@]}
-  echo 'cluster: {sharded: false, replication_factor: 3}' >"$folder/unsharded.yaml"
-  start_cluster unsharded "$folder/unsharded.yaml"
-  leader=$(PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$root/scripts/lib python3 - <<'READ'
+# Waits until the last cluster that was started has all partitions in place, and prints the leader of the first partition.
+await_settled_cluster() {
+  PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$root/scripts/lib python3 - <<'READ'
 import os, time
 from cluster_state import Door, wait_until_whole
 
@@ -113,10 +110,18 @@ wait_until_whole(doors, 60)
 while (state := doors[0].ask("/api/cluster", timeout=30))["misplaced"]:
     assert time.monotonic() < deadline, "the leader is still moving"
     time.sleep(0.05)
-(partition,) = state["partitions"]
-print(partition["leader"].removeprefix("unsharded-"))
+print(state["partitions"][0]["leader"])
 READ
-  )
+}
+
+# Starts a cluster with the layout of docker-compose.yml, for the calling suite only. Sets `leader_pid` to the process that leads
+# the numbered databases, and `follower` to the client address of another node.
+start_unsharded_cluster() {
+  local leader nodes first=${#processes[@]}
+  echo 'cluster: {sharded: false, replication_factor: 3}' >"$folder/unsharded.yaml"
+  start_cluster unsharded "$folder/unsharded.yaml"
+  leader=$(await_settled_cluster)
+  leader=${leader#unsharded-}
   IFS=, read -r -a nodes <<<"$COMPAT_NODES"
   leader_pid=${processes[first + leader - 1]} follower=${nodes[leader % 3]}
 }
@@ -142,6 +147,21 @@ run_go() { (cd "$clients/go" && go_here test -mod=readonly -count=1 -timeout 120
 
 prepare_java() { install_java "$clients/java" "$home/java"; }
 run_java() { java_here "$home/java" compat.Main jedis lettuce; }
+
+prepare_redisson() { install_java "$clients/redisson" "$home/redisson"; }
+# With a WAL, Redisson sends WAITAOF after each lock command.
+run_redisson() {
+  local layout name sharded factor
+  processes=()
+  own_folder redisson
+  for layout in 'unsharded false 3' 'sharded true 2'; do
+    read -r name sharded factor <<<"$layout"
+    echo "{persistence: {mode: aof_only}, cluster: {sharded: $sharded, replication_factor: $factor}}" >"$folder/$name.yaml"
+    start_cluster "$name" "$folder/$name.yaml"
+    await_settled_cluster >/dev/null
+    java_here "$home/redisson" compat.Locks
+  done
+}
 
 prepare_applications() {
   install_node "$clients/applications/node" "$home/applications-node"
@@ -268,6 +288,11 @@ absent() { # suite: what it lacks
     ioredis | node-redis) lack_of node ;;
     go) missing go python3 ;;
     java) lack_of java ;;
+    redisson)
+      lack=$(lack_of java)
+      [ -n "$lack" ] || lack=$(missing python3)
+      echo "$lack"
+      ;;
     sidekiq) lack_of ruby ;;
     unsharded)
       lack=$(absent applications)
