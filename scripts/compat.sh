@@ -159,7 +159,7 @@ run_redisson() {
     echo "{persistence: {mode: aof_only}, cluster: {sharded: $sharded, replication_factor: $factor}}" >"$folder/$name.yaml"
     start_cluster "$name" "$folder/$name.yaml"
     await_settled_cluster >/dev/null
-    java_here "$home/redisson" compat.Locks
+    java_here "$home/redisson" -XX:TieredStopAtLevel=1 compat.Locks
   done
 }
 

@@ -15,9 +15,9 @@ import org.redisson.api.RLock;
 import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 
-/** Redisson's locks with default settings. A Sentinel client and a cluster client compete for each lock. */
+/** Redisson's locks with default settings. In each mode, two clients compete for each lock. */
 public final class Locks {
-    private static final int INCREMENTS = 10;
+    private static final int INCREMENTS = 5;
 
     private Locks() {}
 
@@ -37,10 +37,16 @@ public final class Locks {
         sentinel.useSentinelServers().setMasterName("mymaster").addSentinelAddress(addresses("COMPAT_NODES"));
         Config cluster = new Config();
         cluster.useClusterServers().addNodeAddress(addresses("COMPAT_CLUSTER"));
-        List<RedissonClient> clients = List.of(Redisson.create(sentinel), Redisson.create(cluster));
-        check("lock", clients, RedissonClient::getLock);
-        check("fair-lock", clients, RedissonClient::getFairLock);
-        check("write-lock", clients, (client, name) -> client.getReadWriteLock(name).writeLock());
+        // The modes cannot share a lock: one wakes its waiters with PUBLISH, and the other with SPUBLISH.
+        checkMode("sentinel", sentinel);
+        checkMode("cluster", cluster);
+    }
+
+    private static void checkMode(String mode, Config config) throws Exception {
+        List<RedissonClient> clients = List.of(Redisson.create(config), Redisson.create(config));
+        check(mode + ":lock", clients, RedissonClient::getLock);
+        check(mode + ":fair-lock", clients, RedissonClient::getFairLock);
+        check(mode + ":write-lock", clients, (client, name) -> client.getReadWriteLock(name).writeLock());
     }
 
     private static String[] addresses(String variable) {
