@@ -5,6 +5,7 @@ mod faults;
 pub mod status;
 
 use std::fs;
+use std::net::SocketAddr;
 use std::ops::Index;
 use std::ops::IndexMut;
 use std::path::Path;
@@ -111,6 +112,11 @@ impl Cluster {
             self.retired_ports.push(std::mem::replace(port, Port::reserve()));
         }
         self.route_through_proxies();
+    }
+
+    /// A node's RESP and HTTP addresses, whether or not it is running.
+    pub fn addresses(&self, index: usize) -> (SocketAddr, SocketAddr) {
+        (self.slots[index].resp.address(), self.slots[index].http.address())
     }
 
     /// A node's working directory.

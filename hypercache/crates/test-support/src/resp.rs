@@ -1,5 +1,6 @@
 //! A blocking RESP client.
 
+use std::io::ErrorKind;
 use std::io::Read;
 use std::io::Write;
 use std::mem::MaybeUninit;
@@ -95,16 +96,25 @@ impl Client {
 
     /// The next reply, or `None` if the connection has ended.
     pub fn try_reply(&mut self) -> Option<Frame> {
+        match self.read_reply() {
+            Ok(frame) => Some(frame),
+            Err(error) if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) => {
+                None
+            }
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    /// The next reply. The end of the connection and a timeout are errors.
+    pub fn read_reply(&mut self) -> std::io::Result<Frame> {
         loop {
             if let Some(frame) = self.buffered_reply() {
-                return Some(frame);
+                return Ok(frame);
             }
             let mut more = [0; 64 * 1024];
-            match self.stream.read(&mut more) {
-                Ok(0) => return None,
-                Ok(read) => self.buffer.extend_from_slice(&more[..read]),
-                Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => return None,
-                Err(error) => panic!("{error}"),
+            match self.stream.read(&mut more)? {
+                0 => return Err(ErrorKind::UnexpectedEof.into()),
+                read => self.buffer.extend_from_slice(&more[..read]),
             }
         }
     }
@@ -114,6 +124,12 @@ impl Client {
         let (frame, used) = decode(&self.buffer, &FrameLimits::default()).unwrap()?;
         self.buffer.drain(..used);
         Some(frame)
+    }
+
+    /// Limits the time of each read and write. The default is a minute.
+    pub fn set_timeout(&self, timeout: Duration) {
+        self.stream.set_read_timeout(Some(timeout)).unwrap();
+        self.stream.set_write_timeout(Some(timeout)).unwrap();
     }
 
     /// Sends a command of words and waits for its reply.

@@ -22,6 +22,11 @@ impl Cluster {
         self.pairs().for_each(|(from, to)| self.set_cut(from, to, false));
     }
 
+    /// Ends the cut in one direction.
+    pub fn heal_link(&self, from: usize, to: usize) {
+        self.set_cut(from, to, false);
+    }
+
     /// Sets the behavior of the files in a node's data directory.
     pub fn set_disk(&self, index: usize, disk: Disk) {
         self.shim(index).set_disk(disk);

@@ -1,0 +1,69 @@
+//! Pinned scenarios. Each has found a bug, and the seed draws only what it leaves open.
+
+pub struct Case {
+    pub name: &'static str,
+    pub shape: &'static str,
+    pub operations: &'static str,
+}
+
+const fn case(name: &'static str, shape: &'static str, operations: &'static str) -> Case {
+    Case { name, shape, operations }
+}
+
+pub const CASES: &[Case] = &[
+    case(
+        "replica-disk-full",
+        "unsharded,factor=3,persistence=aof+snapshot,fsync=always,fill=10,orders=0,burst=0",
+        "restart:other@0+4000,disk-full:replica@1500+4000,kill-all:leader@3500+4000",
+    ),
+    case(
+        "replica-snapshots",
+        "unsharded,factor=3,persistence=snapshot_only,fill=10",
+        "kill-all-wipe:leader@0+0",
+    ),
+    case(
+        "lost-raft-log",
+        "sharded,factor=1,persistence=aof+snapshot,fill=10,orders=1",
+        "lose-raft-log:other",
+    ),
+    case(
+        "restore-during-snapshot",
+        "unsharded,factor=3,persistence=aof+snapshot,fill=90,burst=0",
+        "snapshot@0+4000,restore:leader@0",
+    ),
+    case(
+        "frozen-replica",
+        "unsharded,factor=3,persistence=aof+snapshot,eviction=lru,fill=100,burst=6,spool=0",
+        "snapshot@0+100,freeze:replica@50+2000",
+    ),
+    case(
+        "restart-when-full",
+        "unsharded,factor=3,persistence=aof+snapshot,eviction=lru,fill=100,burst=6,spool=0",
+        "restart:replica@0+500",
+    ),
+    case(
+        "ready-means-in-sync",
+        "unsharded,factor=3,persistence=aof+snapshot,fill=60,burst=6,spool=0",
+        "rolling-restart:replica@0+500",
+    ),
+    case("leave-is-redundant", "unsharded,factor=3,fill=60", "leave:replica@0"),
+    case("slow-script", "unsharded,factor=3,fill=10", "slow-script:leader@0+6000"),
+    case(
+        "leader-disk-full",
+        "unsharded,factor=3,persistence=aof+snapshot,fill=10",
+        "disk-full:leader@0+1000",
+    ),
+    case(
+        "leader-disk-stall",
+        "unsharded,factor=3,persistence=aof_only,fsync=always,fill=10",
+        "fsync-stall:leader@0+1000",
+    ),
+    case("one-way-cut", "unsharded,factor=3,fill=10,orders=1", "cut-link:replica@0+1000"),
+    case(
+        "slow-backup",
+        "standalone,persistence=snapshot_only,fill=90,memory=24,burst=0",
+        "slow-backup@0+3000",
+    ),
+    case("waitaof", "unsharded,factor=3,persistence=aof+snapshot,fsync=periodic,fill=10", "waitaof:leader@0"),
+    case("own-invalidation", "unsharded,factor=3,fill=10", "tracking:replica@0+2000"),
+];

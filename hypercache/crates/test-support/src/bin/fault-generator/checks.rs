@@ -1,0 +1,250 @@
+//! The guarantees. Each check waits for a condition, so a busy machine makes it slower but does not fail it.
+
+use std::thread;
+use std::time::Duration;
+
+use hypercache_test_support::Cluster;
+use serde_json::Value;
+
+use crate::connection::Connection;
+use crate::connection::NO_REPLY;
+use crate::connection::code;
+use crate::connection::leaves;
+use crate::ledger::History;
+use crate::ledger::Span;
+use crate::load::REFUSALS;
+use crate::operations::Trait;
+use crate::run::Run;
+use crate::run::ensure;
+use crate::run::list;
+
+/// The errors that mean that a write has an unknown outcome.
+const UNKNOWN_OUTCOMES: &[&str] =
+    &[NO_REPLY, "ERR the node that owns the key did not respond", "ERR the write may be lost"];
+
+/// The log events that no fault of a schedule justifies.
+const FORBIDDEN_EVENTS: &[&str] = &["panic-caught", "replication-differs", "replication-entry-refused"];
+
+/// Fails unless the schedule explains an error that a writer has received through this node.
+pub fn client_error(run: &Run<'_>, node: usize, span: Span, error: &str) {
+    let scenario = run.scenario;
+    let is_documented =
+        REFUSALS.contains(&code(error)) || UNKNOWN_OUTCOMES.iter().any(|start| error.starts_with(start));
+    let is_node_stopping = || {
+        let overlaps = |down: &Span| span.end >= down.start && span.start <= down.end;
+        run.load.downtimes.lock().iter().any(|(stopped, down)| *stopped == node && overlaps(down))
+    };
+    let check = match code(error) {
+        "OOM" if scenario.shape.refuses() => return,
+        "OOM" => "out-of-memory",
+        "MISCONF" if !scenario.has(Trait::BreaksDisk) => "client-error",
+        "BUSY" if scenario.has(Trait::Blocks) => return,
+        _ if !is_documented => "undocumented-error",
+        _ if scenario.forbids_errors() && run.load.has_schedule_begun() && !is_node_stopping() => {
+            "client-error"
+        }
+        _ => return,
+    };
+    let (name, took) = (Cluster::name(node), span.end - span.start);
+    run.fail(check, &format!("a write through {name} got, after {took:.1?}: {error}"));
+}
+
+/// Waits until all members are ready and up, every replica is in sync and nothing is moving.
+pub fn settles(run: &Run<'_>, check: &'static str) -> bool {
+    let is_settled = |node| {
+        is_ready(run, node)?;
+        if run.scenario.shape.is_clustered() {
+            let status = run.status(node)?;
+            is_in_sync(run, &status).map_err(|problem| format!("{}: {problem}", Cluster::name(node)))?;
+        }
+        Ok(())
+    };
+    let has_settled = run.wait(check, || run.members().into_iter().try_for_each(is_settled)).is_some();
+    run.note(&format!("{check}: settled is {has_settled}"));
+    has_settled
+}
+
+pub fn is_ready(run: &Run<'_>, node: usize) -> Result<(), String> {
+    let (code, body) = run.get(node, "/health/ready")?;
+    ensure(code == 200, || format!("{} is not ready: {body}", Cluster::name(node)))
+}
+
+fn is_in_sync(run: &Run<'_>, status: &Value) -> Result<(), String> {
+    let (members, nodes) = (run.members(), list(&status["nodes"]));
+    ensure(status["state"] == "ok", || format!("the cluster has failed: {}", status["reason"]))?;
+    let is_up = |node: &Value| node["standing"] == "up";
+    ensure(nodes.len() == members.len() && nodes.iter().all(is_up), || {
+        let states = nodes.iter().map(|node| format!("{} {}", node["name"], node["standing"]));
+        format!("the members are {}", states.collect::<Vec<_>>().join(", "))
+    })?;
+    for partition in list(&status["partitions"]) {
+        let factor = partition["replication_factor"].as_u64().unwrap_or_default() as usize;
+        let is_complete =
+            [&partition["in_sync"], &partition["replicas"]].map(|nodes| list(nodes).len()) == [factor; 2];
+        ensure(is_complete && partition["leader"] == partition["replicas"][0], || partition.to_string())?;
+    }
+    ensure(list(&status["migrations"]).is_empty(), || status["migrations"].to_string())?;
+    // A full cluster may have no room to balance its partitions.
+    ensure(status["misplaced"] == 0 || run.scenario.shape.fill == 100, || {
+        format!("{} partitions are misplaced", status["misplaced"])
+    })
+}
+
+/// Whether the writers of a node have been served on all their keys since a time.
+fn is_served(run: &Run<'_>, node: usize, since: Duration) -> Result<(), String> {
+    let progress = run.load.progress.lock();
+    let waiting =
+        progress.iter().find(|((writer, _), progress)| *writer == node && progress.served < Some(since));
+    waiting.map_or(Ok(()), |((_, store), progress)| {
+        Err(format!(
+            "writes to {store} through {} fail or hang; last error: {}",
+            Cluster::name(node),
+            progress.last_error
+        ))
+    })
+}
+
+/// Waits until writes succeed through all members but these.
+pub fn writes_resume(run: &Run<'_>, check: &'static str, except: &[usize]) -> bool {
+    let since = run.now();
+    let resumed = run.wait(check, || {
+        let mut nodes =
+            run.members().into_iter().filter(|node| !except.contains(node) && !run.load.is_paused());
+        nodes.try_for_each(|node| is_served(run, node, since))
+    });
+    resumed.is_some()
+}
+
+/// The checks while a fault of these nodes lasts, if it is the only disruption. `was_redundant` is the result of
+/// [`is_redundant`] just before the fault.
+pub fn single_fault(run: &Run<'_>, failed: &[usize], was_redundant: bool) {
+    if run.scenario.disruptions() > 1 {
+        return;
+    }
+    let since = run.now();
+    if was_redundant && !writes_resume(run, "failover", failed) {
+        // The health check would wait as long again for the same writers.
+        return health_agrees(run, failed, since).unwrap_or_else(|problem| run.fail("health", &problem));
+    }
+    run.wait("health", || health_agrees(run, failed, since));
+}
+
+/// Whether the cluster must survive the failure of any node.
+pub fn is_redundant(run: &Run<'_>) -> bool {
+    match run.scenario.shape.factor {
+        1 => false,
+        // The leader may be alone at any time, without refusing writes.
+        2 => !run.scenario.has(Trait::Moves) && run.status(0).and_then(|it| is_in_sync(run, &it)).is_ok(),
+        _ => true,
+    }
+}
+
+/// A node whose clients are not served must not report that it is healthy. A disk is reported by its own node.
+fn health_agrees(run: &Run<'_>, failed: &[usize], since: Duration) -> Result<(), String> {
+    for node in run.members() {
+        let Err(problem) = is_served(run, node, since) else { continue };
+        let reporter = if run.scenario.has(Trait::BreaksDisk) { failed[0] } else { node };
+        let is_unreachable = failed.contains(&reporter) && run.scenario.has(Trait::Silences);
+        if !run.load.is_paused() && !is_unreachable && is_healthy(run, node)? && is_healthy(run, reporter)? {
+            return Err(format!("/health reports no problem, but {problem}"));
+        }
+    }
+    Ok(())
+}
+
+/// Whether `/health` reports no problem other than a full store.
+fn is_healthy(run: &Run<'_>, node: usize) -> Result<bool, String> {
+    let (code, health) = run.get(node, "/health")?;
+    let is_only_full = !list(&health["checks"]["stores_at_their_limit"]).is_empty()
+        && health["checks"]["disk_error"].is_null()
+        && health["cluster"]["reason"].is_null();
+    Ok(code == 200 && (health["status"] == "ok" || is_only_full))
+}
+
+pub fn health_recovers(run: &Run<'_>) {
+    let check = |node| {
+        ensure(is_healthy(run, node)?, || format!("writes succeed, but {:?}", run.get(node, "/health")))
+    };
+    run.wait("health", || run.members().into_iter().try_for_each(check));
+}
+
+/// Watches the processes and the number of keys until the load stops.
+pub fn monitor(run: &Run<'_>) {
+    let (scenario, shape) = (run.scenario, &run.scenario.shape);
+    // Leaders evict to make room for a partition that moves to a full node.
+    let makes_room = scenario.has(Trait::Moves) && shape.is_sharded();
+    let counts = shape.evicts() && scenario.guarantees_data() && !scenario.has(Trait::Erases) && !makes_room;
+    let mut full = None;
+    for round in (0..).take_while(|_| !run.load.is_stopped()) {
+        processes(run);
+        let address = run.nodes.lock().resp(round % shape.nodes);
+        let keys = counts.then(|| Connection::new(address, Duration::from_secs(1)).text("DBSIZE"));
+        if let Some(keys) = keys.and_then(|reply| reply.ok()?.parse::<u64>().ok()) {
+            // The allowance covers the small keys, which large ones replace.
+            let full = *full.get_or_insert(keys);
+            if keys + 15 < full * 9 / 10 {
+                run.fail("eviction", &format!("the full cache shrank from {full} to {keys} keys"));
+            }
+        }
+        thread::sleep(Duration::from_millis(200));
+    }
+}
+
+/// No node is OOM-killed or exits by itself.
+pub fn processes(run: &Run<'_>) {
+    let crashed = run.nodes.lock().crashed();
+    if let Some(problem) = crashed {
+        run.abort("process", &problem);
+    }
+}
+
+pub fn logs(run: &Run<'_>) {
+    let nodes = run.nodes.lock();
+    for node in 0..nodes.cluster.size() {
+        for line in nodes.log(node).lines().filter(|line| FORBIDDEN_EVENTS.iter().any(|it| line.contains(it)))
+        {
+            let line: Value = serde_json::from_str(line).unwrap_or_default();
+            run.fail(
+                "log",
+                &format!("{}: {} {}", Cluster::name(node), line["event.action"], line["error.message"]),
+            );
+        }
+    }
+}
+
+/// The leaders, and then the replicas, have what the history requires.
+pub fn data(run: &Run<'_>) {
+    let (history, members) = (*run.history.lock(), run.members());
+    if !has_data(run, "data", &history, || run.connect(members[0])) || run.scenario.shape.factor == 1 {
+        return;
+    }
+    for node in members {
+        // A replica may lag behind writes with an unknown outcome, but has every acknowledged one.
+        has_data(run, "replica-data", &history, || run.connect(node).with("READONLY"));
+    }
+}
+
+/// Compares a server's keys with the history. Only a read that the server did not serve is repeated.
+pub fn has_data(
+    run: &Run<'_>,
+    check: &'static str,
+    history: &History,
+    connect: impl Fn() -> Connection,
+) -> bool {
+    let verdict = run.wait(check, || match compare(run, history, &connect) {
+        Err(error) if REFUSALS.contains(&code(&error)) || code(&error) == NO_REPLY => Err(error),
+        verdict => Ok(verdict),
+    });
+    verdict.is_some_and(|verdict| verdict.inspect_err(|problem| run.fail(check, problem)).is_ok())
+}
+
+fn compare(run: &Run<'_>, history: &History, connect: impl Fn() -> Connection) -> Result<(), String> {
+    let shape = &run.scenario.shape;
+    let (mut default, mut orders) = (connect(), connect().in_store("orders"));
+    for lane in run.load.lanes.lock().iter() {
+        let connection = if lane.store == "orders" { &mut orders } else { &mut default };
+        let reply = connection.run(&lane.kind.read.replace("KEY", &lane.key))?;
+        history.verify(lane, &(lane.kind.decode)(&leaves(&reply)), shape.evicts_any_key())?;
+    }
+    run.fill.get().expect("the fill precedes the checks").verify(shape, history, &mut default)
+}

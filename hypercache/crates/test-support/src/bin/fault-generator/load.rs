@@ -1,0 +1,191 @@
+//! The steady writes: a recorded writer for each node, and one writer of large strings.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
+use std::thread;
+use std::thread::Scope;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use parking_lot::RwLock;
+
+use crate::checks;
+use crate::connection::UNREACHABLE;
+use crate::connection::code;
+use crate::data_types::LANE_TYPES;
+use crate::fill::OVERWRITTEN;
+use crate::ledger::Lane;
+use crate::ledger::Outcome;
+use crate::ledger::Span;
+use crate::ledger::Write;
+use crate::operations::Trait;
+use crate::run::Run;
+use crate::shape::MB;
+
+const WRITE_INTERVAL: Duration = Duration::from_millis(50);
+const BULK_INTERVAL: Duration = Duration::from_millis(150);
+
+/// The error codes that say that a command did not run.
+pub const REFUSALS: &[&str] =
+    &["CLUSTERDOWN", "NOREPLICAS", "LOADING", "MISCONF", "BUSY", "OOM", UNREACHABLE];
+
+#[derive(Default)]
+pub struct Load {
+    pub lanes: Mutex<Vec<Lane>>,
+    /// By node and store.
+    pub progress: Mutex<BTreeMap<(usize, &'static str), Progress>>,
+    /// When each node was last told to stop, and when it was ready again.
+    pub downtimes: Mutex<Vec<(usize, Span)>>,
+    burst_bytes: AtomicU64,
+    pauses: AtomicUsize,
+    /// Writers hold this during each write.
+    writing: RwLock<()>,
+    has_schedule_begun: AtomicBool,
+    is_stopped: AtomicBool,
+}
+
+/// What a writer has seen lately.
+#[derive(Default, Clone)]
+pub struct Progress {
+    /// When the last round began in which all of the writer's keys were served.
+    pub served: Option<Duration>,
+    pub last_error: String,
+}
+
+impl Load {
+    pub fn stop(&self) {
+        self.is_stopped.store(true, SeqCst);
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.is_stopped.load(SeqCst)
+    }
+
+    pub fn begin_schedule(&self) {
+        self.has_schedule_begun.store(true, SeqCst);
+    }
+
+    pub fn has_schedule_begun(&self) -> bool {
+        self.has_schedule_begun.load(SeqCst)
+    }
+
+    pub fn is_paused(&self) -> bool {
+        self.pauses.load(SeqCst) > 0
+    }
+
+    /// Runs `work` while no writer has a command in progress.
+    pub fn paused<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.pauses.fetch_add(1, SeqCst);
+        drop(self.writing.write());
+        let result = work();
+        self.pauses.fetch_sub(1, SeqCst);
+        result
+    }
+
+    /// Runs a write, unless the load is paused.
+    pub fn unless_paused<T>(&self, write: impl FnOnce() -> T) -> Option<T> {
+        let _writing = self.writing.read();
+        (!self.is_paused()).then(write)
+    }
+}
+
+/// Lets a fault last for `duration`, and longer while the shape's burst is being written.
+pub fn hold(run: &Run<'_>, duration: Duration) {
+    let burst = &run.load.burst_bytes;
+    burst.fetch_max(run.scenario.shape.burst_mb * MB, SeqCst);
+    thread::sleep(duration);
+    // The fault may prevent all writes, so this gives up when they make no progress.
+    let mut previous = u64::MAX;
+    while (1..previous).contains(&burst.load(SeqCst)) {
+        previous = burst.load(SeqCst);
+        thread::sleep(Duration::from_millis(400));
+    }
+    burst.store(0, SeqCst);
+}
+
+pub fn start<'scope>(run: &'scope Run<'_>, scope: &'scope Scope<'scope, '_>) {
+    let shape = &run.scenario.shape;
+    let orders = shape.has_orders.then_some((shape.nodes - 1, "orders"));
+    for (node, store) in (0..shape.nodes.min(3)).map(|node| (node, "default")).chain(orders) {
+        run.load.progress.lock().insert((node, store), Progress::default());
+        scope.spawn(move || run.guard(|| write_lanes(run, node, store)));
+    }
+    scope.spawn(|| run.guard(|| write_strings(run)));
+}
+
+fn write_lanes(run: &Run<'_>, node: usize, store: &'static str) {
+    let kinds = LANE_TYPES.iter().filter(|kind| kind.is_core || !run.scenario.has(Trait::NeedsCoreTypes));
+    let mut lanes: Vec<_> = kinds
+        .map(|kind| Lane { store, key: format!("{}:{node}", kind.name), kind, writes: Vec::new() })
+        .collect();
+    let (mut connection, mut progress) = (run.connect(node).in_store(store), Progress::default());
+    let mut served = vec![None; lanes.len()];
+    for index in (0..lanes.len()).cycle().take_while(|_| !run.load.is_stopped()) {
+        thread::sleep(WRITE_INTERVAL);
+        let lane = &mut lanes[index];
+        let command = lane.kind.write.replace("ID", &lane.writes.len().to_string()).replace("KEY", &lane.key);
+        let Some((start, reply, end)) =
+            run.load.unless_paused(|| (run.now(), connection.run(&command), run.now()))
+        else {
+            continue;
+        };
+        let (span, error) = (Span { start, end }, reply.err());
+        let outcome = match error.as_deref().map(code) {
+            None => Outcome::Acknowledged,
+            // If only `MULTI` is refused, the other commands run without it.
+            Some(code) if REFUSALS.contains(&code) && !command.contains(';') => Outcome::Refused,
+            Some(_) => Outcome::Unknown,
+        };
+        lane.writes.push(Write { span, outcome });
+        if error.as_ref().is_none_or(|error| code(error) == "OOM" && run.scenario.shape.refuses()) {
+            served[index] = Some(start);
+        }
+        if let Some(error) = error {
+            if error != progress.last_error {
+                run.note(&format!("{command} through node-{} in {store}: {error}", node + 1));
+            }
+            checks::client_error(run, node, span, &error);
+            progress.last_error = error;
+        }
+        progress.served = served.iter().copied().min().flatten();
+        run.load.progress.lock().insert((node, store), progress.clone());
+    }
+    run.load.lanes.lock().extend(lanes);
+}
+
+/// Adds new keys to a store that evicts, and otherwise overwrites a few. Moves to the next node after an error.
+fn write_strings(run: &Run<'_>) {
+    let (shape, fill) = (&run.scenario.shape, run.fill.get().expect("the fill precedes the load"));
+    let (mut node, mut number) = (run.leader().unwrap_or(0), fill.count);
+    let (mut connection, mut due_bytes, mut last) = (run.connect(node), 0, run.now());
+    while !run.load.is_stopped() {
+        let (now, rate) = (run.now(), shape.rate_kb * 1024);
+        due_bytes = rate.min(due_bytes + rate * (now - last).as_micros() as u64 / 1_000_000);
+        last = now;
+        let count =
+            ((due_bytes + run.load.burst_bytes.load(SeqCst)) / shape.value_bytes).min(fill.strings.batch());
+        let numbers =
+            (number..number + count).map(|number| if shape.evicts() { number } else { number % OVERWRITTEN });
+        let commands: Vec<_> = numbers.map(|number| fill.strings.set(number)).collect();
+        let send = || connection.send(&commands.concat(), commands.len());
+        match (count > 0).then(|| run.load.unless_paused(send)).flatten() {
+            Some(Ok(_)) => {
+                let bytes = count * shape.value_bytes;
+                let extra = bytes.saturating_sub(due_bytes);
+                run.load.burst_bytes.update(SeqCst, SeqCst, |burst| burst.saturating_sub(extra));
+                (number, due_bytes) = (number + count, due_bytes.saturating_sub(bytes));
+                continue;
+            }
+            Some(Err(error)) => {
+                checks::client_error(run, node, Span { start: now, end: run.now() }, &error);
+                node = (node + 1) % shape.nodes;
+                connection = run.connect(node);
+            }
+            None => {}
+        }
+        thread::sleep(BULK_INTERVAL);
+    }
+}

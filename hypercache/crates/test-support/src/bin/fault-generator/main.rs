@@ -1,0 +1,41 @@
+//! Draws a deployment and overlapping faults from a seed, runs them under load and checks the guarantees.
+//!
+//! `scripts/fault-generator.sh` is the entry point, and `docs/reliability.md` lists the checks.
+
+mod campaign;
+mod cases;
+mod checks;
+mod connection;
+mod data_types;
+mod fill;
+mod ledger;
+mod load;
+mod nodes;
+mod operations;
+mod options;
+mod random;
+mod run;
+mod scenario;
+mod shape;
+
+use std::process::ExitCode;
+
+use crate::options::Options;
+
+fn main() -> ExitCode {
+    let result = Options::parse(std::env::args().skip(1)).and_then(|options| {
+        if options.wants_help {
+            print!("{}", options::help());
+            return Ok(true);
+        }
+        campaign::execute(&options)
+    });
+    match result {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
+        Err(error) => {
+            eprintln!("fault-generator: {error} (see --help)");
+            ExitCode::from(2)
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! The table of operations and faults.
+
+mod admin;
+mod clients;
+mod faults;
+mod membership;
+mod processes;
+mod redis;
+
+use std::time::Duration;
+
+use hypercache_test_support::Disk;
+
+use self::Effect::*;
+use self::Trait::*;
+use crate::run::Run;
+use crate::scenario::Scenario;
+
+/// What an operation does to the nodes. The guarantees of a schedule follow from these.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Effect {
+    /// All nodes keep serving.
+    Online,
+    /// Nodes stop gracefully, one at a time, and return.
+    Restart,
+    /// A node gives its partitions away and stops.
+    Leave,
+    /// A node is impaired, but keeps its memory.
+    Fault,
+    /// A node is killed.
+    Crash,
+    /// All nodes are killed.
+    Outage,
+}
+
+/// What else the checks and the other operations must know about an operation.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Trait {
+    /// Deletes all keys. At most one per schedule.
+    Erases,
+    /// Ends a member's identity, so that two such operations could destroy the quorum. At most one per schedule.
+    RemovesMember,
+    /// Changes a store's placement. At most one per schedule.
+    Migrates,
+    /// The nodes start on the last release. At most one per schedule.
+    Upgrades,
+    /// May overlap with an upgrade, because the last release has no known bug in it.
+    WorksOnRelease,
+    /// Moves partitions between nodes.
+    Moves,
+    /// Justifies `-MISCONF`.
+    BreaksDisk,
+    /// Justifies `-BUSY`.
+    Blocks,
+    /// The node does not answer health checks.
+    Silences,
+    /// Leaves out the data types that Redis cannot load.
+    NeedsCoreTypes,
+}
+
+/// Receives the node that the step's role selects, and the step's duration. Undoes its faults before it returns.
+type Action = fn(&Run<'_>, usize, Duration);
+
+pub struct Operation {
+    pub name: &'static str,
+    pub summary: &'static str,
+    pub effect: Effect,
+    pub run: Action,
+    /// Whether the operation is possible, and has a defined result, in a scenario.
+    pub applies: fn(&Scenario) -> bool,
+    /// How often it is drawn, relative to the others.
+    pub weight: usize,
+    traits: &'static [Trait],
+}
+
+impl Operation {
+    const fn new(name: &'static str, summary: &'static str, effect: Effect, run: Action) -> Self {
+        Self { name, summary, effect, run, applies: |_| true, weight: 2, traits: &[] }
+    }
+
+    const fn when(self, applies: fn(&Scenario) -> bool) -> Self {
+        Self { applies, ..self }
+    }
+
+    const fn with(self, traits: &'static [Trait]) -> Self {
+        Self { traits, ..self }
+    }
+
+    const fn weight(self, weight: usize) -> Self {
+        Self { weight, ..self }
+    }
+
+    pub fn has(&self, wanted: Trait) -> bool {
+        self.traits.contains(&wanted)
+    }
+}
+
+fn is_clustered(scenario: &Scenario) -> bool {
+    scenario.shape.is_clustered()
+}
+
+/// Whether the other nodes have every acknowledged write of a node that loses its files.
+fn survives_a_lost_disk(scenario: &Scenario) -> bool {
+    scenario.shape.factor >= 3 && scenario.guarantees_data()
+}
+
+pub const OPERATIONS: &[Operation] = &[
+    Operation::new("restart", "Stops a node gracefully and starts it again", Restart, processes::restart)
+        .weight(3),
+    Operation::new(
+        "rolling-restart",
+        "Restarts each node, waiting only for readiness",
+        Restart,
+        processes::roll,
+    )
+    .when(is_clustered),
+    Operation::new("upgrade", "A rolling restart from the last release", Restart, processes::upgrade)
+        // The release runs out of memory in a full sync, and its replicas take no snapshots.
+        .when(|it| it.shape.fill <= 60 && it.shape.persistence != "snapshot_only")
+        .with(&[Upgrades, WorksOnRelease])
+        .weight(4),
+    Operation::new("kill", "Kills a node and starts it again", Crash, processes::kill)
+        .with(&[Silences, WorksOnRelease])
+        .weight(3),
+    Operation::new("kill-all", "Kills all nodes, and starts this one last", Outage, processes::kill_all),
+    Operation::new("wipe", "Kills a node and deletes its data directory", Crash, processes::wipe)
+        .when(survives_a_lost_disk)
+        .with(&[Silences, RemovesMember]),
+    Operation::new(
+        "kill-all-wipe",
+        "Kills all nodes and deletes one data directory",
+        Outage,
+        processes::kill_all_wipe,
+    )
+    .when(survives_a_lost_disk)
+    .with(&[RemovesMember]),
+    Operation::new(
+        "lose-raft-log",
+        "Restarts a node without its Raft log",
+        Restart,
+        membership::lose_raft_log,
+    )
+    .when(|it| is_clustered(it) && it.shape.has_wal())
+    .with(&[RemovesMember])
+    .weight(1),
+    Operation::new("freeze", "Stops a process with SIGSTOP", Fault, faults::freeze)
+        .with(&[Silences, WorksOnRelease])
+        .weight(3),
+    Operation::new("isolate", "Cuts a node off from its peers", Fault, faults::isolate)
+        .when(is_clustered)
+        .with(&[WorksOnRelease]),
+    Operation::new("mute", "Drops what a node sends to its peers", Fault, faults::mute)
+        .when(is_clustered)
+        .weight(1),
+    Operation::new("deafen", "Drops what a node's peers send to it", Fault, faults::deafen)
+        .when(is_clustered)
+        .weight(1),
+    Operation::new("cut-link", "Drops what a node sends to the leader", Fault, faults::cut_link)
+        .when(is_clustered),
+    Operation::new("disk-full", "Writes fail with ENOSPC", Fault, |run, node, duration| {
+        faults::break_disk(run, node, duration, Disk::Full);
+    })
+    .with(&[BreaksDisk]),
+    Operation::new("write-errors", "Writes fail with EIO", Fault, |run, node, duration| {
+        faults::break_disk(run, node, duration, Disk::FailingWrites);
+    })
+    .with(&[BreaksDisk])
+    .weight(1),
+    Operation::new("fsync-errors", "fsync fails with EIO", Fault, |run, node, duration| {
+        faults::break_disk(run, node, duration, Disk::FailingFsync);
+    })
+    .with(&[BreaksDisk]),
+    Operation::new("fsync-stall", "fsync blocks", Fault, |run, node, duration| {
+        faults::break_disk(run, node, duration, Disk::StalledFsync);
+    })
+    .with(&[BreaksDisk]),
+    Operation::new("snapshot", "BGSAVE on every node, again and again", Online, admin::snapshot)
+        .when(|it| it.shape.is_persistent())
+        .with(&[WorksOnRelease])
+        .weight(5),
+    Operation::new("backup", "Takes a backup, and later checks its content", Online, admin::backup).weight(3),
+    Operation::new("slow-backup", "Begins to download a partition, and stalls", Online, admin::slow_backup),
+    Operation::new("restore", "Takes a backup and restores it with --replace", Online, admin::restore)
+        // A full store may not fit its own limit again.
+        .when(|it| it.shape.fill < 100)
+        .with(&[Erases])
+        .weight(4),
+    Operation::new("flush", "FLUSHALL", Online, admin::flush).with(&[Erases, WorksOnRelease]),
+    Operation::new("alter", "STORE ALTER of the key filter and the persistence", Online, admin::alter)
+        .with(&[WorksOnRelease]),
+    Operation::new("migrate", "STORE ALTER of the sharding and the factor", Online, admin::migrate)
+        // The nodes hold the old and the new replicas.
+        .when(|it| is_clustered(it) && it.shape.fill <= 30)
+        .with(&[Migrates, Moves])
+        .weight(6),
+    Operation::new("join", "Adds a node and rebalances", Online, membership::join)
+        .when(is_clustered)
+        .with(&[Moves]),
+    Operation::new("leave", "Replaces a node: join, leave, stop and remove", Leave, membership::leave)
+        // A node that leaves needs room elsewhere.
+        .when(|it| is_clustered(it) && !(it.shape.refuses() && it.shape.is_sharded()))
+        .with(&[RemovesMember, Moves]),
+    Operation::new("slow-script", "A script writes for half of the duration", Online, clients::slow_script)
+        .with(&[Blocks]),
+    Operation::new("waitaof", "WAITAOF counts the replicas", Online, clients::waitaof)
+        .when(|it| it.shape.has_wal() && it.shape.fsync != "never" && !it.shape.refuses())
+        .weight(1),
+    Operation::new("tracking", "A client-side cache reads its own writes", Online, clients::tracking)
+        .weight(1),
+    Operation::new("redis-replica", "Redis follows the leader", Online, redis::replica)
+        .when(|it| !it.shape.is_sharded() && !it.shape.has_orders && !it.has(Migrates))
+        .with(&[NeedsCoreTypes])
+        .weight(4),
+    Operation::new("redis-primary", "Follows Redis, and then cuts over", Online, redis::primary)
+        .when(|it| it.guarantees_data() && !it.has(NeedsCoreTypes))
+        .with(&[Erases]),
+];

@@ -1,0 +1,179 @@
+//! Snapshots, backups, restores, flushes and changes of a store.
+
+use std::io::Read as _;
+use std::io::Write as _;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::thread;
+use std::time::Duration;
+
+use hypercache_test_support::Process;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::hypercache;
+use hypercache_test_support::temp_dir;
+use socket2::Domain;
+use socket2::Socket;
+use socket2::Type;
+
+use crate::checks;
+use crate::connection::Connection;
+use crate::ledger::Erasure;
+use crate::ledger::History;
+use crate::ledger::Span;
+use crate::load::hold;
+use crate::run::Run;
+use crate::run::ensure;
+use crate::run::list;
+
+/// Runs a subcommand against this node, or another one if it is stopped.
+pub fn cli(run: &Run<'_>, node: usize, directory: &Path, arguments: &str) -> Result<(), String> {
+    let node = run.reachable(node);
+    let address = run.nodes.lock().http(node);
+    cli_at(run, address, directory, arguments)
+}
+
+fn cli_at(run: &Run<'_>, address: SocketAddr, directory: &Path, arguments: &str) -> Result<(), String> {
+    let url = format!("http://{address}");
+    let process = Process::spawn(hypercache(directory).args(arguments.split(' ')).args(["--url", &url]));
+    let status = run.wait("operation", || {
+        process.exit_status().ok_or_else(|| format!("{arguments} is running: {}", process.stderr()))
+    });
+    run.note(&format!("{arguments} has returned"));
+    ensure(status.is_some_and(|status| status.success()), || {
+        let errors = process.stderr();
+        format!("{arguments}: {}", errors.lines().last().unwrap_or_default())
+    })
+}
+
+pub fn snapshot(run: &Run<'_>, _: usize, duration: Duration) {
+    let end = run.now() + duration;
+    while run.now() < end {
+        for node in run.members() {
+            let address = run.nodes.lock().resp(node);
+            // A snapshot may be running, and a node may be away.
+            drop(Connection::new(address, Duration::from_millis(300)).run("BGSAVE"));
+        }
+        thread::sleep(Duration::from_millis(400));
+    }
+}
+
+fn take_backup(run: &Run<'_>, node: usize, directory: &Path) -> Option<Span> {
+    run.operate(|| {
+        let start = run.now();
+        cli(run, node, directory, "backup all.hcb").map(|()| Span { start, end: run.now() })
+    })
+}
+
+pub fn backup(run: &Run<'_>, node: usize, _: Duration) {
+    let directory = temp_dir();
+    let Some(span) = take_backup(run, node, directory.path()) else { return };
+    run.finally(move |run| {
+        let target = TestNode::start();
+        target.wait_until_ready();
+        if let Err(error) = cli_at(run, target.http, directory.path(), "restore all.hcb") {
+            return run.fail("backup-data", &error);
+        }
+        let mut history = History { copied: Some(span.start), ..*run.history.lock() };
+        match history.erasure {
+            Some(erasure) if erasure.span.start > span.end => history.erasure = None,
+            // The archive may have any part of the data.
+            Some(erasure) if erasure.span.end >= span.start => history.loss = Some(Duration::MAX),
+            _ => {}
+        }
+        checks::has_data(run, "backup-data", &history, || run.connect_to(target.resp));
+    });
+}
+
+/// The download blocks, and keeps its capture open, once the partition exceeds the socket buffers.
+pub fn slow_backup(run: &Run<'_>, node: usize, duration: Duration) {
+    let download = run.operate(|| {
+        let node = run.reachable(node);
+        let (_, inventory) = run.get(node, "/api/admin/inventory")?;
+        let group = inventory["replicas"].as_object().and_then(|groups| groups.keys().next());
+        let group = group.ok_or(format!("the inventory has no placement group: {inventory}"))?;
+        let address = run.nodes.lock().http(node);
+        begin_download(address, &format!("/api/admin/partition?group={group}&number=0"))
+            .map_err(|it| it.to_string())
+    });
+    hold(run, duration);
+    drop(download);
+}
+
+fn begin_download(address: SocketAddr, path: &str) -> std::io::Result<Socket> {
+    let mut socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+    socket.set_recv_buffer_size(4096)?;
+    socket.set_read_timeout(Some(Duration::from_secs(30)))?;
+    socket.connect(&address.into())?;
+    socket.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+    let mut head = [0; 12];
+    socket.read_exact(&mut head)?;
+    // 409 means that another capture is running, which serves as well.
+    if head.ends_with(b"200") || head.ends_with(b"409") {
+        return Ok(socket);
+    }
+    Err(std::io::Error::other(format!("{path}: {}", String::from_utf8_lossy(&head))))
+}
+
+/// Runs an operation that deletes all keys, and records when it may have done so.
+pub fn erase(run: &Run<'_>, backup: Option<Span>, mut attempt: impl FnMut() -> Result<(), String>) -> bool {
+    let (start, mut attempts) = (run.now(), 0);
+    let has_succeeded = run
+        .operate(|| {
+            attempts += 1;
+            attempt()
+        })
+        .is_some();
+    if attempts > 1 {
+        // A failed attempt may still be under way, for example behind a cut. The recovery ends that.
+        run.note("waiting until earlier attempts cannot take effect");
+        checks::settles(run, "convergence");
+    }
+    let mut history = run.history.lock();
+    history.erasure = Some(Erasure { span: Span { start, end: run.now() }, backup });
+    if !has_succeeded {
+        history.loss = Some(run.now());
+    }
+    has_succeeded
+}
+
+pub fn restore(run: &Run<'_>, node: usize, _: Duration) {
+    let directory = temp_dir();
+    let Some(span) = take_backup(run, node, directory.path()) else { return };
+    thread::sleep(Duration::from_millis(300));
+    // The manual says to keep applications away.
+    run.load
+        .paused(|| erase(run, Some(span), || cli(run, node, directory.path(), "restore all.hcb --replace")));
+}
+
+pub fn flush(run: &Run<'_>, node: usize, _: Duration) {
+    erase(run, None, || command(run, node, "FLUSHALL"));
+}
+
+pub fn alter(run: &Run<'_>, node: usize, _: Duration) {
+    let persistence = if run.scenario.shape.is_persistent() { "COMPRESSION lz4 FSYNC always" } else { "" };
+    run.operate(|| command(run, node, &format!("STORE ALTER default FILTER ON {persistence}")));
+}
+
+/// The factor never falls, so the guarantees of the shape still hold.
+pub fn migrate(run: &Run<'_>, node: usize, _: Duration) {
+    let shape = &run.scenario.shape;
+    let (sharded, factor) = (if shape.is_sharded() { "NO" } else { "YES" }, shape.factor.max(2));
+    let alter =
+        format!("STORE ALTER default SHARDED {sharded} REPLICAS {factor} RATE {}mb", shape.memory_mb / 4 + 1);
+    if run.operate(|| command(run, node, &alter)).is_none() {
+        return;
+    }
+    run.finally(move |run| {
+        let status = run.status(run.reachable(0)).unwrap_or_default();
+        let partition =
+            list(&status["partitions"]).iter().find(|it| list(&it["stores"]).contains(&"default".into()));
+        let has_migrated = partition.is_some_and(|it| it["sharded"] != run.scenario.shape.is_sharded());
+        if !has_migrated {
+            run.fail("operation", &format!("the store has not migrated: {}", status["cancelled_migration"]));
+        }
+    });
+}
+
+fn command(run: &Run<'_>, node: usize, command: &str) -> Result<(), String> {
+    run.connect(run.reachable(node)).run(command).map(drop).map_err(|error| format!("{command}: {error}"))
+}

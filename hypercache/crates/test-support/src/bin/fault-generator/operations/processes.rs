@@ -1,0 +1,138 @@
+//! Stops, kills and restarts.
+
+use std::time::Duration;
+
+use hypercache_test_support::Cluster;
+use rustix::process::Signal;
+
+use crate::checks;
+use crate::ledger::Span;
+use crate::load::hold;
+use crate::operations::Trait;
+use crate::run::Run;
+use crate::run::ensure;
+
+pub fn restart(run: &Run<'_>, node: usize, duration: Duration) {
+    restart_with(run, node, || hold(run, duration));
+}
+
+pub fn roll(run: &Run<'_>, first: usize, duration: Duration) {
+    in_turn(run, first, duration, |_| {});
+}
+
+pub fn upgrade(run: &Run<'_>, first: usize, duration: Duration) {
+    in_turn(run, first, duration, |node| run.nodes.lock().upgrade(node));
+}
+
+fn in_turn(run: &Run<'_>, first: usize, duration: Duration, while_stopped: impl Fn(usize)) {
+    let count = run.scenario.shape.nodes;
+    for node in (first..first + count).map(|node| node % count) {
+        restart_with(run, node, || {
+            while_stopped(node);
+            if node == first {
+                hold(run, duration / 2);
+            }
+        });
+    }
+}
+
+/// Stops a node gracefully, starts it again and waits until it is ready.
+pub fn restart_with(run: &Run<'_>, node: usize, while_stopped: impl FnOnce()) {
+    let downtime = stop(run, node);
+    run.process_ended();
+    while_stopped();
+    start(run, node);
+    run.wait(
+        "readiness",
+        || if run.members().contains(&node) { checks::is_ready(run, node) } else { Ok(()) },
+    );
+    run.note(&format!("{} is ready", Cluster::name(node)));
+    run.load.downtimes.lock()[downtime].1.end = run.now();
+}
+
+/// Stops a node gracefully, and returns the index of its downtime.
+pub fn stop(run: &Run<'_>, node: usize) -> usize {
+    let downtime = {
+        let mut downtimes = run.load.downtimes.lock();
+        downtimes.push((node, Span { start: run.now(), end: Duration::MAX }));
+        downtimes.len() - 1
+    };
+    let (name, pid) = (Cluster::name(node), run.nodes.lock().signal(node, Signal::TERM));
+    run.note(&format!("{name} is stopping"));
+    let status = run.wait("stop", || {
+        let mut nodes = run.nodes.lock();
+        ensure(pid.is_none() || nodes.pid(node) != pid, || format!("{name} has not exited after SIGTERM"))?;
+        Ok(nodes.reap(node))
+    });
+    // A node reports that it could not save, and a signal may arrive before a new process handles it.
+    let may_fail = run.scenario.has(Trait::BreaksDisk) || run.scenario.disruptions() > 1;
+    if let Some(status) = status.flatten().filter(|status| !status.success() && !may_fail) {
+        run.fail("stop", &format!("{name} stopped with {status}"));
+    }
+    downtime
+}
+
+fn start(run: &Run<'_>, node: usize) {
+    run.note(&format!("{} is starting", Cluster::name(node)));
+    run.nodes.lock().start(node);
+}
+
+pub fn kill(run: &Run<'_>, node: usize, duration: Duration) {
+    crash(run, node, duration, false);
+}
+
+pub fn wipe(run: &Run<'_>, node: usize, duration: Duration) {
+    crash(run, node, duration, true);
+}
+
+fn crash(run: &Run<'_>, node: usize, duration: Duration, wipes: bool) {
+    let was_redundant = checks::is_redundant(run);
+    kill_nodes(run, &[node], wipes.then_some(node));
+    hold(run, duration);
+    checks::single_fault(run, &[node], was_redundant);
+    start(run, node);
+}
+
+pub fn kill_all(run: &Run<'_>, last: usize, duration: Duration) {
+    outage(run, last, duration, false);
+}
+
+pub fn kill_all_wipe(run: &Run<'_>, last: usize, duration: Duration) {
+    outage(run, last, duration, true);
+}
+
+fn outage(run: &Run<'_>, last: usize, duration: Duration, wipes: bool) {
+    let kill = || kill_nodes(run, &run.members(), wipes.then_some(last));
+    if !run.scenario.shape.has_wal() && run.scenario.guarantees_data() {
+        run.load.paused(|| {
+            run.wait("snapshot", || run.members().into_iter().try_for_each(|node| has_saved(run, node)));
+            kill();
+        });
+    } else {
+        kill();
+    }
+    run.members().into_iter().filter(|node| *node != last).for_each(|node| start(run, node));
+    hold(run, duration);
+    start(run, last);
+}
+
+fn has_saved(run: &Run<'_>, node: usize) -> Result<(), String> {
+    let info = run.connect(node).text("INFO persistence")?;
+    let is_saved =
+        ["rdb_changes_since_last_save:0", "rdb_bgsave_in_progress:0"].iter().all(|it| info.contains(it));
+    ensure(is_saved, || format!("{} takes no snapshot of its changes", Cluster::name(node)))
+}
+
+/// Freezes all of them first, so that none sees another one fail.
+fn kill_nodes(run: &Run<'_>, killed: &[usize], wiped: Option<usize>) {
+    let mut nodes = run.nodes.lock();
+    for node in killed {
+        nodes.signal(*node, Signal::STOP);
+    }
+    killed.iter().for_each(|node| nodes.kill(*node));
+    if let Some(node) = wiped {
+        nodes.cluster.wipe(node);
+    }
+    run.process_ended();
+    run.note(&format!("killed {:?}", killed.iter().map(|node| Cluster::name(*node)).collect::<Vec<_>>()));
+}

@@ -1,0 +1,110 @@
+//! The command line.
+
+use std::path::PathBuf;
+
+use crate::cases::CASES;
+use crate::operations::OPERATIONS;
+
+const USAGE: &str = "\
+Usage: fault-generator.sh [OPTION ...]
+
+For each seed, draws a deployment and two or three overlapping operations, runs them on real nodes
+under load and checks the guarantees. Prints one line per run, and exits with status 1 if any failed.
+
+  --seeds LIST       seeds and ranges, such as 1-300 or 4,9,20-22 (default: 1)
+  --jobs N           concurrent runs (default: 4, or 1 with --size compose)
+  --size SIZE        small, or compose for max_memory 320MB in a 512MB cgroup (default: small)
+  --shape LIST       force parts of the shape, such as unsharded,factor=3,fill=100; --print shows all
+  --operations LIST  force the schedule. Each item is NAME[:ROLE][@START_MS][+DURATION_MS], and the
+                     roles are leader, replica, other and raft.
+  --cases LIST       run these pinned cases, or all, with each seed
+  --old PROGRAM      the build that `upgrade` starts from (default: the last release, built from Git)
+  --keep DIR         where failed runs leave their logs (default: target/fault-generator)
+  --print            print the schedules, and run nothing
+
+Environment:
+  BINARY             the server to test (default: a debug build)
+  REDIS_SERVER       Redis 7.0 (default: redis-server)
+
+Requires Linux, cc and permission to create memory cgroups.
+";
+
+/// The usage, with the operations and the pinned cases.
+pub fn help() -> String {
+    let operations: String = OPERATIONS
+        .iter()
+        .map(|operation| format!("  {:<19}{}\n", operation.name, operation.summary))
+        .collect();
+    let cases: String = CASES.iter().map(|case| format!("  {}\n", case.name)).collect();
+    format!("{USAGE}\nOperations:\n{operations}\nCases:\n{cases}")
+}
+
+#[derive(Default)]
+pub struct Options {
+    pub seeds: Vec<u64>,
+    pub jobs: Option<usize>,
+    pub is_compose: bool,
+    pub shape: String,
+    pub operations: String,
+    pub cases: String,
+    pub old: Option<PathBuf>,
+    pub keep: PathBuf,
+    pub only_prints: bool,
+    pub wants_help: bool,
+    /// Set in the process of a single run: the directory for its results.
+    pub worker: Option<PathBuf>,
+}
+
+impl Options {
+    pub fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Self, String> {
+        let mut options = Self { seeds: vec![1], keep: "target/fault-generator".into(), ..Self::default() };
+        while let Some(argument) = arguments.next() {
+            let (name, attached) =
+                argument.split_once('=').map_or((&*argument, None), |(name, value)| (name, Some(value)));
+            let mut value = || {
+                attached
+                    .map(str::to_owned)
+                    .or_else(|| arguments.next())
+                    .ok_or(format!("{name} needs a value"))
+            };
+            match name {
+                "--seeds" => options.seeds = seeds(&value()?)?,
+                "--jobs" => options.jobs = Some(number(&value()?)?.max(1) as usize),
+                "--size" => {
+                    options.is_compose = match &*value()? {
+                        "small" => false,
+                        "compose" => true,
+                        other => return Err(format!("unknown size {other}")),
+                    }
+                }
+                "--shape" => options.shape = value()?,
+                "--operations" => options.operations = value()?,
+                "--cases" => options.cases = value()?,
+                "--old" => options.old = Some(value()?.into()),
+                "--keep" => options.keep = value()?.into(),
+                "--worker" => options.worker = Some(value()?.into()),
+                "--print" => options.only_prints = true,
+                "--help" | "-h" => options.wants_help = true,
+                _ => return Err(format!("unknown argument {name}")),
+            }
+        }
+        Ok(options)
+    }
+}
+
+pub fn number(text: &str) -> Result<u64, String> {
+    text.parse().map_err(|_| format!("{text:?} is not a number"))
+}
+
+fn seeds(list: &str) -> Result<Vec<u64>, String> {
+    let mut seeds = Vec::new();
+    for item in list.split(',') {
+        let (first, last) = item.split_once('-').unwrap_or((item, item));
+        let range = number(first)?..=number(last)?;
+        if range.is_empty() || range.end() - range.start() >= 1_000_000 {
+            return Err(format!("the range {item} must have between one and a million seeds"));
+        }
+        seeds.extend(range);
+    }
+    Ok(seeds)
+}

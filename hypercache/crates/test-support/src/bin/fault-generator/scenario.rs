@@ -1,0 +1,219 @@
+//! Draws a schedule, and derives what the configuration guarantees under it.
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::operations::Effect;
+use crate::operations::OPERATIONS;
+use crate::operations::Operation;
+use crate::operations::Trait;
+use crate::options::number;
+use crate::random::Random;
+use crate::shape::Shape;
+
+/// A node's role when the schedule begins. `replica` and `other` do not lead the default store's first partition,
+/// and `replica` is not the Raft leader either.
+pub const ROLES: [&str; 4] = ["leader", "replica", "other", "raft"];
+
+pub struct Step {
+    pub operation: &'static Operation,
+    /// An index into `ROLES`.
+    pub role: usize,
+    pub start: Duration,
+    /// The least time that a fault lasts.
+    pub duration: Duration,
+}
+
+impl Step {
+    /// All steps start within a second and faults last longer, so they overlap.
+    fn draw(random: &mut Random, operation: &'static Operation) -> Self {
+        Self {
+            operation,
+            role: random.pick(&[0, 0, 0, 1, 1, 2, 3]),
+            start: Duration::from_millis(50 * random.below(17)),
+            duration: Duration::from_millis(random.pick(&[1000, 1500, 2000, 2500])),
+        }
+    }
+
+    fn parse(random: &mut Random, text: &str) -> Result<Self, String> {
+        let split = |text, mark| str::split_once(text, mark).map_or((text, None), |(a, b)| (a, Some(b)));
+        let (text, duration) = split(text, '+');
+        let (text, start) = split(text, '@');
+        let (name, role) = split(text, ':');
+        let operation = OPERATIONS.iter().find(|operation| operation.name == name);
+        let mut step = Self::draw(random, operation.ok_or(format!("unknown operation {name}"))?);
+        if let Some(role) = role {
+            step.role =
+                ROLES.iter().position(|known| *known == role).ok_or(format!("unknown role {role}"))?;
+        }
+        for (field, text) in [(&mut step.start, start), (&mut step.duration, duration)] {
+            if let Some(text) = text {
+                *field = Duration::from_millis(number(text)?);
+            }
+        }
+        Ok(step)
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (start, duration) = (self.start.as_millis(), self.duration.as_millis());
+        write!(formatter, "{}:{}@{start}+{duration}", self.operation.name, ROLES[self.role])
+    }
+}
+
+pub struct Scenario {
+    pub seed: u64,
+    pub is_compose: bool,
+    pub shape: Shape,
+    pub steps: Vec<Step>,
+}
+
+impl Scenario {
+    /// Draws whatever `shape` and `operations` leave open.
+    pub fn draw(seed: u64, is_compose: bool, shape: &str, operations: &str) -> Result<Self, String> {
+        let mut random = Random(seed);
+        for _ in 0..2000 {
+            let shape = Shape::draw(&mut random, is_compose, shape)?;
+            let mut scenario = Self { seed, is_compose, shape, steps: Vec::new() };
+            if operations.is_empty() {
+                scenario.draw_steps(&mut random);
+            } else {
+                let steps = operations.split(',').map(|text| Step::parse(&mut random, text));
+                scenario.steps = steps.collect::<Result<_, _>>()?;
+            }
+            if scenario.is_valid() {
+                scenario.steps.sort_by_key(|step| step.start);
+                return Ok(scenario);
+            }
+        }
+        Err(format!("the operations {operations} conflict with each other or with the shape"))
+    }
+
+    fn draw_steps(&mut self, random: &mut Random) {
+        let weighted: Vec<_> = OPERATIONS
+            .iter()
+            .flat_map(|operation| std::iter::repeat_n(operation, operation.weight))
+            .collect();
+        let count = random.pick(&[2, 3]);
+        while self.steps.len() < count {
+            let operation = random.pick(&weighted);
+            self.steps.push(Step::draw(random, operation));
+            if !self.is_valid() {
+                self.steps.pop();
+            }
+        }
+    }
+
+    fn is_valid(&self) -> bool {
+        let exclusive = [Trait::Erases, Trait::RemovesMember, Trait::Migrates, Trait::Upgrades];
+        self.operations().all(|operation| (operation.applies)(self))
+            && exclusive.into_iter().all(|wanted| self.count(|operation| operation.has(wanted)) <= 1)
+            && (!self.has(Trait::Upgrades) || self.operations().all(|it| it.has(Trait::WorksOnRelease)))
+    }
+
+    fn operations(&self) -> impl Iterator<Item = &'static Operation> {
+        self.steps.iter().map(|step| step.operation)
+    }
+
+    fn count(&self, matches: impl Fn(&Operation) -> bool) -> usize {
+        self.operations().filter(|operation| matches(operation)).count()
+    }
+
+    pub fn has(&self, wanted: Trait) -> bool {
+        self.count(|operation| operation.has(wanted)) > 0
+    }
+
+    /// The operations that take a node away, whether planned or not.
+    pub fn disruptions(&self) -> usize {
+        self.count(|operation| operation.effect != Effect::Online)
+    }
+
+    /// Whether every write through a running node must succeed.
+    pub fn forbids_errors(&self) -> bool {
+        let is_covered = |operation: &Operation| {
+            operation.effect == Effect::Leave || operation.effect == Effect::Restart && self.shape.factor > 1
+        };
+        self.disruptions() <= 1 && self.count(is_covered) == self.disruptions()
+    }
+
+    /// Whether every acknowledged write must survive. Processes are killed but machines keep running, so a WAL is
+    /// enough with any fsync policy.
+    pub fn guarantees_data(&self) -> bool {
+        let with = |effect| self.count(|operation| operation.effect == effect);
+        let (restarts, crashes, outages) = (with(Effect::Restart), with(Effect::Crash), with(Effect::Outage));
+        let exits = restarts + crashes + outages;
+        if self.shape.has_wal() || exits == 0 {
+            return true;
+        }
+        let has_snapshots = self.shape.is_persistent();
+        if outages > 0 {
+            // The outage waits until all nodes have saved, which holds only if nothing else changes the data.
+            let is_quiet = !self.has(Trait::Erases) && !self.has(Trait::Moves);
+            return exits == 1 && has_snapshots && self.shape.snapshot_seconds <= 30 && is_quiet;
+        }
+        let is_saved_at_exit = has_snapshots && crashes == 0 && !self.has(Trait::BreaksDisk);
+        // With factor 2, the leader goes on alone when its replica is late, so only a handover is safe.
+        let is_replicated = match self.shape.factor {
+            1 => false,
+            2 => crashes == 0 && self.disruptions() == 1,
+            factor => exits <= factor / 2,
+        };
+        is_saved_at_exit || is_replicated
+    }
+
+    pub fn schedule(&self) -> String {
+        self.steps.iter().map(Step::to_string).collect::<Vec<_>>().join(",")
+    }
+
+    /// Arguments that select this scenario, even after the table of operations has changed.
+    pub fn arguments(&self) -> String {
+        let size = if self.is_compose { "compose" } else { "small" };
+        format!("--seeds {} --size {size} --shape {} --operations {}", self.seed, self.shape, self.schedule())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cases::CASES;
+
+    #[test]
+    fn the_printed_arguments_repeat_a_scenario() {
+        for seed in 0..300 {
+            let drawn = Scenario::draw(seed, false, "", "").unwrap();
+            let repeated = Scenario::draw(seed, false, &drawn.shape.to_string(), &drawn.schedule()).unwrap();
+            assert_eq!(drawn.arguments(), repeated.arguments());
+        }
+    }
+
+    #[test]
+    fn every_operation_is_drawn_and_every_case_is_valid() {
+        let drawn: Vec<_> = (0..1000).map(|seed| Scenario::draw(seed, false, "", "").unwrap()).collect();
+        for operation in OPERATIONS {
+            let mut names = drawn.iter().flat_map(Scenario::operations).map(|found| found.name);
+            assert!(names.any(|name| name == operation.name), "{}", operation.name);
+        }
+        for case in CASES {
+            assert_eq!(Scenario::draw(1, false, case.shape, case.operations).err(), None, "{}", case.name);
+        }
+    }
+
+    #[test]
+    fn guarantees_follow_the_configuration() {
+        for (shape, operations, data, no_errors) in [
+            ("standalone,persistence=aof_only", "kill", true, false),
+            ("standalone,persistence=snapshot_only", "kill", false, false),
+            ("standalone,persistence=snapshot_only", "restart", true, false),
+            ("sharded,factor=2,persistence=disabled", "restart", true, true),
+            ("sharded,factor=2,persistence=disabled", "restart,freeze", false, false),
+            ("sharded,factor=3,persistence=disabled", "kill,freeze", true, false),
+            ("sharded,factor=3,persistence=disabled", "kill,kill", false, false),
+            ("sharded,factor=1,persistence=disabled", "leave,backup", true, true),
+        ] {
+            let scenario = Scenario::draw(1, false, shape, operations).unwrap();
+            let found = (scenario.guarantees_data(), scenario.forbids_errors());
+            assert_eq!(found, (data, no_errors), "{shape} {operations}");
+        }
+    }
+}
