@@ -1,8 +1,36 @@
 #!/usr/bin/env bash
-# Runs seeded schedules of overlapping faults on real nodes. The program prints the options with --help.
+# Runs seeded schedules of overlapping faults on real nodes.
 set -euo pipefail
 release=6ba0f74
 
+usage() {
+  cat <<'HELP'
+Usage: fault-generator.sh [OPTION ...]
+
+For each seed, draws a deployment and two or three overlapping operations, runs them on real nodes
+under load and checks the guarantees. Prints one line per run, and exits with status 1 if any failed.
+
+  --seeds LIST       seeds and ranges, such as 1-300 or 4,9,20-22 (default: 1)
+  --jobs N           concurrent runs (default: 4, or 1 with --size compose)
+  --size SIZE        small, or compose for max_memory 320MB in a 512MB cgroup (default: small)
+  --shape LIST       force parts of the shape, such as unsharded,factor=3,fill=100; --print shows all
+  --operations LIST  force the schedule. Each item is NAME[:ROLE][@START_MS][+DURATION_MS], and the
+                     roles are leader, replica, other and raft.
+  --cases LIST       run these pinned cases, or all, with each seed
+  --old PROGRAM      the build that upgrade starts from (default: the last release, built from Git)
+  --keep DIR         where failed runs leave their logs (default: target/fault-generator)
+  --print            print the schedules, and run nothing
+  --list             list the operations and the pinned cases
+
+Environment:
+  BINARY             the server to test (default: a debug build)
+  REDIS_SERVER       Redis 7.0 (default: redis-server)
+
+Requires Linux, cc and permission to create memory cgroups.
+HELP
+}
+
+case " $* " in *" --help "* | *" -h "*) usage; exit 0 ;; esac
 [ -z "${BINARY:-}" ] || BINARY=$(realpath --canonicalize-existing "$BINARY")
 root=$(realpath "$(dirname "${BASH_SOURCE[0]}")/..")
 target=$(cd "$root" && realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
@@ -10,9 +38,7 @@ target=$(cd "$root" && realpath --canonicalize-missing "${CARGO_TARGET_DIR:-targ
 # The generator does not link the server, so it builds in seconds.
 generator=$target/debug/fault-generator
 (cd "$root" && cargo build --quiet --locked --package hypercache-test-support --bin fault-generator)
-case " $* " in
-  *" --help "* | *" -h "* | *" --print "*) exec "$generator" "$@" ;;
-esac
+case " $* " in *" --list "* | *" --print "*) exec "$generator" "$@" ;; esac
 
 options=(--keep "$target/fault-generator")
 schedules=$("$generator" --print "$@")

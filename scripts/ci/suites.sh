@@ -109,6 +109,17 @@ each_suite() {
   $1 compose 2 alone 20m 'image compose python3 redis-cli curl openssl' \
     'Three nodes and Prometheus in Docker, with load, backup and restore' \
     'SMOKE_BUILD=false SMOKE_RATE=${SMOKE_RATE:-1000} SMOKE_DURATION=${SMOKE_DURATION:-20s} scripts/smoke-compose.sh'
+  $1 generator 2 alone 20m 'release root git python3 redis-7.0' \
+    'Overlapping faults on a full cluster: the pinned cases and fixed seeds' \
+    'scripts/fault-generator.sh --cases all --jobs 5
+     scripts/fault-generator.sh --seeds 1-20 --jobs 5'
+  $1 generator-long 3 alone 60m 'release root git python3 redis-7.0' \
+    'The fault generator with 300 more seeds' \
+    'scripts/fault-generator.sh --seeds 21-320'
+  $1 generator-compose 3 alone 120m 'release root git python3 redis-7.0' \
+    'The fault generator at the sizes of the compose file' \
+    'scripts/fault-generator.sh --size compose --cases frozen-replica,restart-when-full,restore-during-snapshot
+     scripts/fault-generator.sh --size compose --seeds 1-8'
   $1 alerts 3 alone 20m 'release python3 prometheus javac mvn' \
     'Dashboards and alerts against injected faults' \
     'scripts/alert-drill.sh'

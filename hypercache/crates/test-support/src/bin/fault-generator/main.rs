@@ -24,8 +24,8 @@ use crate::options::Options;
 
 fn main() -> ExitCode {
     let result = Options::parse(std::env::args().skip(1)).and_then(|options| {
-        if options.wants_help {
-            print!("{}", options::help());
+        if options.only_lists {
+            print!("{}", options::catalogue());
             return Ok(true);
         }
         campaign::execute(&options)

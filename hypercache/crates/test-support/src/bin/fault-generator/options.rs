@@ -1,42 +1,18 @@
-//! The command line.
+//! The command line. `scripts/fault-generator.sh --help` describes it.
 
 use std::path::PathBuf;
 
 use crate::cases::CASES;
 use crate::operations::OPERATIONS;
 
-const USAGE: &str = "\
-Usage: fault-generator.sh [OPTION ...]
-
-For each seed, draws a deployment and two or three overlapping operations, runs them on real nodes
-under load and checks the guarantees. Prints one line per run, and exits with status 1 if any failed.
-
-  --seeds LIST       seeds and ranges, such as 1-300 or 4,9,20-22 (default: 1)
-  --jobs N           concurrent runs (default: 4, or 1 with --size compose)
-  --size SIZE        small, or compose for max_memory 320MB in a 512MB cgroup (default: small)
-  --shape LIST       force parts of the shape, such as unsharded,factor=3,fill=100; --print shows all
-  --operations LIST  force the schedule. Each item is NAME[:ROLE][@START_MS][+DURATION_MS], and the
-                     roles are leader, replica, other and raft.
-  --cases LIST       run these pinned cases, or all, with each seed
-  --old PROGRAM      the build that `upgrade` starts from (default: the last release, built from Git)
-  --keep DIR         where failed runs leave their logs (default: target/fault-generator)
-  --print            print the schedules, and run nothing
-
-Environment:
-  BINARY             the server to test (default: a debug build)
-  REDIS_SERVER       Redis 7.0 (default: redis-server)
-
-Requires Linux, cc and permission to create memory cgroups.
-";
-
-/// The usage, with the operations and the pinned cases.
-pub fn help() -> String {
+/// The operations and the pinned cases.
+pub fn catalogue() -> String {
     let operations: String = OPERATIONS
         .iter()
         .map(|operation| format!("  {:<19}{}\n", operation.name, operation.summary))
         .collect();
     let cases: String = CASES.iter().map(|case| format!("  {}\n", case.name)).collect();
-    format!("{USAGE}\nOperations:\n{operations}\nCases:\n{cases}")
+    format!("Operations:\n{operations}\nCases:\n{cases}")
 }
 
 #[derive(Default)]
@@ -50,7 +26,7 @@ pub struct Options {
     pub old: Option<PathBuf>,
     pub keep: PathBuf,
     pub only_prints: bool,
-    pub wants_help: bool,
+    pub only_lists: bool,
     /// Set in the process of a single run: the directory for its results.
     pub worker: Option<PathBuf>,
 }
@@ -84,7 +60,7 @@ impl Options {
                 "--keep" => options.keep = value()?.into(),
                 "--worker" => options.worker = Some(value()?.into()),
                 "--print" => options.only_prints = true,
-                "--help" | "-h" => options.wants_help = true,
+                "--list" => options.only_lists = true,
                 _ => return Err(format!("unknown argument {name}")),
             }
         }

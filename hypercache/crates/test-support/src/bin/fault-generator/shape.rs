@@ -97,7 +97,7 @@ impl Shape {
             spool_mb: choose.number("spool", &[0, 2, 4096])?,
             burst_mb: choose.number("burst", sized(&[0, 0, 5], &[0, 6, 40]))?,
             rate_kb: choose.number("rate", sized(&[200], &[1000, 7000]))?,
-            value_bytes: choose.number("value", sized(&[16_000], &[1000]))?,
+            value_bytes: choose.number("value", sized(&[32_000], &[1000]))?,
             memory_mb: choose.number("memory", sized(&[6], &[320]))?,
             limit_mb: choose.number("limit", sized(&[256], &[512]))?,
         };
