@@ -19,6 +19,7 @@ under load and checks the guarantees. Prints one line per run, and exits with st
   --cases LIST       run these pinned cases, or all, with each seed
   --old PROGRAM      the build that upgrade starts from (default: the last release, built from Git)
   --keep DIR         where failed runs leave their logs (default: target/fault-generator)
+  --keep-all         also keep the logs of runs that pass
   --print            print the schedules, and run nothing
   --list             list the operations and the pinned cases
 

@@ -94,9 +94,11 @@ fn report(options: &Options, name: &str, scenario: &Scenario) -> bool {
         shape.fill,
         scenario.schedule()
     );
-    let failures = match outcome {
+    let mut failures = match outcome {
         Ok(true) => {
-            drop(fs::remove_dir_all(&directory));
+            if !options.keeps_all {
+                drop(fs::remove_dir_all(&directory));
+            }
             println!("ok   {summary}");
             return true;
         }
@@ -104,7 +106,12 @@ fn report(options: &Options, name: &str, scenario: &Scenario) -> bool {
             .unwrap_or_else(|_| "harness: the run ended early; see trace.txt".to_owned()),
         Err(error) => format!("harness: {error}"),
     };
-    let failures: String = failures.lines().map(|line| format!("       {line}\n")).collect();
+    let load = run::load_per_core();
+    if load > 8.0 {
+        failures.push_str(&format!("\nnote: a load of {load:.0} per core can by itself cause failovers"));
+    }
+    let failures: String =
+        failures.lines().filter(|line| !line.is_empty()).map(|line| format!("       {line}\n")).collect();
     let old = options.old.as_ref().filter(|_| scenario.has(Trait::Upgrades));
     println!(
         "FAIL {summary}\n{failures}       logs: {}\n       repeat: BINARY={} scripts/fault-generator.sh {}{}",

@@ -25,6 +25,7 @@ pub struct Options {
     pub cases: String,
     pub old: Option<PathBuf>,
     pub keep: PathBuf,
+    pub keeps_all: bool,
     pub only_prints: bool,
     pub only_lists: bool,
     /// Set in the process of a single run: the directory for its results.
@@ -59,6 +60,7 @@ impl Options {
                 "--old" => options.old = Some(value()?.into()),
                 "--keep" => options.keep = value()?.into(),
                 "--worker" => options.worker = Some(value()?.into()),
+                "--keep-all" => options.keeps_all = true,
                 "--print" => options.only_prints = true,
                 "--list" => options.only_lists = true,
                 _ => return Err(format!("unknown argument {name}")),

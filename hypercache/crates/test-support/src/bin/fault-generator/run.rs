@@ -46,7 +46,7 @@ pub struct Run<'a> {
     is_aborted: AtomicBool,
 }
 
-/// Returns whether all checks passed. Otherwise, `directory` gets the failures and the logs.
+/// Returns whether all checks passed. `directory` gets the logs and any failures.
 pub fn execute(scenario: &Scenario, old: Option<&Path>, directory: &Path) -> bool {
     let run = Run {
         scenario,
@@ -65,8 +65,8 @@ pub fn execute(scenario: &Scenario, old: Option<&Path>, directory: &Path) -> boo
     checks::logs(&run);
     let failures: String =
         run.failures.lock().iter().map(|(check, text)| format!("{check}: {text}\n")).collect();
+    run.nodes.lock().save_logs(directory);
     if !failures.is_empty() {
-        run.nodes.lock().save_logs(directory);
         fs::write(directory.join(FAILURES), &failures).expect("the directory for logs is writable");
     }
     failures.is_empty()
@@ -172,11 +172,8 @@ impl Run<'_> {
 
     /// The time after which a condition counts as never reached. It is longer on an overloaded machine.
     fn deadline(&self) -> Duration {
-        let average = fs::read_to_string("/proc/loadavg").unwrap_or_default();
-        let runnable = average.split(' ').next().and_then(|number| number.parse().ok()).unwrap_or(0.0);
-        let overload = runnable / thread::available_parallelism().map_or(1, usize::from) as f64;
         Duration::from_secs(if self.scenario.is_compose { 300 } else { 25 })
-            .mul_f64((overload / 3.0).clamp(1.0, 4.0))
+            .mul_f64((load_per_core() / 3.0).clamp(1.0, 4.0))
     }
 
     /// Polls until `state` succeeds. At the deadline, the check fails with the last error.
@@ -273,6 +270,13 @@ impl Run<'_> {
 
 const POLL_MIN: Duration = Duration::from_millis(50);
 const POLL_MAX: Duration = Duration::from_millis(400);
+
+/// The machine's load average of the last minute, divided by its cores.
+pub fn load_per_core() -> f64 {
+    let average = fs::read_to_string("/proc/loadavg").unwrap_or_default();
+    let runnable = average.split(' ').next().and_then(|number| number.parse().ok()).unwrap_or(0.0);
+    runnable / thread::available_parallelism().map_or(1, usize::from) as f64
+}
 
 pub fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)

@@ -86,7 +86,8 @@ pub fn backup(run: &Run<'_>, node: usize, _: Duration) {
 
 /// The download blocks, and keeps its capture open, once the partition exceeds the socket buffers.
 pub fn slow_backup(run: &Run<'_>, node: usize, duration: Duration) {
-    let download = run.operate(|| {
+    // The route refuses while another capture is running.
+    let download = run.wait("operation", || {
         let node = run.reachable(node);
         let (_, inventory) = run.get(node, "/api/admin/inventory")?;
         let group = inventory["replicas"].as_object().and_then(|groups| groups.keys().next());
@@ -107,8 +108,7 @@ fn begin_download(address: SocketAddr, path: &str) -> std::io::Result<Socket> {
     socket.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
     let mut head = [0; 12];
     socket.read_exact(&mut head)?;
-    // 409 means that another capture is running, which serves as well.
-    if head.ends_with(b"200") || head.ends_with(b"409") {
+    if head.ends_with(b"200") {
         return Ok(socket);
     }
     Err(std::io::Error::other(format!("{path}: {}", String::from_utf8_lossy(&head))))
