@@ -42,6 +42,8 @@ pub enum Area {
     SyncBuffers,
     /// The WAL's write buffers.
     WalBuffers,
+    /// Old values and flushed keys that a snapshot, full sync or backup has yet to write or send.
+    Captures,
     /// Queues, and the sums of each thread.
     Telemetry,
     /// What threads have freed and keep for what they ask for next.
@@ -52,7 +54,7 @@ pub enum Area {
 
 impl Area {
     /// All areas, in the order they are told in.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Data,
         Self::Tables,
         Self::Clients,
@@ -62,6 +64,7 @@ impl Area {
         Self::Replication,
         Self::SyncBuffers,
         Self::WalBuffers,
+        Self::Captures,
         Self::Telemetry,
         Self::ThreadCaches,
         Self::Program,
@@ -79,6 +82,7 @@ impl Area {
             Self::Replication => "replication",
             Self::SyncBuffers => "sync_buffers",
             Self::WalBuffers => "wal_buffers",
+            Self::Captures => "captures",
             Self::Telemetry => "telemetry",
             Self::ThreadCaches => "thread_caches",
             Self::Program => "program",
@@ -239,6 +243,7 @@ impl Accounting {
                 self.durability.replication().map_or(0, |replication| replication.buffers().bytes() as u64)
             }
             Area::WalBuffers => self.durability.log().map_or(0, |wal| wal.buffer_bytes()),
+            Area::Captures => self.registry.bulk().retained_bytes(),
             Area::Telemetry => self.telemetry.held_bytes() as u64,
             Area::ThreadCaches => 0,
             Area::Program => self.program.get().copied().unwrap_or(0),
@@ -270,7 +275,7 @@ mod tests {
 
     #[test]
     fn what_no_area_explains_is_told_and_never_below_nothing() {
-        let areas = |allocated| Areas { bytes: [10, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 8], allocated };
+        let areas = |allocated| Areas { bytes: [10, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 8], allocated };
         assert_eq!((areas(Some(25)).explained(), areas(Some(25)).unexplained()), (20, 5));
         assert_eq!((areas(Some(15)).unexplained(), areas(None).unexplained()), (0, 0));
         let told: Vec<_> = areas(Some(25)).by_word().filter(|(_, bytes)| *bytes > 0).collect();

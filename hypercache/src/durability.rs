@@ -296,14 +296,6 @@ impl LocalStorage for Durability {
         self.admit_to(store).is_ok()
     }
 
-    fn between_snapshots(&self, work: &mut dyn FnMut()) -> bool {
-        let Some(storage) = self.storage() else {
-            work();
-            return true;
-        };
-        storage.between_snapshots(work)
-    }
-
     fn set_aside(&self) -> Option<Result<PathBuf, String>> {
         Some(self.storage()?.set_aside().map_err(|error| error.to_string()))
     }

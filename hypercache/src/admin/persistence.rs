@@ -122,7 +122,7 @@ fn save(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
         return Err(RUNNING);
     }
     if !cx.session.may_wait() {
-        save_now(storage)?;
+        storage.try_snapshots(&storage.kept_stores(), Reason::Command).map_err(refusal)?;
         reply.ok();
         return Ok(Flow::Continue);
     }
@@ -130,7 +130,7 @@ fn save(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     let (storage, waiting, protocol) = (Arc::clone(storage), Arc::clone(&parked), cx.session.protocol());
     let work = move || {
         let began = Instant::now();
-        let saved = save_now(&storage);
+        let saved = storage.save(&storage.kept_stores(), Reason::Command).map_err(refusal);
         waiting.answer_if(|| {
             let mut reply = ReplyWriter::new(protocol);
             if saved.is_ok() {
@@ -141,17 +141,13 @@ fn save(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
             Some(Answer::Ran { reply: reply.take(), result, took, due: PendingCommit::default() })
         });
     };
-    std::thread::Builder::new()
-        .name("save".to_owned())
-        .spawn(work)
-        .map_err(|error| ReplyError::text(error.to_string()))?;
+    std::thread::Builder::new().name("save".to_owned()).spawn(work).map_err(refusal)?;
     cx.session.park(Waiting::new(parked, None, Slot::EMPTY));
     Ok(Flow::Wait)
 }
 
-fn save_now(storage: &Storage) -> Result<(), ReplyError> {
-    let saved = storage.take_snapshots(&storage.kept_stores(), Reason::Command);
-    saved.map_err(|error| ReplyError::text(error.to_string()))
+fn refusal(error: impl ToString) -> ReplyError {
+    ReplyError::text(error.to_string())
 }
 
 fn is_background_save(args: Args<'_>) -> bool {

@@ -6,12 +6,13 @@ use std::time::Duration;
 use std::time::Instant;
 
 use bytes::Bytes;
-use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use crate::backup::ImageError;
 use crate::backup::Pages;
 use crate::backup::Source;
+use crate::backup::outbox::Outbox;
+use crate::backup::outbox::Sender;
 use crate::client::pending_commit::PendingCommit;
 use crate::clock::unix_millis;
 use crate::cluster::map::PartitionId;
@@ -25,22 +26,21 @@ use crate::persistence::snapshot::parcel::Packing;
 use crate::persistence::snapshot::parcel::Parcel;
 use crate::store::Registry;
 use crate::store::Store;
+use crate::store::bulk::Claim;
+use crate::store::bulk::Scope;
+use crate::store::bulk::Work;
 use crate::store::streams::Partition;
 
 /// The size of a page.
-const PAGE_BYTES: usize = 1 << 20;
+pub(super) const PAGE_BYTES: usize = 1 << 20;
 /// Entries captured during one hold of a shard's lock.
 const ENTRIES_PER_STEP: usize = 64;
 /// How long one attempt waits for a shard's lock.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(10);
-/// A capture that makes no progress for this long ends, because it delays snapshots and full syncs.
+/// A capture or a reader that makes no progress for this long ends the image.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The time between two checks of a capture that waits for its reader.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Old values that writes have set aside may use this much memory, or a quarter of the data if that is more.
 const BUFFER_BYTES_MIN: u64 = 64 << 20;
-
-type Sender = mpsc::Sender<Result<Bytes, ImageError>>;
 
 impl Source {
     /// Begins to capture a partition. On a standalone node, the only partition has all keys.
@@ -56,30 +56,29 @@ impl Source {
     }
 
     async fn send_pages(&self, partition: Partition, sender: &Sender) -> Result<(), ImageError> {
-        let source = self.clone();
-        let begun = tokio::task::spawn_blocking(move || source.begin(partition, || {})).await;
-        let (mut capture, due) = begun.map_err(ImageError::failed)??;
+        // The caller repeats the request, which keeps its place among the waiting work.
+        let claim = self.registry.bulk().try_claim(Work::Backup, self.scope_of(partition));
+        let (source, claim) = (self.clone(), claim.ok_or(ImageError::Busy)?);
+        let begun = tokio::task::spawn_blocking(move || source.begin(partition, claim, || {})).await;
+        let (capture, due) = begun.map_err(ImageError::failed)??;
         // Like a reply, the image must not contain a write that a failover could undo.
         let committed = tokio::time::timeout(STALL_TIMEOUT, self.durability.committed(&due)).await;
         committed.map_err(ImageError::failed)?.map_err(ImageError::failed)?;
-        while !capture.is_complete {
-            let pages = sender.clone();
-            let filled = tokio::task::spawn_blocking(move || (capture.fill(&pages), capture)).await;
-            let frames;
-            (frames, capture) = filled.map_err(ImageError::failed)?;
-            let mut frames = Bytes::from(frames?);
-            while !frames.is_empty() {
-                let page = frames.split_to(frames.len().min(2 * PAGE_BYTES));
-                capture.send(page, sender).await?;
-            }
-        }
-        Ok(())
+        let mut outbox = Outbox::new(sender.clone(), self.registry.bulk().clone(), self.data_dir.clone());
+        let send = move || capture.send_to(&mut outbox).and_then(|()| outbox.finish());
+        tokio::task::spawn_blocking(send).await.map_err(ImageError::failed)?
+    }
+
+    /// The keys that a capture of this partition has to claim.
+    pub fn scope_of(&self, partition: Partition) -> Scope {
+        if self.view.is_some() { Scope::Partition(partition) } else { Scope::Node }
     }
 
     /// Starts the capture of every shard of the partition at one moment, at which `at_start` runs.
     pub(super) fn begin(
         &self,
         partition: Partition,
+        claim: Claim,
         at_start: impl FnOnce(),
     ) -> Result<(Capture, PendingCommit), ImageError> {
         let registry = &*self.registry;
@@ -105,7 +104,7 @@ impl Source {
         if !self.leads(partition) {
             return Err(ImageError::failed("the partition's leader is changing"));
         }
-        let mut capture = Capture::new(Arc::clone(&self.registry));
+        let mut capture = Capture::new(Arc::clone(&self.registry), claim);
         let mut due = PendingCommit::default();
         for (number, place) in (0..).zip(places) {
             let store = registry.get(place.store).ok_or_else(store_dropped)?;
@@ -148,42 +147,40 @@ struct CapturedShard {
 pub(super) struct Capture {
     registry: Arc<Registry>,
     packing: Packing,
+    claim: Claim,
     time: u64,
     shards: Vec<CapturedShard>,
     /// The first shard that is not complete.
     current: usize,
     encoder: Encoder,
     buffer_limit: u64,
-    is_complete: bool,
 }
 
 impl Capture {
-    fn new(registry: Arc<Registry>) -> Self {
+    fn new(registry: Arc<Registry>, claim: Claim) -> Self {
         Self {
             buffer_limit: BUFFER_BYTES_MIN.max(registry.used_bytes() / 4),
             registry,
-            packing: Packing::new(rand::random()),
+            packing: Packing::controlled_by(rand::random(), claim.control()),
+            claim,
             time: unix_millis(),
             shards: Vec::new(),
             current: 0,
             encoder: Encoder::default(),
-            is_complete: false,
         }
     }
 
-    /// Returns the next frames, about a page of them. The pages that a large value fills are sent directly.
-    /// Blocks the thread.
-    fn fill(&mut self, sender: &Sender) -> Result<Vec<u8>, ImageError> {
+    /// Encodes the whole image and releases the claim. Blocks the thread.
+    fn send_to(mut self, outbox: &mut Outbox) -> Result<(), ImageError> {
         let mut frames = Vec::new();
-        while frames.len() < PAGE_BYTES {
-            let Some(parcel) = self.next_parcel()? else {
-                self.encoder.push(Kind::End, &[], &mut frames);
-                self.is_complete = true;
-                break;
-            };
-            self.encode(parcel, &mut frames, sender)?;
+        while let Some(parcel) = self.next_parcel()? {
+            self.encode(parcel, &mut frames, outbox)?;
+            if frames.len() >= PAGE_BYTES {
+                self.send(&mut frames, outbox)?;
+            }
         }
-        Ok(frames)
+        self.encoder.push(Kind::End, &[], &mut frames);
+        self.send(&mut frames, outbox)
     }
 
     /// The next parcel that has entries; none at the end. Blocks the thread.
@@ -193,7 +190,7 @@ impl Capture {
             while let Some(parcel) = self.packing.next() {
                 match parcel {
                     Parcel::Finished(shard) => self.shards[shard as usize].is_complete = true,
-                    Parcel::Lost(_) => return Err(store_dropped()),
+                    Parcel::Lost(_) => return self.check().and(Err(store_dropped())),
                     entries => return Ok(Some(entries)),
                 }
             }
@@ -217,15 +214,23 @@ impl Capture {
         self.shards[shard as usize].place.store
     }
 
-    /// Fails if the old values that writes have set aside take too much memory.
-    pub(super) fn check_buffer(&self) -> Result<(), ImageError> {
+    /// Fails if the capture was cancelled, or if the old values that writes have set aside take too much memory.
+    pub(super) fn check(&self) -> Result<(), ImageError> {
+        if let Some(reason) = self.claim.cancellation() {
+            return Err(ImageError::Failed(format!("the capture was cancelled ({reason})")));
+        }
         if self.packing.waiting_bytes() > self.buffer_limit {
             return Err(ImageError::failed("keys change faster than the backup reads them"));
         }
         Ok(())
     }
 
-    fn encode(&mut self, parcel: Parcel, frames: &mut Vec<u8>, sender: &Sender) -> Result<(), ImageError> {
+    fn encode(
+        &mut self,
+        parcel: Parcel,
+        frames: &mut Vec<u8>,
+        outbox: &mut Outbox,
+    ) -> Result<(), ImageError> {
         match parcel {
             Parcel::Entries { shard, bytes } => {
                 let payload = KeyBlock::encode(self.shards[shard as usize].store, self.time, &bytes);
@@ -238,8 +243,7 @@ impl Capture {
                     if frames.len() < PAGE_BYTES {
                         return Ok(());
                     }
-                    let page = std::mem::take(frames).into();
-                    Handle::current().block_on(self.send(page, sender)).map_err(io::Error::other)
+                    self.send(frames, outbox).map_err(io::Error::other)
                 });
                 sent.map_err(ImageError::failed)?;
                 self.encoder = encoder;
@@ -257,21 +261,16 @@ impl Capture {
         })
     }
 
-    /// Waits until the reader takes a page, unless that needs too much time or memory.
-    async fn send(&mut self, page: Bytes, sender: &Sender) -> Result<(), ImageError> {
-        let began = Instant::now();
-        loop {
-            self.check_buffer()?;
-            match tokio::time::timeout(POLL_INTERVAL, sender.reserve()).await {
-                Ok(permit) => {
-                    permit.map_err(|_| ImageError::failed("the reader has disconnected"))?.send(Ok(page));
-                    return Ok(());
-                }
-                Err(_) if began.elapsed() > STALL_TIMEOUT => {
-                    return Err(ImageError::failed("timed out waiting for the reader"));
-                }
-                Err(_) => {}
-            }
+    /// Empties `frames` into the outbox. A slow reader may delay the capture only while that harms no other work.
+    fn send(&self, frames: &mut Vec<u8>, outbox: &mut Outbox) -> Result<(), ImageError> {
+        let is_hurried = || {
+            self.check()?;
+            Ok(self.claim.control().is_hurried() || self.packing.waiting_bytes() > self.buffer_limit / 2)
+        };
+        let mut frames = Bytes::from(std::mem::take(frames));
+        while !frames.is_empty() {
+            outbox.send(&frames.split_to(frames.len().min(2 * PAGE_BYTES)), is_hurried)?;
         }
+        Ok(())
     }
 }

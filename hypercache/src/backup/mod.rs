@@ -4,11 +4,14 @@
 //! on, so the operator needs to reach only one node.
 
 mod capture;
+mod outbox;
 pub mod rpc;
+pub mod spool;
 mod visit;
 
 pub use visit::Visit;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -50,17 +53,14 @@ pub struct Source {
     pub durability: Arc<Durability>,
     /// The partition map and the lease; none on a standalone node.
     pub view: Option<Arc<View>>,
+    /// Where an image waits for a slow reader.
+    pub data_dir: PathBuf,
 }
 
 impl Source {
     /// This node's memory limits.
     pub fn report(&self) -> NodeReport {
-        let saving = self
-            .durability
-            .storage()
-            .filter(|storage| storage.running().is_some() || storage.scheduled().is_some());
         NodeReport {
-            snapshot_round: saving.map(|storage| storage.rounds()),
             max_memory: self.registry.limit_bytes(),
             memory_limit: self.registry.pressure().limit().bytes,
             evicted_keys: self.registry.evicted_keys(),

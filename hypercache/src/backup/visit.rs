@@ -8,6 +8,7 @@ use crate::keyspace::entry::Entry;
 use crate::persistence::snapshot::large;
 use crate::persistence::snapshot::parcel::Parcel;
 use crate::persistence::snapshot::parcel::unpack;
+use crate::store::bulk::Claim;
 use crate::store::streams::Partition;
 use crate::value::limits::Limits;
 
@@ -20,12 +21,17 @@ pub struct Visit {
 }
 
 impl Source {
-    /// Begins a capture. `at_start` runs at its moment, while all its shards are locked.
+    /// Begins a capture under a claim on `scope_of(partition)`. `at_start` runs at its moment, while all its shards are locked.
     ///
     /// # Errors
     /// The partition cannot be captured now.
-    pub fn visit(&self, partition: Partition, at_start: impl FnOnce()) -> Result<Visit, ImageError> {
-        let (capture, _) = self.begin(partition, at_start)?;
+    pub fn visit(
+        &self,
+        partition: Partition,
+        claim: Claim,
+        at_start: impl FnOnce(),
+    ) -> Result<Visit, ImageError> {
+        let (capture, _) = self.begin(partition, claim, at_start)?;
         Ok(Visit { capture, limits: self.registry.limits() })
     }
 }
@@ -36,7 +42,7 @@ impl Visit {
     /// # Errors
     /// The capture cannot be completed.
     pub fn next_entries(&mut self) -> Result<Option<(usize, Entries)>, ImageError> {
-        self.capture.check_buffer()?;
+        self.capture.check()?;
         let (shard, bytes) = match self.capture.next_parcel()? {
             Some(Parcel::Entries { shard, bytes }) => (shard, bytes),
             Some(Parcel::Large { shard, entry }) => (shard, large::to_bytes(&entry)),

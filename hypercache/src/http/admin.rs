@@ -160,7 +160,7 @@ async fn take(
 ) -> Result<Json<Value>, Problem> {
     let (began, state) = (Instant::now(), Arc::clone(&place.state));
     let written = move || {
-        storage.take_snapshots(&stores, reason)?;
+        storage.save(&stores, reason)?;
         Ok(standing::snapshots(&state, &storage, &stores))
     };
     let stores = apart(written).await?.map_err(refused)?;

@@ -117,6 +117,7 @@ fn source(state: &HttpState) -> Source {
         registry: Arc::clone(&state.registry),
         durability: Arc::clone(&state.durability),
         view: state.cluster.as_ref().map(|cluster| Arc::clone(cluster.view())),
+        data_dir: state.data_dir.clone(),
     }
 }
 

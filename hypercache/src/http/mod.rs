@@ -57,6 +57,7 @@ mod tests;
 pub use door::Door;
 use door::Load;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -108,6 +109,8 @@ pub struct HttpState {
     pub tls: Arc<Tls>,
     /// Measures and tells.
     pub telemetry: Telemetry,
+    /// `node.data_dir`, where backups spool.
+    pub data_dir: PathBuf,
     /// Largest body, in bytes.
     pub max_body: usize,
     /// When the node started.

@@ -128,6 +128,7 @@ impl Bench {
             accounting: Arc::new(accounting),
             diagnostics,
             telemetry,
+            data_dir: std::env::temp_dir(),
             max_body: 1 << 20,
             started: Instant::now(),
             stopping: seen,

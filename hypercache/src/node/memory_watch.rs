@@ -103,6 +103,11 @@ impl Watch {
         if limit != 0 && self.wants_purge(&usage, limit) {
             usage = self.purge(usage);
         }
+        // A capture gives way before any key or write does.
+        let released = self.state.registry.bulk().relieve(usage.resident_bytes, limit);
+        if limit != 0 && released >= limit / PURGE_SHARE {
+            usage = self.purge(usage);
+        }
         let now = self.began.elapsed();
         let (data_bytes, pressure) = (self.state.registry.used_bytes(), self.state.registry.pressure());
         // Writes are refused before they bring the process to the mark, and whoever waits for it would never be told.

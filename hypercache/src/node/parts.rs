@@ -192,6 +192,7 @@ fn http_state(
         insight: Arc::clone(&state.insight),
         tls: Arc::clone(&state.tls),
         telemetry: state.telemetry.clone(),
+        data_dir: state.config.node.data_dir.clone(),
         max_body: state.config.network.http_max_body,
         started: state.started,
         stopping: stopping.clone(),

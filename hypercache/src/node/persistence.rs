@@ -19,9 +19,9 @@ use crate::persistence::disk::RealDisk;
 use crate::recovery::Opening;
 use crate::recovery::Reason;
 use crate::recovery::RecoveryError;
-use crate::recovery::SnapshotError;
 use crate::recovery::Storage;
 use crate::replication::positions::Place;
+use crate::store::bulk::Bulk;
 
 /// Time between two looks at what clients have asked for.
 const LOOK: Duration = Duration::from_millis(100);
@@ -68,6 +68,7 @@ pub struct ArchiveThread {
     /// Ends it with how far the copies are that the node has.
     stop: mpsc::Sender<Vec<Place>>,
     thread: std::thread::JoinHandle<()>,
+    bulk: Bulk,
 }
 
 impl ArchiveThread {
@@ -77,7 +78,7 @@ impl ArchiveThread {
     /// The system has no thread.
     pub fn start(state: &Arc<NodeState>) -> Result<Self, NodeError> {
         let (stop, stopped) = mpsc::channel();
-        let state = Arc::clone(state);
+        let (state, bulk) = (Arc::clone(state), state.registry.bulk().clone());
         let run = move || {
             let mut looks = 0_u32;
             let places = loop {
@@ -89,7 +90,7 @@ impl ArchiveThread {
                 }
                 looks = looks.wrapping_add(1);
                 if let Some(storage) = state.durability.storage()
-                    && (looks.is_multiple_of(LOOKS) || storage.scheduled().is_some())
+                    && (looks.is_multiple_of(LOOKS) || !storage.scheduled().is_empty())
                 {
                     // What fails is told where it happens, a panic by the hook, and all is tried again.
                     drop(catch_unwind(AssertUnwindSafe(|| storage.tend(unix_millis()))));
@@ -101,11 +102,12 @@ impl ArchiveThread {
             }
         };
         let thread = background::spawn("archive", run).map_err(NodeError::Thread)?;
-        Ok(Self { stop, thread })
+        Ok(Self { stop, thread, bulk })
     }
 
     /// Ends it: what only snapshots keep gets a last one, and the log is put on disk, with how far the copies are that the node has.
     pub fn stop(self, places: Vec<Place>) {
+        self.bulk.close();
         // Where it has panicked nobody is there to hear it.
         drop(self.stop.send(places));
         // A panic in there has been told by the hook.
@@ -124,14 +126,14 @@ fn end(state: &NodeState, storage: &Storage, places: Vec<Place>) {
     let mut stores = storage.kept_stores();
     match state.durability.ending() {
         Ending::All => {}
+        // A client was promised this snapshot.
+        Ending::Unsaved if !storage.scheduled().is_empty() => {}
         Ending::Unsaved => stores.retain(is_unsaved),
         Ending::Nothing => stores.clear(),
     }
     if !stores.is_empty() {
-        // One that a client has asked for may be under way still, and does not have the latest changes.
-        while matches!(storage.take_snapshots(&stores, Reason::Stop), Err(SnapshotError::Running)) {
-            std::thread::sleep(LOOK);
-        }
+        // A failure is logged where it happens.
+        drop(storage.take_snapshots(&stores, Reason::Stop));
     }
     // The log tells of what it cannot write.
     if storage.close().is_ok() {

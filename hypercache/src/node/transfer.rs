@@ -142,6 +142,7 @@ pub(super) fn backup_responder(state: &NodeState, view: &Arc<View>) -> Arc<dyn R
         registry: Arc::clone(&state.registry),
         durability: Arc::clone(&state.durability),
         view: Some(Arc::clone(view)),
+        data_dir: state.config.node.data_dir.clone(),
     }))
 }
 

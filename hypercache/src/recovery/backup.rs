@@ -21,10 +21,8 @@ use crate::recovery::Reason;
 use crate::recovery::SnapshotError;
 use crate::recovery::Storage;
 use crate::store::Store;
+use crate::store::bulk::Work;
 use crate::store::recorder::Sequence;
-
-/// How often others may come before with snapshots of their own.
-const ATTEMPTS: usize = 5;
 
 /// A copy that is whole.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,7 +46,19 @@ impl Storage {
     /// # Errors
     /// There is no copy.
     pub fn back_up(&self) -> Result<Backup, SnapshotError> {
-        self.save_unlogged()?;
+        self.back_up_while(Work::Snapshot, || true)
+    }
+
+    /// As `back_up`. A snapshot that it needs runs as `work`, and waits for other work while `keep_waiting` returns true.
+    pub(super) fn back_up_while(
+        &self,
+        work: Work,
+        keep_waiting: impl Fn() -> bool,
+    ) -> Result<Backup, SnapshotError> {
+        let stores = self.unsaved_stores();
+        if !stores.is_empty() {
+            self.take_snapshots_while(&stores, (Reason::Command, work), keep_waiting)?;
+        }
         let time = humantime::format_rfc3339_seconds(SystemTime::now()).to_string().replace(['-', ':'], "");
         let name = format!("{time}-{:08x}", rand::random::<u32>());
         let folder = backup_folder(&self.folder).join(&name);
@@ -63,27 +73,16 @@ impl Storage {
         made
     }
 
-    /// Takes snapshots of the stores of which files do not have all.
-    fn save_unlogged(&self) -> Result<(), SnapshotError> {
-        for _ in 0..ATTEMPTS {
-            let standings = self.standings();
-            let incomplete = self.incomplete(&self.manifest.lock());
-            let is_behind = |index: &usize| {
-                incomplete.contains(index)
-                    || self.registry.get(*index).is_some_and(|store| store.promise().is_none())
-                        && standings.get(index).is_some_and(|standing| standing.changes > 0)
-            };
-            let stores: Vec<usize> = self.kept_stores().into_iter().filter(is_behind).collect();
-            if stores.is_empty() {
-                return Ok(());
-            }
-            match self.take_snapshots(&stores, Reason::Command) {
-                // Waits until the others are done.
-                Err(SnapshotError::Running) => drop(self.snapshots.pause()),
-                outcome => return outcome,
-            }
-        }
-        Err(SnapshotError::Running)
+    /// The stores whose files lack some of their data.
+    fn unsaved_stores(&self) -> Vec<usize> {
+        let standings = self.standings();
+        let incomplete = self.incomplete(&self.manifest.lock());
+        let is_behind = |index: &usize| {
+            incomplete.contains(index)
+                || self.registry.get(*index).is_some_and(|store| store.promise().is_none())
+                    && standings.get(index).is_some_and(|standing| standing.changes > 0)
+        };
+        self.kept_stores().into_iter().filter(is_behind).collect()
     }
 
     /// The stores with a log that cannot be made again from files: the log does not have their beginning.

@@ -27,6 +27,8 @@ use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
@@ -50,6 +52,7 @@ use crate::replication::positions::Place;
 use crate::replication::positions::Positions;
 use crate::store::Registry;
 use crate::store::Store;
+use crate::store::bulk::Work;
 use crate::store::recorder::Promise;
 use crate::store::recorder::Recorder;
 use crate::store::recorder::Sequence;
@@ -61,6 +64,9 @@ use crate::telemetry::operation;
 const FUNCTIONS: &str = "functions";
 /// As much as clients may send at once, and more than any libraries take.
 const FUNCTIONS_BYTES_MAX: u64 = 1 << 30;
+/// How long `set_aside` waits for other bulk work. It blocks a replication thread, on which that work may depend through another
+/// node.
+const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Everything on disk, while the node runs.
 pub struct Storage {
@@ -156,7 +162,9 @@ impl Storage {
     pub fn set_aside(&self) -> Result<PathBuf, SnapshotError> {
         let parent = set_aside_folder(&self.folder);
         self.disk.create_dir(&parent)?;
-        let Backup { name, folder, .. } = self.back_up()?;
+        let began = Instant::now();
+        let Backup { name, folder, .. } =
+            self.back_up_while(Work::UrgentSnapshot, || began.elapsed() < SET_ASIDE_TIMEOUT)?;
         if let Err(error) = self.disk.rename(&folder, &parent.join(&name)) {
             // The next attempt makes another copy.
             drop(self.disk.remove_folder(&folder));

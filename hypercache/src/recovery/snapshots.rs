@@ -10,7 +10,6 @@ use std::time::Instant;
 
 use hashbrown::HashMap;
 use parking_lot::Mutex;
-use parking_lot::MutexGuard;
 use thiserror::Error;
 
 use crate::clock::unix_millis;
@@ -31,6 +30,9 @@ use crate::recovery::Storage;
 use crate::recovery::snapshot_folder;
 use crate::replication::positions::Mark;
 use crate::store::Store;
+use crate::store::bulk::Claim;
+use crate::store::bulk::Scope;
+use crate::store::bulk::Work;
 use crate::store::recorder::Sequence;
 use crate::store::slices::Slices;
 use crate::store::streams::Partition;
@@ -42,6 +44,8 @@ use crate::telemetry::operation;
 
 /// After a snapshot that failed the next one waits so long, as in Redis.
 const RETRY: Duration = Duration::from_secs(5);
+/// The pause before a snapshot that was cancelled is attempted again.
+const PAUSE: Duration = Duration::from_millis(10);
 
 /// Why a snapshot is taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,9 +74,9 @@ impl Reason {
         }
     }
 
-    /// Whether somebody cannot go on before it is there.
-    fn is_waited_for(self) -> bool {
-        matches!(self, Self::Incomplete | Self::Stop)
+    /// Writes or the shutdown depend on an urgent snapshot, so it is not paced.
+    fn work(self) -> Work {
+        if matches!(self, Self::Incomplete | Self::Stop) { Work::UrgentSnapshot } else { Work::Snapshot }
     }
 
     /// How many snapshots of a store stay: one more than the new one, in case that cannot be read, unless the log behind it is to go.
@@ -84,7 +88,7 @@ impl Reason {
 /// Why there is no new snapshot.
 #[derive(Debug, Error)]
 pub enum SnapshotError {
-    /// Others are being taken.
+    /// Other bulk work is in the way, or has cancelled it.
     #[error("Background save already in progress")]
     Running,
     /// A script that runs for too long holds the store.
@@ -161,8 +165,8 @@ impl Attempts {
 /// What is remembered of snapshots beside the manifest.
 #[derive(Debug, Default)]
 pub(super) struct Snapshots {
-    /// Held by whoever takes some.
-    turn: Mutex<()>,
+    /// Held while a client waits for a snapshot, so that such requests cannot pile up.
+    awaited: Mutex<()>,
     running: Mutex<Option<Running>>,
     /// Changes that each store had seen when its last one was begun, by its number.
     counted: Mutex<HashMap<u64, u64>>,
@@ -170,8 +174,8 @@ pub(super) struct Snapshots {
     last_rewrite: Mutex<Option<Round>>,
     rounds: Mutex<u64>,
     attempts: Mutex<Attempts>,
-    /// What a client has asked for, and when: it may ask again while that is being done.
-    scheduled: Mutex<Option<(Reason, Instant)>>,
+    /// What clients have asked for, and when last: a client may ask again while that is being done.
+    scheduled: Mutex<Vec<(Reason, Instant)>>,
     succeeded_at: Mutex<Option<u64>>,
     cancelled: AtomicBool,
 }
@@ -188,11 +192,6 @@ pub struct Running {
 }
 
 impl Snapshots {
-    /// Waits until those are done that are being taken, and lets none begin while the guard lives.
-    pub(super) fn pause(&self) -> MutexGuard<'_, ()> {
-        self.turn.lock()
-    }
-
     pub(super) fn cancel(&self) {
         self.cancelled.store(true, Relaxed);
         if let Some(running) = &*self.running.lock() {
@@ -216,15 +215,66 @@ struct Begun {
 }
 
 impl Storage {
-    /// Takes a snapshot of each of these stores, all as they are at one moment, on the caller's thread and some more. Stores that keep
-    /// nothing are left out.
+    /// Takes a snapshot of each of these stores, all at one point in time. Skips stores without persistence. Waits for other
+    /// bulk work, and starts over if it is cancelled, so the caller must hold no claim on these stores.
     ///
     /// # Errors
-    /// There is one store at least without a new snapshot. The older ones stay.
+    /// At least one store has no new snapshot. The older ones stay.
     pub fn take_snapshots(&self, stores: &[usize], reason: Reason) -> Result<(), SnapshotError> {
-        let Some(_turn) = self.snapshots.turn.try_lock() else { return Err(SnapshotError::Running) };
+        self.take_snapshots_while(stores, (reason, reason.work()), || true)
+    }
+
+    /// As `take_snapshots`, for a client that waits for the result.
+    ///
+    /// # Errors
+    /// `SnapshotError::Running` if a snapshot is in progress or another client waits for one; otherwise as `take_snapshots`.
+    pub fn save(&self, stores: &[usize], reason: Reason) -> Result<(), SnapshotError> {
+        let awaited = self.snapshots.awaited.try_lock().filter(|_| self.running().is_none());
+        awaited.ok_or(SnapshotError::Running).and_then(|_awaited| self.take_snapshots(stores, reason))
+    }
+
+    /// As `take_snapshots`, but gives up with `SnapshotError::Running` when `keep_waiting` returns false.
+    pub(super) fn take_snapshots_while(
+        &self,
+        stores: &[usize],
+        (reason, work): (Reason, Work),
+        keep_waiting: impl Fn() -> bool,
+    ) -> Result<(), SnapshotError> {
+        loop {
+            let claim = self.registry.bulk().claim(work, self.scope_of(stores), &keep_waiting);
+            match self.take_round(claim, stores, (reason, work)) {
+                Err(SnapshotError::Running) if keep_waiting() => thread::sleep(PAUSE),
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// As `take_snapshots`, without waiting or starting over.
+    ///
+    /// # Errors
+    /// `SnapshotError::Running` if it has to be attempted again; otherwise as `take_snapshots`.
+    pub fn try_snapshots(&self, stores: &[usize], reason: Reason) -> Result<(), SnapshotError> {
+        let claim = self.registry.bulk().try_claim(reason.work(), self.scope_of(stores));
+        self.take_round(claim, stores, (reason, reason.work()))
+    }
+
+    fn scope_of(&self, stores: &[usize]) -> Scope {
+        Scope::Groups(stores.iter().filter_map(|index| self.registry.get(*index)).map(Store::group).collect())
+    }
+
+    /// Makes one attempt and records its outcome.
+    fn take_round(
+        &self,
+        claim: Option<Claim>,
+        stores: &[usize],
+        (reason, work): (Reason, Work),
+    ) -> Result<(), SnapshotError> {
+        let claim = claim.ok_or(SnapshotError::Running)?;
+        if work == Work::UrgentSnapshot {
+            claim.control().hurry();
+        }
         let began = Instant::now();
-        let outcome = self.take_in_turn(stores, reason);
+        let outcome = self.take_claimed(&claim, stores, reason);
         *self.snapshots.running.lock() = None;
         // What is the matter with one file is told where it is written.
         if let Err(error @ (SnapshotError::Disk(_) | SnapshotError::Log(_))) = &outcome {
@@ -260,13 +310,13 @@ impl Storage {
         });
     }
 
-    fn take_in_turn(&self, stores: &[usize], reason: Reason) -> Result<(), SnapshotError> {
+    fn take_claimed(&self, claim: &Claim, stores: &[usize], reason: Reason) -> Result<(), SnapshotError> {
         if reason == Reason::Rewrite {
             // All that the snapshots will have is in segments then that can go. Where that fails they go the next time.
             drop(self.log.rotate());
         }
         self.disk.create_dir(&snapshot_folder(&self.folder))?;
-        let (begun, marks) = self.begin_snapshots(stores)?;
+        let (begun, marks) = self.begin_snapshots(claim, stores)?;
         let progress = begun.iter().map(|one| (one.index, one.taking.progress())).collect();
         *self.snapshots.running.lock() = Some(Running { reason, since: Instant::now(), stores: progress });
         if self.snapshots.cancelled.load(Relaxed) {
@@ -274,8 +324,10 @@ impl Storage {
         }
         // All at the same time: while one waits for its turn, what is changed in its store gathers in memory.
         let written = thread::scope(|scope| {
-            let threads: Vec<_> =
-                begun.into_iter().map(|one| scope.spawn(move || self.write_snapshot(one, reason))).collect();
+            let threads: Vec<_> = begun
+                .into_iter()
+                .map(|one| scope.spawn(move || self.write_snapshot(claim, one, reason)))
+                .collect();
             let joined = threads
                 .into_iter()
                 .map(|thread| thread.join().unwrap_or_else(|cause| std::panic::resume_unwind(cause)));
@@ -286,8 +338,13 @@ impl Storage {
         for one in written {
             match one {
                 Ok(one) => done.push(one),
+                // A cancellation must not hide another store's failure.
+                Err(SnapshotError::Running) if outcome.is_err() => {}
                 Err(error) => outcome = Err(error),
             }
+        }
+        if done.is_empty() && matches!(outcome, Err(SnapshotError::Running)) {
+            return outcome;
         }
         self.checkpoint(if outcome.is_ok() { &marks } else { &[] });
         if !self.logged_stores().is_empty() || self.positions.is_some() && self.log.check().is_ok() {
@@ -317,7 +374,7 @@ impl Storage {
     }
 
     /// Begins to capture all these stores at one moment. Also returns the marks that their partitions have at that moment.
-    fn begin_snapshots(&self, stores: &[usize]) -> Result<(Vec<Begun>, Marks), SnapshotError> {
+    fn begin_snapshots(&self, claim: &Claim, stores: &[usize]) -> Result<(Vec<Begun>, Marks), SnapshotError> {
         let mut locks = Locks::of_stores(&self.registry, stores).map_err(SnapshotError::Busy)?;
         let (covered, taken_at) = (self.log.appended(), unix_millis());
         self.checkpoint(&[]);
@@ -346,7 +403,8 @@ impl Storage {
             };
             let path = snapshot_folder(&self.folder).join(&file);
             let compression = store.rules().persistence.compression;
-            let mut taking = Taking::new(Arc::clone(&self.disk), path, head, compression);
+            let mut taking =
+                Taking::new(Arc::clone(&self.disk), path, head, compression).controlled_by(claim.control());
             for (number, shard) in (0..).zip(locks.shards_of(store.index())) {
                 taking.begin(number, shard).map_err(|_| SnapshotError::Running)?;
             }
@@ -367,6 +425,7 @@ impl Storage {
 
     fn write_snapshot(
         &self,
+        claim: &Claim,
         begun: Begun,
         reason: Reason,
     ) -> Result<(u64, u64, SnapshotFile), SnapshotError> {
@@ -379,9 +438,10 @@ impl Storage {
             let _trace = running.attach();
             let mut slices = Slices::begin();
             let mut rest = |syncs| slices.step(syncs);
-            let between: Option<&mut dyn FnMut(Duration) -> bool> =
-                if reason.is_waited_for() { None } else { Some(&mut rest) };
-            let taken = taking.run(keyspaces, Pace { between, ..Pace::default() });
+            let taken = taking.run(keyspaces, Pace { between: Some(&mut rest), ..Pace::default() });
+            if claim.is_cancelled() && matches!(taken, Err(TakeError::Cancelled)) {
+                return Err(SnapshotError::Running);
+            }
             running.finish(&taken, |_| "snapshot_failed");
             let (store, reason) = (&*name, reason.word());
             match &taken {
@@ -401,7 +461,7 @@ impl Storage {
                 }
                 .emit(),
             }
-            taken
+            Ok(taken?)
         });
         let summary = taken?;
         let (keys, bytes) = (summary.sums.keys, summary.bytes);
@@ -411,7 +471,7 @@ impl Storage {
     /// Lets the log begin anew after it broke, and takes snapshots of all that it keeps.
     fn mend(&self) -> Result<(), SnapshotError> {
         self.log.mend(b"").map_err(SnapshotError::Log)?;
-        self.take_snapshots(&self.logged_stores(), Reason::Incomplete)?;
+        self.try_snapshots(&self.logged_stores(), Reason::Incomplete)?;
         self.log.whole().map_err(SnapshotError::Log)
     }
 
@@ -430,13 +490,17 @@ impl Storage {
     /// # Errors
     /// A snapshot was due and there is none.
     pub fn tend(&self, now: UnixMillis) -> Result<(), SnapshotError> {
-        let asked = *self.snapshots.scheduled.lock();
-        if let Some((reason, _)) = asked {
-            let outcome = self.take_snapshots(&self.kept_stores(), reason);
-            if !outcome.as_ref().is_err_and(SnapshotError::must_wait) {
-                self.snapshots.scheduled.lock().take_if(|next| Some(*next) == asked);
+        let asked = self.snapshots.scheduled.lock().first().copied();
+        if let Some(asked @ (reason, _)) = asked {
+            let outcome = self.try_snapshots(&self.kept_stores(), reason);
+            let must_wait = outcome.as_ref().is_err_and(SnapshotError::must_wait);
+            if !must_wait {
+                self.snapshots.scheduled.lock().retain(|next| *next != asked);
             }
-            return outcome;
+            // Repairing the WAL is more urgent than a snapshot that waits.
+            if !must_wait || !matches!(self.log.state(), LogState::Broken(_) | LogState::Mending(_)) {
+                return outcome;
+            }
         }
         let failed = self.last_round().filter(|round| round.error.is_some());
         if failed.is_some_and(|round| now.saturating_sub(round.ended_at) < RETRY.as_millis() as u64) {
@@ -446,11 +510,11 @@ impl Storage {
             return self.mend();
         }
         if let LogState::Mending(_) = self.log.state() {
-            self.take_snapshots(&self.logged_stores(), Reason::Incomplete)?;
+            self.try_snapshots(&self.logged_stores(), Reason::Incomplete)?;
             return self.log.whole().map_err(SnapshotError::Log);
         }
         match self.due(now) {
-            Some((stores, reason)) => self.take_snapshots(&stores, reason),
+            Some((stores, reason)) => self.try_snapshots(&stores, reason),
             None => Ok(()),
         }
     }
@@ -522,11 +586,6 @@ impl Storage {
         self.telemetry.meters().changed(store.index() as u16, 1);
     }
 
-    /// Runs `work` while no snapshot can start. Returns false, without running it, if one is in progress.
-    pub fn between_snapshots(&self, work: impl FnOnce()) -> bool {
-        self.snapshots.turn.try_lock().map(|_turn| work()).is_some()
-    }
-
     /// The snapshots that are being taken.
     pub fn running(&self) -> Option<Running> {
         self.snapshots.running.lock().clone()
@@ -539,12 +598,14 @@ impl Storage {
 
     /// Has a round of snapshots of all stores taken as soon as no other is under way.
     pub fn schedule(&self, reason: Reason) {
-        *self.snapshots.scheduled.lock() = Some((reason, Instant::now()));
+        let mut scheduled = self.snapshots.scheduled.lock();
+        scheduled.retain(|(earlier, _)| *earlier != reason);
+        scheduled.push((reason, Instant::now()));
     }
 
-    /// What is to be taken next because a client has asked for it.
-    pub fn scheduled(&self) -> Option<Reason> {
-        self.snapshots.scheduled.lock().map(|(reason, _)| reason)
+    /// The rounds that clients have asked for and that have not ended, in order.
+    pub fn scheduled(&self) -> Vec<Reason> {
+        self.snapshots.scheduled.lock().iter().map(|(reason, _)| *reason).collect()
     }
 
     /// How the last round of snapshots ended.

@@ -6,7 +6,6 @@
 pub mod follower;
 pub mod local;
 pub mod primary;
-mod spool;
 
 use std::sync::Arc;
 

@@ -34,6 +34,9 @@ use crate::replication::message::Portion;
 use crate::replication::message::ReplicaState;
 use crate::replication::spool::Spool;
 use crate::replication::stream::Stream;
+use crate::store::bulk::Claim;
+use crate::store::bulk::Scope;
+use crate::store::bulk::Work;
 use crate::store::streams::Partition;
 use crate::telemetry::Event;
 use crate::telemetry::events::replication::CopyFailed;
@@ -59,8 +62,8 @@ enum FullSyncError {
     /// The node leads no more.
     #[error("the partition leader has changed")]
     Over,
-    /// Another capture of the same keys is under way.
-    #[error("a snapshot is in progress")]
+    /// A script or a migration is in the way, or the capture was cancelled.
+    #[error("the partition cannot be captured now")]
     Busy,
     /// A store was dropped meanwhile.
     #[error("a store was dropped during the full sync")]
@@ -89,6 +92,8 @@ struct FullSync<'a> {
     term: u64,
     to: NodeId,
     packing: Packing,
+    /// Held until the image is sent.
+    claim: Option<Claim>,
     copy: u64,
     time: u64,
     bytes: u64,
@@ -103,13 +108,16 @@ struct FullSync<'a> {
 /// Sends a partition that the node leads in this term; returns the last entry that the replica then has. Blocks its thread.
 pub fn send(replication: &Replication, partition: Partition, term: u64, to: NodeId) -> Option<u64> {
     let stream = replication.stream(partition)?;
+    let leads = || stream.is_open() && stream.term() == term;
+    let claim = replication.registry().bulk().claim(Work::FullSync, Scope::Partition(partition), leads)?;
     let (running, copy) = (operation::REPLICATION_COPY.start(), rand::random());
     let mut copying = FullSync {
         replication,
         stream,
         term,
         to,
-        packing: Packing::new(copy),
+        packing: Packing::controlled_by(copy, claim.control()),
+        claim: Some(claim),
         copy,
         time: unix_millis(),
         bytes: 0,
@@ -131,7 +139,7 @@ pub fn send(replication: &Replication, partition: Partition, term: u64, to: Node
             let duration_ns = nanoseconds(copying.began.elapsed());
             CopySent { partition: &name, node: &node, bytes: copying.bytes, duration_ns }.emit();
         }
-        // It has not looked at the map yet, or somebody else asks it to take a copy; or a snapshot is to be finished first.
+        // It has not looked at the map yet, or somebody else asks it to take a copy; or the capture has to be repeated.
         Err(FullSyncError::Waits | FullSyncError::Busy) => {}
         Err(error) => CopyFailed { partition: &name, node: &node, message: &error.to_string() }.emit(),
     }
@@ -199,6 +207,7 @@ impl FullSync<'_> {
                 self.pass_on(captured, &mut is_open)?;
             }
         }
+        self.claim = None;
         self.call(Message::CopyEnds(mark).write())?;
         while let Some(entries) = self.spool.pop()? {
             self.call(entries)?;
@@ -248,6 +257,9 @@ impl FullSync<'_> {
                     if let Some(is_open) = is_open.get_mut(number as usize) {
                         *is_open = false;
                     }
+                }
+                Some(Parcel::Lost(_)) if self.claim.as_ref().is_some_and(Claim::is_cancelled) => {
+                    return Err(FullSyncError::Busy);
                 }
                 Some(Parcel::Lost(_)) => return Err(FullSyncError::Gone),
                 Some(Parcel::Entries { shard, bytes }) => {

@@ -17,9 +17,6 @@ pub trait LocalStorage: Send + Sync {
     /// Whether a write to this store can meet its persistence settings now.
     fn can_persist(&self, store: &Store) -> bool;
 
-    /// Runs `work` while no snapshot can start. Returns false, without running it, if one is in progress.
-    fn between_snapshots(&self, work: &mut dyn FnMut()) -> bool;
-
     /// Preserves the data on disk before a full sync replaces it. Returns the directory that holds it.
     fn set_aside(&self) -> Option<Result<PathBuf, String>>;
 }

@@ -27,6 +27,8 @@ use crate::replication::message::ReplicaState;
 use crate::replication::positions;
 use crate::replication::roles::id;
 use crate::replication::stream::Stream;
+use crate::store::bulk::Scope;
+use crate::store::bulk::Work;
 use crate::store::streams::Partition;
 use crate::telemetry::Event;
 use crate::telemetry::TraceContext;
@@ -204,13 +206,15 @@ impl<'a> Receiver<'a> {
             return ReplicaState::Waits;
         }
         // A running snapshot would keep the old keys in memory beside the new ones.
-        let has_begun = self.replication.means.durability.between_snapshots(&mut || {
-            // Until the sync ends, no position describes the data.
-            stream.forget(backlog::new_era(0));
-            stream.state().copy = Some(copy);
-            self.apply.empty(partition);
-        });
-        if has_begun { ReplicaState::Has(last) } else { ReplicaState::Waits }
+        let bulk = self.replication.registry().bulk();
+        let Some(_claim) = bulk.try_claim(Work::Replace, Scope::Partition(partition)) else {
+            return ReplicaState::Waits;
+        };
+        // Until the sync ends, no position describes the data.
+        stream.forget(backlog::new_era(0));
+        stream.state().copy = Some(copy);
+        self.apply.empty(partition);
+        ReplicaState::Has(last)
     }
 
     fn go_on(

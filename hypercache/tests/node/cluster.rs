@@ -1,5 +1,7 @@
 //! Nodes that form a cluster, as processes of their own.
 
+#[cfg(target_os = "linux")]
+mod bulk_work;
 mod counting;
 mod databases;
 mod failover;

@@ -254,6 +254,7 @@ fn the_areas_come_to_what_the_allocator_has_given_out() {
         "replication",
         "sync_buffers",
         "wal_buffers",
+        "captures",
         "telemetry",
         "thread_caches",
         "program",

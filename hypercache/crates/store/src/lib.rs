@@ -4,6 +4,7 @@
 //! store for as long as the command takes, while others make and drop stores. A slot's keyspace stays when its store is
 //! dropped, without keys, for the next store there.
 
+pub mod bulk;
 pub mod capacity;
 mod databases;
 pub mod defragmentation;

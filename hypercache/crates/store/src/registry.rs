@@ -25,6 +25,7 @@ use crate::Pressure;
 use crate::ScriptGate;
 use crate::Selected;
 use crate::Store;
+use crate::bulk::Bulk;
 use crate::capacity::Capacity;
 use crate::events::Interests;
 use crate::eviction;
@@ -79,6 +80,7 @@ pub struct Registry {
     followed: AtomicU64,
     following: Following,
     feed: Feed,
+    bulk: Bulk,
     prefix_settings: prefixes::Settings,
 }
 
@@ -127,6 +129,7 @@ impl Registry {
             followed: AtomicU64::new(0),
             following: Following::default(),
             feed: Feed::default(),
+            bulk: Bulk::default(),
             prefix_settings: prefixes::Settings::default(),
         };
         for (slot, rules) in registry.slots.iter().zip(stores) {
@@ -183,6 +186,11 @@ impl Registry {
     #[inline]
     pub fn feed(&self) -> &Feed {
         &self.feed
+    }
+
+    /// The owner of snapshots, full syncs and other bulk work.
+    pub fn bulk(&self) -> &Bulk {
+        &self.bulk
     }
 
     /// Has changes kept from now on; to be called once, before there are clients.

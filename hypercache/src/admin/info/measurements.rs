@@ -145,6 +145,7 @@ fn script_memory(facts: &Facts<'_>, page: &mut Page) {
 fn own_memory(facts: &Facts<'_>, areas: &Areas, page: &mut Page) {
     page.line("mem_tables", areas.of(Area::Tables));
     page.line("mem_replica_dataset", facts.node.registry.replica_bytes());
+    page.line("mem_captures", areas.of(Area::Captures));
     page.line("mem_tracking", areas.of(Area::Tracking));
     page.line("mem_pubsub", areas.of(Area::Pubsub));
     page.line("mem_telemetry", areas.of(Area::Telemetry));

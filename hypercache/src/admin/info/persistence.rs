@@ -8,6 +8,7 @@ use crate::persistence::log::LogState;
 use crate::persistence::log::Tally;
 use crate::recovery::Reason;
 use crate::store::Store;
+use crate::store::bulk::Work;
 
 fn loading(facts: &Facts<'_>, page: &mut Page) {
     let progress = facts.node.durability.loading.progress();
@@ -48,12 +49,11 @@ pub fn persistence(facts: &Facts<'_>, page: &mut Page) {
     page.line("current_save_keys_processed", done);
     page.line("current_save_keys_total", all);
     // What a client has asked for counts from then on: whoever waits for its end must not take the time before it for that.
-    let scheduled = storage.and_then(|storage| storage.scheduled());
+    let scheduled = storage.map(|storage| storage.scheduled()).unwrap_or_default();
     let is_rewrite = running.as_ref().is_some_and(|running| running.reason == Reason::Rewrite);
     let seconds = running.as_ref().map_or(-1, |running| running.since.elapsed().as_secs().cast_signed());
-    let saving =
-        running.is_some() && !is_rewrite || scheduled.is_some_and(|reason| reason != Reason::Rewrite);
-    let rewriting = is_rewrite || scheduled == Some(Reason::Rewrite);
+    let saving = running.is_some() && !is_rewrite || scheduled.contains(&Reason::Command);
+    let rewriting = is_rewrite || scheduled.contains(&Reason::Rewrite);
     let last = storage.and_then(|storage| storage.last_round());
     page.line("rdb_changes_since_last_save", changes);
     page.line("rdb_bgsave_in_progress", u8::from(saving));
@@ -65,7 +65,7 @@ pub fn persistence(facts: &Facts<'_>, page: &mut Page) {
     page.line("rdb_last_cow_size", 0);
     page.line("rdb_last_load_keys_expired", 0);
     page.line("rdb_last_load_keys_loaded", storage.map_or(0, |storage| storage.loaded_keys()));
-    let scheduled = scheduled == Some(Reason::Rewrite);
+    let scheduled = scheduled.contains(&Reason::Rewrite);
     let rewrite = storage.and_then(|storage| storage.last_rewrite());
     let logs = storage.filter(|_| node.registry.all().any(|store| store.promise().is_some()));
     let log = logs.map(|storage| storage.log());
@@ -92,6 +92,18 @@ pub fn persistence(facts: &Facts<'_>, page: &mut Page) {
     page.line("module_fork_in_progress", 0);
     page.line("module_fork_last_cow_size", 0);
     attempts(facts, page);
+    bulk_work(facts, page);
+}
+
+fn bulk_work(facts: &Facts<'_>, page: &mut Page) {
+    let status = facts.node.registry.bulk().status();
+    let words = |jobs: &[Work]| match jobs {
+        [] => "none".to_owned(),
+        _ => jobs.iter().map(|work| work.word()).collect::<Vec<_>>().join(","),
+    };
+    page.line("bulk_running", words(&status.running));
+    page.line("bulk_waiting", words(&status.waiting));
+    page.line("bulk_cancelled", status.cancelled);
 }
 
 fn attempts(facts: &Facts<'_>, page: &mut Page) {

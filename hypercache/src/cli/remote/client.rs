@@ -31,14 +31,6 @@ pub enum Failure {
     Busy(String),
 }
 
-impl Failure {
-    /// The explanation for the operator.
-    pub fn into_message(self) -> String {
-        let (Self::Permanent(message) | Self::Transient(message) | Self::Busy(message)) = self;
-        message
-    }
-}
-
 /// A connection to one node.
 pub struct Client {
     http: http::Client,

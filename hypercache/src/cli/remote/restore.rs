@@ -48,12 +48,23 @@ pub fn restore(
     if options.dry_run {
         return Ok(format!("would load {}", survey.summary()));
     }
-    await_snapshots(client, &before).map_err(|reason| format!("{reason}. Nothing was changed"))?;
-    prepare(client, survey, &plan, &before, options)?;
-    // A snapshot may have started just before the keys were deleted. Evictions of the old keys do not count.
-    let emptied = client.inventory().and_then(|emptied| await_snapshots(client, &emptied).map(|()| emptied));
-    let before =
-        emptied.map_err(|reason| format!("{reason}. No keys were written; run again with --replace"))?;
+    let mut checked = Some((plan, before));
+    let prepared = client.retry("cannot prepare the target", |client| {
+        // A failed attempt may have created stores and deleted some of the keys.
+        let (plan, target) = match checked.take() {
+            Some(checked) => checked,
+            None => {
+                let target = client.inventory().map_err(Failure::Permanent)?;
+                (Plan::new(survey, &target).map_err(Failure::Permanent)?, target)
+            }
+        };
+        prepare(client, survey, &plan, &target, options).map(|()| plan)
+    });
+    let plan = prepared.map_err(|reason| format!("{reason}. No keys were written"))?;
+    // Evictions of the old keys do not count.
+    let before = client
+        .inventory()
+        .map_err(|reason| format!("{reason}. No keys were written; run again with --replace"))?;
     let mut upload =
         Upload { client, clock, stores: BTreeMap::new(), expired: 0, accepts_parts: before.accepts_parts };
     let (display, mut sent) = (ProgressDisplay::default(), 0);
@@ -71,21 +82,6 @@ pub fn restore(
     })?;
     let loaded = summary(keys, plan.destinations.len(), survey.contents.libraries.len());
     Ok(format!("loaded {loaded}; skipped {} expired keys", upload.expired))
-}
-
-/// Waits for the snapshots that `inventory` shows. Later ones do not matter.
-fn await_snapshots(client: &mut Client, inventory: &Inventory) -> Result<(), String> {
-    for (node, report) in inventory.nodes.iter().filter(|(_, report)| report.snapshot_round.is_some()) {
-        client.retry("cannot start the restore", |client| {
-            let current = client.inventory().map_err(Failure::Permanent)?;
-            if current.nodes.get(node).is_some_and(|current| current.snapshot_round == report.snapshot_round)
-            {
-                return Err(Failure::Busy(format!("{node} is taking a snapshot")));
-            }
-            Ok(())
-        })?;
-    }
-    Ok(())
 }
 
 fn check(survey: &Survey, target: &Inventory, options: Options) -> Result<Plan, String> {
@@ -118,19 +114,16 @@ fn prepare(
     plan: &Plan,
     target: &Inventory,
     options: Options,
-) -> Result<(), String> {
-    let loaded = target.catalog.functions.libraries()?;
+) -> Result<(), Failure> {
+    let loaded = target.catalog.functions.libraries().map_err(Failure::Permanent)?;
     let missing: Vec<_> = survey.contents.libraries.iter().filter(|code| !loaded.contains(code)).collect();
     let preparation = Preparation {
         replace: options.replace,
         stores: plan.new_stores.clone(),
         functions: (!missing.is_empty()).then(|| Functions::of_libraries(missing)),
     };
-    let json = serde_json::to_vec(&preparation).map_err(|error| error.to_string())?;
-    match client.send("POST", "/api/admin/restore", json.into()) {
-        Ok(_) => Ok(()),
-        Err(failure) => Err(format!("{}. No keys were written", failure.into_message())),
-    }
+    let json = serde_json::to_vec(&preparation).map_err(|error| Failure::Permanent(error.to_string()))?;
+    client.send("POST", "/api/admin/restore", json.into()).map(drop)
 }
 
 /// The target's clock, which decides whether a key has expired.

@@ -15,6 +15,8 @@ use crate::recovery::log_folder;
 use crate::recovery::startup::Found;
 use crate::recovery::startup::Opening;
 use crate::recovery::startup::RecoveryError;
+use crate::store::bulk::Scope;
+use crate::store::bulk::Work;
 
 /// Redis's words.
 const FAILED: ReplyError = ReplyError::err("Error trying to load the AOF files, check server logs.");
@@ -26,7 +28,7 @@ impl Storage {
     /// # Errors
     /// A script runs for too long, or it cannot be loaded: the stores are incomplete then, and the node is to be started anew.
     pub fn load_again(&self, loading: &Loading) -> Result<(), ReplyError> {
-        let _turn = self.snapshots.pause();
+        let _claim = self.registry.bulk().claim(Work::Reload, Scope::Node, || true).ok_or(FAILED)?;
         loading.begin(unix_millis() / 1000, self.log.size_bytes());
         // Who was let in before has ended when all locks were had once.
         let outcome = Locks::of_all(&self.registry).map(drop).and_then(|()| {

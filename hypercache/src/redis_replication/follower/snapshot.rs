@@ -11,6 +11,7 @@ use std::io::Write as _;
 use std::time::Duration;
 use std::time::Instant;
 
+use crate::backup::spool;
 use crate::rdb::Loss;
 use crate::rdb::file::FileReader;
 use crate::rdb::file::Item;
@@ -23,7 +24,6 @@ use crate::redis_replication::follower::link::Socket;
 use crate::redis_replication::follower::problem::Problem;
 use crate::redis_replication::follower::problem::Remedy;
 use crate::redis_replication::follower::wire::RdbTransfer;
-use crate::redis_replication::spool;
 use crate::telemetry::Event;
 use crate::telemetry::catalogue;
 use crate::telemetry::events::redis_replication::LinkSynced;

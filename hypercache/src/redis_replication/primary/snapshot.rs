@@ -11,6 +11,7 @@ use std::time::Instant;
 use crate::backup::ImageError;
 use crate::backup::Source;
 use crate::backup::Visit;
+use crate::backup::spool;
 use crate::clock::unix_millis;
 use crate::command::ReplyError;
 use crate::rdb::Format;
@@ -19,14 +20,13 @@ use crate::rdb::file::FileWriter;
 use crate::rdb::file::WriteError;
 use crate::redis_replication::primary::coverage::Coverage;
 use crate::redis_replication::primary::sender::Sender;
-use crate::redis_replication::spool;
+use crate::store::bulk::Work;
 use crate::store::feed::BACKLOG_BYTES;
 use crate::store::feed::Position;
 use crate::store::feed::Setup;
 
 /// Until the file is ready, the replica gets an empty line this often.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// How far a replica may fall behind, unless that is more than an eighth of the memory limit.
 const LAG_BYTES_MAX: u64 = 256 << 20;
 /// The protocol does not show whether a replica has the JSON module, and without it the replica cannot load the file.
@@ -69,13 +69,7 @@ pub(super) fn write(sender: &Sender) -> Result<Snapshot, SnapshotError> {
     let mut file = spool::create(&primary.data_dir)?;
     let libraries = primary.node.scripting.libraries()?;
     let coverage = primary.coverage(options.is_rdb_only)?;
-    let (mut visit, position, format) = loop {
-        match begin(sender, &coverage) {
-            Err(ImageError::Busy) => std::thread::sleep(RETRY_INTERVAL),
-            begun => break begun?,
-        }
-        keep_alive()?;
-    };
+    let (mut visit, position, format) = begin(sender, &coverage, || keep_alive().is_ok())?;
     if !options.is_rdb_only {
         primary.note_stream(&position.id, &coverage, &libraries);
     }
@@ -107,25 +101,37 @@ pub(super) fn write(sender: &Sender) -> Result<Snapshot, SnapshotError> {
         }
         keep_alive()?;
     }
+    drop(visit);
     drop(writer.finish()?);
     let bytes = file.stream_position()?;
     file.rewind()?;
     Ok(Snapshot { file, bytes, position })
 }
 
-/// Starts the capture and the replica's stream at the same moment, and chooses the oldest format that holds the data.
-fn begin(sender: &Sender, coverage: &Coverage) -> Result<(Visit, Position, Format), ImageError> {
+/// Waits for other bulk work. Then starts the capture and the replica's stream at the same moment, and chooses the oldest format
+/// that holds the data.
+fn begin(
+    sender: &Sender,
+    coverage: &Coverage,
+    keep_waiting: impl FnMut() -> bool,
+) -> Result<(Visit, Position, Format), ImageError> {
     let node = &sender.primary.node;
     let source = Source {
         registry: Arc::clone(&node.registry),
         durability: Arc::clone(&node.durability),
         view: node.cluster.as_ref().map(|cluster| Arc::clone(cluster.view())),
+        data_dir: sender.primary.data_dir.clone(),
     };
+    let claim =
+        node.registry.bulk().claim(Work::RedisSync, source.scope_of(coverage.partition()), keep_waiting);
+    let claim = claim.ok_or_else(|| {
+        ImageError::Failed("the client has disconnected, or the node is stopping".to_owned())
+    })?;
     let id: String = (0..5).map(|_| format!("{:08x}", rand::random::<u32>())).collect();
     let memory = Some(node.registry.pressure().limit().bytes).filter(|bytes| *bytes > 0);
     let lag_bytes_max = memory.map_or(LAG_BYTES_MAX, |bytes| (bytes / 8).clamp(BACKLOG_BYTES, LAG_BYTES_MAX));
     let (mut position, mut format) = (Position { id: id.clone(), offset: 0 }, Format::Redis7_0);
-    let visit = source.visit(coverage.partition(), || {
+    let visit = source.visit(coverage.partition(), claim, || {
         if !sender.options.is_rdb_only {
             position = node
                 .registry

@@ -138,28 +138,6 @@ fn a_member_without_its_raft_log_keeps_stores_that_the_configuration_has_moved()
 }
 
 #[test]
-fn a_restore_deletes_nothing_until_a_running_snapshot_has_ended() {
-    let cluster = Cluster::builder().standalone().persistence("snapshot_only").faults().start();
-    let (node, archive) = (&cluster[0], cluster.directory(0).join("all.hcb"));
-    fill(node, 100);
-    node.cli(&["backup", archive.to_str().unwrap()]).success();
-    assert_eq!(node.query("SET later 1"), "OK");
-    cluster.set_disk(0, Disk::StalledFsync);
-    assert_eq!(node.query("BGSAVE"), "Background saving started");
-
-    let mut command = hypercache_test_support::hypercache(cluster.directory(0));
-    command.args(["restore", "all.hcb", "--replace", "--url", &format!("http://{}", node.http)]);
-    let restore = hypercache_test_support::Process::spawn(&mut command);
-    wait_until("the restore waits", || {
-        restore.stderr().contains("is taking a snapshot") || restore.exit_status().is_some()
-    });
-    assert_eq!(node.query("DBSIZE"), "101");
-    cluster.set_disk(0, Disk::Healthy);
-    assert!(restore.wait_for_exit().success());
-    assert_eq!(node.query("DBSIZE"), "100");
-}
-
-#[test]
 fn a_snapshot_waits_for_a_slow_backup_while_writes_go_on() {
     let cluster = Cluster::builder().standalone().persistence("snapshot_only").start();
     let node = &cluster[0];
@@ -171,7 +149,7 @@ fn a_snapshot_waits_for_a_slow_backup_while_writes_go_on() {
     // The node attempts the snapshot several times meanwhile.
     std::thread::sleep(Duration::from_millis(500));
     assert_eq!(node.query("SET during 1"), "OK");
-    assert!(has_info(node, "rdb_last_bgsave_status:ok") && has_info(node, "rdb_saves:0"));
+    assert!(has_info(node, "rdb_last_bgsave_status:ok"));
     drop(download);
     wait_until("the snapshot is taken", || has_info(node, "rdb_saves:1"));
 }

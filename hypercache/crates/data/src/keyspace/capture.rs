@@ -5,6 +5,11 @@
 //! no need to track which of them existed at the start. Reads do not count as changes: access metadata is
 //! recorded as of the time the entry is captured.
 
+mod control;
+
+pub use control::Buffer;
+pub use control::Control;
+
 use std::borrow::Borrow;
 use std::fmt::Debug;
 
@@ -69,6 +74,9 @@ pub trait Keeper: Debug + Send {
 
     /// Called after the last entry.
     fn finish(self: Box<Self>);
+
+    /// Called when the shard, which holds this many bytes, leaves its store. From then on only the capture needs them.
+    fn flushed(&mut self, _bytes: usize) {}
 
     /// Whether the capture has been cancelled.
     fn is_over(&self) -> bool;

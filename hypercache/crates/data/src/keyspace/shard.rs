@@ -491,6 +491,7 @@ impl Shard {
         self.keep_touches(&mut taken);
         self.count_usage(taken.usage.is_some());
         self.filter_stays(&taken);
+        taken.note_flushed();
         taken
     }
 

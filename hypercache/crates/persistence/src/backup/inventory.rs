@@ -39,9 +39,6 @@ pub struct NodeReport {
     pub memory_limit: u64,
     /// Keys evicted since the node started.
     pub evicted_keys: u64,
-    /// If a snapshot is running or scheduled, the number of earlier rounds. A snapshot keeps deleted keys in memory.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub snapshot_round: Option<u64>,
 }
 
 /// What a node does before it receives the keys of a restore.

@@ -1,10 +1,10 @@
 //! Keys on their way to another node: captured as for a snapshot, and written in the same way.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use crossbeam_channel::Receiver;
-use crossbeam_channel::Sender;
 use hypercache_data::keyspace::capture::Captured;
+use hypercache_data::keyspace::capture::Control;
 use hypercache_data::keyspace::capture::LargeEntry;
 use hypercache_data::keyspace::entry::Entry;
 use hypercache_data::keyspace::shard::Shard;
@@ -15,11 +15,9 @@ use hypercache_data::value::limits::Limits;
 
 use crate::snapshot::entry;
 use crate::snapshot::large;
-use crate::snapshot::progress::Progress;
 use crate::snapshot::take::Busy;
 use crate::snapshot::take::keeper::Part;
-use crate::snapshot::take::keeper::ShardKeeper;
-use crate::snapshot::take::keeper::waiting_bytes;
+use crate::snapshot::take::queue::Queue;
 use crate::snapshot::write::Chunk;
 
 /// What comes of capturing shards.
@@ -41,24 +39,26 @@ pub enum Parcel {
     },
     /// All that a shard had is there.
     Finished(u32),
-    /// A shard has gone away with its keys.
+    /// A shard has gone away with its keys, or the capture was cancelled.
     Lost(u32),
 }
 
-/// Captures shards, which may be of several stores.
+/// Captures shards, which may be of several stores. Dropping it ends the capture.
 #[derive(Debug)]
 pub struct Packing {
     id: u64,
-    progress: Arc<Progress>,
-    keepers: Sender<Part>,
-    parts: Receiver<Part>,
+    queue: Arc<Queue>,
 }
 
 impl Packing {
     /// `id` tells this capture from others.
     pub fn new(id: u64) -> Self {
-        let (keepers, parts) = crossbeam_channel::unbounded();
-        Self { id, progress: Arc::default(), keepers, parts }
+        Self::controlled_by(id, &Arc::default())
+    }
+
+    /// As `new`. `control` can cancel the capture, and accounts for its memory.
+    pub fn controlled_by(id: u64, control: &Arc<Control>) -> Self {
+        Self { id, queue: Queue::new(control) }
     }
 
     /// Captures a shard as it is now, under a number of the caller's.
@@ -66,8 +66,7 @@ impl Packing {
     /// # Errors
     /// Another capture is in the way. This one is to be dropped.
     pub fn begin(&self, number: u32, shard: &mut Shard) -> Result<(), Busy> {
-        let keeper = ShardKeeper::new(number, Arc::clone(&self.progress), self.keepers.clone());
-        if shard.begin_capture(self.id, Box::new(keeper)) { Ok(()) } else { Err(Busy) }
+        self.queue.begin(self.id, number, shard)
     }
 
     /// Has a shard hand over about so many more entries.
@@ -82,7 +81,7 @@ impl Packing {
 
     /// The size of the captured entries that `next` has not returned yet.
     pub fn waiting_bytes(&self) -> u64 {
-        self.progress.waiting_bytes()
+        self.queue.progress.waiting_bytes()
     }
 
     /// Has a shard hand over nothing more.
@@ -93,13 +92,9 @@ impl Packing {
     /// What has come of it meanwhile.
     pub fn next(&self) -> Option<Parcel> {
         let number = |shard: usize| u32::try_from(shard).unwrap_or(u32::MAX);
-        Some(match self.parts.try_recv().ok()? {
-            Part::Chunk(Chunk { shard, bytes, .. }) => {
-                self.progress.unqueue(bytes.len());
-                Parcel::Entries { shard, bytes }
-            }
-            Part::Large(shard, entry) => {
-                self.progress.unqueue(waiting_bytes(&entry));
+        Some(match self.queue.next(Duration::ZERO)? {
+            Part::Chunk(Chunk { shard, bytes, .. }) => Parcel::Entries { shard, bytes },
+            Part::Large(shard, entry, _) => {
                 if entry.bytes > WHOLE_BYTES_MAX {
                     Parcel::Large { shard, entry }
                 } else {
@@ -109,13 +104,6 @@ impl Packing {
             Part::Finished(shard) => Parcel::Finished(number(shard)),
             Part::Lost(shard) => Parcel::Lost(number(shard)),
         })
-    }
-}
-
-/// Whoever changes keys from here on hands nothing over any more.
-impl Drop for Packing {
-    fn drop(&mut self) {
-        self.progress.cancel();
     }
 }
 

@@ -1,8 +1,11 @@
 //! How far a snapshot is that is being taken or loaded.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+
+use hypercache_data::keyspace::capture::Control;
 
 /// To be read by other threads, which can also give it up.
 #[derive(Debug, Default)]
@@ -11,9 +14,15 @@ pub struct Progress {
     waiting: AtomicU64,
     bytes: AtomicU64,
     cancelled: AtomicBool,
+    /// Shared by the snapshots that are taken together.
+    pub(super) control: Arc<Control>,
 }
 
 impl Progress {
+    pub(super) fn under(control: Arc<Control>) -> Self {
+        Self { control, ..Self::default() }
+    }
+
     /// Keys that are written or loaded.
     pub fn keys(&self) -> u64 {
         self.keys.load(Relaxed)
@@ -35,7 +44,7 @@ impl Progress {
     }
 
     pub(super) fn is_cancelled(&self) -> bool {
-        self.cancelled.load(Relaxed)
+        self.cancelled.load(Relaxed) || self.control.cancellation().is_some()
     }
 
     pub(super) fn add_keys(&self, keys: u64) {

@@ -1,6 +1,7 @@
 //! Takes a snapshot of a store that is in use.
 
 pub(super) mod keeper;
+pub(super) mod queue;
 mod walk;
 
 use std::io;
@@ -9,10 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use crossbeam_channel::Receiver;
-use crossbeam_channel::Sender;
 use hypercache_config::Compression;
 use hypercache_data::keyspace::Keyspace;
+use hypercache_data::keyspace::capture::Control;
 use hypercache_data::keyspace::shard::Shard;
 use thiserror::Error;
 
@@ -21,7 +21,7 @@ use crate::snapshot::format::Head;
 use crate::snapshot::format::Sums;
 use crate::snapshot::progress::Progress;
 use crate::snapshot::take::keeper::Part;
-use crate::snapshot::take::keeper::ShardKeeper;
+use crate::snapshot::take::queue::Queue;
 use crate::snapshot::take::walk::Walk;
 use crate::snapshot::write::Writer;
 
@@ -91,18 +91,21 @@ pub struct Taking {
     path: PathBuf,
     head: Head,
     compression: Compression,
-    progress: Arc<Progress>,
     /// Shards that are captured.
     begun: usize,
-    keepers: Sender<Part>,
-    parts: Receiver<Part>,
+    queue: Arc<Queue>,
 }
 
 impl Taking {
     /// Prepares one. Touches no file, so it may be done under locks.
     pub fn new(disk: Arc<dyn Disk>, path: PathBuf, head: Head, compression: Compression) -> Self {
-        let (keepers, parts) = crossbeam_channel::unbounded();
-        Self { disk, path, head, compression, progress: Arc::default(), begun: 0, keepers, parts }
+        Self { disk, path, head, compression, begun: 0, queue: Queue::new(&Arc::default()) }
+    }
+
+    /// Lets `control` hurry and cancel it, and account for its memory. Call it before `begin`.
+    #[must_use]
+    pub fn controlled_by(self, control: &Arc<Control>) -> Self {
+        Self { queue: Queue::new(control), ..self }
     }
 
     /// Captures a shard of the store as it is now, by its number. The moment of a snapshot is one at which the locks of all
@@ -111,17 +114,14 @@ impl Taking {
     /// # Errors
     /// Another snapshot is in the way. This one is to be dropped.
     pub fn begin(&mut self, number: u32, shard: &mut Shard) -> Result<(), Busy> {
-        let keeper = ShardKeeper::new(number, Arc::clone(&self.progress), self.keepers.clone());
-        if !shard.begin_capture(self.head.id, Box::new(keeper)) {
-            return Err(Busy);
-        }
+        self.queue.begin(self.head.id, number, shard)?;
         self.begun += 1;
         Ok(())
     }
 
     /// How far it is, for others to look at.
     pub fn progress(&self) -> Arc<Progress> {
-        Arc::clone(&self.progress)
+        Arc::clone(&self.queue.progress)
     }
 
     /// Collects the keys and writes the file, on a thread of its own and without locks. `keyspaces` tells all that the node
@@ -137,7 +137,7 @@ impl Taking {
         let taken = self.collect(&keyspaces, pace);
         if taken.is_err() {
             // From here on nobody hands anything over; what has gathered would otherwise stay until the next write.
-            self.progress.cancel();
+            self.queue.progress.cancel();
             walk::abandon(&keyspaces(), self.head.id);
         }
         taken
@@ -156,55 +156,48 @@ impl Taking {
         let mut file = Writer::create(Arc::clone(&self.disk), self.path.clone(), self.head, self.compression)
             .map_err(told)?;
         let mut walk = Walk::new(self.head.id, shards, keyspaces);
+        let progress = &*self.queue.progress;
         while !walk.is_done() {
-            if self.progress.is_cancelled() {
-                return Err(TakeError::Cancelled);
-            }
-            if let Some(between) = &mut pace.between
-                && self.progress.waiting_bytes() < WAITING_BYTES_MAX
+            if progress.control.is_hurried() {
+                file.give_way(false);
+            } else if let Some(between) = &mut pace.between
+                && progress.waiting_bytes() < WAITING_BYTES_MAX
             {
                 let others_work = between(file.take_sync_time());
                 file.give_way(others_work);
             }
             // First what commands hand over, which nobody can hold back: while much of it waits, nothing is added.
-            let part = match self.parts.try_recv() {
-                Ok(part) => part,
-                Err(_) if walk.step(pace.entries) => continue,
-                Err(_) => match self.parts.recv_timeout(AWAY) {
-                    Ok(part) => part,
-                    Err(_) => continue,
+            let part = match self.queue.next(Duration::ZERO) {
+                Some(part) => part,
+                None if walk.step(pace.entries) => continue,
+                None => match self.queue.next(AWAY) {
+                    Some(part) => part,
+                    None => continue,
                 },
             };
             match part {
                 Part::Chunk(chunk) => {
-                    self.progress.unqueue(chunk.bytes.len());
                     let keys = u64::from(chunk.entries);
                     file.add(chunk).map_err(told)?;
-                    self.progress.add_keys(keys);
-                    self.progress.set_bytes(file.bytes());
+                    progress.add_keys(keys);
+                    progress.set_bytes(file.bytes());
                 }
-                Part::Large(shard, entry) => {
-                    self.progress.unqueue(keeper::waiting_bytes(&entry));
-                    let written = file.add_large(shard, &entry, &self.progress);
-                    if self.progress.is_cancelled() {
+                Part::Large(shard, entry, _) => {
+                    let written = file.add_large(shard, &entry, progress);
+                    if progress.is_cancelled() {
                         return Err(TakeError::Cancelled);
                     }
                     written.map_err(told)?;
-                    self.progress.add_keys(1);
-                    self.progress.set_bytes(file.bytes());
+                    progress.add_keys(1);
+                    progress.set_bytes(file.bytes());
                 }
                 Part::Finished(shard) => walk.finished(shard),
+                Part::Lost(_) if progress.is_cancelled() => return Err(TakeError::Cancelled),
                 Part::Lost(shard) => return Err(TakeError::Incomplete(shard)),
             }
         }
         let (sums, bytes) = file.finish().map_err(told)?;
-        self.progress.set_bytes(bytes);
+        progress.set_bytes(bytes);
         Ok(Summary { sums, bytes, took: began.elapsed(), longest_hold: walk.longest_hold() })
-    }
-}
-
-impl Drop for Taking {
-    fn drop(&mut self) {
-        self.progress.cancel();
     }
 }

@@ -93,6 +93,24 @@ events! {
         measure_snapshot(e.store, "error", e.duration_ns);
     };
 
+    /// A snapshot, full sync or backup waits for other work on the same keys. Logged once per wait.
+    INFO Node ["database"] ["info"] success "bulk.waiting" "waiting for other bulk work"
+    BulkWaiting {
+        /// The work that waits: `snapshot`, `full_sync`, `replica_sync`, `backup`, `redis_sync` or `reload`.
+        work: &'static str as "hypercache.operation",
+        /// The work that it waits for.
+        obstacle: &'static str as "event.reason",
+    };
+
+    /// A snapshot, full sync or backup was cancelled. It is not a failure: the node or the client starts it again.
+    INFO Node ["database"] ["info"] success "bulk.cancelled" "bulk work cancelled"
+    BulkCancelled {
+        /// The work that was cancelled.
+        work: &'static str as "hypercache.operation",
+        /// `flush` or `memory` if it kept too much memory alive, `shutdown`, or the work that needed its keys.
+        reason: &'static str as "event.reason",
+    };
+
     /// Somebody had all that is on disk copied, to take it elsewhere.
     INFO Audit ["database"] ["access"] success "backup.made" "backup created"
     BackupMade<'a> {

@@ -40,6 +40,14 @@ impl Shard {
         self.capture.take_if(|capture| capture.id == id);
     }
 
+    /// Reports to a capture in progress that this shard has left its store.
+    pub(super) fn note_flushed(&mut self) {
+        let bytes = self.entry_bytes() + self.overhead_bytes();
+        if let Some(capture) = self.capture.as_mut().filter(|capture| !capture.keeper.is_over()) {
+            capture.keeper.flushed(bytes);
+        }
+    }
+
     /// Restores an entry captured at `now`, with its access metadata and deadline, even if it has expired.
     /// Returns false, without effect, if the key exists.
     pub fn put_back(&mut self, hash: u64, captured: Captured<Entry>, now: UnixMillis) -> bool {

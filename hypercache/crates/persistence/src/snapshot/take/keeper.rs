@@ -23,17 +23,23 @@ const SPARE_BYTES: usize = BLOCK_BYTES / 16;
 pub(in crate::snapshot) enum Part {
     /// Entries.
     Chunk(Chunk),
-    /// A large entry of this shard, not encoded yet.
-    Large(u32, LargeEntry),
+    /// A large entry of this shard, not encoded yet, and the memory that it keeps alive.
+    Large(u32, LargeEntry, usize),
     /// A shard has handed over all that it had.
     Finished(usize),
     /// A shard will not.
     Lost(usize),
 }
 
-/// What a large entry counts while it waits. A very large one usually shares most of its memory with the live value.
-pub(in crate::snapshot) fn waiting_bytes(entry: &LargeEntry) -> usize {
-    entry.bytes.min(2 * WHOLE_BYTES_MAX)
+impl Part {
+    /// The memory that it keeps alive.
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Self::Chunk(chunk) => chunk.bytes.len(),
+            Self::Large(_, _, bytes) => *bytes,
+            Self::Finished(_) | Self::Lost(_) => 0,
+        }
+    }
 }
 
 /// See the module.
@@ -42,25 +48,27 @@ pub(in crate::snapshot) struct ShardKeeper {
     chunk: Chunk,
     progress: Arc<Progress>,
     parts: Sender<Part>,
+    /// The size of the shard, once it has left its store.
+    flushed_bytes: u64,
     is_finished: bool,
 }
 
 impl ShardKeeper {
     pub(in crate::snapshot) fn new(shard: u32, progress: Arc<Progress>, parts: Sender<Part>) -> Self {
         let chunk = Chunk { shard, ..Chunk::default() };
-        Self { chunk, progress, parts, is_finished: false }
+        Self { chunk, progress, parts, flushed_bytes: 0, is_finished: false }
     }
 
     fn hand_on(&mut self, next: Vec<u8>) {
         let next = Chunk { shard: self.chunk.shard, entries: 0, bytes: next };
         let chunk = mem::replace(&mut self.chunk, next);
         if chunk.entries > 0 {
-            self.progress.queue(chunk.bytes.len());
             self.tell(Part::Chunk(chunk));
         }
     }
 
     fn tell(&self, part: Part) {
+        self.progress.queue(part.bytes());
         // Where nobody listens any more, nobody wants it.
         drop(self.parts.send(part));
     }
@@ -77,8 +85,14 @@ impl Keeper for ShardKeeper {
     }
 
     fn keep_large(&mut self, entry: LargeEntry) {
-        self.progress.queue(waiting_bytes(&entry));
-        self.tell(Part::Large(self.chunk.shard, entry));
+        // A very large entry usually shares most of its memory with the live value, if there is one.
+        let bytes = if self.flushed_bytes > 0 { entry.bytes } else { entry.bytes.min(2 * WHOLE_BYTES_MAX) };
+        self.tell(Part::Large(self.chunk.shard, entry, bytes));
+    }
+
+    fn flushed(&mut self, bytes: usize) {
+        self.flushed_bytes += bytes as u64;
+        self.progress.control.add_flushed(bytes as u64);
     }
 
     fn finish(mut self: Box<Self>) {
@@ -94,6 +108,7 @@ impl Keeper for ShardKeeper {
 
 impl Drop for ShardKeeper {
     fn drop(&mut self) {
+        self.progress.control.remove_flushed(self.flushed_bytes);
         if !self.is_finished {
             self.tell(Part::Lost(self.chunk.shard as usize));
         }

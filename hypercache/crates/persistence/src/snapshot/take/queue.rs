@@ -1,0 +1,67 @@
+//! Carries captured entries from the shards to the thread that writes or sends them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crossbeam_channel::Receiver;
+use crossbeam_channel::Sender;
+use hypercache_data::keyspace::capture::Buffer;
+use hypercache_data::keyspace::capture::Control;
+use hypercache_data::keyspace::shard::Shard;
+
+use crate::snapshot::progress::Progress;
+use crate::snapshot::take::Busy;
+use crate::snapshot::take::keeper::Part;
+use crate::snapshot::take::keeper::ShardKeeper;
+
+/// The parts of one capture. Dropping it ends the capture.
+#[derive(Debug)]
+pub(in crate::snapshot) struct Queue {
+    pub(in crate::snapshot) progress: Arc<Progress>,
+    keepers: Sender<Part>,
+    parts: Receiver<Part>,
+}
+
+impl Queue {
+    pub(in crate::snapshot) fn new(control: &Arc<Control>) -> Arc<Self> {
+        let (keepers, parts) = crossbeam_channel::unbounded();
+        let progress = Arc::new(Progress::under(Arc::clone(control)));
+        let queue = Arc::new(Self { progress, keepers, parts });
+        control.add_buffer(Arc::<Self>::downgrade(&queue));
+        queue
+    }
+
+    /// Starts the capture `id` in a shard, whose parts will carry `number`.
+    pub(in crate::snapshot) fn begin(&self, id: u64, number: u32, shard: &mut Shard) -> Result<(), Busy> {
+        let keeper = ShardKeeper::new(number, Arc::clone(&self.progress), self.keepers.clone());
+        if shard.begin_capture(id, Box::new(keeper)) { Ok(()) } else { Err(Busy) }
+    }
+
+    /// The next part, waiting for up to `timeout`. After a cancellation it is always `Part::Lost`.
+    pub(in crate::snapshot) fn next(&self, timeout: Duration) -> Option<Part> {
+        let part = if timeout.is_zero() {
+            self.parts.try_recv().ok()
+        } else {
+            self.parts.recv_timeout(timeout).ok()
+        };
+        part.iter().for_each(|part| self.progress.unqueue(part.bytes()));
+        // Checked after receiving, because `discard` may have taken the parts before this one.
+        if self.progress.is_cancelled() { Some(Part::Lost(0)) } else { part }
+    }
+}
+
+impl Buffer for Queue {
+    fn bytes(&self) -> u64 {
+        self.progress.waiting_bytes()
+    }
+
+    fn discard(&self) {
+        self.parts.try_iter().for_each(|part| self.progress.unqueue(part.bytes()));
+    }
+}
+
+impl Drop for Queue {
+    fn drop(&mut self) {
+        self.progress.cancel();
+    }
+}

@@ -1,0 +1,106 @@
+//! Passes the pages of an image to their reader. If the capture has to end before the reader has taken them, they wait on disk.
+
+use std::path::PathBuf;
+use std::time::Duration;
+use std::time::Instant;
+
+use bytes::Bytes;
+use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
+
+use crate::backup::ImageError;
+use crate::backup::capture::PAGE_BYTES;
+use crate::backup::capture::STALL_TIMEOUT;
+use crate::backup::spool::Spool;
+use crate::store::bulk::Bulk;
+
+/// The shortest and the longest time between two checks of a reader that is not ready.
+const PAUSE_MIN: Duration = Duration::from_micros(200);
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+
+pub(super) type Sender = mpsc::Sender<Result<Bytes, ImageError>>;
+
+/// All methods block the thread.
+pub(super) struct Outbox {
+    sender: Sender,
+    bulk: Bulk,
+    spool: Spool,
+    /// Cleared when the disk refuses a page. The capture then goes at the reader's speed.
+    can_spool: bool,
+    /// Since when the reader has not been ready.
+    stalled_since: Option<Instant>,
+}
+
+impl Outbox {
+    pub(super) fn new(sender: Sender, bulk: Bulk, directory: PathBuf) -> Self {
+        let spool = Spool::new(directory);
+        Self { sender, bulk, spool, can_spool: true, stalled_since: None }
+    }
+
+    /// Waits until the reader takes a page, or spools it once `is_hurried` returns true.
+    pub(super) fn send(
+        &mut self,
+        page: &Bytes,
+        is_hurried: impl Fn() -> Result<bool, ImageError>,
+    ) -> Result<(), ImageError> {
+        loop {
+            let is_hurried = is_hurried()?;
+            if self.drain()? && self.offer(|_| Ok(page.clone()))? {
+                return Ok(());
+            }
+            if is_hurried && self.can_spool {
+                self.can_spool = self.spool.push(page).is_ok();
+                if self.can_spool {
+                    return Ok(());
+                }
+            }
+            self.pause()?;
+        }
+    }
+
+    /// Waits until the reader has taken all spooled pages.
+    pub(super) fn finish(mut self) -> Result<(), ImageError> {
+        while !self.drain()? {
+            self.pause()?;
+        }
+        Ok(())
+    }
+
+    /// Passes on spooled pages while the reader is ready. Returns whether none is left.
+    fn drain(&mut self) -> Result<bool, ImageError> {
+        while !self.spool.is_empty() {
+            if !self.offer(|spool| spool.pop(PAGE_BYTES).map(Bytes::from).map_err(ImageError::failed))? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Passes on one page if the reader is ready. Returns whether it was.
+    fn offer(
+        &mut self,
+        page: impl FnOnce(&mut Spool) -> Result<Bytes, ImageError>,
+    ) -> Result<bool, ImageError> {
+        match self.sender.try_reserve() {
+            Ok(permit) => {
+                permit.send(Ok(page(&mut self.spool)?));
+                self.stalled_since = None;
+                Ok(true)
+            }
+            Err(TrySendError::Full(())) => Ok(false),
+            Err(TrySendError::Closed(())) => Err(ImageError::failed("the reader has disconnected")),
+        }
+    }
+
+    fn pause(&mut self) -> Result<(), ImageError> {
+        let stalled = self.stalled_since.get_or_insert_with(Instant::now).elapsed();
+        if stalled > STALL_TIMEOUT {
+            return Err(ImageError::failed("timed out waiting for the reader"));
+        }
+        if self.bulk.is_closed() {
+            return Err(ImageError::failed("the node is stopping"));
+        }
+        std::thread::sleep((stalled / 8).clamp(PAUSE_MIN, PAUSE_MAX));
+        Ok(())
+    }
+}

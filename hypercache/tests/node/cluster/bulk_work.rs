@@ -1,0 +1,302 @@
+//! Snapshots, full syncs, backups, flushes, restores and migrations that overlap.
+//!
+//! A stalled fsync holds a snapshot in the middle of its capture, and a reader that stops reading holds a backup.
+
+use std::io::Read as _;
+use std::io::Write as _;
+use std::net::TcpStream;
+
+use hypercache::persistence::backup::frame::Decoder;
+use hypercache::persistence::backup::frame::FrameError;
+use hypercache::persistence::backup::frame::KeyBlock;
+use hypercache::persistence::backup::frame::Kind;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::ClusterBuilder;
+use hypercache_test_support::Disk;
+use hypercache_test_support::STABLE_LEADERS;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
+
+/// More than the pages of a backup and the socket buffers hold.
+const KEYS: usize = 3000;
+/// Fills most of `max_memory` in `small`.
+const FULL: usize = 8000;
+const MEMORY_LIMIT: u64 = 200 << 20;
+
+/// Nodes that have memory for their data once, but not twice.
+fn small(builder: ClusterBuilder) -> ClusterBuilder {
+    let yaml = "cache: {max_memory: 96MB}\nstores: [{name: default, eviction: lru}]\n";
+    builder
+        .persistence("snapshot_only")
+        .yaml(&format!("{yaml}{STABLE_LEADERS}"))
+        .flags(&["--memory-limit", &MEMORY_LIMIT.to_string()])
+        .faults()
+}
+
+fn unsharded() -> ClusterBuilder {
+    Cluster::builder().factor(3).sharded(false)
+}
+
+/// Writes values of 10,000 bytes that do not compress. Every write must succeed.
+fn fill(node: &TestNode, keys: usize) {
+    let mut client = node.client();
+    let noise: Vec<u8> = (0..1 << 20).map(|_| rand::random()).collect();
+    for first in (0..keys).step_by(20) {
+        let set = |key: usize| {
+            let value = &noise[key % 100 * 10_000..][..10_000];
+            wire(&[b"SET", format!("key:{key}").as_bytes(), value])
+        };
+        client.send((first..first + 20).map(set).collect::<Vec<_>>().concat());
+        (0..20).for_each(|_| assert_eq!(text(&client.reply()), "OK"));
+    }
+}
+
+fn info(node: &TestNode, field: &str) -> String {
+    let info = node.client().text("INFO everything");
+    let value = info.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
+    value.unwrap_or_else(|| panic!("no {field} in {info}")).to_owned()
+}
+
+fn number(node: &TestNode, field: &str) -> u64 {
+    info(node, field).parse().unwrap()
+}
+
+/// Waits for an event with this work and reason.
+fn wait_for_event(node: &TestNode, action: &str, work: &str, reason: &str) {
+    wait_until(&format!("{action} is logged for {work} and {reason}"), || {
+        node.lines("node").iter().any(|line| {
+            line["event.action"] == action
+                && line["hypercache.operation"] == work
+                && line["event.reason"] == reason
+        })
+    });
+}
+
+/// Starts a snapshot that makes no progress until the disk is healthy again.
+fn stall_snapshot(cluster: &Cluster, index: usize, command: &str) {
+    cluster.set_disk(index, Disk::StalledFsync);
+    assert!(cluster[index].query(command).ends_with("started"));
+    wait_until("the snapshot has begun", || number(&cluster[index], "current_save_keys_processed") > 0);
+}
+
+/// Waits for the snapshot that a client has asked for, and checks that no attempt has failed.
+fn assert_saved(node: &TestNode) {
+    wait_until("the snapshot is taken", || {
+        number(node, "rdb_bgsave_in_progress") + number(node, "aof_rewrite_in_progress") == 0
+    });
+    assert!(number(node, "rdb_saves") > 0);
+    assert_eq!(info(node, "rdb_last_bgsave_status"), "ok");
+    assert!(!node.events().iter().any(|action| action == "snapshot-failed"));
+}
+
+fn assert_within_limits(node: &TestNode) {
+    assert_eq!(number(node, "evicted_keys"), 0);
+    assert!(node.resident_bytes_max() < MEMORY_LIMIT, "{} bytes", node.resident_bytes_max());
+}
+
+/// A backup of a node's only partition, whose reader has taken nothing but the response's head.
+struct Download(TcpStream);
+
+impl Download {
+    fn begin(node: &TestNode) -> Self {
+        let inventory = node.get("/api/admin/inventory").success().json();
+        let group = inventory["replicas"].as_object().unwrap().keys().next().unwrap().clone();
+        let mut socket = TcpStream::connect(node.http).unwrap();
+        // With HTTP/1.0 the body is not chunked.
+        write!(socket, "GET /api/admin/partition?group={group}&number=0 HTTP/1.0\r\n\r\n").unwrap();
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n") {
+            let mut byte = [0];
+            socket.read_exact(&mut byte).unwrap();
+            head.extend(byte);
+        }
+        assert!(head.starts_with(b"HTTP/1.0 200"), "{}", String::from_utf8_lossy(&head));
+        assert_eq!(info(node, "bulk_running"), "backup");
+        Self(socket)
+    }
+
+    /// Reads the rest and counts its keys.
+    fn finish(mut self) -> Result<usize, FrameError> {
+        let (mut decoder, mut keys) = (Decoder::default(), 0);
+        while let (Kind::Keys, payload) = decoder.read(&mut self.0)? {
+            KeyBlock::parse(payload)?.for_each(|_| {
+                keys += 1;
+                Ok::<_, FrameError>(())
+            })?;
+        }
+        Ok(keys)
+    }
+}
+
+#[test]
+fn a_flush_cancels_a_snapshot_that_would_double_the_memory() {
+    for (save, flush) in [("BGSAVE", "FLUSHALL"), ("BGREWRITEAOF", "FLUSHDB SYNC")] {
+        let cluster = small(Cluster::builder().standalone()).start();
+        fill(&cluster[0], FULL);
+        stall_snapshot(&cluster, 0, save);
+        assert_eq!(cluster[0].query(flush), "OK");
+        fill(&cluster[0], FULL);
+        assert_within_limits(&cluster[0]);
+        assert_eq!(number(&cluster[0], "bulk_cancelled"), 1);
+
+        cluster.set_disk(0, Disk::Healthy);
+        assert_saved(&cluster[0]);
+    }
+}
+
+#[test]
+fn overwrites_cancel_a_stalled_snapshot_before_keys_are_evicted() {
+    let cluster = small(Cluster::builder().standalone()).start();
+    let node = &cluster[0];
+    fill(node, FULL);
+    stall_snapshot(&cluster, 0, "BGSAVE");
+    fill(node, FULL);
+    wait_for_event(node, "bulk-cancelled", "snapshot", "memory");
+    wait_until("the old values are freed", || number(node, "mem_captures") == 0);
+    assert_within_limits(node);
+    cluster.set_disk(0, Disk::Healthy);
+    assert_saved(node);
+}
+
+#[test]
+fn flushed_keys_that_fit_are_accounted_and_stay_in_the_snapshot() {
+    let mut cluster = Cluster::builder().standalone().persistence("snapshot_only").faults().start();
+    fill(&cluster[0], FULL);
+    stall_snapshot(&cluster, 0, "BGSAVE");
+    assert_eq!(cluster[0].query("FLUSHALL"), "OK");
+    assert!(number(&cluster[0], "mem_captures") > 10 << 20);
+    cluster.set_disk(0, Disk::Healthy);
+    assert_saved(&cluster[0]);
+    assert_eq!((number(&cluster[0], "mem_captures"), number(&cluster[0], "bulk_cancelled")), (0, 0));
+    cluster.kill(0);
+    cluster.start(0);
+    cluster[0].wait_until_ready();
+    assert_eq!(cluster[0].query("DBSIZE"), FULL.to_string());
+}
+
+/// Replaces a full cache by its own backup while the snapshots of these nodes are stalled.
+fn restore_during_snapshots(cluster: &Cluster, through: usize, saving: &[usize]) {
+    let (node, archive) = (&cluster[through], cluster.directory(through).join("all.hcb"));
+    fill(node, FULL);
+    node.cli(&["backup", archive.to_str().unwrap()]).success();
+    assert_eq!(node.query("SET later 1"), "OK");
+    saving.iter().for_each(|index| stall_snapshot(cluster, *index, "BGSAVE"));
+    node.cli(&["restore", archive.to_str().unwrap(), "--replace"]).success();
+    assert_eq!((node.query("DBSIZE"), node.query("EXISTS later")), (FULL.to_string(), "0".to_owned()));
+    cluster.running().for_each(assert_within_limits);
+    for index in saving {
+        cluster.set_disk(*index, Disk::Healthy);
+        assert_saved(&cluster[*index]);
+    }
+}
+
+#[test]
+fn a_restore_replaces_a_full_cache_during_a_snapshot() {
+    restore_during_snapshots(&small(Cluster::builder().standalone()).start(), 0, &[0]);
+}
+
+#[test]
+fn a_restore_replaces_a_full_cache_while_only_replicas_take_snapshots() {
+    let cluster = small(unsharded()).start();
+    let leader = cluster.leader_of("default", 0);
+    restore_during_snapshots(&cluster, leader, &[(leader + 1) % 3, (leader + 2) % 3]);
+}
+
+#[test]
+fn a_restore_replaces_a_full_sharded_cache_while_all_nodes_take_snapshots() {
+    restore_during_snapshots(&small(Cluster::builder().factor(3)).start(), 0, &[0, 1, 2]);
+}
+
+#[test]
+fn a_slow_backup_delays_neither_a_snapshot_nor_a_sync_to_redis() {
+    let cluster = Cluster::builder().standalone().persistence("snapshot_only").start();
+    let node = &cluster[0];
+    fill(node, KEYS);
+    let first = Download::begin(node);
+    assert_eq!(node.query("SAVE"), "OK");
+    wait_for_event(node, "bulk-waiting", "snapshot", "backup");
+
+    let second = Download::begin(node);
+    let mut replica = TcpStream::connect(node.resp).unwrap();
+    replica.write_all(b"SYNC\r\n").unwrap();
+    wait_for_event(node, "bulk-waiting", "redis_sync", "backup");
+    wait_until("the RDB file is written", || info(node, "slave0").contains("state=send_bulk"));
+    // This replica reads nothing either.
+    assert_eq!(node.query("SAVE"), "OK");
+
+    assert_eq!(node.query("FLUSHALL"), "OK");
+    assert_eq!((first.finish().unwrap(), second.finish().unwrap()), (KEYS, KEYS));
+    assert_eq!(number(node, "bulk_cancelled"), 0);
+}
+
+#[test]
+fn a_flush_ends_a_backup_that_would_double_the_memory_with_an_error() {
+    let cluster = small(Cluster::builder().standalone()).start();
+    let node = &cluster[0];
+    fill(node, FULL);
+    let download = Download::begin(node);
+    assert_eq!(node.query("FLUSHALL"), "OK");
+    fill(node, FULL);
+    assert_within_limits(node);
+    wait_for_event(node, "bulk-cancelled", "backup", "flush");
+    assert!(download.finish().is_err());
+}
+
+#[test]
+fn a_slow_backup_does_not_delay_a_full_sync() {
+    let mut cluster = unsharded().persistence("disabled").yaml(STABLE_LEADERS).start();
+    let leader = cluster.leader_of("default", 0);
+    fill(&cluster[leader], KEYS);
+    cluster.stop((leader + 1) % 3);
+    let download = Download::begin(&cluster[leader]);
+    cluster.start((leader + 1) % 3);
+    wait_for_event(&cluster[leader], "bulk-waiting", "full_sync", "backup");
+    cluster.wait_for_event("replication-copy-sent");
+    assert_eq!(download.finish().unwrap(), KEYS);
+}
+
+#[test]
+fn a_full_sync_cancels_the_leaders_snapshot_which_is_taken_afterwards() {
+    let mut cluster = unsharded().persistence("snapshot_only").yaml(STABLE_LEADERS).faults().start();
+    let leader = cluster.leader_of("default", 0);
+    let replica = (leader + 1) % 3;
+    fill(&cluster[leader], KEYS);
+    cluster.stop(replica);
+    cluster.wipe(replica);
+    stall_snapshot(&cluster, leader, "BGSAVE");
+    cluster.start(replica);
+    wait_for_event(&cluster[leader], "bulk-cancelled", "snapshot", "full_sync");
+    cluster.wait_for_event("replication-copy-sent");
+    cluster.set_disk(leader, Disk::Healthy);
+    assert_saved(&cluster[leader]);
+    cluster.wait_until_in_sync();
+}
+
+#[test]
+fn a_shutdown_takes_the_snapshot_that_was_accepted() {
+    let mut cluster = Cluster::builder().standalone().persistence("aof_only").start();
+    fill(&cluster[0], KEYS);
+    assert_eq!(cluster[0].query("BGSAVE"), "Background saving started");
+    let snapshots = cluster.data_dir(0).join("snapshots");
+    cluster.stop(0);
+    assert!(std::fs::read_dir(snapshots).unwrap().count() > 0);
+}
+
+#[test]
+fn a_migration_during_snapshots_keeps_all_keys() {
+    let mut cluster = Cluster::builder().factor(2).persistence("snapshot_only").start();
+    fill(&cluster[0], KEYS);
+    cluster.running().for_each(|node| assert_eq!(node.query("BGSAVE"), "Background saving started"));
+    assert_eq!(cluster[0].query("STORE ALTER default REPLICAS 3"), "OK");
+    wait_until("the store has migrated", || {
+        cluster.running().for_each(|node| drop(node.query("BGSAVE SCHEDULE")));
+        cluster.running().all(|node| node.events().iter().any(|action| action == "store-migration-finished"))
+    });
+    cluster.running().for_each(assert_saved);
+    cluster.stop_all();
+    cluster.start_all();
+    cluster.wait_until_in_sync();
+    assert_eq!(cluster[0].client().text_when_served("DBSIZE"), KEYS.to_string());
+}
