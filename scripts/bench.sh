@@ -40,6 +40,8 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
   replicated    an unsharded store at replication factor 2 against a Valkey primary with one replica,
                 with and without WAIT, and the CPU use of three idle nodes. 4 min; requires
                 valkey-server and valkey-benchmark 9
+  resync        the time until a restarted replica of 1 GB is in sync again under load, against a
+                Valkey replica. 10 min; requires valkey-server
   follower      a full sync of a million keys from a Valkey primary, and its stream under load,
                 against a Valkey replica. 2 min; requires valkey-server
   layouts       the cost of replicas, partitions and forwarding on three nodes. --stalls measures
@@ -111,6 +113,10 @@ case $what in
     shift
     smoke=(--rounds 1 --requests 20000 --idle 2)
     ;;
+  resync)
+    shift
+    smoke=(--rounds 1 --keys 50000)
+    ;;
   follower)
     shift
     smoke=(--rounds 1 --requests 20000 --keys 20000)
@@ -148,7 +154,7 @@ case $what in
   speed | scale | processors | latency | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/dist/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/dist/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$target/dist/loadgen" --bare "$target/dist/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
-  families | follower | json | replicated | scrape | telemetry) program=${what}_bench.py ;;
+  families | follower | json | replicated | resync | scrape | telemetry) program=${what}_bench.py ;;
   instructions) program=instruction_counts.py ;;
   flames) program=flame_graph.py ;;
 esac

@@ -152,6 +152,27 @@ BOARD = board(
     ],
     [
         graph(
+            "Replicas by state",
+            "The replicas on all running nodes. A stalled or failing replica has a disk problem, and its node gives up leadership.",
+            {"{{state}}": "sum by (state) (" + select("hypercache_replication_replicas") + ")"},
+            empty="Not clustered",
+        ),
+        graph(
+            "Replication spool",
+            "Disk space for the writes that out-of-sync replicas still need. A replica that misses more needs a full sync.",
+            {"{{node}}": select("hypercache_replication_spool_bytes")},
+            unit="bytes",
+            empty="Not clustered",
+        ),
+        graph(
+            "Throttled partitions",
+            "Partitions whose leader slows down writes, because a replica would otherwise never catch up.",
+            {"{{node}}": select("hypercache_replication_throttled_partitions")},
+            empty="Not clustered",
+        ),
+    ],
+    [
+        graph(
             "Replication entries and full syncs",
             "Per second. A replica that is too far behind gets a full sync of the partition.",
             {

@@ -31,9 +31,16 @@ use crate::replication::LocalStorage;
 use crate::replication::Replication;
 use crate::store::Registry;
 use crate::store::Store;
+use crate::store::streams::Streams as _;
 use crate::telemetry::Meters;
 use crate::telemetry::Waited;
 use crate::telemetry::nanoseconds;
+
+/// A disk counts as stalled when one write or fsync of the WAL has taken this long.
+const STALL: Duration = Duration::from_millis(1500);
+const STALLED: &str = "the disk is stalled: a write or fsync of the WAL does not return";
+/// How often a reply that waits for an fsync checks whether the node still leads.
+const STALL_CHECK: Duration = Duration::from_millis(250);
 
 const SNAPSHOTS_FAIL: ReplyError = ReplyError::new(
     "MISCONF",
@@ -164,10 +171,12 @@ impl Durability {
         Ok(())
     }
 
-    /// Why the WAL or the snapshots cannot be written, if that is so.
+    /// Why the WAL or the snapshots cannot be written, or that the disk stalls.
     pub fn disk_error(&self) -> Option<String> {
         let of_wal = self.log()?.check().err().map(|failure| failure.to_string());
-        of_wal.or_else(|| self.snapshots_failing.load(Relaxed).then(|| "cannot write a snapshot".to_owned()))
+        of_wal
+            .or_else(|| self.snapshots_failing.load(Relaxed).then(|| "cannot write a snapshot".to_owned()))
+            .or_else(|| self.is_stalled().then(|| STALLED.to_owned()))
     }
 
     /// As `admit`, for a change to one store.
@@ -253,10 +262,10 @@ impl Durability {
             due.replicated.iter().for_each(|awaited| replication.flush(*awaited));
         }
         if let Some((wal, (sequence, fsync))) = self.log().zip(due.logged) {
-            let logged = if replication.is_some() && fsync != Fsync::Always {
-                write_wal(wal, sequence)
-            } else {
-                wait_for_wal(wal, sequence, fsync).await
+            let logged = match replication {
+                None => wait_for_wal(wal, sequence, fsync).await,
+                Some(_) if fsync != Fsync::Always => write_wal(wal, sequence),
+                Some(replication) => self.synced_while_leading(wal, sequence, replication, due).await,
             };
             logged.map_err(Uncertain::Log)?;
             waited.log_ns = nanoseconds(began.elapsed());
@@ -268,6 +277,25 @@ impl Durability {
             waited.copies_ns = nanoseconds(began.elapsed()).saturating_sub(waited.log_ns);
         }
         Ok(waited)
+    }
+
+    /// Waits for an fsync. Gives up if the disk stalls and another node has taken over, so that the client can go on there.
+    async fn synced_while_leading(
+        &self,
+        wal: &Log,
+        sequence: Sequence,
+        replication: &Replication,
+        due: &PendingCommit,
+    ) -> Result<(), LogFailure> {
+        loop {
+            if let Ok(synced) = tokio::time::timeout(STALL_CHECK, wal.until_synced(sequence)).await {
+                return synced;
+            }
+            if self.is_stalled() && !due.replicated.iter().any(|awaited| replication.leads(awaited.partition))
+            {
+                return Err(LogFailure(STALLED.to_owned()));
+            }
+        }
     }
 
     /// Waits until the log is as safe as `fsync` demands, up to this record. What else is ready on this thread runs first,
@@ -290,6 +318,14 @@ impl LocalStorage for Durability {
 
     fn is_failing(&self) -> bool {
         self.admit(|_| true).is_err()
+    }
+
+    fn is_stalled(&self) -> bool {
+        self.log().is_some_and(|wal| wal.blocked_for() >= STALL)
+    }
+
+    fn disk_error(&self) -> Option<String> {
+        Self::disk_error(self)
     }
 
     fn can_persist(&self, store: &Store) -> bool {

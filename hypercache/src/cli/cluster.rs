@@ -2,6 +2,7 @@
 
 mod force_quorum;
 mod recover;
+mod replicas;
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -180,12 +181,12 @@ fn unsettled_partitions(status: &Value, leaving: Option<&str>) -> Option<u64> {
 }
 
 impl Connection {
-    /// Waits until no partition is unsettled. Prints their number whenever it changes.
+    /// Waits until no partition is unsettled. Prints the progress whenever it changes.
     ///
     /// # Errors
     /// In words: it takes longer, or nobody answers.
     fn until_moved(&self, node: Option<&str>, patience: Duration) -> Result<(), String> {
-        let (began, mut told) = (Instant::now(), None);
+        let (began, mut told) = (Instant::now(), Vec::new());
         loop {
             let answer = self.ask("GET", PATH)?;
             if answer["enabled"] != true {
@@ -193,8 +194,11 @@ impl Connection {
             }
             let left = unsettled_partitions(&answer, node);
             let left = left.ok_or("the node did not report how many partitions remain")?;
-            if told.replace(left) != Some(left) {
-                println!("{left} partitions to move");
+            let mut progress = replicas::not_in_sync(&answer);
+            progress.insert(0, format!("{left} partitions to move"));
+            if progress != told {
+                println!("{}", progress.join("\n"));
+                told = progress;
             }
             // Moves that are still under way can free the memory.
             if let (Some(missing @ 1..), Some(0)) =
@@ -281,7 +285,10 @@ fn table(answer: &Value) -> String {
     for row in std::iter::once(&heads).chain(&nodes) {
         line(row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  ")).collect());
     }
-    recover::unavailable(answer).into_iter().chain(migrations(answer)).for_each(line);
+    [replicas::not_in_sync(answer), recover::unavailable(answer), migrations(answer)]
+        .concat()
+        .into_iter()
+        .for_each(line);
     page
 }
 

@@ -9,8 +9,11 @@ use serde_json::json;
 use crate::cluster::NodeId;
 use crate::cluster::Status;
 use crate::cluster::capacity::Inbox;
+use crate::cluster::capacity::Reports;
+use crate::cluster::life_cycle::Phase;
 use crate::cluster::map::Endpoints;
 use crate::cluster::map::Partition;
+use crate::cluster::map::PartitionId;
 use crate::cluster::metadata::ClusterMetadata;
 use crate::cluster::metadata::migration::Migration;
 use crate::cluster::metadata::migration::Stage;
@@ -48,6 +51,7 @@ fn described(node: &str, status: &Status, inbox: &Inbox) -> Value {
             let leads = |partition: &&Partition| partition.leader == Some(member.id);
             let partitions = map.used_partitions().filter(leads).count();
             let announced = status.sighted.get(&member.id);
+            let report = reports.0.get(&member.id).filter(|_| map.is_there(member.id));
             json!({
                 "id": member.id.0,
                 "name": member.name,
@@ -60,6 +64,8 @@ fn described(node: &str, status: &Status, inbox: &Inbox) -> Value {
                 "addresses": addresses(&member.endpoints),
                 "version": announced.and_then(|node| node.version.as_deref()),
                 "commit": announced.and_then(|node| node.commit.as_deref()),
+                "disk_error": report.and_then(|report| report.condition.disk_error.as_deref()),
+                "sync_received_bytes": report.map_or(0, |report| report.received_bytes),
             })
         })
         .collect();
@@ -76,15 +82,23 @@ fn described(node: &str, status: &Status, inbox: &Inbox) -> Value {
         "misplaced": placement::misplaced(map, Some(&reports)),
         "memory_missing_bytes": placement::missing_bytes(map, &reports),
         "nodes": nodes,
-        "partitions": partitions(status),
+        "partitions": partitions(status, &reports),
         "migrations": migrations(&status.agreement),
         "cancelled_migration": status.agreement.cancelled_migration,
         "sighted": status.sighted.values().map(|node| node.name.as_str()).collect::<Value>(),
     })
 }
 
+/// A node sends no reports until it has loaded its data, but gossip shows that it is running.
+fn phase(status: &Status, reports: &Reports, id: PartitionId, node: NodeId) -> Phase {
+    match reports.phase(&status.agreement.map, id, node) {
+        Phase::Down if status.sighted.get(&node).is_some_and(|node| !node.is_ready) => Phase::Loading,
+        phase => phase,
+    }
+}
+
 /// Runs of slots with who answers for them.
-fn partitions(status: &Status) -> Value {
+fn partitions(status: &Status, reports: &Reports) -> Value {
     let map = &status.agreement.map;
     let name = |node| map.members.get(&node).map(|member| member.name.as_str());
     let of_group = |(group, partitions): (&PlacementGroup, &Vec<Partition>)| {
@@ -95,8 +109,10 @@ fn partitions(status: &Status) -> Value {
             .iter()
             .filter(|(index, rules)| !rules.is_shadow() && rules.group(**index) == *group);
         let described = partitions.iter().enumerate().map(|(index, partition)| {
-            // While there is a leader, it is about to drop the nodes that are down or have restarted.
-            let is_in_sync = |node: &NodeId| partition.leader.is_none() || partition.is_current(*node) && map.is_there(*node);
+            let phase = |node| phase(status, reports, PartitionId { group: *group, number: index as u16 }, node);
+            // While there is a leader, it is about to drop the nodes that are down, have restarted or cannot persist.
+            let is_in_sync = |node: &NodeId| partition.leader.is_none() || phase(*node).is_in_sync();
+            let holders = partition.replicas.iter().chain(&partition.in_sync);
             json!({
                 "name": group.partition_name(index as u16).to_string(),
                 "replication_factor": group.factor(),
@@ -107,6 +123,7 @@ fn partitions(status: &Status) -> Value {
                 "leader": partition.leader.and_then(name),
                 "replicas": partition.replicas.iter().copied().filter_map(name).collect::<Value>(),
                 "in_sync": partition.in_sync.iter().copied().filter(is_in_sync).filter_map(name).collect::<Value>(),
+                "states": holders.filter_map(|node| Some((name(*node)?, phase(*node).word()))).collect::<Value>(),
                 "generation": partition.generation,
                 "unavailable": partition.unavailable_because(map),
             })

@@ -43,6 +43,7 @@ impl Membership {
             disposal: state.disposal.clone(),
             telemetry: state.telemetry.clone(),
             data_dir: state.config.node.data_dir.clone(),
+            spool_bytes_max: state.config.cluster.spool_max_size,
         })?;
         state.registry.pass_on_by(Arc::clone(&replication) as _);
         state.durability.set_replication(Arc::clone(&replication));

@@ -1,8 +1,12 @@
 //! Does on this node what a partition's leader has done.
 
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
 use smallvec::SmallVec;
 use thiserror::Error;
 
+use crate::allocator;
 use crate::client::pending_commit::PendingCommit;
 use crate::clock::unix_millis;
 use crate::command::Command;
@@ -129,6 +133,8 @@ pub struct Apply<'a> {
     reply: ReplyWriter,
     /// What the log has to have before the leader is told.
     pub due: PendingCommit,
+    /// Cleared while this thread waits for locks. See `Replication::is_applying`.
+    pub is_running: Option<&'a AtomicBool>,
 }
 
 impl<'a> Apply<'a> {
@@ -145,6 +151,7 @@ impl<'a> Apply<'a> {
             recent: Recent::default(),
             reply,
             due: PendingCommit::default(),
+            is_running: None,
         }
     }
 
@@ -332,16 +339,23 @@ impl<'a> Apply<'a> {
 
     /// Locks shards, however long a script holds them.
     fn lock(&self, places: &Places) -> Locks<'a> {
-        loop {
+        self.set_running(false);
+        let locks = loop {
             let locked = match places[..] {
                 [only] => Locks::of_place(self.registry, only),
                 _ => Locks::of_places(self.registry, places.clone()),
             };
             match locked {
-                Ok(locks) => return locks,
+                Ok(locks) => break locks,
                 Err(_) => std::thread::sleep(PAUSE),
             }
-        }
+        };
+        self.set_running(true);
+        locks
+    }
+
+    fn set_running(&self, is_running: bool) {
+        self.is_running.inspect(|flag| flag.store(is_running, Relaxed));
     }
 
     fn step(&mut self, step: &Step<'_>, mut locks: Locks<'a>) -> Result<Locks<'a>, ApplyError> {
@@ -387,10 +401,12 @@ impl<'a> Apply<'a> {
 
     /// Deletes all keys of a partition. Frees them on this thread, so that a full sync can reuse their memory.
     pub fn empty(&mut self, partition: Partition) {
+        let before = self.registry.held_bytes();
         self.set_mark(partition, Mark::default());
         for store in self.registry.shared_numbers(partition.group) {
             drop(self.empty_store(store, partition.number, unix_millis()));
         }
+        allocator::purge_after_freeing(before.saturating_sub(self.registry.held_bytes()));
     }
 
     fn empty_store(&mut self, store: u64, number: u16, now: u64) -> Garbage {

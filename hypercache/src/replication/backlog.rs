@@ -122,8 +122,13 @@ impl Backlog {
         self.bytes
     }
 
+    /// The mean size of its entries; at least 1.
+    pub fn mean_entry_bytes(&self) -> u64 {
+        (self.bytes / self.entries.len().max(1)).max(1) as u64
+    }
+
     /// The number of the oldest entry that is here.
-    fn first(&self) -> u64 {
+    pub fn first(&self) -> u64 {
         self.last + 1 - self.entries.len() as u64
     }
 
@@ -132,7 +137,8 @@ impl Backlog {
         place.index <= self.last && place.index + 1 >= self.first() && self.knows(place)
     }
 
-    fn knows(&self, place: Position) -> bool {
+    /// Whether a position is in this history, even if its entries are gone.
+    pub fn knows(&self, place: Position) -> bool {
         place.index >= self.base.index && self.at(place.index) == place
     }
 

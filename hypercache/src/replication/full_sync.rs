@@ -1,11 +1,10 @@
 //! Sends a whole partition to a replica that cannot resume from the backlog.
 //!
 //! The keys are a point-in-time image (`keyspace::capture`). Each piece is captured and sent after the replica has accepted
-//! the previous one, which bounds both memory and the delay for other work. Later writes move from the backlog to a spool on
-//! disk, and follow the image.
+//! the previous one, which bounds both memory and the delay for other work. The `spooler` keeps the later writes,
+//! which the replica gets when it has loaded the image.
 
 use std::collections::VecDeque;
-use std::io;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -30,9 +29,7 @@ use crate::replication::message;
 use crate::replication::message::Mark;
 use crate::replication::message::Message;
 use crate::replication::message::Piece;
-use crate::replication::message::Portion;
 use crate::replication::message::ReplicaState;
-use crate::replication::spool::Spool;
 use crate::replication::stream::Stream;
 use crate::store::bulk::Claim;
 use crate::store::bulk::Scope;
@@ -40,6 +37,7 @@ use crate::store::bulk::Work;
 use crate::store::streams::Partition;
 use crate::telemetry::Event;
 use crate::telemetry::events::replication::CopyFailed;
+use crate::telemetry::events::replication::CopyRepeated;
 use crate::telemetry::events::replication::CopySent;
 use crate::telemetry::nanoseconds;
 use crate::telemetry::operation;
@@ -52,9 +50,8 @@ const DEADLINE: Duration = Duration::from_secs(30);
 const PATIENCE: Duration = Duration::from_millis(10);
 /// Bytes that go out in a second, at the most, to one node: others want the network, too.
 const BYTES_PER_SECOND: u64 = 256 << 20;
-/// Writes are spooled in messages of this size. Fewer stay in the backlog.
-const SPOOLED_BYTES: usize = 256 << 10;
-const SPOOL_INTERVAL: Duration = Duration::from_millis(10);
+/// The deadline of the last message allows the replica to load a staged image at this rate, in bytes per second.
+const LOAD_RATE_MIN: u64 = 1 << 20;
 
 /// Why a copy is not finished.
 #[derive(Debug, Error)]
@@ -74,12 +71,9 @@ enum FullSyncError {
     /// The other node cannot take it now.
     #[error("the replica is not ready for a full sync")]
     Waits,
-    /// The backlog has dropped writes that the spool could not take.
-    #[error("the writes made during the full sync could not be kept: {0}")]
-    Overrun(String),
-    /// The spool cannot be read.
-    #[error("cannot read the spool: {0}")]
-    Spool(#[from] io::Error),
+    /// Neither the spool nor the backlog could take the later writes.
+    #[error("the writes made during the full sync could not be kept")]
+    Overrun,
 }
 
 /// The shards that are copied, by the numbers that the capture knows them by: each with the cluster-wide number of its store,
@@ -98,11 +92,6 @@ struct FullSync<'a> {
     time: u64,
     bytes: u64,
     began: Instant,
-    spool: Spool,
-    /// The last entry that is in the image or was spooled.
-    spooled: u64,
-    spooled_at: Instant,
-    spool_error: Option<io::Error>,
 }
 
 /// Sends a partition that the node leads in this term; returns the last entry that the replica then has. Blocks its thread.
@@ -122,23 +111,20 @@ pub fn send(replication: &Replication, partition: Partition, term: u64, to: Node
         time: unix_millis(),
         bytes: 0,
         began: Instant::now(),
-        spool: Spool::new(replication.means.data_dir.clone()),
-        spooled: 0,
-        spooled_at: Instant::now(),
-        spool_error: None,
     };
+    let is_repeated = stream.state().followers.get(&to).is_some_and(|follower| follower.has_synced);
     let sent = copying.run();
+    stream.end_full_sync(to, term, sent.as_ref().ok().copied());
     match &sent {
         // It counts as given up, and is tried again.
         Err(FullSyncError::Waits | FullSyncError::Busy) => drop(running),
         _ => running.finish(&sent, |_| "copy_failed"),
     }
     let (name, node) = (stream.name(), to.name());
+    let (bytes, duration_ns) = (copying.bytes, nanoseconds(copying.began.elapsed()));
     match &sent {
-        Ok(_) => {
-            let duration_ns = nanoseconds(copying.began.elapsed());
-            CopySent { partition: &name, node: &node, bytes: copying.bytes, duration_ns }.emit();
-        }
+        Ok(_) if is_repeated => CopyRepeated { partition: &name, node: &node, bytes, duration_ns }.emit(),
+        Ok(_) => CopySent { partition: &name, node: &node, bytes, duration_ns }.emit(),
         // It has not looked at the map yet, or somebody else asks it to take a copy; or the capture has to be repeated.
         Err(FullSyncError::Waits | FullSyncError::Busy) => {}
         Err(error) => CopyFailed { partition: &name, node: &node, message: &error.to_string() }.emit(),
@@ -187,13 +173,14 @@ impl FullSync<'_> {
             return Err(FullSyncError::Over);
         }
         let last = state.backlog.last();
-        state.copies.insert(self.to, last.index);
+        state.followers.get_mut(&self.to).ok_or(FullSyncError::Over)?.image = Some(last.index);
+        state.update_retention();
+        self.replication.wake_spooler();
         Ok((captured, Mark { partition, generation: state.generation, copy: self.copy, last }))
     }
 
     fn transfer(&mut self, captured: &Captured, mark: Mark) -> Result<u64, FullSyncError> {
-        self.spooled = mark.last.index;
-        self.call(Message::CopyBegins(mark).write())?;
+        self.call(&Message::CopyBegins(mark), DEADLINE)?;
         let mut is_open = vec![true; captured.len()];
         for (number, (store, shard)) in captured.iter().enumerate() {
             while is_open[number] {
@@ -208,42 +195,8 @@ impl FullSync<'_> {
             }
         }
         self.claim = None;
-        self.call(Message::CopyEnds(mark).write())?;
-        while let Some(entries) = self.spool.pop()? {
-            self.call(entries)?;
-        }
-        Ok(self.spooled)
-    }
-
-    /// Moves new entries to the spool, and lets the backlog drop them. What the spool cannot take stays in the backlog.
-    fn spool_writes(&mut self) -> Result<(), FullSyncError> {
-        let (partition, last) = (self.stream.partition, self.stream.last());
-        while self.spooled < last {
-            let mut state = self.stream.state();
-            if !self.stream.is_open() || self.stream.term() != self.term {
-                return Err(FullSyncError::Over);
-            }
-            state.copies.insert(self.to, self.spooled);
-            let Some(run) = state.backlog.after(self.spooled, SPOOLED_BYTES) else {
-                let reason = self.spool_error.as_ref().map(ToString::to_string);
-                return Err(FullSyncError::Overrun(
-                    reason.unwrap_or_else(|| "the backlog is full".to_owned()),
-                ));
-            };
-            let (generation, end) = (state.generation, self.spooled + run.entries.len() as u64);
-            drop(state);
-            if end >= last && run.entries.iter().map(Bytes::len).sum::<usize>() < SPOOLED_BYTES {
-                break;
-            }
-            let message = Message::Entries(vec![Portion { partition, generation, run }]);
-            self.spool_error = self.spool.push(&message.write()).err();
-            if self.spool_error.is_some() {
-                break;
-            }
-            self.replication.sent.entries.increment(end - self.spooled);
-            self.spooled = end;
-        }
-        Ok(())
+        self.call(&Message::CopyEnds(mark), DEADLINE + Duration::from_secs(self.bytes / LOAD_RATE_MIN))?;
+        Ok(mark.last.index)
     }
 
     /// Sends what has been handed over. Small entries go between the parts of a large one, so that they do not pile up.
@@ -293,35 +246,25 @@ impl FullSync<'_> {
         store: u64,
         bytes: Vec<u8>,
     ) -> Result<(), FullSyncError> {
-        if self.stream.term() != self.term {
-            return Err(FullSyncError::Over);
-        }
+        let state = self.stream.state();
+        let follower = state.followers.get(&self.to).filter(|_| self.stream.term() == self.term);
+        follower.ok_or(FullSyncError::Over)?.image.ok_or(FullSyncError::Overrun)?;
+        drop(state);
         self.replication.registry().shared(store).ok_or(FullSyncError::Gone)?;
         self.bytes += bytes.len() as u64;
         let (partition, entries) = (self.stream.partition, Bytes::from(bytes));
-        self.call(message(Piece { partition, copy: self.copy, store, time: self.time, entries }).write())?;
+        self.call(&message(Piece { partition, copy: self.copy, store, time: self.time, entries }), DEADLINE)?;
         let due = Duration::from_secs_f64(self.bytes as f64 / BYTES_PER_SECOND as f64);
         std::thread::sleep(due.saturating_sub(self.began.elapsed()));
         Ok(())
     }
 
-    /// Sends a message and waits until the other node has applied it. Spools the writes meanwhile.
-    fn call(&mut self, message: Vec<u8>) -> Result<(), FullSyncError> {
-        let request = Request { kind: Kind::Copy, body: message.into(), deadline: DEADLINE, trace: None };
+    /// Sends a message and waits until the replica has staged or loaded it.
+    fn call(&self, message: &Message, deadline: Duration) -> Result<(), FullSyncError> {
+        let request = Request { kind: Kind::Copy, body: message.write().into(), deadline, trace: None };
         self.replication.sent.add_bytes(request.body.len() as u64);
         let _buffer = self.replication.buffers().hold(request.body.len());
-        let mut call = self.replication.peers().call(self.to, request);
-        let answer = loop {
-            if self.spooled_at.elapsed() >= SPOOL_INTERVAL {
-                self.spool_writes()?;
-                self.spooled_at = Instant::now();
-            }
-            if let Ok(answer) =
-                self.replication.block_on(async { tokio::time::timeout(SPOOL_INTERVAL, &mut call).await })
-            {
-                break answer?;
-            }
-        };
+        let answer = self.replication.block_on(self.replication.peers().call(self.to, request))?;
         match message::read_standings(answer).as_deref() {
             Ok([ReplicaState::Has(_)]) => Ok(()),
             _ => Err(FullSyncError::Waits),

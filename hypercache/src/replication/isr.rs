@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
+use crate::cluster::capacity::Reports;
 use crate::cluster::features::Level;
 use crate::cluster::map;
 use crate::cluster::map::Standing;
@@ -27,6 +28,8 @@ use crate::telemetry::nanoseconds;
 
 /// A follower that does not get on for so long is left out: replies wait for it meanwhile.
 const PATIENCE: Duration = Duration::from_millis(800);
+/// After this time without progress, the leader asks a replica whether it is busy applying an entry.
+const SUSPICION: Duration = Duration::from_millis(200);
 /// How long a replica that has restarted may take to say how far it is before it is left out.
 const RESTART_PATIENCE: Duration = Duration::from_millis(300);
 /// With no more entries missing a follower has caught up.
@@ -70,6 +73,7 @@ impl RoleManager {
         };
         let id = roles::id(self.partition);
         let Some(wanted) = map.get(id) else { return };
+        late_replicas(stream).into_iter().for_each(|node| replication.ask_if_applying(node));
         if let Some((in_sync, seen)) = self.choose(stream, wanted, map, me) {
             let change = Change::InSync { partition: id, generation: wanted.generation, in_sync, seen };
             match replication.council().decide(change).await {
@@ -82,9 +86,21 @@ impl RoleManager {
             return;
         }
         let retires = replication.retires.is_cancelled();
-        if (retires || Instant::now() >= self.may_hand_over)
-            && let Some(to) =
-                heir(stream, wanted, map, (me, retires || !replication.can_persist(self.partition)))
+        let is_preferred = wanted.replicas.first() == Some(&me) && is_up(map, me);
+        let must_resign = retires || replication.phase(map, self.partition).must_resign();
+        if is_preferred && !must_resign {
+            return;
+        }
+        let reports = replication.view().reports().read(map).unwrap_or_default();
+        let is_unwell = |node: &NodeId| *node != me && reports.phase(map, id, *node).must_resign();
+        if wanted.replicas.first().is_some_and(is_unwell) {
+            // A disk that recovers only briefly must not move the partition back and forth.
+            self.may_hand_over = Instant::now() + LATER;
+        }
+        let now = Instant::now();
+        let is_due = now >= self.may_hand_over || must_resign && now >= self.may_retry_hand_over;
+        if (retires || is_due)
+            && let Some(to) = heir(stream, wanted, (map, &reports), (me, must_resign))
         {
             self.hand_over(replication, (stream, wanted), to).await;
         }
@@ -100,7 +116,14 @@ impl RoleManager {
     ) -> Option<(Vec<NodeId>, u64)> {
         let (mut state, now) = (stream.state(), Instant::now());
         let (last, confirmed, inherited) = (state.backlog.last().index, stream.confirmed(), state.inherited);
+        let oldest = state.backlog.first() - 1;
         let (mut in_sync, mut seen) = (vec![me], map.version);
+        if now.duration_since(std::mem::replace(&mut self.checked_at, now)) >= PATIENCE / 2 {
+            // This node was itself held up, so the answers of its replicas may be waiting unread.
+            for follower in state.followers.values_mut().filter(|follower| follower.required) {
+                follower.since = follower.since.max(now - PATIENCE / 2);
+            }
+        }
         let restarted = &wanted.recovery.restarted;
         self.restarts.retain(|node, _| restarted.contains(node));
         for node in restarted.iter().filter(|node| map.is_there(**node)) {
@@ -120,14 +143,16 @@ impl RoleManager {
             let keeps_up = !follower.is_lost && now.duration_since(follower.since) < PATIENCE;
             // What a replica confirmed before its restart proves nothing.
             let asked_since = self.restarts.get(node).map_or(1, |(version, _)| *version);
-            let has_caught_up =
-                follower.has >= confirmed && follower.has + NEAR >= last && follower.seen >= asked_since;
-            if !keeps_up || !map.is_there(*node) {
+            let is_near =
+                follower.has + NEAR >= confirmed && follower.has >= oldest && follower.seen >= asked_since;
+            let is_alive = keeps_up && map.is_there(*node);
+            follower.is_joining = is_alive && is_near && !wanted.is_current(*node);
+            if !is_alive {
                 continue;
             }
             if wanted.is_current(*node) {
                 in_sync.push(*node);
-            } else if has_caught_up && follower.has >= inherited {
+            } else if is_near && follower.has >= confirmed.max(inherited) {
                 in_sync.push(*node);
                 seen = seen.min(follower.seen);
                 // From here on nothing is confirmed that it does not have.
@@ -175,31 +200,43 @@ impl RoleManager {
         } else {
             stream.set_leads(true);
             self.may_hand_over = Instant::now() + LATER;
+            self.may_retry_hand_over = Instant::now() + HANDING_OVER;
         }
     }
 }
 
-/// The in-sync replica that should lead instead of this node: the preferred one, or any if this node is leaving the
-/// partition or `must_resign`, because it is stopping or its disk fails.
+/// The in-sync replicas that replies have been waiting for.
+fn late_replicas(stream: &Stream) -> Vec<NodeId> {
+    let (state, last) = (stream.state(), stream.last());
+    let late = state.followers.iter().filter(|(_, follower)| {
+        follower.required && !follower.is_lost && follower.has < last && follower.since.elapsed() >= SUSPICION
+    });
+    late.map(|(node, _)| *node).collect()
+}
+
+fn is_up(map: &ClusterMap, node: NodeId) -> bool {
+    map.members.get(&node).is_some_and(|member| member.standing == Standing::Up)
+}
+
+/// The replica that should lead instead of this node: the preferred one, or any if this node is leaving the partition or
+/// `must_resign`, because it is stopping or its disk is unhealthy.
 fn heir(
     stream: &Stream,
     wanted: &map::Partition,
-    map: &ClusterMap,
+    (map, reports): (&ClusterMap, &Reports),
     (me, must_resign): (NodeId, bool),
 ) -> Option<NodeId> {
-    let is_up = |node: &NodeId| map.members.get(node).is_some_and(|member| member.standing == Standing::Up);
-    let goes = must_resign || !wanted.replicas.contains(&me) || !is_up(&me);
-    let first = wanted.replicas.iter().copied().find(|node| is_up(node) && !(goes && *node == me))?;
-    if first == me || !goes && wanted.replicas.first() != Some(&first) {
-        return None;
-    }
-    let state = stream.state();
+    let (state, id, now) = (stream.state(), roles::id(stream.partition), Instant::now());
     let is_ready = |node: &NodeId| {
-        wanted.is_current(*node)
-            && state.followers.get(node).is_some_and(|follower| follower.has + NEAR >= stream.last())
+        is_up(map, *node)
+            && reports.phase(map, id, *node).can_lead()
+            && state.followers.get(node).is_some_and(|follower| follower.has + NEAR >= stream.confirmed())
     };
-    if is_ready(&first) {
-        return Some(first);
+    let mut replicas = wanted.replicas.iter().copied();
+    if must_resign || !wanted.replicas.contains(&me) || !is_up(map, me) {
+        return replicas.find(is_ready);
     }
-    wanted.replicas.iter().copied().filter(|node| goes && *node != me && is_up(node)).find(is_ready)
+    // The new leader would lack the spool.
+    let is_needed = state.followers.values().any(|it| it.needed_after().is_some() && it.is_advancing(now));
+    replicas.next().filter(|preferred| !is_needed && is_ready(preferred))
 }

@@ -112,7 +112,7 @@ impl Replication {
             }
             let stream = self.stream(Partition { group: id.group, number: id.number })?;
             // Entries of the last leader may still be applied. Later ones are refused, because the generation has changed.
-            let _turn = stream.turn.try_lock()?;
+            let _turn = stream.turn.try_lock().filter(|_| !stream.state().is_installing)?;
             Some((id, partition.generation, self.report(stream)))
         };
         let reports: Vec<_> = map.partitions().filter_map(report).collect();

@@ -14,6 +14,12 @@ pub trait LocalStorage: Send + Sync {
     /// Whether the WAL or the snapshots cannot be written.
     fn is_failing(&self) -> bool;
 
+    /// Whether a write or an fsync of the WAL hangs.
+    fn is_stalled(&self) -> bool;
+
+    /// Why the disk fails or stalls, if it does.
+    fn disk_error(&self) -> Option<String>;
+
     /// Whether a write to this store can meet its persistence settings now.
     fn can_persist(&self, store: &Store) -> bool;
 

@@ -1,8 +1,10 @@
 //! Exchanges memory reports with the other nodes, and accounts for replication's own memory.
 
+mod busy;
 mod large_writes;
 mod reporter;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -10,6 +12,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::Serialize;
 use tokio::sync::Notify;
@@ -30,13 +33,16 @@ enum Message {
     Report(Report),
     /// Asks for this many bytes for a large write. The response is `GRANTED` or empty.
     Reserve(u64),
+    /// Asks whether the node is running one of the sender's entries. The response is `GRANTED` or empty; a release that does
+    /// not know the question refuses it.
+    IsApplying,
 }
 
 const GRANTED: &[u8] = b"granted";
 
 impl Message {
     fn request(&self, deadline: Duration) -> Request {
-        let body = serde_json::to_vec(self).expect("the message has only numbers").into();
+        let body = serde_json::to_vec(self).expect("the message has no map").into();
         Request { kind: Kind::Memory, body, deadline, trace: None }
     }
 }
@@ -66,6 +72,8 @@ pub(super) struct Memory {
     /// None until the cluster supports reports.
     peers: ArcSwapOption<Vec<Peer>>,
     buffers: Buffers,
+    /// The nodes that have an unanswered `Message::IsApplying`.
+    asked: Mutex<BTreeSet<NodeId>>,
 }
 
 /// Counts the bytes of replication and full sync messages in flight.
@@ -129,6 +137,9 @@ impl Respond for MemoryHandler {
             Ok(Message::Reserve(bytes)) => {
                 let is_granted = replication.memory.reservations.take(from, bytes);
                 Ok(if is_granted { Bytes::from_static(GRANTED) } else { Bytes::new() })
+            }
+            Ok(Message::IsApplying) => {
+                Ok(if replication.is_applying(from) { Bytes::from_static(GRANTED) } else { Bytes::new() })
             }
             Err(error) => Err(format!("malformed memory request: {error}")),
         };

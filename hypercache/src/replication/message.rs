@@ -218,6 +218,21 @@ pub fn read_runs(mut bytes: Bytes) -> Result<(Position, Vec<Run>), MalformedMess
     Ok((last, runs))
 }
 
+/// Encodes a run for the spool.
+pub fn write_run(run: &Run) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    put_run(&mut bytes, run);
+    bytes
+}
+
+/// Decodes the result of `write_run`.
+///
+/// # Errors
+/// The bytes are something else.
+pub fn read_run(mut bytes: Bytes) -> Result<Run, MalformedMessage> {
+    take_run(&mut bytes)
+}
+
 fn put_partition(bytes: &mut Vec<u8>, partition: Partition) {
     bytes.put_u8(partition.group.id());
     bytes.put_u16_le(partition.number);

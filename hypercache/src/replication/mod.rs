@@ -4,16 +4,19 @@
 //! the partition's `stream`, and `commit` ties them to WAL records. A `sender` ships them to each replica, where the `receiver`
 //! applies them in order (`apply`). Replies wait until every in-sync replica has acknowledged.
 //!
-//! `roles` follows the map, `isr` proposes changes to the in-sync set, `full_sync` rebuilds a replica that is too far behind, and
+//! `roles` follows the map, `isr` proposes changes to the in-sync set, and `life_cycle` derives each replica's state. For a replica
+//! that is out of sync, the `spooler` keeps the writes on disk and `catch_up` sends them; `full_sync` rebuilds one that cannot resume.
 //! `verify` detects replicas that have diverged. `leaderless` reports this node's positions while a partition has no leader.
 
 pub mod apply;
 pub mod backlog;
+mod catch_up;
 mod commit;
 pub mod fsync_query;
 mod full_sync;
 pub mod isr;
 mod leaderless;
+mod life_cycle;
 mod local_storage;
 pub mod memory;
 pub mod message;
@@ -23,8 +26,11 @@ mod roles;
 mod sender;
 pub mod signal;
 mod spool;
+mod spooler;
+mod staged_image;
 pub mod status;
 pub mod stream;
+mod throttle;
 pub mod verify;
 
 pub use local_storage::LocalStorage;
@@ -44,6 +50,7 @@ use std::sync::atomic::Ordering::AcqRel;
 use std::sync::atomic::Ordering::Acquire;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::Ordering::Release;
+use std::thread::Thread;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -80,6 +87,7 @@ use crate::replication::message::Message;
 use crate::replication::positions::Place;
 use crate::replication::positions::Positions;
 use crate::replication::signal::SenderSignal;
+use crate::replication::spool::SpoolSpace;
 use crate::replication::stream::Over;
 use crate::replication::stream::Stream;
 use crate::store::Registry;
@@ -119,8 +127,10 @@ pub struct Dependencies {
     pub disposal: Disposal,
     /// Counts the changes that make a snapshot due.
     pub telemetry: Telemetry,
-    /// Where full syncs spool writes.
+    /// The directory for spools and staged full syncs.
     pub data_dir: PathBuf,
+    /// `cluster.spool_max_size`.
+    pub spool_bytes_max: u64,
 }
 
 /// The thread that works on what a node sends of one kind.
@@ -128,6 +138,8 @@ struct Following {
     host: Host,
     /// For messages that wait there.
     room: Arc<Semaphore>,
+    /// See `Apply::is_running`.
+    is_applying: Arc<AtomicBool>,
 }
 
 /// The counters of entries and bytes that go one way.
@@ -158,6 +170,10 @@ pub struct Replication {
     /// The last WAL record that an answer to a leader had to have on disk.
     awaited_sync: AtomicU64,
     set_aside: Mutex<Option<leaderless::SetAside>>,
+    spool_space: Arc<SpoolSpace>,
+    spooler: OnceLock<Thread>,
+    /// The bytes of full syncs and spooled writes that this node has received.
+    transferred_bytes: AtomicU64,
     /// The node's data is loaded: until then all of it is its own.
     has_loaded: AtomicBool,
     has_begun: AtomicBool,
@@ -196,7 +212,7 @@ impl Replication {
             bytes: catalogue::REPLICATION_BYTES.of(&[bytes]),
             total_bytes: AtomicU64::new(0),
         };
-        Ok(Arc::new(Self {
+        let replication = Arc::new(Self {
             sent: flow("sent", "sent"),
             received: flow("applied", "received"),
             positions: Arc::new(Positions::new(
@@ -206,6 +222,9 @@ impl Replication {
             memory: Arc::default(),
             awaited_sync: AtomicU64::new(0),
             set_aside: Mutex::default(),
+            spool_space: Arc::new(SpoolSpace::new(means.data_dir.clone(), means.spool_bytes_max)),
+            spooler: OnceLock::new(),
+            transferred_bytes: AtomicU64::new(0),
             means,
             council: OnceLock::new(),
             feature_level: AtomicU32::new(0),
@@ -218,7 +237,16 @@ impl Replication {
             followers: Mutex::default(),
             handle: runtime.handle().clone(),
             runtime: Mutex::new(Some(runtime)),
-        }))
+        });
+        let weak = Arc::downgrade(&replication);
+        let spooler =
+            std::thread::Builder::new().name("spooler".to_owned()).spawn(move || spooler::run(&weak))?;
+        replication.spooler.get_or_init(|| spooler.thread().clone());
+        Ok(replication)
+    }
+
+    fn wake_spooler(&self) {
+        self.spooler.get().inspect(|thread| thread.unpark());
     }
 
     /// The bytes received from leaders, and the bytes sent to replicas.
@@ -297,10 +325,9 @@ impl Replication {
                 stream
             };
             let count = u16::try_from(partitions.len()).unwrap_or(u16::MAX);
-            slot.get_or_init(|| (0..count).map(stream).collect());
-            for number in 0..count {
-                let partition = Partition { group, number };
-                self.handle.spawn(roles::run(Arc::downgrade(self), partition));
+            for stream in slot.get_or_init(|| (0..count).map(stream).collect()) {
+                self.resume_full_sync(stream);
+                self.handle.spawn(roles::run(Arc::downgrade(self), stream.partition));
             }
         }
     }
@@ -360,12 +387,6 @@ impl Replication {
         due
     }
 
-    /// Whether this node's disk can meet the persistence settings of every store in a partition.
-    fn can_persist(&self, partition: Partition) -> bool {
-        let storage = &self.means.durability;
-        !storage.is_failing() || self.stores_of(partition).all(|store| storage.can_persist(store))
-    }
-
     fn view(&self) -> &Arc<View> {
         &self.means.view
     }
@@ -417,6 +438,9 @@ impl Replication {
         // While a partition moves it has one replica more than it needs.
         let is_short = roles::id(stream.partition).is_short(wanted.in_sync.len());
         stream.set_followers(&followers, is_short);
+        if followers.iter().any(|(_, is_required, _)| !is_required) {
+            self.wake_spooler();
+        }
     }
 
     /// What wakes the courier to a node.
@@ -452,7 +476,11 @@ impl Replication {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
                 let host = Host::start(std::thread::Builder::new().name("follower".to_owned())).ok()?;
-                new.insert(Arc::new(Following { host, room: Arc::new(Semaphore::new(WAITING_MAX)) }))
+                new.insert(Arc::new(Following {
+                    host,
+                    room: Arc::new(Semaphore::new(WAITING_MAX)),
+                    is_applying: Arc::default(),
+                }))
             }
         };
         Some(Arc::clone(following))
@@ -467,6 +495,9 @@ impl RespondShared for Replication {
         }
         let (bytes, buffer) = (request.body.len() as u64, self.buffers().hold(request.body.len()));
         self.received.add_bytes(bytes);
+        if request.kind == Kind::Copy {
+            self.transferred_bytes.fetch_add(bytes, Relaxed);
+        }
         let message = match Message::read(request.body) {
             Ok(message) => message,
             Err(error) => return refused(error.to_string()),
@@ -477,12 +508,22 @@ impl RespondShared for Replication {
         let Some((place, following)) = admitted else {
             return refused("the replica has too many pending requests".to_owned());
         };
-        let replication = Arc::clone(self);
+        let (replication, is_applying) = (Arc::clone(self), Arc::clone(&following.is_applying));
         // In the order in which they have come.
         let working = following.host.runtime().spawn(async move {
             let before = replication.registry().held_bytes();
-            let (answer, due) = receiver::work(&replication, from, &message, request.trace);
-            drop((place, message, buffer));
+            let (answer, due) = if let Message::CopyEnds(_) = message {
+                // Loading a staged image takes seconds, and this thread also serves the leader's other bulk requests.
+                let replication = Arc::clone(&replication);
+                let work =
+                    move || receiver::work(&replication, from, &message, (request.trace, &is_applying));
+                tokio::task::spawn_blocking(work).await.map_err(|error| error.to_string())?
+            } else {
+                let worked = receiver::work(&replication, from, &message, (request.trace, &is_applying));
+                drop(message);
+                worked
+            };
+            drop((place, buffer));
             let grown = replication.registry().held_bytes().saturating_sub(before);
             replication.memory.reservations.note_applied(from, grown.max(bytes));
             if let Some((wal, (sequence, fsync))) = replication.means.durability.wal().zip(due.logged) {
@@ -584,6 +625,7 @@ impl Streams for Replication {
 
 impl Drop for Replication {
     fn drop(&mut self) {
+        self.wake_spooler();
         if let Some(runtime) = self.runtime.get_mut().take() {
             // It may be one of its own threads that drops it.
             runtime.shutdown_background();

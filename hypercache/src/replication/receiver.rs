@@ -3,8 +3,12 @@
 //! One thread handles all messages from a node, so they stay in order. The answer is sent once the WAL meets the stores' fsync
 //! policies. While the disk cannot meet them, the replica accepts and acknowledges nothing, so it leaves the in-sync set.
 
+mod full_sync;
+
 use std::panic::AssertUnwindSafe;
 use std::panic::catch_unwind;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 
@@ -18,22 +22,16 @@ use crate::replication::apply::Upcoming;
 use crate::replication::backlog;
 use crate::replication::backlog::Position;
 use crate::replication::message;
-use crate::replication::message::Mark;
 use crate::replication::message::Message;
-use crate::replication::message::Piece;
 use crate::replication::message::Portion;
 use crate::replication::message::Question;
 use crate::replication::message::ReplicaState;
-use crate::replication::positions;
 use crate::replication::roles::id;
 use crate::replication::stream::Stream;
-use crate::store::bulk::Scope;
-use crate::store::bulk::Work;
 use crate::store::streams::Partition;
 use crate::telemetry::Event;
 use crate::telemetry::TraceContext;
 use crate::telemetry::events::replication::CopyDiffers;
-use crate::telemetry::events::replication::CopyTaken;
 use crate::telemetry::events::replication::EntryRefused;
 use crate::telemetry::operation;
 
@@ -49,18 +47,20 @@ pub fn work(
     replication: &Replication,
     from: NodeId,
     message: &Message,
-    trace: Option<TraceContext>,
+    (trace, is_applying): (Option<TraceContext>, &AtomicBool),
 ) -> (Vec<u8>, PendingCommit) {
     let applying = trace.map(|trace| operation::REPLICATION_APPLY.serve(&trace));
-    // Read once. If the WAL fails after this, the wait for it fails the whole answer.
-    let is_wal_failing = replication.means.durability.wal().is_some_and(|wal| wal.check().is_err());
-    let mut follower = Receiver { replication, apply: Apply::new(replication), from, is_wal_failing };
-    let answered = follower.answer(message);
+    let mut follower = Receiver::new(replication, from);
+    follower.apply.is_running = Some(is_applying);
+    is_applying.store(true, Relaxed);
+    let answered = catch_unwind(AssertUnwindSafe(|| follower.answer(message)));
+    is_applying.store(false, Relaxed);
+    let answered = answered.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     if let Some(applying) = applying {
         applying.succeed();
     }
     let due = follower.apply.due;
-    (answered, if is_wal_failing { due } else { replication.with_earlier_records(due) })
+    (answered, if follower.is_wal_failing { due } else { replication.with_earlier_records(due) })
 }
 
 struct Receiver<'a> {
@@ -72,6 +72,12 @@ struct Receiver<'a> {
 }
 
 impl<'a> Receiver<'a> {
+    fn new(replication: &'a Replication, from: NodeId) -> Self {
+        // Read once. If the WAL fails after this, the wait for it fails the whole answer.
+        let is_wal_failing = replication.means.durability.wal().is_some_and(|wal| wal.check().is_err());
+        Self { replication, apply: Apply::new(replication), from, is_wal_failing }
+    }
+
     /// The stream of a partition, if this node can persist its writes.
     fn writable(&self, partition: Partition) -> Option<&'a Stream> {
         let replication = self.replication;
@@ -86,7 +92,11 @@ impl<'a> Receiver<'a> {
         let agreed =
             self.replication.view().map().get(id(stream.partition)).map_or(0, |known| known.generation);
         let mut state = stream.state();
-        if stream.leads() || stream.is_open() || generation < state.generation.max(agreed) {
+        if stream.leads()
+            || stream.is_open()
+            || state.is_installing
+            || generation < state.generation.max(agreed)
+        {
             return false;
         }
         state.generation = generation;
@@ -104,10 +114,11 @@ impl<'a> Receiver<'a> {
                 message::write_standings(&standings)
             }
             Message::Question(question) => self.tell(*question),
-            Message::CopyBegins(mark) => message::write_standings(&[self.begin_copy(*mark)]),
-            Message::CopyGoesOn(piece) => message::write_standings(&[self.go_on(piece, Apply::piece)]),
-            Message::CopyPart(piece) => message::write_standings(&[self.go_on(piece, Apply::part)]),
-            Message::CopyEnds(mark) => message::write_standings(&[self.end_copy(*mark)]),
+            Message::CopyBegins(mark) => message::write_standings(&[self.begin_full_sync(*mark)]),
+            Message::CopyGoesOn(piece) | Message::CopyPart(piece) => {
+                message::write_standings(&[self.continue_full_sync(message, piece)])
+            }
+            Message::CopyEnds(mark) => message::write_standings(&[self.end_full_sync(*mark)]),
         }
     }
 
@@ -118,7 +129,7 @@ impl<'a> Receiver<'a> {
         upcoming: &mut Upcoming<impl Iterator<Item = &'e [u8]>>,
     ) -> ReplicaState {
         let Some(stream) = self.writable(partition) else { return ReplicaState::Waits };
-        let _turn = stream.turn.lock();
+        let mut turn = stream.turn.lock();
         if !self.admits(stream, generation) {
             return ReplicaState::Waits;
         }
@@ -132,6 +143,8 @@ impl<'a> Receiver<'a> {
                 return ReplicaState::IsAt(last);
             }
         }
+        // A leader that can resume from the old data has no use for a full sync that another one began.
+        stream.set_staged(&mut turn, None);
         let mut done = 0;
         for entry in &run.entries {
             upcoming.step(self.apply.registry());
@@ -191,73 +204,5 @@ impl<'a> Receiver<'a> {
             }
         }
         message::write_runs(own, &runs)
-    }
-
-    fn begin_copy(&mut self, Mark { partition, generation, copy, last }: Mark) -> ReplicaState {
-        let Some(stream) = self.writable(partition) else { return ReplicaState::Waits };
-        let _turn = stream.turn.lock();
-        if !self.admits(stream, generation) {
-            return ReplicaState::Waits;
-        }
-        // The map of the leader's generation says whether an election has passed this replica over.
-        let map = self.replication.view().map().clone();
-        let wanted = map.get(id(partition)).filter(|wanted| wanted.generation >= generation);
-        if !wanted.is_some_and(|wanted| self.replication.protect(stream, wanted)) {
-            return ReplicaState::Waits;
-        }
-        // A running snapshot would keep the old keys in memory beside the new ones.
-        let bulk = self.replication.registry().bulk();
-        let Some(_claim) = bulk.try_claim(Work::Replace, Scope::Partition(partition)) else {
-            return ReplicaState::Waits;
-        };
-        // Until the sync ends, no position describes the data.
-        stream.forget(backlog::new_era(0));
-        stream.state().copy = Some(copy);
-        self.apply.empty(partition);
-        ReplicaState::Has(last)
-    }
-
-    fn go_on(
-        &mut self,
-        Piece { partition, copy, store, time, entries }: &Piece,
-        apply: impl FnOnce(&mut Apply<'a>, u64, u64, &[u8]) -> Result<(), ApplyError>,
-    ) -> ReplicaState {
-        let Some(stream) = self.writable(*partition) else { return ReplicaState::Waits };
-        let _turn = stream.turn.lock();
-        if stream.state().copy != Some(*copy) {
-            return ReplicaState::Waits;
-        }
-        match apply(&mut self.apply, *store, *time, entries) {
-            Ok(()) => ReplicaState::Has(Position::default()),
-            // It is sent anew once the store is there.
-            Err(ApplyError::NoStore(_)) => ReplicaState::Waits,
-            Err(error) => {
-                self.distrust(stream, &error);
-                ReplicaState::Waits
-            }
-        }
-    }
-
-    fn end_copy(&mut self, Mark { partition, generation, copy, last }: Mark) -> ReplicaState {
-        let Some(stream) = self.writable(partition) else { return ReplicaState::Waits };
-        let _turn = stream.turn.lock();
-        if !self.admits(stream, generation) || stream.state().copy != Some(copy) {
-            return ReplicaState::Waits;
-        }
-        let mut state = stream.state();
-        state.copy = None;
-        state.backlog.begin_at(last);
-        drop(state);
-        let unlogged = self.replication.has_unlogged_data(partition);
-        let mark = positions::Mark {
-            position: last,
-            integrity: Integrity::Complete,
-            resumable: true,
-            unlogged,
-            rewound: false,
-        };
-        self.apply.set_mark(partition, mark);
-        CopyTaken { partition: &stream.name(), node: &self.from.name() }.emit();
-        ReplicaState::Has(last)
     }
 }

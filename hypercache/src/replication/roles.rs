@@ -67,6 +67,10 @@ pub struct RoleManager {
     first_generation: Option<u32>,
     /// When the node may hand the partition over.
     pub(super) may_hand_over: Instant,
+    /// When it may do so again after a failed attempt, if it must resign.
+    pub(super) may_retry_hand_over: Instant,
+    /// When it last checked the replicas.
+    pub(super) checked_at: Instant,
     comparison: Verifier,
     compares_at: Instant,
 }
@@ -81,6 +85,8 @@ pub async fn run(replication: Weak<Replication>, partition: Partition) {
         restarts: BTreeMap::new(),
         first_generation: None,
         may_hand_over: Instant::now() + isr::SETTLED,
+        may_retry_hand_over: Instant::now(),
+        checked_at: Instant::now(),
         comparison: Verifier::default(),
         compares_at: Instant::now() + verify::PAUSE,
     };
@@ -204,7 +210,9 @@ impl RoleManager {
 
     /// Lets the others compare some keys, where it is time for that.
     fn compare(&mut self, replication: &Replication) {
+        // A deposed leader that added an entry would need a full sync.
         if Instant::now() >= self.compares_at
+            && replication.view().may_serve_at(Instant::now())
             && let Some(stream) = replication.stream(self.partition)
         {
             self.compares_at = Instant::now() + verify::PAUSE;
@@ -233,7 +241,8 @@ impl RoleManager {
         let Some(stream) = replication.stream(self.partition) else { return };
         let began = Instant::now();
         let last = {
-            let _turn = stream.turn.lock();
+            let mut turn = stream.turn.lock();
+            stream.set_staged(&mut turn, None);
             let mut state = stream.state();
             // From here on nothing is taken from whoever led before.
             state.generation = state.generation.max(wanted.generation);
@@ -270,11 +279,12 @@ impl RoleManager {
         let (replication, partition) = (Arc::clone(replication), self.partition);
         let emptied = tokio::task::spawn_blocking(move || {
             let Some(stream) = replication.stream(partition) else { return };
-            let _turn = stream.turn.lock();
+            let mut turn = stream.turn.lock();
             let map = replication.view().map().clone();
             let wanted =
                 map.get(id(partition)).filter(|wanted| wanted.leader.is_some() && !holds(wanted, me));
             if !stream.is_sealed() && wanted.is_some_and(|wanted| replication.protect(stream, wanted)) {
+                stream.set_staged(&mut turn, None);
                 Apply::new(&replication).empty(partition);
                 let mut state = stream.state();
                 state.backlog.begin_at(Position::default());

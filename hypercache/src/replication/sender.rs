@@ -1,7 +1,7 @@
 //! Sends one node the entries of the partitions that this node leads.
 //!
 //! Entries that are flushed while an answer is outstanding go out in one message, so the message rate adapts to the replica. A
-//! replica at another position gets the missing entries from the backlog, or a full sync.
+//! replica at another position gets the missing entries from the backlog or the spool, or a full sync.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -22,6 +22,7 @@ use crate::cluster::peers::Request;
 use crate::replication::Replication;
 use crate::replication::backlog::Position;
 use crate::replication::backlog::Run;
+use crate::replication::catch_up;
 use crate::replication::full_sync;
 use crate::replication::message;
 use crate::replication::message::Message;
@@ -57,10 +58,12 @@ enum Stage {
     Asked,
     /// It was sent everything up to this entry.
     Sent(u64),
-    /// It needs a copy.
+    /// It has everything up to this entry, and the next one is in the spool.
+    Behind(u64),
+    /// It needs a full sync.
     Lost,
-    /// It gets one.
-    Copied,
+    /// Another thread sends it spooled entries or a full sync.
+    Transferring,
     /// It is to be asked again at this time.
     Rests(Instant),
 }
@@ -88,8 +91,8 @@ struct Sent {
     answer: Result<Bytes, CallError>,
 }
 
-/// How a copy ended: the last entry in it.
-type Copied = (Partition, u64, Option<u64>);
+/// The end of a transfer: its partition and term, and the last entry that the replica has if it succeeded.
+type Transferred = (Partition, u64, Option<u64>);
 
 type Pending<T> = FuturesUnordered<Pin<Box<dyn Future<Output = T> + Send>>>;
 
@@ -97,7 +100,7 @@ struct ReplicaSender {
     to: NodeId,
     cursors: HashMap<Partition, Cursor>,
     messages: Pending<Sent>,
-    copies: Pending<Copied>,
+    transfers: Pending<Transferred>,
     /// The map version at which the replica last needed a full sync. It may have restarted with less memory before that.
     lost_at: u64,
     /// What the next message is a part of, if anybody traces that.
@@ -106,16 +109,17 @@ struct ReplicaSender {
 
 /// Works for as long as the node does.
 pub async fn run(replication: Weak<Replication>, to: NodeId, signal: Arc<SenderSignal>) {
-    let (messages, copies) = (FuturesUnordered::new(), FuturesUnordered::new());
-    let mut sender = ReplicaSender { to, cursors: HashMap::new(), messages, copies, lost_at: 0, trace: None };
+    let (messages, transfers) = (FuturesUnordered::new(), FuturesUnordered::new());
+    let mut sender =
+        ReplicaSender { to, cursors: HashMap::new(), messages, transfers, lost_at: 0, trace: None };
     let mut look = tokio::time::interval(LOOK);
     look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         {
             let Some(replication) = replication.upgrade() else { return };
-            sender.begin_copy(&replication);
             signal.set_idle(true);
             while sender.may_send(&replication) && sender.send(&replication) {}
+            sender.begin_transfer(&replication);
             if !sender.messages.is_empty() {
                 signal.set_idle(false);
             }
@@ -127,10 +131,7 @@ pub async fn run(replication: Weak<Replication>, to: NodeId, signal: Arc<SenderS
                 let Some(replication) = replication.upgrade() else { return };
                 sender.take(&replication, sent);
             }
-            Some(copied) = sender.copies.next() => {
-                let Some(replication) = replication.upgrade() else { return };
-                sender.go_on(&replication, copied);
-            }
+            Some(transferred) = sender.transfers.next() => sender.end_transfer(transferred),
             () = signal.woken() => {}
             _ = look.tick(), if is_pausing => {}
         }
@@ -208,7 +209,7 @@ impl ReplicaSender {
             Stage::Unknown => None,
             // Most have nothing new, and are told so without a lock.
             Stage::Sent(sent) if stream.flushed() > sent || stream.is_asked_anew(seen) => Some(sent),
-            Stage::Sent(_) | Stage::Asked | Stage::Lost | Stage::Copied | Stage::Rests(_) => return None,
+            _ => return None,
         };
         let state = stream.state();
         let follower = state.followers.get(&self.to)?;
@@ -226,9 +227,14 @@ impl ReplicaSender {
                     cursor.stage = Stage::Sent(last);
                     run
                 }
-                None => {
-                    cursor.turn(Stage::Lost);
+                None if state.has_spooled(sent) => {
+                    cursor.turn(Stage::Behind(sent));
                     return None;
+                }
+                // Its answer leads to a full sync.
+                None => {
+                    cursor.turn(Stage::Asked);
+                    question(state.backlog.last())
                 }
             },
             Some(sent) if is_late => question(state.backlog.at(sent)),
@@ -261,8 +267,8 @@ impl ReplicaSender {
                 }
                 Some(ReplicaState::Has(_)) => {}
                 Some(ReplicaState::IsAt(place)) => {
-                    let goes_on = stream.state().backlog.leads_on_from(place);
-                    if goes_on {
+                    let can_resume = stream.state().can_resume(place);
+                    if can_resume {
                         stream.rewind(self.to, term, place.index);
                         stream.confirm(self.to, term, place.index, seen);
                         cursor.turn(Stage::Sent(place.index));
@@ -278,47 +284,43 @@ impl ReplicaSender {
         }
     }
 
-    /// Begins the next copy that is needed. There is one at a time for each node.
-    fn begin_copy(&mut self, replication: &Arc<Replication>) {
-        if !self.copies.is_empty() {
+    /// Starts the next transfer, unless one is running for this node. Catching up comes before full syncs.
+    fn begin_transfer(&mut self, replication: &Arc<Replication>) {
+        if !self.transfers.is_empty() {
             return;
         }
-        // A full sync empties the replica, so the cluster must no longer count on it.
+        // A full sync replaces the replica's data, so the cluster must no longer count on it.
         let is_left_out = |partition: Partition| {
             let state = replication.stream(partition).map(Stream::state);
             state
                 .is_some_and(|state| state.followers.get(&self.to).is_some_and(|follower| !follower.required))
         };
-        let Some((partition, cursor)) = self.cursors.iter_mut().find(|(partition, cursor)| {
-            cursor.stage == Stage::Lost
-                && is_left_out(**partition)
-                && replication.has_room_for(self.to, **partition, self.lost_at)
-        }) else {
+        let is_due = |partition: Partition, stage: Stage| match stage {
+            Stage::Behind(_) => true,
+            Stage::Lost => {
+                is_left_out(partition) && replication.has_room_for(self.to, partition, self.lost_at)
+            }
+            _ => false,
+        };
+        let due = self.cursors.iter_mut().filter(|(partition, cursor)| is_due(**partition, cursor.stage));
+        let Some((partition, cursor)) = due.min_by_key(|(_, cursor)| cursor.stage == Stage::Lost) else {
             return;
         };
-        cursor.turn(Stage::Copied);
-        let (partition, term, to) = (*partition, cursor.term, self.to);
-        let copying = tokio::task::spawn_blocking({
-            let replication = Arc::clone(replication);
-            move || full_sync::send(&replication, partition, term, to)
+        let (partition, term, to, stage) = (*partition, cursor.term, self.to, cursor.stage);
+        cursor.turn(Stage::Transferring);
+        let replication = Arc::clone(replication);
+        let transfer = tokio::task::spawn_blocking(move || match stage {
+            Stage::Behind(from) => catch_up::send(&replication, partition, term, to, from),
+            _ => full_sync::send(&replication, partition, term, to),
         });
-        self.copies.push(Box::pin(async move {
-            // A panic has been told by the hook.
-            (partition, term, copying.await.ok().flatten())
-        }));
+        // The panic hook has logged a panic.
+        self.transfers.push(Box::pin(async move { (partition, term, transfer.await.ok().flatten()) }));
     }
 
-    /// Goes on from a copy.
-    fn go_on(&mut self, replication: &Replication, (partition, term, last): Copied) {
-        let Some(cursor) = self.cursors.get_mut(&partition).filter(|cursor| cursor.term == term) else {
-            return;
-        };
-        match last {
-            Some(last) => cursor.turn(Stage::Sent(last)),
-            None => cursor.turn(Stage::Rests(Instant::now() + PAUSES[2])),
-        }
-        if let Some(stream) = replication.stream(partition) {
-            stream.end_copy(self.to, term, last);
+    /// Continues with the stream after a transfer.
+    fn end_transfer(&mut self, (partition, term, last): Transferred) {
+        if let Some(cursor) = self.cursors.get_mut(&partition).filter(|cursor| cursor.term == term) {
+            cursor.turn(last.map_or_else(|| Stage::Rests(Instant::now() + PAUSES[2]), Stage::Sent));
         }
     }
 }

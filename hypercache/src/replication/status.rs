@@ -1,8 +1,6 @@
 //! The replicas' offsets, for `INFO`, `ROLE` and the metrics.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering::Acquire;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -25,22 +23,6 @@ pub struct ReplicaStatus {
 }
 
 impl Replication {
-    /// Whether this node's replicas have been in sync since it started, so that another node may be stopped.
-    ///
-    /// A partition without a leader does not count, which lets a whole cluster start. Nor does one that does not fit.
-    pub fn has_caught_up(&self) -> bool {
-        if self.was_in_sync.load(Relaxed) {
-            return true;
-        }
-        let (view, map) = (self.view(), self.view().map());
-        let Some(me) = view.me().filter(|_| self.has_begun.load(Acquire)) else { return false };
-        let admitted = view.reports().read(&map).unwrap_or_default().admitted(&map, me).partitions;
-        let mut behind =
-            admitted.iter().filter_map(|id| map.get(*id)).filter(|it| !it.is_current(me)).peekable();
-        self.was_in_sync.fetch_or(!admitted.is_empty() && behind.peek().is_none(), Relaxed);
-        behind.all(|partition| partition.leader.is_none())
-    }
-
     /// Who has copies of what this node leads.
     pub fn standing(&self) -> BTreeMap<NodeId, ReplicaStatus> {
         let (mut nodes, now) = (BTreeMap::<NodeId, ReplicaStatus>::new(), Instant::now());

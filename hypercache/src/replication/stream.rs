@@ -3,6 +3,10 @@
 //! A node that leads takes in entries while the changed shards are locked. Replies wait until all who are required have what the
 //! replies tell of. A node begins and ceases to lead in steps, so that there is no moment at which a command runs whose entry nobody takes.
 
+mod retention;
+
+pub use retention::Retention;
+
 use std::collections::BTreeMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,7 +15,6 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Acquire;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::Ordering::Release;
-use std::time::Duration;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -25,6 +28,8 @@ use crate::cluster::NodeId;
 use crate::replication::backlog::Backlog;
 use crate::replication::backlog::Position;
 use crate::replication::signal::SenderSignal;
+use crate::replication::spool::Spool;
+use crate::replication::staged_image::StagedImage;
 use crate::store::streams::Awaited;
 use crate::store::streams::Partition;
 use crate::telemetry::TraceContext;
@@ -33,10 +38,8 @@ use crate::telemetry::TraceContext;
 const BACKLOG_BYTES: usize = 4 << 20;
 /// Bytes of entries that are kept for who needs them. Who is further behind gets a copy, and replies do not wait for it for long.
 const BACKLOG_BYTES_MAX: usize = 256 << 20;
-/// All backlogs together keep this fraction of the process's memory limit. Each full sync may add as much.
+/// All backlogs together keep this fraction of the process's memory limit. Entries that wait for the spool may add as much.
 const BACKLOG_DIVISOR: u64 = 16;
-/// After a full sync, entries are kept for a replica until it has made no progress for this long.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Terms of which it is remembered how they ended, for replies that have not noticed yet.
 const TERMS_REMEMBERED: usize = 8;
 /// The generation of a stream that takes nothing more: no leader has it.
@@ -55,8 +58,8 @@ const FLUSH_ENTRIES: u64 = 256;
 pub struct BacklogLimits {
     /// Normally.
     pub kept: usize,
-    /// For a replica that gets a full sync.
-    syncing: usize,
+    /// For a replica that is out of sync.
+    pub syncing: usize,
 }
 
 impl Default for BacklogLimits {
@@ -94,10 +97,25 @@ pub struct Follower {
     pub since: Instant,
     /// It has other data, or is too far behind, and gets a copy.
     pub is_lost: bool,
-    /// It has had a full sync, and needs the entries since then.
-    has_synced: bool,
+    /// It has nearly caught up. Replies already wait for it, so that it can close the gap under any load.
+    pub is_joining: bool,
+    /// The last entry in the image of the full sync that it is receiving.
+    pub image: Option<u64>,
+    /// It has had a full sync since it was last in sync.
+    pub has_synced: bool,
     /// Wakes its sender.
     signal: Arc<SenderSignal>,
+}
+
+impl Follower {
+    /// Notes that it needs a full sync.
+    pub fn lose(&mut self) {
+        (self.has, self.seen, self.is_lost, self.is_joining, self.image) = (0, 0, true, false, None);
+    }
+
+    fn is_awaited(&self) -> bool {
+        self.required || self.is_joining
+    }
 }
 
 /// What is not read without a lock.
@@ -113,13 +131,20 @@ pub struct State {
     pub copy: Option<u64>,
     /// The latest entries that a client's trace is about.
     traced: VecDeque<(u64, TraceContext)>,
-    /// Copies that are going out, each with the last entry that is in it.
-    pub copies: BTreeMap<NodeId, u64>,
+    /// The turn holds a staged full sync. `set_staged` maintains this, so that reading it never waits for the disk.
+    is_staging: bool,
+    /// This node is loading a staged full sync, and answers no leader until that ends.
+    pub is_installing: bool,
+    /// The last attempt to stage a full sync failed.
+    pub cannot_stage: bool,
+    /// What the leader keeps for replicas that are out of sync.
+    pub retention: Option<Retention>,
     /// The last entry when this node began to lead: what came before may be told however few have it, since it was acknowledged, or was
     /// not and is confirmed by those in sync.
     pub inherited: u64,
     terms: VecDeque<(u64, u64)>,
-    limits: BacklogLimits,
+    /// How large the backlog may be.
+    pub limits: BacklogLimits,
     /// Room for the next short entries.
     chunk: BytesMut,
 }
@@ -150,8 +175,10 @@ impl State {
 pub struct Stream {
     /// Which partition.
     pub partition: Partition,
-    /// Held by whoever applies entries, takes a copy, or begins or ceases to lead.
-    pub turn: Mutex<()>,
+    /// Locked to apply entries, to receive a full sync, or to change roles. It holds the full sync that is being staged.
+    pub turn: Mutex<Option<StagedImage>>,
+    /// The leader's entries on disk. Its lock is held during disk writes.
+    pub spool: Mutex<Spool>,
     /// Commands run.
     leads: AtomicBool,
     /// Entries are taken in.
@@ -177,7 +204,8 @@ impl Stream {
     pub fn new(partition: Partition, shards: usize, leads: bool) -> Self {
         Self {
             partition,
-            turn: Mutex::new(()),
+            turn: Mutex::default(),
+            spool: Mutex::default(),
             leads: AtomicBool::new(leads),
             is_open: AtomicBool::new(false),
             term: AtomicU64::new(0),
@@ -244,7 +272,7 @@ impl Stream {
         state.backlog.begin_era(era);
         state.followers.clear();
         state.traced.clear();
-        state.copies.clear();
+        state.retention = None;
         let last = state.backlog.last().index;
         state.inherited = last;
         self.last.store(last, Release);
@@ -265,7 +293,7 @@ impl Stream {
                 state.terms.pop_front();
             }
             state.followers.clear();
-            state.copies.clear();
+            state.retention = None;
         }
         drop(state);
         self.advanced.notify_waiters();
@@ -292,7 +320,7 @@ impl Stream {
         }
         let mut is_awaited = false;
         for follower in state.followers.values_mut() {
-            is_awaited |= follower.required;
+            is_awaited |= follower.is_awaited();
             if follower.has + 1 == index && !follower.is_lost {
                 follower.since = Instant::now();
             }
@@ -345,14 +373,16 @@ impl Stream {
                 required: *required,
                 since: Instant::now(),
                 is_lost: false,
+                is_joining: false,
+                image: None,
                 has_synced: false,
                 signal: Arc::clone(signal),
             };
             let follower = state.followers.entry(*node).or_insert_with(new);
             follower.required = *required;
-            follower.has_synced &=
-                !required && !follower.is_lost && follower.since.elapsed() < CATCH_UP_TIMEOUT;
+            follower.has_synced &= !required;
         }
+        state.update_retention();
         self.is_short.store(is_short, Relaxed);
         self.note_seen(&state);
         let has_advanced = self.advance(&mut state);
@@ -411,20 +441,34 @@ impl Stream {
         if self.term() == term
             && let Some(follower) = state.followers.get_mut(&node)
         {
-            (follower.has, follower.seen, follower.is_lost) = (0, 0, true);
+            follower.lose();
         }
     }
 
-    /// Notes that a copy has gone out up to an entry, or was given up.
-    pub fn end_copy(&self, node: NodeId, term: u64, last: Option<u64>) {
+    /// Notes that a full sync has brought a replica up to an entry, or has failed.
+    pub fn end_full_sync(&self, node: NodeId, term: u64, last: Option<u64>) {
         if let Some(last) = last {
-            // It is asked again before it is taken in: it may have been started anew meanwhile.
+            // The leader asks it again before it counts as in sync, because it may have restarted meanwhile.
             self.confirm(node, term, last, 0);
         }
-        if self.term() == term {
-            let mut state = self.state.lock();
-            state.copies.remove(&node);
-            state.followers.entry(node).and_modify(|follower| follower.has_synced = last.is_some());
+        let mut state = self.state.lock();
+        if self.term() == term
+            && let Some(follower) = state.followers.get_mut(&node)
+        {
+            follower.image = None;
+            follower.has_synced |= last.is_some();
+        }
+    }
+
+    /// Applies the spooler's decision, and releases the replies that it allows. See `Retention`.
+    pub fn regulate(&self, mut state: MutexGuard<'_, State>, ceiling: Option<u64>, is_spooling: bool) {
+        let Some(retention) = &mut state.retention else { return };
+        (retention.ceiling, retention.is_spooling) = (ceiling, is_spooling);
+        retention.regulated_at = Instant::now();
+        let has_advanced = self.advance(&mut state);
+        drop(state);
+        if has_advanced {
+            self.advanced.notify_waiters();
         }
     }
 
@@ -451,8 +495,8 @@ impl Stream {
     /// then wakes the waiting replies.
     fn advance(&self, state: &mut State) -> bool {
         let last = state.backlog.last().index;
-        let required = state.followers.values().filter(|follower| follower.required);
-        let mut reached = required.map(|follower| follower.has).min().unwrap_or(last).min(last);
+        let required = state.followers.values().filter(|follower| follower.is_awaited());
+        let mut reached = required.map(|follower| follower.has).fold(last.min(state.ceiling()), u64::min);
         if self.is_short() {
             reached = reached.min(state.inherited);
         }
@@ -460,11 +504,7 @@ impl Stream {
         if has_advanced {
             self.confirmed.store(reached, Release);
         }
-        let synced = state.followers.values().filter(|it| it.has_synced).map(|follower| follower.has);
-        let needed = state.copies.values().copied().chain(synced).fold(self.confirmed(), u64::min);
-        state.backlog.trim(state.limits.kept, needed);
-        state.backlog.trim(state.limits.syncing, self.confirmed());
-        state.backlog.trim(BACKLOG_BYTES_MAX, u64::MAX);
+        state.trim(self.confirmed());
         has_advanced
     }
 
@@ -490,6 +530,24 @@ impl Stream {
         // Who leads alone notes nothing.
         let is_noted = self.is_open() || !self.leads();
         (is_noted && state.copy.is_none()).then(|| state.backlog.last())
+    }
+
+    /// Replaces the staged full sync in the locked turn, and returns the previous one.
+    pub fn set_staged(
+        &self,
+        turn: &mut Option<StagedImage>,
+        image: Option<StagedImage>,
+    ) -> Option<StagedImage> {
+        if turn.is_some() != image.is_some() {
+            self.state().is_staging = image.is_some();
+        }
+        std::mem::replace(turn, image)
+    }
+
+    /// Whether this node is receiving or loading a full sync, or has discarded its data and waits for one.
+    pub fn is_syncing(&self) -> bool {
+        let state = self.state();
+        state.copy.is_some() || state.is_staging || state.is_installing
     }
 
     /// Whether it takes nothing more.

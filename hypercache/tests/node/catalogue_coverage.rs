@@ -58,6 +58,8 @@ const OPTIONAL: &[(&str, &[&str])] = &[
             "event filter-compacted",
             "event filter-grown",
             "event memory-purged",
+            "event replication-copy-repeated",
+            "event replication-throttled",
             "event telemetry-degraded",
             "event telemetry-log-suppressed",
             "event telemetry-recovered",

@@ -9,6 +9,8 @@ use serde::Serialize;
 
 use crate::ClusterMap;
 use crate::NodeId;
+use crate::life_cycle::Condition;
+use crate::life_cycle::Phase;
 use crate::map::PartitionId;
 
 /// Data may take this share of a process's memory limit, less the overhead. It is where memory pressure stops evicting.
@@ -79,6 +81,12 @@ pub struct Report {
     pub limits: Limits,
     /// The partitions of which it has keys, in ascending order.
     pub partitions: Vec<(PartitionId, Size)>,
+    /// The state of its disk and its replicas.
+    #[serde(default)]
+    pub condition: Condition,
+    /// The bytes of full syncs and spooled writes that it has received since all its replicas were last in sync.
+    #[serde(default)]
+    pub received_bytes: u64,
 }
 
 impl Report {
@@ -108,6 +116,12 @@ impl Reports {
     /// A node's limits. It has none until it reports.
     pub fn limits(&self, node: NodeId) -> Limits {
         self.0.get(&node).map(|report| report.limits).unwrap_or_default()
+    }
+
+    /// The state of a node's replica of a partition.
+    pub fn phase(&self, map: &ClusterMap, id: PartitionId, node: NodeId) -> Phase {
+        let healthy = Condition::default();
+        Phase::of(map, id, node, self.0.get(&node).map_or(&healthy, |report| &report.condition))
     }
 
     /// The size of a partition on its leader, or else the largest that was reported.

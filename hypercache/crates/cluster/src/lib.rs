@@ -14,6 +14,7 @@ pub mod gossip;
 pub mod host;
 pub mod identity;
 pub mod lease;
+pub mod life_cycle;
 pub mod map;
 pub mod metadata;
 mod names;

@@ -232,7 +232,7 @@ mod tests {
             let partitions: Vec<_> = self.agreement.map.partitions().map(|(id, _)| id).zip(sizes).collect();
             let reports = capacities.iter().map(|capacity| {
                 let limits = Limits { max_memory: Some(*capacity), ..Limits::default() };
-                Arc::new(Report { map_version: 0, limits, partitions: partitions.clone() })
+                Arc::new(Report { limits, partitions: partitions.clone(), ..Report::default() })
             });
             self.reports = Some(Reports((1..).map(NodeId).zip(reports).collect()));
         }

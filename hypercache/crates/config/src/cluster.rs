@@ -15,6 +15,7 @@ use super::resolve::secret;
 use super::resolve::set;
 use super::resolve::set_time;
 use super::units::HumanDuration;
+use super::units::Size;
 use super::validate::is_name;
 use super::yaml::Node;
 use super::yaml::Value;
@@ -70,6 +71,8 @@ pub struct Cluster {
     /// Nodes elect a new leader after one to two times this duration without a heartbeat. An isolated node
     /// stops serving requests within this time.
     pub election_timeout: Duration,
+    /// The most disk space for writes that out-of-sync replicas still need. 0 disables the spool.
+    pub spool_max_size: u64,
     /// The shared secret that authenticates nodes. If `None`, any host that can connect may join.
     pub secret: Option<Secret>,
 }
@@ -119,6 +122,7 @@ impl Default for Cluster {
             sharded: true,
             heartbeat: Duration::from_millis(150),
             election_timeout: Duration::from_millis(750),
+            spool_max_size: 4 << 30,
             secret: None,
         }
     }
@@ -173,6 +177,7 @@ pub(super) fn resolve(cluster: &mut Cluster, said: ClusterSection, findings: &mu
     set(&mut cluster.sharded, said.sharded);
     set_time(&mut cluster.heartbeat, said.heartbeat);
     set_time(&mut cluster.election_timeout, said.election_timeout);
+    set(&mut cluster.spool_max_size, said.spool_max_size.map(|Size(bytes)| bytes));
     cluster.secret = secret("cluster.secret", "secret", said.secret, said.secret_file, findings);
 }
 

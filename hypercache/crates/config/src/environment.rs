@@ -77,6 +77,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_CLUSTER_ZONE", "cluster.zone"),
     ("HYPERCACHE_REPLICATION_FACTOR", "cluster.replication_factor"),
     ("HYPERCACHE_CLUSTER_SHARDED", "cluster.sharded"),
+    ("HYPERCACHE_CLUSTER_SPOOL_MAX_SIZE", "cluster.spool_max_size"),
     ("HYPERCACHE_CLUSTER_ADDR", "cluster.cluster_addr"),
     ("HYPERCACHE_GOSSIP_ADDR", "cluster.gossip_addr"),
     ("HYPERCACHE_RPC_ADDR", "cluster.rpc_addr"),

@@ -178,6 +178,7 @@ section! {
         sharded: bool,
         heartbeat: HumanDuration,
         election_timeout: HumanDuration,
+        spool_max_size: Size,
         secret: Secret,
         secret_file: PathBuf,
     }

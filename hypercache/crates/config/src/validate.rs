@@ -229,13 +229,14 @@ fn of_cache(config: &Config) -> [(&'static str, u64, Bound); 5] {
     ]
 }
 
-fn of_cluster(config: &Config) -> [(&'static str, u64, Bound); 3] {
+fn of_cluster(config: &Config) -> [(&'static str, u64, Bound); 4] {
     let cluster = &config.cluster;
     let heartbeat = time(20 * MILLISECOND, Duration::from_secs(10));
     [
         ("cluster.expect", cluster.expect as u64, count(1, 64)),
         ("cluster.heartbeat", nanoseconds(cluster.heartbeat), heartbeat),
         ("cluster.election_timeout", nanoseconds(cluster.election_timeout), time(100 * MILLISECOND, MINUTE)),
+        ("cluster.spool_max_size", cluster.spool_max_size, bytes(0, 1 << 50)),
     ]
 }
 

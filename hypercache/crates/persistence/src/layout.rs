@@ -23,6 +23,11 @@ pub fn backup_folder(folder: &Path) -> PathBuf {
     folder.join("backups")
 }
 
+/// The directory of full syncs that a replica has received and not yet loaded.
+pub fn full_sync_directory(directory: &Path) -> PathBuf {
+    directory.join("full-sync")
+}
+
 /// The directory of data that a cluster node kept before a leader with less data replaced it. Each subdirectory is a data directory.
 pub fn set_aside_folder(folder: &Path) -> PathBuf {
     folder.join("set-aside")

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
 use std::thread::JoinHandle;
+use std::time::Duration;
 use std::time::SystemTime;
 
 use hypercache_config::Compression;
@@ -25,6 +26,7 @@ mod keeper;
 pub mod read;
 mod scan;
 pub mod segment;
+mod stopwatch;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -154,6 +156,11 @@ impl Log {
     /// The log cannot be written.
     pub fn check(&self) -> Result<(), LogFailure> {
         self.inner.check()
+    }
+
+    /// For how long a write or an fsync has been in progress; zero if there is none.
+    pub fn blocked_for(&self) -> Duration {
+        self.inner.writing.elapsed().max(self.inner.syncing.elapsed())
     }
 
     /// How it stands.

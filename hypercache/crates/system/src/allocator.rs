@@ -83,6 +83,15 @@ pub fn purge() -> bool {
     false
 }
 
+/// Purges if the caller has freed much memory and is about to allocate as much. The freed pages belong to the arenas of the
+/// threads that allocated them, so they would stay resident beside the new ones.
+pub fn purge_after_freeing(bytes: u64) {
+    const MUCH_BYTES: u64 = 4 << 20;
+    if bytes >= MUCH_BYTES {
+        purge();
+    }
+}
+
 /// Pages that nothing uses decay with time: a time of 0 releases them at once, then the time is what it was. Whether any arena has taken that.
 fn decay_at_once() -> bool {
     let Ok(arenas) = tikv_jemalloc_ctl::arenas::narenas::read() else { return false };

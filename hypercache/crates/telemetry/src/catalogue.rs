@@ -176,7 +176,16 @@ catalogue! {
 
     CounterDef REPLICATION_COPIES ["outcome"] Facade
     "hypercache_replication_full_syncs_total" was "hypercache_replication_copies_total";
-    "Full syncs of a partition; outcome is sent, failed (will be retried) or taken (received by this node)."
+    "Full syncs of a partition; outcome is sent, repeated (sent again before the replica was in sync), failed (will be retried) or taken (received by this node)."
+
+    GaugeDef REPLICATION_REPLICAS ["state"] Facade "hypercache_replication_replicas";
+    "This node's replicas, leaders included; state is down, loading, syncing, catching_up, in_sync, stalled or failing."
+
+    GaugeDef REPLICATION_SPOOL [] Facade "hypercache_replication_spool_bytes";
+    "Disk space used for the writes that out-of-sync replicas still need."
+
+    GaugeDef REPLICATION_THROTTLED [] Facade "hypercache_replication_throttled_partitions";
+    "Partitions whose writes this node slows down so that a replica can catch up."
 
     CounterDef REPLICATION_COMPARED ["result"] Facade "hypercache_replication_compared_keys_total";
     "Replica keys checked against the leader; result is same, or different, which triggers a full sync."

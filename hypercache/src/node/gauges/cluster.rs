@@ -3,6 +3,7 @@
 use crate::admin::NodeState;
 use crate::cluster::Cluster;
 use crate::cluster::ClusterMap;
+use crate::cluster::life_cycle::Phase;
 use crate::cluster::map::Standing;
 use crate::cluster::peers::Kind;
 use crate::cluster::placement;
@@ -49,6 +50,13 @@ pub fn set(state: &NodeState) {
         }
     }
     if let Some(replication) = state.durability.replication() {
+        let (phases, (spool_bytes, throttled)) = (replication.phases(map), replication.catch_up_costs());
+        for phase in Phase::ALL {
+            let replicas = phases.iter().filter(|found| **found == phase).count();
+            catalogue::REPLICATION_REPLICAS.of(&[phase.word()]).set(replicas as f64);
+        }
+        catalogue::REPLICATION_SPOOL.of(&[]).set(spool_bytes as f64);
+        catalogue::REPLICATION_THROTTLED.of(&[]).set(throttled as f64);
         let followers = replication.standing();
         for member in others() {
             let follower = followers.get(&member.id).copied().unwrap_or_default();
@@ -89,7 +97,7 @@ fn start_counters() {
     for result in ["same", "different"] {
         catalogue::REPLICATION_COMPARED.of(&[result]).increment(0);
     }
-    for outcome in ["sent", "taken", "failed"] {
+    for outcome in ["sent", "repeated", "taken", "failed"] {
         catalogue::REPLICATION_COPIES.of(&[outcome]).increment(0);
     }
 }

@@ -11,6 +11,7 @@ use crossbeam_channel::Receiver;
 use crossbeam_channel::Sender;
 use hashbrown::HashMap;
 
+use crate::allocator;
 use crate::config::RecoverTo;
 use crate::config::Recovery;
 use crate::engine::replay::Destination;
@@ -262,7 +263,13 @@ impl Opening<'_> {
         made: &mut Made,
     ) -> Result<(), RecoveryError> {
         for (block, sequence, record) in portion.records_of(number) {
-            let Err(error) = replay.apply(sequence, record) else {
+            // A flush, such as that of a full sync, spans shards.
+            let before = portion.together.then(|| self.registry.held_bytes());
+            let applied = replay.apply(sequence, record);
+            if let Some(before) = before {
+                allocator::purge_after_freeing(before.saturating_sub(self.registry.held_bytes()));
+            }
+            let Err(error) = applied else {
                 made.records += 1;
                 continue;
             };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::Weak;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -22,6 +23,7 @@ use crate::cluster::capacity::Report;
 use crate::cluster::capacity::Reports;
 use crate::cluster::capacity::Size;
 use crate::cluster::features;
+use crate::cluster::life_cycle::Phase;
 use crate::cluster::map::PartitionId;
 use crate::cluster::metadata::ClusterMetadata;
 use crate::replication::Replication;
@@ -34,6 +36,8 @@ use crate::store::capacity::Placed;
 use crate::store::capacity::Role;
 use crate::store::pressure::Level;
 use crate::store::streams::Partition;
+use crate::telemetry::Event;
+use crate::telemetry::events::replication::DiskUnhealthy;
 
 /// Small changes are reported, and failed reports repeated, at this interval.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -65,6 +69,8 @@ struct Reporter {
     calls: FuturesUnordered<BoxFuture<'static, (NodeId, Delivery)>>,
     limit_changes: u64,
     limit_changed_at: Option<Instant>,
+    /// `Replication::transferred_bytes` when all of this node's replicas were last in sync.
+    transferred_before: u64,
 }
 
 impl Replication {
@@ -107,10 +113,12 @@ impl Reporter {
         if std::mem::replace(&mut self.limit_changes, changes) != changes {
             self.limit_changed_at = Some(Instant::now());
         }
-        let report = measure(registry, &map);
+        let report = self.measure(replication, &map, is_periodic || is_new_map);
         let led = map.partitions().filter(|(_, partition)| partition.leader == Some(me));
         let drift: u64 = led.map(|(id, _)| report.size(id).bytes.abs_diff(self.report.size(id).bytes)).sum();
-        let is_urgent = report.limits != self.report.limits || drift > registry.capacity().report_step() / 2;
+        let is_urgent = report.limits != self.report.limits
+            || report.condition != self.report.condition
+            || drift > registry.capacity().report_step() / 2;
         if is_new_map || is_urgent || is_periodic && report != *self.report {
             (self.report, self.revision) = (Arc::new(report), self.revision + 1);
             view.reports().insert(me, Arc::clone(&self.report));
@@ -125,6 +133,25 @@ impl Reporter {
             self.apply(replication, &map, me);
         } else {
             registry.set_layout(Layout { limit_changes: changes, ..Layout::default() });
+        }
+    }
+
+    fn measure(&mut self, replication: &Replication, map: &ClusterMap, checks_progress: bool) -> Report {
+        let condition = replication.condition(replication.streams());
+        if let (Some(message), None) = (&condition.disk_error, &self.report.condition.disk_error) {
+            DiskUnhealthy { message }.emit();
+        }
+        let transferred = replication.transferred_bytes.load(Relaxed);
+        if checks_progress
+            && transferred > self.transferred_before
+            && replication.phases(map).into_iter().all(Phase::is_in_sync)
+        {
+            self.transferred_before = transferred;
+        }
+        Report {
+            condition,
+            received_bytes: transferred - self.transferred_before,
+            ..measure(replication.registry(), map)
         }
     }
 
@@ -160,7 +187,8 @@ impl Reporter {
                 admitted.partitions.iter().filter_map(|id| map.get(*id)?.leader).collect();
             let held: Vec<Partition> = admitted.partitions.iter().copied().map(local).collect();
             let is_awaited = |id: &PartitionId| {
-                map.get(*id).is_some_and(|it| it.leader == Some(me) && it.is_current(node))
+                map.get(*id).is_some_and(|it| it.leader == Some(me))
+                    && reports.phase(map, *id, node).is_in_sync()
             };
             let mut sync_capacity = limits.sync_capacity();
             if !admitted.partitions.iter().any(is_awaited) {
@@ -218,7 +246,7 @@ fn measure(registry: &Registry, map: &ClusterMap) -> Report {
         let capacity::Size { bytes, evictable } = registry.size_of(local(id));
         (bytes > 0).then_some((id, Size { bytes, evictable }))
     });
-    Report { map_version: map.version, limits, partitions: sizes.collect() }
+    Report { map_version: map.version, limits, partitions: sizes.collect(), ..Report::default() }
 }
 
 fn placed(registry: &Registry, map: &ClusterMap, reports: &Reports, me: NodeId) -> Vec<Placed> {

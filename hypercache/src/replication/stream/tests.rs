@@ -104,20 +104,53 @@ fn a_replica_that_no_reply_waits_for_is_sent_each_entry() {
     assert!(!stream.is_settled());
 }
 
-#[test]
-fn a_backlog_grows_for_a_full_sync_only_up_to_its_limit() {
-    let ((stream, signal), replica) = (open(), NodeId(1));
-    let limits = BacklogLimits::under(16 << 20, 16);
-    let push = |entries| (0..entries).for_each(|_| assert!(stream.push(&[0; 10_000], [0]).is_some()));
+/// A stream with one replica that is out of sync, and a function that appends entries of 10 KB.
+fn with_absent_replica(limits: BacklogLimits) -> (Arc<Stream>, impl Fn(usize)) {
+    let (stream, signal) = open();
     stream.limit_backlog(limits);
-    stream.set_followers(&[(replica, false, signal)], false);
+    stream.set_followers(&[(NodeId(1), false, signal)], false);
+    let stream = Arc::new(stream);
+    let writer = Arc::clone(&stream);
+    (stream, move |entries| (0..entries).for_each(|_| assert!(writer.push(&[0; 10_000], [0]).is_some())))
+}
+
+#[test]
+fn replies_wait_for_the_spool_when_the_backlog_is_full() {
+    let limits = BacklogLimits::under(16 << 20, 16);
+    let (stream, push) = with_absent_replica(limits);
     push(50);
+    assert_eq!(stream.confirmed(), 50);
+    push(150);
+    assert!(stream.confirmed() < 200 && stream.state().can_resume(Position::default()));
+    stream.state().retention.as_mut().unwrap().released = 200;
+    stream.regulate(stream.state(), None, true);
+    assert_eq!(stream.confirmed(), 200);
     assert!(stream.state().backlog.bytes() <= limits.kept);
-    stream.state().copies.insert(replica, 50);
+}
+
+#[test]
+fn without_a_spool_a_replica_is_given_up_instead_of_delaying_replies() {
+    let limits = BacklogLimits::under(16 << 20, 16);
+    let (stream, push) = with_absent_replica(limits);
+    stream.state().followers.get_mut(&NodeId(1)).unwrap().image = Some(0);
+    stream.regulate(stream.state(), None, false);
     push(50);
-    stream.end_copy(replica, 1, Some(50));
-    push(1);
-    assert!(stream.state().backlog.after(50, 1).is_some(), "the replica resumes after its full sync");
-    push(200);
+    assert_eq!(stream.state().lose_overrun_replicas(true, Instant::now()), []);
+    push(150);
+    assert_eq!(stream.confirmed(), 200);
     assert!(stream.state().backlog.bytes() <= limits.syncing);
+    assert_eq!(stream.state().lose_overrun_replicas(true, Instant::now()), [NodeId(1)]);
+}
+
+#[test]
+fn replies_wait_for_the_throttle_and_for_a_replica_that_is_joining() {
+    let (stream, push) = with_absent_replica(BacklogLimits::default());
+    stream.regulate(stream.state(), Some(2), true);
+    push(5);
+    assert_eq!(stream.confirmed(), 2);
+    stream.state().followers.get_mut(&NodeId(1)).unwrap().is_joining = true;
+    stream.regulate(stream.state(), None, true);
+    assert_eq!(stream.confirmed(), 2);
+    stream.confirm(NodeId(1), 1, 4, 0);
+    assert_eq!(stream.confirmed(), 4);
 }

@@ -54,7 +54,7 @@ fn fullest(cluster: &Cluster) -> u64 {
     cluster.running().map(|node| metric(node, USED)).max().unwrap()
 }
 
-fn metric(node: &TestNode, series: &str) -> u64 {
+pub(super) fn metric(node: &TestNode, series: &str) -> u64 {
     let page = node.metrics();
     let value = page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
     value.unwrap_or_else(|| panic!("{series} is missing")).parse::<f64>().unwrap() as u64

@@ -3,7 +3,6 @@
 use std::io::Read as _;
 use std::io::Write as _;
 use std::net::TcpStream;
-use std::sync::mpsc;
 use std::time::Duration;
 
 use hypercache_test_support::Cluster;
@@ -17,12 +16,12 @@ use serde_json::Value;
 
 const FREQUENT_SNAPSHOTS: &str = "persistence: {snapshot_interval: 1s}";
 
-fn unsharded(persistence: &str) -> ClusterBuilder {
+pub(super) fn unsharded(persistence: &str) -> ClusterBuilder {
     Cluster::builder().factor(3).sharded(false).persistence(persistence)
 }
 
 /// The indexes of the leader and of the two replicas.
-fn roles(cluster: &Cluster) -> [usize; 3] {
+pub(super) fn roles(cluster: &Cluster) -> [usize; 3] {
     let leader = cluster.leader_of("default", 0);
     [leader, (leader + 1) % 3, (leader + 2) % 3]
 }
@@ -41,12 +40,8 @@ fn has_info(node: &TestNode, line: &str) -> bool {
     node.client().text("INFO persistence").lines().any(|found| found == line)
 }
 
-fn count_events(node: &TestNode, action: &str) -> usize {
+pub(super) fn count_events(node: &TestNode, action: &str) -> usize {
     node.events().iter().filter(|found| *found == action).count()
-}
-
-fn is_listed(nodes: &Value, index: usize) -> bool {
-    nodes.as_array().unwrap().contains(&Cluster::name(index).into())
 }
 
 #[test]
@@ -155,43 +150,6 @@ fn a_snapshot_waits_for_a_slow_backup_while_writes_go_on() {
 }
 
 #[test]
-fn a_restarted_replica_is_ready_once_one_full_sync_has_converged_under_writes() {
-    let mut cluster = unsharded("disabled")
-        .yaml(hypercache_test_support::STABLE_LEADERS)
-        .flags(&["--memory-limit", "256MB"])
-        .start();
-    let [leader, restarted, _] = roles(&cluster);
-    fill(&cluster[leader], 80_000);
-    cluster.stop(restarted);
-    let (mut client, (stop, stopped)) = (cluster[leader].client(), mpsc::channel::<()>());
-    let writer = std::thread::spawn(move || {
-        let (value, mut writes) = ("w".repeat(100_000), 0);
-        while stopped.try_recv() == Err(mpsc::TryRecvError::Empty) {
-            writes += 1;
-            assert_eq!(
-                text(&client.command(&["MSET", "large", &value, &format!("write:{writes}"), "1"])),
-                "OK"
-            );
-        }
-        writes
-    });
-    cluster.start(restarted);
-    cluster[restarted].wait_until_ready();
-    assert!(is_listed(&cluster[restarted].status()["partitions"][0]["in_sync"], restarted));
-    drop(stop);
-    let keys = 80_001 + writer.join().unwrap();
-    cluster.wait_for_event("replication-copy-sent");
-    assert_eq!(count_events(&cluster[leader], "replication-copy-sent"), 1);
-    assert_eq!(count_events(&cluster[leader], "replication-copy-failed"), 0);
-
-    for other in (0..3).filter(|index| *index != restarted) {
-        cluster[other].post(&format!("/api/cluster/nodes/{}/drain", Cluster::name(other))).success();
-    }
-    wait_until("the synced replica leads", || cluster.leader_of("default", restarted) == restarted);
-    assert_eq!(cluster[restarted].query("DBSIZE"), keys.to_string());
-}
-
-#[test]
 fn leave_returns_when_the_other_nodes_have_all_replicas() {
     let cluster = unsharded("disabled").size(4).start();
     fill(&cluster[0], 20_000);
@@ -221,7 +179,11 @@ mod full_size {
     fn a_replica_that_resyncs_during_a_snapshot_or_after_a_restart_harms_no_client() {
         let yaml = "cache: {max_memory: 320MB}\nstores: [{name: default, eviction: lru}]\n";
         let yaml = format!("{yaml}{}", hypercache_test_support::STABLE_LEADERS);
-        let mut cluster = unsharded("aof+snapshot").yaml(&yaml).flags(&["--memory-limit", "512MB"]).build();
+        let mut cluster = unsharded("aof+snapshot")
+            .yaml(&yaml)
+            .flags(&["--memory-limit", "512MB"])
+            .env("HYPERCACHE_CLUSTER_SPOOL_MAX_SIZE", "0")
+            .build();
         (0..3).for_each(|index| cluster.limit_memory(index, 512 << 20));
         cluster.start_all();
         cluster.wait_until_settled();
@@ -232,7 +194,7 @@ mod full_size {
         let write_until_in_sync = |cluster: &Cluster| {
             wait_long("the replica is in sync", || {
                 fill(&cluster[leader], 100);
-                is_listed(&cluster[leader].status()["partitions"][0]["in_sync"], replica)
+                cluster[leader].status()["partitions"][0]["states"][Cluster::name(replica)] == "in_sync"
             });
             assert!(keys(cluster) >= full / 100 * 98, "{} of {full} keys are left", keys(cluster));
             assert_eq!(cluster.cgroup(replica).oom_kills(), 0);

@@ -31,6 +31,7 @@ use crate::log::buffer::Plan;
 use crate::log::frame;
 use crate::log::keeper::Signal;
 use crate::log::segment;
+use crate::log::stopwatch::Stopwatch;
 use crate::log::tally::Counters;
 use crate::log::tally::LogFault;
 use crate::log::tally::LogObserver;
@@ -69,6 +70,8 @@ pub(super) struct Inner {
     progress: watch::Sender<()>,
     pub(super) signal: Signal,
     counters: Counters,
+    pub(super) writing: Stopwatch,
+    pub(super) syncing: Stopwatch,
     observer: Option<Arc<dyn LogObserver>>,
 }
 
@@ -136,6 +139,8 @@ impl Inner {
             progress: watch::Sender::new(()),
             signal: Signal::default(),
             counters,
+            writing: Stopwatch::default(),
+            syncing: Stopwatch::default(),
             observer,
         })
     }
@@ -242,10 +247,12 @@ impl Inner {
             return Ok(());
         }
         let began = Instant::now();
+        let writing = self.writing.start(began);
         let (wrote, outcome) = writer.write(self.place.log_id, self.synced(), |written, bytes| {
             self.written.store(written, Release);
             self.buffer.lock().recycle(bytes);
         });
+        drop(writing);
         self.note_queue(writer);
         let took = began.elapsed();
         if wrote.frames > 0 {
@@ -328,6 +335,7 @@ impl Inner {
             return written;
         }
         let began = Instant::now();
+        let _syncing = self.syncing.start(began);
         let mut outcome = round.files.iter().try_for_each(|file| file.sync_data());
         if outcome.is_ok() && round.folder {
             outcome = self.place.disk.sync_dir(&self.place.folder);
@@ -389,6 +397,7 @@ impl Inner {
                 self.rotation_wanted.store(false, Release);
                 return Ok(());
             }
+            let _syncing = self.syncing.start(Instant::now());
             if let Err(error) = writer.rotate(&self.place, self.synced()) {
                 // The segment that is open can still be written.
                 self.report(LogOperation::Rotate, &error, false);

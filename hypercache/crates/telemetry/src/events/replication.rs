@@ -41,6 +41,66 @@ events! {
         duration_ns: u64 as "event.duration",
     } => |_event| catalogue::REPLICATION_COPIES.of(&["sent"]).increment(1);
 
+    /// A replica needed another full sync before the previous one had brought it in sync.
+    WARN Node ["database"] ["creation"] failure "replication.copy_repeated" "full sync repeated; the replica did not catch up after the previous one"
+    CopyRepeated<'a> {
+        /// The partition: its replication factor and its number.
+        partition: &'a str as "hypercache.cluster.partition",
+        /// The name of the replica.
+        node: &'a str as "hypercache.cluster.node",
+        /// The bytes sent.
+        bytes: u64 as "hypercache.bytes",
+        /// How long it took.
+        duration_ns: u64 as "event.duration",
+    } => |_event| catalogue::REPLICATION_COPIES.of(&["repeated"]).increment(1);
+
+    /// A replica has received the writes that it missed from the leader's spool.
+    INFO Node ["database"] ["change"] success "replication.spool_sent" "spooled writes sent to replica"
+    SpoolSent<'a> {
+        /// The partition: its replication factor and its number.
+        partition: &'a str as "hypercache.cluster.partition",
+        /// The name of the replica.
+        node: &'a str as "hypercache.cluster.node",
+        /// The bytes sent.
+        bytes: u64 as "hypercache.bytes",
+        /// How long it took.
+        duration_ns: u64 as "event.duration",
+    };
+
+    /// The leader no longer has all the writes that a replica lacks.
+    WARN Node ["database"] ["error"] failure "replication.spool_overrun" "cannot keep the writes that a replica lacks; it will need a full sync"
+    SpoolOverrun<'a> {
+        /// The partition: its replication factor and its number.
+        partition: &'a str as "hypercache.cluster.partition",
+        /// The name of the replica.
+        node: &'a str as "hypercache.cluster.node",
+        /// Why.
+        message: &'a str as "error.message",
+    };
+
+    /// The leader delays its replies, because a replica would otherwise never catch up.
+    WARN Node ["database"] ["change"] success "replication.throttled" "slowing down writes so that a replica can catch up"
+    WritesThrottled<'a> {
+        /// The partition: its replication factor and its number.
+        partition: &'a str as "hypercache.cluster.partition",
+    };
+
+    /// A replica cannot store a full sync beside its old data, so it deletes that first.
+    WARN Node ["database"] ["error"] failure "replication.staging_skipped" "cannot stage the full sync on disk; it replaces the replica's data as it arrives"
+    StagingSkipped<'a> {
+        /// The partition: its replication factor and its number.
+        partition: &'a str as "hypercache.cluster.partition",
+        /// Why.
+        message: &'a str as "error.message",
+    };
+
+    /// This node's disk fails or stalls, so healthy replicas take over its partitions.
+    WARN Node ["database"] ["error"] failure "replication.disk_unhealthy" "the disk is unhealthy; handing partitions to healthy replicas"
+    DiskUnhealthy<'a> {
+        /// What is wrong.
+        message: &'a str as "error.message",
+    };
+
     /// A copy was not finished. It is tried again.
     WARN Node ["database"] ["error"] failure "replication.copy_failed" "full sync failed; retrying"
     CopyFailed<'a> {
