@@ -1,4 +1,4 @@
-//! `redis`: what scripts ask of the node.
+//! The `redis` table: the API through which scripts call the server.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -32,46 +32,47 @@ use crate::telemetry::events::script::ScriptWarned;
 /// The Valkey version whose scripting API is implemented.
 const VALKEY_VERSION: RedisVersion = RedisVersion(9, 1, 0);
 
-/// What a script asks the node for while it runs.
+/// The server's side of a running script.
 pub trait Host {
-    /// Runs a command and writes its reply, an error reply too. An error tells why it did not run.
+    /// Runs a command and writes its reply, which may be an error reply. Returns an error if the command did
+    /// not run.
     fn call(&mut self, args: Args<'_>, reply: &mut ReplyWriter) -> std::result::Result<(), fault::Fault>;
 
-    /// Whether the caller may run this command; none where there is no such command.
+    /// Whether the caller may run this command, or `None` if the command is unknown.
     fn may_run(&mut self, args: Args<'_>) -> Option<bool>;
 }
 
-// Functions of Lua live longer than what a script runs for, and so cannot hold it.
+// Lua callbacks outlive the host that a script runs for, so they cannot capture it.
 scoped_thread_local!(static mut HOST: for<'a> &'a mut (dyn Host + 'a));
 
-/// Has `host` serve the scripts that `work` runs.
+/// Runs `work` with `host` serving the calls that its scripts make.
 pub fn serve<R>(host: &mut dyn Host, work: impl FnOnce() -> R) -> R {
     HOST.set(host, work)
 }
 
-/// Memory that is kept for replies between two commands of scripts.
+/// The reply buffer capacity that is retained between a script's commands.
 const REPLY_BYTES_KEPT: usize = 64 * 1024;
 
-/// The total size of one command's arguments, in bytes. A script can pass one large string thousands of times, and each is copied.
+/// The total size of one command's arguments, in bytes. A script can pass one large string thousands of
+/// times, and each is copied.
 const COMMAND_BYTES_MAX: usize = 1 << 30;
 /// A command whose arguments are all at most this long is too small to need a check.
 const SHORT_ARGUMENT_BYTES: usize = (2 << 20) / ARGUMENTS_MAX;
 /// `redis.log` truncates a message to this many bytes.
 const LOG_BYTES_MAX: usize = 1 << 20;
 
-/// What a script and the node hand each other.
+/// The buffers that carry commands and replies between a script and the server.
 #[derive(Debug, Default)]
 pub struct Exchange {
     /// The command, name first.
     args: OwnedArgs,
-    /// The version that replies to the script are written in.
+    /// The protocol version of the replies that the script receives.
     pub protocol: Protocol,
-    /// The command's reply.
     reply: ReplyWriter,
 }
 
 impl Exchange {
-    /// Takes the arguments of a call, and has them seen to by whom the script runs for.
+    /// Copies the arguments of a Lua call into a command, and passes it to `see_to` with the current host.
     fn ask<R>(
         &mut self,
         args: &Arguments<'_, '_>,
@@ -120,7 +121,7 @@ fn check_command_size(args: &Arguments<'_, '_>) -> Result<()> {
     BUDGET.check(Purpose::Script, 2 * total).map_err(|_| fault::reply(NO_MEMORY.to_string()))
 }
 
-/// The table, for scripts and functions alike.
+/// Builds the `redis` table that scripts and functions have in common.
 pub fn open(lua: &Lua, exchange: &Rc<RefCell<Exchange>>, version: RedisVersion) -> Result<Table> {
     let table = lua.create_table()?;
     let own = Rc::clone(exchange);
@@ -137,7 +138,7 @@ pub fn open(lua: &Lua, exchange: &Rc<RefCell<Exchange>>, version: RedisVersion) 
         if args.len() != 1 {
             return Err(fault::reply("ERR wrong number of arguments"));
         }
-        // As in Redis, what is no text has the digest of none.
+        // As in Redis, a value that is neither a string nor a number hashes as the empty string.
         args.stack.push_string(sha1(args.stack.text(0)?.unwrap_or_default()))
     })?;
     replies(lua, &table)?;
@@ -164,14 +165,14 @@ pub fn open(lua: &Lua, exchange: &Rc<RefCell<Exchange>>, version: RedisVersion) 
     Ok(table)
 }
 
-/// What only scripts find, not functions: outside of a debugging session these do nothing.
+/// Adds the calls that only `EVAL` scripts have. They do nothing, as in Redis outside a debugging session.
 pub fn debugging(lua: &Lua, table: &Table) -> Result<()> {
     add(lua, table, "breakpoint", |args| args.stack.push(false))?;
     add(lua, table, "debug", |_| Ok(()))?;
     add(lua, table, "replicate_commands", |args| args.stack.push(true))
 }
 
-/// The functions and constants that libraries find already while they are loaded.
+/// Adds the functions and constants that are also available while a library loads.
 pub fn log_and_version(lua: &Lua, table: &Table, version: RedisVersion) -> Result<()> {
     add(lua, table, "log", log)?;
     for (name, level) in [("LOG_DEBUG", 0), ("LOG_VERBOSE", 1), ("LOG_NOTICE", 2), ("LOG_WARNING", 3)] {
@@ -184,7 +185,7 @@ pub fn log_and_version(lua: &Lua, table: &Table, version: RedisVersion) -> Resul
     table.raw_set("REDIS_VERSION_NUM", version.number())
 }
 
-/// The SHA-1 digest of a text, in lower-case hexadecimal digits.
+/// The SHA-1 digest of `text` in lowercase hexadecimal.
 pub fn sha1(text: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let digest = sha1_smol::Sha1::from(text).digest().bytes();
@@ -219,7 +220,7 @@ fn replies(lua: &Lua, table: &Table) -> Result<()> {
     add(lua, table, "error_reply", |args| {
         let Some(text) = only_string(args)? else { return Ok(()) };
         let text = text.strip_prefix(b"-").unwrap_or(text).trim_ascii_end();
-        // Whoever names no prefix means the general one.
+        // A message without an error code gets `ERR`.
         let prefix: &[u8] = if text.contains(&b' ') { b"" } else { b"ERR " };
         reply::push_tagged(args.stack, "err", &[prefix, text].concat())
     })?;
@@ -228,7 +229,7 @@ fn replies(lua: &Lua, table: &Table) -> Result<()> {
     })
 }
 
-/// The one argument, a string; else an error reply is pushed.
+/// Returns the only argument if it is a string. Otherwise pushes an error reply.
 fn only_string<'lua>(args: &mut Arguments<'_, 'lua>) -> Result<Option<&'lua [u8]>> {
     if args.len() == 1 && matches!(args.value(0), Item::String(_)) {
         return args.stack.text(0);
@@ -237,7 +238,8 @@ fn only_string<'lua>(args: &mut Arguments<'_, 'lua>) -> Result<Option<&'lua [u8]
 }
 
 fn replication(lua: &Lua, table: &Table) -> Result<()> {
-    // How a script's writes would reach a log and replicas; the sets are checked here as they are there.
+    // In Redis these flags select whether writes reach the AOF and the replicas. Here they are only
+    // validated.
     for (name, flags) in
         [("REPL_NONE", 0), ("REPL_AOF", 1), ("REPL_SLAVE", 2), ("REPL_REPLICA", 2), ("REPL_ALL", 3)]
     {

@@ -1,4 +1,4 @@
-//! The commands about scripts and functions, one at a time.
+//! The scripting and function commands. Those that need a Lua state run one at a time.
 
 mod calls;
 mod shared;
@@ -36,24 +36,24 @@ use crate::store::Registry;
 use crate::store::script_gate::Overdue;
 use crate::value::glob;
 
-/// How long somebody waits for scripts of others before looking again whether one runs for too long.
+/// How long a thread waits for the Lua states before it checks again for an overdue script.
 const SLICE: Duration = Duration::from_millis(1);
 
 const NOT_CACHED: ReplyError = ReplyError::new("NOSCRIPT", "No matching script.");
 
-/// What a script runs on: it is made ready before, and then serves it.
+/// The environment that a script runs in. It is prepared first, and then serves the script's calls.
 pub trait Stage: Host {
-    /// Makes ready for a script with these rules that has declared these keys.
+    /// Prepares to run a script with these rules and declared keys.
     fn begin(&mut self, rules: Rules, keys: Args<'_>) -> Outcome;
-    /// Changes to the libraries, for whoever counts changes.
+    /// Counts a change to the function libraries.
     fn changed(&mut self);
-    /// How long a script may take here; none: any time.
+    /// How long a script may run on this thread, or `None` for no limit.
     fn patience(&self) -> Option<Duration>;
-    /// A script takes longer than it may here, and is to run elsewhere: it has done nothing that others could see.
+    /// Reports that the script must run on the script thread instead. It has had no visible effect so far.
     fn put_off(&mut self);
 }
 
-/// Scripts and functions of a node.
+/// A node's scripts and functions.
 pub struct Scripting {
     registry: Arc<Registry>,
     running: Arc<Running>,
@@ -62,14 +62,14 @@ pub struct Scripting {
     keep: OnceLock<KeepFunctions>,
 }
 
-/// Keeps all libraries, as `FUNCTION DUMP` writes them, for the next start; or tells why it cannot.
+/// Persists all libraries, given in `FUNCTION DUMP` format, or returns the reason for a failure.
 pub type KeepFunctions = Box<dyn Fn(&[u8]) -> Result<(), String> + Send + Sync>;
 
 fn not_kept(reason: String) -> ReplyError {
     ReplyError { prefix: "MISCONF", text: format!("Errors writing to disk: {reason}").into() }
 }
 
-/// What only one may use at a time.
+/// The two Lua states and their contents. Only one thread may use them at a time.
 pub struct World {
     scripts: Scripts,
     functions: Functions,
@@ -81,7 +81,8 @@ impl World {
         self.scripts.count()
     }
 
-    /// Compiles the script with this digest from `source`, unless it is cached. A source with an error stays unknown.
+    /// Compiles the script with this digest from `source`, unless it is cached. A source with an error stays
+    /// unknown.
     pub fn load_script_if_missing(&mut self, digest: &[u8], source: impl FnOnce() -> Option<Arc<[u8]>>) {
         if self.scripts.find(digest).is_none()
             && let Some(source) = source()
@@ -91,16 +92,17 @@ impl World {
     }
 }
 
-// SAFETY: what is not `Send` in it are the two Lua states, the handles to their values and what our functions in them share, by counts that are not atomic. All of these handles lie in
-// it or in those states, or on the stack of a call that has borrowed it: none leaves `script`, and none is kept in a static. So they change threads all at once.
-// Lua itself keeps nothing by thread.
+// SAFETY: the parts that are not `Send` are the two Lua states, the handles to their values, and the data
+// that our callbacks share, all of which use non-atomic reference counts. Every such handle is in the
+// `World`, in those states, or on the stack of a call that borrows the `World`. None leaves `script` and none
+// is stored in a static, so they all move to another thread together. Lua itself has no thread-local state.
 #[expect(
     unsafe_code,
     reason = "the bindings' own way to be `Send` takes a lock for each value that is touched"
 )]
 unsafe impl Send for World {}
 
-/// What the scripts and functions measured when they were last used: read by whoever must not wait.
+/// The sizes of the scripts and functions after their last use. They can be read without the lock.
 #[derive(Debug, Default)]
 struct Sizes {
     scripts: AtomicUsize,
@@ -112,27 +114,27 @@ struct Sizes {
     function_state_bytes: AtomicUsize,
 }
 
-/// Sizes of scripts and functions.
+/// The number and memory usage of scripts and functions.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Census {
-    /// Scripts that are known.
+    /// The number of cached scripts.
     pub scripts: usize,
-    /// Bytes of their sources.
+    /// Bytes of script source code.
     pub script_bytes: usize,
-    /// Bytes of their Lua state.
+    /// Bytes used by the scripts' Lua state.
     pub script_state_bytes: usize,
-    /// Libraries.
+    /// The number of function libraries.
     pub libraries: usize,
-    /// Their functions.
+    /// The number of functions in all libraries.
     pub functions: usize,
-    /// Bytes of their sources.
+    /// Bytes of library source code and function metadata.
     pub function_bytes: usize,
-    /// Bytes of their Lua state.
+    /// Bytes used by the functions' Lua state.
     pub function_state_bytes: usize,
 }
 
 impl Census {
-    /// Bytes of sources and states together.
+    /// The total bytes of source code and Lua states.
     pub fn held_bytes(&self) -> u64 {
         let sources = self.script_bytes + self.function_bytes;
         (sources + self.script_state_bytes + self.function_state_bytes) as u64
@@ -140,7 +142,7 @@ impl Census {
 }
 
 impl Scripting {
-    /// None yet; a script has run for too long after `threshold_ms`, never where that is 0.
+    /// Starts with no scripts or functions. A script is overdue after `threshold_ms`; 0 means never.
     pub fn new(
         registry: Arc<Registry>,
         threshold_ms: u64,
@@ -158,12 +160,12 @@ impl Scripting {
         Ok(scripting)
     }
 
-    /// What is running.
+    /// The state of the running script, if there is one.
     pub fn running(&self) -> &Arc<Running> {
         &self.running
     }
 
-    /// Sizes as they were after the last command; waits for nobody.
+    /// The sizes after the last command. Never blocks.
     pub fn census(&self) -> Census {
         let sizes = &self.sizes;
         Census {
@@ -177,8 +179,8 @@ impl Scripting {
         }
     }
 
-    /// Waits until no script of others runs; an error where one runs for too long. To be called before shards are
-    /// locked: whoever runs a script locks shards, too.
+    /// Waits until no other script is running, or returns `BUSY` if one is overdue. Call this before locking
+    /// shards, because a running script locks shards too.
     pub fn enter(&self) -> Result<MutexGuard<'_, World>, ReplyError> {
         loop {
             if let Some(world) = self.world.take_within(SLICE) {
@@ -190,17 +192,17 @@ impl Scripting {
         }
     }
 
-    /// As `enter`, for whoever cannot wait for scripts of others; none where a long one runs.
+    /// Like `enter`, for a thread that must not block. Returns `None` while a long script runs.
     pub fn enter_at_once(&self) -> Option<MutexGuard<'_, World>> {
         self.world.take_soon()
     }
 
-    /// The source of a cached script. None also while a long script runs.
+    /// The source of a cached script. Also returns `None` while a long script runs.
     pub fn try_source(&self, digest: &[u8]) -> Option<Arc<[u8]>> {
         Some(Arc::clone(&self.enter_at_once()?.scripts.find(digest)?.source))
     }
 
-    /// Runs a command. `answer_at_once` has had its turn.
+    /// Runs a command. The caller has already tried `answer_at_once`.
     pub fn run(
         &self,
         world: &mut World,
@@ -285,10 +287,11 @@ impl Scripting {
         Ok(())
     }
 
-    /// Makes a change to libraries again that another server has noted. The command is one that `changes_libraries`.
+    /// Replays a library change that another server has propagated. `changes_libraries` must be true of the
+    /// command.
     ///
     /// # Errors
-    /// It is refused.
+    /// The command fails.
     pub fn change_libraries_again(
         &self,
         command: ScriptCommand,
@@ -303,10 +306,10 @@ impl Scripting {
         })
     }
 
-    /// Brings back libraries that were kept, in place of those there are.
+    /// Replaces all libraries with those of a persisted payload.
     ///
     /// # Errors
-    /// The payload is not whole, or a library cannot be loaded.
+    /// The payload is corrupt, or a library cannot be loaded.
     pub fn restore_functions(&self, payload: &[u8]) -> Result<(), ReplyError> {
         thread_stack::run(|| {
             let mut world = self.enter()?;
@@ -316,10 +319,10 @@ impl Scripting {
         })
     }
 
-    /// Loads a library, in place of one of the same name.
+    /// Loads a library, replacing any with the same name.
     ///
     /// # Errors
-    /// It cannot be loaded.
+    /// The library cannot be loaded.
     pub fn load_library(&self, code: &[u8]) -> Result<(), ReplyError> {
         thread_stack::run(|| {
             let mut world = self.enter()?;
@@ -329,20 +332,20 @@ impl Scripting {
         })
     }
 
-    /// The code of all libraries.
+    /// The source code of all libraries.
     ///
     /// # Errors
-    /// A script runs for too long.
+    /// A script is overdue.
     pub fn libraries(&self) -> Result<Vec<Vec<u8>>, ReplyError> {
         let world = self.enter()?;
         Ok(world.functions.libraries().map(|library| library.source.clone()).collect())
     }
 
-    /// Has libraries kept by `keep` from now on, those that there are at once: it gets all of them, as `FUNCTION DUMP` writes
-    /// them, and tells why they could not be kept. Only the first call counts.
+    /// Installs `keep` to persist the libraries after each change, and immediately persists any that exist.
+    /// Only the first successful call installs it.
     ///
     /// # Errors
-    /// What `keep` tells.
+    /// `keep` fails, or a script is overdue.
     pub fn keep_functions_by(&self, keep: KeepFunctions) -> Result<(), ReplyError> {
         let world = self.enter()?;
         if self.keep.get().is_none() && world.functions.count() > 0 {
@@ -352,7 +355,7 @@ impl Scripting {
         Ok(())
     }
 
-    /// Changes libraries. What cannot be kept is as it was.
+    /// Changes the libraries and persists them. Rolls the change back if it cannot be persisted.
     fn change_functions<R>(
         &self,
         world: &mut World,
@@ -368,7 +371,7 @@ impl Scripting {
         Ok(done)
     }
 
-    /// Answers a command that must not wait for scripts; false where it is none.
+    /// Handles the commands that must not wait for a running script. Returns false for any other command.
     pub fn answer_at_once(
         &self,
         command: ScriptCommand,
@@ -431,7 +434,8 @@ impl Scripting {
         self.sizes.function_bytes.store(functions.source_bytes(), Relaxed);
     }
 
-    /// What a call may change: the rest takes time in proportion to the number of functions.
+    /// Updates only the sizes that a call can change. Measuring the rest takes time proportional to the
+    /// number of functions.
     fn measure_calls(&self, world: &World) {
         let World { scripts, functions, .. } = world;
         self.sizes.scripts.store(scripts.count(), Relaxed);
@@ -545,7 +549,7 @@ fn list(functions: &Functions, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     Ok(())
 }
 
-/// Whether a library's name matches a pattern, in any case.
+/// Whether a library name matches a glob pattern, ignoring case.
 fn is_like(pattern: &[u8], name: &[u8]) -> bool {
     glob::matches(&pattern.to_ascii_lowercase(), &name.to_ascii_lowercase())
 }

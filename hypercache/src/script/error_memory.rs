@@ -1,7 +1,8 @@
 //! Accounts for the memory of errors raised in Rust.
 //!
-//! Lua sees such an error as a small userdata, whatever the length of its message and traceback. A script that catches large errors in
-//! a loop would exhaust the node's memory long before Lua's own accounting starts a collection.
+//! Lua sees such an error as a small userdata, whatever the length of its message and traceback. A script
+//! that catches large errors in a loop would exhaust the node's memory long before Lua's own accounting
+//! starts a collection.
 
 use mlua::Error;
 use mlua::Lua;
@@ -15,7 +16,8 @@ const BYTES_MIN: usize = 32 << 20;
 /// Bytes held by the errors seen since the last forced collection.
 struct Held(usize);
 
-/// Records a caught error. Collects garbage when errors hold more memory than the state does, which keeps the cost proportional.
+/// Records a caught error. Collects garbage when errors hold more memory than the state does, which keeps the
+/// cost proportional.
 pub fn record(lua: &Lua, error: &Error) -> Result<()> {
     let held = lua.remove_app_data::<Held>().map_or(0, |held| held.0) + bytes(error);
     if held > BYTES_MIN.max(lua.used_memory()) {

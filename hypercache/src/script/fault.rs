@@ -1,25 +1,25 @@
-//! Errors that our functions raise inside Lua.
+//! Errors that native functions raise inside Lua.
 //!
-//! The bindings can only raise errors of Rust; `sandbox` turns them into what scripts expect, a text or a table with
-//! `err`, wherever a script can look at them.
+//! The bindings can raise only Rust errors. Wherever a script can observe one, `sandbox` converts it to what
+//! scripts expect: a string, or a table with an `err` field.
 
 use std::fmt;
 
 use mlua::Error;
 use mlua::Lua;
 
-/// What is raised.
+/// An error raised by a native function or the instruction hook.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fault {
-    /// A text, its position before it.
+    /// A message, including any source position. Scripts see a string.
     Text(Vec<u8>),
-    /// An error reply, with its prefix: scripts see a table with `err`.
+    /// An error reply, including its error code. Scripts see a table with an `err` field.
     Reply(Vec<u8>),
-    /// The script is to end, whatever it does about it.
+    /// The script was killed. It cannot catch this error.
     Killed,
-    /// A library took too long to load; it ends likewise.
+    /// A library took too long to load. It cannot catch this error.
     LoadTimeout,
-    /// The script takes longer than it may where it is; it ends likewise, to run again elsewhere.
+    /// The script is aborted so that it can run again on the script thread. It cannot catch this error.
     PutOff,
 }
 
@@ -36,19 +36,19 @@ impl fmt::Display for Fault {
 
 impl std::error::Error for Fault {}
 
-/// An error with this text, after the position of the code that called the function which raises it.
+/// An error with this text, prefixed with the source position of the calling code.
 pub fn text(lua: &Lua, text: impl AsRef<[u8]>) -> Error {
     let mut message = position(lua).into_bytes();
     message.extend_from_slice(text.as_ref());
     Error::external(Fault::Text(message))
 }
 
-/// An error reply: `ERR` where the text begins without a prefix of its own.
+/// An error reply. `text` must begin with the error code.
 pub fn reply(text: impl AsRef<[u8]>) -> Error {
     Error::external(Fault::Reply(text.as_ref().to_vec()))
 }
 
-/// Where the calling code stands, as Lua writes it before a message; empty where it is not written in Lua.
+/// The calling code's position as Lua prefixes it to messages. Empty if the caller is not Lua code.
 fn position(lua: &Lua) -> String {
     let place = lua.inspect_stack(1, |caller| {
         let line = caller.current_line()?;

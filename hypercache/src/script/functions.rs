@@ -1,4 +1,4 @@
-//! `FUNCTION` and `FCALL`: libraries of functions that stay until they are deleted.
+//! `FUNCTION` and `FCALL`: function libraries, which exist until they are deleted.
 
 mod register;
 
@@ -24,43 +24,39 @@ use crate::script::shebang;
 use crate::script::shebang::Flags;
 use crate::script::track_record::TrackRecord;
 
-/// The one engine there is.
+/// The only supported engine.
 pub const ENGINE: &str = "LUA";
 
 /// A function that a library has registered.
 pub struct Registered {
-    /// Its name.
     pub name: String,
-    /// What it is for.
     pub description: Option<Vec<u8>>,
-    /// What it says about itself.
     pub flags: Flags,
-    /// How its runs went.
+    /// The history of its runs, which decides the thread that it runs on.
     pub record: TrackRecord,
-    /// Where its callback lies in the table of them.
+    /// The key of its callback in `State::callbacks`.
     callback: u64,
-    /// As `sandbox::may_leave_traces` says of its library.
+    /// The result of `sandbox::may_leave_traces` for its library.
     may_leave_traces: bool,
 }
 
-/// A library.
+/// A loaded function library.
 pub struct Library {
-    /// Its name.
     pub name: String,
-    /// Its source, the first line with it.
+    /// Its source code, including the shebang line.
     pub source: Vec<u8>,
     /// Its functions by name.
     pub functions: BTreeMap<String, Registered>,
 }
 
-/// What is done with libraries that are there already when others are restored.
+/// How `FUNCTION RESTORE` treats the existing libraries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Policy {
-    /// They stay; none may be there twice.
+    /// Keeps them, and fails if a name is already in use.
     Append,
-    /// Those of the same names are replaced.
+    /// Replaces those with the same names.
     Replace,
-    /// All go.
+    /// Deletes them all.
     Flush,
 }
 
@@ -73,14 +69,15 @@ pub struct Functions {
 
 struct State {
     machine: Machine,
-    /// What libraries find while they are loaded, in place of the globals.
+    /// The table that replaces the globals while a library loads.
     loading_globals: Table,
     loading: Loading,
-    /// What is called: in Lua, since a state has handles for some thousands of values only.
+    /// The functions' callbacks. They are stored in a Lua table because a state has only a few thousand
+    /// handles.
     callbacks: Table,
 }
 
-/// What the library that is being loaded has registered; none where none is.
+/// The functions that the loading library has registered so far. `None` outside a load.
 type Loading = Arc<Mutex<Option<BTreeMap<String, Registered>>>>;
 
 /// The reply to `FUNCTION DELETE` of an unknown library.
@@ -114,44 +111,45 @@ impl State {
         Ok(Self { loading_globals: globals, loading, callbacks, machine })
     }
 
-    /// Gives up the callbacks of functions.
+    /// Releases the callbacks of these functions.
     fn forget<'a>(&self, functions: impl Iterator<Item = &'a Registered>) {
         for function in functions {
-            // Where there is no memory to take one out it stays, and is never called.
+            // If removal fails for lack of memory, the callback stays but is never called.
             self.callbacks.raw_set(function.callback, Value::Nil).ok();
         }
     }
 }
 
 impl Functions {
-    /// Refuses libraries that use `server` while they load, because a node with an older build could not load them.
+    /// Refuses libraries that use `server` while they load, because a node with an older build could not load
+    /// them.
     pub fn hide_server_alias(&self) -> Result<(), ReplyError> {
         self.state.loading_globals.raw_set("server", Value::Nil).map_err(|error| told(&error))
     }
 
-    /// None yet.
+    /// Starts with no libraries.
     pub fn new(running: Arc<Running>) -> mlua::Result<Self> {
         Ok(Self { state: State::new(&running)?, running, libraries: BTreeMap::new() })
     }
 
-    /// Deletes all, and starts a fresh Lua state.
+    /// Deletes all libraries and starts a new Lua state.
     pub fn flush(&mut self) -> Result<(), ReplyError> {
         self.state = State::new(&self.running).map_err(|error| told(&error))?;
         self.libraries.clear();
         Ok(())
     }
 
-    /// The libraries in the order of their names.
+    /// The libraries, ordered by name.
     pub fn libraries(&self) -> impl ExactSizeIterator<Item = &Library> {
         self.libraries.values()
     }
 
-    /// How many functions there are.
+    /// The number of functions in all libraries.
     pub fn count(&self) -> usize {
         self.libraries.values().map(|library| library.functions.len()).sum()
     }
 
-    /// Bytes of the libraries' sources and of what their functions tell about themselves.
+    /// Bytes of library source code and function metadata.
     pub fn source_bytes(&self) -> usize {
         let function = |function: &Registered| {
             function.name.len() + function.description.as_ref().map_or(0, Vec::len) + size_of::<Registered>()
@@ -164,12 +162,12 @@ impl Functions {
         self.libraries.values().map(library).sum()
     }
 
-    /// Memory of their Lua state, in bytes.
+    /// Bytes used by the Lua state.
     pub fn used_bytes(&self) -> usize {
         self.state.machine.used_bytes()
     }
 
-    /// Loads a library; its name.
+    /// Loads a library and returns its name.
     pub fn load(&mut self, source: &[u8], replace: bool) -> Result<String, ReplyError> {
         let library = self.prepare(source, |name| {
             if !replace && self.libraries.contains_key(name) {
@@ -187,7 +185,6 @@ impl Functions {
         Ok(name)
     }
 
-    /// Deletes a library.
     pub fn delete(&mut self, name: &[u8]) -> Result<(), ReplyError> {
         let found = std::str::from_utf8(name).ok().and_then(|name| self.libraries.remove(name));
         let library = found.ok_or(NO_LIBRARY)?;
@@ -195,12 +192,12 @@ impl Functions {
         Ok(())
     }
 
-    /// All libraries, as `restore` reads them.
+    /// Serializes all libraries in the format that `restore` reads.
     pub fn dump(&self) -> Vec<u8> {
         payload::write(self.libraries.values().map(|library| library.source.as_slice()))
     }
 
-    /// Brings back libraries: all of them, or none where one cannot be.
+    /// Restores the libraries of a payload atomically: if one fails, nothing changes.
     pub fn restore(&mut self, payload: &[u8], policy: Policy) -> Result<(), ReplyError> {
         let mut restored: Vec<Library> = Vec::new();
         let outcome = self.restore_into(&mut restored, payload, policy);
@@ -220,7 +217,8 @@ impl Functions {
         outcome
     }
 
-    /// Loads what a payload holds, beside what is there; whether it may take its place.
+    /// Loads a payload's libraries into `restored` without installing them, and checks for conflicts under
+    /// `policy`.
     fn restore_into(
         &self,
         restored: &mut Vec<Library>,
@@ -250,7 +248,7 @@ impl Functions {
         restored.iter().try_for_each(|library| self.refuse_twice(library, &names))
     }
 
-    /// The function of this name, in any case.
+    /// Finds a function by name, ignoring case.
     pub fn find(&self, name: &[u8]) -> Option<&Registered> {
         let named = |function: &&Registered| function.name.as_bytes().eq_ignore_ascii_case(name);
         self.libraries.values().find_map(|library| library.functions.values().find(named))
@@ -273,7 +271,7 @@ impl Functions {
         self.state.machine.run(&function.name, callee, host, reply)
     }
 
-    /// An error where a function of `library` is in another library that is not among those to be `replaced`.
+    /// Fails if a function of `library` also exists in a library that is not being `replaced`.
     fn refuse_twice(&self, library: &Library, replaced: &[&str]) -> Result<(), ReplyError> {
         refuse_shared(
             library,
@@ -281,7 +279,8 @@ impl Functions {
         )
     }
 
-    /// Runs a library's source so that it registers its functions; `check` sees its name before.
+    /// Runs a library's source so that it registers its functions. `check` can reject the library's name
+    /// first.
     fn prepare(
         &self,
         source: &[u8],

@@ -1,7 +1,8 @@
 //! Derives a script's memory limit from the memory budget.
 //!
-//! Lua's allocator takes a fixed limit and cannot ask for more. A call may therefore grow its state by half of the free
-//! memory; the other half covers reallocation and the reply. The limit drops when other requests take memory.
+//! Lua's allocator takes a fixed limit and cannot ask for more. A call may therefore grow its state by half
+//! of the free memory; the other half covers reallocation and the reply. The limit drops when other requests
+//! take memory.
 
 use std::cell::Cell;
 
@@ -56,7 +57,7 @@ pub fn adjust(lua: &Lua) -> Result<()> {
     Ok(())
 }
 
-/// Makes room for `more` bytes in a library's output buffer, which is outside the state.
+/// Reserves `more` bytes in a library's output buffer, which is outside the state.
 #[inline]
 pub fn make_room(buffer: &mut Vec<u8>, more: usize) -> Result<()> {
     let more = more + TOKEN_BYTES_MAX;

@@ -1,4 +1,4 @@
-//! Runs functions of Lua on behalf of a client, in one of the node's two Lua states.
+//! Runs Lua functions on behalf of a client, in one of the node's two Lua states.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -26,10 +26,10 @@ use crate::script::sandbox::Callee;
 use crate::script::sandbox::Sandbox;
 use crate::script::stack::Item;
 
-/// Instructions of Lua between two looks at whether the script is to end.
+/// The number of Lua instructions between two checks of whether the script must stop.
 const INSTRUCTIONS_BETWEEN_LOOKS: u32 = 10_000;
 
-/// Prefixes that programs know; others are a script's own and stay with their text.
+/// The standard error codes. Any other code is specific to the script, and stays part of the message.
 const PREFIXES: &[&str] = &[
     "ERR",
     "WRONGTYPE",
@@ -53,14 +53,14 @@ const PREFIXES: &[&str] = &[
     "NOREPLICAS",
 ];
 
-/// A Lua state and what connects it with the node.
+/// A Lua state and its connection to the server.
 pub struct Machine {
     sandbox: Sandbox,
     exchange: Rc<RefCell<Exchange>>,
 }
 
 impl Machine {
-    /// A fresh state, where `extend` adds to `redis`.
+    /// Creates a state. `extend` can add to the `redis` table.
     pub fn new(running: &Arc<Running>, extend: fn(&Lua, &Table) -> Result<()>) -> Result<Self> {
         let exchange = Rc::default();
         let watch = Arc::clone(running);
@@ -82,17 +82,16 @@ impl Machine {
         Ok(Self { sandbox, exchange })
     }
 
-    /// The state.
     pub fn sandbox(&self) -> &Sandbox {
         &self.sandbox
     }
 
-    /// Memory of the state, in bytes.
+    /// Bytes used by the Lua state.
     pub fn used_bytes(&self) -> usize {
         self.sandbox.lua().used_memory()
     }
 
-    /// Calls a function on behalf of `host` and writes what it returns, or returns the error that it ends with, told as from the script
+    /// Calls a function on behalf of `host` and writes its result. If it fails, the error names the script
     /// `name`.
     pub fn run(
         &self,
@@ -144,7 +143,7 @@ impl Machine {
     }
 }
 
-/// The error that a script has returned as its value.
+/// The error reply, if the script returned a table with an `err` string.
 fn returned_error(value: Item<'_>) -> Result<Option<ReplyError>> {
     let Item::Table(table) = value else { return Ok(None) };
     table.field("err", |text| match text {
@@ -153,7 +152,7 @@ fn returned_error(value: Item<'_>) -> Result<Option<ReplyError>> {
     })
 }
 
-/// An error reply whose text begins with its prefix.
+/// Builds an error reply from text that begins with an error code.
 pub fn error_reply(text: &str) -> ReplyError {
     let (prefix, rest) = text.split_once(' ').unwrap_or((text, ""));
     match PREFIXES.iter().find(|known| **known == prefix) {

@@ -1,8 +1,9 @@
-//! Scripts and functions in Lua 5.1, with the semantics of Redis 8.8.
+//! Lua 5.1 scripts and functions, with the semantics of Redis 8.8.
 //!
-//! `commands` is the way in: it runs one script or function at a time in one of two Lua states, `scripts` for `EVAL` and
-//! `functions` for `FCALL`. A state is a `sandbox` with the libraries of `library` and with `api`, the table `redis`;
-//! `machine` connects it with whoever runs commands for it, and values go in and out by its `stack`. `running` is what others may know of the script that runs.
+//! `commands` is the entry point. It runs one script or function at a time, in one of two Lua states:
+//! `scripts` for `EVAL` and `functions` for `FCALL`. Each state is a `sandbox` with the libraries of
+//! `library` and the `redis` table of `api`. `machine` connects a state to the host that runs its commands,
+//! and values pass through `stack`. `running` exposes the running script to other threads.
 
 mod api;
 mod arguments;

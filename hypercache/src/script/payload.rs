@@ -1,18 +1,18 @@
-//! What `FUNCTION DUMP` writes and `FUNCTION RESTORE` reads: each library after Redis's mark for it, then the version of
-//! the format and a checksum.
+//! The payload of `FUNCTION DUMP` and `FUNCTION RESTORE`: each library after its RDB opcode, then the RDB
+//! version and a checksum.
 
 use crate::command::ReplyError;
 use crate::rdb::crc64::crc64;
 
-/// The mark before a library.
+/// The opcode that precedes a library.
 const LIBRARY: u8 = 245;
-/// The mark that Redis had for it before 7.0 was out.
+/// The opcode that release candidates of Redis 7.0 used.
 const LIBRARY_BEFORE_RELEASE: u8 = 246;
-/// The mark before a compressed string.
+/// The marker of an LZF-compressed string.
 const COMPRESSED: u8 = 0xc3;
-/// The version that is written: Redis 7.2's.
+/// The RDB version that is written, that of Redis 7.2.
 const VERSION: u16 = 11;
-/// Version and checksum, in bytes.
+/// The size of the version and the checksum, in bytes.
 const FOOTER: usize = 10;
 
 /// The most bytes that the compressed libraries of one payload may expand to.
@@ -22,7 +22,7 @@ const TOO_LARGE: ReplyError =
     ReplyError::err("the compressed libraries in the payload expand to more than 64 MiB");
 const WRONG: ReplyError = ReplyError::err("DUMP payload version or checksum are wrong");
 
-/// Writes the sources of libraries.
+/// Serializes library sources into a payload.
 pub fn write<'a>(sources: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
     let mut payload = Vec::new();
     for source in sources {
@@ -36,7 +36,7 @@ pub fn write<'a>(sources: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
     payload
 }
 
-/// Reads the sources of libraries.
+/// Validates a payload and returns its library sources.
 pub fn read(payload: &[u8]) -> Result<Vec<Vec<u8>>, ReplyError> {
     let body = payload.len().checked_sub(FOOTER).ok_or(WRONG)?;
     let (mut rest, footer) = payload.split_at(body);
@@ -81,13 +81,13 @@ fn write_length(length: usize, payload: &mut Vec<u8>) {
     }
 }
 
-/// The length that a string claims to expand to; none if it is not compressed.
+/// The length that a string claims to expand to, or `None` if it is not compressed.
 fn decompressed_length(bytes: &[u8]) -> Option<usize> {
     let (_, rest) = read_length(bytes.strip_prefix(&[COMPRESSED])?)?;
     read_length(rest).map(|(length, _)| length)
 }
 
-/// A string and what follows it: as it is, or compressed.
+/// Reads a plain or compressed string. Returns it and the remaining input.
 fn read_string(bytes: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     if bytes.first() == Some(&COMPRESSED) {
         let (packed, rest) = read_length(&bytes[1..])?;
@@ -120,7 +120,7 @@ fn read_length(bytes: &[u8]) -> Option<(usize, &[u8])> {
     }
 }
 
-/// Undoes LZF (Lehmann): runs of bytes as they are, and references back into what is written already.
+/// Decompresses LZF, which consists of literal runs and back references into the output.
 fn decompress(packed: &[u8], length: usize) -> Option<Vec<u8>> {
     let mut text = Vec::new();
     let mut rest = packed;
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn payloads_that_are_not_ours_are_refused() {
+    fn invalid_payloads_are_rejected() {
         let good = write([&b"abc"[..]].into_iter());
         assert_eq!(read(&good), Ok(vec![b"abc".to_vec()]));
         let mut broken = good.clone();
@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn compressed_sources_are_read() {
-        // "aaaaaaaaaa": one byte as it is, then nine from one byte back.
+        // "aaaaaaaaaa": one literal byte, then nine bytes copied from a distance of one.
         assert_eq!(decompress(&[0, b'a', 0xe0, 0, 0], 10), Some(b"aaaaaaaaaa".to_vec()));
         assert_eq!(decompress(&[0, b'a', 0xe0, 0, 1], 10), None);
         assert_eq!(decompress(&[5, b'a'], 6), None);
@@ -195,13 +195,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn sources_come_back(sources in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 0..5)) {
+        fn sources_round_trip(sources in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 0..5)) {
             let payload = write(sources.iter().map(Vec::as_slice));
             prop_assert_eq!(read(&payload), Ok(sources));
         }
 
         #[test]
-        fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
+        fn reading_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
             let mut payload = bytes;
             payload.extend_from_slice(&VERSION.to_le_bytes());
             let checksum = crc64(0, &payload);

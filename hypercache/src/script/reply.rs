@@ -1,4 +1,4 @@
-//! Replies of commands as values of Lua, and values of Lua as replies.
+//! Converts command replies to Lua values, and Lua values to replies.
 
 use mlua::Result;
 use mlua::Value;
@@ -13,11 +13,11 @@ use crate::script::stack::Item;
 use crate::script::stack::Stack;
 use crate::value::number;
 
-/// Elements of a list that counts as short.
+/// Up to this length, `write_table` scans a list instead of looking up each tag.
 const SHORT_LIST: usize = 16;
 
-/// A number as an argument of a command: whole ones without a point or exponent, others in the shortest form that reads
-/// back the same.
+/// Formats a number as a command argument. Integers get no point or exponent; other numbers get the shortest
+/// form that round-trips.
 pub fn number_text(number: f64) -> String {
     const WHOLE_MAX: f64 = (i64::MAX / 2) as f64;
     if number.fract() == 0.0 && number.abs() <= WHOLE_MAX {
@@ -47,7 +47,7 @@ pub fn number_text(number: f64) -> String {
     format!("{sign}{point}e{exponent_sign}{}", exponent.abs())
 }
 
-/// Pushes a table with one string.
+/// Pushes a table with a single string field.
 pub fn push_tagged(stack: &mut Stack<'_>, field: &str, text: &[u8]) -> Result<()> {
     stack.push_table(0, 1)?;
     add_string(stack, field, text)
@@ -59,7 +59,7 @@ fn add_string(stack: &mut Stack<'_>, field: &str, text: &[u8]) -> Result<()> {
     stack.set_field().map(drop)
 }
 
-/// Pushes a table that stands for an error reply; `text` begins with its prefix.
+/// Pushes the table that represents an error reply. `text` begins with the error code.
 pub fn push_error(stack: &mut Stack<'_>, text: &[u8]) -> Result<()> {
     push_tagged(stack, "err", text)?;
     stack.push_string("ignore_error_stats_update")?;
@@ -67,7 +67,7 @@ pub fn push_error(stack: &mut Stack<'_>, text: &[u8]) -> Result<()> {
     stack.set_field().map(drop)
 }
 
-/// Pushes the value that stands for a reply which was written here.
+/// Converts a reply that this server wrote to a Lua value, and pushes it.
 pub fn to_lua(stack: &mut Stack<'_>, reply: &[u8]) -> Result<()> {
     Reader { stack, rest: reply }.value()
 }
@@ -91,7 +91,7 @@ impl<'a> Reader<'a, '_> {
         text
     }
 
-    /// Pushes a table whose one field has what `push` pushes.
+    /// Pushes a table with a single field, whose value `push` pushes.
     fn with(&mut self, field: &str, push: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         self.stack.push_table(0, 1)?;
         self.stack.push_string(field)?;
@@ -135,7 +135,7 @@ impl<'a> Reader<'a, '_> {
         })
     }
 
-    /// Pushes a table with the next values as its keys, each with what `push` pushes.
+    /// Pushes a table whose keys are the next `count` values. `push` pushes the value for each key.
     fn entries(&mut self, count: usize, push: fn(&mut Self) -> Result<()>) -> Result<()> {
         self.stack.push_table(0, count)?;
         (0..count).try_for_each(|_| {
@@ -152,13 +152,14 @@ impl<'a> Reader<'a, '_> {
     }
 }
 
-/// Writes the value that a script returned; `spoken` is the protocol version that the script has chosen for itself. An error where `reply` gets full.
+/// Writes a script's return value as a reply. `spoken` is the protocol version that the script selected.
+/// Fails if `reply` reaches its limit.
 pub fn from_lua(value: Item<'_>, spoken: Protocol, reply: &mut ReplyWriter) -> Result<()> {
     write(value, spoken, 0, reply)
 }
 
 fn write(value: Item<'_>, spoken: Protocol, depth: usize, reply: &mut ReplyWriter) -> Result<()> {
-    // A table that holds itself twice has no end.
+    // A table that contains itself twice would produce a practically unbounded reply.
     if reply.is_full() || !reply.admits(0) {
         return Err(mlua::Error::runtime(REPLY_TOO_LONG.text));
     }
@@ -177,25 +178,25 @@ fn write(value: Item<'_>, spoken: Protocol, depth: usize, reply: &mut ReplyWrite
     Ok(())
 }
 
-/// A number without its fraction; the smallest where it does not fit, as processors have it.
+/// Truncates a number to an integer. Out of range, the result is `i64::MIN`, as with a C cast on x86.
 fn truncated(number: f64) -> i64 {
     const BEYOND: f64 = 9_223_372_036_854_775_808.0;
     if (-BEYOND..BEYOND).contains(&number) { number as i64 } else { i64::MIN }
 }
 
-/// Fields that make a table something else than a list, in the order in which Redis looks for them.
+/// The fields that make a table something other than a list, in the order in which Redis checks them.
 const TAGS: [&str; 7] = ["err", "ok", "double", "big_number", "verbatim_string", "map", "set"];
 
 fn write_table(table: Entries<'_>, spoken: Protocol, depth: usize, reply: &mut ReplyWriter) -> Result<()> {
     let mut count = table.border();
-    // To go through a short list takes less time than to look for each of the tags.
+    // Scanning a short list is faster than looking up each tag.
     if count > SHORT_LIST || !table.is_list_of(count)? {
         for tag in TAGS {
             if table.field(tag, |value| write_tagged(tag, value, spoken, depth, reply))? {
                 return Ok(());
             }
         }
-        // The elements up to the first that is missing.
+        // The list ends at the first nil.
         count = 0;
         while table.element(count + 1, |value| Ok(!matches!(value, Item::Nil)))? {
             count += 1;
@@ -205,7 +206,8 @@ fn write_table(table: Entries<'_>, spoken: Protocol, depth: usize, reply: &mut R
     (1..=count).try_for_each(|index| table.element(index, |value| write(value, spoken, depth, reply)))
 }
 
-/// Writes what a table with this value under one of the `TAGS` stands for; false where that means nothing.
+/// Writes the reply for a table that has `value` under one of the `TAGS`. Returns false if the value has the
+/// wrong type for the tag.
 fn write_tagged(
     tag: &str,
     value: Item<'_>,
@@ -247,7 +249,7 @@ fn write_verbatim(parts: Entries<'_>, reply: &mut ReplyWriter) -> Result<bool> {
     })
 }
 
-/// Writes an error whose text begins with its prefix.
+/// Writes an error reply from text that begins with an error code.
 pub fn error(text: &[u8], reply: &mut ReplyWriter) {
     let text = String::from_utf8_lossy(text);
     let (prefix, text) = text.split_once(' ').unwrap_or((&text, ""));
@@ -263,7 +265,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_arguments_as_redis_makes_them() {
+    fn number_arguments_are_formatted_as_in_redis() {
         for (number, text) in [
             (3.0, "3"),
             (-0.0, "0"),
@@ -284,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_do_not_fit_become_the_smallest() {
+    fn out_of_range_numbers_become_the_minimum_integer() {
         assert_eq!([truncated(3.99), truncated(-3.99)], [3, -3]);
         assert_eq!([truncated(f64::NAN), truncated(1e30), truncated(-1e30)], [i64::MIN; 3]);
     }

@@ -1,4 +1,4 @@
-//! The script that is running: what others may know of it, and how they end it.
+//! The state of the running script, through which other threads inspect and kill it.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -26,19 +26,19 @@ use crate::telemetry::nanoseconds;
 /// How long a library may take to load.
 const LOAD_TIME_MAX: Duration = Duration::from_millis(500);
 
-/// What is running.
+/// A running script or function.
 #[derive(Debug, Clone)]
 pub struct Run {
-    /// What it was started by.
+    /// Whether it is a script or a function.
     pub kind: Overdue,
     /// The script's digest, or the function's name.
     pub name: String,
     /// The command that started it.
     pub command: OwnedArgs,
-    /// When it began.
+    /// Its start time.
     pub began: Instant,
-    /// How long it may take where it runs: after that it is put off, unless it has done something that cannot be done again. None:
-    /// any time.
+    /// How long it may run on this thread, or `None` for no limit. After that it is deferred to the script
+    /// thread, unless it has already had side effects.
     pub patience: Option<Duration>,
 }
 
@@ -50,11 +50,11 @@ enum Activity {
 
 struct Now {
     activity: Activity,
-    /// The script that is running, or one that was: its memory is for the next.
+    /// The current or the last run. The next run reuses its buffers.
     run: Run,
 }
 
-/// What is running in the node, if anything is.
+/// Tracks the script that the node is running, if any.
 pub struct Running {
     /// The Redis version that scripts see.
     pub version: RedisVersion,
@@ -64,13 +64,13 @@ pub struct Running {
     killed: AtomicBool,
     /// The script may have changed data.
     written: AtomicBool,
-    /// The script has done more than to read.
+    /// The script has called a command that is not read-only.
     acted: AtomicBool,
     put_off: AtomicBool,
 }
 
 impl Running {
-    /// Nothing yet; a script has run for too long after `threshold_ms`, never where that is 0.
+    /// Starts idle. A script is overdue after `threshold_ms`; 0 means never.
     pub fn new(registry: Arc<Registry>, threshold_ms: u64, version: RedisVersion) -> Self {
         let run = Run {
             kind: Overdue::Script,
@@ -91,17 +91,18 @@ impl Running {
         }
     }
 
-    /// After how many milliseconds a script has run for too long; 0: never.
+    /// The time in milliseconds after which a script is overdue; 0 means never.
     pub fn threshold_ms(&self) -> u64 {
         self.threshold_ms.load(Relaxed)
     }
 
-    /// Changes after how many milliseconds a script has run for too long.
+    /// Sets the time in milliseconds after which a script is overdue.
     pub fn set_threshold_ms(&self, millis: u64) {
         self.threshold_ms.store(millis, Relaxed);
     }
 
-    /// Notes that a script begins, called by its digest or name with `command`; it ends when what is returned is dropped.
+    /// Records the start of a script that `command` called. `name` is its digest or function name. The run
+    /// ends when the returned guard is dropped.
     pub fn begin(
         &self,
         (kind, name): (Overdue, &str),
@@ -118,7 +119,7 @@ impl Running {
         self.enter(now, Activity::Running)
     }
 
-    /// Notes that a library is loaded.
+    /// Records the start of a library load.
     pub fn begin_load(&self) -> Ending<'_> {
         self.enter(self.now.lock(), Activity::Loading(Instant::now()))
     }
@@ -132,12 +133,14 @@ impl Running {
         Ending { running: self }
     }
 
-    /// Ends the script at its next step, to run again elsewhere. It must have done nothing yet that cannot be done again.
+    /// Aborts the script at its next check, so that it runs again on the script thread. It must not have had
+    /// side effects yet.
     pub fn put_off(&self) {
         self.put_off.store(true, Relaxed);
     }
 
-    /// Notes that the script is about to run a command with these flags. Once it may have changed data it is not ended half-way.
+    /// Records that the script is about to run a command with these flags. Once it may have written, `kill`
+    /// refuses to stop it.
     pub fn note_command(&self, flags: Flags) {
         if !flags.has(Flags::READONLY) {
             self.acted.store(true, Relaxed);
@@ -150,13 +153,13 @@ impl Running {
         self.written.load(Relaxed)
     }
 
-    /// The script that is running.
+    /// The running script, if there is one.
     pub fn current(&self) -> Option<Run> {
         let now = self.now.lock();
         matches!(now.activity, Activity::Running).then(|| now.run.clone())
     }
 
-    /// Called from time to time by whatever runs in Lua; an error ends it.
+    /// Called periodically while Lua code runs. An error aborts that code.
     pub fn look(&self) -> Result<(), Fault> {
         if self.killed.load(Relaxed) {
             return Err(Fault::Killed);
@@ -186,7 +189,7 @@ impl Running {
         Ok(())
     }
 
-    /// `SCRIPT KILL`, and `FUNCTION KILL` for functions.
+    /// Implements `SCRIPT KILL` and `FUNCTION KILL`.
     pub fn kill(&self, kind: Overdue) -> Result<(), ReplyError> {
         let now = self.now.lock();
         if !matches!(now.activity, Activity::Running) {
@@ -202,19 +205,19 @@ impl Running {
         Ok(())
     }
 
-    /// Ends whatever runs: the node stops.
+    /// Aborts any running script, for shutdown.
     pub fn end(&self) {
         self.killed.store(true, Relaxed);
     }
 }
 
-/// Dropped when a script or a load has ended.
+/// A guard that ends a run or a library load when it is dropped.
 pub struct Ending<'a> {
     running: &'a Running,
 }
 
 impl Ending<'_> {
-    /// Whether the script has ended only to run again elsewhere.
+    /// Whether the script was aborted in order to run again on the script thread.
     pub fn is_put_off(&self) -> bool {
         self.running.put_off.load(Relaxed)
     }
@@ -239,7 +242,7 @@ const UNKILLABLE: ReplyError = ReplyError::new(
      or kill the server in a hard way using the SHUTDOWN NOSAVE command.",
 );
 
-/// What is answered while something has run for too long.
+/// The `BUSY` error that clients get while a script or function is overdue.
 pub fn busy(overdue: Overdue) -> ReplyError {
     ReplyError::busy(overdue)
 }

@@ -1,7 +1,7 @@
-//! A Lua state in which scripts can do no harm: no files, no other modules, nothing shared that they could change.
+//! A sandboxed Lua state: scripts cannot access files, load modules or modify shared state.
 //!
-//! Lua 5.1 has no read-only tables. What scripts must not change stands in for the real table: an empty one whose
-//! metatable reads from the real table and refuses to write, and which cannot be taken off.
+//! Lua 5.1 has no read-only tables, so scripts see a proxy for each table that they must not modify. A proxy
+//! is an empty table whose protected metatable reads from the real table and rejects writes.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -32,34 +32,35 @@ use crate::script::stack::Item;
 use crate::script::stack::Stack;
 use crate::script::stack::out_of_memory;
 
-/// Memory that the state of scripts, or of functions, may take, in bytes.
+/// The memory limit of each Lua state, in bytes.
 pub const MEMORY_BYTES_MAX: usize = 512 << 20;
-/// What one call may add to that, in bytes, without garbage being collected after it.
+/// A call that grows the state by more than this many bytes is followed by a garbage collection.
 const GARBAGE_BYTES_MAX: usize = 32 << 20;
 
 const READ_ONLY: &str = "Attempt to modify a readonly table";
 
-/// The only names by which a script gets at what changes the state itself: the functions on lists write past metatables, threads can get
-/// other globals, and the collector takes orders.
+/// The only globals through which a script can change the state itself: the `table` functions bypass
+/// metatables, a thread's globals can be replaced, and the collector can be reconfigured. The other names
+/// give indirect access to these.
 const WAYS_TO_LEAVE_TRACES: [&[u8]; 7] =
     [b"table", b"_G", b"getfenv", b"setfenv", b"load", b"loadstring", b"collectgarbage"];
 
-/// The words of a source: whatever stands in it by a name is one of them.
+/// Splits source code into words. Every identifier in it is one of them.
 pub fn words(source: &[u8]) -> impl Iterator<Item = &[u8]> {
     source.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_')
 }
 
-/// Whether a script may leave something behind in the state that others share.
+/// Whether a script could modify the state that it shares with other scripts.
 pub fn may_leave_traces(source: &[u8]) -> bool {
     words(source).any(|word| WAYS_TO_LEAVE_TRACES.contains(&word))
 }
 
-/// Whether a script may look at a global of this name.
+/// Whether a script could read this global.
 pub fn may_read(source: &[u8], global: &[u8]) -> bool {
     may_leave_traces(source) || words(source).any(|word| word == global)
 }
 
-/// Functions of Lua itself that are as scripts expect them.
+/// The standard Lua globals that scripts get unchanged.
 const KEPT: &[&str] = &[
     "tostring",
     "getfenv",
@@ -81,40 +82,41 @@ const KEPT: &[&str] = &[
 /// A Lua state for scripts.
 pub struct Sandbox {
     lua: Lua,
-    /// Gives an error that ends a script its final form.
+    /// The message handler, which converts an uncaught error to its final form.
     handler: Function,
-    /// The panic of a function of ours, on its way through Lua.
+    /// A native function's panic, held while Lua unwinds.
     panic: Panic,
-    /// Takes away what a script has left behind.
+    /// Undoes a script's changes to the shared state.
     tidy: Function,
-    /// What names nobody declared are looked up in; scripts cannot reach it.
+    /// The real globals, which scripts cannot reach.
     globals: Table,
-    /// What stands in for it.
+    /// The proxy for `globals`.
     visible: Table,
-    /// What stands in for something, and what it stands in for.
+    /// Maps each proxy to its real table.
     frozen: Table,
-    /// What stands in for something, as a list.
+    /// A list of all proxies.
     shown: Table,
-    /// What scripts get for the metatable of something that stands in.
+    /// The table that `getmetatable` returns for a proxy.
     told: Table,
 }
 
 type Panic = Rc<Cell<Option<Box<dyn Any + Send>>>>;
 
-/// A function that is to be called, and what it gets.
+/// A function to call, with its keys and arguments.
 pub struct Callee<'a> {
-    /// A table, and the number under which that has it.
+    /// The table that holds the function, and its key there.
     pub function: (&'a Table, u64),
-    /// Its keys and what it gets besides, unless it has no use for them.
+    /// The keys and the arguments. A list is `None` if the function cannot read it.
     pub lists: [Option<Args<'a>>; 2],
-    /// It finds both lists as the globals `KEYS` and `ARGV`, and not as its arguments.
+    /// Whether the lists are passed as the globals `KEYS` and `ARGV` instead of as parameters.
     pub are_globals: bool,
-    /// Whether it may leave something behind in the state, which is taken away then.
+    /// Whether the function could modify the shared state, which is then cleaned up after the call.
     pub may_leave_traces: bool,
 }
 
 impl Sandbox {
-    /// A fresh state; `alive` fails once a script is to end, and `extend` adds to the globals before they are closed.
+    /// Creates a state. `alive` fails once the script must stop. `extend` can add globals before they become
+    /// read-only.
     pub fn new(
         alive: impl Fn() -> std::result::Result<(), Fault> + 'static,
         extend: impl FnOnce(&Lua, &Table) -> Result<()>,
@@ -154,7 +156,6 @@ impl Sandbox {
         Ok(sandbox)
     }
 
-    /// The state.
     pub fn lua(&self) -> &Lua {
         &self.lua
     }
@@ -164,7 +165,7 @@ impl Sandbox {
         self.globals.raw_set(alias, self.globals.raw_get::<Value>(name)?)
     }
 
-    /// Compiles a script, which finds the globals of the sandbox.
+    /// Compiles a script with the sandbox's globals as its environment.
     pub fn compile(&self, source: &[u8], name: &str) -> Result<Function> {
         // The lexer counts lines in an `int`.
         if source.len() > MEMORY_BYTES_MAX {
@@ -177,14 +178,14 @@ impl Sandbox {
         compiled
     }
 
-    /// What names are looked up in from here on: another table than the globals, or they again.
+    /// Resolves global names in `other` from now on, or in the real globals again if it is `None`.
     pub fn look_up_in(&self, other: Option<&Table>) -> Result<()> {
         let metatable = self.visible.metatable().expect("it was given one when the sandbox was made");
         metatable.raw_set("__index", other.unwrap_or(&self.globals))
     }
 
-    /// Calls a function. What `see` makes of what it returns first, or what its error has become: a table with `err`, and with `source` and `line` where
-    /// these are known.
+    /// Calls a function and passes its first result to `see`. If the function fails, the inner error is a
+    /// table with `err`, and with `source` and `line` if they are known.
     pub fn call<R>(
         &self,
         callee: Callee<'_>,
@@ -209,7 +210,7 @@ impl Sandbox {
         let before = self.lua.used_memory();
         let limit = heap::begin(before);
         let fault = stack.call(limit)?;
-        // Lua collects garbage again when its memory has doubled, which the limit may never let it do.
+        // Lua starts its next collection when its memory has doubled, which the limit may prevent.
         let after = self.lua.used_memory();
         let is_large = after > (before + GARBAGE_BYTES_MAX).min(before.midpoint(limit))
             || fault.is_some() && after > MEMORY_BYTES_MAX / 2;
@@ -243,21 +244,21 @@ impl Sandbox {
         }
     }
 
-    /// A table in the place of `real` that reads as it and cannot be changed.
+    /// Returns a read-only proxy for `real`.
     pub fn freeze(&self, real: &Table) -> Result<Table> {
         let shown = self.lua.create_table()?;
         self.dress(&shown, real, Value::Table(self.told.clone()))?;
         Ok(shown)
     }
 
-    /// Gives `real` a lookup of missing names that is an error.
+    /// Makes reading a missing key of `real` an error.
     pub fn refuse_missing(&self, real: &Table) -> Result<()> {
         let metatable = self.lua.create_table()?;
         metatable.raw_set("__index", missing(&self.lua)?)?;
         real.set_metatable(Some(metatable))
     }
 
-    /// Has `shown` stand in for `real`; `told` is what scripts get for its metatable.
+    /// Makes `shown` a read-only proxy for `real`. `getmetatable` returns `told` for it.
     fn dress(&self, shown: &Table, real: &Table, told: Value) -> Result<()> {
         let metatable = self.lua.create_table()?;
         metatable.raw_set("__index", real)?;
@@ -275,7 +276,7 @@ impl Sandbox {
                 self.globals.raw_set(key, self.freeze(&table)?)?;
             }
         }
-        // Methods of strings are looked up in the real table; the way there ends at the frozen one.
+        // String methods are looked up in the real table, but `getmetatable('')` leads only to the proxy.
         let methods = self.lua.create_table()?;
         methods.raw_set("__index", string)?;
         let told = self.lua.create_table()?;
@@ -289,7 +290,7 @@ impl Sandbox {
     }
 }
 
-/// Pushes strings as a list; nil for none.
+/// Pushes the strings as a list, or nil for `None`.
 fn push_list(stack: &mut Stack<'_>, strings: Option<Args<'_>>) -> Result<()> {
     let Some(strings) = strings else { return stack.push(Value::Nil) };
     stack.push_table(strings.len(), 0)?;
@@ -299,7 +300,8 @@ fn push_list(stack: &mut Stack<'_>, strings: Option<Args<'_>>) -> Result<()> {
     })
 }
 
-/// Functions of Lua that call others in protected mode, in our edition; and what makes the function that tidies up.
+/// Installs the prelude's replacements for the built-ins that make protected calls, load code or control the
+/// collector. Returns the factory of the `tidy` function.
 fn protected_calls(lua: &Lua, original: &Table, globals: &Table, alive: Function) -> Result<Function> {
     let coroutine: Table = original.raw_get("coroutine")?;
     let of = |table: &Table, name: &str| table.raw_get::<Value>(name);
@@ -332,11 +334,11 @@ fn protected_calls(lua: &Lua, original: &Table, globals: &Table, alive: Function
     Ok(tidier)
 }
 
-/// Functions of Lua that look behind metatables, in an edition that knows what is frozen.
+/// Installs proxy-aware versions of the built-ins that bypass or replace metatables.
 fn table_functions(lua: &Lua, original: &Table, globals: &Table, frozen: &Table) -> Result<()> {
     let next: Function = original.raw_get("next")?;
-    // One iterator serves all read-only tables and never returns the real one. A closure per call would hold a handle until it is
-    // collected, and a state has only a few thousand handles.
+    // One iterator serves all read-only tables and never returns the real one. A closure per call would hold
+    // a handle until it is collected, and a state has only a few thousand handles.
     let (known, native_next) = (frozen.clone(), next.clone());
     let next_of_frozen = native(lua, "next", move |args| {
         let table = args.table(0)?;
@@ -395,7 +397,7 @@ fn table_functions(lua: &Lua, original: &Table, globals: &Table, frozen: &Table)
     })
 }
 
-/// What looks up names that do not exist.
+/// The `__index` function that raises an error for an undefined name.
 fn missing(lua: &Lua) -> Result<Function> {
     native(lua, "__index", |args| {
         let Some(name) = args.stack.text(1)?.map(String::from_utf8_lossy) else {
@@ -405,7 +407,7 @@ fn missing(lua: &Lua) -> Result<Function> {
     })
 }
 
-/// What the script may see of an error that one of our functions raised; other values as they are.
+/// Converts an error from a native function to the value that a script sees. Other values are unchanged.
 fn plain(lua: &Lua, value: Value) -> Result<Value> {
     let Value::Error(error) = value else { return Ok(value) };
     error_memory::record(lua, &error)?;
@@ -421,7 +423,7 @@ fn plain(lua: &Lua, value: Value) -> Result<Value> {
     }
 }
 
-/// The text of an error that is not one of ours.
+/// The message of an error that is not a `Fault`.
 pub fn message(error: &mlua::Error) -> String {
     match error {
         mlua::Error::SyntaxError { message, .. } | mlua::Error::RuntimeError(message) => message.clone(),
@@ -438,10 +440,11 @@ fn message_of_cause(cause: &mlua::Error) -> String {
     }
 }
 
-/// What gives an error that ends a script its final form, while it is still known where it was raised.
+/// Builds the message handler. It converts an uncaught error to its final form while the error's source
+/// position is still known.
 fn handler(lua: &Lua, panic: Panic) -> Result<Function> {
     native(lua, "handler", move |args| {
-        // Whatever fails here is handed to this function again.
+        // An error in this handler would invoke the handler again.
         let lua = args.stack.lua();
         args.stack.lift_limit()?;
         let raised = match catch_unwind(AssertUnwindSafe(|| args.stack.handle(0))) {
@@ -491,7 +494,7 @@ fn final_table(lua: &Lua, text: &[u8]) -> Result<Table> {
     Ok(table)
 }
 
-/// Source and line of the function that raised the error; of its caller where it is not written in Lua.
+/// The source and line of the function that raised the error, or of its caller if the function is native.
 fn place(lua: &Lua) -> Option<(String, i64)> {
     let look = |level| {
         lua.inspect_stack(level, |function| {

@@ -1,4 +1,4 @@
-//! `EVAL`: scripts by the digest of their source.
+//! The `EVAL` script cache, keyed by the SHA-1 digest of the source.
 
 use std::sync::Arc;
 
@@ -18,50 +18,50 @@ use crate::script::shebang;
 use crate::script::shebang::Flags;
 use crate::script::track_record::TrackRecord;
 
-/// A script that is known.
+/// A cached script.
 pub struct Script {
     /// The digest of its source.
     pub digest: Arc<str>,
     /// Its source, including any shebang line.
     pub source: Arc<[u8]>,
-    /// What it says about itself; none where it says nothing, as scripts did before Redis 7.
+    /// The flags of its shebang line. `None` without that line, as for scripts written before Redis 7.
     pub flags: Option<Flags>,
-    /// It has neither loops nor functions of its own, and so comes to its end whatever it does.
+    /// It has no loops or function definitions, so it always terminates.
     pub is_straight: bool,
-    /// How its runs went.
+    /// The history of its runs, which decides the thread that it runs on.
     pub record: TrackRecord,
     may_leave_traces: bool,
-    /// It may look at the list of its keys.
+    /// Whether it could read `KEYS`.
     reads_keys: bool,
-    /// It may look at the list of its arguments.
+    /// Whether it could read `ARGV`.
     reads_arguments: bool,
-    /// Where its function lies in the table of them.
+    /// The index of its function in `Scripts::functions`.
     function: u64,
 }
 
-/// The scripts that are known, and the Lua state they are compiled in.
+/// The cached scripts, and the Lua state that they are compiled in.
 pub struct Scripts {
     running: Arc<Running>,
     machine: Machine,
-    /// Their functions, as a list: in Lua, since a state has handles for some thousands of values only.
+    /// The compiled functions. They are stored in a Lua list because a state has only a few thousand handles.
     functions: Table,
     known: HashMap<Arc<str>, Arc<Script>>,
-    /// The same by their sources: to find one there takes less time than to make its digest.
+    /// The same scripts by source. A lookup here is faster than computing the digest.
     by_source: HashMap<Arc<[u8]>, Arc<Script>>,
     source_bytes: usize,
 }
 
-/// There is no script of this digest.
+/// The reply for an unknown digest.
 pub const NO_SCRIPT: ReplyError = ReplyError::new("NOSCRIPT", "No matching script. Please use EVAL.");
 
-/// Whether a source has none of the words without which no code of Lua runs twice.
+/// Whether a source has none of the words that Lua needs to run any code more than once.
 fn is_straight(source: &[u8]) -> bool {
     const AGAIN: [&[u8]; 6] = [b"while", b"repeat", b"for", b"function", b"load", b"loadstring"];
     !sandbox::words(source).any(|word| AGAIN.contains(&word))
 }
 
 impl Scripts {
-    /// None yet.
+    /// Starts with an empty cache.
     pub fn new(running: Arc<Running>) -> mlua::Result<Self> {
         let machine = Machine::new(&running, api::debugging)?;
         let functions = machine.sandbox().lua().create_table()?;
@@ -75,14 +75,14 @@ impl Scripts {
         })
     }
 
-    /// Forgets all, and starts a fresh Lua state.
+    /// Empties the cache and starts a new Lua state.
     pub fn flush(&mut self) -> Result<(), ReplyError> {
         *self = Self::new(Arc::clone(&self.running))
             .map_err(|error| ReplyError::text(sandbox::message(&error)))?;
         Ok(())
     }
 
-    /// Compiles a script, unless it is known.
+    /// Returns the cached script with this source, compiling it first if necessary.
     pub fn load(&mut self, source: &[u8]) -> Result<Arc<Script>, ReplyError> {
         if let Some(script) = self.by_source.get(source) {
             return Ok(Arc::clone(script));
@@ -108,13 +108,13 @@ impl Scripts {
         };
         self.source_bytes += digest.len() + source.len() + size_of::<Script>();
         let script = Arc::new(script);
-        // Of two sources with one digest, which can be made on purpose, the first keeps it.
+        // SHA-1 collisions can be constructed. The first source keeps the digest.
         self.known.entry(digest).or_insert_with(|| Arc::clone(&script));
         self.by_source.insert(Arc::clone(&script.source), Arc::clone(&script));
         Ok(script)
     }
 
-    /// The script of a digest, in any case.
+    /// Finds a script by digest, ignoring case.
     pub fn find(&self, digest: &[u8]) -> Option<Arc<Script>> {
         let digest = std::str::from_utf8(digest).ok()?;
         let in_lower_case = || self.known.get(digest.to_ascii_lowercase().as_str());
@@ -129,7 +129,7 @@ impl Scripts {
         host: &mut dyn Host,
         reply: &mut ReplyWriter,
     ) -> Result<(), ReplyError> {
-        // Nobody misses a list that is not looked at.
+        // A list that the script cannot read is not built.
         let callee = Callee {
             function: (&self.functions, script.function),
             lists: [script.reads_keys.then_some(keys), script.reads_arguments.then_some(arguments)],
@@ -139,17 +139,17 @@ impl Scripts {
         self.machine.run(&script.digest, callee, host, reply)
     }
 
-    /// How many scripts are known.
+    /// The number of cached scripts.
     pub fn count(&self) -> usize {
         self.known.len()
     }
 
-    /// Bytes of their sources and digests.
+    /// Bytes of their sources, digests and cache entries.
     pub fn source_bytes(&self) -> usize {
         self.source_bytes
     }
 
-    /// Memory of their Lua state, in bytes.
+    /// Bytes used by the Lua state.
     pub fn used_bytes(&self) -> usize {
         self.machine.used_bytes()
     }
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scripts_that_may_go_on_for_ever_are_known() {
+    fn scripts_that_may_not_terminate_are_detected() {
         let straight =
             "local before = redis.call('INCR', KEYS[1]) if before > 3 then return format end return before";
         assert!(is_straight(straight.as_bytes()));

@@ -1,21 +1,21 @@
-//! The first line of a script or library, `#!lua name=value …`, and the flags it may give.
+//! The shebang line of a script or library, `#!lua name=value …`, and its flags.
 
 use crate::command::ReplyError;
 
-/// What a script says about itself, as a set of bits.
+/// The flags that a script or function declares, as a bit set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Flags(u8);
 
 impl Flags {
-    /// It does not change data.
+    /// The script does not write.
     pub const NO_WRITES: Self = Self(1);
-    /// It may run where there is no memory left.
+    /// The script may run when the memory limit is reached.
     pub const ALLOW_OOM: Self = Self(1 << 1);
-    /// It may run on a replica with stale data.
+    /// The script may run on a replica with stale data.
     pub const ALLOW_STALE: Self = Self(1 << 2);
-    /// It does not run in a cluster.
+    /// The script declares that it does not support clusters.
     pub const NO_CLUSTER: Self = Self(1 << 3);
-    /// It may touch keys of several slots.
+    /// The script may access keys in several slots.
     pub const ALLOW_CROSS_SLOT_KEYS: Self = Self(1 << 4);
 
     const NAMES: [(Self, &'static str); 5] = [
@@ -26,12 +26,12 @@ impl Flags {
         (Self::ALLOW_CROSS_SLOT_KEYS, "allow-cross-slot-keys"),
     ];
 
-    /// The flag of this name.
+    /// Looks up a flag by name.
     pub fn named(name: &[u8]) -> Option<Self> {
         Self::NAMES.iter().find(|(_, known)| known.as_bytes() == name).map(|(flag, _)| *flag)
     }
 
-    /// As `named`, in any case.
+    /// Like `named`, ignoring case.
     pub fn named_in_any_case(name: &[u8]) -> Option<Self> {
         Self::NAMES
             .iter()
@@ -44,19 +44,19 @@ impl Flags {
         Self::NAMES.into_iter().filter(move |(flag, _)| self.has(*flag)).map(|(_, name)| name)
     }
 
-    /// Whether all of `other` is in here.
+    /// Whether all flags of `other` are set.
     pub fn has(self, other: Self) -> bool {
         self.0 & other.0 == other.0
     }
 
-    /// Both sets.
+    /// The union of both sets.
     pub fn and(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 }
 
-/// The first line and the rest, which keeps the line break so that lines are counted as their author counts them; none
-/// where a script does not begin with `#!`.
+/// Splits off the shebang line. The rest keeps the line break, so that line numbers stay correct. Returns
+/// `None` without `#!`, and `Some(None)` if the line has no end.
 fn split(source: &[u8]) -> Option<Option<(&[u8], &[u8])>> {
     source.starts_with(b"#!").then(|| {
         let end = memchr::memchr(b'\n', source)?;
@@ -64,8 +64,8 @@ fn split(source: &[u8]) -> Option<Option<(&[u8], &[u8])>> {
     })
 }
 
-/// The words of a line, as Redis splits it: `"` and `'` put together what has blanks, in `"` a backslash names a byte. None
-/// where a quote is not closed, or something follows it without a blank.
+/// Splits a line into words as Redis does. Single and double quotes protect spaces, and double quotes allow
+/// backslash escapes. Returns `None` if a quote is not closed, or is not followed by a space or the end.
 fn words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut words = Vec::new();
     let mut rest = line.trim_ascii_start();
@@ -89,7 +89,7 @@ fn words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     Some(words)
 }
 
-/// Reads up to the closing quote; what follows it.
+/// Appends the text up to the closing quote to `word`, and returns the remaining input.
 fn quoted<'a>(quote: u8, mut rest: &'a [u8], word: &mut Vec<u8>) -> Option<&'a [u8]> {
     loop {
         let (byte, after) = rest.split_first()?;
@@ -128,7 +128,7 @@ fn shown(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// What the first line of a script says, none where it has no such line, and the script without it.
+/// Returns a script's flags, which are `None` without a shebang line, and its code after that line.
 pub fn of_script(source: &[u8]) -> Result<(Option<Flags>, &[u8]), ReplyError> {
     let Some(split) = split(source) else { return Ok((None, source)) };
     let (line, rest) = split.ok_or(ReplyError::err("Invalid script shebang"))?;
@@ -152,18 +152,17 @@ pub fn of_script(source: &[u8]) -> Result<(Option<Flags>, &[u8]), ReplyError> {
     Ok((Some(flags), rest))
 }
 
-/// What the first line of a library says.
+/// A library's parsed shebang line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LibraryLine<'a> {
     /// The engine, `lua`.
     pub engine: Vec<u8>,
-    /// The library's name.
     pub name: Vec<u8>,
-    /// The library without that line.
+    /// The source code after the shebang line.
     pub code: &'a [u8],
 }
 
-/// Reads the first line of a library.
+/// Parses a library's shebang line.
 pub fn of_library(source: &[u8]) -> Result<LibraryLine<'_>, ReplyError> {
     let split = split(source).ok_or(ReplyError::err("Missing library metadata"))?;
     let (line, code) = split.ok_or(ReplyError::err("Invalid library metadata"))?;
@@ -194,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_line_of_a_script_gives_flags() {
+    fn a_script_shebang_sets_flags() {
         assert_eq!(script("return 1"), Ok((None, "return 1".to_owned())));
         assert_eq!(script("#!lua\nreturn 1"), Ok((Some(vec![]), "\nreturn 1".to_owned())));
         assert_eq!(
@@ -213,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_line_of_a_library_names_it() {
+    fn a_library_shebang_sets_its_name() {
         let found = of_library(b"#!LUA NAME=lib\ncode").unwrap();
         assert_eq!((found.engine.as_slice(), found.name.as_slice()), (&b"LUA"[..], &b"lib"[..]));
         assert_eq!(found.code, b"\ncode");

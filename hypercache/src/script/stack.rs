@@ -1,7 +1,10 @@
-//! Lua's stack: values go into a script and come out of it without a handle for each, which would take longer than the value itself.
+//! Direct access to the Lua stack. It avoids creating a handle for each value, which costs more than passing
+//! the value.
 //!
-//! Lua's functions check nothing, and leave by `longjmp` where they fail, past whatever would have been dropped. So before each step this checks that there is room,
-//! and that what is to be a table or a key is one. What is left to fail is Lua's limit for memory: that is lifted before the first step that allocates, and is kept to here instead.
+//! Lua's C API validates nothing, and reports errors with `longjmp`, which skips destructors. So before each
+//! operation, this module checks that the stack has space and that tables and keys have the right types. The
+//! only remaining failure is Lua's memory limit. That limit is lifted before the first operation that
+//! allocates, and enforced here instead.
 
 #![expect(unsafe_code, reason = "the bindings have no safe way to a value but a handle")]
 
@@ -21,53 +24,52 @@ use mlua::Value;
 use mlua::ffi;
 use mlua::state::RawLua;
 
-/// Slots that the bindings may use beside one that they fill.
+/// Extra slots that the bindings may use while they push one value.
 const SPARE_SLOTS: c_int = 3;
-/// The limit where none is set, in bytes: below it no table has the 2²⁶ fields from which on Lua refuses to let it grow.
+/// The memory limit in bytes if none is set. Below it, no table reaches the 2²⁶ fields at which Lua refuses
+/// to grow it.
 const BYTES_MAX: usize = 2 << 30;
-/// What is reckoned for a string beside its bytes, for a table, and for each of its entries, until the memory is looked at again.
+/// The estimated overhead of a string, a table or a table entry. It is charged until memory is measured
+/// again.
 const VALUE_BYTES: usize = 128;
 
-/// The part of the stack that one call has: its arguments, and above them what it pushes. What reads takes `&self` and leaves the stack as it found it;
-/// what takes values off takes `&mut self`. So an `Item` stays where it is for as long as it is borrowed.
+/// One call's part of the stack: its arguments, and above them the values that it pushes.
 ///
-/// A limit for memory may be passed by one growth of a table.
+/// Methods that read take `&self` and leave the stack unchanged. Methods that pop take `&mut self`. An `Item`
+/// therefore stays in its slot while it is borrowed.
+///
+/// The memory limit can be exceeded by one table resize.
 pub struct Stack<'lua> {
     lua: &'lua Lua,
     state: *mut ffi::lua_State,
-    /// How many arguments there are.
+    /// The number of arguments.
     given: c_int,
-    /// The slot of the last of them; nothing up to it is ever taken off.
+    /// The slot of the last argument. Slots up to this one are never popped.
     floor: c_int,
     top: Cell<c_int>,
     /// The last slot that is known to exist.
     room: Cell<c_int>,
-    /// The limit for memory in bytes, 0 for none, once it has been lifted.
+    /// The original memory limit in bytes, once it has been lifted; 0 means unlimited.
     lifted: Cell<Option<usize>>,
-    /// Bytes that may be taken before the memory is looked at again.
+    /// Bytes that may be allocated before memory is measured again.
     budget: Cell<usize>,
 }
 
 /// A value on the stack.
 #[derive(Clone, Copy)]
 pub enum Item<'a> {
-    /// `nil`.
     Nil,
-    /// `true` or `false`.
     Boolean(bool),
-    /// A number.
     Number(f64),
-    /// A string.
     String(&'a [u8]),
-    /// A table.
     Table(Entries<'a>),
     /// `cjson.null`.
     Null,
-    /// Anything else, by the name of its type.
+    /// Any other value, with the name of its type.
     Other(&'static str),
 }
 
-/// A table on the stack. Its metatable is never asked.
+/// A table on the stack. Access to it is raw: metamethods are never called.
 #[derive(Clone, Copy)]
 pub struct Entries<'a> {
     stack: &'a Stack<'a>,
@@ -75,7 +77,7 @@ pub struct Entries<'a> {
 }
 
 impl Item<'_> {
-    /// Lua's name of its type.
+    /// The Lua name of its type.
     pub fn type_name(self) -> &'static str {
         match self {
             Self::Nil => "nil",
@@ -89,7 +91,7 @@ impl Item<'_> {
     }
 }
 
-/// So many values that stay on the stack as the bindings call a function of ours, and as it returns.
+/// A count of arguments or results that the bindings leave on the stack when they call a native function.
 struct InPlace(c_int);
 
 fn not_in_place() -> Error {
@@ -117,17 +119,17 @@ impl IntoLuaMulti for InPlace {
 }
 
 impl<'lua> Stack<'lua> {
-    /// A function that returns whatever `body` has pushed.
+    /// Creates a Lua function that returns the values that `body` pushes.
     pub fn function(lua: &Lua, body: impl Fn(&mut Stack<'_>) -> Result<()> + 'static) -> Result<Function> {
         lua.create_function(move |lua, InPlace(given)| {
-            // One of the slots that Lua promises may be the bindings'.
+            // The bindings may use one of the slots that Lua guarantees.
             let mut stack = Stack::new(lua, given, ffi::LUA_MINSTACK - 1);
             body(&mut stack)?;
             Ok(InPlace(stack.top.replace(stack.floor) - stack.floor))
         })
     }
 
-    /// An empty one, for whoever calls into Lua. No function of the state may be running.
+    /// An empty stack for calling into Lua. No function may be running in the state.
     pub fn outside(lua: &'lua Lua) -> Self {
         Self::new(lua, 0, 0)
     }
@@ -140,17 +142,16 @@ impl<'lua> Stack<'lua> {
         Self { lua, state, given, floor, top, room, lifted: None.into(), budget: 0.into() }
     }
 
-    /// The state.
     pub fn lua(&self) -> &'lua Lua {
         self.lua
     }
 
-    /// How many arguments there are.
+    /// The number of arguments.
     pub fn given(&self) -> usize {
         self.given as usize
     }
 
-    /// How many values were pushed and are still there.
+    /// The number of values above the arguments.
     pub fn pushed(&self) -> usize {
         (self.top.get() - self.floor) as usize
     }
@@ -159,17 +160,18 @@ impl<'lua> Stack<'lua> {
         (argument < self.given()).then(|| self.floor - self.given + 1 + argument as c_int)
     }
 
-    /// An argument, from 0; nil where there are not so many.
+    /// The argument at the zero-based `index`, or nil if it is missing.
     pub fn argument(&self, index: usize) -> Item<'_> {
         self.slot_of(index).map_or(Item::Nil, |slot| self.item(slot))
     }
 
-    /// The same, for whoever keeps it or hands it on. The panic of a function of ours goes on from here.
+    /// Like `argument`, but returns a handle that can be stored or passed on. If the value is a native
+    /// function's panic, the panic resumes here.
     pub fn handle(&self, index: usize) -> Result<Value> {
         self.slot_of(index).map_or(Ok(Value::Nil), |slot| self.handle_at(slot))
     }
 
-    /// An argument that is a string, or a number, which is one from here on.
+    /// A string argument. A number is converted to a string in place.
     pub fn text(&self, index: usize) -> Result<Option<&'lua [u8]>> {
         let Some(slot) = self.slot_of(index) else { return Ok(None) };
         match self.item(slot) {
@@ -177,62 +179,62 @@ impl<'lua> Stack<'lua> {
             Item::Number(_) => self.spend(VALUE_BYTES)?,
             _ => return Ok(None),
         }
-        // SAFETY: it is one of the two, and an argument stays until its function has returned.
+        // SAFETY: the slot holds a string, or a number and the limit is lifted. An argument stays on the
+        // stack until its function returns.
         Ok(Some(unsafe { self.bytes(slot) }))
     }
 
-    /// An argument that is a number, or a string that reads as one.
+    /// A number argument. A numeric string is converted.
     pub fn number(&self, index: usize) -> Option<f64> {
         self.slot_of(index).and_then(|slot| self.number_at(slot))
     }
 
-    /// What was pushed last; nil where nothing was.
+    /// The last pushed value, or nil if there is none.
     pub fn last(&self) -> Item<'_> {
         if self.pushed() == 0 { Item::Nil } else { self.item(self.top.get()) }
     }
 
-    /// Pushes nil, a truth, a number, or what there is a handle for.
+    /// Pushes nil, a boolean, a number or the value of a handle.
     #[inline]
     pub fn push(&mut self, value: impl IntoLua) -> Result<()> {
         self.reserve(1 + SPARE_SLOTS)?;
-        // SAFETY: there is room, and the bindings guard against the limit for memory themselves.
+        // SAFETY: the slots are reserved, and the bindings handle the memory limit themselves.
         self.lua.exec_raw_lua(|raw| unsafe { raw.push(value) })?;
         self.grown(1);
         Ok(())
     }
 
-    /// Pushes a number, a little sooner.
+    /// Pushes a number, slightly faster than `push`.
     #[inline]
     pub fn push_number(&mut self, number: f64) -> Result<()> {
         self.reserve(1)?;
-        // SAFETY: there is room.
+        // SAFETY: the slot is reserved.
         unsafe { ffi::lua_pushnumber(self.state, number) };
         self.grown(1);
         Ok(())
     }
 
-    /// Pushes a string.
     pub fn push_string(&mut self, bytes: impl AsRef<[u8]>) -> Result<()> {
         self.put_string(bytes.as_ref())
     }
 
-    /// Pushes an empty table with room for so many elements of a list and so many other entries.
+    /// Pushes an empty table with capacity for `elements` list elements and `fields` other entries.
     pub fn push_table(&mut self, elements: usize, fields: usize) -> Result<()> {
         self.reserve(1)?;
         self.spend(
             elements.saturating_mul(16).saturating_add(fields.saturating_add(1).saturating_mul(VALUE_BYTES)),
         )?;
-        // SAFETY: there is room, the limit is lifted, and what was spent bounds both numbers.
+        // SAFETY: the slot is reserved, the limit is lifted, and `spend` has bounded both sizes.
         unsafe { ffi::lua_createtable(self.state, elements as c_int, fields as c_int) };
         self.grown(1);
         Ok(())
     }
 
-    /// Pushes what a table has under a number.
+    /// Pushes `table[number]`.
     pub fn push_element(&mut self, table: &Table, number: u64) -> Result<()> {
         self.push(table)?;
         self.push_number(number as f64)?;
-        // SAFETY: these two are a table and a key.
+        // SAFETY: the top two values are a table and a key.
         unsafe {
             ffi::lua_rawget(self.state, -2);
             ffi::lua_replace(self.state, -2);
@@ -241,24 +243,25 @@ impl<'lua> Stack<'lua> {
         Ok(())
     }
 
-    /// Takes the last value off and puts it into the table below it, at `index`, from 1.
+    /// Pops a value and stores it in the table below it, at the one-based `index`.
     ///
     /// # Panics
-    /// No table was pushed before the value.
+    /// The value below it is not a pushed table.
     pub fn set_element(&mut self, index: usize) -> Result<()> {
         let table = self.table_below(1);
         let index = c_int::try_from(index).map_err(|_| out_of_memory())?;
         self.spend(VALUE_BYTES)?;
-        // SAFETY: it is a table, and the limit is lifted.
+        // SAFETY: the slot holds a table, and the limit is lifted.
         unsafe { ffi::lua_rawseti(self.state, table, index.into()) };
         self.grown(-1);
         Ok(())
     }
 
-    /// Takes a key and a value off and puts them into the table below them. False where the key can be none: nil, or not a number.
+    /// Pops a key and a value and stores them in the table below them. Returns false if the key is nil or
+    /// NaN.
     ///
     /// # Panics
-    /// No table was pushed before the two.
+    /// The value below them is not a pushed table.
     pub fn set_field(&mut self) -> Result<bool> {
         let table = self.table_below(2);
         // SAFETY: the slot was pushed.
@@ -272,7 +275,7 @@ impl<'lua> Stack<'lua> {
             return Ok(false);
         }
         self.spend(VALUE_BYTES)?;
-        // SAFETY: they are a table and a key, and the limit is lifted.
+        // SAFETY: the slots hold a table and a valid key, and the limit is lifted.
         unsafe { ffi::lua_rawset(self.state, table) };
         self.grown(-2);
         Ok(true)
@@ -294,7 +297,7 @@ impl<'lua> Stack<'lua> {
         Ok(())
     }
 
-    /// Takes the last value off, if there is one; the number that it is or reads as.
+    /// Pops the last value, if there is one, and returns it if it is a number or a numeric string.
     pub fn pop_number(&mut self) -> Option<f64> {
         let last = Some(self.top.get()).filter(|last| *last > self.floor)?;
         let number = self.number_at(last);
@@ -302,12 +305,12 @@ impl<'lua> Stack<'lua> {
         number
     }
 
-    /// Takes all values off that were pushed.
+    /// Pops all pushed values.
     pub fn clear(&mut self) {
         self.cut(self.floor);
     }
 
-    /// Makes the last value the first of those that were pushed.
+    /// Moves the last value below the other pushed values.
     pub fn rotate(&mut self) {
         if self.pushed() > 0 {
             // SAFETY: the slot was pushed.
@@ -315,31 +318,34 @@ impl<'lua> Stack<'lua> {
         }
     }
 
-    /// Calls the second of the values that were pushed with those after it, under a limit for memory in bytes. What it returns first is the last
-    /// value then. Where it fails, what the first value, a function, has made of the error.
+    /// Calls the second pushed value, with those above it as arguments and a memory limit of `limit` bytes.
+    /// The first pushed value is the message handler. On success, the call's first result is the last value
+    /// on the stack. On failure, returns the handler's result.
     ///
     /// # Panics
-    /// Fewer than two were pushed.
+    /// Fewer than two values were pushed.
     pub fn call(&mut self, limit: usize) -> Result<Option<Value>> {
         let arguments = self.pushed().checked_sub(2).expect("a handler and a function were pushed");
         self.budget.set(0);
         let before = self.lua.set_memory_limit(limit)?;
         self.lifted.set(self.lifted.get().or(Some(before)));
-        // SAFETY: all are there, and whatever fails in the call ends in it.
+        // SAFETY: the handler, the function and its arguments are on the stack, and the call is protected.
         let status = unsafe { ffi::lua_pcall(self.state, arguments as c_int, 1, self.floor + 1) };
         self.top.set(self.floor + 2);
         self.lua.set_memory_limit(0)?;
         (status != ffi::LUA_OK).then(|| self.handle_at(self.floor + 2)).transpose()
     }
 
-    /// Lifts the limit for memory for what is done by handles, until this is dropped; what it was.
+    /// Lifts the memory limit until this stack is dropped, for operations on handles. Returns the original
+    /// limit.
     pub fn lift_limit(&self) -> Result<usize> {
         let limit = self.lifted.get().map_or_else(|| self.lua.set_memory_limit(0), Ok)?;
         self.lifted.set(Some(limit));
         Ok(limit)
     }
 
-    /// To be called before a step that takes about so many bytes, at least one. After it no step fails for want of memory.
+    /// Charges for an operation that allocates about `bytes`, which must be at least 1. Call it first:
+    /// afterwards the limit is lifted, so the operation cannot fail for lack of memory.
     #[inline]
     fn spend(&self, bytes: usize) -> Result<()> {
         let left = self.budget.get().checked_sub(bytes).map_or_else(|| self.left_after(bytes), Ok)?;
@@ -355,7 +361,7 @@ impl<'lua> Stack<'lua> {
         limit.checked_sub(self.lua.used_memory().saturating_add(bytes)).ok_or_else(out_of_memory)
     }
 
-    /// Makes sure of so many free slots.
+    /// Ensures that the stack has this many free slots.
     #[inline]
     fn reserve(&self, slots: c_int) -> Result<()> {
         if self.top.get() + slots <= self.room.get() { Ok(()) } else { self.make_room() }
@@ -375,9 +381,9 @@ impl<'lua> Stack<'lua> {
         self.top.set(self.top.get() + slots);
     }
 
-    /// Takes off what is above a slot, which nobody has borrowed.
+    /// Pops everything above the slot `top`. Those values must not be borrowed.
     fn cut(&self, top: c_int) {
-        // SAFETY: callers name a slot that is filled.
+        // SAFETY: callers pass an occupied slot.
         unsafe { ffi::lua_settop(self.state, top) };
         self.top.set(top);
     }
@@ -391,7 +397,7 @@ impl<'lua> Stack<'lua> {
         Ok(())
     }
 
-    /// The slot of the table that has so many values above it.
+    /// The slot of the table below the top `values` values.
     fn table_below(&self, values: c_int) -> c_int {
         let slot = self.top.get() - values;
         // SAFETY: the slot was pushed.
@@ -399,10 +405,10 @@ impl<'lua> Stack<'lua> {
         slot
     }
 
-    /// What is in a slot that is filled, and stays so while that is borrowed.
+    /// The value in an occupied slot, which must stay occupied while the result is borrowed.
     #[inline]
     fn item(&self, slot: c_int) -> Item<'_> {
-        // SAFETY: it is read as what it is, which allocates nothing.
+        // SAFETY: each value is read as its own type, which allocates nothing.
         unsafe {
             match ffi::lua_type(self.state, slot) {
                 ffi::LUA_TNIL => Item::Nil,
@@ -419,7 +425,7 @@ impl<'lua> Stack<'lua> {
     }
 
     /// # Safety
-    /// The slot has a string, or a number while the limit is lifted, and keeps it for `'a`.
+    /// The slot must hold a string, or a number while the limit is lifted, and must keep it for `'a`.
     unsafe fn bytes<'a>(&self, slot: c_int) -> &'a [u8] {
         let mut len = 0;
         // SAFETY: Lua neither moves nor frees a string that is on a stack.
@@ -427,14 +433,14 @@ impl<'lua> Stack<'lua> {
     }
 
     fn number_at(&self, slot: c_int) -> Option<f64> {
-        // SAFETY: callers name a slot that is filled, and to read a number allocates nothing.
+        // SAFETY: callers pass an occupied slot, and reading a number allocates nothing.
         unsafe { (ffi::lua_isnumber(self.state, slot) != 0).then(|| ffi::lua_tonumber(self.state, slot)) }
     }
 
     fn handle_at(&self, slot: c_int) -> Result<Value> {
         self.reserve(1 + SPARE_SLOTS)?;
         let _copy = Scope::of(self);
-        // SAFETY: callers name a slot that is filled, and there is room.
+        // SAFETY: callers pass an occupied slot, and the slots for the copy are reserved.
         self.lua.exec_raw_lua(|raw| unsafe {
             ffi::lua_pushvalue(self.state, slot);
             raw.pop()
@@ -453,7 +459,7 @@ impl Drop for Stack<'_> {
     }
 }
 
-/// Takes off, when it is dropped, what has been pushed since it was made.
+/// When dropped, pops everything that was pushed since its creation.
 struct Scope<'a>(&'a Stack<'a>, c_int);
 
 impl<'a> Scope<'a> {
@@ -469,29 +475,29 @@ impl Drop for Scope<'_> {
 }
 
 impl Entries<'_> {
-    /// What `#` tells of it.
+    /// The result of Lua's `#` operator.
     pub fn border(self) -> usize {
-        // SAFETY: the slot is filled.
+        // SAFETY: the slot is occupied.
         unsafe { ffi::lua_objlen(self.stack.state, self.slot) }
     }
 
-    /// Shows the element at `index`, from 1.
+    /// Calls `see` with the element at the one-based `index`.
     #[inline]
     pub fn element<R>(self, index: usize, see: impl FnOnce(Item<'_>) -> Result<R>) -> Result<R> {
         let Ok(index) = c_int::try_from(index) else { return see(Item::Nil) };
         self.stack.reserve(1)?;
         let Scope(stack, top) = &Scope::of(self.stack);
-        // SAFETY: it is a table, and there is room.
+        // SAFETY: the slot holds a table, and a slot for the element is reserved.
         unsafe { ffi::lua_rawgeti_(stack.state, self.slot, index) };
         stack.grown(1);
         see(stack.item(top + 1))
     }
 
-    /// Shows what it has under a name.
+    /// Calls `see` with the value of the field `name`.
     pub fn field<R>(self, name: &str, see: impl FnOnce(Item<'_>) -> Result<R>) -> Result<R> {
         let Scope(stack, top) = &Scope::of(self.stack);
         stack.put_string(name.as_bytes())?;
-        // SAFETY: they are a table and a key.
+        // SAFETY: the slot holds a table, and the key is on top of the stack.
         unsafe { ffi::lua_rawget(stack.state, self.slot) };
         see(stack.item(top + 1))
     }
@@ -499,7 +505,7 @@ impl Entries<'_> {
     /// Whether it has a metatable in which `name` is true.
     pub fn is_marked(self, name: &str) -> Result<bool> {
         self.stack.reserve(1)?;
-        // SAFETY: the slot is filled, and there is room. Nothing is pushed if there is no metatable.
+        // SAFETY: the slot is occupied, and another is reserved. Nothing is pushed if there is no metatable.
         if unsafe { ffi::lua_getmetatable(self.stack.state, self.slot) } == 0 {
             return Ok(false);
         }
@@ -508,13 +514,14 @@ impl Entries<'_> {
         Entries { stack, slot: top + 1 }.field(name, |value| Ok(matches!(value, Item::Boolean(true))))
     }
 
-    /// Shows keys with their values for as long as `see` says so; whether it has to the end.
+    /// Calls `see` with each key and value until it returns false. Returns whether it never did.
     pub fn all(self, mut see: impl FnMut(Item<'_>, Item<'_>) -> Result<bool>) -> Result<bool> {
         self.stack.reserve(2)?;
         let Scope(stack, top) = &Scope::of(self.stack);
-        // SAFETY: there is room.
+        // SAFETY: the slot is reserved.
         unsafe { ffi::lua_pushnil(stack.state) };
-        // SAFETY: it is a table, there is room, and the key is one of its own: who reads it does not change it.
+        // SAFETY: the slot holds a table, two slots are reserved, and the key is nil or one of the table's
+        // own, because reading an `Item` does not convert it.
         while unsafe { ffi::lua_next(stack.state, self.slot) } != 0 {
             stack.top.set(top + 2);
             if !see(stack.item(top + 1), stack.item(top + 2))? {
@@ -525,7 +532,7 @@ impl Entries<'_> {
         Ok(true)
     }
 
-    /// How many entries it has.
+    /// The number of entries.
     pub fn count(self) -> Result<usize> {
         let mut count = 0;
         self.all(|_, _| {
@@ -535,7 +542,7 @@ impl Entries<'_> {
         Ok(count)
     }
 
-    /// Whether it has the elements from 1 to `count` and nothing else.
+    /// Whether its keys are exactly 1 to `count`.
     pub fn is_list_of(self, count: usize) -> Result<bool> {
         let mut found = 0;
         let all_within = self.all(|key, _| {

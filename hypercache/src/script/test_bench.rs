@@ -18,10 +18,10 @@ use crate::script::Scripting;
 use crate::script::Stage;
 use crate::store::Registry;
 
-/// Deeply nested data takes stack, in debug builds most of all.
+/// Deeply nested data needs a large stack, especially in debug builds.
 const STACK_BYTES: usize = 64 << 20;
 
-/// Knows `ECHO`; `RAW`, whose argument is its reply; `FAIL`, which fails; and `PANIC`.
+/// A host with four commands: `ECHO`, `RAW` (whose argument is its reply), `FAIL` and `PANIC`.
 pub struct Echo;
 
 impl Host for Echo {
@@ -57,18 +57,18 @@ impl Stage for Echo {
     }
 
     fn put_off(&mut self) {
-        unreachable!("there is time");
+        unreachable!("this stage has no time limit");
     }
 }
 
-/// Scripts of a node without a node.
+/// A `Scripting` with the default configuration.
 pub fn scripting() -> Scripting {
     let config = Config::default();
     let registry = Registry::new(&config.stores, &config.cache, HashSeed(1));
     Scripting::new(Arc::new(registry), 0, config.node.redis_version).unwrap()
 }
 
-/// What a command is answered, in the protocol's form.
+/// Runs a command and returns its RESP reply.
 pub fn answer(scripting: &Scripting, command: ScriptCommand, protocol: Protocol, parts: &[&[u8]]) -> String {
     let run = || {
         let args = OwnedArgs::new(parts);
@@ -86,12 +86,13 @@ pub fn answer(scripting: &Scripting, command: ScriptCommand, protocol: Protocol,
     })
 }
 
-/// What a script returns, a string; or `-` and its error without prefix and place.
+/// Returns the string that a script returns, or `-` and its error without the error code and the script's
+/// digest and position.
 pub fn evaluate(script: &str) -> String {
     evaluate_with(script, &[])
 }
 
-/// As `evaluate`, with arguments.
+/// Like `evaluate`, with arguments.
 pub fn evaluate_with(script: &str, arguments: &[&[u8]]) -> String {
     let mut parts = vec![&b"EVAL"[..], script.as_bytes(), b"0"];
     parts.extend(arguments);

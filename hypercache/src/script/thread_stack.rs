@@ -6,8 +6,8 @@ use std::thread;
 use crate::command::Outcome;
 use crate::command::ReplyError;
 
-/// The stack size of a thread that runs scripts, in bytes. It covers 200 nested C calls with a string buffer each, plus the deepest
-/// pattern or the most deeply nested data.
+/// The stack size of a thread that runs scripts, in bytes. It covers 200 nested C calls with a string buffer
+/// each, plus the deepest pattern or the most deeply nested data.
 pub const STACK_BYTES: usize = 32 << 20;
 
 /// Runs `work` on a temporary thread with that stack, for callers whose own stack may be smaller.

@@ -1,43 +1,45 @@
-//! What a script has done so far decides whether it may run on a thread that serves others, too.
+//! Uses a script's past runs to decide whether it may run on a thread that also serves other clients.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// Short runs in a row after which a script that changes data, and may go on for ever, is taken to be a short one.
+/// The number of consecutive short runs after which a script that writes, and may not terminate, counts as
+/// short.
 const RUNS_TO_PROVE: u8 = 100;
 
-/// How a run has ended.
+/// How a run ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ended {
-    /// Soon.
+    /// It finished quickly.
     Short,
-    /// Late, or it was given up for taking long.
+    /// It finished slowly, or was aborted for taking too long.
     Long,
-    /// It was given up because it wanted to change data.
+    /// It was aborted because it was about to write.
     BeforeWriting,
 }
 
-/// Of one script or function. Only who runs scripts looks at it, and so one at a time.
+/// The run history of one script or function. Only the thread that holds the Lua states accesses it.
 #[derive(Debug, Default)]
 pub struct TrackRecord {
-    /// Short runs that it has to have on the thread for scripts first.
+    /// The number of short runs that it must still complete on the script thread.
     owed: AtomicU8,
     writes: AtomicBool,
 }
 
 impl TrackRecord {
-    /// Whether it has to run on the thread for scripts.
+    /// Whether it must run on the script thread.
     pub fn runs_elsewhere(&self) -> bool {
         self.owed.load(Relaxed) > 0
     }
 
-    /// Whether it has proved to be short, and so may change data where it cannot be given up afterwards.
+    /// Whether it has proved to be short, and so may write on an I/O thread, after which it can no longer be
+    /// deferred.
     pub fn is_proven(&self) -> bool {
         self.writes.load(Relaxed) && !self.runs_elsewhere()
     }
 
-    /// Notes a run, on whichever thread it was.
+    /// Records a run on any thread.
     pub fn note(&self, ended: Ended) {
         let (owed, writes) = (self.owed.load(Relaxed), self.writes.load(Relaxed));
         let owed = match ended {
@@ -57,13 +59,13 @@ impl TrackRecord {
 mod tests {
     use super::*;
 
-    /// Short runs until it may run anywhere.
+    /// The number of short runs until it may run on any thread.
     fn owed(record: &TrackRecord) -> usize {
         std::iter::from_fn(|| record.runs_elsewhere().then(|| record.note(Ended::Short))).count()
     }
 
     #[test]
-    fn a_script_that_only_reads_comes_back_after_one_short_run_and_has_proved_nothing() {
+    fn a_read_only_script_returns_after_one_short_run_and_stays_unproven() {
         let record = TrackRecord::default();
         (0..1000).for_each(|_| record.note(Ended::Short));
         record.note(Ended::Long);
@@ -71,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_writes_proves_itself_anew_after_each_long_run() {
+    fn a_writing_script_must_prove_itself_again_after_each_long_run() {
         let record = TrackRecord::default();
         for ended in [Ended::BeforeWriting, Ended::Long] {
             record.note(ended);

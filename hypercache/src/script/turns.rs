@@ -1,7 +1,9 @@
-//! A lock that threads have for a run of calls each, and not for one.
+//! A lock that favors its last holder, so that a thread keeps it for a series of calls.
 //!
-//! The state of Lua is some hundred cache lines that each call writes. Where threads took it in the gaps between each other's calls, all of these would go
-//! from one processor to the next each time, which takes longer than the call. So who finds it taken leaves it to its holder for as long as that comes back at once.
+//! Each call writes a few hundred cache lines of the Lua state. If threads took the lock in the gaps between
+//! each other's calls, those lines would move between cores every time, which takes longer than the call. So
+//! a thread that finds the lock taken leaves it to the holder while the holder keeps reacquiring it
+//! immediately.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -11,34 +13,34 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use parking_lot::MutexGuard;
 
-/// Who has more calls at hand is back within this time.
+/// A thread with more calls pending reacquires the lock within this time.
 const GAP: Duration = Duration::from_nanos(1500);
-/// For how long a thread waits without sleeping: the calls of a few clients that send one at a time.
+/// How long a thread spins before it sleeps. This covers the calls of a few clients that do not pipeline.
 const AWAKE: Duration = Duration::from_micros(12);
-/// For how long it sleeps between two looks. Most calls take less.
+/// How long a thread sleeps between checks. Most calls take less.
 const NAP: Duration = Duration::from_micros(50);
-/// After this time it takes the next gap.
+/// After waiting this long, a thread takes the lock in the next gap.
 const TURN: Duration = Duration::from_micros(300);
 
-/// The lock, and what it guards.
+/// The lock and the value that it guards.
 pub struct Turns<T> {
     guarded: Mutex<T>,
-    /// How often it was taken.
+    /// The number of acquisitions.
     taken: AtomicU64,
 }
 
 impl<T> Turns<T> {
-    /// Nobody has it.
     pub fn new(guarded: T) -> Self {
         Self { guarded: Mutex::new(guarded), taken: 0.into() }
     }
 
-    /// Takes it in the next gap, unless there is none for so long.
+    /// Takes the lock as soon as it is free, waiting at most `patience`.
     pub fn take_within(&self, patience: Duration) -> Option<MutexGuard<'_, T>> {
         self.guarded.try_lock_for(patience).inspect(|_| self.count())
     }
 
-    /// For a thread that serves others, too: waits for some tenths of a millisecond at the most, and not for the end of a long call.
+    /// Takes the lock on a thread that also serves other clients. Waits a few hundred microseconds at most,
+    /// and never for the end of a long call.
     #[inline]
     pub fn take_soon(&self) -> Option<MutexGuard<'_, T>> {
         self.try_take().or_else(|| self.wait_for_turn())
@@ -70,7 +72,7 @@ impl<T> Turns<T> {
         self.take_within(NAP)
     }
 
-    /// Takes it where nobody has had it for a `GAP`.
+    /// Takes the lock if it stays free for a `GAP`.
     fn take_if_left(&self) -> Option<MutexGuard<'_, T>> {
         let (was_free, before, began) = (!self.guarded.is_locked(), self.taken.load(Relaxed), Instant::now());
         while began.elapsed() < GAP {
@@ -87,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_a_long_call_is_not_waited_for() {
+    fn take_soon_does_not_wait_for_a_long_call() {
         let turns = Turns::new(());
         let held = turns.take_soon().unwrap();
         assert!(turns.take_soon().is_none());
@@ -96,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn who_always_comes_back_at_once_does_not_keep_it_for_ever() {
+    fn a_busy_holder_does_not_starve_other_threads() {
         let (turns, is_done) = (Turns::new(0_u64), AtomicBool::new(false));
         std::thread::scope(|scope| {
             scope.spawn(|| {

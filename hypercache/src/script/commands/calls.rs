@@ -1,4 +1,4 @@
-//! Calls of scripts and functions: what holds for them, and where they may run.
+//! Script and function calls: the rules that apply to them, and the thread that they may run on.
 
 use std::time::Duration;
 use std::time::Instant;
@@ -18,30 +18,32 @@ use crate::script::track_record::Ended;
 use crate::script::track_record::TrackRecord;
 use crate::store::script_gate::Overdue;
 
-/// A script that takes longer is long: it runs where nobody waits for it who has nothing to do with it.
+/// A script that takes at least this long runs on the script thread, where it does not delay unrelated
+/// clients.
 pub const LONG: Duration = Duration::from_millis(1);
-/// Arguments that `FUNCTION STATS` and the node's memory of a running script keep, in bytes.
+/// The largest command, in bytes, that is recorded in full for `FUNCTION STATS` while it runs.
 const COMMAND_BYTES_KEPT: usize = 64 * 1024;
-/// Digits of a digest.
+/// The length of a SHA-1 digest in hexadecimal.
 const DIGEST_DIGITS: usize = 40;
 
-/// What holds for a script while it runs.
+/// The rules that apply to a running script.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Rules {
-    /// It must not change data.
+    /// The script must not write.
     pub read_only: bool,
-    /// It may change data where there is no memory left.
+    /// The script may write when the memory limit is reached.
     pub allow_oom: bool,
-    /// It says about itself that it needs memory, and so does not begin where there is none left.
+    /// The script's flags imply that it needs memory, so it does not start when the memory limit is reached.
     pub refused_when_full: bool,
-    /// It comes to its end whatever it does.
+    /// The script has no loops or function definitions, so it always terminates.
     pub is_straight: bool,
-    /// It has often changed data, and was soon done each time.
+    /// The script writes, and enough consecutive runs have been short.
     pub is_proven: bool,
 }
 
 impl Rules {
-    /// What a script's flags, none where it has no first line for them, make of it when a command for reading calls it.
+    /// Derives the rules from a script's flags, which are `None` without a shebang line. `reading` is true
+    /// for the `_RO` commands.
     fn of(flags: Option<Flags>, reading: bool) -> Result<Self, ReplyError> {
         let Some(flags) = flags else { return Ok(Self { read_only: reading, ..Self::default() }) };
         let no_writes = flags.has(Flags::NO_WRITES);
@@ -54,27 +56,27 @@ impl Rules {
     }
 }
 
-/// A script or a function that was called.
+/// A call of a script or function.
 #[derive(Clone, Copy)]
 struct Called<'a> {
     kind: Overdue,
-    /// Its digest, or its name.
+    /// The script's digest or the function's name.
     name: &'a str,
     rules: Rules,
     record: &'a TrackRecord,
-    /// The command that calls it.
+    /// The calling command.
     args: Args<'a>,
-    /// How many keys that declares.
+    /// The number of declared keys.
     keys: usize,
 }
 
 impl<'a> Called<'a> {
-    /// The keys and the arguments that it is given.
+    /// The call's keys and arguments.
     fn given(&self) -> (Args<'a>, Args<'a>) {
         (self.args.from(3).first(self.keys), self.args.from(3 + self.keys))
     }
 
-    /// What others may know of the command while it runs.
+    /// The part of the command that other clients can see while it runs.
     fn shown(&self) -> Args<'a> {
         if self.args.bytes() <= COMMAND_BYTES_KEPT { self.args } else { self.args.first(2) }
     }
@@ -107,7 +109,8 @@ impl Scripting {
         self.perform(called, stage, |stage| world.scripts.run(&script, called.given(), stage, reply))
     }
 
-    /// Makes ready for what was called and has `body` run it.
+    /// Prepares the stage, runs `body`, and updates the track record. May defer the call to the script
+    /// thread.
     fn perform(
         &self,
         called: Called<'_>,

@@ -1,4 +1,5 @@
-//! Function libraries as cluster state: computes what a command would change, and applies what the cluster has committed.
+//! Function libraries as cluster state: computes what a command would change, and applies what the cluster
+//! has committed.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -36,7 +37,7 @@ pub struct Preview {
 type OwnedSources = BTreeMap<String, Vec<u8>>;
 
 impl Scripting {
-    /// Tries a command that `changes_libraries` on `current`, in a Lua state of its own.
+    /// Tries a command that `changes_libraries` on `current`, in a scratch Lua state.
     ///
     /// # Errors
     /// The error that the command would get on a standalone node.
@@ -116,10 +117,10 @@ impl Scripting {
         })
     }
 
-    /// The sources of this node's libraries by name, and the same as `FUNCTION DUMP` writes them.
+    /// The sources of this node's libraries by name, and their `FUNCTION DUMP` payload.
     ///
     /// # Errors
-    /// A script runs for too long.
+    /// A script is overdue.
     pub fn sources_and_dump(&self) -> Result<(OwnedSources, Vec<u8>), ReplyError> {
         let world = self.enter()?;
         let named = world.functions.libraries().map(|library| (library.name.clone(), library.source.clone()));
@@ -129,7 +130,7 @@ impl Scripting {
     /// Makes this node's libraries match `wanted` in one step. Unchanged libraries keep their Lua state.
     ///
     /// # Errors
-    /// A script runs for too long, or a library cannot be loaded.
+    /// A script is overdue, or a library cannot be loaded.
     pub fn set_libraries(&self, wanted: &Sources<'_>) -> Outcome {
         thread_stack::run(|| {
             let mut world = self.enter()?;
@@ -148,7 +149,7 @@ impl Scripting {
     /// Writes the libraries to the data directory, if the node has persistence.
     ///
     /// # Errors
-    /// A script runs for too long, or the disk fails.
+    /// A script is overdue, or the disk fails.
     pub fn persist_libraries(&self) -> Outcome {
         let Some(keep) = self.keep.get() else { return Ok(()) };
         let dump = self.enter()?.functions.dump();

@@ -27,7 +27,7 @@ fn load(scripting: &Scripting, code: &str) -> String {
 const DIGEST_OF_ONE: &str = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
 
 #[test]
-fn scripts_are_known_by_their_digest() {
+fn scripts_are_cached_by_digest() {
     let scripting = scripting();
     let by_digest = ["EVALSHA", DIGEST_OF_ONE, "0"];
     assert_eq!(run(&scripting, C::EvalSha, &by_digest), "-NOSCRIPT No matching script. Please use EVAL.");
@@ -52,7 +52,7 @@ fn scripts_are_known_by_their_digest() {
 }
 
 #[test]
-fn each_script_finds_its_own_keys_and_arguments_whatever_it_calls_them() {
+fn each_script_sees_its_own_keys_and_arguments_however_it_accesses_them() {
     let scripting = scripting();
     for (number, (script, told)) in [
         ("return KEYS[1]", "$2\r\nk0\r\n"),
@@ -72,7 +72,7 @@ fn each_script_finds_its_own_keys_and_arguments_whatever_it_calls_them() {
 }
 
 #[test]
-fn numbers_of_keys_are_checked() {
+fn numkeys_is_validated() {
     let scripting = scripting();
     for (count, error) in [
         ("x", "-ERR value is not an integer or out of range"),
@@ -85,7 +85,7 @@ fn numbers_of_keys_are_checked() {
 }
 
 #[test]
-fn replies_have_the_types_of_the_protocol_that_is_spoken() {
+fn return_values_use_resp3_types() {
     for (script, reply) in [
         ("return {double=1.5}", ",1.5\r\n"),
         ("return {map={a=1}}", "%1\r\n$1\r\na\r\n:1\r\n"),
@@ -110,14 +110,14 @@ fn replies_have_the_types_of_the_protocol_that_is_spoken() {
 }
 
 #[test]
-fn a_value_that_holds_itself_ends() {
+fn a_cyclic_return_value_stops_at_the_nesting_limit() {
     let reply = eval3("local a = {} a[1] = a return a");
     assert!(reply.starts_with("*1\r\n*1\r\n") && reply.ends_with("-ERR reached lua stack limit\r\n"));
     assert!(reply.len() < 64 * 1024);
 }
 
 #[test]
-fn a_value_without_an_end_is_no_reply() {
+fn an_unbounded_return_value_is_an_error() {
     let (scripting, mut reply) = (scripting(), ReplyWriter::new(Protocol::Resp2));
     reply.limit(200);
     let args = OwnedArgs::new([&b"EVAL"[..], b"local t = {'x'} t[2], t[3] = t, t return t", b"0"]);
@@ -126,7 +126,7 @@ fn a_value_without_an_end_is_no_reply() {
 }
 
 #[test]
-fn a_script_that_has_taken_all_memory_leaves_it_to_the_next() {
+fn memory_is_freed_after_a_script_exhausts_it() {
     let scripting = scripting();
     for keep in ["t[i] = i .. s", "rawset(t, i, redis.status_reply(i .. s))"] {
         let hoard = format!("local s, t = string.rep('x', 1e6), {{}} for i = 1, 1e4 do {keep} end");
@@ -137,7 +137,7 @@ fn a_script_that_has_taken_all_memory_leaves_it_to_the_next() {
 }
 
 #[test]
-fn a_panic_goes_through_the_script_to_whoever_has_called_it() {
+fn a_panic_propagates_through_the_script_to_the_caller() {
     let scripting = scripting();
     for script in [
         "redis.call('PANIC')",
@@ -177,7 +177,7 @@ fn libraries_register_functions() {
 }
 
 #[test]
-fn libraries_that_cannot_be_loaded_leave_nothing() {
+fn a_failed_library_load_leaves_no_state() {
     let scripting = scripting();
     for (code, error) in [
         ("return 1", "No functions registered"),
@@ -228,7 +228,7 @@ fn libraries_that_cannot_be_loaded_leave_nothing() {
 }
 
 #[test]
-fn libraries_are_restored_all_or_none() {
+fn a_failed_restore_keeps_the_existing_libraries() {
     let scripting = scripting();
     load(&scripting, "redis.register_function('f', function() return 1 end)");
     let dump = answer(&scripting, C::FunctionDump, Protocol::Resp2, &[b"FUNCTION", b"DUMP"]);
@@ -245,7 +245,7 @@ fn libraries_are_restored_all_or_none() {
 }
 
 #[test]
-fn what_one_script_leaves_behind_is_not_there_for_the_next() {
+fn a_script_leaves_no_state_for_the_next() {
     let scripting = scripting();
     for (script, reply) in [
         ("table.insert(redis, 'left') return 1", ":1\r\n"),
@@ -269,7 +269,7 @@ fn what_one_script_leaves_behind_is_not_there_for_the_next() {
 }
 
 #[test]
-fn only_text_is_loaded() {
+fn bytecode_is_not_loaded() {
     let scripting = scripting();
     for script in [
         "return loadstring(string.dump(function() return 1 end)) == nil",

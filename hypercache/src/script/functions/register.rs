@@ -20,10 +20,11 @@ use crate::script::library;
 use crate::script::shebang::Flags;
 use crate::script::track_record::TrackRecord;
 
-/// The total size of one library's function names and descriptions, in bytes. They are copied out of Lua and its memory limit.
+/// The total size of one library's function names and descriptions, in bytes. They are copied out of Lua and
+/// its memory limit.
 const METADATA_BYTES_MAX: usize = 64 << 20;
 
-/// Adds it to the `redis` that libraries find.
+/// Adds `register_function` to the `redis` table that loading libraries see.
 pub fn add(lua: &Lua, table: &Table, loading: &Loading, callbacks: &Table) -> Result<()> {
     let (loading, callbacks) = (Arc::clone(loading), callbacks.clone());
     let last = AtomicU64::new(0);

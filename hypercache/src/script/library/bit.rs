@@ -1,4 +1,4 @@
-//! `bit`: operations on 32 bits, with the semantics of Lua BitOp.
+//! `bit`: 32-bit operations with the semantics of Lua BitOp.
 
 use mlua::Lua;
 use mlua::Result;
@@ -7,10 +7,11 @@ use mlua::Table;
 use crate::script::arguments::Arguments;
 use crate::script::library::add;
 
-/// Added to a number it moves the number's lowest 32 bits, rounded, into those of the sum's mantissa (2^52 + 2^51).
+/// 2^52 + 2^51. Adding it to a number rounds the number and leaves its low 32 bits in the low bits of the
+/// mantissa.
 const SHIFT: f64 = 6_755_399_441_055_744.0;
 
-/// The library.
+/// Builds the `bit` table.
 pub fn open(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     unary(lua, &table, "tobit", |bits| bits)?;
@@ -65,7 +66,7 @@ mod tests {
     use crate::script::test_bench::evaluate;
 
     #[test]
-    fn operations_are_those_of_bitop() {
+    fn operations_match_bitop() {
         for (script, result) in [
             ("bit.tobit(0xffffffff)", "-1"),
             ("bit.tobit(2^40 + 5)", "5"),
@@ -90,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_that_are_no_numbers_are_refused() {
+    fn non_numeric_arguments_are_rejected() {
         assert_eq!(
             evaluate("bit.band('x')"),
             "-user_script:1: bad argument #1 to 'band' (number expected, got string)"

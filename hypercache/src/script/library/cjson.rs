@@ -1,4 +1,4 @@
-//! `cjson`: JSON to Lua and back, as Lua CJSON 2.1 does it, its settings among them.
+//! `cjson`: JSON encoding and decoding, compatible with Lua CJSON 2.1, including its settings.
 
 mod decode;
 mod encode;
@@ -19,7 +19,7 @@ use crate::script::stack::Item;
 /// The metatable field that makes an empty table encode as `[]`.
 const ARRAY_MARK: &str = "__is_cjson_array";
 
-/// What is done with numbers that JSON does not have.
+/// How to encode NaN and infinity, which JSON cannot represent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum InvalidNumbers {
     Refused,
@@ -56,7 +56,7 @@ const DEFAULTS: Settings = Settings {
     array_mark: None,
 };
 
-/// The library, with settings of its own.
+/// Builds a `cjson` table with its own settings.
 pub fn open(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     let settings = Rc::new(RefCell::new(DEFAULTS));
@@ -117,7 +117,7 @@ fn at_most(args: &Arguments<'_, '_>, count: usize) -> Result<()> {
     if args.len() > count { Err(args.refuse(count, "found too many arguments")) } else { Ok(()) }
 }
 
-/// Changes a setting to an argument, if that is given, and pushes it.
+/// Sets an integer setting from the argument at `index`, if there is one, and pushes the setting's value.
 fn integer(args: &mut Arguments<'_, '_>, index: usize, setting: &mut i32, from: i32, to: i32) -> Result<()> {
     if !args.is_nil(index) {
         let wanted = args.integer(index)?;
@@ -134,7 +134,7 @@ fn word(args: &Arguments<'_, '_>, index: usize, words: &[&str]) -> Result<usize>
     found.ok_or_else(|| args.refuse(index, &format!("invalid option '{}'", String::from_utf8_lossy(word))))
 }
 
-/// As `integer`, for one that is on or off.
+/// Like `integer`, for a boolean setting.
 fn switch(args: &mut Arguments<'_, '_>, index: usize, setting: &mut bool) -> Result<()> {
     match args.value(index) {
         Item::Nil => {}

@@ -1,4 +1,4 @@
-//! `cmsgpack`: MessagePack, as lua-cmsgpack does it.
+//! `cmsgpack`: MessagePack encoding and decoding, compatible with lua-cmsgpack.
 
 mod pack;
 mod unpack;
@@ -10,7 +10,7 @@ use mlua::Table;
 use crate::script::arguments::Arguments;
 use crate::script::library::add;
 
-/// The library.
+/// Builds the `cmsgpack` table.
 pub fn open(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     add(lua, &table, "pack", pack)?;
@@ -21,7 +21,7 @@ pub fn open(lua: &Lua) -> Result<Table> {
     })?;
     add(lua, &table, "unpack_limit", |args| {
         let (limit, offset) = (args.integer(1)?, args.integer_or(2, 0)?);
-        // Without limit and offset it is the same as `unpack`, and returns no offset.
+        // With a limit and an offset of 0, this behaves like `unpack` and returns no offset.
         let limit = (limit != 0 || offset != 0).then_some(limit);
         unpack::unpack(args, limit, offset)
     })?;

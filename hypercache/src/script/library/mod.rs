@@ -1,4 +1,4 @@
-//! The libraries that scripts find beside Lua's own.
+//! The libraries that scripts can use in addition to Lua's standard ones.
 
 pub mod bit;
 pub mod cjson;
@@ -15,13 +15,15 @@ use mlua::Table;
 use crate::script::arguments::Arguments;
 use crate::script::stack::Stack;
 
-/// How deep data may be nested that our libraries read or write: their functions call themselves for each level.
+/// The maximum nesting depth that these libraries encode or decode. They recurse once per level.
 pub const NESTING_MAX: usize = 2000;
 
-/// Longest text that our libraries write, in bytes: data that holds itself, or has gaps, may be short in memory and long as a text.
+/// The maximum size of an encoder's output, in bytes. Cyclic or sparse data can be small in memory but huge
+/// when encoded.
 pub const TEXT_BYTES_MAX: usize = 512 << 20;
 
-/// Arguments that one call may have: its stack has 8000 slots, and some are needed to go on.
+/// The maximum number of arguments of one call. Its stack has 8000 slots, and the function needs some of
+/// them.
 pub const ARGUMENTS_MAX: usize = 7900;
 
 /// Adds a function to a library.
@@ -32,7 +34,7 @@ where
     table.raw_set(name, native(lua, name, function)?)
 }
 
-/// A function of ours that scripts may call. It returns what it has pushed.
+/// Wraps a Rust function so that scripts can call it. The values that it pushes are its results.
 pub fn native<F>(lua: &Lua, name: &'static str, function: F) -> Result<Function>
 where
     F: Fn(&mut Arguments<'_, '_>) -> Result<()> + 'static,

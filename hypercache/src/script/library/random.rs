@@ -1,4 +1,4 @@
-//! `math.random` and `math.randomseed` of Redis: the same numbers for the same seed on every machine.
+//! Redis's `math.random` and `math.randomseed`: a seed yields the same numbers on every machine.
 
 use std::sync::Arc;
 
@@ -14,11 +14,11 @@ use crate::script::library::add;
 const FACTOR: u64 = 0x5_deec_e66d;
 const ADDEND: u64 = 0xb;
 const MASK: u64 = (1 << 48) - 1;
-/// The state before anybody gives a seed.
+/// The state of an unseeded generator.
 const INITIAL: u64 = 0x1234_abcd_330e;
-/// The lowest 16 bits of the state that a seed gives.
+/// The low 16 bits of the state after seeding.
 const SEED_LOW: u64 = 0x330e;
-/// The largest number it draws.
+/// The largest value that `draw` returns.
 const DRAWN_MAX: u32 = i32::MAX as u32;
 
 struct Generator(u64);
@@ -28,19 +28,19 @@ impl Generator {
         Self(u64::from(seed.cast_unsigned()) << 16 | SEED_LOW)
     }
 
-    /// 31 bits.
+    /// Returns 31 random bits.
     fn draw(&mut self) -> u32 {
         self.0 = self.0.wrapping_mul(FACTOR).wrapping_add(ADDEND) & MASK;
         (self.0 >> 17) as u32
     }
 
-    /// From 0 to below 1.
+    /// Returns a number in `[0, 1)`.
     fn fraction(&mut self) -> f64 {
         f64::from(self.draw() % DRAWN_MAX) / f64::from(DRAWN_MAX)
     }
 }
 
-/// Puts both functions into `math`.
+/// Replaces `random` and `randomseed` in the `math` table.
 pub fn replace(lua: &Lua, math: &Table) -> Result<()> {
     let generator = Arc::new(Mutex::new(Generator(INITIAL)));
     let seeding = Arc::clone(&generator);
@@ -74,8 +74,8 @@ mod tests {
     use crate::script::test_bench::evaluate;
 
     #[test]
-    fn it_draws_what_drand48_draws() {
-        // The first numbers of `lrand48` after `srand48(0)`, as the C library gives them.
+    fn the_generator_matches_drand48() {
+        // The C library's first results of `lrand48` after `srand48(0)`.
         let mut generator = Generator::seeded(0);
         assert_eq!(
             [generator.draw(), generator.draw(), generator.draw()],
@@ -84,14 +84,14 @@ mod tests {
     }
 
     #[test]
-    fn scripts_draw_the_same_numbers_from_the_same_seed() {
+    fn the_same_seed_yields_the_same_numbers() {
         let drawn = |seed| evaluate(&format!("math.randomseed({seed}) return tostring(math.random())"));
         assert_eq!(drawn(10), drawn(10));
         assert_ne!(drawn(10), drawn(20));
     }
 
     #[test]
-    fn numbers_keep_within_their_bounds() {
+    fn numbers_stay_within_their_bounds() {
         let all = "for i = 1, 1000 do local n = math.random(3, 5) if n < 3 or n > 5 or n % 1 ~= 0 then return 'no' end \
                    n = math.random(2) if n < 1 or n > 2 then return 'no' end end return 'yes'";
         assert_eq!(evaluate(all), "yes");

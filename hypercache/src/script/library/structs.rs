@@ -1,4 +1,4 @@
-//! `struct`: packs values into bytes and back, in the formats of Roberto Ierusalimschy's library.
+//! `struct`: packs and unpacks binary data, with the formats of Roberto Ierusalimschy's library.
 
 use mlua::Lua;
 use mlua::Result;
@@ -9,14 +9,14 @@ use crate::script::heap;
 use crate::script::library::TEXT_BYTES_MAX;
 use crate::script::library::add;
 
-/// Longest integer, in bytes.
+/// The maximum size of an integer, in bytes.
 const INTEGER_BYTES_MAX: usize = 32;
-/// Alignment that `!` alone asks for.
+/// The alignment that `!` selects without a number.
 const ALIGNMENT_DEFAULT: usize = 8;
-/// Values that one call unpacks at the most: a state has handles for some more.
+/// The maximum number of results of one call. It leaves some of the call's stack slots free.
 const RESULTS_MAX: usize = 7000;
 
-/// The library.
+/// Builds the `struct` table.
 pub fn open(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     add(lua, &table, "pack", pack)?;
@@ -25,7 +25,7 @@ pub fn open(lua: &Lua) -> Result<Table> {
     Ok(table)
 }
 
-/// A format that is read from left to right, and what it has said so far about order and alignment.
+/// The unread part of a format string, with the byte order and alignment selected so far.
 struct Format<'a> {
     text: &'a [u8],
     little_endian: bool,
@@ -74,7 +74,7 @@ impl Format<'_> {
         Ok(Some(Item { option: *option, size }))
     }
 
-    /// Bytes that are missing before an item at `position`, so that it stands aligned.
+    /// The number of padding bytes that align an item at `position`.
     fn padding(&self, position: usize, item: &Item) -> usize {
         if item.size == 0 || item.option == b'c' {
             return 0;
@@ -101,7 +101,7 @@ impl Format<'_> {
     }
 
     fn integer(&self, number: f64, size: usize) -> [u8; INTEGER_BYTES_MAX] {
-        // As in the library, what lies beyond 64 bits is zero, of negative numbers too.
+        // As in the original library, bytes beyond 64 bits are zero, even for negative numbers.
         let value = if number < 0.0 { (number as i64).cast_unsigned() } else { number as u64 };
         let mut bytes = [0; INTEGER_BYTES_MAX];
         bytes[..8].copy_from_slice(&value.to_le_bytes());
@@ -135,7 +135,7 @@ impl Format<'_> {
 }
 
 fn format<'a>(text: &'a [u8]) -> Format<'a> {
-    // The text ends at its first zero byte, as it does where it is C's.
+    // Like a C string, the format ends at its first zero byte.
     let end = text.iter().position(|byte| *byte == 0).unwrap_or(text.len());
     Format { text: &text[..end], little_endian: true, alignment: 1 }
 }
@@ -232,7 +232,7 @@ fn too_short(args: &Arguments<'_, '_>) -> mlua::Error {
     args.refuse(1, "data string too short")
 }
 
-/// The size that the last result tells; it is used up.
+/// Pops the previous result, which is the size for `c0`.
 fn previous_size(args: &mut Arguments<'_, '_>) -> Result<usize> {
     let size = args.stack.pop_number().ok_or_else(|| args.fail("format 'c0' needs a previous size"))?;
     if size < 0.0 { Err(too_short(args)) } else { Ok(size as usize) }

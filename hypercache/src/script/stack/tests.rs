@@ -6,9 +6,9 @@ fn with(body: impl Fn(&mut Stack<'_>) -> Result<()> + 'static) -> Lua {
     lua
 }
 
-/// A script can keep what it is given without asking for memory itself.
+/// A script can retain values from native functions without allocating anything itself.
 #[test]
-fn values_do_not_add_up_beyond_the_limit() {
+fn retained_results_cannot_exceed_the_memory_limit() {
     let lua = with(|stack| stack.push_table(1000, 0));
     lua.load("kept = {} for i = 1, 1000 do kept[i] = false end").exec().unwrap();
     let fill = lua.load("for i = 1, 1000 do kept[i] = f() count = i end").into_function().unwrap();
@@ -19,7 +19,7 @@ fn values_do_not_add_up_beyond_the_limit() {
 }
 
 #[test]
-fn one_call_does_not_go_far_beyond_the_limit() {
+fn one_call_exceeds_the_memory_limit_only_slightly() {
     let lua = with(|stack| {
         assert!(stack.push_table(usize::MAX, usize::MAX).is_err());
         stack.push_table(0, 0)?;
@@ -36,7 +36,7 @@ fn one_call_does_not_go_far_beyond_the_limit() {
 }
 
 #[test]
-fn a_full_stack_and_keys_that_are_none_are_refused() {
+fn stack_overflow_and_invalid_keys_are_rejected() {
     let lua = Lua::new();
     let mut stack = Stack::outside(&lua);
     stack.push_table(0, 0).unwrap();
@@ -52,7 +52,7 @@ fn a_full_stack_and_keys_that_are_none_are_refused() {
 }
 
 #[test]
-fn arguments_are_found_in_coroutines_and_after_errors_and_stay_while_garbage_is_collected() {
+fn arguments_work_in_coroutines_after_errors_and_across_garbage_collection() {
     let lua = with(|stack| {
         let text = stack.text(1)?.ok_or_else(|| Error::runtime("no text"))?;
         stack.push_number(stack.given() as f64)?;

@@ -1,4 +1,4 @@
-//! JSON to Lua.
+//! Decodes JSON into Lua values.
 
 use std::borrow::Cow;
 
@@ -50,11 +50,11 @@ struct Decoder<'a, 's, 'lua> {
     data: &'a [u8],
     at: usize,
     depth: usize,
-    /// Where the token just read begins, or where it went wrong.
+    /// The offset of the last token, or of the error in it.
     token_at: usize,
 }
 
-/// Pushes the value that the first argument is the JSON of.
+/// Decodes the first argument and pushes the result.
 pub fn decode(args: &mut Arguments<'_, '_>, settings: &Settings) -> Result<()> {
     let data = args.string(0)?;
     if data.len() >= 2 && data[..2].contains(&0) {
@@ -70,7 +70,7 @@ pub fn decode(args: &mut Arguments<'_, '_>, settings: &Settings) -> Result<()> {
 }
 
 impl<'a> Decoder<'a, '_, '_> {
-    /// The byte at `at`; zero past the end, which ends the text like a zero byte in it does.
+    /// The byte at `at`, or zero past the end. A zero byte in the input also ends the text.
     fn byte(&self, at: usize) -> u8 {
         self.data.get(at).copied().unwrap_or(0)
     }
@@ -147,7 +147,7 @@ impl<'a> Decoder<'a, '_, '_> {
             self.depth -= 1;
             return self.args.stack.push_table(0, 0);
         }
-        // Or it would grow three times for as many.
+        // Preallocated, because an empty table would grow three times to hold four elements.
         self.args.stack.push_table(4, 0)?;
         for index in 1.. {
             self.value(token)?;
@@ -202,7 +202,7 @@ impl<'a> Decoder<'a, '_, '_> {
         Token::Bad("invalid token")
     }
 
-    /// Whether what stands here may be a number for C, but not for JSON.
+    /// Whether the next token may be a number that C accepts but JSON does not.
     fn is_invalid_number(&self) -> bool {
         let mut at = self.at;
         match self.byte(at) {
@@ -276,8 +276,8 @@ impl<'a> Decoder<'a, '_, '_> {
         Token::String(text)
     }
 
-    /// The character that the escape here stands for, and the length of the escape: two escapes where it is a pair of
-    /// surrogates.
+    /// Decodes the `\u` escape at the current offset. Returns the code point and the bytes consumed, which
+    /// cover two escapes for a surrogate pair.
     fn unicode_escape(&self) -> Option<(u32, usize)> {
         let unit = self.hex4(self.at + 2)?;
         if unit & 0xf800 != 0xd800 {

@@ -1,4 +1,4 @@
-//! Lua to JSON.
+//! Encodes Lua values as JSON.
 
 use mlua::Result;
 
@@ -13,7 +13,7 @@ use crate::script::library::cjson::number;
 use crate::script::stack::Entries;
 use crate::script::stack::Item;
 
-/// Elements of a sparse array are written one by one, missing ones too: so many at the most.
+/// The maximum array length. Every element of a sparse array is written, including the missing ones.
 const ARRAY_MAX: f64 = 2_147_483_647.0;
 
 struct Encoder<'a, 'lua> {
@@ -22,7 +22,7 @@ struct Encoder<'a, 'lua> {
     json: Vec<u8>,
 }
 
-/// The first argument as JSON.
+/// Encodes the first argument.
 pub fn encode(args: &Arguments<'_, '_>, settings: &Settings) -> Result<Vec<u8>> {
     let mut encoder = Encoder { args, settings, json: Vec::with_capacity(512) };
     encoder.value(args.value(0), 0)?;
@@ -58,7 +58,7 @@ impl Encoder<'_, '_> {
         }
     }
 
-    /// How long the array is that a table makes; none where it makes none.
+    /// The table's length as a JSON array, or `None` if it must be encoded as an object.
     fn array_length(&self, table: Entries<'_>) -> Result<Option<usize>> {
         let (mut longest, mut items) = (0.0_f64, 0_u64);
         let has_only_indices = table.all(|key, _| {

@@ -1,6 +1,6 @@
-//! Numbers as C's library reads and writes them.
+//! Formats and parses numbers as the C library does.
 
-/// `number` as `printf("%.<precision>g")` writes it; `precision` from 1.
+/// Formats `number` like `printf("%.<precision>g")`. `precision` must be at least 1.
 pub fn general(number: f64, precision: usize) -> String {
     if number.is_nan() {
         return if number.is_sign_negative() { "-nan" } else { "nan" }.to_owned();
@@ -27,15 +27,16 @@ pub fn general(number: f64, precision: usize) -> String {
     trimmed(&format!("{number:.decimals$}"))
 }
 
-/// `number` where `general` writes it as an integer is written, which takes less time; `precision` up to 18.
+/// Returns `number` as an integer if `general` would format it as one. Integers are faster to format.
+/// `precision` must be at most 18.
 pub fn whole(number: f64, precision: u32) -> Option<i64> {
     let whole = number as i64;
-    // The bits tell the negative zero from the other.
+    // Comparing the bits distinguishes negative zero from zero.
     ((whole as f64).to_bits() == number.to_bits() && whole.unsigned_abs() < 10_u64.pow(precision))
         .then_some(whole)
 }
 
-/// The number that `text` begins with, as `strtod` reads it, and how many bytes it takes; none where there is no number.
+/// Parses a number at the start of `text`, like `strtod`. Returns the number and the bytes consumed.
 pub fn leading(text: &[u8]) -> Option<(f64, usize)> {
     let signed = text.first().is_some_and(|byte| matches!(byte, b'+' | b'-'));
     let negative = text.first() == Some(&b'-');
@@ -72,7 +73,8 @@ fn decimal(text: &[u8]) -> Option<(f64, usize)> {
     Some((number, end))
 }
 
-/// An exponent after `mark`, and its length; one that is out of range counts as very large.
+/// Parses an exponent that starts with `mark`, and returns it with its length. One that overflows counts as
+/// very large.
 fn exponent(text: &[u8], mark: u8) -> Option<(i32, usize)> {
     text.first().filter(|byte| byte.to_ascii_lowercase() == mark)?;
     let signed = text.get(1).is_some_and(|byte| matches!(byte, b'+' | b'-'));
@@ -105,7 +107,7 @@ fn hexadecimal(text: &[u8]) -> Option<(f64, usize)> {
         end += 1 + fraction;
     }
     if whole + fraction == 0 {
-        // The zero alone is the number.
+        // Without digits after `0x`, only the zero is parsed.
         return Some((0.0, 1));
     }
     if let Some((power, length)) = exponent(&text[end..], b'p') {
@@ -120,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_written_as_printf_writes_them() {
+    fn formatting_matches_printf() {
         for (number, precision, text) in [
             (0.0, 14, "0"),
             (-0.0, 14, "-0"),
@@ -142,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_read_as_strtod_reads_them() {
+    fn parsing_matches_strtod() {
         for (text, number, length) in [
             ("1", 1.0, 1),
             ("-1.5e3,", -1500.0, 6),
@@ -168,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_numbers_are_written_alike_either_way() {
+    fn the_integer_fast_path_matches_general_formatting() {
         for precision in [1, 3, 14] {
             for number in
                 [0.0, -0.0, 9.0, -10.0, 999.0, 1000.0, 0.5, 99_999_999_999_999.0, 1e14, 1e30, f64::NAN]

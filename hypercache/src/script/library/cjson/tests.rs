@@ -4,7 +4,7 @@ use crate::script::test_bench::evaluate;
 use crate::script::test_bench::evaluate_with;
 
 #[test]
-fn values_are_encoded_as_cjson_encodes_them() {
+fn encoding_matches_lua_cjson() {
     for (value, json) in [
         ("{1, 2, 3}", "[1,2,3]"),
         ("{}", "{}"),
@@ -26,7 +26,7 @@ fn values_are_encoded_as_cjson_encodes_them() {
 }
 
 #[test]
-fn what_has_no_json_is_refused() {
+fn unencodable_values_and_invalid_settings_are_rejected() {
     for (call, error) in [
         ("cjson.encode(1/0)", "Cannot serialise number: must not be NaN or Inf"),
         ("cjson.encode(0/0)", "Cannot serialise number: must not be NaN or Inf"),
@@ -56,7 +56,7 @@ fn what_has_no_json_is_refused() {
 }
 
 #[test]
-fn settings_hold_and_are_told() {
+fn settings_take_effect_and_are_returned() {
     for (script, result) in [
         ("cjson.encode_sparse_array(true) return cjson.encode({[1] = 1, [100] = 2})", r#"{"1":1,"100":2}"#),
         ("cjson.encode_invalid_numbers('null') return cjson.encode({1/0, 0/0})", "[null,null]"),
@@ -96,7 +96,7 @@ fn json_is_decoded() {
 }
 
 #[test]
-fn wrong_json_is_refused_with_its_place() {
+fn invalid_json_is_rejected_with_its_position() {
     for (json, error) in [
         ("", "Expected value but found T_END at character 1"),
         ("x", "Expected value but found invalid token at character 1"),
@@ -134,12 +134,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn any_bytes_are_decoded_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
+    fn decoding_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
         evaluate_with("return type(cjson.decode(ARGV[1]))", &[&bytes]);
     }
 
     #[test]
-    fn strings_come_back_as_they_went(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
+    fn strings_round_trip(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
         let back = evaluate_with(
             "return tostring(cjson.decode(cjson.encode({ARGV[1]}))[1] == ARGV[1])",
             &[&bytes],

@@ -1,4 +1,4 @@
-//! Lua to MessagePack.
+//! Encodes Lua values as MessagePack.
 
 use mlua::Result;
 
@@ -7,7 +7,7 @@ use crate::script::library::TEXT_BYTES_MAX;
 use crate::script::stack::Entries;
 use crate::script::stack::Item;
 
-/// A table nested deeper than this is written as nil, and so a table that holds itself ends, too.
+/// A table nested deeper than this is encoded as nil, so that a cyclic table terminates.
 const NESTING_MAX: usize = 16;
 
 /// Appends `value`, which is nested `level` deep.
@@ -99,7 +99,7 @@ fn table(table: Entries<'_>, level: usize, packed: &mut Vec<u8>) -> Result<()> {
         pack(value, level + 1, packed).map(|()| true)
     })?;
     let end = packed.len();
-    // A table with nothing in it is an array.
+    // An empty table is encoded as an array.
     header(count, if count == 0 { 0x90 } else { 0x80 }, [0xde, 0xdf], packed);
     let header_bytes = packed.len() - end;
     packed[begin..].rotate_right(header_bytes);

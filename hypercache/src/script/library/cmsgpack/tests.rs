@@ -29,7 +29,7 @@ fn values_are_packed_in_the_shortest_form() {
 }
 
 #[test]
-fn values_come_back_as_they_went() {
+fn values_round_trip() {
     for (script, result) in [
         (
             "local t = cmsgpack.unpack(cmsgpack.pack({a = {1, 'x', {b = true}}})) return tostring(t.a[3].b)",
@@ -84,7 +84,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn any_bytes_are_unpacked_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
+    fn unpacking_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
         evaluate_with("return tostring(#{cmsgpack.unpack(ARGV[1])})", &[&bytes]);
     }
 }

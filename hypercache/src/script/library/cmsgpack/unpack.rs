@@ -1,4 +1,4 @@
-//! MessagePack to Lua.
+//! Decodes MessagePack into Lua values.
 
 use mlua::Result;
 use mlua::Value;
@@ -7,7 +7,7 @@ use crate::script::arguments::Arguments;
 use crate::script::library::NESTING_MAX;
 use crate::script::stack::Stack;
 
-/// Values that one call returns at the most: its stack has room for some more.
+/// The maximum number of results of one call. It leaves some of the call's stack slots free.
 const RESULTS_MAX: usize = 7000;
 
 /// Why a value cannot be read.
@@ -18,7 +18,6 @@ enum Trouble {
     Lua(mlua::Error),
 }
 
-/// What is read, or why it is not.
 type Read<T> = std::result::Result<T, Trouble>;
 
 impl From<mlua::Error> for Trouble {
@@ -33,7 +32,8 @@ struct Reader<'a, 'lua> {
     depth: usize,
 }
 
-/// Reads the values of the first argument from `offset` on: all, or `limit` and before them where to go on.
+/// Decodes the values in the first argument, starting at `offset`. With a `limit`, pushes the next offset and
+/// then at most that many values.
 pub fn unpack(args: &mut Arguments<'_, '_>, limit: Option<i64>, offset: i64) -> Result<()> {
     let data = args.string(0)?;
     let (Ok(from), Ok(count)) = (usize::try_from(offset), usize::try_from(limit.unwrap_or(i64::MAX))) else {
@@ -136,7 +136,7 @@ impl<'a> Reader<'a, '_> {
 
     fn list(&mut self, length: usize) -> Read<()> {
         self.descend()?;
-        // The length is somebody's word: the table grows by what is really there.
+        // The length is untrusted, so the table grows only as elements are decoded.
         self.stack.push_table(length.min(16), 0)?;
         for index in 1..=length {
             self.value()?;

@@ -52,7 +52,7 @@ fn values_are_unpacked_from_their_formats() {
 }
 
 #[test]
-fn sizes_are_told() {
+fn size_returns_the_packed_length() {
     for (arguments, size) in
         [("'>BHLd'", "19"), ("'!8BL'", "16"), ("'c10'", "10"), ("'i'", "4"), ("'T'", "8"), ("'x'", "1")]
     {
