@@ -1,4 +1,4 @@
-//! Access control lists, with the rules of Redis 7.2, and those of Valkey 9.1 about databases.
+//! Access control lists, with the rules of Redis 7.2 and the database rules of Valkey 9.1.
 
 mod absent;
 pub mod access;

@@ -1,4 +1,4 @@
-//! How many wrong passwords may come from one address.
+//! Limits failed authentication attempts per client address.
 
 use std::collections::HashMap;
 use std::collections::VecDeque;
@@ -17,38 +17,38 @@ use parking_lot::Mutex;
 
 use crate::security::authenticator::Refusal;
 
-/// Addresses that are remembered at the most. Where more of them fail, those that have been quiet for longest are forgotten.
+/// The maximum number of tracked addresses. Beyond it, the address whose last failure is oldest is dropped.
 const ADDRESSES_MAX: usize = 4096;
-/// Wrong passwords of an address that are recognised when they come again.
+/// The number of recent wrong passwords that are remembered per address, to recognize repeats.
 const GUESSES_KNOWN: usize = 8;
-/// After this long without a failure an address may fail as often as one that never has.
+/// An address regains its full allowance after this long without a failure.
 const WINDOW: Duration = Duration::from_secs(60);
 
 /// Counts failures by address.
 ///
-/// Only passwords that are new count: a service that goes on with an old one learns nothing by it, and must not lock out
-/// others that share its address.
+/// Only new passwords count. A service that keeps retrying an old password learns nothing, and must not lock
+/// out other clients at its address.
 #[derive(Debug)]
 pub struct Attempts {
-    /// Failures of an address within a window; 0: no limit.
+    /// The failures allowed per address and window; 0 means unlimited.
     most: AtomicU32,
     any: AtomicBool,
     by_address: Mutex<HashMap<IpAddr, Failures>>,
-    /// So that what is kept tells nobody what was tried.
+    /// Randomly keyed, so the stored hashes do not reveal the attempted passwords.
     hasher: RandomState,
 }
 
-/// What an address has tried in vain.
+/// The failed attempts of one address.
 #[derive(Debug)]
 struct Failures {
-    /// Failures that it has left, at `since`.
+    /// The remaining allowance at `since`.
     left: f64,
     since: Instant,
     known: VecDeque<u64>,
 }
 
 impl Failures {
-    /// What is left at `now`: the whole allowance comes back within a window.
+    /// The remaining allowance at `now`. It refills completely in one window.
     fn left(&self, most: u32, now: Instant) -> f64 {
         let back = now.saturating_duration_since(self.since).as_secs_f64() / WINDOW.as_secs_f64();
         (self.left + back * f64::from(most)).min(f64::from(most))
@@ -56,7 +56,7 @@ impl Failures {
 }
 
 impl Attempts {
-    /// Lets an address fail so often within a minute; 0: as often as it likes.
+    /// Allows `most` failures per address and minute; 0 means unlimited.
     pub fn new(most: u32) -> Self {
         Self {
             most: most.into(),
@@ -66,15 +66,15 @@ impl Attempts {
         }
     }
 
-    /// Changes how often an address may fail within a minute; 0: as often as it likes.
+    /// Sets the failures allowed per address and minute; 0 means unlimited.
     pub fn set_most(&self, most: u32) {
         self.most.store(most, Relaxed);
     }
 
-    /// Has `check` look at a guess that comes `from` an address, unless that has guessed too often.
+    /// Runs `check` on a guess from the address `from`, unless that address has used up its allowance.
     ///
     /// # Errors
-    /// Those of `check`, and [`Refusal::TooManyFailures`], whatever the guess is.
+    /// Those of `check`, or [`Refusal::TooManyFailures`] whether or not the guess is correct.
     pub fn limit<T>(
         &self,
         from: IpAddr,
@@ -122,7 +122,7 @@ impl Attempts {
     }
 }
 
-/// Whoever has one address of IPv6 has all that share its first 64 bits.
+/// Groups IPv6 addresses by /64 prefix, because one client usually controls the whole prefix.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_guesses_too_often_is_not_even_looked_at() {
+    fn an_address_with_too_many_failures_is_refused_without_a_check() {
         let (attempts, start) = (Attempts::new(3), Instant::now());
         for guess in ["a", "b", "c"] {
             assert_eq!(wrong(&attempts, HERE, guess, start), Refusal::WrongPassword);
@@ -149,7 +149,7 @@ mod tests {
         let right = |from, now| attempts.limit(from, "right", now, || Ok(()));
         assert_eq!(right(HERE, start), Err(Refusal::TooManyFailures));
         assert_eq!(right(IpAddr::from([192, 0, 2, 2]), start), Ok(()));
-        // A third of the window brings one of three guesses back.
+        // One of the three attempts is restored after a third of the window.
         assert_eq!(right(HERE, start + WINDOW / 4), Err(Refusal::TooManyFailures));
         assert_eq!(right(HERE, start + WINDOW / 2), Ok(()));
         attempts.set_most(0);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_password_locks_nobody_out() {
+    fn repeating_an_old_password_causes_no_lockout() {
         let (attempts, start) = (Attempts::new(3), Instant::now());
         for _ in 0..100 {
             assert_eq!(wrong(&attempts, HERE, "old", start), Refusal::WrongPassword);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_of_ipv6_are_one_and_memory_is_bounded() {
+    fn ipv6_addresses_are_grouped_by_prefix_and_memory_is_bounded() {
         let (attempts, start) = (Attempts::new(1), Instant::now());
         let address = |network: u128, host: u128| IpAddr::V6(Ipv6Addr::from_bits(network << 64 | host));
         assert_eq!(wrong(&attempts, address(1, 1), "a", start), Refusal::WrongPassword);

@@ -1,4 +1,4 @@
-//! Checks user names and passwords, and what users may do.
+//! Authenticates clients and authorizes their commands.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -38,29 +38,30 @@ use crate::store::Store;
 use crate::telemetry::Event;
 use crate::telemetry::events::security::CommandDenied;
 
-/// The user that clients are before they say who they are.
+/// The user of a client that has not authenticated.
 pub const DEFAULT_USER: &str = "default";
 
-/// Least bytes of a bearer token that stands for a user other than the default one; `ACL GENPASS` makes such of 64.
+/// The minimum length of a bearer token for a user other than the default one. `ACL GENPASS` generates 64
+/// bytes.
 pub const TOKEN_BYTES_MIN: usize = 32;
-/// How many wrong passwords may come from one address within a minute, unless the configuration says otherwise.
+/// The default number of failed attempts allowed per address and minute.
 const FAILURES_MAX: u32 = 30;
 
-/// How a client is shown in the log of what was denied.
+/// Formats a client for `ACL LOG`.
 type Describe = Box<dyn Fn(&Client) -> String + Send + Sync>;
 
-/// Knows the users.
+/// Holds the users, and checks logins and commands against them.
 pub struct Authenticator {
     users: Users,
     log: AclLog,
     file: Option<PathBuf>,
-    /// The default user where a file of users does not name it.
+    /// The default user's account if the ACL file does not define it.
     default: Account,
     /// The users as the configuration and the ACL file had them when that was last read or written.
     configured: ArcSwap<Everyone>,
     catch_up: CatchUp,
     describe: Describe,
-    /// Whether clients of other machines are turned away while no password is set.
+    /// Protected mode: remote clients are refused while no password is set.
     protected: AtomicBool,
     /// `security.allowed_hosts`.
     allowed_hosts: Vec<String>,
@@ -68,18 +69,18 @@ pub struct Authenticator {
     registry: Option<Arc<Registry>>,
 }
 
-/// Why somebody was not let in.
+/// Why authentication failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
     /// A password was given, but none is set.
     NoPasswordSet,
     /// There is no such user.
     UnknownUser,
-    /// The user may not come in.
+    /// The user is disabled.
     UserDisabled,
-    /// The user exists, the password is another.
+    /// The user exists, but the password is wrong.
     WrongPassword,
-    /// Too many wrong passwords have come from the same address; this one was not looked at.
+    /// The address has failed too often, so the password was not checked.
     TooManyFailures,
 }
 
@@ -95,18 +96,18 @@ impl Refusal {
         }
     }
 
-    /// The user that was meant by `name`, where that user exists.
+    /// The name of the user that the client tried to log in as, if that user is known to exist.
     pub fn user(self, name: Option<&[u8]>) -> Option<&str> {
         let name = name.map_or(Some(DEFAULT_USER), |name| std::str::from_utf8(name).ok());
         name.filter(|_| !matches!(self, Self::UnknownUser | Self::TooManyFailures))
     }
 
-    /// Whether a guess was wrong.
+    /// Whether the credentials were wrong, which counts as a failed attempt.
     pub fn is_of_a_guess(self) -> bool {
         matches!(self, Self::UnknownUser | Self::UserDisabled | Self::WrongPassword)
     }
 
-    /// What the client is told: the same whether the name or the password is wrong.
+    /// The error reply. It does not reveal whether the name or the password was wrong.
     pub fn reply(self) -> ReplyError {
         match self {
             Self::NoPasswordSet => NO_PASSWORD,
@@ -123,17 +124,17 @@ const NO_PASSWORD: ReplyError = ReplyError::err(
 const TOO_MANY_FAILURES: ReplyError =
     ReplyError::err("too many authentication failures from this address, try again in a minute");
 
-/// A command that is not run, or why `SORT` is not.
+/// Why a command was denied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denied {
-    /// By the rules about commands, keys and channels.
+    /// A rule about commands, keys, channels or stores denies it.
     Rules(Denial),
-    /// This option of `SORT` reads keys that it does not name, and not every key may be read.
+    /// This `SORT` option reads undeclared keys, and the user may not read every key.
     Sort(&'static str),
 }
 
 impl Denied {
-    /// Redis's words for it, without a prefix; `None` for `SORT`, whose error is one of its own.
+    /// Redis's error message without the error code. `None` for `SORT`, which has its own error.
     pub fn text(self, user: &str, command: &Command) -> Option<String> {
         Some(match self {
             Self::Rules(Denial::Command) => {
@@ -146,7 +147,7 @@ impl Denied {
         })
     }
 
-    /// The reply to a command that was sent alone or to be queued.
+    /// The reply to a command that is denied when it is received, inside or outside `MULTI`.
     pub fn reply(self, user: &str, command: &Command) -> ReplyError {
         match (self, self.text(user, command)) {
             (Self::Sort(option), _) => ReplyError::text(format!(
@@ -156,7 +157,7 @@ impl Denied {
         }
     }
 
-    /// The reply to a command that could be queued and may not be run any more.
+    /// The reply to a command that was allowed when it was queued, but is denied at `EXEC`.
     pub fn reply_in_exec(self, user: &str, command: &Command) -> ReplyError {
         let reason = match self {
             Self::Rules(Denial::Command) => "no permission to execute the command or subcommand",
@@ -187,7 +188,7 @@ impl Default for Authenticator {
 }
 
 impl Authenticator {
-    /// With the default user, whose password comes from the configuration.
+    /// Starts with only the default user, which has the configured password.
     pub fn new(password: Option<Secret>) -> Self {
         let mut default = Account::unrestricted();
         if let Some(Secret(password)) = password {
@@ -210,7 +211,7 @@ impl Authenticator {
         }
     }
 
-    /// Shows clients in the log in this way.
+    /// Sets how `ACL LOG` formats clients.
     pub fn describing(mut self, describe: impl Fn(&Client) -> String + Send + Sync + 'static) -> Self {
         self.describe = Box::new(describe);
         self
@@ -227,13 +228,14 @@ impl Authenticator {
         &self.allowed_hosts
     }
 
-    /// Knows the stores that rules may name.
+    /// Sets the registry in which store rules are resolved.
     pub fn over(mut self, registry: Arc<Registry>) -> Self {
         self.registry = Some(registry);
         self
     }
 
-    /// Adds the users of `security.users`. `all_channels` is `acl-pubsub-default`, which also applies to the ACL file.
+    /// Adds the users of `security.users`. `all_channels` is `acl-pubsub-default`, which also applies to the
+    /// ACL file.
     pub fn with_users(self, accounts: Vec<(String, Account)>, all_channels: bool) -> Self {
         self.users.set_all_channels(all_channels);
         if !accounts.is_empty() {
@@ -243,7 +245,7 @@ impl Authenticator {
         self
     }
 
-    /// Takes the users from this file, now and whenever they are loaded; what is wrong with it, where something is.
+    /// Sets the ACL file and loads its users. The error describes the file's problems.
     pub fn with_file(mut self, file: Option<PathBuf>) -> Result<Self, String> {
         self.file = file;
         if self.file.is_some() {
@@ -252,23 +254,23 @@ impl Authenticator {
         Ok(self)
     }
 
-    /// The users.
+    /// The current users.
     pub fn users(&self) -> &Users {
         &self.users
     }
 
-    /// What was denied.
+    /// The log of denials.
     pub fn log(&self) -> &AclLog {
         &self.log
     }
 
-    /// The file of users, where there is one.
+    /// The path of the ACL file, if there is one.
     pub fn file(&self) -> Option<&PathBuf> {
         self.file.as_ref()
     }
 
-    /// Loads all users anew from the file; who is gone by that, or what is wrong with the file. Without a file nothing
-    /// happens.
+    /// Reloads all users from the ACL file, if there is one. Returns the users that were replaced or removed,
+    /// or the file's problems.
     pub fn load(&self) -> Result<Vec<Arc<User>>, String> {
         if self.file.is_none() {
             return Ok(Vec::new());
@@ -307,38 +309,38 @@ impl Authenticator {
         &self.catch_up
     }
 
-    /// Whether a user may see the keys and figures of a store.
+    /// Whether a user may see a store's keys and statistics.
     pub fn may_see(&self, user: Option<&Arc<Identity>>, store: &Store) -> bool {
         !store.is_shadow()
             && self.users.of(user).account.selectors().iter().any(|selector| selector.allows_store(store))
     }
 
-    /// Whether a user may see the keys and figures of every store.
+    /// Whether a user may see the keys and statistics of every store.
     pub fn may_see_all(&self, user: Option<&Arc<Identity>>) -> bool {
         self.users.of(user).account.selectors().iter().any(Selector::allows_all_stores)
     }
 
-    /// How many wrong passwords may come from an address.
+    /// The limit on failed attempts per address.
     pub fn attempts(&self) -> &Attempts {
         &self.attempts
     }
 
-    /// Whether clients of other machines are turned away while no password is set.
+    /// Whether protected mode is on: remote clients are refused while no password is set.
     pub fn is_protected(&self) -> bool {
         self.protected.load(Relaxed)
     }
 
-    /// Turns clients of other machines away while no password is set, or not.
+    /// Turns protected mode on or off.
     pub fn set_protected(&self, on: bool) {
         self.protected.store(on, Relaxed);
     }
 
-    /// Whether a client that comes from this address is turned away, because anybody could do anything.
+    /// Whether protected mode refuses a client from this address.
     pub fn turns_away(&self, from: IpAddr) -> bool {
         self.is_protected() && !from.to_canonical().is_loopback() && !self.required()
     }
 
-    /// The stores as the rules see them from this session.
+    /// The scope in which this session's store rules are checked.
     pub fn scope(&self, session: &Session) -> Scope<'_> {
         Scope { registry: self.registry.as_deref(), selected: session.store }
     }
@@ -349,7 +351,7 @@ impl Authenticator {
         !default.account.needs_no_password() || !default.account.is_enabled()
     }
 
-    /// Who a client is before it says so.
+    /// The identity of a client that has not authenticated, or `None` if authentication is required.
     pub fn anonymous(&self) -> Option<Arc<Identity>> {
         (!self.required()).then(|| Arc::clone(&self.users.default_user().identity))
     }
@@ -359,7 +361,7 @@ impl Authenticator {
         drop(self.users.change(DEFAULT_USER, &[b"resetpass", &password_rule(password.as_bytes())]));
     }
 
-    /// Checks a password that comes `from` an address, for the default user where `user` is none.
+    /// Checks a password from the address `from`. Without a `user`, it is checked for the default user.
     pub fn authenticate(
         &self,
         from: IpAddr,
@@ -369,8 +371,9 @@ impl Authenticator {
         self.attempts.limit(from, (user, password), Instant::now(), || self.check_password(user, password))
     }
 
-    /// Checks a token that comes `from` an address: a password that says by itself whose it is. That of the default user may be
-    /// of any length; that of another has at least [`TOKEN_BYTES_MIN`] bytes and is no one else's.
+    /// Checks a bearer token from the address `from`. A token is a password that also identifies its user.
+    /// The default user's may have any length. Another user's must have at least [`TOKEN_BYTES_MIN`] bytes
+    /// and belong to that user alone.
     pub fn authenticate_token(&self, from: IpAddr, token: &[u8]) -> Result<Arc<Identity>, Refusal> {
         self.attempts.limit(from, token, Instant::now(), || {
             let own = self.check_password(None, token);
@@ -395,14 +398,14 @@ impl Authenticator {
         Ok(Arc::clone(&found.identity))
     }
 
-    /// Notes in the log that somebody was not let in by `command`.
+    /// Records a failed login through `command` in `ACL LOG`.
     pub fn note_refusal(&self, client: &Client, command: &[u8], user: Option<&[u8]>, scene: Scene) {
         let user = user.unwrap_or(DEFAULT_USER.as_bytes());
         self.log.add((Reason::Auth, scene), command, user, (self.describe)(client), unix_millis());
     }
 
-    /// Checks a command against the rules of the session's user. What is denied is noted and told; the name of the user
-    /// comes with it.
+    /// Checks a command against the rules of the session's user. Logs a denial by the rules. The error
+    /// includes the user's name.
     pub fn check(&self, call: &Call<'_>, session: &Session, scene: Scene) -> Result<(), (Denied, Arc<str>)> {
         if session.user.as_ref().is_some_and(|user| user.is_unrestricted()) {
             return Ok(());
@@ -466,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_password_only_the_default_user_is_let_in() {
+    fn without_a_password_only_the_default_user_can_log_in() {
         let open = Authenticator::default();
         assert_eq!(name(open.anonymous()).as_deref(), Some("default"));
         assert!(open.authenticate(HERE, Some(b"default"), b"x").is_ok());
@@ -475,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn with_a_password_only_the_right_one_opens() {
+    fn only_the_correct_password_is_accepted() {
         let closed = Authenticator::new(Some(Secret("s3cret".to_owned())));
         assert_eq!(name(closed.anonymous()), None);
         assert!(closed.authenticate(HERE, None, b"s3cret").is_ok());
@@ -489,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_that_is_off_is_not_let_in() {
+    fn a_disabled_user_cannot_log_in() {
         let open = Authenticator::default();
         open.users().change("eve", &[b">pw"]).unwrap();
         assert_eq!(open.authenticate(HERE, Some(b"eve"), b"pw").unwrap_err(), Refusal::UserDisabled);
@@ -500,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_password_only_this_machine_is_let_in() {
+    fn protected_mode_admits_only_loopback_clients_without_a_password() {
         let addresses =
             ["127.0.0.1", "127.9.9.9", "::1", "::ffff:127.0.0.1", "192.0.2.1", "::2", "::ffff:192.0.2.1"];
         let let_in = |authenticator: &Authenticator| {
@@ -514,7 +517,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_says_whose_it_is() {
+    fn a_token_identifies_its_user() {
         let closed = Authenticator::new(Some(Secret("s3cret".to_owned())));
         let (long, twice) = ("t".repeat(TOKEN_BYTES_MIN), "u".repeat(TOKEN_BYTES_MIN));
         let rules = |passwords: &[&str]| -> Vec<Vec<u8>> {
@@ -538,7 +541,7 @@ mod tests {
     }
 
     #[test]
-    fn passwords_cannot_be_tried_without_end() {
+    fn password_attempts_are_rate_limited() {
         let closed = Authenticator::new(Some(Secret("s3cret".to_owned())));
         let refused = |guess: u32| closed.authenticate(HERE, None, guess.to_string().as_bytes()).unwrap_err();
         assert!((0..FAILURES_MAX).all(|guess| refused(guess) == Refusal::WrongPassword));

@@ -1,7 +1,7 @@
 //! How far a cluster node has caught up with the cluster's users and function libraries.
 //!
-//! A node that starts cannot know which passwords were revoked or required while it was away. Until a quorum has confirmed
-//! its users, it holds requests briefly and then refuses all but diagnostics.
+//! A node that starts cannot know which passwords were revoked or required while it was away. Until a quorum
+//! has confirmed its users, it holds requests briefly and then refuses all but diagnostics.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -75,7 +75,8 @@ pub struct CatchUp {
     is_behind: AtomicBool,
     /// The end of the wait after the start, and whether the node has had the cluster's users before.
     start: OnceLock<(Instant, bool)>,
-    /// Whether the node knows that the cluster has formed, and so may have other passwords than its configuration.
+    /// Whether the node knows that the cluster has formed, and so may have other passwords than its
+    /// configuration.
     cluster_exists: AtomicBool,
     /// The state of the users.
     pub users: watch::Sender<Progress>,
@@ -148,7 +149,7 @@ impl CatchUp {
             _ => false,
         };
         let is_listed = |listed: &&str| *listed == name || name.split('|').next() == Some(*listed);
-        // A node that waits for a cluster to form can only go by its configuration.
+        // A node that waits for a cluster to form has only its configured users.
         let is_first = !has_had_users && !self.cluster_exists.load(Acquire);
         let is_allowed = if logs_in { is_first } else { DIAGNOSTICS.iter().any(is_listed) };
         if is_allowed && (Instant::now() >= grace || !logs_in && !has_had_users) {

@@ -1,6 +1,7 @@
 //! Checks commands that other nodes forward against the rules that their user has on this node.
 //!
-//! The client's node has checked them too, but it cannot see what a script calls, and its users may be out of date.
+//! The client's node has checked them too, but it cannot see what a script calls, and its users may be out of
+//! date.
 
 use std::sync::Arc;
 
@@ -37,7 +38,7 @@ pub fn identify(authenticator: &Authenticator, name: &str, unrestricted: bool) -
     })
 }
 
-/// Checks forwarded commands before they reach `inner`.
+/// An executor that checks forwarded commands before they reach `inner`.
 pub struct Forwarded<E> {
     inner: E,
     authenticator: Arc<Authenticator>,

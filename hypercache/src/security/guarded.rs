@@ -1,4 +1,4 @@
-//! The executor that lets through only what is a command and whose caller may run it.
+//! The executor that admits only valid commands that the client is allowed to run.
 
 use std::sync::Arc;
 
@@ -61,7 +61,7 @@ impl<E> Guarded<E> {
         gate::subscriber(call.command, session)
     }
 
-    /// The check of those who may not do everything, or whose user nobody knows any more.
+    /// The slow path, for clients that are unauthenticated, restricted, or logged in as a deleted user.
     #[cold]
     fn check_limited(&self, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
         let open = call.command.spec.flags.has(Flags::NO_AUTH);
@@ -72,7 +72,7 @@ impl<E> Guarded<E> {
         if must_say_who && !open {
             return Err(error::NO_AUTH);
         }
-        // What is denied is the client's last command all the same.
+        // A denied command still counts as the client's last command.
         session.client.note_command(call.command.id);
         let scene = if session.transaction.is_some() { Scene::Multi } else { Scene::TopLevel };
         let checked = self.authenticator.check(call, session, scene);

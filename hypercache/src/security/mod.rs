@@ -1,4 +1,4 @@
-//! Who may come in, and what they may do.
+//! Authentication and authorization.
 
 pub mod acl;
 pub mod attempts;

@@ -1,10 +1,10 @@
 //! Commands and categories of Redis and Valkey that this server does not implement.
 //!
-//! A rule may name them, so that an existing ACL file loads. It has no effect, but is listed and saved. Other unknown
-//! names stay errors: a misspelt `-flushal` must not leave `FLUSHALL` allowed.
+//! A rule may name them, so that an existing ACL file loads. It has no effect, but is listed and saved. Other
+//! unknown names stay errors: a misspelt `-flushal` must not leave `FLUSHALL` allowed.
 //!
-//! The command table is consulted first. An implemented command stays listed if a release accepted rules that the table
-//! would refuse, such as `-delex|x` or `+json.x`, so that stored users still load.
+//! The command table is consulted first. An implemented command stays listed if a release accepted rules that
+//! the table would refuse, such as `-delex|x` or `+json.x`, so that stored users still load.
 
 /// Commands and subcommands, separated by spaces.
 const COMMANDS: &str = "\

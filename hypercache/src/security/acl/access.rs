@@ -1,4 +1,4 @@
-//! Whether a user may run a command with its keys and channels.
+//! Checks whether a user may run a command with its keys and channels.
 
 use crate::command::Command;
 use crate::command::key_flags;
@@ -12,7 +12,8 @@ use crate::security::acl::Scope;
 use crate::security::acl::Selector;
 use crate::value::glob;
 
-/// Why a command is not run. The order is Redis's: of what several selectors say the greatest is told.
+/// Why a command is denied. The order is Redis's: if several selectors deny it, the greatest reason is
+/// reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Denial {
     /// The command itself.
@@ -21,11 +22,11 @@ pub enum Denial {
     Key(usize),
     /// The channel at this index of the arguments.
     Channel(usize),
-    /// The store that the argument at this index names; none: the selected one, or all of them.
+    /// The store that the argument at this index names. `None` means the selected store or all stores.
     Store(Option<usize>),
 }
 
-/// Whether one of the user's selectors allows the command with all it touches.
+/// Checks that a single selector of the user allows the command and everything that it accesses.
 pub fn check(account: &Account, command: &Command, args: Args<'_>, scope: Scope<'_>) -> Result<(), Denial> {
     let mut told = Denial::Command;
     for selector in account.selectors() {
@@ -37,7 +38,7 @@ pub fn check(account: &Account, command: &Command, args: Args<'_>, scope: Scope<
     Err(told)
 }
 
-/// The option by which `SORT` would read keys that it does not name, where the user may not read every key.
+/// The `SORT` option that would read undeclared keys, unless the user may read every key.
 pub fn sort_denial(
     account: &Account,
     command: &Command,
@@ -51,7 +52,7 @@ pub fn sort_denial(
     (!account.selectors().iter().any(reads_all)).then_some(option)
 }
 
-/// The first option of `SORT` that reads other keys, read as `SORT` reads its options.
+/// The first `SORT` option that reads other keys. Skips option values as `SORT` does.
 fn roaming_option(args: Args<'_>) -> Option<&'static str> {
     let mut at = 2;
     while at + 1 < args.len() {
@@ -116,12 +117,13 @@ impl Selector {
         })
     }
 
-    /// Whether it may read a key.
+    /// Whether the selector allows reading a key.
     pub fn reads_key(&self, key: &[u8]) -> bool {
         self.all_keys || self.allows_key(key, true, false)
     }
 
-    /// Whether it may read every key that matches a glob pattern. Only a rule's `*` can cover a wildcard of the pattern.
+    /// Whether the selector allows reading every key that matches a glob pattern. Only a rule's `*` can cover
+    /// a wildcard of the pattern.
     pub fn reads_pattern(&self, pattern: &str) -> bool {
         let is_simple = |glob: &[u8]| !glob.iter().any(|byte| b"?[\\".contains(byte));
         let covers = |rule: &[u8]| match pattern.find(['[', '\\']) {
@@ -142,7 +144,8 @@ impl Selector {
     }
 }
 
-/// Whether a channel matches one of these patterns; a pattern has to be one of them.
+/// Whether a channel matches one of `patterns`. If the channel is itself a pattern, it must equal one of
+/// them.
 pub fn channel_is_among(patterns: &[impl AsRef<[u8]>], channel: &[u8], pattern: bool) -> bool {
     patterns
         .iter()

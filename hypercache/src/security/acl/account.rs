@@ -1,4 +1,4 @@
-//! What is kept of a user: whether it may come in, by which passwords, and what it may do then.
+//! A user's account: whether it is enabled, its passwords and its permissions.
 
 use std::borrow::Cow;
 
@@ -13,21 +13,21 @@ pub struct Account {
     no_password: bool,
     skip_sanitize: bool,
     passwords: Vec<Hash>,
-    /// The first one holds the rules outside of parentheses; it is always there.
+    /// Never empty. The first is the root selector, which holds the rules outside parentheses.
     selectors: Vec<Selector>,
 }
 
 /// A rule that could not be applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RuleError {
-    /// This rule is wrong.
+    /// This rule is invalid.
     Rule(Vec<u8>, Fault),
     /// The parenthesis that this argument opens is never closed.
     Unmatched(Vec<u8>),
 }
 
 impl RuleError {
-    /// Redis's words for it in the reply to `ACL SETUSER`. A password in the rule is not repeated.
+    /// Redis's error message for `ACL SETUSER`. A password in the rule is redacted.
     pub fn text(&self) -> String {
         let shown = |rule: &[u8]| match rule.first() {
             Some(sign @ (b'>' | b'<')) => format!("{}(hidden)", char::from(*sign)),
@@ -44,7 +44,7 @@ impl RuleError {
     }
 }
 
-/// Joins the arguments of selectors that are spread over several of them.
+/// Joins each selector that spans several arguments into one rule.
 pub fn merge_selectors<'a>(rules: &[&'a [u8]]) -> Result<Vec<Cow<'a, [u8]>>, RuleError> {
     let mut merged = Vec::new();
     let mut open: Option<(Vec<u8>, &[u8])> = None;
@@ -69,7 +69,7 @@ pub fn merge_selectors<'a>(rules: &[&'a [u8]]) -> Result<Vec<Cow<'a, [u8]>>, Rul
 }
 
 impl Account {
-    /// A user that is off and may do nothing, but for all channels where `all_channels` says so.
+    /// A disabled user with no permissions, except all channels if `all_channels` is set.
     pub fn new(all_channels: bool) -> Self {
         Self {
             enabled: false,
@@ -80,7 +80,7 @@ impl Account {
         }
     }
 
-    /// The default user as it is at first: on, without a password, and allowed everything.
+    /// The initial default user: enabled, without a password, and allowed everything.
     pub fn unrestricted() -> Self {
         let mut account = Self::new(true);
         account.enabled = true;
@@ -91,32 +91,32 @@ impl Account {
         account
     }
 
-    /// Whether it may come in.
+    /// Whether the user may log in.
     pub fn is_enabled(&self) -> bool {
         self.enabled
     }
 
-    /// Whether any password is right.
+    /// Whether any password is accepted (`nopass`).
     pub fn needs_no_password(&self) -> bool {
         self.no_password
     }
 
-    /// Whether it has passwords.
+    /// Whether the user has at least one password.
     pub fn has_passwords(&self) -> bool {
         !self.passwords.is_empty()
     }
 
-    /// Whether a password with this hash is one of its own.
+    /// Whether one of the user's passwords has this hash.
     pub fn has(&self, hash: &Hash) -> bool {
         hash.is_among(&self.passwords)
     }
 
-    /// Whether this password opens it.
+    /// Whether this password is accepted.
     pub fn opens_with(&self, password: &[u8]) -> bool {
         self.no_password || self.has(&Hash::of(password))
     }
 
-    /// Its selectors, that of the rules outside of parentheses first.
+    /// The selectors, starting with the root selector.
     pub fn selectors(&self) -> &[Selector] {
         &self.selectors
     }
@@ -126,12 +126,12 @@ impl Account {
         self.selectors.iter().any(Selector::is_unrestricted)
     }
 
-    /// The hashes of its passwords in hexadecimal digits.
+    /// The password hashes in hexadecimal.
     pub fn hashes(&self) -> impl ExactSizeIterator<Item = String> {
         self.passwords.iter().map(Hash::hex)
     }
 
-    /// The words for its flags, in Redis's order.
+    /// The flag names, in Redis's order.
     pub fn flags(&self) -> Vec<&'static str> {
         let mut flags = vec![if self.enabled { "on" } else { "off" }];
         flags.extend(self.no_password.then_some("nopass"));
@@ -139,7 +139,7 @@ impl Account {
         flags
     }
 
-    /// Its rules in one line, from which it can be made anew.
+    /// The rules as one line, from which the account can be recreated.
     pub fn text(&self) -> Vec<u8> {
         let mut text = self.flags().join(" ").into_bytes();
         for hash in self.hashes() {
@@ -155,8 +155,8 @@ impl Account {
         text
     }
 
-    /// Its rules as the cluster metadata has them: one per line, with passwords as hashes. Unlike `text`, this is unambiguous
-    /// when a pattern contains a parenthesis.
+    /// The rules as the cluster metadata stores them: one per line, with passwords as hashes. Unlike `text`,
+    /// this is unambiguous when a pattern contains a parenthesis.
     pub fn encode(&self) -> Vec<u8> {
         let mut rules: Vec<Vec<u8>> = self.flags().into_iter().map(Vec::from).collect();
         rules.extend(self.hashes().map(|hash| format!("#{hash}").into_bytes()));
@@ -185,7 +185,7 @@ impl Account {
         self.enabled && (self.no_password || has_passwords)
     }
 
-    /// Applies rules one after the other. After an error the account is of no use.
+    /// Applies rules in order. After an error the account is partly updated and must be discarded.
     pub fn apply_all(&mut self, rules: &[&[u8]], all_channels: bool) -> Result<(), RuleError> {
         for rule in merge_selectors(rules)? {
             self.apply(&rule, all_channels).map_err(|fault| RuleError::Rule(rule.into_owned(), fault))?;
@@ -193,7 +193,7 @@ impl Account {
         Ok(())
     }
 
-    /// Applies one rule; `all_channels`: what new selectors are allowed.
+    /// Applies one rule. `all_channels` is the channel default for new selectors.
     pub fn apply(&mut self, rule: &[u8], all_channels: bool) -> Result<(), Fault> {
         match rule.to_ascii_lowercase().as_slice() {
             b"" => {}

@@ -1,4 +1,4 @@
-//! The categories that rules name, and the commands in them.
+//! ACL categories and their commands.
 
 use crate::command::Command;
 use crate::command::table::table;
@@ -34,7 +34,7 @@ pub const CATEGORIES: [&str; 27] = [
     "json",
 ];
 
-/// The category of this name, in any case.
+/// Finds a category by name, ignoring case.
 pub fn find(name: &[u8]) -> Option<&'static str> {
     CATEGORIES.into_iter().find(|category| category.as_bytes().eq_ignore_ascii_case(name))
 }
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_category_has_commands_and_each_command_known_categories() {
+    fn every_category_has_commands_and_every_command_has_known_categories() {
         for category in CATEGORIES {
             assert!(commands(category).next().is_some(), "{category} is empty");
         }

@@ -47,7 +47,7 @@ pub fn check(config: &Config) -> Result<(), String> {
     accounts(config).map(drop)
 }
 
-/// Names only a rule about a command. Any other may be part of a password that lacks its quotes.
+/// Quotes the rule only if it is about a command. Any other rule may be part of an unquoted password.
 fn describe(error: &RuleError) -> String {
     match error {
         RuleError::Rule(rule, fault @ Fault::UnknownCommand) => {

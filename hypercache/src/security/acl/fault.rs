@@ -1,26 +1,26 @@
-//! Why a rule is not taken.
+//! The reasons for rejecting an ACL rule.
 
 /// What is wrong with a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// It is no rule, or its pattern holds a blank.
+    /// The rule is not recognized, or its pattern contains whitespace.
     Syntax,
     /// There is no such command or category.
     UnknownCommand,
-    /// A pattern of keys where all keys are allowed already.
+    /// A key pattern follows a rule that allows all keys.
     KeysAfterAll,
-    /// A pattern of channels where all channels are allowed already.
+    /// A channel pattern follows a rule that allows all channels.
     ChannelsAfterAll,
-    /// The password that is to go is not there.
+    /// The password to remove does not exist.
     NoSuchPassword,
-    /// No SHA-256 in lower-case hexadecimal digits.
+    /// The hash is not a SHA-256 digest in lowercase hexadecimal.
     BadHash,
-    /// A first argument of what is a subcommand already.
+    /// The rule restricts the first argument of a subcommand.
     FirstArgumentOfSubcommand,
 }
 
 impl Fault {
-    /// Redis's words for it.
+    /// Redis's error message.
     pub fn text(self) -> &'static str {
         match self {
             Self::Syntax => "Syntax error",

@@ -1,4 +1,4 @@
-//! The file of users: one a line, `user name rules`, in Redis's format.
+//! The ACL file, in Redis's format: one `user name rules` line per user.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -14,10 +14,10 @@ use crate::security::acl::account::merge_selectors;
 use crate::security::acl::selector::has_blanks;
 use crate::security::acl::users::Everyone;
 
-/// Most bytes of such a file.
+/// The maximum file size.
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
-/// Reads the users of a file; all that is wrong with it, in Redis's words, where something is.
+/// Reads the users of an ACL file. The error lists all problems, in Redis's wording.
 pub fn load(path: &Path, all_channels: bool) -> Result<Vec<(String, Account)>, String> {
     let shown = path.display().to_string();
     let text = read(path).map_err(|error| format!("Error loading ACLs, opening file '{shown}': {error}"))?;
@@ -32,7 +32,7 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
         .map_err(|problem| io::Error::other(format!("the file {problem}")))
 }
 
-/// Reads the users of a file's text; `shown` is its name in the errors.
+/// Parses the contents of an ACL file. `shown` is the file name for error messages.
 pub fn parse(text: &[u8], shown: &str, all_channels: bool) -> Result<Vec<(String, Account)>, String> {
     let (mut users, mut names, mut errors) = (Vec::new(), BTreeSet::new(), String::new());
     for (index, line) in text.split(|byte| *byte == b'\n').enumerate() {
@@ -79,13 +79,13 @@ fn read_rules(rules: &[&[u8]], place: &str, all_channels: bool, errors: &mut Str
         let rule = rule.trim_ascii();
         match account.apply(rule, all_channels) {
             Ok(()) => {}
-            // A name that is wrong is no secret.
+            // An unknown command name is not a secret, so the message can quote it.
             Err(fault @ Fault::UnknownCommand) => {
                 let rule = String::from_utf8_lossy(rule);
                 errors
                     .push_str(&format!("{place}: Error in applying operation '{rule}': {}. ", fault.text()));
             }
-            // What follows may be wrong only because of this one.
+            // Report only the first such error, because it may cause the later ones.
             Err(fault) if !told => {
                 errors.push_str(&format!("{place}: {}. ", fault.text()));
                 told = true;
@@ -96,12 +96,12 @@ fn read_rules(rules: &[&[u8]], place: &str, all_channels: bool, errors: &mut Str
     account
 }
 
-/// A user's line, without its end.
+/// A user's line, without the line break.
 pub fn line(name: &str, account: &Account) -> Vec<u8> {
     [b"user ", name.as_bytes(), b" ", &account.text()].concat()
 }
 
-/// Writes all users to a file, which is either the old one or the whole new one at every moment.
+/// Replaces the file atomically with one that lists all users.
 pub fn save(path: &Path, everyone: &Everyone) -> io::Result<()> {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let mut new = path.as_os_str().to_owned();
@@ -117,7 +117,7 @@ pub fn save(path: &Path, everyone: &Everyone) -> io::Result<()> {
         fs::File::open(folder)?.sync_all()
     })();
     if written.is_err() {
-        // It may not even be there; the error that matters is told.
+        // The temporary file may not exist. The original error is the one to return.
         drop(fs::remove_file(&new));
     }
     written
@@ -129,7 +129,7 @@ mod tests {
     use crate::security::acl::Users;
 
     #[test]
-    fn what_is_saved_loads_again() {
+    fn saved_users_load_again() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("users.acl");
         let users = Users::new(Account::unrestricted());
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn every_fault_is_told_with_its_line() {
+    fn every_error_is_reported_with_its_line() {
         let text =
             b"user a on\n\nuser a off\nalice on\nuser b +nonsense +get| >p\nuser c (+get\n  user d on  \r\n";
         let errors = parse(text, "f", false).unwrap_err();

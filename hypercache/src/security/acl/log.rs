@@ -1,4 +1,4 @@
-//! What was denied lately, and how often since the start.
+//! `ACL LOG`: recent denials, and denial counters.
 
 use std::collections::VecDeque;
 use std::sync::atomic::AtomicU64;
@@ -7,19 +7,19 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 
-/// Entries that are kept unless `acllog-max-len` says otherwise.
+/// The default of `acllog-max-len`.
 const ENTRIES_MAX: usize = 128;
-/// What happens again within this time counts up its entry.
+/// A denial that repeats within this time increments its existing entry.
 const SAME_WITHIN_MS: u64 = 60_000;
-/// Entries that are looked at for the same.
+/// The number of recent entries that are searched for a repeat.
 const LOOKED_AT: usize = 10;
-/// Bytes of a key, channel or name that are kept.
+/// Keys, channels and user names are truncated to this many bytes.
 const OBJECT_BYTES_MAX: usize = 1024;
 
 /// What was denied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
-    /// To come in.
+    /// A login.
     Auth,
     /// A command.
     Command,
@@ -32,7 +32,7 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// Redis's word for it, and Valkey's for the last.
+    /// The name that Redis uses, or that Valkey uses for `Database`.
     pub fn word(self) -> &'static str {
         match self {
             Self::Auth => "auth",
@@ -44,10 +44,10 @@ impl Reason {
     }
 }
 
-/// Where it was denied.
+/// The context of a denial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scene {
-    /// As a command of its own.
+    /// Outside any transaction or script.
     TopLevel,
     /// Within a transaction.
     Multi,
@@ -56,7 +56,7 @@ pub enum Scene {
 }
 
 impl Scene {
-    /// Redis's word for it.
+    /// The name that Redis uses.
     pub fn word(self) -> &'static str {
         match self {
             Self::TopLevel => "toplevel",
@@ -66,22 +66,22 @@ impl Scene {
     }
 }
 
-/// Something that was denied, once or several times.
+/// A denial and its repeats.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// How often.
+    /// The number of occurrences.
     pub count: u64,
-    /// What kind of thing.
+    /// The kind of object that was denied.
     pub reason: Reason,
-    /// Where.
+    /// The context of the denial.
     pub scene: Scene,
-    /// The command, key or channel; of a key or channel at most 1,024 bytes.
+    /// The command, key, channel or store, truncated to 1,024 bytes.
     pub object: Box<[u8]>,
-    /// Who wanted it.
+    /// The user's name.
     pub user: Box<[u8]>,
-    /// The last client that wanted it, as `CLIENT LIST` shows it.
+    /// The last client that was denied, in `CLIENT LIST` format.
     pub client: String,
-    /// Its number, which no other entry has had.
+    /// A unique entry ID, which is never reused.
     pub id: u64,
     /// When it was first denied, in Unix milliseconds.
     pub created_ms: u64,
@@ -108,37 +108,37 @@ impl Default for AclLog {
 }
 
 impl AclLog {
-    /// Entries that are kept at the most.
+    /// The maximum number of entries.
     pub fn entries_max(&self) -> usize {
         self.entries_max.load(Relaxed)
     }
 
-    /// Changes how many entries are kept at the most; those that are too many go with the next entry.
+    /// Sets the maximum number of entries. Excess entries are dropped when the next one is added.
     pub fn set_entries_max(&self, entries: usize) {
         self.entries_max.store(entries, Relaxed);
     }
 
-    /// How often something of this kind was denied.
+    /// The number of denials for this reason.
     pub fn count(&self, reason: Reason) -> u64 {
         self.counts[reason as usize].load(Relaxed)
     }
 
-    /// Counts from zero again.
+    /// Resets the denial counters.
     pub fn reset_counts(&self) {
         self.counts.iter().for_each(|count| count.store(0, Relaxed));
     }
 
-    /// Forgets all entries.
+    /// Removes all entries.
     pub fn clear(&self) {
         self.entries.lock().0.clear();
     }
 
-    /// The newest entries, so many at the most.
+    /// Up to `count` entries, newest first.
     pub fn newest(&self, count: usize) -> Vec<Entry> {
         self.entries.lock().0.iter().take(count).cloned().collect()
     }
 
-    /// Notes what was denied at `now_ms`, in Unix milliseconds.
+    /// Records a denial at `now_ms`, in Unix milliseconds.
     pub fn add(
         &self,
         (reason, scene): (Reason, Scene),
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_within_a_minute_counts_up() {
+    fn a_repeat_within_a_minute_increments_its_entry() {
         let log = AclLog::default();
         add(&log, Reason::Key, "a", 1_000);
         add(&log, Reason::Key, "b", 1_000);
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_is_kept_than_may_be() {
+    fn entry_count_and_object_size_are_bounded() {
         let log = AclLog::default();
         log.set_entries_max(3);
         (0..10).for_each(|number| add(&log, Reason::Key, &number.to_string(), 0));

@@ -1,4 +1,4 @@
-//! Rules about commands against a naive model: the set of allowed names, changed rule by rule.
+//! Tests command rules against a naive model: a set of allowed names that each rule updates.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::command::table::table;
 use crate::security::acl::Selector;
 use crate::security::acl::categories::CATEGORIES;
 
-/// Allowed names of commands, and commands with a first argument.
+/// The allowed commands, and those allowed only with a given first argument.
 #[derive(Default)]
 struct Model {
     names: BTreeSet<String>,
@@ -72,7 +72,7 @@ fn rule() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn the_same_commands_are_allowed(rules in prop::collection::vec(rule(), 0..12)) {
+    fn a_selector_allows_the_same_commands_as_the_model(rules in prop::collection::vec(rule(), 0..12)) {
         let (mut selector, mut model) = (Selector::new(false), Model::default());
         for rule in &rules {
             selector.apply(rule.to_ascii_uppercase().as_bytes()).unwrap();

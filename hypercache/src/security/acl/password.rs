@@ -1,11 +1,11 @@
-//! Passwords as they are kept: their SHA-256.
+//! Passwords, stored as SHA-256 hashes.
 
 use std::hint::black_box;
 
 use sha2::Digest as _;
 use sha2::Sha256;
 
-/// Hexadecimal digits of a hash.
+/// The length of a hash in hexadecimal.
 const DIGITS: usize = 64;
 
 /// The SHA-256 of a password.
@@ -13,12 +13,12 @@ const DIGITS: usize = 64;
 pub struct Hash([u8; 32]);
 
 impl Hash {
-    /// Of this password.
+    /// Hashes a password.
     pub fn of(password: &[u8]) -> Self {
         Self(Sha256::digest(password).into())
     }
 
-    /// From 64 hexadecimal digits in lower case.
+    /// Parses 64 lowercase hexadecimal digits.
     pub fn parse(text: &[u8]) -> Option<Self> {
         let digit = |byte: u8| match byte {
             b'0'..=b'9' => Some(byte - b'0'),
@@ -35,12 +35,13 @@ impl Hash {
         Some(Self(hash))
     }
 
-    /// The 64 digits.
+    /// The hash as 64 hexadecimal digits.
     pub fn hex(&self) -> String {
         self.0.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// Whether it is one of these; the time it takes tells nothing of how near it came.
+    /// Whether `hashes` contains this hash. Compares in constant time, so timing does not reveal a partial
+    /// match.
     pub fn is_among(&self, hashes: &[Self]) -> bool {
         hashes.iter().fold(false, |found, other| {
             let difference =
@@ -50,7 +51,7 @@ impl Hash {
     }
 }
 
-/// Never shown, not even as what it is kept as.
+/// Redacts the hash.
 impl std::fmt::Debug for Hash {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("(hidden)")
@@ -62,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hash_is_that_of_redis_and_reads_back() {
+    fn a_hash_matches_redis_and_round_trips() {
         let hex = "34344e4d60c2b6d639b7bd22e18f2b0b91bc34bf0ac5f9952744435093cfb4e6";
         let hash = Hash::of(b"passwd4");
         assert_eq!(hash.hex(), hex);

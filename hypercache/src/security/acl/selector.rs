@@ -10,19 +10,19 @@ use crate::security::acl::categories;
 use crate::security::acl::stores::Stores;
 use crate::store::Store;
 
-/// Keys that may be used.
+/// A key pattern and the access that it grants.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyPattern {
     /// The glob.
     pub pattern: Box<[u8]>,
-    /// Whether they may be read.
+    /// Whether matching keys may be read.
     pub read: bool,
-    /// Whether they may be written.
+    /// Whether matching keys may be written.
     pub write: bool,
 }
 
 impl KeyPattern {
-    /// As a rule.
+    /// Appends the pattern as a rule.
     fn write_to(&self, text: &mut Vec<u8>) {
         text.extend_from_slice(match (self.read, self.write) {
             (true, false) => b"%R~",
@@ -33,7 +33,7 @@ impl KeyPattern {
     }
 }
 
-/// A rule about a command or a category, kept as it was given.
+/// A command or category rule, stored so that it can be listed again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Rule {
     allow: bool,
@@ -41,14 +41,15 @@ struct Rule {
     what: Box<[u8]>,
 }
 
-/// What may be done: a command has to be allowed with all its keys and channels by one selector.
+/// A set of permissions. A single selector must allow a command with all its keys and channels.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Selector {
-    /// No command needs to be looked up. Taking one away ends this, adding it again does not bring it back.
+    /// Lets checks skip the command lookup. Denying any command clears it, and allowing that command again
+    /// does not restore it.
     pub(super) all_commands: bool,
     pub(super) all_keys: bool,
     pub(super) all_channels: bool,
-    /// A bit for each command, by its number.
+    /// One bit per command ID.
     allowed: Vec<u64>,
     /// The rules start from all commands rather than from none.
     from_all: bool,
@@ -60,13 +61,14 @@ pub struct Selector {
     rules: Vec<Rule>,
 }
 
-/// Whether a pattern or name cannot stand in a line of rules.
+/// Whether a pattern or name contains whitespace or a zero byte, which a line of rules cannot represent.
 pub fn has_blanks(text: &[u8]) -> bool {
     text.iter().any(|byte| matches!(byte, b' ' | b'\t'..=b'\r' | 0))
 }
 
 impl Selector {
-    /// One that allows nothing, but in all stores, and all channels where `all_channels` says so.
+    /// A selector that allows all stores but no commands or keys. It allows all channels if `all_channels` is
+    /// set.
     pub fn new(all_channels: bool) -> Self {
         Self {
             all_commands: false,
@@ -82,7 +84,7 @@ impl Selector {
         }
     }
 
-    /// The patterns of channels that it allows; none: it allows all.
+    /// The allowed channel patterns, or `None` if all channels are allowed.
     pub fn channels(&self) -> Option<&[Box<[u8]>]> {
         (!self.all_channels).then_some(&self.channels)
     }
@@ -261,7 +263,7 @@ impl Selector {
         self.note(format!("@{category}").as_bytes(), allow);
     }
 
-    /// Allows a command or not, with all its subcommands.
+    /// Allows or denies a command and all its subcommands.
     fn set_command(&mut self, command: &Command, allow: bool) {
         self.set_bit(command.id, allow);
         self.first_arguments.remove(&command.id);
@@ -280,7 +282,7 @@ impl Selector {
         }
     }
 
-    /// Keeps a rule, in place of earlier ones about the same and about parts of it.
+    /// Records a rule, replacing earlier rules about the same name or its subcommands.
     fn note(&mut self, what: &[u8], allow: bool) {
         let what = what.to_ascii_lowercase();
         self.rules.retain(|rule| {
@@ -289,7 +291,7 @@ impl Selector {
         self.rules.push(Rule { allow, what: what.into() });
     }
 
-    /// Whether a command may be run, by its number and first argument.
+    /// Whether the command with this ID and first argument is allowed.
     pub(super) fn allows(&self, id: u16, first_argument: Option<&[u8]>) -> bool {
         if self.all_commands || self.allowed[usize::from(id / 64)] & (1 << (id % 64)) != 0 {
             return true;
@@ -300,7 +302,7 @@ impl Selector {
         allowed.iter().any(|known| known.eq_ignore_ascii_case(argument))
     }
 
-    /// The rules about commands, from which the same set of commands follows again.
+    /// The command rules, which recreate the same set of allowed commands.
     pub fn commands_text(&self) -> Vec<u8> {
         let mut text = if self.from_all { b"+@all".to_vec() } else { b"-@all".to_vec() };
         for rule in &self.rules {
@@ -310,7 +312,7 @@ impl Selector {
         text
     }
 
-    /// The patterns of keys, with blanks between them.
+    /// The key patterns, separated by spaces.
     pub fn keys_text(&self) -> Vec<u8> {
         let mut text = Vec::new();
         if self.all_keys {
@@ -323,7 +325,7 @@ impl Selector {
         text
     }
 
-    /// The patterns of channels, with blanks between them.
+    /// The channel patterns, separated by spaces.
     pub fn channels_text(&self) -> Vec<u8> {
         let mut text = Vec::new();
         if self.all_channels {
@@ -336,7 +338,7 @@ impl Selector {
         text
     }
 
-    /// The rule about stores; none: all are allowed.
+    /// The store rule, or `None` if all stores are allowed.
     pub fn stores_text(&self) -> Option<String> {
         self.stores.text()
     }

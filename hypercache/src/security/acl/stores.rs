@@ -1,4 +1,4 @@
-//! Which stores a set of rules allows: `db=`, `alldbs` and `resetdbs`, as in Valkey 9.1, and stores by name besides.
+//! Store permissions: `db=`, `alldbs` and `resetdbs`, as in Valkey 9.1. `db=` also accepts store names.
 
 use crate::command::Command;
 use crate::command::families::database::store_arguments;
@@ -9,33 +9,33 @@ use crate::security::acl::Fault;
 use crate::store::Registry;
 use crate::store::Store;
 
-/// Longest name of a store, in bytes.
+/// The maximum length of a store name, in bytes.
 const NAME_BYTES_MAX: usize = 64;
 
-/// The stores of the node, and which of them a caller has selected.
+/// The node's stores and the one that the client has selected.
 #[derive(Debug, Clone, Copy)]
 pub struct Scope<'a> {
-    /// The stores; where they are not known, only rules that allow all of them allow any.
+    /// The store registry. Without it, rules cannot be resolved to existing stores.
     pub registry: Option<&'a Registry>,
-    /// Index of the store that is selected.
+    /// The index of the selected store.
     pub selected: usize,
 }
 
-/// Stores that may be used.
+/// The stores that a selector allows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stores {
     all: bool,
-    /// Indexes and names, in order. Whether there is such a store is seen when a command asks for it.
+    /// Sorted indexes and names. They are resolved when a command is checked, so the stores need not exist.
     named: Vec<Box<str>>,
 }
 
 impl Stores {
-    /// All there are and will be.
+    /// All stores, including future ones.
     pub const ALL: Self = Self { all: true, named: Vec::new() };
-    /// None of them.
+    /// No stores.
     pub const NONE: Self = Self { all: false, named: Vec::new() };
 
-    /// From what stands behind `db=`: indexes and names with commas between.
+    /// Parses the value of `db=`: a comma-separated list of indexes and names.
     pub fn parse(list: &[u8]) -> Result<Self, Fault> {
         let list = std::str::from_utf8(list).map_err(|_| Fault::Syntax)?;
         let is_name = |name: &&str| {
@@ -51,12 +51,12 @@ impl Stores {
         Ok(Self { all: false, named })
     }
 
-    /// Whether it allows all.
+    /// Whether all stores are allowed.
     pub fn is_all(&self) -> bool {
         self.all
     }
 
-    /// The rule that says it; none where all are allowed, which goes without saying.
+    /// The rule as text, or `None` for the default of all stores.
     pub fn text(&self) -> Option<String> {
         match (self.all, self.named.is_empty()) {
             (true, _) => None,
@@ -70,8 +70,8 @@ impl Stores {
         self.named.iter().any(|known| **known == name || known.parse() == Ok(store.index()))
     }
 
-    /// Whether the command touches only what it may; the argument that names another store, or none where that is the selected
-    /// one or all of them.
+    /// Checks that the command accesses only allowed stores. The error is the index of the argument that
+    /// names a denied store, or `None` if the command needs the selected store or all stores.
     pub(super) fn check(
         &self,
         command: &Command,
@@ -83,7 +83,7 @@ impl Stores {
         }
         let found = |name: &[u8]| scope.registry.and_then(|registry| registry.find(name));
         let named = |at: usize| match args.get(at) {
-            // One that is to be made, or is not there, may be named by whoever may use it.
+            // A store that does not exist yet may be named if the rule lists it.
             Some(name) if found(name).is_none_or(|store| !self.allows(store)) => {
                 let unused = scope.registry.and_then(|registry| registry.unused_database(name));
                 let is_it = |known: &str| {
@@ -125,7 +125,7 @@ impl Stores {
     }
 }
 
-/// Whether a command is about the data of the selected store.
+/// Whether a command accesses the data of the selected store.
 fn uses_selected(command: &Command, args: Args<'_>) -> bool {
     matches!(command.spec.run, Run::Data(_))
         || matches!(command.name.as_str(), "CLUSTER|COUNTKEYSINSLOT" | "CLUSTER|GETKEYSINSLOT")
@@ -142,7 +142,7 @@ mod tests {
     use crate::resp::OwnedArgs;
 
     #[test]
-    fn rules_are_read_and_written() {
+    fn rules_are_parsed_and_formatted() {
         for (list, text) in [("0", "db=0"), ("10,2,2,pages,1", "db=1,2,10,pages")] {
             assert_eq!(Stores::parse(list.as_bytes()).unwrap().text().as_deref(), Some(text));
         }

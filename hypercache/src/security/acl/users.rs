@@ -1,4 +1,4 @@
-//! Who there is.
+//! The set of users.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -16,19 +16,19 @@ use crate::security::acl::account::RuleError;
 use crate::security::acl::password::Hash;
 use crate::security::authenticator::DEFAULT_USER;
 
-/// A user at one moment.
+/// An immutable snapshot of a user.
 #[derive(Debug)]
 pub struct User {
-    /// What its sessions hold.
+    /// The identity that the user's sessions hold.
     pub identity: Arc<Identity>,
     /// Its rules.
     pub account: Account,
 }
 
-/// All users at one moment, by name.
+/// A snapshot of all users, by name.
 pub type Everyone = BTreeMap<Arc<str>, Arc<User>>;
 
-/// The users. Reading takes no lock; the default user is always there.
+/// The node's users. Reads take no lock. The default user always exists.
 #[derive(Debug)]
 pub struct Users {
     everyone: ArcSwap<Everyone>,
@@ -38,9 +38,9 @@ pub struct Users {
 
 /// A user before and after a change.
 pub struct Changed {
-    /// As it was, if it was.
+    /// The user before the change. `None` if it is new, or if its sessions were logged out.
     pub before: Option<Arc<User>>,
-    /// As it is.
+    /// The user after the change.
     pub after: Arc<User>,
 }
 
@@ -55,7 +55,7 @@ pub struct Update {
 }
 
 impl Users {
-    /// With the default user alone.
+    /// Starts with only the default user.
     pub fn new(default: Account) -> Self {
         let user = Self::user(Arc::new(Identity::new(DEFAULT_USER)), default);
         let everyone = BTreeMap::from([(Arc::clone(user.identity.name()), Arc::clone(&user))]);
@@ -72,9 +72,9 @@ impl Users {
         Arc::new(User { identity, account })
     }
 
-    /// Lets a change be seen: first the rules, then that nothing has to be checked.
+    /// Publishes a change. The new rules become visible before any user is marked unrestricted.
     fn show(&self, everyone: Everyone, changed: &[Arc<User>]) {
-        // Whoever had no limits is looked up from here on, and then finds the new rules.
+        // Checks of previously unrestricted users now look up their rules, and so find the new ones.
         changed.iter().for_each(|user| user.identity.set_standing(Standing::Limited));
         self.everyone.store(Arc::new(everyone));
         for user in changed.iter().filter(|user| user.account.is_unrestricted()) {
@@ -87,15 +87,16 @@ impl Users {
         self.everyone.load_full()
     }
 
-    /// The user of this name.
+    /// Finds a user by name.
     pub fn find(&self, name: &[u8]) -> Option<Arc<User>> {
         self.everyone.load().get(std::str::from_utf8(name).ok()?).cloned()
     }
 
-    /// The only user, beside the default one, that may come in with this password.
+    /// The enabled user, other than the default user, that has this password. `None` unless there is exactly
+    /// one.
     pub fn holder(&self, password: &[u8]) -> Option<Arc<User>> {
         let (hash, everyone) = (Hash::of(password), self.everyone.load());
-        // All are looked at, so that the time tells nothing.
+        // The search continues after the first match, so timing does not reveal its position.
         let mut holders = everyone.values().filter(|user| {
             let holds = user.account.has(&hash) && user.account.is_enabled();
             holds && **user.identity.name() != *DEFAULT_USER
@@ -109,7 +110,7 @@ impl Users {
         self.find(DEFAULT_USER.as_bytes()).expect("it cannot be deleted")
     }
 
-    /// The user whom a session is; the default user where it is nobody or somebody who has been deleted.
+    /// A session's user. Falls back to the default user if the session has none or its user was deleted.
     pub fn of(&self, identity: Option<&Arc<Identity>>) -> Arc<User> {
         let found = identity.filter(|is| !is.is_gone()).and_then(|is| self.find(is.name().as_bytes()));
         found.unwrap_or_else(|| self.default_user())
@@ -120,12 +121,12 @@ impl Users {
         self.all_channels.load(Relaxed)
     }
 
-    /// Changes whether new users are allowed all channels.
+    /// Sets whether new users are allowed all channels.
     pub fn set_all_channels(&self, all: bool) {
         self.all_channels.store(all, Relaxed);
     }
 
-    /// Changes a user by these rules, all or none, or makes one.
+    /// Applies these rules to a user atomically, creating the user if necessary.
     pub fn change(&self, name: &str, rules: &[&[u8]]) -> Result<Changed, RuleError> {
         let _changing = self.changing.lock();
         let mut everyone = Everyone::clone(&self.everyone.load());
@@ -142,7 +143,8 @@ impl Users {
         Ok(Changed { before, after })
     }
 
-    /// Deletes the users in `remove`, which must not have the default user, and applies `updates`, in one step.
+    /// Atomically deletes the users in `remove`, which must not include the default user, and applies
+    /// `updates`.
     pub fn update(&self, updates: Vec<Update>, remove: &BTreeSet<Arc<str>>) -> Vec<Changed> {
         let _changing = self.changing.lock();
         let mut everyone = Everyone::clone(&self.everyone.load());
@@ -161,7 +163,7 @@ impl Users {
         changes
     }
 
-    /// Deletes a user; whether there was one. The default user stays.
+    /// Deletes a user and returns whether it did. The default user cannot be deleted.
     pub fn delete(&self, name: &[u8]) -> bool {
         let _changing = self.changing.lock();
         let mut everyone = Everyone::clone(&self.everyone.load());
@@ -172,8 +174,8 @@ impl Users {
         true
     }
 
-    /// Puts these users in the place of all; who is gone by that. The default user stays as it is where it is not among
-    /// them and `default` is none.
+    /// Replaces all users, and returns the previous ones except the default user. The default user keeps its
+    /// rules unless `accounts` or `default` provides new ones.
     pub fn replace(&self, accounts: Vec<(String, Account)>, default: Option<Account>) -> Vec<Arc<User>> {
         let _changing = self.changing.lock();
         let old = self.everyone();
@@ -203,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn standing_follows_the_rules() {
+    fn identity_status_follows_the_rules() {
         let users = Users::new(Account::unrestricted());
         let default = users.default_user();
         assert!(default.identity.is_unrestricted());

@@ -12,7 +12,7 @@ fn text(rules: &[&str]) -> String {
 }
 
 #[test]
-fn a_user_is_told_in_one_line() {
+fn a_user_is_formatted_as_one_line() {
     for (rules, wanted) in [
         (&[][..], "off sanitize-payload resetchannels -@all"),
         (&["on", "nopass", "&foo", "+@all"], "on nopass sanitize-payload resetchannels &foo +@all"),
@@ -31,7 +31,7 @@ fn a_user_is_told_in_one_line() {
 }
 
 #[test]
-fn passwords_come_and_go() {
+fn passwords_are_added_and_removed() {
     let with = account(&[">a", ">b", ">a", "nopass", ">c", ">d", "<c"]).unwrap();
     assert!(with.opens_with(b"d") && !with.opens_with(b"c") && !with.opens_with(b"a"));
     assert_eq!(with.hashes().len(), 1);
@@ -48,7 +48,7 @@ fn passwords_come_and_go() {
 }
 
 #[test]
-fn errors_are_those_of_redis_and_show_no_password() {
+fn errors_match_redis_and_redact_passwords() {
     let gone = "The password you are trying to remove from the user does not exist";
     let hash =
         "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";

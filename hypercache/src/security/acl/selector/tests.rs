@@ -40,7 +40,7 @@ fn rules_are_kept_in_order_and_replace_what_they_cover() {
 }
 
 #[test]
-fn wrong_rules_are_told_apart() {
+fn invalid_rules_get_the_right_error() {
     use Fault::{ChannelsAfterAll, FirstArgumentOfSubcommand, KeysAfterAll, Syntax, UnknownCommand};
     for (rule, fault) in [
         ("nonsense", Syntax),
@@ -73,7 +73,7 @@ fn wrong_rules_are_told_apart() {
 }
 
 #[test]
-fn the_text_makes_the_same_selector() {
+fn a_selector_round_trips_through_its_text() {
     for rules in
         ["+@all -@dangerous +keys ~a %R~b &c", "-@all +@string -set +client|id +select|1", "~* &* +@all -get"]
     {
@@ -84,7 +84,7 @@ fn the_text_makes_the_same_selector() {
 }
 
 #[test]
-fn what_is_taken_and_given_back_is_looked_up_from_then_on() {
+fn denying_and_allowing_a_command_again_disables_the_fast_path() {
     let all = selector("~* &* +@all").unwrap();
     assert!(all.is_unrestricted());
     let again = selector("~* &* +@all -get +get").unwrap();
