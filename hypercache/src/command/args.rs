@@ -20,17 +20,17 @@ impl<'a> Cursor<'a> {
         Self { args, at: index }
     }
 
-    /// The next argument; a syntax error where there is none.
+    /// The next argument, or a syntax error if there is none.
     pub fn required(&mut self) -> Result<&'a [u8], ReplyError> {
         self.next().ok_or(error::SYNTAX)
     }
 
-    /// The next argument as an integer; a syntax error where there is none.
+    /// The next argument as an integer, or a syntax error if there is none.
     pub fn integer(&mut self) -> Result<i64, ReplyError> {
         integer(self.required()?)
     }
 
-    /// Whether the next argument is this word, in any case; then it is behind us.
+    /// Consumes the next argument if it is this word, ignoring case. Returns whether it was.
     pub fn word(&mut self, word: &str) -> bool {
         let found =
             self.args.get(self.at).is_some_and(|argument| argument.eq_ignore_ascii_case(word.as_bytes()));
@@ -38,12 +38,12 @@ impl<'a> Cursor<'a> {
         found
     }
 
-    /// Arguments still ahead.
+    /// The number of unread arguments.
     pub fn remaining(&self) -> usize {
         self.args.len().saturating_sub(self.at)
     }
 
-    /// An error unless all arguments are read.
+    /// Returns a syntax error if any argument is unread.
     pub fn end(&self) -> Result<(), ReplyError> {
         if self.remaining() == 0 { Ok(()) } else { Err(error::SYNTAX) }
     }
@@ -69,8 +69,8 @@ pub fn integer_in<T: TryFrom<i64> + Ord>(argument: &[u8], range: impl RangeBound
     T::try_from(number::decimal(argument)?).ok().filter(|integer| range.contains(integer))
 }
 
-/// The part of `len` elements from `start` to `end`, both included, as commands name it: negative indexes count from the
-/// end, what lies outside is cut off. None where nothing is left.
+/// Resolves the inclusive range `start..=end` over `len` bytes or bits. Negative indexes count from the end,
+/// and the range is clamped. Returns `None` if it is empty.
 pub fn index_range(start: i64, end: i64, len: u64) -> Option<(u64, u64)> {
     if len == 0 || (start < 0 && end < 0 && start > end) {
         return None;
@@ -82,8 +82,8 @@ pub fn index_range(start: i64, end: i64, len: u64) -> Option<(u64, u64)> {
     (start <= end).then_some((start, end))
 }
 
-/// The numbers of the elements from `start` to `stop`, both included, as commands on lists and sorted sets name them:
-/// negative indexes count from the end, what lies outside is cut off. None where nothing is left.
+/// Resolves the inclusive range `start..=stop` as list and sorted set commands do. Negative indexes count
+/// from the end, and indexes out of range are dropped. Returns `None` if the range is empty.
 pub fn element_range(start: i64, stop: i64, len: usize) -> Option<std::ops::Range<usize>> {
     let distance = |index: i64| usize::try_from(index.unsigned_abs()).unwrap_or(usize::MAX);
     let start = if start < 0 { len.saturating_sub(distance(start)) } else { distance(start) };
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn element_ranges_are_cut_as_redis_cuts_them() {
+    fn element_ranges_are_clamped_as_in_redis() {
         for (start, stop, len, range) in [
             (0, -1, 5, Some(0..5)),
             (-3, -2, 5, Some(2..4)),
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn index_ranges_are_cut_as_redis_cuts_them() {
+    fn index_ranges_are_clamped_as_in_redis() {
         for (start, end, len, range) in [
             (0, -1, 5, Some((0, 4))),
             (-3, -2, 5, Some((2, 3))),

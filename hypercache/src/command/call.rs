@@ -6,16 +6,16 @@ use crate::command::Command;
 use crate::command::context::Effects;
 use crate::resp::Args;
 
-/// A request on its way down.
+/// A request as it passes through the executors.
 #[derive(Clone, Copy)]
 pub struct Call<'a> {
-    /// What it asks for.
+    /// The resolved command.
     pub command: &'static Command,
-    /// Its arguments, the name first.
+    /// The arguments, starting with the command name.
     pub args: Args<'a>,
-    /// When the turn of its batch came: from here its service time counts.
+    /// When processing of its batch began. Its service time is measured from here.
     pub received: Instant,
-    /// Its place in the batch that arrived together, from 0.
+    /// Its zero-based position in the batch.
     pub position: u32,
 }
 
@@ -27,30 +27,30 @@ impl<'a> Call<'a> {
     }
 }
 
-/// What the door does after the reply.
+/// What the connection does after a command.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum Flow {
-    /// Goes on.
+    /// Continues with the next request.
     #[default]
     Continue,
-    /// Sends what is written and closes.
+    /// Sends the pending replies and closes.
     Close,
-    /// Waits for the reply, which comes later: see the session's `waiting`.
+    /// Blocks until the reply is available; see the session's `waiting`.
     Wait,
-    /// Goes on; other nodes give the reply, whose place is here: see the session's `outbox`.
+    /// Continues. Other nodes supply the reply, which keeps its position; see the session's `outbox`.
     Later,
-    /// Has not run: it is to be run again elsewhere, once other nodes have answered what came before it, or once the
-    /// session's `hold` is released.
+    /// The command has not run. It must run again later: on another node or thread, after other nodes have
+    /// answered the commands before it, or after the session's `hold` is released.
     Hold,
 }
 
-/// How a request ended, its reply being written.
+/// The result of a request, apart from its reply.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Execution {
-    /// What the door does next.
+    /// What the connection does next.
     pub flow: Flow,
-    /// What happened to the data.
+    /// The command's effects on the data.
     pub effects: Effects,
-    /// It has only been put aside for `EXEC`, which will count it.
+    /// The command was only queued. `EXEC` counts it when it runs.
     pub queued: bool,
 }

@@ -1,5 +1,4 @@
-//! Chooses elements of a collection by chance, the same on every replica: numbers, for elements that have an order of
-//! their own.
+//! Selects random elements of a collection by index, with the same result on every replica.
 
 use hashbrown::HashMap;
 
@@ -8,13 +7,13 @@ use crate::command::ReplyError;
 use crate::command::args::integer;
 use crate::command::context::memory::Reserved;
 
-/// Elements that may be asked for with repetition, of which the collection's size is no limit: more would fill the memory
-/// with one reply.
+/// The most elements that a negative count may request. The collection's size does not bound such a reply,
+/// which could otherwise exhaust memory.
 const REPEATED_MAX: i64 = 1 << 24;
 
 const OUT_OF_RANGE: ReplyError = ReplyError::err("value is out of range");
 
-/// How many elements an argument asks for: different ones, or as many as a negative number says with repetition.
+/// Parses a count. A positive count requests distinct elements; a negative one allows repeats.
 pub fn count(argument: &[u8]) -> Result<i64, ReplyError> {
     let count = integer(argument)?;
     if count == i64::MIN {
@@ -26,7 +25,7 @@ pub fn count(argument: &[u8]) -> Result<i64, ReplyError> {
     if count < -REPEATED_MAX { Err(OUT_OF_RANGE) } else { Ok(count) }
 }
 
-/// As `count`, for elements with something beside each, of which there may be half as many.
+/// Like `count`, for replies with a value or score per element. The upper bound is halved.
 pub fn count_of_pairs(argument: &[u8]) -> Result<i64, ReplyError> {
     let count = count(argument)?;
     if count > i64::MAX / 2 { Err(OUT_OF_RANGE) } else { Ok(count) }
@@ -39,7 +38,8 @@ pub fn reserve(cx: &Context<'_>, len: usize, count: i64) -> Reserved {
     cx.memory().scratch(CHOICE_BYTES * if count < 0 && len > 0 { wanted } else { wanted.min(len) })
 }
 
-/// Numbers below `len`, as `count` asks for them: all where there are not more, none where there are none.
+/// Random indexes below `len`. A positive `count` yields distinct indexes, or all of them if there are no
+/// more. A negative one allows repeats.
 pub fn numbers(cx: &mut Context<'_>, len: usize, count: i64) -> Vec<usize> {
     let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
     if len == 0 {
@@ -51,7 +51,7 @@ pub fn numbers(cx: &mut Context<'_>, len: usize, count: i64) -> Vec<usize> {
     if wanted >= len {
         return (0..len).collect();
     }
-    // The beginning of a shuffle (Fisher and Yates, Durstenfeld 1964) that remembers only the numbers it has moved.
+    // A partial Fisher-Yates shuffle (Durstenfeld 1964) that stores only the moved indexes.
     let mut moved = HashMap::new();
     let mut chosen = Vec::with_capacity(wanted);
     for at in 0..wanted {
@@ -66,7 +66,7 @@ pub fn numbers(cx: &mut Context<'_>, len: usize, count: i64) -> Vec<usize> {
     chosen
 }
 
-/// A number below `len`, which is not 0.
+/// A random index below `len`, which must not be 0.
 pub fn number(cx: &mut Context<'_>, len: usize) -> usize {
     (cx.random() % len as u64) as usize
 }
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_different_or_repeated_and_every_one_comes() {
+    fn indexes_are_distinct_or_repeated_and_cover_the_range() {
         with_context(|cx| {
             assert!(numbers(cx, 0, 5).is_empty());
             assert!(numbers(cx, 0, -5).is_empty());
@@ -103,7 +103,7 @@ mod tests {
                 assert_eq!(chosen.iter().collect::<BTreeSet<_>>().len(), 4, "{chosen:?}");
                 seen.extend(chosen.into_iter().enumerate());
             }
-            assert_eq!(seen.len(), 40, "each number comes at each place");
+            assert_eq!(seen.len(), 40, "every index appears at every position");
             let repeated = numbers(cx, 3, -100);
             assert_eq!((repeated.len(), repeated.iter().max()), (100, Some(&2)));
         });

@@ -1,4 +1,5 @@
-//! What a data handler works on: locked data, time, chance, and a note of what happened.
+//! The context of a data handler: the locked shards, the time, a random source, and a record of the command's
+//! effects.
 
 pub mod ahead;
 mod aside;
@@ -64,16 +65,17 @@ use crate::value::split_mix;
 use crate::value::string::Str;
 use crate::value::string::StrRef;
 
-/// What a request is stamped with. The same stamp gives the same result, on a client's behalf, in a replay, on a replica.
+/// A request's time and random seed. The same stamp gives the same result for a client, in WAL replay and on
+/// a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamp {
     /// The time of the request.
     pub now: UnixMillis,
-    /// Where its chance begins.
+    /// The seed of its random numbers.
     pub seed: u64,
 }
 
-/// The world of one data command.
+/// Everything that one data command can access.
 pub struct Context<'a> {
     stamp: Stamp,
     registry: &'a Registry,
@@ -92,16 +94,17 @@ pub struct Context<'a> {
     recorded: Recorded,
     replayed_ttl_ms: Option<u64>,
     known: Known,
-    /// As it was once the locks were held.
+    /// Which notifications were wanted when the locks were acquired.
     interest: Interest,
-    /// The last collection that was changed is without elements and gone; its event has not been told yet.
+    /// The last changed collection became empty and was removed, and its `del` event is still pending.
     emptied: bool,
-    /// Last, so that it is dropped after the locks.
+    /// The last field, so that it is dropped after the locks.
     aside: Option<Box<Aside>>,
 }
 
 impl<'a> Context<'a> {
-    /// Locks the shards of `keys`, pairs of store index and key, in ascending order and each once.
+    /// Locks the shards of `keys`, which are pairs of store index and key. Each shard is locked once, in
+    /// ascending order.
     pub fn lock<'k>(
         stamp: Stamp,
         registry: &'a Registry,
@@ -111,7 +114,7 @@ impl<'a> Context<'a> {
         Ok(Self::with_locks(stamp, registry, store, Locks::of_keys(registry, keys)?))
     }
 
-    /// Works under locks that are held already; they must cover all that the command touches.
+    /// Uses locks that are already held. They must cover every key that the command accesses.
     #[inline]
     pub fn with_locks(stamp: Stamp, registry: &'a Registry, store: &'a Store, locks: Locks<'a>) -> Self {
         let mut context = Self::unlocked(stamp, registry, store);
@@ -120,7 +123,7 @@ impl<'a> Context<'a> {
         context
     }
 
-    /// One whose `locks` are yet to be taken, where they stay; then it has to `begin`.
+    /// A context without locks. The caller acquires them in place through `locks`, and then calls `begin`.
     #[inline(always)]
     pub fn unlocked(stamp: Stamp, registry: &'a Registry, store: &'a Store) -> Self {
         Self {
@@ -146,15 +149,16 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Takes note of what holds once the locks are held: the time in their shards, and who is interested in changes.
+    /// Reads the state that is valid only under the locks: the shards' time, and which notifications are
+    /// wanted.
     #[inline(always)]
     pub fn begin(&mut self) {
         self.stamp.now = self.locks.settle(self.registry, self.stamp.now);
         self.interest = self.registry.interests().now();
     }
 
-    /// Gives the locks back to whoever goes on with them; sizes are told as they are now.
-    // Called, it would be handed all of the context to leave most of it alone.
+    /// Returns the locks to the caller. If everything is locked, first publishes the shards' current sizes.
+    // Without inlining, the whole context would be moved into the call although most of it is unused.
     #[inline(always)]
     pub fn into_locks(self) -> Locks<'a> {
         if self.locks.whole {
@@ -163,28 +167,29 @@ impl<'a> Context<'a> {
         self.locks
     }
 
-    /// The locks under which the command runs, for whoever ends what it has done.
+    /// The command's locks, for the code that commits its changes.
     #[inline]
     pub fn locks(&mut self) -> &mut Locks<'a> {
         &mut self.locks
     }
 
-    /// Has the command fail where the store is not this one any more once it has locks.
+    /// Makes the command fail if, once it holds locks, the store is no longer the one that the client
+    /// selected.
     pub fn insist_on(&mut self, selected: Selected) {
         self.selected = selected;
     }
 
-    /// Lets reads leave no trace in the access order, as `CLIENT NO-TOUCH` asks for.
+    /// Keeps reads from updating access statistics, for `CLIENT NO-TOUCH`.
     pub fn read_without_trace(&mut self) {
         self.touches = false;
     }
 
-    /// Lets the command wait where there is nothing for it; else it is answered at once.
+    /// Allows the command to block. Otherwise a blocking command replies immediately.
     pub fn let_wait(&mut self) {
         self.may_wait = true;
     }
 
-    /// Has the command answer a script.
+    /// Marks the command as called by a script.
     pub fn serve_script(&mut self) {
         self.in_script = true;
     }
@@ -194,7 +199,7 @@ impl<'a> Context<'a> {
         self.in_script
     }
 
-    /// Whether the command may wait.
+    /// Whether the command may block.
     pub fn may_wait(&self) -> bool {
         self.may_wait
     }
@@ -204,13 +209,13 @@ impl<'a> Context<'a> {
         self.stamp.now
     }
 
-    /// The next number of the request's chance.
+    /// The next random number from the request's seed.
     pub fn random(&mut self) -> u64 {
         split_mix::next(&mut self.stamp.seed)
     }
 
-    /// Whether `key` of this store is locked, so that it may be touched: where all or some locks have been taken before, a
-    /// store that has come since is out of their reach.
+    /// Whether the shard of `key` in this store is locked. Locks that were taken earlier, even on everything,
+    /// do not cover a store that was created since.
     pub fn covers(&self, store: usize, key: &[u8]) -> bool {
         Place::of(self.registry, store, key).is_some_and(|place| self.locks.cover(place))
     }
@@ -225,18 +230,18 @@ impl<'a> Context<'a> {
         self.registry
     }
 
-    /// What happened so far.
+    /// The command's effects so far.
     pub fn effects(&self) -> &Effects {
         &self.effects
     }
 
-    /// Notes changes to data.
+    /// Counts changes to the data.
     pub fn changed(&mut self, changes: usize) {
         self.effects.changes =
             self.effects.changes.saturating_add(u32::try_from(changes).unwrap_or(u32::MAX));
     }
 
-    /// Reads `key`, counts a hit or a miss and notes the access.
+    /// Reads `key`, counts a hit or a miss, and records the access.
     pub fn read(&mut self, key: &[u8]) -> Option<&Entry> {
         let (hashed, at) = self.look_up(key)?;
         self.read_at(hashed, at)
@@ -248,24 +253,24 @@ impl<'a> Context<'a> {
         if self.touches { data.read(hashed, self.stamp.now) } else { data.get(hashed) }
     }
 
-    /// Reads about `key`: counts a hit or a miss, does not note the access.
+    /// Like `read`, but does not record the access.
     pub fn inspect(&mut self, key: &[u8]) -> Option<&Entry> {
         let (hashed, at) = self.look_up(key)?;
         self.locks[at].data.get(hashed)
     }
 
-    /// As `inspect`, but nobody is told where there is no such key.
+    /// Like `inspect`, without the `keymiss` event.
     pub fn inspect_quietly(&mut self, key: &[u8]) -> Option<&Entry> {
         let (hashed, at) = self.find(key)?;
         self.locks[at].data.get(hashed)
     }
 
-    /// As `read`, for a string; an error where the key holds another type.
+    /// Like `read`, for a string. Fails if the key holds another type.
     pub fn read_string(&mut self, key: &[u8]) -> Result<Option<StrRef<'_>>, ReplyError> {
         self.read(key).map(string).transpose()
     }
 
-    /// As `read_string`, for several keys that are needed together. A missing key reads as empty.
+    /// Like `read_string`, for several keys that are needed together. A missing key reads as empty.
     pub fn read_strings(&mut self, keys: Args<'_>) -> Result<SmallVec<[Cow<'_, [u8]>; 4]>, ReplyError> {
         let mut places = SmallVec::<[_; 4]>::new();
         for key in keys.iter() {
@@ -281,30 +286,29 @@ impl<'a> Context<'a> {
         Ok(strings)
     }
 
-    /// Looks at `key` as a write does: counts nothing, does not note the access.
+    /// Looks up `key` for a write: counts no hit or miss, and does not record the access.
     pub fn peek(&mut self, key: &[u8]) -> Option<&Entry> {
         self.peek_in(self.store.index(), key)
     }
 
-    /// As `peek`, in another store that is locked.
+    /// Like `peek`, in any store where the key is locked.
     pub fn peek_in(&mut self, store: usize, key: &[u8]) -> Option<&Entry> {
         let (hashed, at) = self.locate(store, key);
         if self.is_live(hashed, at) { self.locks[at].data.get(hashed) } else { None }
     }
 
-    /// As `peek`, for a string; an error where the key holds another type.
+    /// Like `peek`, for a string. Fails if the key holds another type.
     pub fn peek_string(&mut self, key: &[u8]) -> Result<Option<StrRef<'_>>, ReplyError> {
         self.peek(key).map(string).transpose()
     }
 
-    /// Writes `key` whole, with the store's default time to live where `deadline` is none and the store has one. Counts
-    /// one change.
+    /// Sets the value of `key`. Without a `deadline`, the store's default TTL applies. Counts one change.
     pub fn set<'v>(&mut self, key: &[u8], value: impl Into<Given<'v>>, deadline: Option<UnixMillis>) {
         let deadline = deadline.or_else(|| self.default_deadline(key));
         self.put(self.store.index(), key, value, deadline);
     }
 
-    /// Writes `key` whole in a store that is locked, with exactly this deadline. Counts one change.
+    /// Sets the value of a locked `key` in any store, with exactly this deadline. Counts one change.
     pub fn put<'v>(
         &mut self,
         store: usize,
@@ -315,8 +319,8 @@ impl<'a> Context<'a> {
         let now = self.stamp.now;
         let (hashed, at) = self.locate(store, key);
         if !self.interest.is_none() || self.locks[at].data.sessions().is_some() {
-            // Whoever listens hears of the end of what is overwritten, if its time was over; and with a session other keys
-            // have to go.
+            // If the old value has expired, listeners must get its event, and the other keys of its session
+            // must be removed.
             self.begin_overwrite(hashed, at, Order::BeforeEvent);
         }
         let mut value = value.into();
@@ -331,14 +335,14 @@ impl<'a> Context<'a> {
         self.changed(1);
     }
 
-    /// As `put`, as a key that was not there before: what is there is removed first and without a word.
+    /// Like `put`, but creates a new key: any existing one is removed first, without a `del` event.
     pub fn put_anew(&mut self, store: usize, key: &[u8], value: Value, deadline: Option<UnixMillis>) {
         self.remove_silently(store, key);
         self.put(store, key, value, deadline);
     }
 
-    /// Lets `change` work on the string of `key` in place, a new empty one where there is none; an error where it holds
-    /// another type. Counts one change.
+    /// Changes the string at `key` in place, starting from an empty one if the key does not exist. Fails if
+    /// the key holds another type. Counts one change.
     pub fn change_string<R>(
         &mut self,
         key: &[u8],
@@ -361,10 +365,11 @@ impl<'a> Context<'a> {
         Ok(changed)
     }
 
-    /// Gives `key` the string that `make` makes of the one that it has, if any, and leaves its deadline as it is. Counts one change.
+    /// Replaces the string at `key` with one that `make` computes from the old string, if any. Keeps the
+    /// key's deadline. Counts one change.
     ///
     /// # Errors
-    /// That of `make`, or the key holds another type; then nothing has changed.
+    /// `make` fails, or the key holds another type. Nothing has changed then.
     pub fn remake_string<'v>(
         &mut self,
         key: &[u8],
@@ -386,7 +391,7 @@ impl<'a> Context<'a> {
         Ok(())
     }
 
-    /// Gives `key` another deadline, or none. Whether there is such a key; counts one change if so.
+    /// Sets or removes the deadline of `key`. Returns whether the key exists, and counts one change if so.
     pub fn set_deadline(&mut self, key: &[u8], deadline: Option<UnixMillis>) -> bool {
         let (hashed, at) = self.locate(self.store.index(), key);
         let done =
@@ -398,7 +403,8 @@ impl<'a> Context<'a> {
         done
     }
 
-    /// Removes `key` and hands its entry over, if it was there and had not expired. Counts one change if so.
+    /// Removes `key` and returns its entry, unless it is missing or expired. Counts one change if it returns
+    /// an entry.
     pub fn take(&mut self, key: &[u8]) -> Option<Entry> {
         let (hashed, at) = self.locate(self.store.index(), key);
         if !self.is_live(hashed, at) {
@@ -409,7 +415,7 @@ impl<'a> Context<'a> {
         self.remove_at(hashed, at, Departure::Deleted)
     }
 
-    /// Removes `key`; whether it was there and had not expired. Counts one change if so.
+    /// Removes `key`. Returns whether it existed and had not expired, and counts one change if so.
     pub fn remove(&mut self, key: &[u8]) -> bool {
         let taken = self.take(key);
         let removed = taken.is_some();
@@ -419,8 +425,8 @@ impl<'a> Context<'a> {
         removed
     }
 
-    /// Removes those of these keys, which a scan has met, whose time is over. No lock is held, or all are; those that are
-    /// taken here are kept until the command ends, so that what is told of the keys is told in order.
+    /// Removes the expired keys among those that a scan found. The caller must hold no locks or all of them.
+    /// Locks taken here are held until the command ends, so that the keys' events stay in order.
     pub fn expire(&mut self, keys: &[Box<[u8]>]) -> Result<(), ReplyError> {
         let index = self.store.index();
         if !self.locks.whole {
@@ -436,24 +442,24 @@ impl<'a> Context<'a> {
         Ok(())
     }
 
-    /// Puts aside what takes long to drop.
+    /// Sets shards aside to be dropped later, because dropping them is slow.
     pub fn discard(&mut self, shards: Vec<Shard>) {
         self.aside().garbage.add_shards(shards);
     }
 
-    /// The deadline of `key`, which is written without one.
+    /// The deadline for a `key` that is written without one.
     #[inline]
     fn default_deadline(&mut self, key: &[u8]) -> Option<UnixMillis> {
         let ttl = self.given_ttl_ms();
         self.recorded.default_ttl_ms = ttl;
         if ttl == 0 || self.joins_session(self.store.index(), key) {
-            // What the session has, which may be none.
+            // A key that joins a session uses the session's TTL, if there is one.
             return None;
         }
         Some(self.stamp.now.saturating_add(ttl))
     }
 
-    /// Where `key` lies, a hit or a miss counted and a miss told; none where there is no such key.
+    /// Like `find`, and emits `keymiss` for a missing key.
     #[inline(always)]
     fn look_up<'k>(&mut self, key: &'k [u8]) -> Option<(HashedKey<'k>, usize)> {
         let found = self.find(key);
@@ -463,7 +469,8 @@ impl<'a> Context<'a> {
         found
     }
 
-    /// Where `key` lies, a hit or a miss counted; none where there is no such key.
+    /// Returns the hashed key and the index of its lock, or `None` if the key does not exist. Counts a hit or
+    /// a miss.
     #[inline(always)]
     fn find<'k>(&mut self, key: &'k [u8]) -> Option<(HashedKey<'k>, usize)> {
         let (hashed, at) = self.locate(self.store.index(), key);
@@ -485,7 +492,7 @@ impl<'a> Context<'a> {
         (self.effects.expired, self.effects.expired_fields)
     }
 
-    /// Whether the key is there and its time is not over; one whose time is over is removed.
+    /// Whether the key exists and has not expired. Removes it if it has expired.
     #[inline]
     fn is_live(&mut self, key: HashedKey<'_>, at: usize) -> bool {
         match self.locks[at].data.meet(key, self.stamp.now) {
@@ -494,14 +501,15 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Removes what is over of a key that was met; whether the key is there then.
+    /// Removes a key, its session or some of its hash fields if they have expired. Returns whether the key
+    /// still exists.
     #[inline(never)]
     fn remove_lapsed(&mut self, key: HashedKey<'_>, at: usize, met: Met) -> bool {
         let (now, store) = (self.stamp.now, self.locks[at].store());
         let part_over = match met {
             _ if self.leaves_expiry_to_primary() => return matches!(met, Met::Live { .. }),
             Met::Absent => {
-                // It may be about to join others whose time is over.
+                // The key may be about to join an expired session.
                 self.expire_session(key, at);
                 return false;
             }
@@ -536,7 +544,7 @@ impl<'a> Context<'a> {
         false
     }
 
-    /// Counts how late a key was met whose time was over at `deadline`.
+    /// Records how long after its `deadline` an expired key was removed.
     fn count_lag(&mut self, deadline: Option<UnixMillis>) {
         let lag = self.stamp.now.saturating_sub(deadline.unwrap_or(self.stamp.now));
         self.aside().lags.get_or_insert_default().count(lag);

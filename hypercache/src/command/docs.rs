@@ -54,7 +54,7 @@ fn row(command: &Command) -> String {
     )
 }
 
-/// A text that does not end its cell.
+/// Escapes `|` for a Markdown table cell.
 fn cell(text: &str) -> String {
     text.replace('|', "\\|")
 }

@@ -1,4 +1,4 @@
-//! Errors as a client sees them: a prefix that programs switch on, and a text for people.
+//! Error replies: an error code for programs, and a message for people.
 
 use std::borrow::Cow;
 
@@ -9,34 +9,35 @@ use crate::store::script_gate::Overdue;
 /// An error reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplyError {
-    /// The word that clients switch on: `ERR`, `WRONGTYPE`, `NOAUTH`, …
+    /// The error code, such as `ERR`, `WRONGTYPE` or `NOAUTH`.
     pub prefix: &'static str,
-    /// The rest, in Redis's wording where Redis has the same error.
+    /// The message, in Redis's wording where Redis has the same error.
     pub text: Cow<'static, str>,
 }
 
 impl ReplyError {
-    /// An error with a prefix of its own.
+    /// An error with the given error code.
     pub const fn new(prefix: &'static str, text: &'static str) -> Self {
         Self { prefix, text: Cow::Borrowed(text) }
     }
 
-    /// An `ERR`.
+    /// An `ERR` with a static message.
     pub const fn err(text: &'static str) -> Self {
         Self::new("ERR", text)
     }
 
-    /// An `ERR` whose text is made at run time.
+    /// An `ERR` with a message built at run time.
     pub fn text(text: impl Into<String>) -> Self {
         Self { prefix: "ERR", text: Cow::Owned(text.into()) }
     }
 
-    /// The command needs another number of arguments.
+    /// The command has the wrong number of arguments.
     pub fn arity(name: &str) -> Self {
         Self::text(format!("wrong number of arguments for '{}' command", name.to_ascii_lowercase()))
     }
 
-    /// There is no such command. As Redis does it, the name is cut after 128 bytes and so are the arguments together.
+    /// The command is unknown. As in Redis, the name is truncated to 128 bytes, and so are the arguments in
+    /// total.
     pub fn unknown_command(args: crate::resp::Args<'_>) -> Self {
         let shown = |bytes: &[u8], limit: usize| {
             String::from_utf8_lossy(&bytes[..bytes.len().min(limit)]).into_owned()
@@ -62,7 +63,7 @@ impl ReplyError {
         Self::text(format!("unknown subcommand '{shown}'. Try {} HELP.", container.to_ascii_uppercase()))
     }
 
-    /// A subcommand has arguments that cannot be read.
+    /// A subcommand has invalid arguments.
     pub fn misused_subcommand(args: crate::resp::Args<'_>) -> Self {
         let text = |index: usize| {
             let argument = args.get(index).unwrap_or_default();
@@ -75,7 +76,7 @@ impl ReplyError {
         ))
     }
 
-    /// A script has run for too long, and nothing else runs until it ends.
+    /// A script is overdue, and other commands are refused until it ends.
     pub const fn busy(overdue: Overdue) -> Self {
         match overdue {
             Overdue::Script => Self::new(
@@ -89,7 +90,7 @@ impl ReplyError {
         }
     }
 
-    /// The expiry is out of range, in the words of `command`.
+    /// The expiration time is out of range. The message names `command`.
     pub fn invalid_expire(command: &str) -> Self {
         Self::text(format!("invalid expire time in '{}' command", command.to_ascii_lowercase()))
     }
@@ -103,35 +104,35 @@ impl std::fmt::Display for ReplyError {
 
 impl std::error::Error for ReplyError {}
 
-/// Bytes of a command nobody knows that its error shows.
+/// The most bytes of an unknown command that its error quotes.
 const UNKNOWN_SHOWN_MAX: usize = 128;
 
 /// The key holds another type.
 pub const WRONG_TYPE: ReplyError =
     ReplyError::new("WRONGTYPE", "Operation against a key holding the wrong kind of value");
-/// An option that does not exist, or not here.
+/// An option is unknown, or not allowed here.
 pub const SYNTAX: ReplyError = ReplyError::err("syntax error");
 /// Not a 64-bit integer.
 pub const NOT_AN_INTEGER: ReplyError = ReplyError::err("value is not an integer or out of range");
 /// Not a floating-point number.
 pub const NOT_A_FLOAT: ReplyError = ReplyError::err("value is not a valid float");
-/// There is no such key where there must be one.
+/// A required key does not exist.
 pub const NO_SUCH_KEY: ReplyError = ReplyError::err("no such key");
 /// The sum does not fit 64 bits.
 pub const OVERFLOW: ReplyError = ReplyError::err("increment or decrement would overflow");
-/// The string would be longer than one may be.
+/// The string would exceed the maximum length.
 pub const TOO_LONG: ReplyError = ReplyError::err("string exceeds maximum allowed size (proto-max-bulk-len)");
 /// The store is at its memory limit and may not evict.
 pub const OUT_OF_MEMORY: ReplyError =
     ReplyError::new("OOM", "command not allowed when used memory > 'maxmemory'.");
-/// The reply would fill the memory; what the command has changed stays changed.
+/// The reply exceeds the size limit. Any changes that the command made remain.
 pub const REPLY_TOO_LONG: ReplyError = ReplyError::err("the reply is too long");
 /// The memory budget has refused a reservation.
 pub const NO_MEMORY: ReplyError = ReplyError::new(
     "OOM",
     "command not allowed when it needs more memory than 'node.memory_limit' leaves free.",
 );
-/// A replica has no room for a large write.
+/// A replica lacks the memory for a large write.
 pub const NO_REPLICA_MEMORY: ReplyError =
     ReplyError::new("OOM", "command not allowed when it needs more memory than a replica has free.");
 
@@ -158,20 +159,20 @@ pub const NO_STORE: ReplyError = ReplyError::new(
 
 /// No store has the index or the name.
 pub const UNKNOWN_STORE: ReplyError = ReplyError::new("NOSTORE", "There is no such store.");
-/// Another store has the name.
+/// A store with this name exists.
 pub const STORE_EXISTS: ReplyError = ReplyError::err("a store of this name exists already");
 /// There is no index left for another store.
 pub const NO_STORE_LEFT: ReplyError =
     ReplyError::err("the node has reached its limit on the number of stores");
-/// The default store is always there.
+/// The default store cannot be dropped.
 pub const DEFAULT_STORE_STAYS: ReplyError = ReplyError::err("the default store cannot be dropped");
-/// What is to change needs a store without keys.
+/// The change requires an empty store.
 pub const STORE_IN_USE: ReplyError = ReplyError::err(
     "a store can switch to or from session eviction only while it is empty and has no blocked clients",
 );
-/// Another node is about to lead the keys, or this one is not ready to. The command has not run.
+/// The keys' leader is changing, or this node is not ready to lead yet. The command has not run.
 pub const NOT_LED: ReplyError = ReplyError::new("TRYAGAIN", "The partition leader is changing; try again");
-/// Too few nodes have all of the keys, so that a change could be lost.
+/// Too few replicas are in sync, so a write could be lost.
 pub const NO_REPLICAS: ReplyError = ReplyError::new("NOREPLICAS", "Not enough good replicas to write.");
 /// A store index that does not exist.
 pub const DB_OUT_OF_RANGE: ReplyError = ReplyError::err("DB index is out of range");
@@ -187,7 +188,7 @@ mod tests {
     use crate::resp::OwnedArgs;
 
     #[test]
-    fn an_unknown_command_is_told_in_redis_words() {
+    fn the_unknown_command_error_matches_redis() {
         let args = OwnedArgs::new(["FOO", "a", "b"]);
         assert_eq!(
             ReplyError::unknown_command(args.view()).to_string(),

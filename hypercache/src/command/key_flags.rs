@@ -1,13 +1,13 @@
-//! What commands do to their keys, as Redis's key specifications tell it.
+//! How commands access their keys, in the terms of Redis's key specifications.
 
 use crate::command::Command;
 use crate::command::spec::Flags;
 use crate::resp::Args;
 
-/// How a command uses a key: whether it reads it or writes it, and what becomes of the data.
+/// How a command uses a key: whether it reads or writes it, and what it does to the data.
 pub type KeyFlags = &'static [&'static str];
 
-/// Only the key itself is looked at, or a number about it.
+/// Reads only metadata, such as existence or length.
 const ABOUT: KeyFlags = &["RO"];
 const READ: KeyFlags = &["RO", "access"];
 const INSERT: KeyFlags = &["RW", "insert"];
@@ -19,13 +19,13 @@ const READ_AND_DELETE: KeyFlags = &["RW", "access", "delete"];
 const OVERWRITE: KeyFlags = &["OW", "update"];
 const CREATE: KeyFlags = &["OW", "insert"];
 const REMOVE: KeyFlags = &["RM", "delete"];
-/// The arguments decide.
+/// The flags depend on the arguments.
 const VARIABLE: KeyFlags = &["RW", "access", "update", "variable_flags"];
 const VARIABLE_DELETE: KeyFlags = &["RW", "delete", "variable_flags"];
-/// Named as a key is, for where it belongs in a cluster.
+/// Not a key, but routed like one in a cluster.
 const NO_KEY: KeyFlags = &["not_key"];
 
-/// What a command may do to its keys: to the first one, to the second one, and so on; the last holds for the rest.
+/// The flags of a command's keys, in order. The last entry applies to all remaining keys.
 pub fn of(command: &Command) -> &'static [KeyFlags] {
     match command.name.as_str() {
         "EXISTS" | "HEXISTS" | "HLEN" | "HSTRLEN" | "LLEN" | "MEMORY|USAGE" | "OBJECT|ENCODING"
@@ -78,14 +78,14 @@ pub fn of(command: &Command) -> &'static [KeyFlags] {
     }
 }
 
-/// What a command with these arguments does to the key that is at `index` among its keys.
+/// The flags of the command's key number `index`, given these arguments.
 pub fn of_key(command: &Command, args: Args<'_>, index: usize) -> KeyFlags {
     let all = of(command);
     let flags = all[index.min(all.len() - 1)];
     if flags != VARIABLE && flags != VARIABLE_DELETE {
         return flags;
     }
-    // From the options on: the value of `SET` may be any word.
+    // Search only the options, because the value of `SET` may be any word.
     let says = |from: usize, word: &[u8]| args.from(from).iter().any(|said| said.eq_ignore_ascii_case(word));
     let compares = |from| ["IFEQ", "IFNE", "IFDEQ", "IFDNE"].iter().any(|word| says(from, word.as_bytes()));
     match command.name.as_str() {

@@ -1,10 +1,11 @@
-//! What a command is, and what it does to data.
+//! The command table and the data commands.
 //!
-//! Every command has one table entry next to its handler, in `families` or in `admin`: name, arity, flags, keys and
-//! documentation. Validation, ACLs, routing, metrics, `COMMAND` and `docs/commands.md` all read that entry.
+//! Every command has one table entry next to its handler, in `families` or in `admin`: name, arity, flags,
+//! keys and documentation. Validation, ACLs, routing, metrics, `COMMAND` and `docs/commands.md` all read that
+//! entry.
 //!
-//! Data handlers are synchronous and deterministic: time and chance come from their context. A client, WAL replay and
-//! a replica run the same function.
+//! Data handlers are synchronous and deterministic: they get the time and random numbers from their context.
+//! A client, WAL replay and a replica run the same function.
 
 pub mod args;
 mod call;
@@ -34,5 +35,5 @@ pub use error::ReplyError;
 pub use spec::Spec;
 pub use table::Command;
 
-/// What a handler ends with: its reply is written, or there is an error to be answered in its place.
+/// A handler's result: either it has written its reply, or it returns an error to send instead.
 pub type Outcome = Result<(), ReplyError>;

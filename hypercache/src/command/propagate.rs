@@ -1,7 +1,8 @@
 //! Rewrites a write as commands that have the same effect on a Redis replica.
 //!
-//! A replica has its own clock, randomness and floating-point arithmetic, and may be as old as Redis 7.0. A command that
-//! depends on one of them is replaced by a description of its result, read from the locked shards.
+//! A replica has its own clock, randomness and floating-point arithmetic, and may be as old as Redis 7.0. A
+//! command that depends on one of them is replaced by a description of its result, read from the locked
+//! shards.
 
 mod stream;
 
@@ -49,7 +50,7 @@ struct Out<'b> {
 }
 
 impl<'l, 'a> Propagation<'l, 'a> {
-    /// Returns none if no replica follows the store.
+    /// Returns `None` if no replica follows the store.
     #[inline]
     pub fn begin(registry: &'a Registry, store: &'l Store, locks: &'l mut Locks<'a>) -> Option<Self> {
         registry.feed().covers(store).then(|| Self {
@@ -60,7 +61,8 @@ impl<'l, 'a> Propagation<'l, 'a> {
         })
     }
 
-    /// Adds a command that has just changed data. `has_default_ttl` says whether the store gave a TTL to its keys.
+    /// Adds a command that has just changed data. `has_default_ttl` says whether the store gave a TTL to its
+    /// keys.
     #[cold]
     pub fn command(mut self, args: Args<'_>, has_default_ttl: bool) {
         let command = table().resolve(args);
@@ -136,7 +138,7 @@ impl<'l, 'a> Propagation<'l, 'a> {
         (Out { batch: &mut self.batch, database: self.store.index() }, found)
     }
 
-    /// Makes a key what it is now.
+    /// Adds commands that recreate a key's current state.
     fn value(&mut self, key: &[u8]) {
         let feed = self.registry.feed();
         let (mut out, found) = self.find(key);
@@ -163,7 +165,7 @@ impl<'l, 'a> Propagation<'l, 'a> {
         }
     }
 
-    /// Gives a key the expiration time that it has now.
+    /// Adds a command that sets a key's current expiration time.
     fn deadline(&mut self, key: &[u8]) {
         let (mut out, found) = self.find(key);
         match found.map(|found| found.deadline) {
@@ -173,7 +175,7 @@ impl<'l, 'a> Propagation<'l, 'a> {
         }
     }
 
-    /// Makes fields of a hash what they are now.
+    /// Adds commands that recreate the current state of these hash fields.
     fn fields<'f>(&mut self, key: &[u8], fields: impl IntoIterator<Item = &'f [u8]>) {
         let (mut out, found) = self.find(key);
         let Some((hash, deadline)) = found.and_then(|it| Some((it.value.as_hash()?, it.deadline))) else {

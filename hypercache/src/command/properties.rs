@@ -1,4 +1,4 @@
-//! What holds for all data commands, whatever they are asked.
+//! Property tests that hold for all data commands with any arguments.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::keyspace::key::HashSeed;
 use crate::store::events::Notice;
 use crate::value::limits::Limits;
 
-/// Words that mean something somewhere, and some that are on the edge of a range.
+/// Option keywords, key names and boundary values.
 const WORDS: [&str; 122] = [
     "a",
     "b",
@@ -154,7 +154,7 @@ fn name(command: &Command) -> Vec<String> {
     command.name.split('|').map(str::to_owned).collect()
 }
 
-/// A data command with any arguments, about as many as it takes.
+/// A data command with arbitrary arguments, roughly as many as it takes.
 fn any_arguments() -> impl Strategy<Value = Vec<String>> {
     let argument = prop_oneof![8 => select(&WORDS[..]).prop_map(str::to_owned), 1 => ".{0,4}"];
     (any::<Index>(), prop::collection::vec(argument, 0..9), 0..4_usize).prop_map(
@@ -168,7 +168,7 @@ fn any_arguments() -> impl Strategy<Value = Vec<String>> {
     )
 }
 
-/// A data command with arguments that its notation allows.
+/// A data command with arguments that match its syntax.
 fn fitting_arguments() -> impl Strategy<Value = Vec<String>> {
     (any::<Index>(), prop::collection::vec(any::<u16>(), 40)).prop_map(|(index, chance)| {
         let command = data_command(index);
@@ -223,12 +223,12 @@ fn write_argument(argument: &Argument, chance: &mut impl Iterator<Item = u16>, w
     }
 }
 
-/// A data command with arguments of all kinds.
+/// A data command with either well-formed or arbitrary arguments.
 pub fn any_command() -> impl Strategy<Value = Vec<String>> {
     prop_oneof![2 => fitting_arguments(), 1 => any_arguments()]
 }
 
-/// Limits that a few elements pass.
+/// Encoding limits that a few elements exceed.
 pub const NARROW: Limits = Limits {
     hash_listpack_entries: 3,
     hash_listpack_value: 5,
@@ -244,7 +244,7 @@ pub const NARROW: Limits = Limits {
     ..Limits::DEFAULT
 };
 
-/// What is noted of consumers and of a stream's counters is no change of the key, in Redis neither.
+/// Commands that may change consumer state or stream counters without invalidating the key, as in Redis.
 const UNTOLD: [&str; 11] = [
     "XACK",
     "XACKDEL",
@@ -259,19 +259,19 @@ const UNTOLD: [&str; 11] = [
     "XSETID",
 ];
 
-/// Whether the reply depends on the order of hashes, or on which of them are sampled and swept.
+/// Whether the reply depends on the order of key hashes, or on which keys are sampled and swept.
 fn depends_on_order(words: &[String]) -> bool {
     ["HOTKEYS", "HSCAN", "KEYS", "MRC", "RANDOMKEY", "SCAN", "SSCAN", "ZSCAN"].contains(&words[0].as_str())
 }
 
-/// Whether sets may have another order afterwards, and be the same: `DEBUG RELOAD` gives each the encoding for the members that it has, which need not
-/// be the one for those that were to come when it was made.
+/// Whether the command may reorder a set without changing it. `DEBUG RELOAD` picks the encoding for a set's
+/// current members, which may differ from the one chosen when the set was created.
 fn may_reorder(words: &[String]) -> bool {
     words[0] == "DEBUG"
 }
 
-/// Whether the reply tells how many keys that are over have been met: sizes count those that nobody has
-/// met yet, and `WHY` knows when a key was met.
+/// Whether the reply depends on when expired keys were removed: `DBSIZE` counts those not yet removed, and
+/// `WHY` reports the time of removal.
 fn depends_on_what_was_met(words: &[String]) -> bool {
     ["DBSIZE", "WHY"].contains(&words[0].as_str())
 }
@@ -296,16 +296,16 @@ proptest! {
                 prop_assert_eq!(bench.dump(), before.clone(), "{:?}", words);
             }
             if ran.effects.changes == 0 && !may_reorder(&words) {
-                prop_assert_eq!(bench.dump(), before, "{:?} changed something and did not say so", words);
+                prop_assert_eq!(bench.dump(), before, "{:?} changed data without counting a change", words);
             }
             let [noted, counted] = bench.noted_and_counted();
             prop_assert_eq!(noted, counted, "{:?}", words);
         }
     }
 
-    /// Whoever has read or watches a key hears of whatever becomes of it.
+    /// Tracking and watching clients are notified of every change to a key.
     #[test]
-    fn what_changes_is_told(stream in prop::collection::vec((any_command(), 0..50_u64), 1..60)) {
+    fn every_change_invalidates_its_key(stream in prop::collection::vec((any_command(), 0..50_u64), 1..60)) {
         let mut bench = Bench::at(1_000_000);
         bench.no_string("o");
         bench.limit(NARROW);
@@ -321,14 +321,14 @@ proptest! {
             }
             for (store, key) in changed {
                 let told = |notice: &Notice| notice.modified.is_some() && notice.store == *store && *notice.key == **key;
-                prop_assert!(notices.emptied || notices.keys.iter().any(told), "{:?} did not tell of {:?}", words, key);
+                prop_assert!(notices.emptied || notices.keys.iter().any(told), "{:?} did not invalidate {:?}", words, key);
             }
         }
     }
 
-    /// Whether a sweep or a command finds what has expired makes no difference to anyone.
+    /// Clients cannot observe whether a sweep or a command removed an expired key.
     #[test]
-    fn sweeps_change_nothing_that_can_be_seen(
+    fn sweeps_have_no_visible_effect(
         stream in prop::collection::vec((any_command(), 0..50_u64), 1..80),
     ) {
         let mut benches = [Bench::at(1_000_000), Bench::at(1_000_000)];
@@ -350,7 +350,7 @@ proptest! {
 
     /// Replies and data depend on the requests and their stamps only.
     #[test]
-    fn the_same_requests_with_the_same_stamps_give_the_same(
+    fn the_same_requests_and_stamps_give_the_same_results(
         stream in prop::collection::vec((any_command(), 0..50_u64), 1..60),
     ) {
         let mut benches = [3, 99].map(|seed| {
@@ -365,11 +365,12 @@ proptest! {
                 bench.execute(&words)
             });
             if !depends_on_order(&words) {
-                // A scan of a part of the keys meets others where their order is another.
+                // With a different hash order, a partial scan removes different expired keys.
                 if !depends_on_what_was_met(&words) {
                     prop_assert_eq!(left.reply, right.reply, "{:?}", words);
                 }
-                // Which keys that are over a scan has removed before depends on where it came by, and who empties a store removes the rest.
+                // Earlier scans may have removed different expired keys, and a flush counts the rest as
+                // changes.
                 let empties = ["FLUSHALL", "FLUSHDB"].contains(&words[0].as_str());
                 let changes = |effects: &Effects| if empties { 0 } else { effects.changes };
                 let counted =
@@ -391,9 +392,10 @@ proptest! {
     }
 }
 
-/// Commands that hold many locks, of one store and of all, end however they meet; and a key is never in two places.
+/// Commands that lock many shards, in one store or in all, always finish, and a moved key is never in two
+/// stores.
 #[test]
-fn commands_with_many_locks_do_not_wait_in_a_circle() {
+fn commands_with_many_locks_do_not_deadlock() {
     let mut bench = Bench::new();
     bench.run_line("SET moving x");
     let rounds = |lines: [&'static str; 3]| {
@@ -412,7 +414,7 @@ fn commands_with_many_locks_do_not_wait_in_a_circle() {
     });
 }
 
-/// Bytes of the RESP2 value at the beginning of `bytes`; none where there is no whole one.
+/// The length of the RESP2 value at the start of `bytes`, or `None` if it is incomplete.
 pub fn value_len(bytes: &[u8]) -> Option<usize> {
     let end = bytes.windows(2).position(|pair| pair == b"\r\n")?;
     let header = std::str::from_utf8(&bytes[1..end]).ok();

@@ -25,21 +25,21 @@ use crate::store::Registry;
 /// A data handler: reads its arguments (the name at 0), works on the locked data, writes its reply.
 pub type Handler = fn(&mut Context<'_>, Args<'_>, &mut ReplyWriter) -> Outcome;
 
-/// Who runs a command. Only `Data` runs again when a log is replayed or a Raft entry applied, so only `Data` has to be
+/// How a command is executed. Only `Data` runs again, in WAL replay and on replicas, so only `Data` must be
 /// deterministic.
 #[derive(Clone, Copy)]
 pub enum Run {
-    /// A function on data.
+    /// A data handler.
     Data(Handler),
     /// An admin command that reads or changes the state of its connection.
     Session(SessionCommand),
     /// An admin command that reads or changes the state of the node.
     Node(NodeCommand),
-    /// Runs a script or function, or keeps them.
+    /// Runs or manages scripts and functions.
     Script(ScriptCommand),
     /// Does nothing without one of its subcommands.
     Container,
-    /// Stands for names that are no command.
+    /// The placeholder for unknown commands.
     Unknown,
 }
 
@@ -70,7 +70,7 @@ pub enum ScriptCommand {
 }
 
 impl ScriptCommand {
-    /// Whether it changes libraries of functions.
+    /// Whether it changes function libraries.
     pub fn changes_libraries(self) -> bool {
         matches!(
             self,
@@ -87,50 +87,52 @@ impl ScriptCommand {
     }
 }
 
-/// How a command that also touches another store tells which store, and the index of the key there.
+/// For a command that also accesses another store, returns that store's index and the argument position of
+/// the key in it.
 pub type OtherStore = fn(Args<'_>, &Registry) -> Result<Option<(usize, usize)>, ReplyError>;
 
-/// Whether a command with these arguments may touch any key of its store, beside those that they name.
+/// Whether a command with these arguments may access undeclared keys of its store.
 pub type Roams = fn(Args<'_>) -> bool;
 
 /// The entry of one command.
 #[derive(Clone, Copy)]
 pub struct Spec {
-    /// Name in upper case; of a subcommand, its own name without the container's.
+    /// The name in upper case. For a subcommand, it excludes the container's name.
     pub name: &'static str,
-    /// Arguments with the name (and container's name): exactly so many, or at least so many where negative.
+    /// The number of arguments, including the command and subcommand names. -N means at least N.
     pub arity: i16,
-    /// What it may do and what it needs.
+    /// Its properties and restrictions.
     pub flags: Flags,
-    /// Where its keys are.
+    /// The positions of its keys.
     pub keys: Keys,
-    /// Who runs it.
+    /// How it is executed.
     pub run: Run,
     /// Its handler, if `run` is `Session` or `Node`.
     pub admin_handler: Option<AdminHandler>,
-    /// Who answers it in a cluster; none: who has its keys, or the node that is asked where it names none.
+    /// Which nodes run it in a cluster. By default, the leader of its keys, or the receiving node if it has
+    /// none.
     pub route: Option<Route>,
     /// Its subcommands.
     pub subcommands: &'static [Spec],
     /// Its family.
     pub group: Group,
-    /// Redis version that brought it.
+    /// The Redis version that introduced it.
     pub since: &'static str,
-    /// One sentence.
+    /// A one-sentence description.
     pub summary: &'static str,
-    /// Its arguments in Redis's notation, without the name; `syntax` reads it.
+    /// Its arguments in Redis's notation, without the name. The `syntax` module parses it.
     pub syntax: &'static str,
-    /// Running time in O-notation.
+    /// Its time complexity.
     pub complexity: &'static str,
-    /// A second store that it touches.
+    /// Finds the second store that it accesses, if any.
     pub other_store: Option<OtherStore>,
-    /// When it may touch any key of its store; none: never.
+    /// Decides whether it may access undeclared keys. `None` means never.
     pub roams: Option<Roams>,
-    /// ACL categories beside those that follow from the rest.
+    /// ACL categories in addition to those that its group and flags imply.
     pub categories: [Option<&'static str>; 3],
     /// Whether it is in the ACL category of its group.
     pub has_group_category: bool,
-    /// Whether it is one of those that can do harm.
+    /// Whether it is in `@dangerous` even without the `ADMIN` flag.
     pub dangerous: bool,
 }
 
@@ -168,7 +170,7 @@ impl Spec {
         Self::new(name, arity, group, Run::Data(handler)).with(Flags::WRITE)
     }
 
-    /// A command that runs where data commands run and works on none.
+    /// A command with a data handler, but with neither the `READONLY` nor the `WRITE` flag.
     pub const fn apart(name: &'static str, arity: i16, group: Group, handler: Handler) -> Self {
         Self::new(name, arity, group, Run::Data(handler))
     }
@@ -183,12 +185,12 @@ impl Spec {
         Self::new(name, -2, group, Run::Container).subcommands(subcommands).without_group_category()
     }
 
-    /// What stands for names that are no command.
+    /// The placeholder for unknown commands.
     pub const fn unknown() -> Self {
         Self::new("_OTHER", -1, Group::Server, Run::Unknown)
     }
 
-    /// Gives it subcommands.
+    /// Sets its subcommands.
     pub const fn subcommands(mut self, subcommands: &'static [Spec]) -> Self {
         self.subcommands = subcommands;
         self
@@ -200,43 +202,43 @@ impl Spec {
         self
     }
 
-    /// Takes flags away.
+    /// Removes flags.
     pub const fn without(mut self, flags: Flags) -> Self {
         self.flags = self.flags.without(flags);
         self
     }
 
-    /// Says where the keys are.
+    /// Sets the positions of its keys.
     pub const fn keys(mut self, keys: Keys) -> Self {
         self.keys = keys;
         self
     }
 
-    /// Says who answers it in a cluster, where its keys do not tell.
+    /// Sets which nodes run it in a cluster, if its keys do not determine that.
     pub const fn route(mut self, route: Route) -> Self {
         self.route = Some(route);
         self
     }
 
-    /// Puts it into another family.
+    /// Sets its group.
     pub const fn group(mut self, group: Group) -> Self {
         self.group = group;
         self
     }
 
-    /// Names a second store that it touches.
+    /// Sets the function that finds the second store that it accesses.
     pub const fn other_store(mut self, other_store: OtherStore) -> Self {
         self.other_store = Some(other_store);
         self
     }
 
-    /// Says when it may touch any key of its store.
+    /// Sets the function that decides whether it may access undeclared keys.
     pub const fn roams(mut self, roams: Roams) -> Self {
         self.roams = Some(roams);
         self
     }
 
-    /// Puts it into one more ACL category, of three at the most, beside those that follow from the rest.
+    /// Adds an ACL category to those that its group and flags imply. At most three can be added.
     pub const fn category(mut self, category: &'static str) -> Self {
         let mut at = 0;
         while self.categories[at].is_some() {
@@ -246,19 +248,19 @@ impl Spec {
         self
     }
 
-    /// Takes it out of the ACL category of its group.
+    /// Removes it from the ACL category of its group.
     pub const fn without_group_category(mut self) -> Self {
         self.has_group_category = false;
         self
     }
 
-    /// Marks it as one that can do harm.
+    /// Adds it to `@dangerous`.
     pub const fn dangerous(mut self) -> Self {
         self.dangerous = true;
         self
     }
 
-    /// Documents it: version, sentence, arguments, running time.
+    /// Sets its documentation.
     pub const fn doc(
         mut self,
         since: &'static str,
@@ -273,24 +275,24 @@ impl Spec {
         self
     }
 
-    /// Whether so many arguments fit.
+    /// Whether this number of arguments matches its arity.
     pub fn takes(&self, arguments: usize) -> bool {
         let wanted = self.arity.unsigned_abs().into();
         if self.arity < 0 { arguments >= wanted } else { arguments == wanted }
     }
 
-    /// Who answers it in a cluster.
+    /// Which nodes run it in a cluster.
     pub fn answered_by(&self) -> Route {
         let by_keys = if self.keys == Keys::None { Route::Here } else { Route::Keys };
         self.route.unwrap_or(by_keys)
     }
 
-    /// Whether those who have its keys answer it in a cluster, and nobody else.
+    /// Whether only the leaders of its keys run it in a cluster.
     pub fn answered_by_keys(&self) -> bool {
         matches!(self.answered_by(), Route::Keys | Route::EachKey(_))
     }
 
-    /// Whether it may touch any key of its store with these arguments.
+    /// Whether it may access undeclared keys of its store with these arguments.
     pub fn roams_with(&self, args: Args<'_>) -> bool {
         self.roams.is_some_and(|roams| roams(args))
     }

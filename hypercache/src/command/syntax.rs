@@ -1,11 +1,12 @@
-//! Reads the notation of a command's arguments, that of <https://redis.io/docs/latest/commands/>.
+//! Parses the argument notation of <https://redis.io/docs/latest/commands/>.
 //!
-//! Lower-case words are arguments, others are tokens. `[…]` is optional, `<…>` a group, `|` parts alternatives, and
-//! `[… ...]` says that what stands right before it may be repeated. A token belongs to the arguments that follow it.
+//! Lowercase words are arguments, and other words are tokens. `[…]` is optional, `<…>` is a group, `|`
+//! separates alternatives, and `[… ...]` means that the preceding items may repeat. A token belongs to the
+//! arguments that follow it.
 
 use thiserror::Error;
 
-/// What an argument is, as `COMMAND DOCS` tells it.
+/// An argument's type, as `COMMAND DOCS` reports it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Kind {
     /// A key.
@@ -20,22 +21,22 @@ pub enum Kind {
     Pattern,
     /// A time since the Unix epoch.
     UnixTime,
-    /// A word that stands for itself.
+    /// A keyword without a value.
     PureToken,
     /// One of these.
     OneOf(Vec<Argument>),
-    /// These, one after the other.
+    /// A sequence of these.
     Block(Vec<Argument>),
 }
 
 /// An argument, or several that belong together.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Argument {
-    /// Its name; for alternatives and blocks made of the names of their parts.
+    /// Its name. For alternatives and blocks, it is built from the names of their parts.
     pub name: String,
-    /// What it is.
+    /// Its type.
     pub kind: Kind,
-    /// The word that announces it.
+    /// The keyword that precedes it.
     pub token: Option<String>,
     /// Whether it may be left out.
     pub optional: bool,
@@ -80,19 +81,19 @@ impl Kind {
     }
 }
 
-/// Text that is not in the notation.
+/// An error in the notation.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{problem} at byte {at} of '{text}'")]
 pub struct SyntaxError {
     /// What is wrong.
     pub problem: &'static str,
-    /// Where, in bytes.
+    /// The byte offset of the error.
     pub at: usize,
     /// The whole text.
     pub text: String,
 }
 
-/// Reads `text`.
+/// Parses a command's argument notation.
 pub fn parse(text: &str) -> Result<Vec<Argument>, SyntaxError> {
     let mut reader = Reader { text, at: 0 };
     let mut alternatives = reader.alternatives()?;
@@ -105,7 +106,7 @@ pub fn parse(text: &str) -> Result<Vec<Argument>, SyntaxError> {
     }
 }
 
-/// What ends a bracket that repeats what stands before it.
+/// The word that ends a repetition bracket.
 const REPEAT: &str = "...";
 
 /// A part of the notation as it is written.
@@ -114,7 +115,7 @@ enum Item {
     Word(String),
     Group(Vec<Vec<Item>>),
     Optional(Vec<Vec<Item>>),
-    /// Once or more often.
+    /// One or more times.
     Repeated(Vec<Item>),
 }
 
@@ -134,7 +135,7 @@ impl Reader<'_> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    /// Sequences parted by `|`, up to a closing bracket or the end.
+    /// Sequences separated by `|`, up to a closing bracket or the end.
     fn alternatives(&mut self) -> Result<Vec<Vec<Item>>, SyntaxError> {
         let mut all = vec![self.sequence()?];
         while self.peek() == Some(b'|') {
@@ -196,7 +197,7 @@ impl Reader<'_> {
         Ok(word.to_owned())
     }
 
-    /// Makes the items that `again` repeats repeatable.
+    /// Replaces the trailing items that equal `again` with a repetition.
     fn repeat(&self, items: &mut Vec<Item>, again: &[Item]) -> Result<(), SyntaxError> {
         if again.is_empty() || !items.ends_with(again) {
             return Err(self.error("what is repeated does not stand before it"));
@@ -211,7 +212,7 @@ fn is_token(word: &str) -> bool {
     !word.bytes().any(|byte| byte.is_ascii_lowercase())
 }
 
-/// A sequence as arguments: each token is joined with what follows it.
+/// Converts a sequence to arguments, attaching each token to the items that follow it.
 fn joined(items: Vec<Item>) -> Vec<Argument> {
     let mut arguments = Vec::new();
     let mut items = items.into_iter().peekable();
@@ -250,7 +251,7 @@ fn named(word: &str) -> Argument {
     argument(word.to_owned(), Kind::of(word))
 }
 
-/// The arguments that belong to a token; the token alone where there are none.
+/// Combines a token with its arguments. Without any, it is a pure token.
 fn announced(token: String, mut owned: Vec<Argument>) -> Argument {
     let name = token.to_ascii_lowercase();
     let found = match owned.len() {

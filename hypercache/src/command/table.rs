@@ -1,4 +1,4 @@
-//! All commands, numbered: the one place that knows which there are.
+//! The command table, which lists and numbers all commands.
 
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
@@ -14,18 +14,18 @@ use crate::value::equality::same_bytes;
 /// The longest name that is found by hashing. The few longer ones are found by a linear search.
 const NAME_BYTES_MAX: usize = 31;
 
-/// A command or subcommand with its number.
+/// A command or subcommand with its ID.
 pub struct Command {
-    /// Index into the table; also into the meters.
+    /// Its index in the table, and in the per-command metrics.
     pub id: u16,
     /// Name for metrics, logs and spans: `GET`, `CLIENT|LIST`.
     pub name: String,
     /// The command that it is a subcommand of.
     pub container: Option<&'static Spec>,
-    /// Its entry.
+    /// The command table entry.
     pub spec: &'static Spec,
-    /// With so many arguments, its name counted, it touches the key right after its name in the selected store, and nothing else; 0:
-    /// that cannot be told by their number.
+    /// Up to this argument count, including the name, the command accesses only its first argument as a key
+    /// in the selected store. 0 if the count never guarantees that.
     arguments_of_one_key: usize,
 }
 
@@ -36,20 +36,21 @@ impl std::fmt::Debug for Command {
 }
 
 impl Command {
-    /// Whether it touches the key right after its name in the selected store, and nothing else.
+    /// Whether it accesses only its first argument as a key in the selected store.
     #[inline]
     pub fn has_one_key(&self, args: Args<'_>) -> bool {
         args.len() <= self.arguments_of_one_key
     }
 
-    /// The two keys right after its name, if it always has these and no others in the selected store.
+    /// Its first two arguments, if they are always its only keys in the selected store.
     #[inline]
     pub fn pair_of_keys<'a>(&self, args: Args<'a>) -> Option<[&'a [u8]; 2]> {
         (self.spec.keys == Keys::TWO && self.spec.roams.is_none())
             .then(|| Some([args.get(1)?, args.get(2)?]))?
     }
 
-    /// Where among the arguments the keys stand that are worth to be brought before it runs: one or two. Many are brought side by side then.
+    /// The positions of the one or two keys that are worth prefetching before the command runs. Commands with
+    /// more keys prefetch them together when they lock their shards.
     #[inline]
     pub fn places_of_few_keys(&self, args: Args<'_>) -> Option<RangeInclusive<usize>> {
         match self.spec.keys {
@@ -60,7 +61,7 @@ impl Command {
         }
     }
 
-    /// The name in lower case, as Redis tells it.
+    /// The name in lower case, as Redis reports it.
     pub fn lower_name(&self) -> String {
         self.name.to_ascii_lowercase()
     }
@@ -69,7 +70,7 @@ impl Command {
 /// A name in upper case with its length as the last byte, eight bytes in each word.
 type Name = [u64; 4];
 
-/// The table.
+/// All commands, with an index by name.
 pub struct Table {
     commands: Vec<Command>,
     ids: HashMap<Name, u16>,
@@ -82,7 +83,7 @@ pub fn table() -> &'static Table {
     &TABLE
 }
 
-/// Resolves the names of commands as the table does, and remembers the last one as it was written.
+/// A one-entry cache in front of the table, keyed by the last command name exactly as it was written.
 #[derive(Debug, Default)]
 pub struct Recent {
     name: [u8; 15],
@@ -91,7 +92,7 @@ pub struct Recent {
 }
 
 impl Recent {
-    /// As `Table::resolve`.
+    /// Like `Table::resolve`.
     #[inline(always)]
     pub fn resolve(&mut self, args: Args<'_>) -> &'static Command {
         if let Some(command) = self.command
@@ -105,7 +106,7 @@ impl Recent {
     fn look_up(&mut self, args: Args<'_>) -> &'static Command {
         let command = table().resolve(args);
         let name = args.get(0).unwrap_or_default();
-        // Where there are subcommands the name does not tell enough.
+        // For a container, the name alone does not identify the command.
         if command.container.is_none()
             && command.spec.subcommands.is_empty()
             && let Some(room) = self.name.get_mut(..name.len())
@@ -143,13 +144,13 @@ impl Table {
         self.commands.push(Command { id, name, container, spec, arguments_of_one_key });
     }
 
-    /// What stands for names that are no command.
+    /// The placeholder for unknown commands.
     pub fn unknown(&self) -> &Command {
         &self.commands[0]
     }
 
-    /// The command that these arguments name, by case-insensitive name and subcommand. A container without a known
-    /// subcommand is itself the answer; so is `unknown` where there is no such command.
+    /// Resolves the command and subcommand names in `args`, ignoring case. Returns the container if the
+    /// subcommand is unknown, and `unknown` if the command is.
     pub fn resolve(&self, args: Args<'_>) -> &Command {
         let top =
             args.get(0).and_then(|name| self.named(&[name])).filter(|command| command.container.is_none());
@@ -162,17 +163,17 @@ impl Table {
         full.unwrap_or(command)
     }
 
-    /// The command of this full name, in any case: `get`, `client|list`.
+    /// Finds a command by its full name, such as `get` or `client|list`, ignoring case.
     pub fn find(&self, name: &[u8]) -> Option<&Command> {
         self.named(&[name]).filter(|command| command.id != 0)
     }
 
-    /// Commands and subcommands in the order of their numbers, what stands for unknown names first.
+    /// All commands and subcommands in ID order, starting with the placeholder for unknown commands.
     pub fn all(&self) -> &[Command] {
         &self.commands
     }
 
-    /// Commands without subcommands, as `COMMAND` lists them.
+    /// The commands that are not subcommands, as `COMMAND` lists them.
     pub fn top_level(&self) -> impl Iterator<Item = &Command> {
         self.commands.iter().skip(1).filter(|command| command.container.is_none())
     }
@@ -197,7 +198,7 @@ impl Table {
     }
 }
 
-/// The parts joined and in upper case; none where they are too long.
+/// Joins the parts and converts them to upper case. `None` if the result is too long.
 fn upper(parts: &[&[u8]]) -> Option<Name> {
     let mut bytes = [0; NAME_BYTES_MAX + 1];
     let mut length = 0;
@@ -205,7 +206,7 @@ fn upper(parts: &[&[u8]]) -> Option<Name> {
         bytes[..NAME_BYTES_MAX].get_mut(length..length + part.len())?.copy_from_slice(part);
         length += part.len();
     }
-    // A name that ends in zeros is another one.
+    // The length distinguishes names that differ only in trailing zero bytes.
     bytes[NAME_BYTES_MAX] = length as u8;
     let (words, _) = bytes.as_chunks::<8>();
     let mut name = Name::default();
@@ -215,11 +216,11 @@ fn upper(parts: &[&[u8]]) -> Option<Name> {
     Some(name)
 }
 
-/// Eight bytes at once, each in upper case where it is an ASCII letter.
+/// Converts the ASCII letters among eight bytes to upper case, in parallel.
 fn upper_word(word: u64) -> u64 {
     const EACH: u64 = 0x0101_0101_0101_0101;
     let low = word & (0x7f * EACH);
-    // The highest bit of each byte tells whether it is `a` or above, and whether it is above `z`.
+    // Each byte's high bit shows whether it is at least `a`, and whether it is above `z`.
     let (from_a, above_z) = (low + (0x80 - 0x61) * EACH, low + (0x7f - 0x7a) * EACH);
     let letters = (from_a ^ above_z) & !word & (0x80 * EACH);
     word ^ (letters >> 2)
@@ -250,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_said_to_have_one_key_has_that_one() {
+    fn has_one_key_agrees_with_the_key_positions() {
         let mut found = 0;
         for command in &table().commands {
             for count in (1..9).filter(|count| command.spec.takes(*count)) {
@@ -280,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_last_does_not_change_what_a_name_means() {
+    fn the_recent_name_cache_agrees_with_the_table() {
         let mut recent = Recent::default();
         let requests: [&[&str]; 9] = [
             &["get", "a"],
@@ -312,7 +313,10 @@ mod tests {
     fn every_entry_is_complete_and_consistent() {
         for command in table().all().iter().skip(1) {
             let (spec, name) = (command.spec, &command.name);
-            assert!(spec.summary.ends_with('.') && spec.summary.len() > 10, "{name}: no sentence");
+            assert!(
+                spec.summary.ends_with('.') && spec.summary.len() > 10,
+                "{name}: the summary is not a sentence"
+            );
             assert!(
                 spec.complexity.starts_with("O(") || spec.complexity.starts_with("Depends"),
                 "{name}: {}",
@@ -321,11 +325,11 @@ mod tests {
             assert!(syntax::parse(spec.syntax).is_ok(), "{name}: {:?}", syntax::parse(spec.syntax));
             assert!(
                 !(spec.flags.has(Flags::READONLY) && spec.flags.has(Flags::WRITE)),
-                "{name}: reads or writes, not both"
+                "{name}: both READONLY and WRITE"
             );
             assert!(
                 !spec.flags.has(Flags::DENYOOM) || spec.flags.has(Flags::WRITE),
-                "{name}: only writes need memory"
+                "{name}: DENYOOM without WRITE"
             );
             if let Keys::Range { first, last, .. } = spec.keys {
                 assert!(
@@ -337,7 +341,7 @@ mod tests {
             assert_eq!(
                 spec.flags.has(Flags::MOVABLEKEYS),
                 spec.keys.are_movable(),
-                "{name}: keys are movable where positions alone do not tell them"
+                "{name}: MOVABLEKEYS does not match its key positions"
             );
         }
     }

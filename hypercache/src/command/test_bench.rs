@@ -1,4 +1,5 @@
-//! A test bench: runs command lines against stores of its own, as the layers above will, at a time that the test moves.
+//! A test bench that runs command lines against its own stores, as the engine would, with a clock that the
+//! test controls.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -36,7 +37,7 @@ use crate::value::set::Set;
 use crate::value::stream::Stream;
 use crate::value::view::ValueRef;
 
-/// Stores called `default` and `second`, and who uses them.
+/// Stores named `default` and `second`, and the state of one client.
 pub struct Bench {
     registry: Registry,
     selected: usize,
@@ -44,28 +45,28 @@ pub struct Bench {
     protocol: Protocol,
 }
 
-/// What came of one command.
+/// The result of one command.
 pub struct Ran {
-    /// The reply in RESP2; an error where the command failed.
+    /// The reply in the selected protocol, or the error reply if the command failed.
     pub reply: Vec<u8>,
     /// Whether it failed.
     pub failed: bool,
-    /// Bytes that a failed handler had written, which it should not.
+    /// The bytes that a failed handler had written, which should be 0.
     pub written_before_failure: usize,
-    /// What the handler did.
+    /// The handler's effects.
     pub effects: Effects,
-    /// What it put aside.
+    /// The data that it set aside to drop later.
     pub garbage: Garbage,
-    /// What it told of keys.
+    /// Its key events.
     pub notices: Notices,
 }
 
-/// The words of a line, `''` for an empty one.
+/// Splits a line into words. `''` is an empty word.
 fn words(line: &str) -> Vec<&str> {
     line.split_whitespace().map(|word| if word == "''" { "" } else { word }).collect()
 }
 
-/// What a handler leaves behind beside its reply.
+/// A handler's outputs other than its reply.
 #[derive(Default)]
 struct Done {
     effects: Effects,
@@ -73,7 +74,7 @@ struct Done {
     notices: Notices,
 }
 
-/// The bytes of a string; of a collection its live elements in their order.
+/// A string's bytes, or a collection's live elements in order.
 fn content(value: ValueRef<'_>, now: UnixMillis) -> Vec<u8> {
     match value {
         ValueRef::Bloom(filter) => {
@@ -107,8 +108,8 @@ fn content(value: ValueRef<'_>, now: UnixMillis) -> Vec<u8> {
     }
 }
 
-/// Entries and groups of a stream, without when its consumers were last seen: reading commands that count no change move
-/// that.
+/// A stream's entries and groups. Omits the consumers' seen times, which reads update without counting a
+/// change.
 fn stream_content(stream: &Stream) -> String {
     let log = stream.log();
     let mut text =
@@ -146,7 +147,7 @@ impl Bench {
         Self::with(now, HashSeed(7), Duration::ZERO)
     }
 
-    /// Empty stores at this time, with this hash seed and the first store's default time to live.
+    /// Empty stores at this time, with this hash seed and this default TTL for the first store.
     pub fn with(now: UnixMillis, seed: HashSeed, default_ttl: Duration) -> Self {
         let store =
             |name: &str, default_ttl| config::Store { default_ttl, ..config::Store::named(name.to_owned()) };
@@ -160,7 +161,8 @@ impl Bench {
         }
     }
 
-    /// Empty stores at this time, whose keys live and go by session; the first with this default time to live.
+    /// Empty stores at this time: two with session eviction, the first with this default TTL, and one
+    /// without.
     pub fn by_session(now: UnixMillis, default_ttl: Duration) -> Self {
         let store = |name: &str, default_ttl, eviction| config::Store {
             default_ttl,
@@ -181,17 +183,17 @@ impl Bench {
         self.selected = index;
     }
 
-    /// Speaks another version of the protocol from here on.
+    /// Switches the protocol version.
     pub fn speak(&mut self, protocol: Protocol) {
         self.protocol = protocol;
     }
 
-    /// Lets the compact forms of collections have other limits.
+    /// Sets the size limits of the compact encodings.
     pub fn limit(&mut self, limits: Limits) {
         self.registry.change_limits(|present| *present = limits);
     }
 
-    /// Sweeps the selected store for what has expired.
+    /// Runs the expiry sweep on the selected store.
     pub fn sweep(&mut self) -> Swept {
         let (mut swept, keyspace) = (Swept::default(), self.registry.get(self.selected).unwrap().keyspace());
         (0..keyspace.shards())
@@ -204,12 +206,12 @@ impl Bench {
         self.registry.get(self.selected).unwrap().census()
     }
 
-    /// Lets milliseconds pass.
+    /// Advances the clock.
     pub fn advance(&mut self, millis: u64) {
         self.stamp.now += millis;
     }
 
-    /// Puts a key there that is no string.
+    /// Creates a key that holds a set, for wrong-type tests.
     pub fn no_string(&mut self, key: &str) {
         let store = self.registry.get(self.selected).unwrap();
         let hashed = store.keyspace().hashed(key.as_bytes());
@@ -219,7 +221,7 @@ impl Bench {
         store.keyspace().lock(shard).set(hashed, set.into(), None, self.stamp.now);
     }
 
-    /// Lets a key make room, if it is there.
+    /// Evicts a key, if it exists.
     pub fn evict(&mut self, key: &str) {
         let keyspace = self.registry.get(self.selected).unwrap().keyspace();
         let hashed = keyspace.hashed(key.as_bytes());
@@ -229,7 +231,7 @@ impl Bench {
         }
     }
 
-    /// Runs each line and compares its reply, both with spaces for line breaks.
+    /// Runs each line and compares its reply, with line breaks replaced by spaces.
     pub fn table(&mut self, lines: &[(&str, &str)]) {
         for (line, expected) in lines {
             let reply = self.run_line(line).replace("\r\n", " ");
@@ -237,18 +239,18 @@ impl Bench {
         }
     }
 
-    /// Runs a line of words, `''` for an empty one; its reply.
+    /// Runs a line of words and returns its reply. `''` is an empty word.
     pub fn run_line(&mut self, line: &str) -> String {
         self.run(&words(line))
     }
 
-    /// Runs a command; its reply.
+    /// Runs a command and returns its reply.
     pub fn run<B: AsRef<[u8]>>(&mut self, parts: &[B]) -> String {
         String::from_utf8_lossy(&self.execute(parts).reply).into_owned()
     }
 
-    /// Transfers the filter at `f` to `g` in parts, by the commands that begin with `family`, until `end` is the reply; how
-    /// many parts there are.
+    /// Copies the filter at `f` to `g` with the `SCANDUMP` and `LOADCHUNK` commands of `family`, until the
+    /// reply is `end`. Returns the number of chunks.
     pub fn transfer(&mut self, family: &str, end: &[u8]) -> usize {
         let [dump, load] = ["SCANDUMP", "LOADCHUNK"].map(|name| format!("{family}.{name}"));
         let (mut iterator, mut parts) = ("0".to_owned(), 0);
@@ -266,24 +268,24 @@ impl Bench {
         }
     }
 
-    /// What a line does beside its reply.
+    /// Runs a line and returns its effects.
     pub fn effects(&mut self, line: &str) -> Effects {
         self.execute(&line.split_whitespace().collect::<Vec<_>>()).effects
     }
 
-    /// Lets clients be interested in all that happens to keys.
+    /// Enables keyspace events, including `keymiss` and `new`, and client tracking.
     pub fn listen(&mut self) {
         self.listen_to("KEAmn");
     }
 
-    /// As `listen`, with these letters of `notify-keyspace-events`.
+    /// Like `listen`, with these letters of `notify-keyspace-events`.
     pub fn listen_to(&mut self, letters: &str) {
         self.registry.interests().select(Selection::parse(letters.as_bytes()).unwrap());
         self.registry.interests().add_tracker();
     }
 
-    /// Runs each line and compares the events that it tells, each as `event:key`, with `@store` where it is another store.
-    /// Each subkey follows as `/field`.
+    /// Runs each line and compares its events. Each is written as `event:key`, with `@store` for another
+    /// store. Each subkey follows as `/field`.
     pub fn events(&mut self, lines: &[(&str, &str)]) {
         for (line, expected) in lines {
             let notices = self.execute(&words(line)).notices;
@@ -299,14 +301,14 @@ impl Bench {
         }
     }
 
-    /// What a line puts aside.
+    /// Runs a line and returns the data that it set aside to drop later.
     pub fn garbage(&mut self, line: &str) -> Garbage {
         self.execute(&line.split_whitespace().collect::<Vec<_>>()).garbage
     }
 
     /// Runs a command.
     pub fn execute<B: AsRef<[u8]>>(&mut self, parts: &[B]) -> Ran {
-        // Every request is stamped with another seed.
+        // Every request gets a different seed.
         self.stamp.seed = self.stamp.seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         let args = OwnedArgs::new(parts);
         let mut reply = ReplyWriter::new(self.protocol);
@@ -331,7 +333,7 @@ impl Bench {
         }
     }
 
-    /// Runs a line beside others, if it can be run at all.
+    /// Runs a line, possibly concurrently with other threads, and asserts that it succeeds.
     pub fn run_beside_others(&self, line: &str) {
         let args = OwnedArgs::new(line.split_whitespace());
         let mut reply = ReplyWriter::new(Protocol::Resp2);
@@ -366,7 +368,7 @@ impl Bench {
         Ok((Done { effects, garbage: aside.garbage, notices: aside.notices }, outcome))
     }
 
-    /// What the shards noted of their entries, and the same counted anew: bytes, and hashes with fields that expire.
+    /// The shards' tracked totals, and the same totals recounted: bytes, and hashes with expiring fields.
     pub fn noted_and_counted(&self) -> [(usize, usize); 2] {
         let (mut noted, mut counted) = ((0, 0), (0, 0));
         for store in self.registry.all() {
@@ -380,18 +382,18 @@ impl Bench {
         [noted, counted]
     }
 
-    /// What is in the stores.
+    /// The contents of the stores.
     pub fn dump(&self) -> Dump {
         dump(&self.registry, self.stamp.now)
     }
 }
 
-/// What is in the stores of a registry at `now`.
+/// The contents of a registry's stores at `now`.
 pub fn dump(registry: &Registry, now: UnixMillis) -> Dump {
     dump_without(registry, now, |entry| entry.expired(now))
 }
 
-/// As `dump`, of the entries that are not over.
+/// Like `dump`, without the entries for which `is_over` returns true.
 pub fn dump_without(registry: &Registry, now: UnixMillis, is_over: impl Fn(Seen<'_>) -> bool) -> Dump {
     let mut dump = Dump::new();
     for store in registry.all() {

@@ -1,4 +1,5 @@
-//! The simplest model of keys that hold collections: a map and a clock that moves. A family's model adds its commands.
+//! A minimal model of keys that hold collections: a map and a simulated clock. Each family's model adds its
+//! commands.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,10 +14,10 @@ use crate::resp::frame::FrameLimits;
 use crate::resp::frame::decode;
 use crate::value::limits::Limits;
 
-/// When a stream of commands begins.
+/// The start time of a command sequence.
 const BEGIN: u64 = 1_000_000;
 
-/// Limits of the compact forms that a few elements pass.
+/// Encoding limits that a few elements exceed.
 pub const NARROW: Limits = Limits {
     hash_listpack_entries: 3,
     hash_listpack_value: 5,
@@ -31,23 +32,23 @@ pub const NARROW: Limits = Limits {
 
 /// What a key holds in the model.
 pub trait Content: Clone + Default {
-    /// Whether nothing is left, so that the key goes.
+    /// Whether it is empty, which removes the key.
     fn is_empty(&self) -> bool;
 
-    /// Lets parts go whose time is over.
+    /// Removes the expired elements.
     fn advance(&mut self, _now: u64) {}
 }
 
-/// What a command answers.
+/// An expected reply.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Answer {
     /// Exactly this.
     Is(Frame),
-    /// These elements, `width` of them together, in any order.
+    /// These elements, in groups of `width`, in any order.
     AnyOrder {
-        /// How many elements belong together.
+        /// The number of elements per group.
         width: usize,
-        /// All of them, one after the other.
+        /// The elements of all groups, flattened.
         elements: Vec<String>,
     },
 }
@@ -58,12 +59,12 @@ impl Answer {
         Self::Is(Frame::Integer(number.try_into().unwrap_or(i64::MAX)))
     }
 
-    /// A string, or none.
+    /// A string, or null.
     pub fn text(text: Option<impl Into<String>>) -> Self {
         Self::Is(string(text))
     }
 
-    /// Strings in this order, some of them missing.
+    /// An array of strings and nulls.
     pub fn texts<S: Into<String>>(texts: impl IntoIterator<Item = Option<S>>) -> Self {
         Self::Is(Frame::Array(texts.into_iter().map(string).collect()))
     }
@@ -83,7 +84,7 @@ impl Answer {
         Self::Is(Frame::Error(text.into()))
     }
 
-    /// No value.
+    /// Null.
     pub fn null() -> Self {
         Self::Is(Frame::Null)
     }
@@ -120,7 +121,7 @@ fn groups(elements: &[String], width: usize) -> Vec<&[String]> {
     groups
 }
 
-/// Keys with their content and their end.
+/// Keys with their contents and deadlines.
 #[derive(Debug, Default)]
 pub struct Keys<C> {
     keys: BTreeMap<String, (C, Option<u64>)>,
@@ -134,12 +135,12 @@ impl<C: Content> Keys<C> {
         self.keys.get(key).map(|(content, _)| content)
     }
 
-    /// As `get`; nothing where there is no such key.
+    /// A clone of a key's content, or an empty one if the key does not exist.
     pub fn copy(&self, key: &str) -> C {
         self.get(key).cloned().unwrap_or_default()
     }
 
-    /// Changes the content of a key, from nothing where there is no such key; its end stays.
+    /// Changes a key's content, starting from an empty one if the key does not exist. Keeps its deadline.
     pub fn change<R>(&mut self, key: &str, change: impl FnOnce(&mut C) -> R) -> R {
         let (content, _) = self.keys.entry(key.to_owned()).or_default();
         let result = change(content);
@@ -149,7 +150,7 @@ impl<C: Content> Keys<C> {
         result
     }
 
-    /// Replaces what a key holds and takes its end away; nothing removes it.
+    /// Replaces a key's content and clears its deadline. Empty content removes the key.
     pub fn put(&mut self, key: &str, content: C) {
         self.keys.remove(key);
         if !content.is_empty() {
@@ -224,13 +225,14 @@ pub fn on_any_type() -> impl Strategy<Value = String> {
     ]
 }
 
-/// Lines of a family and on any key, each with the milliseconds that pass before it.
+/// A sequence of family and generic commands, each with the milliseconds that pass before it.
 pub fn stream(line: impl Strategy<Value = String>) -> impl Strategy<Value = Vec<(String, u64)>> {
     let line = prop_oneof![4 => line, 1 => on_any_type()];
     prop::collection::vec((line, 0..12_u64), 1..120)
 }
 
-/// Runs a stream on real keys and on the model: all answers fit, and what is stored is counted truly.
+/// Runs a sequence on real keys and on the model. Checks that all replies match and that memory accounting is
+/// exact.
 pub fn compare<C: Content>(
     limits: Limits,
     stream: Vec<(String, u64)>,
@@ -269,7 +271,7 @@ pub fn compare<C: Content>(
     Ok(())
 }
 
-/// Where Redis's indexes of `len` elements lie; from the end where they are negative.
+/// Resolves a Redis index range over `len` elements. Negative indexes count from the end.
 pub fn range(start: i64, stop: i64, len: usize) -> Range<usize> {
     let len = len as i64;
     let place = |index: i64| (if index < 0 { index + len } else { index }).max(0);

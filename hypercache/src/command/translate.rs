@@ -1,8 +1,8 @@
 //! Translates the commands that Redis and Valkey write to an append-only file or send to a replica.
 //!
-//! The source propagates a command only if it had an effect, and reports each expiry as a deletion. The translation
-//! relies on both. Commands and options that clients of this server cannot use become commands of the table, or run in
-//! handlers that are not in the table.
+//! The source propagates a command only if it had an effect, and reports each expiry as a deletion. The
+//! translation relies on both. Commands and options that clients of this server cannot use become commands of
+//! the table, or run in handlers that are not in the table.
 
 mod expiry;
 mod stream;

@@ -1,4 +1,4 @@
-//! Entries are brought into the processor's caches before commands look for them.
+//! Prefetches entries into the CPU caches before commands look them up.
 
 use smallvec::SmallVec;
 
@@ -11,10 +11,10 @@ use crate::resp::request::KeysAhead;
 use crate::resp::request::Parser;
 use crate::store::Registry;
 
-/// Keys that are brought together.
+/// The number of keys that are prefetched together.
 pub const TOGETHER: usize = 16;
 
-/// Brings the entries at these places, in the order of the locks on their shards.
+/// Prefetches the entries at these places, which must be sorted like the locks.
 pub(super) fn bring(held: &[Lock<'_>], places: &[Place]) {
     let mut locks = held.iter().peekable();
     let keys = places.iter().filter_map(|place| {
@@ -25,16 +25,16 @@ pub(super) fn bring(held: &[Lock<'_>], places: &[Place]) {
     ahead::bring(&mut keys);
 }
 
-/// Has the entries brought that the requests of a pipeline are about, `TOGETHER` at a time.
+/// Prefetches the entries for a pipeline's requests, `TOGETHER` at a time.
 #[derive(Debug, Default)]
 pub struct Lookahead {
-    /// How many of the next requests were looked at already.
+    /// The number of upcoming requests that have already been prefetched.
     expected: usize,
 }
 
 impl Lookahead {
-    /// To be called before each request runs in a store, which the parser has just found in `input`. Those behind it likely have their keys at the
-    /// same place among the arguments.
+    /// Call before running each request that the parser has found in `input`. Assumes that the following
+    /// requests have their keys at the same argument positions.
     #[inline(always)]
     pub fn step(
         &mut self,
@@ -71,7 +71,7 @@ fn expect_keys(registry: &Registry, store: usize, keys: KeysAhead<'_>) {
     expect(registry, &places[..count]);
 }
 
-/// Brings the entries at the first `TOGETHER` places, which somebody is about to ask for, as far as nobody else is at their shards.
+/// Prefetches the entries at the first `TOGETHER` places. Skips shards that another thread has locked.
 pub fn expect(registry: &Registry, places: &[Place]) {
     let mut held = [const { None }; TOGETHER];
     for (held, place) in held.iter_mut().zip(places) {
@@ -79,7 +79,7 @@ pub fn expect(registry: &Registry, places: &[Place]) {
     }
     let mut keys: SmallVec<[Ahead<'_>; TOGETHER]> = SmallVec::new();
     for (own, place) in held.iter().zip(places) {
-        // Of several keys in one shard the first has the lock.
+        // If several keys share a shard, the first one holds the lock.
         let same = |other: &Place| (other.store, other.shard) == (place.store, place.shard);
         if let Some(shard) = own.as_ref().or_else(|| held[places.iter().position(same)?].as_ref()) {
             keys.push(shard.ahead(place.hash));

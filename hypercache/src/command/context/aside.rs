@@ -1,4 +1,4 @@
-//! What few commands bring beside their arguments, or leave behind beside their replies and changes.
+//! Command inputs and outputs that few commands have.
 
 use std::sync::Arc;
 
@@ -10,31 +10,32 @@ use crate::keyspace::lag::Lags;
 use crate::store::events::Notices;
 use crate::value::Value;
 
-/// What a command brings and leaves behind. Hardly any leaves something, so its context has this behind a pointer.
+/// A command's rare inputs and outputs. Most commands have none, so the context boxes this.
 #[derive(Debug, Default)]
 pub struct Aside {
-    /// The buffer that the command has arrived in, if what it writes may be kept there.
+    /// The buffer that the command arrived in, if the values that it writes may stay there.
     pub arrival: Option<Arc<Vec<u8>>>,
-    /// What the command waits for, if it does.
+    /// What the command blocks on, if it blocks.
     pub wait: Option<Wait>,
-    /// What happened to keys, as far as somebody is interested in it: to be passed on while the locks are still held.
+    /// The key events that have listeners. They must be delivered while the locks are still held.
     pub notices: Notices,
     /// A replaced value whose events are not in `notices` yet.
     pub(super) overwrite: Option<Overwrite>,
-    /// How late expired keys were met, if any were.
+    /// How late expired keys were removed, if any were.
     pub lags: Option<Lags>,
-    /// What takes long to drop: to be dropped where that disturbs nobody.
+    /// Data that is slow to drop, and should be dropped where it delays no client.
     pub garbage: Garbage,
 }
 
 impl Context<'_> {
-    /// Takes what the command has left behind, if it has. What is not taken is dropped with the context, after its locks.
+    /// Takes the command's rare outputs, if any. If they are not taken, they are dropped with the context,
+    /// after its locks.
     #[inline]
     pub fn take_aside(&mut self) -> Option<Box<Aside>> {
         self.aside.take()
     }
 
-    /// Lets long strings be kept in the buffer that the command has arrived in, instead of being copied.
+    /// Allows long strings to stay in the buffer that the command arrived in, instead of being copied.
     pub fn keep_in(&mut self, arrival: &Arc<Vec<u8>>) {
         self.aside().arrival = Some(Arc::clone(arrival));
     }
@@ -43,7 +44,7 @@ impl Context<'_> {
         self.aside.get_or_insert_default()
     }
 
-    /// Drops a value, or puts it aside where that takes long.
+    /// Drops a value, or sets it aside if dropping it is slow.
     #[inline]
     pub fn discard_value(&mut self, value: Value) {
         if value.view().takes_long_to_drop() {

@@ -1,5 +1,5 @@
-//! What handlers do with values made of many elements. A collection that is left without elements goes with its key; only
-//! streams and filters stay.
+//! Access to collections. A collection that becomes empty is removed with its key, except for streams and
+//! filters.
 
 use crate::command::Context;
 use crate::command::ReplyError;
@@ -19,13 +19,13 @@ use crate::value::stream::Stream;
 use crate::value::view::ValueRef;
 use crate::value::zset::ZSet;
 
-/// A type that is made of many elements.
+/// A value type that consists of many elements.
 pub trait Collection: Into<Value> {
-    /// One without elements.
+    /// An empty collection.
     fn empty() -> Self;
     /// The value, if it is of this type.
     fn of(value: ValueRef<'_>) -> Option<&Self>;
-    /// The value for changing in place, if it is of this type.
+    /// The mutable value, if it is of this type.
     fn of_mut(value: &mut Value) -> Option<&mut Self>;
 }
 
@@ -142,27 +142,28 @@ impl Collection for ZSet {
 }
 
 impl Context<'_> {
-    /// Up to which size collections are kept in their compact forms.
+    /// The size limits of the compact encodings.
     pub fn limits(&self) -> Limits {
         self.registry.limits()
     }
 
-    /// As `read`, for a collection; an error where the key holds another type.
+    /// Like `read`, for a collection. Fails if the key holds another type.
     pub fn read_collection<C: Collection>(&mut self, key: &[u8]) -> Result<Option<&C>, ReplyError> {
         self.read(key).map(|entry| C::of(entry.value()).ok_or(error::WRONG_TYPE)).transpose()
     }
 
-    /// As `peek`, for a collection; an error where the key holds another type.
+    /// Like `peek`, for a collection. Fails if the key holds another type.
     pub fn peek_collection<C: Collection>(&mut self, key: &[u8]) -> Result<Option<&C>, ReplyError> {
         self.peek(key).map(|entry| C::of(entry.value()).ok_or(error::WRONG_TYPE)).transpose()
     }
 
-    /// The collection of a key that this command has read or looked at before; for holding several at once.
+    /// The collection at a key that this command has already looked up. Several can be borrowed at the same
+    /// time.
     pub fn seen_collection<C: Collection>(&self, key: &[u8]) -> Option<&C> {
         self.seen_value(key).and_then(C::of)
     }
 
-    /// The value of a key that this command has read or looked at before, whatever its type.
+    /// The value of a key that this command has already looked up, whatever its type.
     pub fn seen_value(&self, key: &[u8]) -> Option<ValueRef<'_>> {
         let (hashed, at) = self.locate(self.store.index(), key);
         let data = &self.locks[at].data;
@@ -170,8 +171,8 @@ impl Context<'_> {
         live.map(Entry::value)
     }
 
-    /// Lets `change` work on the collection of `key` in place, on a new one where there is none; an error where it holds
-    /// another type. The handler counts the changes.
+    /// Changes the collection at `key` in place, creating it if the key does not exist. Fails if the key
+    /// holds another type. The handler must count the changes.
     pub fn change_collection<C: Collection, R>(
         &mut self,
         key: &[u8],
@@ -188,7 +189,7 @@ impl Context<'_> {
         self.change_found(hashed, at, change)
     }
 
-    /// As `change_collection`; none where there is no such key.
+    /// Like `change_collection`, but returns `None` if the key does not exist.
     pub fn change_present_collection<C: Collection, R>(
         &mut self,
         key: &[u8],
@@ -198,7 +199,7 @@ impl Context<'_> {
         if self.is_live(hashed, at) { self.change_found(hashed, at, change).map(Some) } else { Ok(None) }
     }
 
-    /// Lets `change` work on the collection of a key that is there; one that is empty then goes.
+    /// Changes the collection at an existing key, and removes the key if the collection becomes empty.
     fn change_found<C: Collection, R>(
         &mut self,
         key: HashedKey<'_>,
@@ -216,7 +217,7 @@ impl Context<'_> {
         self.emptied = emptied;
         self.sign(key, at);
         if emptied {
-            // Without elements it may still have room for many.
+            // An empty collection may still have a large capacity.
             let entry = self.remove_at(key, at, Departure::Deleted);
             entry.into_iter().for_each(|entry| self.discard_value(entry.into_value()));
         }

@@ -1,11 +1,12 @@
-//! Times to live as deadlines.
+//! Converts TTLs and timestamps to deadlines.
 
 use crate::command::Context;
 use crate::command::ReplyError;
 use crate::keyspace::entry::UnixMillis;
 
 impl Context<'_> {
-    /// A relative time to live as a deadline; the command's own error where it is not positive or too far away.
+    /// Converts a relative TTL to a deadline. Fails with an error that names `command` if the TTL is not
+    /// positive or overflows.
     pub fn deadline_after(
         &self,
         amount: i64,
@@ -15,7 +16,8 @@ impl Context<'_> {
         deadline_from(self.stamp.now, amount, unit_millis, command)
     }
 
-    /// An absolute time as a deadline; the command's own error where it is not positive or too far away.
+    /// Converts a Unix timestamp to a deadline. Fails with an error that names `command` if the timestamp is
+    /// not positive or overflows.
     pub fn deadline_at(
         &self,
         amount: i64,

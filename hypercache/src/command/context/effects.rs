@@ -1,37 +1,37 @@
-//! What a handler did and what it left behind, for the layer above.
+//! A handler's effects and garbage, which it returns to the engine.
 
 use crate::keyspace::shard::Shard;
 use crate::value::Value;
 
-/// What a handler did, for the layer above to tell.
+/// Counts of what a handler did, for the caller to report.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Effects {
-    /// Changes to data; 0: nothing to log.
+    /// Changes to the data. With 0, nothing goes to the WAL.
     pub changes: u32,
     /// Reads that found their key.
     pub hits: u32,
-    /// Reads that did not.
+    /// Reads that did not find their key.
     pub misses: u32,
-    /// Of those, reads of keys that are known to have left, by why they have, in the order of `Departure::ALL`.
+    /// The misses of keys that are known to have been removed, by reason, in the order of `Departure::ALL`.
     pub departed: [u32; 3],
-    /// Expired keys met and removed.
+    /// Expired keys that were removed on access.
     pub expired: u32,
-    /// Expired fields of hashes met and removed.
+    /// Expired hash fields that were removed on access.
     pub expired_fields: u32,
-    /// Sessions met whose time was over, and removed with all their keys.
+    /// Expired sessions that were removed on access, with all their keys.
     pub expired_sessions: u32,
-    /// Keys that had to go to make room.
+    /// Evicted keys.
     pub evicted: u32,
-    /// Bytes that this freed.
+    /// Bytes that eviction freed.
     pub evicted_bytes: u64,
-    /// Nanoseconds that making room took.
+    /// Nanoseconds spent on eviction.
     pub making_room_ns: u64,
-    /// Nanoseconds that it waited for locks.
+    /// Nanoseconds spent waiting for locks.
     pub lock_wait_ns: u64,
 }
 
 impl Effects {
-    /// Adds what another command did.
+    /// Adds the effects of another command.
     pub fn add(&mut self, other: Self) {
         self.changes = self.changes.saturating_add(other.changes);
         self.hits = self.hits.saturating_add(other.hits);
@@ -49,7 +49,7 @@ impl Effects {
     }
 }
 
-/// Data that was taken out and takes long to drop. Hardly any command leaves some, so it is behind a pointer.
+/// Removed data that is slow to drop. Few commands produce any, so it is boxed.
 #[derive(Debug, Default)]
 pub struct Garbage(Option<Box<Heap>>);
 
@@ -60,17 +60,17 @@ struct Heap {
 }
 
 impl Garbage {
-    /// What was taken out of a store.
+    /// Wraps shards that were removed from a store.
     pub fn of_shards(shards: Vec<Shard>) -> Self {
         Self(Some(Box::new(Heap { shards, values: Vec::new() })))
     }
 
-    /// Values that were evicted.
+    /// Wraps evicted values.
     pub fn of_values(values: Vec<Value>) -> Self {
         Self(Some(Box::new(Heap { shards: Vec::new(), values })))
     }
 
-    /// Whether there is nothing.
+    /// Whether there is nothing to drop.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.0.as_ref().is_none_or(|heap| heap.shards.is_empty() && heap.values.is_empty())
@@ -93,12 +93,10 @@ impl Garbage {
         }
     }
 
-    /// Keeps a value.
     pub(super) fn add(&mut self, value: Value) {
         self.0.get_or_insert_default().values.push(value);
     }
 
-    /// Keeps all that was in these shards.
     pub(super) fn add_shards(&mut self, shards: Vec<Shard>) {
         self.0.get_or_insert_default().shards.extend(shards);
     }

@@ -1,5 +1,5 @@
-//! What a command tells of the keys it changes: keyspace events, as Redis names and classes them, and that whoever watches
-//! or has read a key should know.
+//! Reports key changes: keyspace events with Redis's names and classes, and invalidations for `WATCH` and
+//! client-side caching.
 
 mod fields;
 pub(super) mod overwrite;
@@ -11,14 +11,14 @@ use crate::store::events::Cause;
 pub use crate::store::events::EventClass;
 
 impl Context<'_> {
-    /// Tells that `key` of the selected store has really changed, and how. To be called once for each event that Redis
-    /// would publish, after the change; never for a command that changed nothing. Where the key was a collection that is
-    /// without elements now, its `del` follows by itself.
+    /// Reports a change to `key` in the selected store. Call it after the change, once for each event that
+    /// Redis would publish, and never if nothing changed. If the change emptied a collection, the `del` event
+    /// follows automatically.
     pub fn notify(&mut self, class: EventClass, event: &'static str, key: &[u8]) {
         self.notify_in(self.store.index(), class, event, key);
     }
 
-    /// As `notify`, for a key of another store that is locked.
+    /// Like `notify`, for a locked key of any store.
     pub fn notify_in(&mut self, store: usize, class: EventClass, event: &'static str, key: &[u8]) {
         let emptied = std::mem::take(&mut self.emptied);
         if !self.interest.is_none() {
@@ -36,48 +36,49 @@ impl Context<'_> {
         }
     }
 
-    /// Publishes an event of a key that is, for those who watch or have read it, as it was: as Redis does with consumer
-    /// groups.
+    /// Publishes an event without invalidating the key for `WATCH` or client-side caching, as Redis does for
+    /// consumer groups.
     pub fn announce(&mut self, class: EventClass, event: &'static str, key: &[u8]) {
         if !self.interest.is_none() {
             self.note(self.store.index(), key, None, Some((class, event)));
         }
     }
 
-    /// Tells those who watch or have read `key` that it has changed, without an event.
+    /// Invalidates `key` for `WATCH` and client-side caching, without an event.
     pub fn signal(&mut self, key: &[u8]) {
         if !self.interest.is_none() {
             self.note(self.store.index(), key, Some(Cause::Command), None);
         }
     }
 
-    /// Tells those who have read keys that whole stores have been emptied or exchanged.
+    /// Notifies tracking clients that whole stores were flushed or swapped.
     pub(super) fn note_emptied(&mut self) {
         if self.interest.tracks() {
             self.aside().notices.emptied = true;
         }
     }
 
-    /// As `read`, without the `keymiss` event.
+    /// Like `read`, without the `keymiss` event.
     pub fn read_quietly(&mut self, key: &[u8]) -> Option<&Entry> {
         let (hashed, at) = self.find(key)?;
         let data = &mut self.locks[at].data;
         if self.touches { data.read(hashed, self.stamp.now) } else { data.get(hashed) }
     }
 
-    /// Tells that a read has found nothing.
+    /// Emits `keymiss`.
     pub(super) fn note_miss(&mut self, key: &[u8]) {
         self.announce(EventClass::KeyMiss, "keymiss", key);
     }
 
-    /// Tells that `key` has been made; its own event follows.
+    /// Emits `new` for a created key. The command's own event follows.
     pub(super) fn note_new(&mut self, store: usize, key: &[u8]) {
         if !self.interest.is_none() {
             self.note(store, key, None, Some((EventClass::New, "new")));
         }
     }
 
-    /// Tells that the time of `key`, or of fields of it, was over; `lapsed` is whether the key went with its last field.
+    /// Emits `hexpired` for these fields of `key`. `lapsed` means that the key was removed with its last
+    /// field, which also emits `del`.
     pub(super) fn note_fields_expired<'f>(
         &mut self,
         store: usize,
@@ -97,7 +98,7 @@ impl Context<'_> {
         }
     }
 
-    /// Tells that the time of `key` was over.
+    /// Emits `expired`.
     pub(super) fn note_expired(&mut self, store: usize, key: &[u8]) {
         if !self.interest.is_none() {
             self.note(store, key, Some(Cause::Time), Some((EventClass::Expired, "expired")));

@@ -1,11 +1,11 @@
-//! Looks at all data of all stores.
+//! Iterates over the data of all stores.
 
 use crate::command::Context;
 use crate::keyspace::seen::Seen;
 
 impl Context<'_> {
-    /// Visits every entry of every store that this node leads, with the number of its store. Shards are locked one at a time, unless all are
-    /// held already.
+    /// Visits every entry that this node leads, with the index of its store. Shards are locked one at a time,
+    /// unless all are held already.
     pub fn visit_all_stores(&self, mut visit: impl FnMut(usize, Seen<'_>)) {
         if !self.locks.whole {
             for store in self.registry.all() {

@@ -8,8 +8,9 @@ const NOT_UPGRADED: ReplyError = ReplyError::err(
 );
 
 impl Context<'_> {
-    /// Fails until every node supports the writes of Redis 8 and Valkey 9, JSON and the sketches. A handler calls it before
-    /// its first change. A replay never fails, because a replica can learn the feature level later than its leader.
+    /// Fails until every node supports the writes of Redis 8 and Valkey 9, JSON and the sketches. A handler
+    /// calls it before its first change. A replay never fails, because a replica can learn the feature level
+    /// later than its leader.
     #[inline]
     pub fn require_redis_8(&self) -> Result<(), ReplyError> {
         match self.registry.streams() {

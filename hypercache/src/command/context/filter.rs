@@ -1,10 +1,10 @@
-//! What the filter of the selected store knows of keys.
+//! Queries the selected store's key filter.
 
 use crate::command::Context;
 
 impl Context<'_> {
-    /// Whether there may be such a key, as far as the store's filter knows; none where it cannot tell. The table is not
-    /// asked, nothing is counted and an expired key may be there until it is met.
+    /// Whether the store's filter says that the key may exist, or `None` if the filter cannot answer. Does
+    /// not access the hash table or count a hit or miss. An expired key may exist until it is removed.
     pub fn may_exist(&self, key: &[u8]) -> Option<bool> {
         let (hashed, at) = self.locate(self.store.index(), key);
         self.locks[at].data.may_have(hashed.hash)

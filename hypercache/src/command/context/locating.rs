@@ -1,4 +1,4 @@
-//! Finds the hash of a key and the lock of its shard, which a command asks for several times.
+//! Caches a key's hash and the index of its shard lock, which a command needs several times.
 
 use std::num::NonZeroU64;
 
@@ -6,17 +6,18 @@ use crate::command::Context;
 use crate::command::context::Hashes;
 use crate::keyspace::key::HashedKey;
 
-/// What is known of the command's keys in the selected store.
+/// The cached locations of the command's keys in the selected store.
 #[derive(Clone, Copy)]
 pub(super) enum Known {
     Nothing,
-    /// It has one.
+    /// The command has one key.
     Only(Argument),
-    /// It has two, each with the number of its lock.
+    /// The command has two keys, each with the index of its lock.
     Pair([(Argument, usize); 2]),
 }
 
-/// A key, told by where its bytes lie, and its hash: the arguments stay where they are while the command runs, so nothing else lies there.
+/// A key, identified by the address of its bytes, and its hash. The arguments do not move while the command
+/// runs, so the address is unique.
 #[derive(Clone, Copy)]
 pub(super) struct Argument {
     address: usize,
@@ -35,7 +36,7 @@ impl Argument {
 }
 
 impl Context<'_> {
-    /// Takes note of the hash that the command's only key has in the selected store. `key` is among the arguments.
+    /// Caches the hash of the command's only key in the selected store. `key` must be one of the arguments.
     #[inline]
     pub fn know(&mut self, key: &[u8], hash: Option<NonZeroU64>) {
         self.known = Known::Only(Argument::new(key, self.hash_unless_known(key, hash)));
@@ -46,7 +47,8 @@ impl Context<'_> {
         hash.map_or_else(|| self.store.keyspace().hashed(key).hash, NonZeroU64::get)
     }
 
-    /// Finds out once where two of the arguments lie that are keys in the selected store. The locks stay the same until the command has ended.
+    /// Caches the hashes and lock indexes of two key arguments in the selected store. The locks must not
+    /// change until the command ends.
     pub fn know_pair(&mut self, keys: [&[u8]; 2], hashes: Hashes) {
         let keyspace = self.store.keyspace();
         let [one, other] = [0, 1].map(|which| {
@@ -58,7 +60,7 @@ impl Context<'_> {
         self.known = one.zip(other).map_or(Known::Nothing, |pair| Known::Pair(pair.into()));
     }
 
-    /// A key with its hash, and the number of the lock on its shard.
+    /// Returns the hashed key and the index of its shard's lock.
     #[inline(always)]
     pub(super) fn locate<'k>(&self, store: usize, key: &'k [u8]) -> (HashedKey<'k>, usize) {
         match &self.known {

@@ -1,4 +1,4 @@
-//! Locks on the shards that a command, or a whole transaction, works on.
+//! The shard locks of a command or a whole transaction.
 
 use std::num::NonZeroU64;
 use std::ops::Index;
@@ -20,62 +20,65 @@ use crate::store::Registry;
 use crate::store::Store;
 use crate::store::script_gate::Denied;
 
-/// Locks on shards, in the order of store and shard.
+/// A set of shard locks, sorted by store and shard.
 #[derive(Default)]
 pub struct Locks<'a> {
-    /// What was done under them and is to be kept on disk. First, so that it is handed over before they are given back.
+    /// The writes made under these locks. The first field, so that they are submitted before the locks are
+    /// released.
     pub writes: PendingWrites<'a>,
     pub(super) held: SmallVec<[Lock<'a>; 1]>,
-    /// All shards of all stores that there were when they were taken are among them.
+    /// Whether the locks cover all stores that existed when they were taken.
     pub(super) whole: bool,
-    /// The registry's epoch when it was found out which ones are needed.
+    /// The registry's epoch when the needed shards were determined.
     epoch: u64,
-    /// How long they were waited for, in nanoseconds.
+    /// The time spent waiting for the locks, in nanoseconds.
     pub waited_ns: u64,
-    /// The hashes of the keys for which they were taken; for the command that runs next.
+    /// The hashes of the keys that were locked, for the command that runs next.
     pub hashes: Hashes,
-    /// Keys that were changed under them, each with the client that did it: what is yet to be told of them all together.
+    /// The keys changed under these locks, each with the ID of the client that changed it. They are broadcast
+    /// to tracking clients together.
     pub changes: Vec<(Box<[u8]>, u64)>,
 }
 
-/// The hashes of a command's first key and its second, as far as they are known. A key whose hash is 0 is hashed again.
+/// The hashes of a command's first two keys, if known. A key whose hash is 0 is hashed again.
 pub type Hashes = [Option<NonZeroU64>; 2];
 
-/// Where a key belongs.
+/// The location of a key.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Place {
-    /// Index of its store.
+    /// The index of its store.
     pub store: usize,
-    /// Its shard there.
+    /// The index of its shard in that store.
     pub shard: usize,
     /// The hash of the key.
     pub hash: u64,
 }
 
-/// Where some keys belong; most commands have few.
+/// The locations of several keys. Most commands have few.
 pub type Places = SmallVec<[Place; 4]>;
 
 impl Place {
-    /// Where `key` belongs, unless there is no such store.
+    /// The location of `key`, or `None` if the store does not exist.
     pub fn of(registry: &Registry, store: usize, key: &[u8]) -> Option<Self> {
         registry.get(store).map(|store| Self::within(store, key))
     }
 
-    /// Where `key` belongs in a store.
+    /// The location of `key` in a store.
     #[inline(always)]
     pub fn within(store: &Store, key: &[u8]) -> Self {
         let keyspace = store.keyspace();
         let hash = keyspace.hashed(key).hash;
         let shard = keyspace.shard_of(hash);
-        // Who asks is about to lock it, and may have other keys to hash first.
+        // The caller is about to lock the shard, and may have other keys to hash first.
         keyspace.prefetch(shard);
         Self { store: store.index(), shard, hash }
     }
 }
 
-/// One of them.
+/// A locked shard.
 pub struct Lock<'a> {
-    /// Half as wide as an index may be: locks are handed from one function to the next with each command.
+    /// The store and shard indexes. They are `u32` to keep the struct small, because every command moves its
+    /// locks several times.
     place: (u32, u32),
     pub(super) data: LockedShard<'a>,
 }
@@ -86,13 +89,11 @@ impl<'a> Lock<'a> {
         Self { place: (store as u32, shard as u32), data }
     }
 
-    /// Index of its store.
     #[inline]
     pub(super) fn store(&self) -> usize {
         self.place.0 as usize
     }
 
-    /// Its shard there.
     #[inline]
     pub(super) fn shard(&self) -> usize {
         self.place.1 as usize
@@ -100,7 +101,8 @@ impl<'a> Lock<'a> {
 }
 
 impl<'a> Locks<'a> {
-    /// Locks the shards of `keys`, pairs of store index and key, in ascending order and each once.
+    /// Locks the shards of `keys`, which are pairs of store index and key. Each shard is locked once, in
+    /// ascending order.
     pub fn of_keys<'k>(
         registry: &'a Registry,
         keys: impl Iterator<Item = (usize, &'k [u8])>,
@@ -110,47 +112,47 @@ impl<'a> Locks<'a> {
         unchanged(registry, || Self::of_places(registry, places()))
     }
 
-    /// None yet; what is locked is found out from here on.
+    /// An empty set that records the current epoch. Determine the shards to lock after calling this.
     pub fn none(registry: &Registry) -> Self {
         Self { epoch: registry.epoch(), ..Self::default() }
     }
 
-    /// Notes that what is needed was found out in this epoch of the registry.
+    /// Records the registry epoch in which the needed shards were determined.
     #[must_use]
     pub fn found_in(mut self, epoch: u64) -> Self {
         self.epoch = epoch;
         self
     }
 
-    /// Whether no store has come, gone or been laid out anew since it was found out which locks are needed.
+    /// Whether no store was created, dropped or restructured since the needed shards were determined.
     pub fn are_current(&self, registry: &Registry) -> bool {
         self.epoch == registry.epoch()
     }
 
-    /// Whether a place is among them.
+    /// Whether the shard of a place is locked.
     pub fn cover(&self, place: Place) -> bool {
         self.position((place.store, place.shard)).is_ok()
     }
 
-    /// Whether all shards of a store are among them.
+    /// Whether all shards of a store are locked.
     pub fn cover_store(&self, store: &Store) -> bool {
         let held = self.held.iter().filter(|lock| lock.store() == store.index()).count();
         held == store.keyspace().shards()
     }
 
-    /// Whether there are none.
+    /// Whether no shard is locked.
     pub fn is_empty(&self) -> bool {
         self.held.is_empty()
     }
 
-    /// The stores of which all shards are among them, where everything is locked.
+    /// The stores that have locked shards. If everything is locked, these stores are locked completely.
     pub(super) fn stores(&self) -> impl Iterator<Item = usize> {
         let mut last = None;
         self.held.iter().map(|lock| lock.store()).filter(move |store| last.replace(*store) != Some(*store))
     }
 
-    /// Locks the shards of these places, in ascending order and each once. An error where a script that holds one of them
-    /// runs for too long.
+    /// Locks the shards of these places, each once and in ascending order. Fails if an overdue script holds
+    /// one of them.
     pub fn of_places(registry: &'a Registry, mut wanted: Places) -> Result<Self, ReplyError> {
         let epoch = registry.epoch();
         wanted.sort_unstable();
@@ -158,14 +160,14 @@ impl<'a> Locks<'a> {
             wanted.iter().map(|place| (place.store, place.shard)).collect();
         shards.dedup();
         let (held, waited_ns) = lock_in_order(registry, shards.iter().copied())?;
-        // Two were brought with those of other requests.
+        // Up to two keys were already prefetched with those of other requests.
         if wanted.len() > 2 {
             ahead::bring(&held, &wanted);
         }
         Ok(Self { held, waited_ns, epoch, ..Self::default() })
     }
 
-    /// Locks the shard of one place. An error where a script that holds it runs for too long.
+    /// Locks the shard of one place. Fails if an overdue script holds it.
     #[inline]
     pub fn of_place(registry: &'a Registry, place: Place) -> Result<Self, ReplyError> {
         let epoch = registry.epoch();
@@ -173,7 +175,8 @@ impl<'a> Locks<'a> {
         Ok(Self { held, waited_ns, epoch, ..Self::default() })
     }
 
-    /// Locks the shard of a command's only key, unless somebody else has it; whether it has. Nothing is held yet.
+    /// Tries to lock the shard of a command's only key without waiting, and returns whether it succeeded. No
+    /// lock may be held yet.
     #[inline(always)]
     pub fn try_only(&mut self, store: &'a Store, key: &[u8]) -> bool {
         debug_assert!(self.is_empty(), "locks are taken in order");
@@ -184,7 +187,7 @@ impl<'a> Locks<'a> {
         true
     }
 
-    /// The same for two keys. Where it has not, it may hold one of the shards.
+    /// Like `try_only`, for two keys. After a failure, one of the shards may be locked.
     pub fn try_pair(&mut self, store: &'a Store, keys: [&[u8]; 2]) -> bool {
         debug_assert!(self.is_empty(), "locks are taken in order");
         let places = keys.map(|key| Place::within(store, key));
@@ -199,19 +202,19 @@ impl<'a> Locks<'a> {
         true
     }
 
-    /// The shard of a place, if it is among them.
+    /// The shard of a place, if it is locked.
     pub fn shard(&mut self, place: Place) -> Option<&mut Shard> {
         self.find(place.store, place.shard).map(|lock| &mut *lock.data)
     }
 
-    /// Restarts the clocks of the session of a key whose shard is locked, where keys live by session.
+    /// Records an access to the session of a locked key, if its store uses session eviction.
     pub fn touch_session(&mut self, registry: &Registry, store: usize, key: &[u8], now: UnixMillis) {
         if let Some(lock) = Place::of(registry, store, key).and_then(|place| self.shard(place)) {
             lock.touch_session(key, now);
         }
     }
 
-    /// Takes the keys that have changed while somebody waited for them.
+    /// Takes the keys that changed while clients were blocked on them.
     pub fn take_changed(&mut self) -> Vec<Place> {
         let mut changed = Vec::new();
         for lock in &mut self.held {
@@ -222,12 +225,13 @@ impl<'a> Locks<'a> {
         changed
     }
 
-    /// Locks all shards of one store. An error where a script runs for too long.
+    /// Locks all shards of one store. Fails if an overdue script holds one.
     pub fn of_store(registry: &'a Registry, store: usize) -> Result<Self, ReplyError> {
         Self::of_stores(registry, &[store])
     }
 
-    /// Locks all shards of these stores, which are named in ascending order. An error where a script runs for too long.
+    /// Locks all shards of these stores, which must be in ascending order. Fails if an overdue script holds
+    /// one.
     pub fn of_stores(registry: &'a Registry, stores: &[usize]) -> Result<Self, ReplyError> {
         unchanged(registry, || {
             let epoch = registry.epoch();
@@ -236,12 +240,12 @@ impl<'a> Locks<'a> {
         })
     }
 
-    /// The shards of a store that are locked, in order.
+    /// The locked shards of a store, in order.
     pub fn shards_of(&mut self, store: usize) -> impl Iterator<Item = &mut Shard> {
         self.held.iter_mut().filter(move |lock| lock.store() == store).map(|lock| &mut *lock.data)
     }
 
-    /// Locks everything. An error where a script runs for too long.
+    /// Locks all shards of all stores. Fails if an overdue script holds one.
     pub fn of_all(registry: &'a Registry) -> Result<Self, ReplyError> {
         unchanged(registry, || {
             let epoch = registry.epoch();
@@ -251,7 +255,7 @@ impl<'a> Locks<'a> {
         })
     }
 
-    /// The time for whoever comes at `now` and works under them; their shards take note of it.
+    /// Returns the effective time of a command that arrives at `now`, and records it in the locked shards.
     #[inline(always)]
     pub(super) fn settle(&mut self, registry: &Registry, now: UnixMillis) -> UnixMillis {
         if let [only] = self.held.as_mut_slice()
@@ -266,7 +270,7 @@ impl<'a> Locks<'a> {
 
     fn settle_all(&mut self, registry: &Registry, now: UnixMillis) -> UnixMillis {
         let whole = self.whole;
-        // In a copy time goes by what its leader tells, also where somebody has locked everything.
+        // A replica's shards take their time from the leader, even while everything is locked.
         let is_own = |lock: &Lock<'_>| {
             !whole || registry.get(lock.store()).is_none_or(|store| registry.leads(store, lock.shard()))
         };
@@ -275,17 +279,17 @@ impl<'a> Locks<'a> {
         now
     }
 
-    /// Gives their shards the time at which somebody else has done what is about to be done again.
+    /// Sets the locked shards' time to the original time of a command that is about to be replayed.
     pub fn set_time(&mut self, now: UnixMillis) {
         self.held.iter_mut().for_each(|lock| lock.data.set_time(now));
     }
 
-    /// The shards that are locked, each with the index of its store.
+    /// The locked shards, as pairs of store and shard index.
     pub fn places(&self) -> impl Iterator<Item = (usize, usize)> {
         self.held.iter().map(|lock| (lock.store(), lock.shard()))
     }
 
-    /// The shard of a store that is locked, where it is the only one.
+    /// The index of the locked shard, if there is exactly one and it belongs to `store`.
     pub fn only_shard_of(&self, store: &Store) -> Option<usize> {
         match self.held.as_slice() {
             [only] if only.store() == store.index() => Some(only.shard()),
@@ -293,7 +297,7 @@ impl<'a> Locks<'a> {
         }
     }
 
-    /// A request that makes a key what it is now, its shard being locked.
+    /// A request that recreates the current state of a locked key.
     pub fn remake(&mut self, registry: &Registry, store: usize, key: &[u8]) -> Option<OwnedArgs> {
         let place = Place::of(registry, store, key)?;
         let data = self.shard(place)?;
@@ -305,7 +309,7 @@ impl<'a> Locks<'a> {
         self.whole
     }
 
-    /// Locks the shards of these places, too, for the script that is running: only it may lock in any order.
+    /// Also locks the shards of these places, for the running script. Only that script may lock out of order.
     pub fn escalate(&mut self, registry: &'a Registry, places: &[Place]) {
         if places.iter().all(|place| self.cover(*place)) {
             return;
@@ -318,7 +322,7 @@ impl<'a> Locks<'a> {
         self.add_out_of_order(registry, missing);
     }
 
-    /// Locks all shards of a store for the script that is running.
+    /// Locks all shards of a store for the running script.
     pub fn escalate_to_store(&mut self, registry: &'a Registry, store: usize) {
         let missing =
             shards_of(registry, std::iter::once(store)).filter(|wanted| self.position(*wanted).is_err());
@@ -326,14 +330,14 @@ impl<'a> Locks<'a> {
         self.add_out_of_order(registry, missing);
     }
 
-    /// Locks everything for the script that is running.
+    /// Locks everything for the running script.
     pub fn escalate_to_all(&mut self, registry: &'a Registry) {
         if !self.whole {
             let all = shards_of(registry, registry.all().map(Store::index));
             let missing = all.filter(|wanted| self.position(*wanted).is_err()).collect();
             self.add_out_of_order(registry, missing);
             self.whole = true;
-            // Whoever asks for sizes is to see what the script has done so far.
+            // Commands that read sizes must see the script's changes so far.
             self.held.iter().for_each(|lock| lock.data.publish_sizes());
         }
     }
@@ -352,12 +356,12 @@ impl<'a> Locks<'a> {
         });
     }
 
-    /// The number of the lock on a shard of a store, or where it would stand.
+    /// The index of a shard's lock, or the index at which it would be inserted.
     pub(super) fn position(&self, wanted: (usize, usize)) -> Result<usize, usize> {
         self.held.binary_search_by_key(&wanted, |lock| (lock.store(), lock.shard()))
     }
 
-    /// Begins to watch a key, whose shard is locked; what `changes` tells now, and whether the key is there.
+    /// Starts watching a locked key. Returns its current change count, and whether it exists.
     pub fn watch(&mut self, registry: &Registry, store: usize, key: &[u8]) -> (u64, bool) {
         let Some(keyspace) = registry.slot(store).map(|found| found.keyspace()) else { return (0, false) };
         let hashed = keyspace.hashed(key);
@@ -367,7 +371,7 @@ impl<'a> Locks<'a> {
         })
     }
 
-    /// Changes of a watched key, counted since somebody began to watch, and whether its time is over by `now`.
+    /// The change count of a watched key, and whether the key has expired by `now`.
     pub fn changes(
         &mut self,
         registry: &Registry,
@@ -387,7 +391,7 @@ impl<'a> Locks<'a> {
         self.held.get_mut(at)
     }
 
-    /// Locks all shards of these stores, which are named in ascending order; nothing is held yet.
+    /// Locks all shards of these stores, which must be in ascending order. No lock may be held yet.
     pub(super) fn take_stores(
         &mut self,
         registry: &'a Registry,
@@ -401,7 +405,7 @@ impl<'a> Locks<'a> {
     }
 }
 
-/// What `lock` returns, found out and taken while no store has come, gone or been laid out anew.
+/// Repeats `lock` until no store was created, dropped or restructured while it ran.
 fn unchanged<L>(registry: &Registry, lock: impl Fn() -> Result<L, ReplyError>) -> Result<L, ReplyError> {
     loop {
         let epoch = registry.epoch();
@@ -423,8 +427,8 @@ fn shards_of(
     })
 }
 
-/// Locks shards that are named in ascending order, and tells how long that was waited for. Whenever a script wants one of them
-/// out of order, all are given up and locked anew.
+/// Locks shards that are given in ascending order, and returns the wait time. If a script needs one of them
+/// out of order, releases all and starts again.
 fn lock_in_order<'a>(
     registry: &'a Registry,
     wanted: impl Iterator<Item = (usize, usize)> + Clone,

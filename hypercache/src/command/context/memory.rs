@@ -1,6 +1,7 @@
 //! How a handler reserves memory. It must do so before its first change.
 //!
-//! Only a client's command can be refused. WAL replay, replicas and migrations get everything that they ask for.
+//! Only a client's command can be refused. Reservations for WAL replay, replicas and migrations always
+//! succeed.
 
 use crate::budget::BUDGET;
 use crate::budget::BYTES_MIN;
@@ -18,7 +19,7 @@ use crate::store::Store;
 
 /// Smaller writes are left to the memory pressure levels.
 pub const WRITE_BYTES_MIN: usize = 16 << 10;
-/// An estimate of what an element takes beside its own bytes, in a collection or an intermediate result.
+/// The estimated overhead of an element in a collection or an intermediate result.
 pub const ELEMENT_BYTES: usize = 96;
 /// Copies of a record on a replica: the receive buffer, the backlog, the WAL record and the WAL buffer.
 pub const REPLICA_COPIES: usize = 4;
@@ -43,7 +44,8 @@ impl Memory<'_> {
         Ok(BUDGET.reserve(Purpose::Reply, if self.budgeted { bytes } else { 0 })?)
     }
 
-    /// Like `scratch` for at most `bound` bytes. Only if those do not fit easily, `count` finds a closer estimate.
+    /// Like `scratch` for at most `bound` bytes. Only if those do not fit easily, `count` finds a closer
+    /// estimate.
     #[inline]
     pub fn scratch_within(self, bound: usize, count: impl FnOnce() -> usize) -> Reserved {
         let fits = bound < BYTES_MIN || !self.budgeted || bound <= BUDGET.recent_free_bytes() / 4;
@@ -159,7 +161,7 @@ pub fn record_copies(registry: &Registry, store: &Store) -> usize {
     2 * usize::from(store.promise().is_some()) + 4 * usize::from(registry.streams().is_some())
 }
 
-/// Checks that the replicas of a key can hold a large write.
+/// Checks that the replicas of a key have enough memory for a large write.
 pub fn reserve_on_replicas(registry: &Registry, place: Place, bytes: usize) -> Result<(), ReplyError> {
     if bytes >= BYTES_MIN
         && let Some(store) = registry.get(place.store)

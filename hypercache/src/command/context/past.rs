@@ -1,4 +1,4 @@
-//! What is remembered of keys: why they have left, and whose doing it was.
+//! Key history: why a key was removed, and which client changed it.
 
 use crate::command::Context;
 use crate::keyspace::departure::Departure;
@@ -8,37 +8,37 @@ use crate::keyspace::journal::Fact;
 use crate::keyspace::journal::Flush;
 use crate::keyspace::key::HashedKey;
 
-/// Facts that are told of a key at the most.
+/// The maximum number of journal facts returned for a key.
 const FACTS_MAX: usize = 64;
 
-/// What is remembered of one key.
+/// The recorded history of one key.
 #[derive(Debug, Default)]
 pub struct Past {
-    /// Why it has left, if it has.
+    /// Why it was removed, if it was.
     pub departure: Option<Departure>,
-    /// What has lately happened to it, the newest first.
+    /// Its recent changes, newest first.
     pub facts: Vec<Fact>,
-    /// When its store was last emptied.
+    /// The last flush of its store.
     pub flush: Option<Flush>,
 }
 
 impl Context<'_> {
-    /// Says on whose behalf the command runs, for what is remembered of the keys that it changes.
+    /// Sets the client that the journal records as the author of this command's changes.
     pub fn on_behalf_of(&mut self, author: Author) {
         self.author = Some(author);
     }
 
-    /// Lets the command tell on whose behalf others have come about what they did.
+    /// Allows the command to reveal the authors of changes.
     pub fn show_authors(&mut self) {
         self.shows_authors = true;
     }
 
-    /// Whether the command may tell on whose behalf others have come about what they did.
+    /// Whether the command may reveal the authors of changes.
     pub fn shows_authors(&self) -> bool {
         self.shows_authors
     }
 
-    /// What is remembered of `key`. Counts nothing, does not note the access.
+    /// The history of `key`. Counts no hit or miss, and does not record the access.
     pub fn past(&mut self, key: &[u8]) -> Past {
         let (hashed, at) = self.locate(self.store.index(), key);
         let present = self.is_live(hashed, at);
@@ -49,8 +49,8 @@ impl Context<'_> {
         Past { departure: departure.or_else(|| (!present).then(|| recorded(&facts, flush))?), facts, flush }
     }
 
-    /// Whether a key exists, or else why it was removed, if that is known. It has no effects, and needs no lock: a key
-    /// whose shard is not locked counts as never seen.
+    /// Whether a key exists, or else why it was removed, if that is known. It has no effects, and needs no
+    /// lock: a key whose shard is not locked counts as never seen.
     pub fn presence(&self, key: &[u8]) -> Result<(), Option<Departure>> {
         let keyspace = self.store.keyspace();
         let hashed = keyspace.hashed(key);
@@ -60,8 +60,8 @@ impl Context<'_> {
         data.get(hashed).map(drop).ok_or_else(|| data.departure(hashed.hash))
     }
 
-    /// Counts a read that did not find its key, by why the key has left; `lapsed`: this read has removed it, its time being
-    /// over.
+    /// Counts a miss, by the reason for the key's removal. `lapsed` means that this read has just removed the
+    /// expired key.
     #[inline(never)]
     pub(super) fn count_miss(&mut self, key: HashedKey<'_>, at: usize, lapsed: bool) {
         self.effects.misses += 1;
@@ -71,7 +71,7 @@ impl Context<'_> {
         }
     }
 
-    /// Removes an entry and notes it.
+    /// Removes an entry and records that in the journal.
     pub(super) fn remove_at(&mut self, key: HashedKey<'_>, at: usize, why: Departure) -> Option<Entry> {
         let (now, author) = (self.stamp.now, self.author.as_ref().filter(|_| why == Departure::Deleted));
         let data = &mut self.locks[at].data;
@@ -82,25 +82,25 @@ impl Context<'_> {
         Some(entry)
     }
 
-    /// Notes that an entry which is there was given another deadline.
+    /// Records in the journal that an existing entry's deadline changed.
     pub(super) fn note_retimed(&mut self, key: HashedKey<'_>, at: usize) {
         let data = &mut self.locks[at].data;
         data.note_retimed(key, self.stamp.now);
         data.journal().sign(key.hash, self.author.as_ref());
     }
 
-    /// Says whose doing the change was that has just been made to a key.
+    /// Records the author of the change that was just made to a key.
     pub(super) fn sign(&mut self, key: HashedKey<'_>, at: usize) {
         self.locks[at].data.journal().sign(key.hash, self.author.as_ref());
     }
 }
 
-/// Why a key that is not there has left, as far as the last facts about it tell.
+/// Why a missing key was removed, according to its latest journal facts.
 fn recorded(facts: &[Fact], flush: Option<Flush>) -> Option<Departure> {
     let newest = facts.first()?;
     match newest.departure() {
         Some(why) => Some(why),
-        // Whatever else takes a key away is a fact of its own.
+        // Every other kind of removal is recorded as a fact.
         None => flush.filter(|flush| flush.at >= newest.at).map(|_| Departure::Deleted),
     }
 }

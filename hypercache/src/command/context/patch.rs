@@ -9,8 +9,8 @@ use crate::value::string::Str;
 use crate::value::string::long;
 
 impl Context<'_> {
-    /// As `change_string`, for a change that only overwrites the bytes in `ranges` or appends. A snapshot in progress
-    /// then saves those bytes instead of the whole string.
+    /// Like `change_string`, for a change that only overwrites the bytes in `ranges` or appends. A snapshot
+    /// in progress then saves those bytes instead of the whole string.
     pub fn patch_string<R>(
         &mut self,
         key: &[u8],
@@ -22,7 +22,8 @@ impl Context<'_> {
         self.change_string(key, |string| views.patch(string, ranges.into_iter(), change))
     }
 
-    /// Corrects an `estimate` of `StrRef::bytes_to_change`, which expects a copy if a snapshot shares the string.
+    /// Corrects an `estimate` of `StrRef::bytes_to_change`, which expects a copy if a snapshot shares the
+    /// string.
     pub fn bytes_to_patch(&mut self, key: &[u8], len: usize, estimate: usize) -> usize {
         if estimate < long::BYTES_MIN {
             return estimate;

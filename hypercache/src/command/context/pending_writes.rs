@@ -15,7 +15,7 @@ use crate::store::streams::Partition;
 use crate::store::streams::Streams;
 use crate::store::streams::WalRecord;
 
-/// Memory that a thread keeps between two records.
+/// The largest record buffer that a thread retains for reuse.
 const SPARE_BYTES_MAX: usize = 64 * 1024;
 
 thread_local! {
@@ -33,10 +33,10 @@ pub struct PendingWrites<'a>(Option<Box<Work<'a>>>);
 struct Work<'a> {
     recorder: Option<&'a dyn Recorder>,
     record: Vec<u8>,
-    /// The store whose promise holds; of several the last.
+    /// The store whose durability policy applies. If several were written, the last one.
     store: usize,
     promise: Option<Promise>,
-    /// What other nodes are to be told.
+    /// The entries for the replication streams.
     passing: SmallVec<[Entry; 1]>,
     streams: Option<&'a dyn Streams>,
     /// The commands for Redis replicas.
@@ -46,7 +46,7 @@ struct Work<'a> {
 }
 
 impl<'a> PendingWrites<'a> {
-    /// Lets `write` add a request that has changed a store with this index.
+    /// Lets `write` append a request that changed this store to the WAL record.
     pub fn add(
         &mut self,
         recorder: &'a dyn Recorder,
@@ -63,7 +63,7 @@ impl<'a> PendingWrites<'a> {
         write(&mut work.record);
     }
 
-    /// Lets `write` add a request that has changed these shards of a partition, as other nodes are to do it.
+    /// Lets `write` append a request that changed these shards to the partition's replication entry.
     pub fn pass_on(
         &mut self,
         streams: &'a dyn Streams,
@@ -121,13 +121,14 @@ impl<'a> PendingWrites<'a> {
         self.0.get_or_insert_default().reservation = reservation;
     }
 
-    /// Whether there is nothing to be handed over.
+    /// Whether there is nothing to submit.
     #[inline]
     pub fn is_nothing(&self) -> bool {
         self.0.is_none()
     }
 
-    /// Appends the writes to the replication streams and the WAL. Returns the record's sequence and durability policy.
+    /// Appends the writes to the replication streams and the WAL. Returns the record's sequence and
+    /// durability policy.
     #[inline]
     pub fn submit(&mut self) -> Option<(Sequence, Promise)> {
         self.0.take().and_then(|mut work| work.hand_over())
@@ -164,8 +165,8 @@ fn recycle(spare: &Cell<Vec<u8>>, buffer: &mut Vec<u8>) {
     }
 }
 
-/// A safety net, not the commit path. If a handler panics, the writes that it has made are in memory and must still reach
-/// the WAL and the replicas before the locks are released.
+/// A safety net, not the commit path. If a handler panics, the writes that it has made are in memory and must
+/// still reach the WAL and the replicas before the locks are released.
 impl Drop for PendingWrites<'_> {
     fn drop(&mut self) {
         self.submit();

@@ -1,4 +1,4 @@
-//! What differs for the commands of a Redis primary, and for those that Redis replicas receive.
+//! Special handling of commands from a Redis primary, and of those that Redis replicas receive.
 
 use crate::command::Context;
 use crate::command::propagate::Propagation;
@@ -6,7 +6,7 @@ use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::key::HashedKey;
 
 impl<'a> Context<'a> {
-    /// Marks the command as one of the primary. The store's default TTL does not apply to it.
+    /// Marks the command as coming from the primary. The store's default TTL does not apply to it.
     pub fn serve_primary(&mut self) {
         self.is_from_primary = true;
     }
@@ -24,17 +24,20 @@ impl<'a> Context<'a> {
         result
     }
 
-    /// Whether expired keys must stay, because a command that extends their TTL may be on its way from the primary.
+    /// Whether expired keys must stay, because a command that extends their TTL may be on its way from the
+    /// primary.
     pub(super) fn leaves_expiry_to_primary(&self) -> bool {
         self.registry.following().is_active() && !self.replays()
     }
 
-    /// Returns none if no Redis replica follows the store with this index.
+    /// Starts propagating commands to Redis replicas. Returns `None` if none follows the store with this
+    /// index.
     pub fn propagation(&mut self, store: usize) -> Option<Propagation<'_, 'a>> {
         Propagation::begin(self.registry, self.registry.get(store)?, &mut self.locks)
     }
 
-    /// Removes the expired fields of a hash, here and on Redis replicas, and emits the event. Returns their number.
+    /// Removes the expired fields of a hash, here and on Redis replicas, and emits the event. Returns their
+    /// number.
     pub(super) fn remove_due_fields(&mut self, key: HashedKey<'_>, at: usize) -> usize {
         let (feed, index) = (self.registry.feed(), self.locks[at].store());
         let feeds = feed.is_active();

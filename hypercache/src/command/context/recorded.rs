@@ -1,4 +1,4 @@
-//! What a command tells of how it can be done again.
+//! How a command is recorded for replay from the WAL and on replicas.
 
 use crate::command::Context;
 use crate::command::context::Stamp;
@@ -8,17 +8,17 @@ use crate::rdb::payload;
 use crate::resp::OwnedArgs;
 use crate::store::Store;
 
-/// How a command that has changed something can be done again: by the same request, unless it says otherwise.
+/// How to replay a command that changed data. By default, its own request is replayed.
 #[derive(Debug, Default)]
 pub struct Recorded {
-    /// The requests to make in its place, each with the index of its store.
+    /// The requests to replay instead, each with the index of its store.
     pub instead: Option<Vec<(usize, OwnedArgs)>>,
-    /// The time to live that its store gave to what it wrote, in milliseconds; 0: it gave none.
+    /// The default TTL that the store applied to the command's writes, in milliseconds; 0 means none.
     pub default_ttl_ms: u64,
 }
 
 impl Context<'_> {
-    /// Whether each change to a store is kept on disk, or other nodes may have to be told.
+    /// Whether changes to a store go to the WAL or may go to replicas.
     pub fn is_kept(&self, store: usize) -> bool {
         self.registry.streams().is_some()
             || self.registry.feed().is_active()
@@ -26,7 +26,7 @@ impl Context<'_> {
                 && self.registry.get(store).is_some_and(|store| store.promise().is_some())
     }
 
-    /// Tells other nodes that a key's time was over, if they have copies.
+    /// Replicates the removal of an expired key, if there are replicas.
     pub(super) fn pass_on_departure(&self, key: &[u8], at: usize) {
         let (store, shard) = (self.locks[at].store(), self.locks[at].shard());
         if (self.registry.streams().is_some() || self.registry.feed().is_active())
@@ -36,13 +36,14 @@ impl Context<'_> {
         }
     }
 
-    /// Whether the command is done again, as it was done before or elsewhere.
+    /// Whether the command is being replayed, from the WAL or from another node.
     pub fn replays(&self) -> bool {
         self.replayed_ttl_ms.is_some()
     }
 
-    /// Has `request` kept in place of the command's own, which would not do the same again: where the outcome depends on more
-    /// than its arguments, its stamp and the values of its keys, or where other stores are changed. Several are done in order.
+    /// Records `request` instead of the command's own. Use it if the command would not replay identically:
+    /// its result depends on more than its arguments, its stamp and its keys' values, or it changes other
+    /// stores. Several requests are replayed in order.
     pub fn keep_instead<B: AsRef<[u8]>>(&mut self, store: usize, request: impl IntoIterator<Item = B>) {
         let is_kept = self.is_kept(store);
         let instead = self.recorded.instead.get_or_insert_default();
@@ -51,17 +52,17 @@ impl Context<'_> {
         }
     }
 
-    /// Whether something else than the command's own request is to be kept.
+    /// Whether something other than the command's own request is recorded.
     pub fn keeps_instead(&self) -> bool {
         self.recorded.instead.is_some()
     }
 
-    /// Has nothing kept of the command.
+    /// Keeps the command's own request from being recorded.
     pub(super) fn keep_nothing(&mut self) {
         self.recorded.instead.get_or_insert_default();
     }
 
-    /// Has what `key` holds now kept in place of the request, or that there is no such key.
+    /// Records the current value of `key`, or its absence, instead of the request.
     pub fn keep_value(&mut self, store: usize, key: &[u8]) {
         if !self.is_kept(store) {
             return self.keep_nothing();
@@ -71,22 +72,23 @@ impl Context<'_> {
         self.recorded.instead.get_or_insert_default().push((store, request));
     }
 
-    /// How the command can be done again.
+    /// Takes the description of how to replay the command.
     pub fn take_recorded(&mut self) -> Recorded {
         std::mem::take(&mut self.recorded)
     }
 
-    /// The stamp as it is now: the time that its keys' shards have, and what is left of its chance.
+    /// The current stamp: the time of the locked shards, and the current state of the random seed.
     pub fn stamp(&self) -> Stamp {
         self.stamp
     }
 
-    /// Has the command do again what it did when its store gave keys this time to live, in milliseconds; 0: none.
+    /// Marks the command as a replay. `default_ttl_ms` is the default TTL that originally applied; 0 means
+    /// none.
     pub fn replay_with(&mut self, default_ttl_ms: u64) {
         self.replayed_ttl_ms = Some(default_ttl_ms);
     }
 
-    /// The time to live that the store gives, in milliseconds; 0: none.
+    /// The default TTL that applies, in milliseconds; 0 means none.
     pub(super) fn given_ttl_ms(&self) -> u64 {
         let of_store = |store: &Store| {
             store
@@ -98,7 +100,7 @@ impl Context<'_> {
     }
 }
 
-/// A request that makes a key what it is now.
+/// A request that recreates the current state of a key.
 pub(super) fn remake(data: &Shard, key: HashedKey<'_>) -> OwnedArgs {
     match data.get(key) {
         Some(entry) => {

@@ -1,4 +1,4 @@
-//! What handlers meet where keys live and go by session.
+//! Key operations that differ in stores with session eviction.
 
 use crate::command::Context;
 use crate::command::context::events::overwrite::Order;
@@ -10,21 +10,23 @@ use crate::keyspace::key::HashedKey;
 use crate::value::Value;
 
 impl Context<'_> {
-    /// When a key of the selected store that this command has looked at expires; none: never, or there is no such key.
+    /// The deadline of a key that this command has looked up in the selected store. `None` if it has no TTL
+    /// or does not exist.
     pub fn deadline(&self, key: &[u8]) -> Option<UnixMillis> {
         let (hashed, at) = self.locate(self.store.index(), key);
         let data = &self.locks[at].data;
         data.get(hashed).and_then(|entry| data.deadline(entry))
     }
 
-    /// Writes `key`, which is there, whole and leaves it the time that it has. Counts one change.
+    /// Replaces the value of an existing `key` and keeps its TTL. Counts one change.
     pub fn set_keeping_deadline<'v>(&mut self, key: &[u8], value: impl Into<Given<'v>>) {
         let deadline = self.deadline(key).filter(|_| !self.store.keyspace().by_session());
         self.put(self.store.index(), key, value, deadline);
     }
 
-    /// As `put_anew`, for a value that comes from another key, with the deadline that it had there: where it joins a session,
-    /// that one's time to live holds, and a session that begins takes it over.
+    /// Like `put_anew`, for a value that comes from another key with its deadline. If the key joins an
+    /// existing session, the session's TTL applies. If it starts a session, the session takes over the
+    /// deadline.
     pub fn move_in(&mut self, store: usize, key: &[u8], value: Value, deadline: Option<UnixMillis>) {
         self.remove_silently(store, key);
         let deadline = deadline.filter(|_| !self.joins_session(store, key));
@@ -40,13 +42,13 @@ impl Context<'_> {
         }
     }
 
-    /// Whether `key` belongs to a session that is there and not over.
+    /// Whether `key` belongs to a session that exists and has not expired.
     pub(super) fn joins_session(&self, store: usize, key: &[u8]) -> bool {
         let (_, at) = self.locate(store, key);
         self.locks[at].data.joins_session(key, self.stamp.now)
     }
 
-    /// Removes the session of `key` with all its keys if its time is over. Whether it was.
+    /// Removes the session of `key` with all its keys if it has expired. Returns whether it had.
     #[inline]
     pub(super) fn expire_session(&mut self, key: HashedKey<'_>, at: usize) -> bool {
         self.locks[at].data.sessions().is_some() && self.expire_session_of(key, at)
@@ -62,7 +64,8 @@ impl Context<'_> {
             self.effects.expired = self.effects.expired.saturating_add(1);
             self.count_lag(deadline);
             self.note_expired(store, entry.key());
-            // When a session is over depends on reads, of which no record tells.
+            // A session's deadline depends on reads, which are not recorded, so replay could not derive this
+            // removal.
             if let Some(store) = self.registry.get(store) {
                 let shard = self.locks[at].shard();
                 self.registry.keep_departure((store, shard), entry.key(), now);

@@ -11,8 +11,8 @@ use crate::store::Store;
 use crate::store::script_gate::Denied;
 
 impl<'a> Context<'a> {
-    /// Visits entries of the store in hash order, those that this node leads; see `Keyspace::scan`. Shards are locked one at a time, unless all are
-    /// held already.
+    /// Visits the store's entries that this node leads, in hash order; see `Keyspace::scan`. Shards are
+    /// locked one at a time, unless all are held already.
     pub fn scan(
         &self,
         from: Position,
@@ -28,7 +28,7 @@ impl<'a> Context<'a> {
         let mut denied = None;
         let next =
             keyspace.scan_by(from, count, visit, |shard, at, count, visit| match self.lock_one(shard) {
-                // What others lead is theirs to tell.
+                // Other leaders report their own shards.
                 Ok(_) if !self.leads(shard) => None,
                 Ok(shard) => shard.scan(at, count, visit),
                 Err(error) => {
@@ -52,7 +52,7 @@ impl<'a> Context<'a> {
         Ok(read(&*self.lock_one(shard)?))
     }
 
-    /// As `with_shard`, of another store; an error where that has come since everything was locked.
+    /// Like `with_shard`, for any store. Fails if the store was created after everything was locked.
     pub fn with_shard_of<R>(
         &self,
         store: &'a Store,
@@ -67,13 +67,13 @@ impl<'a> Context<'a> {
         Ok(read(&*self.lock_any(store, shard)?))
     }
 
-    /// Locks one shard of the store; no other is held.
+    /// Locks one shard of the selected store. No other lock may be held.
     pub(super) fn lock_one(&self, shard: usize) -> Result<LockedShard<'a>, ReplyError> {
         let locked = self.lock_any(self.store, shard)?;
         self.check_selected().map(|()| locked)
     }
 
-    /// Locks one shard of any store; no other is held.
+    /// Locks one shard of any store. No other lock may be held.
     fn lock_any(&self, store: &'a Store, shard: usize) -> Result<LockedShard<'a>, ReplyError> {
         let locked = self.registry.script_gate().lock(store.keyspace(), shard, false);
         locked.map_err(|denied| match denied {

@@ -36,9 +36,9 @@ const MORE_PARTITIONS: ReplyError = ReplyError::err(
 );
 
 impl Context<'_> {
-    /// Empties these stores, all at the same moment: their shards are locked until the command ends. Counts each key as
-    /// a change and hands the shards over, for `discard` or to be dropped at once. In a cluster that is about the partitions that the
-    /// node leads, or about the one that is named.
+    /// Empties these stores atomically: their shards stay locked until the command ends. Counts each key as a
+    /// change, and returns the old shards for the caller to `discard` or drop. In a cluster, this affects the
+    /// given partition, or else those that the node leads.
     pub fn take_stores(
         &mut self,
         stores: std::ops::Range<usize>,
@@ -80,7 +80,8 @@ impl Context<'_> {
         Ok(taken)
     }
 
-    /// Replays a cluster node's flush of one partition on a standalone node, where its keys are spread over all shards.
+    /// Replays a cluster node's flush of one partition on a standalone node, where its keys are spread over
+    /// all shards.
     fn remove_partition(&mut self, stores: &std::ops::Range<usize>, partition: usize, bits: u32) {
         for lock in self.locks.held.iter_mut().filter(|lock| stores.contains(&lock.store())) {
             let keyspace = self.registry.get(lock.store()).expect("a locked store exists").keyspace();
@@ -96,14 +97,15 @@ impl Context<'_> {
         }
     }
 
-    /// Exchanges the content of two stores, all at the same moment: their shards are locked until the command ends. Each
-    /// keeps its name and its rules. Counts one change. False, and nothing is done, where stores have come or gone since
-    /// `epoch`, in which these were looked up.
+    /// Swaps the contents of two stores atomically: their shards stay locked until the command ends. Each
+    /// store keeps its name and settings. Counts one change. Does nothing and returns false if stores were
+    /// created or dropped since `epoch`, in which the two were looked up.
     pub fn swap_stores(&mut self, left: usize, right: usize, epoch: u64) -> Result<bool, ReplyError> {
         self.swap(left, right, epoch, Swap::Local)
     }
 
-    /// As `swap_stores`, for a swap that the cluster has committed: the stores also exchange their cluster-wide numbers.
+    /// Like `swap_stores`, for a swap that the cluster has committed: the stores also exchange their
+    /// cluster-wide numbers.
     pub fn swap_stores_as_agreed(
         &mut self,
         left: usize,
@@ -166,7 +168,7 @@ impl Context<'_> {
         })
     }
 
-    /// Lets files know that two stores show each other's keys, where they keep any.
+    /// Records the swap in the manifest, if the stores are persistent.
     fn exchange_on_disk(&mut self, lower: usize, upper: usize) -> Result<(), ReplyError> {
         let registry = self.registry;
         let (Some(lower), Some(upper)) = (registry.get(lower), registry.get(upper)) else { return Ok(()) };
@@ -182,17 +184,20 @@ impl Context<'_> {
                 text: format!("Errors writing to disk: {reason}").into(),
             })?;
         }
-        // What the stores do from here on is kept under the other's number.
+        // The swap needs no WAL record: from now on, each store's writes are persisted under the other's
+        // number.
         self.keep_nothing();
         Ok(())
     }
 
-    /// Whether the store is still the one that the client has selected; what it tells is sure while a shard is locked.
+    /// Fails if the store that the client selected has been dropped. The result is reliable while a shard is
+    /// locked.
     pub(super) fn check_selected(&self) -> Result<(), ReplyError> {
         self.registry.selected(self.selected).map(|_| ()).ok_or(error::NO_STORE)
     }
 
-    /// Locks all shards of these stores, which are named in ascending order, unless all are held already.
+    /// Locks all shards of these stores, which must be in ascending order, unless everything is locked
+    /// already.
     fn lock_stores(&mut self, stores: impl Iterator<Item = usize> + Clone) -> Result<(), ReplyError> {
         if self.locks.whole {
             return Ok(());
@@ -202,7 +207,7 @@ impl Context<'_> {
             "a command on whole stores names no keys: who holds a lock must not wait"
         );
         self.locks.take_stores(self.registry, stores)?;
-        // Somebody may have read from them in between.
+        // A tracking client may have read from the stores before they were locked.
         self.interest = self.registry.interests().now();
         Ok(())
     }

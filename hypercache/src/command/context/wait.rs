@@ -1,4 +1,4 @@
-//! Commands that wait until there is something for them.
+//! Blocking commands.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub enum Awaited {
     ZSet,
     /// A stream.
     Stream,
-    /// Any change: whoever reads as a member of a group also wants to know that the stream is gone.
+    /// Any change, because a consumer group reader must also learn that the stream was deleted.
     Group {
         /// When to run the command again even without a change, in milliseconds since the Unix epoch.
         retry_at: Option<u64>,
@@ -37,21 +37,21 @@ impl Awaited {
     }
 }
 
-/// What is answered when the time is over and nothing has come.
+/// The reply when a blocking command times out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unserved {
-    /// No value.
+    /// A null bulk string.
     Null,
-    /// No array.
+    /// A null array.
     NullArray,
-    /// Zero: as many replicas have what was written.
+    /// Zero: no replica has acknowledged the writes.
     Zero,
-    /// Two zeros: neither here nor at a replica has a file what was written.
+    /// Two zeros: the writes were persisted neither locally nor on a replica.
     TwoZeros,
 }
 
 impl Unserved {
-    /// Writes it.
+    /// Writes the reply.
     pub fn write(self, reply: &mut ReplyWriter) {
         match self {
             Self::Null => reply.null(),
@@ -66,25 +66,25 @@ impl Unserved {
     }
 }
 
-/// For what and how long a command waits.
+/// What a command blocks on, and for how long.
 #[derive(Debug, Clone)]
 pub struct Wait {
-    /// Where among the arguments the keys stand that it waits for.
+    /// The argument positions of the keys that it blocks on.
     pub keys: Range<usize>,
-    /// What it waits for there.
+    /// What it waits for at those keys.
     pub awaited: Awaited,
-    /// How long at the most; none: for ever.
+    /// The timeout, or `None` to wait indefinitely.
     pub timeout: Option<Duration>,
-    /// What it answers then.
+    /// The reply on timeout.
     pub unserved: Unserved,
-    /// What to run when something has come, where that is not the command as it was sent.
+    /// The request to run on wake-up, if it differs from the original one.
     pub args: Option<OwnedArgs>,
 }
 
 impl Context<'_> {
-    /// Lets the command's client wait until one of these keys changes, when the command runs again. Where it must not wait,
-    /// as in a transaction, a script or over HTTP, that is answered which else follows when the time is over. Nothing
-    /// may have been written to the reply.
+    /// Blocks the client until one of the keys changes, and then runs the command again. If blocking is not
+    /// allowed, as in a transaction, a script or over HTTP, writes the timeout reply immediately. The handler
+    /// must not have written any reply yet.
     pub fn wait(&mut self, wait: Wait, reply: &mut ReplyWriter) {
         if self.may_wait {
             self.aside().wait = Some(wait);
@@ -94,11 +94,11 @@ impl Context<'_> {
     }
 }
 
-/// The timeout that the next argument tells in seconds, fractions allowed; 0 is none.
+/// Parses the next argument as a timeout in seconds, with an optional fraction; 0 means no timeout.
 pub fn seconds(cursor: &mut Cursor<'_>) -> Result<Option<Duration>, ReplyError> {
     const NOT_A_FLOAT: ReplyError = ReplyError::err("timeout is not a float or out of range");
     let number = crate::command::args::float(cursor.required()?).map_err(|_| NOT_A_FLOAT)?;
-    // Redis counts in milliseconds, a started one as a whole one, and the end has to fit its clock.
+    // Redis rounds up to whole milliseconds, and the deadline must fit its clock.
     let millis = (number * 1000.0).ceil();
     if millis >= i64::MAX as f64 {
         return Err(ReplyError::err("timeout is out of range"));
@@ -106,7 +106,7 @@ pub fn seconds(cursor: &mut Cursor<'_>) -> Result<Option<Duration>, ReplyError> 
     timeout(millis as i64)
 }
 
-/// The timeout that the next argument tells in whole milliseconds; 0 is none.
+/// Parses the next argument as a timeout in whole milliseconds; 0 means no timeout.
 pub fn milliseconds(cursor: &mut Cursor<'_>) -> Result<Option<Duration>, ReplyError> {
     let millis =
         cursor.integer().map_err(|_| ReplyError::err("timeout is not an integer or out of range"))?;
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timeouts_are_read_and_refused_as_redis_does_it() {
+    fn timeouts_are_parsed_and_rejected_as_in_redis() {
         let told = |argument: &str| {
             let args = OwnedArgs::new([argument]);
             seconds(&mut Cursor::at(args.view(), 0)).map_err(|error| error.to_string())

@@ -22,7 +22,7 @@ use crate::value::string::BYTES_MAX;
 use crate::value::string::Str;
 use crate::value::string::StrRef;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::read("BITCOUNT", -2, Group::Bitmap, bitcount).keys(Keys::ONE).doc(
         "2.6.0",
@@ -59,18 +59,18 @@ pub const COMMANDS: &[Spec] = &[
     ),
 ];
 
-/// Not a bit of a string that may be.
+/// The offset is not an integer within the maximum string length.
 pub(super) const BAD_OFFSET: ReplyError = ReplyError::err("bit offset is not an integer or out of range");
-/// Neither 0 nor 1.
+/// The bit is neither 0 nor 1.
 const BAD_BIT: ReplyError = ReplyError::err("bit is not an integer or out of range");
 
-/// An offset as a bit of a string that may be.
+/// Parses a bit offset, which must lie within the maximum string length.
 pub(super) fn bit_offset(argument: &[u8]) -> Result<u64, ReplyError> {
     let offset = number::decimal(argument).and_then(|offset| u64::try_from(offset).ok());
     offset.filter(|offset| offset / 8 < BYTES_MAX as u64).ok_or(BAD_OFFSET)
 }
 
-/// A string's bytes with room for the bit `last`, for changing in place.
+/// A string's mutable bytes, padded with zeros to include the bit `last`.
 pub(super) fn bytes_with(string: &mut Str, last: u64) -> &mut Vec<u8> {
     let len = (last / 8) as usize + 1;
     let bytes = string.make_room(len);
@@ -102,7 +102,7 @@ fn setbit(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     let growth = growth(present, offset);
     let present = present.map(StrRef::bytes);
     if present.is_some_and(|bytes| offset / 8 < bytes.len() as u64 && bits::get(&bytes, offset) == bit) {
-        // It is as it should be: whoever watches the key is not disturbed.
+        // The bit already has this value, so watchers of the key are not invalidated.
         reply.integer(bit.into());
         return Ok(());
     }
@@ -117,7 +117,7 @@ fn setbit(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     Ok(())
 }
 
-/// A range of bits as `BITCOUNT` and `BITPOS` are told, in bytes or in bits.
+/// The range argument of `BITCOUNT` and `BITPOS`, in bytes or bits.
 struct BitRange {
     start: i64,
     end: Option<i64>,
@@ -125,7 +125,7 @@ struct BitRange {
 }
 
 impl BitRange {
-    /// What `cursor` has left: nothing, a start, an end, the unit.
+    /// Parses the remaining arguments: `[start [end [BYTE | BIT]]]`.
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ReplyError> {
         let start = if cursor.remaining() > 0 { cursor.integer()? } else { 0 };
         let end = if cursor.remaining() > 0 { Some(cursor.integer()?) } else { None };
@@ -137,14 +137,14 @@ impl BitRange {
         Ok(Self { start, end, in_bits })
     }
 
-    /// As `BITPOS` takes it: it compares the ends when they are cut off, other than `BITCOUNT`, so that any range before
-    /// the string is the string's first unit.
+    /// Clamps both ends to the start of the string. Unlike `BITCOUNT`, `BITPOS` compares the ends after
+    /// clamping, so a range before the string selects its first byte or bit.
     fn cut_first(&self, len: usize) -> Self {
         let first = -(len as i64 * if self.in_bits { 8 } else { 1 });
         Self { start: self.start.max(first), end: self.end.map(|end| end.max(first)), in_bits: self.in_bits }
     }
 
-    /// The first and the last bit in a string of `len` bytes; none where nothing is left of the range.
+    /// The first and last bit of the range in a string of `len` bytes, or `None` if the range is empty.
     fn bits(&self, len: usize) -> Option<(u64, u64)> {
         let end = self.end.unwrap_or(-1);
         if self.in_bits {
@@ -171,14 +171,14 @@ fn bitpos(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     };
     let range = BitRange::parse(&mut Cursor::at(args, 3))?;
     let Some(string) = cx.read_string(&args[1])? else {
-        // A key that is not there counts as endless zeros.
+        // A missing key counts as an endless run of zeros.
         reply.integer(if bit { -1 } else { 0 });
         return Ok(());
     };
     let bytes = string.bytes();
     let found = range.cut_first(bytes.len()).bits(bytes.len()).and_then(|(first, last)| {
         let within = bits::position(&bytes, bit, first, last);
-        // Without an end the string counts as followed by zeros.
+        // Without an end, the string counts as followed by zeros.
         within.or((!bit && range.end.is_none()).then_some(last + 1))
     });
     reply.integer(found.map_or(-1, u64::cast_signed));

@@ -23,7 +23,7 @@ use crate::value::number;
 use crate::value::string::BYTES_MAX;
 use crate::value::string::StrRef;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("BITFIELD", -2, Group::Bitmap, bitfield).with(Flags::DENYOOM).keys(Keys::ONE).doc(
         "3.2.0",
@@ -54,7 +54,7 @@ struct Field {
     signed: bool,
 }
 
-/// What becomes of a number that its field cannot hold.
+/// How to handle a value that does not fit its field.
 #[derive(Clone, Copy)]
 enum Overflow {
     Wrap,
@@ -81,7 +81,7 @@ impl Field {
             .and_then(|width| u32::try_from(width).ok())
             .filter(|width| (1..=widest).contains(width))
             .ok_or(BAD_ENCODING)?;
-        // `#3` is the third of fields of this width that lie side by side.
+        // `#3` is the field at index 3 in an array of fields of this width.
         let offset = match offset {
             [b'#', index @ ..] => {
                 bit_offset(index)?.checked_mul(width.into()).filter(|offset| offset / 8 < BYTES_MAX as u64)
@@ -104,7 +104,7 @@ impl Field {
         if self.signed { i128::from((raw << unused).cast_signed() >> unused) } else { i128::from(raw) }
     }
 
-    /// `number` as the field can hold it; none where it cannot and that is to fail.
+    /// Fits `number` into the field. Returns `None` on overflow with `FAIL`.
     fn fit(self, number: i128, overflow: Overflow) -> Option<i128> {
         let (least, most) = if self.signed {
             (-(1_i128 << (self.width - 1)), (1_i128 << (self.width - 1)) - 1)
@@ -121,12 +121,13 @@ impl Field {
         }
     }
 
-    /// What one operation on the number `old` answers with, and what it writes; nothing where it only reads or fails.
+    /// Applies one operation to the value `old`. Returns the reply and the value to write, which is `None`
+    /// for a read or a failed write.
     fn work_out(self, old: i128, operation: Operation) -> (Option<i128>, Option<i128>) {
         let (new, overflow) = match operation {
             Operation::Get => return (Some(old), None),
             Operation::Set(value, overflow) if self.signed => (i128::from(value), overflow),
-            // Redis takes a negative number for an unsigned field as the large one with the same bits.
+            // For an unsigned field, Redis reinterprets a negative number as unsigned.
             Operation::Set(value, overflow) => (i128::from(value.cast_unsigned()), overflow),
             Operation::Add(amount, overflow) => (old + i128::from(amount), overflow),
         };
@@ -135,8 +136,8 @@ impl Field {
         (if set { new.and(Some(old)) } else { new }, new)
     }
 
-    /// Does one operation on `bytes`, which hold the field unless it is only read; the number to answer with, and whether
-    /// the field is another one now.
+    /// Applies one operation to `bytes`, which must contain the field unless it is only read. Returns the
+    /// reply, and whether the field changed.
     fn apply(self, bytes: &mut [u8], operation: Operation) -> (Option<i128>, bool) {
         let old = self.read(bytes);
         let (answer, written) = self.work_out(old, operation);
@@ -199,7 +200,7 @@ fn bitfield(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
         return read(cx, &args[1], &operations, reply);
     };
     if let Some(answers) = unchanged(cx, &args[1], &operations, last)? {
-        // It is as it should be: whoever watches the key is not disturbed.
+        // Nothing would change, so watchers of the key are not invalidated.
         answer(&answers, reply);
         return Ok(());
     }
@@ -217,7 +218,8 @@ fn bitfield(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
             operations.iter().map(|(field, operation)| field.apply(bytes, *operation)).collect::<Vec<_>>(),
         )
     })?;
-    // Each operation that writes into a longer string is a change, and else each that writes another number.
+    // If the string grew, every write operation counts as a change. Otherwise only those that changed a value
+    // do.
     let changes = operations
         .iter()
         .zip(&answers)
@@ -231,7 +233,7 @@ fn bitfield(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     Ok(())
 }
 
-/// The answers, if the string reaches to the bit `last` and is the same after all operations.
+/// The replies, if the string already includes the bit `last` and no operation would change it.
 fn unchanged(
     cx: &mut Context<'_>,
     key: &[u8],
@@ -305,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_changes_counts() {
+    fn only_actual_changes_are_counted() {
         let mut bench = Bench::new();
         for (line, changes) in [
             ("BITFIELD a SET i5 0 0", 1),
@@ -334,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told() {
+    fn invalid_arguments_are_rejected() {
         let mut bench = Bench::new();
         for (line, error) in [
             ("BITFIELD a GET u64 0", BAD_ENCODING),

@@ -26,7 +26,7 @@ const ONE: &str = "O(k), where k is the total number of hash functions in all su
 const EACH: &str = "O(k * n), where k is the total number of hash functions in all sub-filters and n is the number of \
      items";
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     write("BF.ADD", 3, add).doc(
         "1.0.0",
@@ -132,7 +132,7 @@ fn reserve(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     Ok(())
 }
 
-/// Adds items up to the first that there is no room for, and counts the command as one change if it changed anything.
+/// Adds items until the filter is full. Counts one change if anything changed.
 fn add_all(
     cx: &mut Context<'_>,
     key: &[u8],
@@ -146,7 +146,7 @@ fn add_all(
         || reservation.as_ref().map_or(0, |new| new.settings.bytes_for(new.capacity, items.len() as u64));
     let _reserved = cx.memory().data(key, growth.unwrap_or_else(created))?;
     if is_new {
-        // That the key is new counts as the change.
+        // Creating the key counts as the change.
         create(cx, key, reservation.ok_or(NOT_FOUND)?)?;
     }
     let add = |filter: &mut Bloom| {
@@ -175,7 +175,7 @@ fn add(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
     Ok(())
 }
 
-/// Tells what became of each item; the last may be an error, and those after it were not looked at.
+/// Replies with each item's result. The last may be an error; the items after it were not processed.
 fn reply_each(added: Vec<Result<bool, Full>>, reply: &mut ReplyWriter) {
     reply.array(added.len());
     for added in added {

@@ -1,4 +1,4 @@
-//! Commands on strings that are numbers.
+//! Counter commands on strings.
 
 use std::borrow::Cow;
 
@@ -19,7 +19,7 @@ use crate::resp::ReplyWriter;
 use crate::value::number;
 use crate::value::string::StrRef;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     counter("DECR", 2, decr).doc(
         "1.0.0",
@@ -55,7 +55,7 @@ pub const COMMANDS: &[Spec] = &[
 
 /// The amount cannot be negated.
 const DECREMENT_OVERFLOW: ReplyError = ReplyError::err("decrement would overflow");
-/// The sum is not a number that can be kept.
+/// The sum is NaN or infinite.
 const NOT_FINITE: ReplyError = ReplyError::err("increment would produce NaN or Infinity");
 
 const fn counter(name: &'static str, arity: i16, handler: Handler) -> Spec {
@@ -112,7 +112,7 @@ mod tests {
     use crate::command::test_bench::Bench;
 
     #[test]
-    fn integers_are_counted_and_limits_told() {
+    fn integers_are_incremented_and_overflow_is_rejected() {
         let mut bench = Bench::new();
         bench.table(&[
             ("INCR n", ":1"),
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn floats_are_added_as_they_are_written() {
+    fn floats_are_added_in_decimal() {
         Bench::new().table(&[
             ("INCRBYFLOAT f 10.50", "$4 10.5"),
             ("INCRBYFLOAT f 0.1", "$4 10.6"),

@@ -1,5 +1,5 @@
-//! Commands on cuckoo filters, with the syntax and the replies of RedisBloom. `CF.RESERVE` also takes `ERROR`, the rate of
-//! wrong answers that is still wanted.
+//! Commands on cuckoo filters, with the syntax and the replies of RedisBloom. `CF.RESERVE` also takes
+//! `ERROR`, the target false positive rate.
 
 mod options;
 mod transfer;
@@ -31,7 +31,7 @@ const LOOKING_EACH: &str = "O(k * n), where k is the number of sub-filters and n
 const ADDING_EACH: &str = "O(n * (k + i)), where n is the number of items, k the number of sub-filters and i the maximum number \
      of iterations";
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     write("CF.ADD", 3, add).with(Flags::DENYOOM).doc(
         "1.0.0",
@@ -124,7 +124,7 @@ const fn write(name: &'static str, arity: i16, handler: crate::command::spec::Ha
 const NOT_FOUND: ReplyError = ReplyError::err("not found");
 const EXISTS: ReplyError = ReplyError::err("item exists");
 const TOO_LARGE: ReplyError = ReplyError::err("Insufficient memory to create filter");
-// RedisBloom's errors without a code: their first word stands in its place.
+// These RedisBloom errors have no error code, so their first word takes its place.
 const NOTHING_DELETED: ReplyError = ReplyError::new("Not", "found");
 const NOTHING_COMPACTED: ReplyError = ReplyError::new("Cuckoo", "filter was not found");
 
@@ -154,7 +154,7 @@ fn reserve(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     Ok(())
 }
 
-/// What became of an item.
+/// The result of adding an item.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Added {
     Yes,
@@ -164,9 +164,9 @@ enum Added {
 
 /// How a command adds items.
 struct Adding {
-    /// Not those that seem to be there.
+    /// Skips items that may already be present.
     is_unique: bool,
-    /// Items that a filter is made for where there is none; none: there has to be one.
+    /// The capacity of the filter to create if the key does not exist. `None` with `NOCREATE`.
     capacity: Option<u64>,
     event: &'static str,
 }
@@ -181,7 +181,7 @@ fn add_all<'a>(
     let mut is_changed = false;
     if cx.peek_collection::<Cuckoo>(key)?.is_none() {
         let capacity = adding.capacity.ok_or(NOT_FOUND)?;
-        // That the key is new counts as the change.
+        // Creating the key counts as the change.
         let _reserved = cx.memory().data(key, Cuckoo::bytes_for(capacity, Settings::usual()))?;
         cx.set(key, Cuckoo::new(capacity, Settings::usual()).ok_or(TOO_LARGE)?, None);
         is_changed = true;
@@ -260,7 +260,7 @@ fn insertnx(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     let added = add_all(cx, &args[1], items.iter(), &adding)?;
     reply.array(added.len());
     for added in added {
-        // Integers in RESP3 as well, for there are three answers.
+        // Integers in RESP3 too, because there are three possible results.
         reply.integer(match added {
             Added::Yes => 1,
             Added::Exists => 0,

@@ -22,7 +22,7 @@ use crate::value::number;
 use crate::value::string::StrRef;
 use crate::value::view::ValueRef;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("COPY", -3, Group::Generic, copy)
         .with(Flags::DENYOOM)
@@ -82,10 +82,11 @@ pub const COMMANDS: &[Spec] = &[
 
 const SAME_OBJECT: ReplyError = ReplyError::err("source and destination objects are the same");
 
-/// What follows the name of `FLUSHDB` where one partition is meant.
+/// The internal `FLUSHDB` option that limits a flush to one partition.
 const PARTITION: &str = "PARTITION";
 
-/// The index of the store that `argument` tells by index or by name; `unreadable` where it can be neither.
+/// Resolves a store index or name. Returns `unreadable` if the argument is neither a number nor a store's
+/// name.
 fn store_index(argument: &[u8], registry: &Registry, unreadable: ReplyError) -> Result<usize, ReplyError> {
     match registry.find(argument) {
         Some(store) => Ok(store.index()),
@@ -222,7 +223,7 @@ fn move_key(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
         cx.move_in(there, key, entry.into_value(), deadline);
         cx.notify(EventClass::Generic, "move_from", key);
         cx.notify_in(there, EventClass::Generic, "move_to", key);
-        // Each store keeps its own part, or none.
+        // Each store records its own half of the move, if it records anything.
         cx.keep_instead(cx.store().index(), [b"DEL", key]);
         cx.keep_value(there, key);
     }
@@ -251,8 +252,8 @@ fn flushdb(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     Ok(())
 }
 
-/// Has kept that a store was emptied. Of a node in a cluster those partitions were that it leads; the others are copies, about which
-/// their leaders tell.
+/// Records a flush for replay. A cluster node records one for each partition that it leads; the other
+/// partitions are flushed by their leaders.
 fn keep_flush(cx: &mut Context<'_>, index: usize) {
     let registry = cx.registry();
     let Some(store) = registry.get(index) else { return };
@@ -274,7 +275,7 @@ fn flush(
     reply: &mut ReplyWriter,
 ) -> Outcome {
     let mut cursor = Cursor::at(args, 1);
-    // Clients cannot say this; it is how a node tells what it has done.
+    // Only replayed records have this option. Clients cannot use it.
     let is_part = cx.replays() && cursor.word(PARTITION);
     let partition = if is_part { u16::try_from(cursor.integer()?).ok() } else { None };
     let here = cursor.word("SYNC");
@@ -363,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn stores_are_exchanged() {
+    fn stores_are_swapped() {
         let mut bench = Bench::new();
         bench.table(&[("MSET a 1 b 2", "+OK"), ("SWAPDB 0 second", "+OK"), ("DBSIZE", ":0")]);
         bench.select(1);
@@ -381,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn flushed_data_is_put_aside_unless_it_is_to_go_at_once() {
+    fn flushed_data_is_dropped_later_unless_sync_is_given() {
         let mut bench = Bench::new();
         let fill = ("MSET a 1 b 2", "+OK");
         bench.table(&[fill]);

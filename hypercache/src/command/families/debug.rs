@@ -81,7 +81,7 @@ fn values(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     Ok(())
 }
 
-/// There is no address to tell, and no serialized form: the length is that in memory.
+/// Reports no address, and the size in memory as the serialized length.
 fn object(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let now = cx.now();
     let entry = cx.peek(&args[2]).ok_or(error::NO_SUCH_KEY)?;
@@ -90,7 +90,7 @@ fn object(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
         "Value at:0x0 refcount:1 encoding:{} serializedlength:{} lru:{} lru_seconds_idle:{idle}",
         entry.value().encoding(),
         entry.value().heap_bytes().max(1),
-        // As Redis keeps it: seconds in 24 bits.
+        // Redis's LRU clock: seconds, in 24 bits.
         (now / 1000).saturating_sub(idle) & 0xff_ffff,
     ));
     Ok(())
@@ -103,7 +103,7 @@ mod tests {
     const ZERO: &str = "+0000000000000000000000000000000000000000";
 
     #[test]
-    fn digests_tell_values_apart_and_not_the_order_of_what_has_none() {
+    fn digests_distinguish_values_but_ignore_the_order_of_unordered_types() {
         let mut bench = Bench::new();
         bench.table(&[("DEBUG DIGEST", ZERO), ("DEBUG DIGEST-VALUE none", &format!("*1 {ZERO}"))]);
         let mut of = |lines: &[&str]| {

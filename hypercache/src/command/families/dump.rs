@@ -1,4 +1,4 @@
-//! Commands that turn a value into bytes and back.
+//! `DUMP` and `RESTORE`.
 
 mod part;
 
@@ -19,7 +19,7 @@ use crate::rdb::payload::Refused;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::read("DUMP", 2, Group::Generic, dump).keys(Keys::ONE).doc(
         "2.6.0",
@@ -118,7 +118,7 @@ fn restore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
         }
     } else {
         cx.put_anew(cx.store().index(), key, value, deadline);
-        // As in Redis, what counts is how often the key is used or how long ago it was, never both.
+        // As in Redis, a store tracks either the access frequency or the idle time, never both.
         if let (Some(frequency), Some(_)) = (options.frequency, cx.frequency(key)) {
             cx.raise_frequency(key, frequency);
         } else if let (Some(seconds), None) = (options.idle_seconds, cx.frequency(key)) {

@@ -1,4 +1,4 @@
-//! What the commands that scan the elements of one key have in common.
+//! The parts that `HSCAN`, `SSCAN` and `ZSCAN` share.
 
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
@@ -10,18 +10,18 @@ use crate::resp::ReplyWriter;
 use crate::value::glob;
 use crate::value::records::Position;
 
-/// Elements that a call looks at unless it is told otherwise.
+/// The default `COUNT`.
 const COUNT: usize = 10;
 
 pub(super) const ONLY_FOR_SORTED_SETS: ReplyError =
     ReplyError::err("NOSCORES option can only be used in ZSCAN");
 pub(super) const ONLY_FOR_HASHES: ReplyError = ReplyError::err("NOVALUES option can only be used in HSCAN");
 
-/// A scan that is asked for with `key cursor [MATCH pattern] [COUNT count] [NOVALUES | NOSCORES]`.
+/// The arguments `key cursor [MATCH pattern] [COUNT count] [NOVALUES | NOSCORES]`.
 pub struct ElementScan<'a> {
-    /// Where to go on; none: past all elements.
+    /// Where to continue, or `None` if the cursor is past all elements.
     pub from: Option<Position>,
-    /// Elements to look at.
+    /// The number of elements to visit.
     pub count: usize,
     /// Whether values or scores are left out.
     pub no_values: bool,
@@ -29,7 +29,7 @@ pub struct ElementScan<'a> {
 }
 
 impl<'a> ElementScan<'a> {
-    /// Reads the cursor alone.
+    /// Parses only the cursor.
     pub fn begin(args: Args<'a>) -> Result<Self, ReplyError> {
         let from = Position::try_from(scan::position(&args[2])?).ok();
         Ok(Self { from, count: COUNT, no_values: false, pattern: None })
@@ -54,13 +54,13 @@ impl<'a> ElementScan<'a> {
         Ok(self)
     }
 
-    /// Whether an element of this name is asked for.
+    /// Whether an element's name matches the pattern.
     pub fn wants(&self, name: &[u8]) -> bool {
         self.pattern.is_none_or(|pattern| glob::matches(pattern, name))
     }
 }
 
-/// The reply: where to go on and what was found, `parts` written one after the other.
+/// Writes the reply: the next cursor, and an array of the `parts` values in `found`.
 pub fn write(reply: &mut ReplyWriter, next: Option<Position>, parts: usize, found: &ReplyWriter) {
     reply.array(2);
     reply.bulk_integer(next.unwrap_or(0).into());
@@ -68,7 +68,7 @@ pub fn write(reply: &mut ReplyWriter, next: Option<Position>, parts: usize, foun
     reply.append(found);
 }
 
-/// The reply where there is nothing.
+/// Writes the reply of a finished, empty scan.
 pub fn write_nothing(reply: &mut ReplyWriter) {
     write(reply, None, 0, &ReplyWriter::new(reply.protocol()));
 }

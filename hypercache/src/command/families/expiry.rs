@@ -1,4 +1,4 @@
-//! Commands on the time keys have to live.
+//! Commands on key TTLs.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -15,7 +15,7 @@ use crate::keyspace::entry::UnixMillis;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     setter("EXPIRE", -3, expire).doc(
         "1.0.0",
@@ -66,7 +66,7 @@ const fn getter(name: &'static str, handler: Handler) -> Spec {
     Spec::read(name, 2, Group::Generic, handler).with(Flags::FAST).keys(Keys::ONE)
 }
 
-/// What `EXPIRE` and the like make the new deadline depend on.
+/// The `NX`, `XX`, `GT` and `LT` conditions of `EXPIRE` and its variants.
 #[derive(Default)]
 struct Conditions {
     only_without: bool,
@@ -106,7 +106,7 @@ impl Conditions {
         Ok(conditions)
     }
 
-    /// Whether `new` may take the place of `old`; no deadline counts as the latest.
+    /// Whether `new` may replace `old`. No deadline counts as infinitely late.
     fn hold(&self, old: Option<UnixMillis>, new: i64) -> bool {
         let refused = match old.map(UnixMillis::cast_signed) {
             None => self.only_with || self.only_later,
@@ -193,7 +193,7 @@ fn pexpiretime(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) ->
     tell_deadline(cx, args, reply, |deadline| deadline)
 }
 
-/// Tells `part` of a key's deadline, -1 where it has none and -2 where there is no such key.
+/// Replies with `part` applied to the key's deadline, -1 if it has none, or -2 if the key does not exist.
 fn tell_deadline(
     cx: &mut Context<'_>,
     args: Args<'_>,
@@ -214,7 +214,7 @@ mod tests {
     use crate::command::test_bench::Bench;
 
     #[test]
-    fn deadlines_are_set_told_and_removed() {
+    fn deadlines_are_set_returned_and_removed() {
         let mut bench = Bench::at(1_000_000);
         bench.table(&[
             ("SET a 1", "+OK"),
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_that_has_come_deletes_the_key() {
+    fn a_past_deadline_deletes_the_key() {
         let mut bench = Bench::at(1_000_000);
         for line in ["EXPIRE a 0", "EXPIRE a -1", "PEXPIREAT a 1000000", "EXPIREAT a 0", "EXPIREAT a -9"] {
             bench.table(&[("SET a 1", "+OK"), (line, ":1"), ("EXISTS a", ":0"), ("DBSIZE", ":0")]);
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_and_limits_hold() {
+    fn conditions_and_limits_are_enforced() {
         Bench::at(1_000_000).table(&[
             ("SET a 1", "+OK"),
             ("EXPIRE a 10 XX", ":0"),

@@ -1,5 +1,5 @@
-//! Commands on the cuckoo filter that a store keeps of its own keys, where it is to have one. Filters as values are in
-//! `cuckoo` and `bloom`.
+//! Commands on a store's optional cuckoo filter of its own keys. Filters as values are in `cuckoo` and
+//! `bloom`.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -13,7 +13,7 @@ use crate::command::spec::Spec;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[Spec::container("FILTER", Group::Generic, FILTER).doc(
     "1.0.0",
     "A container for commands on a store's key filter. A HyperCache extension.",
@@ -61,7 +61,7 @@ fn check(cx: &Context<'_>) -> Outcome {
     cx.store().keyspace().filter_rate().map(|_| ()).ok_or(NO_FILTER)
 }
 
-/// What the filter cannot tell may be there.
+/// If the filter cannot answer, the key may exist.
 fn may_exist(cx: &Context<'_>, key: &[u8]) -> bool {
     cx.may_exist(key).unwrap_or(true)
 }
@@ -125,7 +125,7 @@ mod tests {
     use crate::command::test_bench::Bench;
 
     #[test]
-    fn a_store_without_a_filter_says_so() {
+    fn a_store_without_a_filter_returns_nofilter() {
         let mut bench = Bench::new();
         for command in [&["FILTER", "INFO"][..], &["FILTER", "EXISTS", "k"], &["FILTER", "MEXISTS", "k", "l"]]
         {

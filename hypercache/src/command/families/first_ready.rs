@@ -1,4 +1,4 @@
-//! What the commands have in common that take from the first of several keys that is there, and else wait for one.
+//! Shared code for the commands that pop from the first existing key of several, or else block.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::command::context::wait::Unserved;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 
-/// Lets `take` take from the first key that holds such a collection, or waits for one: `key [key ...] timeout`.
+/// Handles `key [key ...] timeout`: calls `take` for the first key that holds a collection, or blocks.
 pub fn pop<C: Collection>(
     cx: &mut Context<'_>,
     args: Args<'_>,
@@ -33,7 +33,7 @@ pub fn pop<C: Collection>(
     Ok(())
 }
 
-/// Waits for one of these keys.
+/// Blocks on these keys.
 pub fn wait_for(
     cx: &mut Context<'_>,
     keys: Range<usize>,

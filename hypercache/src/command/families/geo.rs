@@ -1,4 +1,4 @@
-//! Commands on places, which are members of a sorted set whose scores are their geohashes.
+//! Geospatial commands. A location is a sorted set member whose score is its geohash.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -19,7 +19,7 @@ use crate::value::number;
 use crate::value::zset::Pair;
 use crate::value::zset::ZSet;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("GEOADD", -5, Group::Geo, geoadd).keys(Keys::ONE).with(Flags::DENYOOM).doc(
         "3.2.0",
@@ -49,16 +49,16 @@ pub const COMMANDS: &[Spec] = &[
 
 const NO_UNIT: ReplyError = ReplyError::err("unsupported unit provided. please use M, KM, FT, MI");
 
-/// Units of length, each with its metres.
+/// The distance units and their lengths in meters.
 const UNITS: [(&str, f64); 4] = [("M", 1.0), ("KM", 1000.0), ("FT", 0.3048), ("MI", 1609.34)];
 
-/// Metres of a unit.
+/// Parses a unit and returns its length in meters.
 pub(super) fn unit(argument: &[u8]) -> Result<f64, ReplyError> {
     let named = |(name, _): &&(&str, f64)| argument.eq_ignore_ascii_case(name.as_bytes());
     UNITS.iter().find(named).map(|(_, metres)| *metres).ok_or(NO_UNIT)
 }
 
-/// The place of two arguments.
+/// Parses a longitude and a latitude.
 pub(super) fn place(longitude: &[u8], latitude: &[u8]) -> Result<Place, ReplyError> {
     let (longitude, latitude) = (float(longitude)?, float(latitude)?);
     Place::new(longitude, latitude).ok_or_else(|| {
@@ -66,12 +66,12 @@ pub(super) fn place(longitude: &[u8], latitude: &[u8]) -> Result<Place, ReplyErr
     })
 }
 
-/// Where a member is.
+/// The location of a member.
 pub(super) fn place_of(zset: &ZSet, member: &[u8]) -> Option<Place> {
     zset.score(member).map(Place::of_score)
 }
 
-/// Writes a distance in a unit of so many metres.
+/// Writes a distance in a unit that is `unit` meters long.
 pub(super) fn write_distance(reply: &mut ReplyWriter, metres: f64, unit: f64) {
     reply.bulk(number::fixed(metres / unit, 4));
 }
@@ -138,7 +138,7 @@ fn geopos(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     })
 }
 
-/// Writes something about each of the members that are named after the key.
+/// Replies with an array that has one element, written by `write`, for each member argument.
 fn each_place(
     cx: &mut Context<'_>,
     args: Args<'_>,

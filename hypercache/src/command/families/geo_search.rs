@@ -1,4 +1,4 @@
-//! Commands that look for places within a shape.
+//! Commands that search for locations within a shape.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -27,7 +27,7 @@ use crate::value::zset::ZSet;
 const TIME: &str = "O(N+log(M)) where N is the number of members in the area around the shape and M is the number of \
      members in the sorted set";
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("GEORADIUS", -6, Group::Geo, georadius)
         .keys(Keys::OneAndStored { from: 6 })
@@ -94,12 +94,12 @@ const TOO_FEW_VERTICES: ReplyError = ReplyError::err("GEOSEARCH BYPOLYGON must h
 const NO_COUNT: ReplyError = ReplyError::err("COUNT must be > 0");
 const ANY_WITHOUT_COUNT: ReplyError = ReplyError::err("the ANY argument requires COUNT argument");
 
-/// What a command fixes before its options are read.
+/// The command variant, which decides the positional arguments and the allowed options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
-    /// `GEORADIUS`, and whether what it finds may be stored.
+    /// `GEORADIUS`. `stores` is false for the `_RO` variant.
     Around { stores: bool },
-    /// `GEORADIUSBYMEMBER`, and whether what it finds may be stored.
+    /// `GEORADIUSBYMEMBER`. `stores` is false for the `_RO` variant.
     AroundMember { stores: bool },
     /// `GEOSEARCH`.
     Search,
@@ -112,7 +112,7 @@ impl Form {
         if self == Self::SearchAndStore { 2 } else { 1 }
     }
 
-    /// Whether the shape is among the options.
+    /// Whether options define the shape.
     fn searches(self) -> bool {
         matches!(self, Self::Search | Self::SearchAndStore)
     }
@@ -122,34 +122,34 @@ impl Form {
     }
 }
 
-/// In which order places are told.
+/// Which results come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Order {
     Nearest,
     Farthest,
 }
 
-/// The middle of a shape.
+/// The center of a shape.
 #[derive(Debug, Clone, Copy)]
 enum Middle {
     Place(Place),
-    /// A member, whose place is not known where there is no sorted set.
+    /// A member's location, or `None` if the key does not exist.
     Member(Option<Place>),
 }
 
-/// What is looked for and what is told of it.
+/// A parsed search and its reply options.
 #[derive(Debug, Default)]
 struct Query<'a> {
     middle: Option<Middle>,
     extent: Option<Extent>,
     /// Excludes `middle` and `extent`.
     polygon: Option<Polygon>,
-    /// Metres of the unit that distances are told in.
+    /// The length of the distance unit in meters.
     unit: f64,
     order: Option<Order>,
-    /// Places wanted at most.
+    /// The maximum number of results.
     count: Option<usize>,
-    /// Whether the first places that are found will do.
+    /// `ANY`: stop at the first `count` matches.
     any: bool,
     with_distance: bool,
     with_hash: bool,
@@ -163,7 +163,7 @@ struct Query<'a> {
 struct Found<'z> {
     pair: Pair<'z>,
     place: Place,
-    /// Metres from the middle.
+    /// The distance from the center in meters.
     distance: f64,
 }
 
@@ -181,7 +181,7 @@ impl<'a> Query<'a> {
                 if zset.is_some() {
                     query.radius(&mut cursor)?;
                 } else {
-                    // Redis does not look at them where there is nothing to be found.
+                    // Redis does not validate the radius and unit if the key does not exist.
                     cursor.by_ref().take(2).for_each(drop);
                 }
             }
@@ -199,7 +199,7 @@ impl<'a> Query<'a> {
         Ok(query)
     }
 
-    /// Reads an option that all commands have; whether there was one.
+    /// Reads an option other than those about the shape. Returns whether there was one.
     fn common_option(&mut self, cursor: &mut Cursor<'a>, form: Form) -> Result<bool, ReplyError> {
         if cursor.word("WITHDIST") {
             self.with_distance = true;
@@ -228,7 +228,7 @@ impl<'a> Query<'a> {
         Ok(true)
     }
 
-    /// Reads an option about the shape; whether there was one.
+    /// Reads an option about the shape. Returns whether there was one.
     fn shape_option(&mut self, cursor: &mut Cursor<'a>, zset: Option<&ZSet>) -> Result<bool, ReplyError> {
         let by_place = matches!(self.middle, Some(Middle::Place(_)));
         let by_member = matches!(self.middle, Some(Middle::Member(_)));
@@ -278,7 +278,7 @@ impl<'a> Query<'a> {
         Ok(())
     }
 
-    /// Refuses options that do not go together, and shapes that are not whole.
+    /// Rejects incompatible options and incomplete shapes.
     fn check(&self, form: Form, command: &[u8]) -> Result<(), ReplyError> {
         let command = String::from_utf8_lossy(command);
         if self.destination.is_some() && (self.with_distance || self.with_hash || self.with_place) {
@@ -305,7 +305,7 @@ impl<'a> Query<'a> {
         Some(Shape { middle, extent: self.extent? })
     }
 
-    /// Members within the shape, in the order in which they are told.
+    /// The members within the shape, in reply order.
     fn find<'z>(&self, zset: &'z ZSet, memory: Memory<'_>) -> Result<Vec<Found<'z>>, ReplyError> {
         match (&self.polygon, self.shape()) {
             (Some(polygon), _) => {
@@ -316,7 +316,7 @@ impl<'a> Query<'a> {
         }
     }
 
-    /// Searches these score ranges. `distance` returns none for a place outside the area.
+    /// Searches these score ranges. `distance` returns `None` for a location outside the area.
     fn find_in<'z>(
         &self,
         zset: &'z ZSet,
@@ -339,7 +339,7 @@ impl<'a> Query<'a> {
             }
             found.push(one);
         }
-        // The nearest are meant where only some are wanted.
+        // `COUNT` without `ANY` or an order selects the nearest results.
         let nearest = (self.count.is_some() && !self.any).then_some(Order::Nearest);
         match self.order.or(nearest) {
             // Existing WAL records rely on this order among equal distances.

@@ -1,4 +1,4 @@
-//! Commands on hashes, the times of their fields aside.
+//! Commands on hashes. Field TTLs are in `hash_expiry`.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -17,7 +17,7 @@ use crate::resp::ReplyWriter;
 use crate::value::hash::Hash;
 use crate::value::hash::Pair;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     writer("HDEL", -3, hdel).with(Flags::FAST).doc(
         "2.0.0",
@@ -124,7 +124,7 @@ fn hexists(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     Ok(())
 }
 
-/// Writes a value, or that there is none.
+/// Writes a value, or null.
 pub(super) fn write_value(reply: &mut ReplyWriter, value: Option<&[u8]>) {
     match value {
         Some(value) => reply.bulk(value),
@@ -199,7 +199,7 @@ fn hmset(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     Ok(())
 }
 
-/// Writes all fields whole; how many are new.
+/// Sets the fields and clears their TTLs. Returns the number of new fields.
 fn write_fields(cx: &mut Context<'_>, args: Args<'_>, command: &str) -> Result<usize, ReplyError> {
     if !args.len().is_multiple_of(2) {
         return Err(ReplyError::arity(command));
@@ -215,7 +215,7 @@ fn write_fields(cx: &mut Context<'_>, args: Args<'_>, command: &str) -> Result<u
     Ok(added)
 }
 
-/// Field and value in turn.
+/// Groups alternating arguments into pairs of field and value.
 pub(super) fn pairs<'a>(args: Args<'a>) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone {
     args.iter().step_by(2).zip(args.iter().skip(1).step_by(2))
 }

@@ -1,4 +1,4 @@
-//! Commands on fields of hashes that are numbers.
+//! Counter commands on hash fields.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -17,7 +17,7 @@ use crate::value::hash::Hash;
 use crate::value::hash::Pair;
 use crate::value::number;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     counter("HINCRBY", hincrby).doc(
         "2.0.0",
@@ -67,7 +67,7 @@ fn hincrbyfloat(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -
     Ok(())
 }
 
-/// Gives the field another value and leaves it its deadline.
+/// Sets the field's value and keeps its deadline.
 fn write(cx: &mut Context<'_>, args: Args<'_>, value: &str, event: &'static str) -> Outcome {
     let (field, value, limits) = (&args[2], value.as_bytes(), cx.limits());
     cx.change_collection(&args[1], |hash: &mut Hash| {
@@ -84,7 +84,7 @@ mod tests {
     use crate::command::test_bench::Bench;
 
     #[test]
-    fn fields_are_counted_and_limits_told() {
+    fn fields_are_incremented_and_overflow_is_rejected() {
         let mut bench = Bench::new();
         bench.table(&[
             ("HINCRBY h n 5", ":5"),
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn floats_are_added_as_they_are_written() {
+    fn floats_are_added_in_decimal() {
         Bench::new().table(&[
             ("HINCRBYFLOAT h f 10.50", "$4 10.5"),
             ("HINCRBYFLOAT h f 0.1", "$4 10.6"),
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn counting_leaves_the_deadline_and_writing_does_not() {
+    fn increments_keep_the_field_ttl_and_hset_clears_it() {
         Bench::new().table(&[
             ("HSET h f 1", ":1"),
             ("HEXPIRE h 100 FIELDS 1 f", "*1 :1"),

@@ -1,4 +1,4 @@
-//! Commands on the time fields of hashes have to live.
+//! Commands on the TTLs of hash fields.
 
 mod options;
 
@@ -28,7 +28,7 @@ use crate::value::hash::Pair;
 
 const N_FIELDS: &str = "O(N) where N is the number of specified fields";
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     setter("HEXPIRE", -6, hexpire).doc(
         "7.4.0",
@@ -111,11 +111,11 @@ pub const COMMANDS: &[Spec] = &[
 const NO_FIELD: i64 = -2;
 /// The field has no deadline.
 const NO_DEADLINE: i64 = -1;
-/// The condition does not hold.
+/// The condition is not met.
 const REFUSED: i64 = 0;
-/// Done.
+/// The deadline was set or removed.
 const DONE: i64 = 1;
-/// The time has come already, so the field is deleted.
+/// The deadline has already passed, so the field was deleted.
 const DELETED: i64 = 2;
 
 const fn setter(name: &'static str, arity: i16, handler: Handler) -> Spec {
@@ -183,7 +183,8 @@ fn hpersist(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     })
 }
 
-/// Replies with the result of `change` for each field. A positive result is a change. The key holds no other type.
+/// Replies with the result of `change` for each field. A positive result is a change. The caller has checked
+/// the key's type.
 fn each_field(
     cx: &mut Context<'_>,
     key: &[u8],
@@ -259,7 +260,7 @@ fn take_fields(cx: &mut Context<'_>, key: &[u8], fields: Args<'_>, reply: &mut R
     };
     cx.memory().reply_of(reply, fields.iter().filter_map(|field| hash.get(field)).map(<[u8]>::len).sum())?;
     reply.array(fields.len());
-    // One by one: a field that is named twice is gone the second time.
+    // One at a time, so a field that is named twice is missing the second time.
     cx.change_fields("hdel", key, fields, |hash, field| {
         write_value(reply, hash.get(field));
         hash.remove(field)

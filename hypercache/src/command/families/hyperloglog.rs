@@ -1,4 +1,4 @@
-//! Commands on HyperLogLogs, which are kept in strings.
+//! Commands on HyperLogLogs, which are stored as strings.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -16,7 +16,7 @@ use crate::value::hyperloglog::Fault;
 use crate::value::hyperloglog::Registers;
 use crate::value::string::StrRef;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("PFADD", -2, Group::HyperLogLog, pfadd)
         .with(Flags::DENYOOM.and(Flags::FAST))
@@ -72,7 +72,8 @@ impl From<Fault> for ReplyError {
     }
 }
 
-/// Lets `change` work on the HyperLogLog of `key`, which is whole, or on a new one.
+/// Changes the HyperLogLog at `key` in place, creating it if necessary. The caller has validated the existing
+/// value.
 fn change<R>(
     cx: &mut Context<'_>,
     key: &[u8],
@@ -102,7 +103,7 @@ fn pfadd(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
             hyperloglog::forget_cached(bytes);
             added
         })?;
-        // The key was counted as one change.
+        // `change` has already counted one change.
         cx.changed(added + usize::from(is_new) - 1);
         cx.notify(EventClass::String, "pfadd", key);
     }
@@ -127,7 +128,7 @@ fn pfcount(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
         None => {
             let cardinality = Registers::of(&bytes)?.cardinality();
             change(cx, key, |bytes| hyperloglog::cache(bytes, cardinality))?;
-            // To Redis that is a change without an event.
+            // Redis treats this as a change without an event.
             cx.signal(key);
             cardinality
         }
@@ -136,7 +137,7 @@ fn pfcount(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     Ok(())
 }
 
-/// The registers of all keys from the second argument on, brought together, and whether some are kept densely.
+/// The merged registers of all key arguments, and whether any of those keys uses the dense encoding.
 fn merged(cx: &mut Context<'_>, args: Args<'_>) -> Result<(Registers, bool), ReplyError> {
     let (mut registers, mut dense) = (Registers::new(), false);
     for key in args.from(1).iter() {
@@ -189,7 +190,7 @@ fn pfdebug(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     Ok(())
 }
 
-/// Represents the registers of a key, which are whole, densely unless they are.
+/// Converts a validated HyperLogLog to the dense encoding, if it is sparse.
 fn to_dense(cx: &mut Context<'_>, key: &[u8], encoding: Encoding) -> Outcome {
     if encoding == Encoding::Sparse { change(cx, key, hyperloglog::make_dense) } else { Ok(()) }
 }

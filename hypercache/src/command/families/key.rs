@@ -15,7 +15,7 @@ use crate::keyspace::entry::Entry;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("DEL", -2, Group::Generic, del).keys(Keys::ALL).route(Route::EachKey(Merge::Sum)).doc(
         "1.0.0",
@@ -170,7 +170,7 @@ fn renamenx(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     Ok(())
 }
 
-/// Gives a key that is there another name, with its deadline.
+/// Renames an existing key, which keeps its deadline.
 fn rename_present(cx: &mut Context<'_>, from: &[u8], to: &[u8]) {
     if from == to {
         return;
@@ -238,7 +238,7 @@ mod tests {
     use crate::command::test_bench::Bench;
 
     #[test]
-    fn keys_are_deleted_counted_and_named() {
+    fn keys_are_deleted_counted_and_their_types_returned() {
         let mut bench = Bench::new();
         bench.no_string("o");
         bench.table(&[
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn objects_tell_about_themselves() {
+    fn object_subcommands_describe_a_value() {
         let mut bench = Bench::new();
         bench.table(&[
             ("SET a 1", "+OK"),
@@ -307,12 +307,12 @@ mod tests {
     }
 
     #[test]
-    fn big_values_are_put_aside_instead_of_dropped() {
+    fn large_values_are_dropped_later() {
         let mut bench = Bench::new();
         bench.table(&[("SETRANGE big 2000000 x", ":2000001"), ("SET small x", "+OK")]);
         assert!(bench.garbage("DEL small").is_empty());
         assert!(!bench.garbage("DEL big").is_empty());
         bench.table(&[("SETRANGE big 2000000 x", ":2000001")]);
-        assert!(!bench.garbage("SET big x").is_empty(), "overwritten values as well");
+        assert!(!bench.garbage("SET big x").is_empty(), "an overwritten value is dropped later too");
     }
 }

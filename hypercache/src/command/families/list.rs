@@ -1,4 +1,4 @@
-//! Commands that put elements at the ends of a list and take them from there.
+//! Commands that push and pop at the ends of a list.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -18,7 +18,7 @@ use crate::value::list::entry::Element;
 
 const PER_ELEMENT: &str = "O(1) for each element added";
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     reader("LLEN", 2, llen).with(Flags::FAST).doc("1.0.0", "Returns the length of a list.", "key", "O(1)"),
     writer("LPOP", -2, lpop).with(Flags::FAST).doc(
@@ -116,7 +116,7 @@ fn push(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, end: End)
     Ok(())
 }
 
-/// What a push at this end is told as.
+/// The keyspace event of a push at this end.
 pub(super) const fn pushed(end: End) -> &'static str {
     match end {
         End::Left => "lpush",
@@ -124,7 +124,7 @@ pub(super) const fn pushed(end: End) -> &'static str {
     }
 }
 
-/// What a pop at this end is told as.
+/// The keyspace event of a pop at this end.
 pub(super) const fn popped(end: End) -> &'static str {
     match end {
         End::Left => "lpop",
@@ -156,7 +156,7 @@ fn pop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, end: End, 
     take(cx, &args[1], end, count.unwrap_or(1), reply)
 }
 
-/// Takes so many elements out, or all, and writes them one after the other.
+/// Pops up to `count` elements and writes them without an array header.
 pub(super) fn take(
     cx: &mut Context<'_>,
     key: &[u8],

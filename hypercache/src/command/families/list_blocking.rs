@@ -1,4 +1,4 @@
-//! Commands that take elements from lists and wait where there are none.
+//! Blocking list commands.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -20,7 +20,7 @@ use crate::resp::ReplyWriter;
 use crate::value::list::End;
 use crate::value::list::List;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     writer("BLMOVE", 6, blmove).keys(Keys::TWO).with(Flags::DENYOOM.and(Flags::BLOCKING)).doc(
         "6.2.0",
@@ -99,7 +99,7 @@ fn move_element(
     if cx.peek_collection::<List>(&args[1])?.is_some() {
         return list_move::move_element(cx, args, reply, from, to);
     }
-    // Redis tells no array when the time is over, and no value where it may not wait.
+    // Redis replies with a null array on timeout, but with a null bulk string if blocking is not allowed.
     let unserved = if cx.may_wait() { Unserved::NullArray } else { Unserved::Null };
     cx.wait(Wait { keys: 1..2, awaited: Awaited::List, timeout, unserved, args: None }, reply);
     Ok(())
@@ -121,7 +121,7 @@ mod tests {
     use crate::command::test_bench::Bench;
 
     #[test]
-    fn what_is_there_is_taken_at_once() {
+    fn available_elements_are_popped_immediately() {
         Bench::new().table(&[
             ("RPUSH b 1 2 3", ":3"),
             ("BLPOP a b 0", "*2 $1 b $1 1"),
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nobody_may_wait_nothing_is_answered() {
+    fn the_reply_is_null_if_blocking_is_not_allowed() {
         Bench::new().table(&[
             ("BLPOP a b 0", "*-1"),
             ("BRPOP a 0", "*-1"),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_arguments_are_refused() {
+    fn invalid_arguments_are_rejected() {
         Bench::new().table(&[
             ("SET s x", "+OK"),
             ("BLPOP s 0", Bench::WRONG_TYPE),

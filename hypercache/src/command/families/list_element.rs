@@ -1,4 +1,4 @@
-//! Commands on the elements within a list: by number, by value, by range.
+//! Commands that access list elements by index, value or range.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -19,7 +19,7 @@ use crate::value::list::End;
 use crate::value::list::List;
 use crate::value::list::entry::Element;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     reader("LINDEX", 3, lindex).doc(
         "1.0.0",
@@ -77,7 +77,7 @@ const RANK_LEAST: ReplyError =
 const COUNT_NEGATIVE: ReplyError = ReplyError::err("COUNT can't be negative");
 const MAXLEN_NEGATIVE: ReplyError = ReplyError::err("MAXLEN can't be negative");
 
-/// The number of the element at an index, which counts from the end where it is negative.
+/// Resolves an index, which counts from the end if it is negative. `None` if it is out of range.
 fn at_index(index: i64, len: usize) -> Option<usize> {
     let distance = usize::try_from(index.unsigned_abs()).ok()?;
     if index < 0 { len.checked_sub(distance) } else { Some(distance).filter(|number| *number < len) }
@@ -173,7 +173,7 @@ fn ltrim(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         list.settle(&limits);
     })?;
     cx.changed(len - range.len());
-    // As in Redis even where nothing is cut off.
+    // As in Redis, the event is emitted even if nothing was removed.
     cx.notify(EventClass::List, "ltrim", &args[1]);
     reply.ok();
     Ok(())
@@ -200,13 +200,13 @@ fn lrem(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     Ok(())
 }
 
-/// Which equal elements `LPOS` is to find.
+/// The options of `LPOS`.
 struct Wanted {
-    /// The number of the first of them among all equal ones; from the end where it is negative.
+    /// Which match to start from, counted from the end if negative.
     rank: i64,
-    /// How many; none: the first alone.
+    /// The maximum number of matches. `None` returns a single match instead of an array.
     count: Option<usize>,
-    /// Elements to be compared.
+    /// The maximum number of elements to compare.
     compared_max: usize,
 }
 
@@ -237,7 +237,7 @@ impl Wanted {
         Ok(wanted)
     }
 
-    /// The numbers of the elements found in a list.
+    /// The indexes of the matching elements.
     fn find(&self, list: &List, element: &[u8]) -> Vec<usize> {
         let element = Element::new(element);
         let skipped = usize::try_from(self.rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
@@ -253,7 +253,7 @@ impl Wanted {
     }
 }
 
-/// What a match of `LPOS` takes in the list of matches and in the reply, while both grow.
+/// The bytes that one `LPOS` match takes in the list of matches and in the reply, while both grow.
 const POSITION_BYTES: usize = 32;
 
 fn lpos(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {

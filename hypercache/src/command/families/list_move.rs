@@ -1,4 +1,4 @@
-//! Commands that take elements from one of several lists.
+//! Commands that move an element between lists, or pop from the first of several.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -17,7 +17,7 @@ use crate::resp::ReplyWriter;
 use crate::value::list::End;
 use crate::value::list::List;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     writer("LMOVE", 5, lmove).keys(Keys::TWO).with(Flags::DENYOOM).doc(
         "6.2.0",
@@ -114,7 +114,7 @@ fn lmpop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     Ok(())
 }
 
-/// Pops up to `count` elements from the first of these keys that is there; whether one is.
+/// Pops up to `count` elements from the first of these keys that exists. Returns whether one does.
 pub(super) fn pop_first(
     cx: &mut Context<'_>,
     keys: Args<'_>,

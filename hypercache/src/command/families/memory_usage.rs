@@ -19,10 +19,9 @@ pub const USAGE: Spec =
         "O(1)",
     );
 
-/// Bytes that the table takes for one entry: a pointer, and its part of the segment's directory.
+/// The hash table's bytes per entry: a pointer, and the entry's share of the segment's directory.
 const TABLE_SHARE: usize = 2 * size_of::<usize>();
 
-/// `MEMORY USAGE`.
 fn usage(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let mut cursor = Cursor::at(args, 3);
     while cursor.remaining() > 0 {

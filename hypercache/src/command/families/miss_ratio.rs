@@ -1,4 +1,4 @@
-//! `MRC`: what hit ratio a store would have with more memory or less.
+//! `MRC`: the hit ratio that a store would have with more or less memory.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -13,7 +13,7 @@ use crate::resp::ReplyWriter;
 use crate::store::prediction::Prediction;
 use crate::store::prediction::SIZES;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[Spec::apart("MRC", -1, Group::Server, mrc)
     .with(Flags::READONLY.and(Flags::LOADING).and(Flags::STALE))
     .category("keyspace")
@@ -79,7 +79,7 @@ mod tests {
     use crate::command::test_bench::Bench;
 
     #[test]
-    fn a_store_tells_its_curve_and_what_other_sizes_would_do() {
+    fn mrc_returns_the_curve_and_the_hit_ratios_of_other_sizes() {
         let mut bench = Bench::new();
         let told = |bench: &mut Bench, line: &str| bench.run_line(line).replace("\r\n", " ");
         let nothing = told(&mut bench, "MRC");
@@ -101,7 +101,7 @@ mod tests {
         );
         assert!(
             told_of.contains("$3 0.5 $1 0 ") && told_of.contains(" $1 2 $1 1 "),
-            "half finds nothing: {told_of}"
+            "half the size should have no hits: {told_of}"
         );
         assert!(!told_of.contains("curve *0"), "{told_of}");
         bench.table(&[("MRC nowhere", "-NOSTORE There is no such store."), ("MRC 0 1", "-ERR syntax error")]);

@@ -1,4 +1,5 @@
-//! The families of data commands, one file each with its table entries and handlers, and the entries of the script commands.
+//! The families of data commands, one file each with its table entries and handlers, and the entries of the
+//! script commands.
 
 pub mod bit;
 pub mod bitfield;

@@ -1,6 +1,6 @@
-//! `REPLAPPLY`: applies a command of a Redis primary that the table cannot run as it is.
+//! `REPLAPPLY`: applies a command from a Redis primary that the table cannot run as it is.
 //!
-//! Being in the table, it is forwarded, logged and replicated like any other write.
+//! Because it is in the table, it is forwarded, appended to the WAL and replicated like any other write.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -72,7 +72,8 @@ fn apply(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     }
 }
 
-/// Consumer groups record the time, so their commands need the real one. A TTL that has passed is suspended meanwhile.
+/// Consumer groups record the time, so their commands need the real one. A TTL that has passed is suspended
+/// meanwhile.
 fn in_real_time(
     cx: &mut Context<'_>,
     (keys, now): (Args<'_>, UnixMillis),

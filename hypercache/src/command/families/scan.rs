@@ -1,4 +1,4 @@
-//! Commands that find keys.
+//! `KEYS`, `RANDOMKEY` and `SCAN`.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -17,7 +17,7 @@ use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::value::glob;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::read("KEYS", 2, Group::Generic, keys).dangerous().route(Route::Holders(Merge::Concat)).doc(
         "1.0.0",
@@ -39,13 +39,13 @@ pub const COMMANDS: &[Spec] = &[
     ),
 ];
 
-/// Keys that a call of `SCAN` looks at unless it is told otherwise.
+/// The default `COUNT` of `SCAN`.
 const SCAN_COUNT: usize = 10;
-/// Keys that `KEYS` reads under one lock before it lets others in.
+/// The number of keys that `KEYS` reads before it releases the shard lock.
 const KEYS_STEP: usize = 1000;
-/// Keys whose time is over that one `SCAN` removes; others are left to the sweep.
+/// The most expired keys that one `SCAN` removes. The rest are left to the expiry sweep.
 const EXPIRED_MAX: usize = 1000;
-/// Expired keys that `RANDOMKEY` meets before it looks for a live one in order.
+/// The number of samples that `RANDOMKEY` tries before it scans for a live key.
 const RANDOM_TRIES: usize = 100;
 
 const BAD_CURSOR: ReplyError = ReplyError::err("invalid cursor");
@@ -133,13 +133,13 @@ impl<'a> ScanOptions<'a> {
     }
 }
 
-/// The number after `COUNT`.
+/// Parses the value of `COUNT`.
 pub(super) fn count(cursor: &mut Cursor<'_>) -> Result<usize, ReplyError> {
     let count = usize::try_from(cursor.integer()?).map_err(|_| error::SYNTAX)?;
     Some(count).filter(|count| *count > 0).ok_or(error::SYNTAX)
 }
 
-/// A cursor as `SCAN` hands them out; also those that are past every key.
+/// Parses a cursor. It may lie past all keys.
 pub(super) fn position(cursor: &[u8]) -> Result<Position, ReplyError> {
     let digits = std::str::from_utf8(cursor).ok().filter(|text| !text.starts_with('+'));
     digits.and_then(|text| text.parse().ok()).ok_or(BAD_CURSOR)
@@ -209,13 +209,13 @@ mod tests {
             }
             let once: BTreeSet<&String> = seen.iter().collect();
             assert_eq!((seen.len(), once.len()), (50, 50), "{count}");
-            // What it has met and is over is gone.
+            // The scan has removed the expired keys that it visited.
             bench.table(&[("DBSIZE", ":50")]);
         }
     }
 
     #[test]
-    fn filters_and_mistakes_of_scan() {
+    fn scan_applies_filters_and_rejects_invalid_arguments() {
         let mut bench = Bench::new();
         bench.no_string("o");
         bench.table(&[
@@ -234,14 +234,14 @@ mod tests {
     }
 
     #[test]
-    fn keys_shows_no_expired_ones() {
+    fn keys_omits_expired_keys() {
         let mut bench = half_expired();
         assert!(bench.run_line("KEYS *").starts_with("*50\r\n"));
         bench.table(&[("KEYS k1", "*1 $2 k1"), ("KEYS k2", "*0"), ("DBSIZE", ":100")]);
     }
 
     #[test]
-    fn a_random_key_is_live_and_every_one_comes() {
+    fn randomkey_returns_only_live_keys_and_can_return_each() {
         let mut bench = half_expired();
         let mut seen = BTreeSet::new();
         for _ in 0..2000 {

@@ -1,4 +1,4 @@
-//! Scripts and functions: entries only, what runs them lies in `script`.
+//! The table entries of the script and function commands. `script` implements them.
 
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
@@ -8,17 +8,17 @@ use crate::command::spec::Route;
 use crate::command::spec::ScriptCommand;
 use crate::command::spec::Spec;
 
-/// What calls a script or function may do.
+/// The flags of every command that calls a script or function.
 const CALL: Flags =
     Flags::STALE.and(Flags::SKIP_MONITOR).and(Flags::MOVABLEKEYS).and(Flags::NO_MANDATORY_KEYS);
-/// As many keys as the third word says, right after it.
+/// The third argument is the number of keys, which follow it.
 const KEYS: Keys = Keys::Numkeys { at: 2 };
 
 const fn call(name: &'static str, command: ScriptCommand) -> Spec {
     Spec::script(name, -3, command).with(CALL).keys(KEYS)
 }
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     call("EVAL", ScriptCommand::Eval).with(Flags::MAY_REPLICATE).doc(
         "2.6.0",

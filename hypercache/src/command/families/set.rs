@@ -1,4 +1,4 @@
-//! Commands on one set, and on the way of a member from one to another.
+//! Commands on one set, and `SMOVE`.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -19,7 +19,7 @@ use crate::value::number;
 use crate::value::set::Member;
 use crate::value::set::Set;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     writer("SADD", -3, sadd).with(Flags::DENYOOM.and(Flags::FAST)).doc(
         "1.0.0",
@@ -189,7 +189,7 @@ fn spop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
         None => {}
     }
     if popped == len {
-        // That the key goes counts as one more.
+        // Removing the key counts as the remaining change.
         let members = cx.seen_collection::<Set>(key).into_iter().flat_map(Set::iter);
         cx.memory().reply(reply, |reply| members.for_each(|member| write_member(reply, member)))?;
         cx.changed(popped.saturating_sub(1));
@@ -212,9 +212,9 @@ fn spop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
         cx.reserve_record(cx.store().index(), key, reply.len() - mark)?;
     }
     cx.changed(popped);
-    // Removing a member changes no lower number.
+    // Remove in descending order, because a removal does not affect lower indexes.
     numbers.sort_unstable_by(|one, other| other.cmp(one));
-    // Which member has which number depends on how the set came about.
+    // A member's index depends on the set's history, so the command is recorded as `SREM`.
     let mut kept = cx.is_kept(cx.store().index()).then(|| vec![b"SREM".to_vec(), key.to_vec()]);
     cx.change_present_collection(key, |set: &mut Set| {
         for number in numbers {

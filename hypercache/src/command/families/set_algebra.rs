@@ -1,4 +1,4 @@
-//! Commands on several sets at once.
+//! Set union, intersection and difference.
 
 use std::collections::HashSet;
 
@@ -26,7 +26,7 @@ const SMALLEST_TIMES_SETS: &str = "O(N*M) where N is the size of the smallest se
 const FIRST_TIMES_SETS: &str = "O(N*M) where N is the size of the first set and M the number of sets";
 const ALL_MEMBERS: &str = "O(N) where N is the number of members of all sets";
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     reader("SDIFF", -2, sdiff).doc(
         "1.0.0",
@@ -84,7 +84,7 @@ const fn storer(name: &'static str, handler: Handler) -> Spec {
     Spec::write(name, -3, Group::Set, handler).with(Flags::DENYOOM).keys(Keys::ALL)
 }
 
-/// The sets of these keys in order, none for a key that is not there; an error where one holds another type.
+/// The sets at these keys, with `None` for a missing key. Fails if a key holds another type.
 fn read_sets<'c>(cx: &'c mut Context<'_>, keys: Args<'_>) -> Result<Vec<Option<&'c Set>>, ReplyError> {
     for key in keys.iter() {
         cx.read_collection::<Set>(key)?;
@@ -93,10 +93,10 @@ fn read_sets<'c>(cx: &'c mut Context<'_>, keys: Args<'_>) -> Result<Vec<Option<&
     Ok(keys.iter().map(|key| cx.seen_collection(key)).collect())
 }
 
-/// Makes one sequence of members of several sets, and hands them over one by one.
+/// Combines several sets, and passes each resulting member to the callback.
 type Combine = fn(&[Option<&Set>], &mut dyn FnMut(Member<'_>));
 
-/// Members that all sets have, in the order of the smallest.
+/// The members that are in all sets, in the order of the smallest set.
 fn intersection<'s>(sets: &[Option<&'s Set>]) -> impl Iterator<Item = Member<'s>> {
     let mut sets = sets.iter().copied().collect::<Option<Vec<&Set>>>().unwrap_or_default();
     sets.sort_by_key(|set| set.len());
@@ -109,18 +109,18 @@ fn intersect(sets: &[Option<&Set>], found: &mut dyn FnMut(Member<'_>)) {
     intersection(sets).for_each(found);
 }
 
-/// Members of the first set that no other has, in its order.
+/// The members of the first set that are in no other, in that set's order.
 fn subtract(sets: &[Option<&Set>], found: &mut dyn FnMut(Member<'_>)) {
     let Some((Some(first), others)) = sets.split_first() else { return };
     first.iter().filter(|member| !others.iter().flatten().any(|set| set.contains(*member))).for_each(found);
 }
 
-/// All members; those of several sets come several times.
+/// All members. One that is in several sets is repeated.
 fn chain(sets: &[Option<&Set>], found: &mut dyn FnMut(Member<'_>)) {
     sets.iter().flatten().flat_map(|set| set.iter()).for_each(found);
 }
 
-/// All members, each once. As in Redis, those of sets of integers come in ascending order.
+/// All members, each once. As in Redis, a union of intsets is in ascending order.
 fn unite(sets: &[Option<&Set>], found: &mut dyn FnMut(Member<'_>)) {
     let sets = || sets.iter().flatten();
     let members = sets().flat_map(|set| set.iter());
@@ -168,7 +168,7 @@ fn store(
     Ok(())
 }
 
-/// Writes members as they come; none may come twice.
+/// Writes the result directly to the reply. `combine` must not repeat a member.
 fn write(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, combine: Combine) -> Outcome {
     let (mut found, mut count) = (reply.part(), 0);
     combine(&read_sets(cx, args.from(1))?, &mut |member| {

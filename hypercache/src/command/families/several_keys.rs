@@ -1,4 +1,4 @@
-//! What the commands that take elements from the first of several keys, or from one, have in common.
+//! Argument parsing for the commands that pop from one key, or from the first of several.
 
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
@@ -10,10 +10,10 @@ const NOT_POSITIVE: ReplyError = ReplyError::err("value is out of range, must be
 const NO_KEYS: ReplyError = ReplyError::err("numkeys should be greater than 0");
 const NO_COUNT: ReplyError = ReplyError::err("count should be greater than 0");
 
-/// The keys after their number, which stands at `at`, and a cursor on what follows them.
+/// Parses `numkeys` at the position `at`. Returns the keys, and a cursor at the argument after them.
 pub fn counted(args: Args<'_>, at: usize) -> Result<(Args<'_>, Cursor<'_>), ReplyError> {
     let count = positive(&args[at], NO_KEYS)?;
-    // One more argument has to follow.
+    // At least one more argument must follow.
     if count >= args.from(at + 1).len() {
         return Err(error::SYNTAX);
     }
@@ -21,7 +21,7 @@ pub fn counted(args: Args<'_>, at: usize) -> Result<(Args<'_>, Cursor<'_>), Repl
     Ok((args.first(end).from(at + 1), Cursor::at(args, end)))
 }
 
-/// The number of `[COUNT count]`, 1 where it is left out; an error where anything else follows.
+/// Parses a final `[COUNT count]`, which defaults to 1. Fails if anything else follows.
 pub fn count(cursor: &mut Cursor<'_>) -> Result<usize, ReplyError> {
     if cursor.remaining() == 0 {
         return Ok(1);
@@ -34,7 +34,7 @@ pub fn count(cursor: &mut Cursor<'_>) -> Result<usize, ReplyError> {
     Ok(count)
 }
 
-/// A count of elements to be taken, which may be 0.
+/// Parses the number of elements to pop, which may be 0.
 pub fn taken(argument: &[u8]) -> Result<usize, ReplyError> {
     integer(argument).ok().and_then(|count| usize::try_from(count).ok()).ok_or(NOT_POSITIVE)
 }

@@ -1,4 +1,4 @@
-//! Commands that sort the elements of a list, a set or a sorted set, by themselves or by what other keys hold.
+//! `SORT` and `SORT_RO`: sort a list, a set or a sorted set by its elements or by the values of other keys.
 
 mod query;
 
@@ -24,7 +24,7 @@ use crate::value::list::End;
 use crate::value::list::List;
 use crate::value::view::ValueRef;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("SORT", -2, Group::Generic, sort)
         .with(Flags::DENYOOM.and(Flags::MOVABLEKEYS))
@@ -59,16 +59,16 @@ pub const COMMANDS: &[Spec] = &[
 
 const TIME: &str = "O(N*log(N)) where N is the number of elements to sort; O(N) if sorting is skipped";
 
-/// What a list takes for an element beside its bytes.
+/// The overhead of a list element.
 const LIST_ENTRY_BYTES: usize = 8;
 const NOT_NUMBERS: ReplyError = ReplyError::err("One or more scores can't be converted into double");
 
-/// Whether a pattern among the arguments makes names of keys from elements.
+/// Whether an argument may be a pattern that derives key names from elements.
 fn names_other_keys(args: Args<'_>) -> bool {
     args.from(2).iter().any(|argument| argument.contains(&b'*'))
 }
 
-/// An element with what it is sorted by.
+/// An element with its sort key.
 struct Sorted {
     element: Vec<u8>,
     score: f64,
@@ -130,17 +130,18 @@ fn run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, stores: bo
     }
     reply.count(list.len());
     store(cx, destination, list);
-    // Elements of equal weight stand in the order in which the collection has them, which depends on how it came about.
+    // Elements with equal weights keep the collection's order, which depends on its history, so the result is
+    // recorded.
     cx.keep_value(cx.store().index(), destination);
     Ok(())
 }
 
-/// Puts a list in place of what a key holds; an empty one is no key.
+/// Stores the list at `destination`, or deletes that key if the list is empty.
 fn store(cx: &mut Context<'_>, destination: &[u8], list: List) {
     let len = list.len();
     if len > 0 {
         cx.set(destination, list, None);
-        // The key was counted as one change.
+        // `set` has already counted one change.
         cx.changed(len - 1);
         cx.notify(EventClass::List, "sortstore", destination);
     } else if cx.remove(destination) {
@@ -148,9 +149,10 @@ fn store(cx: &mut Context<'_>, destination: &[u8], list: List) {
     }
 }
 
-/// The elements of a key; only those that are wanted where the order is that of the key.
+/// Loads the elements of a key. If they will not be sorted, loads only the `LIMIT` range.
 fn load(cx: &mut Context<'_>, key: &[u8], query: &mut Query<'_>) -> Result<Vec<Sorted>, ReplyError> {
-    // Without an order of its own, what is stored or handed to a script would differ from one node to the next.
+    // A set has no defined order, so a stored result or a script's input would differ between nodes unless it
+    // is sorted.
     let order_matters = query.destination.is_some() || cx.in_script();
     let Some(entry) = cx.read(key) else { return Ok(Vec::new()) };
     Ok(match entry.value() {
@@ -188,7 +190,7 @@ fn load(cx: &mut Context<'_>, key: &[u8], query: &mut Query<'_>) -> Result<Vec<S
     })
 }
 
-/// Finds out what each element is sorted by.
+/// Computes each element's sort key.
 fn weigh(cx: &mut Context<'_>, query: &Query<'_>, elements: &mut [Sorted]) -> Outcome {
     if query.by.is_none() && query.alphabetically {
         return Ok(());
@@ -208,7 +210,7 @@ fn weigh(cx: &mut Context<'_>, query: &Query<'_>, elements: &mut [Sorted]) -> Ou
     Ok(())
 }
 
-/// A number as the C library reads it: white space may stand before it, and no digits at all are 0.
+/// Parses a number as the C library does: leading whitespace is allowed, and an empty string is 0.
 fn score(text: &[u8]) -> Option<f64> {
     let space = |byte: &u8| byte.is_ascii_whitespace() || *byte == 0x0b;
     let number = std::str::from_utf8(&text[text.iter().take_while(|byte| space(byte)).count()..]).ok()?;
@@ -236,8 +238,9 @@ fn order(query: &Query<'_>, elements: &mut [Sorted]) {
     }
 }
 
-/// What a pattern tells of an element: `#` is the element itself; a name with a `*`, for which the element is put in, is
-/// that of a key with a string, or of a key with a hash where `->` and a field follow. Any other name tells nothing.
+/// Resolves a `BY` or `GET` pattern for an element. `#` is the element itself. Otherwise the element replaces
+/// the first `*` to form the name of a string key, or of a hash key if `->field` follows. A pattern without
+/// `*` yields nothing.
 fn look_up<'a>(cx: &'a mut Context<'_>, pattern: &[u8], element: &'a [u8]) -> Option<Cow<'a, [u8]>> {
     resolve(pattern, element, |key| cx.read(key).map(|entry| entry.value()))
 }

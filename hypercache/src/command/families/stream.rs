@@ -1,4 +1,4 @@
-//! Commands on the entries of a stream, reading several streams aside.
+//! Commands on the entries of one stream. `XREAD` and `XREADGROUP` are in `stream_read`.
 
 mod add;
 pub(super) mod idempotent;
@@ -24,7 +24,7 @@ use crate::value::stream::Stream;
 use crate::value::stream::id::Id;
 use crate::value::stream::log::Log;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("XADD", -5, Group::Stream, add::xadd)
         .keys(Keys::ONE)
@@ -155,7 +155,7 @@ fn write_range(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, re
     Ok(())
 }
 
-/// What `XSETID` is to set.
+/// The parsed arguments of `XSETID`.
 struct SetId {
     last: Id,
     added: Option<i64>,

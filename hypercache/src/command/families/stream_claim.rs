@@ -1,4 +1,4 @@
-//! Commands that give what is pending with one consumer of a group to another.
+//! Commands that transfer pending entries between the consumers of a group.
 
 mod options;
 mod release;
@@ -25,7 +25,7 @@ use crate::value::stream::group::Pending;
 use crate::value::stream::id::Id;
 use crate::value::stream::log::Log;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("XAUTOCLAIM", -6, Group::Stream, xautoclaim).keys(Keys::ONE).with(Flags::FAST).doc(
         "6.2.0",
@@ -50,25 +50,25 @@ pub const COMMANDS: &[Spec] = &[
     ),
 ];
 
-/// Pending entries that `XAUTOCLAIM` looks at, for each that it may claim.
+/// The number of pending entries that `XAUTOCLAIM` examines per entry that it may claim.
 const LOOKS_PER_CLAIM: usize = 10;
 
-/// What a command did, for its context to be told.
+/// What a command changed, to be reported to the context.
 #[derive(Default)]
 struct Done {
     changes: usize,
     consumer_created: bool,
-    /// The pending entries that it has taken or dropped.
+    /// The pending entries that it claimed or dropped.
     touched: Vec<Id>,
 }
 
-/// Somebody who claims.
+/// The consumer that claims entries.
 struct Claimant {
     consumer: ConsumerNumber,
     now: u64,
-    /// Time since the last delivery below which an entry stays where it is, in milliseconds.
+    /// The minimum idle time of a claimable entry, in milliseconds.
     idle_min: u64,
-    /// The IDs alone are told, and that does not count as a delivery.
+    /// `JUSTID`: only IDs are returned, and the claim does not count as a delivery.
     just_id: bool,
 }
 
@@ -91,7 +91,7 @@ impl Claimant {
         pending.is_idle(self.idle_min, self.now)
     }
 
-    /// Gives an entry, which is there, to the consumer; tells it.
+    /// Assigns an existing entry to the consumer, and writes it to the reply.
     fn take(
         &self,
         group: &mut group::Group,
@@ -107,13 +107,13 @@ impl Claimant {
         }
     }
 
-    /// The count of deliveries after this one.
+    /// The delivery count after this claim.
     fn deliveries(&self, before: u64) -> u64 {
         before.saturating_add((!self.just_id).into()).min(Pending::DELIVERIES_MAX)
     }
 }
 
-/// Lets `change` work on a group that is there, and tells what it did.
+/// Runs `change` on an existing group, then counts and propagates its changes.
 fn change_group(
     cx: &mut Context<'_>,
     args: Args<'_>,
@@ -164,12 +164,13 @@ fn xclaim(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
             let ids = claim.ids.iter();
             ids.filter(|id| claim_one(&claimant, &claim, **id, group, log, done, reply)).count()
         });
-        // What is claimed tells of the last ID too, where changes are told one by one.
+        // Redis propagates `LASTID` with each claim, so it is a separate change only if there is no other.
         done.changes += usize::from(skipped && done.changes == 0);
     })
 }
 
-/// Claims an entry if it can be; whether it could. What is pending of an entry that is gone goes too.
+/// Claims an entry if possible, and returns whether it did. If the entry was deleted from the stream, removes
+/// it from the pending entries.
 fn claim_one(
     claimant: &Claimant,
     claim: &Claim,
@@ -187,7 +188,7 @@ fn claim_one(
     let before = match group.pending().get(&id) {
         Some(pending) if !claimant.may_take(*pending) => return false,
         Some(pending) => pending.deliveries,
-        // What becomes pending by force was delivered once already.
+        // An entry that `FORCE` makes pending counts as delivered once already.
         None if claim.force => 1,
         None => return false,
     };

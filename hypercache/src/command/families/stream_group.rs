@@ -1,4 +1,4 @@
-//! Commands on the consumer groups of a stream, and the acknowledgement of what they were given.
+//! `XGROUP` and `XACK`.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -17,7 +17,7 @@ use crate::resp::ReplyWriter;
 use crate::value::stream::Stream;
 use crate::value::stream::id::Id;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("XACK", -4, Group::Stream, xack).keys(Keys::ONE).with(Flags::FAST).doc(
         "5.0.0",
@@ -97,9 +97,9 @@ const NO_KEY: ReplyError = ReplyError::err(
 const BUSY: ReplyError = ReplyError::new("BUSYGROUP", "Consumer Group name already exists");
 const READ_BELOW_ZERO: ReplyError = ReplyError::err("value for ENTRIESREAD must be positive or -1");
 
-/// Arguments that `XGROUP CREATE` has at the most.
+/// The maximum number of arguments of `XGROUP CREATE`.
 const CREATE_ARGUMENTS_MAX: usize = 8;
-/// Arguments that `XGROUP SETID` has at the most.
+/// The maximum number of arguments of `XGROUP SETID`.
 const SET_ID_ARGUMENTS_MAX: usize = 7;
 
 /// The options of `CREATE` and `SETID`.
@@ -129,7 +129,7 @@ impl Options {
     }
 }
 
-/// The stream of a key; an error where there is none or it has no such group.
+/// The stream at `key`. Fails if the key or the group does not exist.
 fn with_group<'c>(cx: &'c mut Context<'_>, key: &[u8], group: &[u8]) -> Result<&'c Stream, ReplyError> {
     let stream: &Stream = cx.peek_collection(key)?.ok_or(NO_KEY)?;
     if stream.group(group).is_none() {

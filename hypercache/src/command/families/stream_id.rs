@@ -1,4 +1,4 @@
-//! IDs of entries as commands name them.
+//! Parses stream IDs in command arguments.
 
 use smallvec::SmallVec;
 
@@ -13,18 +13,18 @@ const INVALID: ReplyError = ReplyError::err("Invalid stream ID specified as stre
 const INVALID_START: ReplyError = ReplyError::err("invalid start ID for the interval");
 const INVALID_END: ReplyError = ReplyError::err("invalid end ID for the interval");
 
-/// The ID that a new entry is to have.
+/// The requested ID of a new entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NewId {
-    /// The next one at this time, or after the last one.
+    /// `*`: the current time, or the ID after the last one if that is greater.
     Auto,
-    /// The next one of these milliseconds.
+    /// `ms-*`: the next sequence number in this millisecond.
     Within(u64),
-    /// This one.
+    /// An explicit ID.
     Given(Id),
 }
 
-/// An ID; its second number is 0 where it is left out. `-` and `+` are none.
+/// Parses an ID. The sequence number defaults to 0. `-` and `+` are invalid.
 pub(super) fn strict(argument: &[u8]) -> Result<Id, ReplyError> {
     read(argument, 0).ok_or(INVALID)
 }
@@ -53,17 +53,17 @@ pub(super) fn take_counted<'a>(
     Ok(ids)
 }
 
-/// As `strict`; `-` and `+` are the least and the greatest.
+/// Like `strict`, but `-` and `+` are the lowest and the highest ID.
 pub(super) fn extended(argument: &[u8]) -> Result<Id, ReplyError> {
     inclusive(argument, 0)
 }
 
-/// Whether it is one, as `strict` reads it.
+/// Like `strict`, but returns `None` for an invalid ID.
 pub(super) fn optional(argument: &[u8]) -> Option<Id> {
     read(argument, 0)
 }
 
-/// The ID of an entry to be added.
+/// Parses the ID argument of `XADD`.
 pub(super) fn new(argument: &[u8]) -> Result<NewId, ReplyError> {
     if argument == b"*" {
         return Ok(NewId::Auto);
@@ -76,7 +76,7 @@ pub(super) fn new(argument: &[u8]) -> Result<NewId, ReplyError> {
     })
 }
 
-/// The first ID of a range: `(` before it leaves it out.
+/// Parses the start of a range. A leading `(` makes it exclusive.
 pub(super) fn start(argument: &[u8]) -> Result<Id, ReplyError> {
     match argument {
         [b'(', open @ ..] if !open.is_empty() => strict(open)?.next().ok_or(INVALID_START),
@@ -84,8 +84,7 @@ pub(super) fn start(argument: &[u8]) -> Result<Id, ReplyError> {
     }
 }
 
-/// The last ID of a range: `(` before it leaves it out; the greatest of its milliseconds where the second number is left
-/// out.
+/// Parses the end of a range. A leading `(` makes it exclusive. The sequence number defaults to the maximum.
 pub(super) fn end(argument: &[u8]) -> Result<Id, ReplyError> {
     match argument {
         [b'(', open @ ..] if !open.is_empty() => {

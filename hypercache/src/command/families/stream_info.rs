@@ -1,4 +1,4 @@
-//! `XINFO`: what is known of a stream, its groups and their consumers.
+//! `XINFO`: information about a stream, its groups and their consumers.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -18,7 +18,7 @@ use crate::value::stream::group;
 use crate::value::stream::idempotency::Idempotency;
 use crate::value::stream::log::Log;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[Spec::container("XINFO", Group::Stream, XINFO).doc(
     "5.0.0",
     "A container for stream introspection commands.",
@@ -65,7 +65,7 @@ const HELP: [&str; 7] = [
     "    Show information about the stream.",
 ];
 
-/// Entries of each kind that `FULL` tells where nothing is said of it.
+/// The default `COUNT` of `FULL`.
 const FULL_COUNT: usize = 10;
 
 fn read<'c>(cx: &'c mut Context<'_>, key: &[u8]) -> Result<&'c Stream, ReplyError> {
@@ -111,7 +111,7 @@ fn groups(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     Ok(())
 }
 
-/// Writes how far a group has read: three pairs.
+/// Writes a group's read position as three map entries.
 fn write_position(reply: &mut ReplyWriter, group: &group::Group, log: &Log) {
     reply.bulk("last-delivered-id");
     stream_reply::write_id(reply, group.last_id());
@@ -121,7 +121,7 @@ fn write_position(reply: &mut ReplyWriter, group: &group::Group, log: &Log) {
     write_known(reply, group.lag(log));
 }
 
-/// Writes a number, or that it is not known.
+/// Writes a number, or null if it is unknown.
 fn write_known(reply: &mut ReplyWriter, number: Option<i64>) {
     match number {
         Some(number) => reply.integer(number),
@@ -134,7 +134,7 @@ fn help(_: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     Ok(())
 }
 
-/// Of how many entries `FULL` is to tell; none where it is not asked for.
+/// Parses `FULL [COUNT count]` into the number of entries to return. `None` without `FULL`.
 fn full(args: Args<'_>) -> Result<Option<usize>, ReplyError> {
     let is = |at: usize, word: &str| args[at].eq_ignore_ascii_case(word.as_bytes());
     match args.len() {
@@ -152,12 +152,14 @@ fn stream(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     let now = cx.now();
     let stream = read(cx, &args[2])?;
     let (log, full) = (stream.log(), full(args)?);
-    // go-redis rejects fields that it does not know, so those of Redis 8 appear only where their feature is in use.
+    // go-redis rejects fields that it does not know, so those of Redis 8 appear only where their feature is
+    // in use.
     let is_idempotent = stream.idempotency().is_used();
     reply.map(9 + usize::from(full.is_none()) + 6 * usize::from(is_idempotent));
     reply.bulk("length");
     reply.count(log.len());
-    // Redis has a tree of blocks; here it is a list of them, as if it were a tree with its blocks at the root.
+    // Redis stores blocks in a radix tree. Here they form a list, which is reported as a root with one child
+    // per block.
     reply.bulk("radix-tree-keys");
     reply.count(log.blocks());
     reply.bulk("radix-tree-nodes");
@@ -195,7 +197,7 @@ fn stream(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     Ok(())
 }
 
-/// Writes six pairs.
+/// Writes six map entries.
 fn write_idempotency(reply: &mut ReplyWriter, state: &Idempotency, now: u64) {
     let (retention, (producers, records)) = (state.retention(), state.tracked(now));
     for (name, number) in [
@@ -211,7 +213,7 @@ fn write_idempotency(reply: &mut ReplyWriter, state: &Idempotency, now: u64) {
     }
 }
 
-/// Writes a group whole, its pending entries up to so many.
+/// Writes a group for `FULL`, with at most `count` pending entries per list.
 fn write_group(reply: &mut ReplyWriter, name: &[u8], group: &group::Group, log: &Log, count: usize) {
     let released = group.released_len();
     reply.map(7 + usize::from(released > 0));
@@ -259,7 +261,7 @@ fn write_consumer(reply: &mut ReplyWriter, consumer: &Consumer, group: &group::G
     });
 }
 
-/// Writes when an entry was delivered and how often: two numbers.
+/// Writes an entry's delivery time and delivery count.
 fn write_delivery(reply: &mut ReplyWriter, pending: group::Pending) {
     reply.integer(time(Some(pending.delivered)));
     reply.integer(i64::try_from(pending.deliveries).unwrap_or(i64::MAX));

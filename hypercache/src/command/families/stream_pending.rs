@@ -1,4 +1,4 @@
-//! `XPENDING`: what was given to consumers of a group and not acknowledged.
+//! `XPENDING`: the entries that were delivered to a group's consumers but not acknowledged.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -16,7 +16,7 @@ use crate::value::stream::Stream;
 use crate::value::stream::group;
 use crate::value::stream::id::Id;
 
-/// Its entry.
+/// The command table entry.
 pub const COMMANDS: &[Spec] = &[Spec::read("XPENDING", -3, Group::Stream, xpending).keys(Keys::ONE).doc(
     "5.0.0",
     "Returns the information and entries from a stream consumer group's pending entries list.",
@@ -24,10 +24,10 @@ pub const COMMANDS: &[Spec] = &[Spec::read("XPENDING", -3, Group::Stream, xpendi
     "O(log(N)+M) where N is the number of pending entries and M is the number examined",
 )];
 
-/// Arguments with the least and the most that tell a range.
+/// The allowed argument counts of the range form.
 const RANGE_ARGUMENTS: std::ops::RangeInclusive<usize> = 6..=9;
 
-/// Which entries are asked for.
+/// The filter of the range form.
 struct Range<'a> {
     idle_min: i64,
     start: Id,
@@ -37,7 +37,7 @@ struct Range<'a> {
 }
 
 impl<'a> Range<'a> {
-    /// None where a summary is asked for.
+    /// Returns `None` for the summary form.
     fn read(args: Args<'a>) -> Result<Option<Self>, ReplyError> {
         if args.len() == 3 {
             return Ok(None);
@@ -97,7 +97,7 @@ fn write_summary(group: &group::Group, reply: &mut ReplyWriter) {
 
 fn write_entries(group: &group::Group, range: &Range<'_>, now: u64, reply: &mut ReplyWriter) {
     let consumer = range.consumer.map(|name| group.find_consumer(name));
-    // A range that ends before it begins would be a mistake of the program; the client may ask for it.
+    // A client may send an inverted range, for which the B-tree's `range` would panic.
     if range.start > range.end || consumer == Some(None) {
         reply.array(0);
         return;

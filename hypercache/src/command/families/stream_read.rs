@@ -1,4 +1,4 @@
-//! Commands that read several streams, alone or as a consumer of a group.
+//! `XREAD` and `XREADGROUP`.
 
 mod request;
 
@@ -29,7 +29,7 @@ use crate::value::stream::group::Pending;
 use crate::value::stream::id::Id;
 use crate::value::stream::log::Log;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::read("XREAD", -4, Group::Stream, xread)
         .keys(Keys::AfterStreams)
@@ -58,7 +58,7 @@ const NEW_ALONE: ReplyError = ReplyError::err(
     "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
 );
 
-/// The `$` or `+` of `XREADGROUP`, which would never find anything.
+/// The error for `$` or `+` in `XREADGROUP`, which would never match anything.
 fn meaningless(id: char) -> ReplyError {
     ReplyError::text(format!(
         "The {id} ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by \
@@ -66,7 +66,7 @@ fn meaningless(id: char) -> ReplyError {
     ))
 }
 
-/// Writes what was found in so many streams, each its key and its entries.
+/// Writes the reply. `found` holds the key and the entries of each of the `streams`.
 fn write_found(reply: &mut ReplyWriter, found: &ReplyWriter, streams: usize) {
     match reply.protocol() {
         Protocol::Resp2 => reply.array(streams),
@@ -89,14 +89,14 @@ fn xread(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         let log = cx.read_collection(key)?.map(Stream::log);
         after.push(match id {
             b"$" => log.map_or(Id::ZERO, Log::last_id),
-            // The last entry is what comes after the ID before its own.
+            // To return the last entry, read after the ID that precedes it.
             b"+" => log.and_then(Log::last_present_id).and_then(Id::previous).unwrap_or(Id::ZERO),
             b">" => return Err(NEW_ALONE),
             id => stream_id::strict(id)?,
         });
     }
     let (mut found, mut streams) = (reply.part(), 0);
-    // Looked up anew, as Redis does it: it counts twice, and is told of twice where it is missed.
+    // Redis looks each key up a second time, so a hit or miss counts twice and `keymiss` is emitted twice.
     for (key, after) in request.keys.iter().zip(&after) {
         let Some(log) = cx.read_collection(key)?.map(Stream::log) else { continue };
         let Some(start) = after.next().filter(|start| log.last_present_id() >= Some(*start)) else {
@@ -117,8 +117,8 @@ fn xread(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     Ok(())
 }
 
-/// The arguments with the IDs that `$` stood for when they were read; none where it stood nowhere. What comes while the
-/// command waits is after them, and not after the `$` of then.
+/// The arguments with each `$` replaced by the ID that it resolved to, or `None` if there is no `$`. A
+/// blocked command must return the entries after that ID, and not resolve `$` again when it wakes.
 fn since(args: Args<'_>, ids: Args<'_>, after: &[Id]) -> Option<OwnedArgs> {
     ids.iter().find(|id| *id == b"$")?;
     let before = args.first(args.len() - ids.len()).iter().map(SmallVec::from_slice);
@@ -129,16 +129,16 @@ fn since(args: Args<'_>, ids: Args<'_>, after: &[Id]) -> Option<OwnedArgs> {
     Some(OwnedArgs::new(before.chain(resolved)))
 }
 
-/// What a consumer reads of a stream.
+/// What a consumer reads from a stream.
 #[derive(Clone, Copy)]
 enum Wanted {
-    /// What nobody of its group has got.
+    /// The entries that were never delivered to its group.
     New,
-    /// What it has got after this ID and not acknowledged.
+    /// Its own pending entries after this ID.
     History(Id),
 }
 
-/// A consumer that reads.
+/// A consumer during one read.
 struct Reader<'a> {
     consumer: ConsumerNumber,
     request: &'a Request<'a>,
@@ -218,7 +218,8 @@ fn claimable<'l>(
     idle.filter_map(|(_, id)| log.get(id)).take(request.count)
 }
 
-/// Reads one stream, whose group is there; whether there was something to tell, and whether the consumer is new.
+/// Reads one stream, whose group exists. Returns whether the stream is in the reply, and whether the consumer
+/// was created.
 fn read_as_consumer(
     cx: &mut Context<'_>,
     key: &[u8],
@@ -266,7 +267,8 @@ fn read_as_consumer(
     Ok((served, created))
 }
 
-/// Reserves memory for the reply of `XREADGROUP` and its new pending entries, before any entry counts as delivered.
+/// Reserves memory for the reply of `XREADGROUP` and its new pending entries, before any entry counts as
+/// delivered.
 fn reserve_delivery(
     cx: &Context<'_>,
     request: &Request<'_>,
@@ -344,7 +346,7 @@ impl Reader<'_> {
         delivered
     }
 
-    /// Writes what is pending with the consumer after an ID; of entries that are gone, the ID alone.
+    /// Writes the consumer's pending entries after an ID. A deleted entry is written as its ID and null.
     fn deliver_again(&mut self, group: &mut group::Group, log: &Log, after: Id, reply: &mut ReplyWriter) {
         let pending = group.consumer(self.consumer).pending();
         let ids = after.next().into_iter().flat_map(|start| pending.range(start..));

@@ -1,4 +1,4 @@
-//! How entries of streams are told, and groups that are not there.
+//! Replies and errors that the stream commands share.
 
 use crate::command::ReplyError;
 use crate::resp::ReplyWriter;
@@ -11,7 +11,7 @@ pub(super) fn write_id(reply: &mut ReplyWriter, id: Id) {
     reply.bulk(id.text());
 }
 
-/// Writes an entry: its ID, then names and values in turn.
+/// Writes an entry: its ID, then its alternating fields and values.
 pub(super) fn write_entry(reply: &mut ReplyWriter, entry: Entry<'_>) {
     reply.array(2);
     write_id_and_fields(reply, entry);
@@ -41,7 +41,7 @@ fn write_element(reply: &mut ReplyWriter, element: Element<'_>) {
     }
 }
 
-/// Writes an array of what `write` writes, which tells how many elements these are.
+/// Writes an array whose elements `write` writes. `write` returns their number.
 pub(super) fn write_counted(reply: &mut ReplyWriter, write: impl FnOnce(&mut ReplyWriter) -> usize) {
     let mut written = reply.part();
     let count = write(&mut written);
@@ -54,7 +54,7 @@ pub(super) fn write_entries<'a>(reply: &mut ReplyWriter, entries: impl Iterator<
     write_counted(reply, |reply| entries.map(|entry| write_entry(reply, entry)).count());
 }
 
-/// Of a number that says how much is wanted, where 0 and less mean all.
+/// Converts a `COUNT` to a limit. Zero or less means unlimited.
 pub(super) fn limit(count: i64) -> usize {
     usize::try_from(count).ok().filter(|count| *count > 0).unwrap_or(usize::MAX)
 }
@@ -79,7 +79,7 @@ pub(super) fn no_group(key: &[u8], group: &[u8]) -> ReplyError {
     ReplyError { prefix: "NOGROUP", text: text.into() }
 }
 
-/// Writes what `HELP` of a container tells; its last two lines are about itself.
+/// Writes a container's `HELP` reply, and appends the two lines about `HELP` itself.
 pub(super) fn write_help(reply: &mut ReplyWriter, lines: &[&str]) {
     reply.array(lines.len() + 2);
     lines.iter().for_each(|line| reply.simple(line));

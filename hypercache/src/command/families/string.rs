@@ -24,7 +24,7 @@ use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::value::string::StrRef;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::read("GET", 2, Group::String, get).with(Flags::FAST).keys(Keys::ONE).doc(
         "1.0.0",
@@ -113,7 +113,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
 ];
 
-/// Writes a string, or that there is none.
+/// Writes a string, or null.
 pub(super) fn write_string(reply: &mut ReplyWriter, string: Option<StrRef<'_>>) {
     match string {
         Some(string) => reply.string(string),
@@ -132,7 +132,7 @@ fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
     Ok(())
 }
 
-/// The time to live is as `PTTL` tells it: -1 for none, -2 where there is no key.
+/// Replies with the value and its TTL. As for `PTTL`, that is -1 without a TTL and -2 for a missing key.
 fn getpttl(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let found = cx.read_string(&args[1])?;
     reply.array(2);
@@ -193,7 +193,7 @@ fn getset(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     Ok(())
 }
 
-/// Writes `key` whole and tells it.
+/// Sets `key` and emits the events.
 fn write(cx: &mut Context<'_>, key: &[u8], value: StrRef<'_>, deadline: Option<UnixMillis>) {
     cx.set(key, value, deadline);
     cx.notify(EventClass::String, "set", key);
@@ -205,8 +205,8 @@ fn write(cx: &mut Context<'_>, key: &[u8], value: StrRef<'_>, deadline: Option<U
 /// Deletes `key`, because the new value has expired already.
 #[cold]
 fn write_expired(cx: &mut Context<'_>, key: &[u8], value: StrRef<'_>, deadline: Option<UnixMillis>) {
-    // In a session store the time applies to the whole session. An older replica would store the value, and wait for the
-    // leader to expire it.
+    // In a session store the time applies to the whole session. An older replica would store the value, and
+    // wait for the leader to expire it.
     if cx.store().keyspace().by_session() || cx.require_redis_8().is_err() {
         write(cx, key, value, deadline);
     } else if cx.remove(key) {

@@ -1,4 +1,4 @@
-//! Commands on parts of strings, and on two strings together.
+//! Commands on substrings, and `LCS`.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -19,7 +19,7 @@ use crate::value::lcs::Run;
 use crate::value::string::BYTES_MAX;
 use crate::value::string::StrRef;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("APPEND", 3, Group::String, append)
         .with(Flags::DENYOOM.and(Flags::FAST))
@@ -62,7 +62,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
 ];
 
-/// Most cells of the table that `LCS` fills: as many as Redis fits into its longest bulk string.
+/// The maximum number of cells in the `LCS` table. Redis limits its table to the maximum bulk string length.
 const LCS_CELLS_MAX: usize = BYTES_MAX / 4;
 
 fn append(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
@@ -76,7 +76,7 @@ fn append(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     let old = string.len();
     let growth = string.bytes_to_change(old + more.len());
     fits(old, more.len())?;
-    // A short string lies in its entry, and would need memory of its own to be changed in place.
+    // A short string is stored inline in its entry. Changing it in place would need a separate allocation.
     if let Some(joined) = [0; 256].get_mut(..old + more.len()) {
         cx.remake_string(key, |string| {
             joined[..old].copy_from_slice(&string.map(StrRef::bytes).unwrap_or_default());
@@ -176,7 +176,7 @@ fn longest_common(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter)
         Ok(string) => Ok(string.map(|string| string.bytes().into_owned()).unwrap_or_default()),
         Err(_) => Err(ReplyError::err("The specified keys must contain string values")),
     };
-    // Both are looked at, even where the first is no string.
+    // Both keys are looked up, even if the first is not a string.
     let [left, right] = [read(&args[1]), read(&args[2])];
     let (left, right) = (left?, right?);
     let options = LcsOptions::parse(args)?;
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn appending_keeps_the_time_to_live_and_stops_at_the_longest_string() {
+    fn append_keeps_the_ttl_and_enforces_the_maximum_length() {
         let mut bench = Bench::new();
         bench.table(&[
             ("SET a x EX 10", "+OK"),
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_common_subsequence_is_told_in_three_ways() {
+    fn lcs_returns_the_string_its_length_or_its_indexes() {
         let mut bench = Bench::new();
         bench.table(&[
             ("MSET a ohmytext b mynewtext", "+OK"),

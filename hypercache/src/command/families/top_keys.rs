@@ -1,4 +1,5 @@
-//! `HOTKEYS TOP`: the keys of a store with most accesses or bytes moved, which are always counted, and its biggest keys.
+//! `HOTKEYS TOP`: a store's keys with the most accesses or transferred bytes, which are always tracked, and
+//! its largest keys.
 //!
 //! The handler here covers one node. `survey::top_keys` combines the rankings of a cluster.
 
@@ -25,7 +26,7 @@ use crate::store::traffic::HALF_LIFE_SECONDS;
 use crate::store::traffic::Measure;
 use crate::value::view::TYPE_NAMES;
 
-/// Keys that are told unless a number is given.
+/// The default `COUNT`.
 const KEYS_DEFAULT: usize = 10;
 /// The highest `COUNT`.
 pub const KEYS_MAX: usize = 64;
@@ -36,7 +37,7 @@ const WRONG_MEASURE: ReplyError = ReplyError::err("BY must be count, bytes or si
 pub const NO_NODE_FILTER: ReplyError =
     ReplyError::err("NODE is available only in a cluster, outside transactions and scripts");
 
-/// The entry, which stands among the other subcommands.
+/// The table entry, which the `HOTKEYS` container lists among its subcommands.
 pub const TOP: Spec = Spec::apart("TOP", -2, Group::Server, top).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
     "8.6.0",
     "Returns a store's hottest keys by estimated accesses or bytes transferred in the last few minutes, \
@@ -237,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn the_biggest_keys_are_told_by_type_as_they_are_now() {
+    fn the_largest_keys_are_listed_by_type_and_stay_current() {
         let mut bench = Bench::new();
         let empty = "*6 $5 store $7 default $2 by $4 size $4 keys *0";
         assert_eq!(told(&mut bench, "HOTKEYS TOP BY SIZE").trim_end(), empty);
@@ -257,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_are_read_and_refused() {
+    fn arguments_are_parsed_and_validated() {
         let mut bench = Bench::new();
         let nothing = "*12 $5 store $6 second $2 by $5 bytes $17 half-life-seconds :60 $5 total :0 $4 keys *0 $9 estimated :1";
         bench.table(&[

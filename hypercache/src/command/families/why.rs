@@ -1,4 +1,4 @@
-//! `WHY`: what is known of a key's life, and why it is not there.
+//! `WHY`: a key's history, and the reason why it is missing.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -17,7 +17,7 @@ use crate::resp::ReplyWriter;
 use crate::store::names::CLIENTS;
 use crate::store::names::USERS;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] =
     &[Spec::read("WHY", 2, Group::Generic, why).with(Flags::FAST).keys(Keys::ONE).doc(
         "7.2.0",
@@ -27,7 +27,7 @@ pub const COMMANDS: &[Spec] =
         "O(N) where N is the number of history records in the key's shard",
     )];
 
-/// What is there now.
+/// The state of an existing key.
 struct Present {
     kind: &'static str,
     encoding: &'static str,
@@ -71,7 +71,7 @@ fn why(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
     page.number("idle_seconds", present.as_ref().map(|present| present.idle));
     page.number("hits", present.as_ref().map(|present| present.hits.into()));
     let written = facts.iter().find(|fact| fact.what.is_write());
-    // The entry itself knows the second of its last whole write.
+    // The entry itself records when its value was last replaced, to the second.
     let about = present.as_ref().map(|present| now.saturating_sub(1000 * present.age) / 1000 * 1000);
     page.number("written_at", written.map(|fact| fact.at).or(about));
     page.by("written_by", written.and_then(|fact| fact.author));
@@ -90,7 +90,7 @@ fn why(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
 struct Page<'a> {
     reply: &'a mut ReplyWriter,
     now: UnixMillis,
-    /// Whether it may say who others are.
+    /// Whether the reply may identify other clients.
     authors: bool,
 }
 
@@ -120,7 +120,7 @@ impl Page<'_> {
         self.number("ttl_ms", deadline.map(|deadline| deadline.saturating_sub(now)));
     }
 
-    /// On whose behalf; null where nobody knows.
+    /// Writes the author of a change, or null if it is unknown.
     fn by(&mut self, name: &str, author: Option<Author>) {
         self.name(name);
         let Some(author) = author else {
@@ -156,7 +156,7 @@ impl Page<'_> {
         self.number("at", Some(fact.at));
         self.by("by", fact.author);
         self.number("size_bytes", Some(fact.bytes));
-        // Of what has left, how long it would have lived on.
+        // For a removal, this is the TTL that the key had left.
         self.number("ttl_ms", fact.deadline().map(|deadline| deadline.saturating_sub(fact.at)));
         if let Some(life) = life {
             self.number("age_seconds", Some(life.age.into()));

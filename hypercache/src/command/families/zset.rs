@@ -22,7 +22,7 @@ use crate::resp::double_text;
 use crate::value::zset::Pair;
 use crate::value::zset::ZSet;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     reader("ZCARD", 2, zcard).with(Flags::FAST).doc(
         "1.2.0",
@@ -92,7 +92,7 @@ const fn reader(name: &'static str, arity: i16, handler: Handler) -> Spec {
     Spec::read(name, arity, Group::SortedSet, handler).keys(Keys::ONE)
 }
 
-/// Writes a score, or that there is none.
+/// Writes a score, or null.
 pub(super) fn write_score(reply: &mut ReplyWriter, score: Option<f64>) {
     match score {
         Some(score) => reply.double(score),
@@ -100,7 +100,7 @@ pub(super) fn write_score(reply: &mut ReplyWriter, score: Option<f64>) {
     }
 }
 
-/// Writes pairs, or their members alone: flat in the older protocol, each pair an array of its own in the newer.
+/// Writes members, optionally with their scores. Pairs are flat in RESP2, and nested arrays in RESP3.
 pub(super) fn write_pairs<'p>(
     reply: &mut ReplyWriter,
     pairs: impl Iterator<Item = Pair<'p>>,

@@ -1,4 +1,4 @@
-//! Commands that give members of a sorted set their scores.
+//! `ZADD` and `ZINCRBY`.
 
 use smallvec::SmallVec;
 
@@ -20,7 +20,7 @@ use crate::value::limits::Limits;
 use crate::value::zset::Pair;
 use crate::value::zset::ZSet;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("ZADD", -4, Group::SortedSet, zadd)
         .keys(Keys::ONE)
@@ -48,7 +48,7 @@ const NX_AND_GT: ReplyError =
 const INCR_OF_SEVERAL: ReplyError = ReplyError::err("INCR option supports a single increment-element pair");
 const NOT_A_NUMBER: ReplyError = ReplyError::err("resulting score is not a number (NaN)");
 
-/// Under which conditions scores are written, and what is told.
+/// The conditions for writing scores, and the reply options.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Options {
     pub only_new: bool,
@@ -60,7 +60,7 @@ pub(super) struct Options {
 }
 
 impl Options {
-    /// Reads the options; the score comes next.
+    /// Reads the options, up to the first score.
     fn parse(cursor: &mut Cursor<'_>) -> Self {
         let mut options = Self::default();
         loop {
@@ -92,7 +92,7 @@ impl Options {
         if self.increment && pairs > 1 { Err(INCR_OF_SEVERAL) } else { Ok(self) }
     }
 
-    /// The score that a member gets; none where it keeps what it has.
+    /// A member's new score, or `None` if the conditions prevent the write.
     fn score(self, old: Option<f64>, argument: f64) -> Result<Option<f64>, ReplyError> {
         let Some(old) = old else { return Ok((!self.only_present).then_some(argument)) };
         if self.only_new {
@@ -107,17 +107,17 @@ impl Options {
     }
 }
 
-/// What became of members.
+/// The result of a write.
 #[derive(Debug, Default)]
 pub(super) struct Written {
     added: usize,
     updated: usize,
-    /// The score of the last one; none where it kept what it had.
+    /// The new score of the last member, or `None` if the conditions prevented that write.
     score: Option<f64>,
 }
 
 impl Written {
-    /// The number that a command tells.
+    /// The integer reply: the added members, plus the updated ones with `CH`.
     pub fn told(&self, options: Options) -> usize {
         self.added + if options.tell_changed { self.updated } else { 0 }
     }
@@ -147,14 +147,14 @@ fn zincrby(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     Ok(())
 }
 
-/// Reads scores with their members; most come alone.
+/// Parses pairs of score and member. Most commands have only one.
 fn parse_pairs(pairs: Args<'_>) -> Result<SmallVec<[Pair<'_>; 1]>, ReplyError> {
     let scores = pairs.iter().step_by(2).map(|score| zset_bounds::score(score).ok_or(error::NOT_A_FLOAT));
     let members = pairs.iter().skip(1).step_by(2);
     scores.zip(members).map(|(score, member)| Ok(Pair { member, score: score? })).collect()
 }
 
-/// Gives members scores, of which there is one at least.
+/// Sets the scores of members. `pairs` must not be empty.
 pub(super) fn write(
     cx: &mut Context<'_>,
     key: &[u8],
@@ -165,7 +165,7 @@ pub(super) fn write(
     if options.only_present || options.increment {
         match cx.peek_collection::<ZSet>(key)? {
             None if options.only_present => return Ok(Written::default()),
-            // The one pair of an increment is the only one that can fail, so nothing is written before it does.
+            // Only an increment can fail, and it has a single pair. Check it before anything is written.
             Some(zset) if options.increment => {
                 options.score(zset.score(pairs[0].member), pairs[0].score)?;
             }
@@ -187,7 +187,7 @@ fn write_all(
     pairs: &[Pair<'_>],
     limits: &Limits,
 ) -> Result<Written, ReplyError> {
-    // Redis looks at the first member, and only where it makes a sorted set.
+    // Redis considers only the first member's length, and only when it creates the sorted set.
     let first = if zset.is_empty() { pairs.first() } else { None };
     zset.expect(pairs.len(), first.map_or(0, |pair| pair.member.len()), limits);
     let mut written = Written::default();

@@ -1,4 +1,5 @@
-//! Commands on several sorted sets at once, sets among them, whose members have the score 1.
+//! Sorted set union, intersection and difference. Plain sets are valid inputs; their members have the score
+//! 1.
 
 use std::borrow::Cow;
 
@@ -31,7 +32,7 @@ use crate::value::view::ValueRef;
 use crate::value::zset::Pair;
 use crate::value::zset::ZSet;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     reader("ZDIFF", zdiff).doc(
         "6.2.0",
@@ -97,7 +98,6 @@ const fn storer(name: &'static str, handler: Handler) -> Spec {
         .with(Flags::DENYOOM.and(Flags::MOVABLEKEYS))
 }
 
-/// How several become one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Operation {
     Intersect,
@@ -105,7 +105,7 @@ enum Operation {
     Unite,
 }
 
-/// What members are taken from.
+/// An input of the operation.
 #[derive(Debug, Clone, Copy)]
 enum Source<'c> {
     Nothing,
@@ -117,7 +117,7 @@ enum Source<'c> {
 type Scored<'c> = (Cow<'c, [u8]>, f64);
 
 impl<'c> Source<'c> {
-    /// A value as a source; none where its type has no members.
+    /// Returns `None` unless the value is a set or a sorted set.
     fn of(value: ValueRef<'c>) -> Option<Self> {
         value.as_set().map(Self::Set).or_else(|| value.as_zset().map(Self::ZSet))
     }
@@ -155,7 +155,7 @@ impl<'c> Source<'c> {
     }
 }
 
-/// How the scores of a member in several sources are made one.
+/// How a member's scores from several sources are combined.
 #[derive(Debug, Clone, Copy)]
 enum Aggregate {
     Sum,
@@ -173,7 +173,7 @@ impl Aggregate {
 
     fn of(self, left: f64, right: f64) -> f64 {
         match self {
-            // Infinities of both signs leave nothing.
+            // The sum of opposite infinities counts as 0.
             Self::Sum | Self::Count => number_or_zero(left + right),
             Self::Min if right < left => right,
             Self::Max if right > left => right,
@@ -186,13 +186,13 @@ fn number_or_zero(score: f64) -> f64 {
     if score.is_nan() { 0.0 } else { score }
 }
 
-/// The sources of a command and what is to be done with their scores.
+/// A command's sources and options.
 struct Inputs<'c> {
-    /// Each with the weight of its scores.
+    /// Each source with its weight.
     sources: Vec<(Source<'c>, f64)>,
     aggregate: Aggregate,
     with_scores: bool,
-    /// Members to be counted at most.
+    /// The `LIMIT` of `ZINTERCARD`.
     limit: usize,
     limits: Limits,
 }
@@ -208,7 +208,7 @@ struct Allowed {
 const NONE: Allowed = Allowed { weights: false, scores: false, limit: false };
 const COUNTED: Allowed = Allowed { limit: true, ..NONE };
 
-/// Reads the number of keys at `at`, their values and the options after them.
+/// Reads `numkeys` at the position `at`, the values of the keys, and the options after them.
 fn read<'c>(
     cx: &'c mut Context<'_>,
     args: Args<'_>,
@@ -304,7 +304,7 @@ impl<'c> Inputs<'c> {
         ))
     }
 
-    /// The sources from the smallest on, as Redis takes them: the last digit of a sum depends on the order.
+    /// The sources in ascending order of size, as in Redis. The order affects the rounding of a sum.
     fn rising(&self) -> Vec<(Source<'c>, f64)> {
         let mut sources = self.sources.clone();
         sources.sort_by_key(|(source, _)| source.len());
@@ -314,7 +314,7 @@ impl<'c> Inputs<'c> {
     fn union(&self) -> Vec<Scored<'_>> {
         let sources = self.rising();
         let most = sources.last().map_or(0, |(source, _)| source.len());
-        // Members stay in the order in which they were found, which is near the one that they are to get.
+        // Members stay in the order in which they were found, which is close to their final order.
         let (mut found, mut places) = (Vec::<Scored<'_>>::with_capacity(most), HashMap::with_capacity(most));
         for (source, weight) in sources {
             for (member, score) in source.iter() {
@@ -334,7 +334,7 @@ impl<'c> Inputs<'c> {
         found
     }
 
-    /// Members that all sources have, in the order of the smallest, with their scores.
+    /// The members that are in all sources, with their scores, in the order of the smallest source.
     fn intersection(&self) -> impl Iterator<Item = Scored<'_>> {
         let sources = self.rising();
         let smallest = sources.first().copied();
@@ -344,8 +344,8 @@ impl<'c> Inputs<'c> {
                 .map(move |(member, score)| (member, number_or_zero(self.aggregate.weighted(score, weight))))
         });
         members.filter_map(move |(member, score)| {
-            // As in Redis, what is not a number counts as 0 in the smallest source only: later it leaves a sum nothing, and
-            // a minimum or maximum as it was.
+            // As in Redis, a NaN product counts as 0 only in the smallest source. In a later one it makes a
+            // sum 0, and leaves a minimum or maximum unchanged.
             let others = sources.iter().skip(1);
             let score = others.into_iter().try_fold(score, |so_far, (source, weight)| {
                 Some(self.aggregate.of(so_far, self.aggregate.weighted(source.score(&member)?, *weight)))

@@ -1,4 +1,4 @@
-//! Commands that take the first or the last members of sorted sets and wait where there are none.
+//! Blocking sorted set commands.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -17,7 +17,7 @@ use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::value::zset::ZSet;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("BZMPOP", -5, Group::SortedSet, bzmpop)
         .keys(Keys::Numkeys { at: 2 })
@@ -81,7 +81,7 @@ mod tests {
     use crate::command::test_bench::Bench;
 
     #[test]
-    fn what_is_there_is_taken_at_once() {
+    fn available_members_are_popped_immediately() {
         Bench::new().table(&[
             ("ZADD b 1 x 2 y 3 z 4 w", ":4"),
             ("BZPOPMIN a b 0", "*3 $1 b $1 x $1 1"),
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nobody_may_wait_nothing_is_answered() {
+    fn the_reply_is_null_if_blocking_is_not_allowed() {
         Bench::new().table(&[
             ("BZPOPMIN a 0", "*-1"),
             ("BZPOPMAX a b 0", "*-1"),

@@ -1,4 +1,4 @@
-//! The ends of ranges of a sorted set, by score and by member, as commands name them.
+//! Parses score ranges and lexicographical ranges of sorted sets.
 
 use std::ops::Range;
 
@@ -9,14 +9,14 @@ use crate::value::zset::ZSet;
 const NOT_A_SCORE: ReplyError = ReplyError::err("min or max is not a float");
 const NOT_A_MEMBER: ReplyError = ReplyError::err("min or max not valid string range item");
 
-/// A range of scores: `1.5` is in it, `(1.5` is not.
+/// A score range. `1.5` is an inclusive bound, and `(1.5` an exclusive one.
 #[derive(Debug, Clone, Copy)]
 pub struct Scores {
     min: Bound<f64>,
     max: Bound<f64>,
 }
 
-/// A range of members: `[a` is in it, `(a` is not, `-` and `+` are the ends of all.
+/// A lexicographical range. `[a` is an inclusive bound and `(a` an exclusive one; `-` and `+` are unbounded.
 #[derive(Debug, Clone, Copy)]
 pub struct Members<'a> {
     min: MemberBound<'a>,
@@ -36,13 +36,13 @@ enum MemberBound<'a> {
     Greatest,
 }
 
-/// A score as an argument; an infinite one must be written as such.
+/// Parses a score. Infinity must be spelled out: a number that overflows is invalid.
 pub fn score(argument: &[u8]) -> Option<f64> {
     number::float(argument).filter(|score| score.is_finite() || !argument.iter().any(u8::is_ascii_digit))
 }
 
 impl Scores {
-    /// Reads both ends.
+    /// Parses both bounds.
     pub fn parse(min: &[u8], max: &[u8]) -> Result<Self, ReplyError> {
         let bound = |argument: &[u8]| {
             let (excluded, number) = match argument {
@@ -64,7 +64,7 @@ impl Scores {
 }
 
 impl<'a> Members<'a> {
-    /// Reads both ends.
+    /// Parses both bounds.
     pub fn parse(min: &'a [u8], max: &'a [u8]) -> Result<Self, ReplyError> {
         let bound = |argument: &'a [u8]| match argument {
             b"-" => Ok(MemberBound::Least),
@@ -76,7 +76,7 @@ impl<'a> Members<'a> {
         Ok(Self { min: bound(min)?, max: bound(max)? })
     }
 
-    /// The ranks of the pairs in the range, where all scores are equal.
+    /// The ranks of the pairs in the range, assuming that all scores are equal.
     pub fn ranks(self, zset: &ZSet) -> Range<usize> {
         let start = match self.min {
             MemberBound::Least => 0,

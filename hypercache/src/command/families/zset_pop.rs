@@ -1,4 +1,4 @@
-//! Commands that take the first or the last members of a sorted set.
+//! Commands that pop the members with the lowest or highest scores.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -17,7 +17,7 @@ use crate::resp::Protocol;
 use crate::resp::ReplyWriter;
 use crate::value::zset::ZSet;
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     Spec::write("ZMPOP", -4, Group::SortedSet, zmpop)
         .keys(Keys::Numkeys { at: 1 })
@@ -72,7 +72,7 @@ fn pop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, greatest: 
     take(cx, &args[1], popped, greatest, nested, reply)
 }
 
-/// Takes so many pairs out, which there are, and writes them one after the other.
+/// Pops `count` pairs, which must exist, and writes them without an outer array header.
 pub(super) fn take(
     cx: &mut Context<'_>,
     key: &[u8],
@@ -114,8 +114,8 @@ fn zmpop(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     Ok(())
 }
 
-/// Pops from the first of these keys that is there what the arguments at the cursor, `<MIN | MAX> [COUNT count]`, tell;
-/// whether one is.
+/// Parses `<MIN | MAX> [COUNT count]` at the cursor, and pops from the first of these keys that exists.
+/// Returns whether one does.
 pub(super) fn pop_first(
     cx: &mut Context<'_>,
     keys: Args<'_>,

@@ -28,7 +28,7 @@ const TIME: &str = "O(log(N)+M) where N is the number of members in the sorted s
 const TIME_OF_REMOVAL: &str =
     "O(M*log(N)) where N is the number of members in the sorted set and M the number removed";
 
-/// Their entries.
+/// The command table entries.
 pub const COMMANDS: &[Spec] = &[
     reader("ZRANGE", -4, zrange).doc(
         "1.2.0",
@@ -143,24 +143,24 @@ impl<'a> Ends<'a> {
     }
 }
 
-/// What a command fixes before its options are read.
+/// The parts of a query that the command name determines.
 #[derive(Debug, Clone, Copy, Default)]
 struct Fixed {
-    /// What the range is measured by; none: the options say so, and whether it is reversed.
+    /// The kind of range. If `None`, options select the kind and the direction.
     by: Option<By>,
     reverse: bool,
-    /// Index of the first end.
+    /// The argument position of the first bound.
     ends_at: usize,
-    /// Whether the range is stored, and so has no scores to be told.
+    /// Whether the result is stored, which excludes `WITHSCORES`.
     stores: bool,
 }
 
-/// A range that is asked for.
+/// A parsed range query.
 struct Query<'a> {
     ends: Ends<'a>,
     reverse: bool,
     with_scores: bool,
-    /// Pairs to be left out, and pairs wanted at most; all where negative.
+    /// The offset and count of `LIMIT`. A negative count means all.
     limit: (i64, i64),
 }
 
@@ -200,7 +200,7 @@ impl<'a> Query<'a> {
         Ok(Self { ends, reverse, with_scores, limit: limit.unwrap_or((0, -1)) })
     }
 
-    /// The ranks of the pairs.
+    /// The ranks of the selected pairs.
     fn ranks(&self, zset: &ZSet) -> Range<usize> {
         let found = self.ends.ranks(zset);
         let found = match self.ends {
@@ -279,7 +279,8 @@ fn zrangestore(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) ->
     store(cx, &args[1], stored, reply, "zrangestore")
 }
 
-/// Writes a sorted set whole and tells `event`, or removes its key where there are no members; how many there are.
+/// Stores a sorted set at `key` and emits `event`, or deletes the key if the set is empty. Replies with the
+/// number of members.
 pub(super) fn store(
     cx: &mut Context<'_>,
     key: &[u8],
@@ -321,7 +322,7 @@ fn remove(
     let ranks = cx.peek_collection(key)?.map_or(0..0, |zset: &ZSet| ends.ranks(zset));
     let removed = ranks.len();
     if removed > 0 && removed == cx.seen_collection(key).map_or(0, ZSet::len) {
-        // That the key goes counts as one more.
+        // Removing the key counts as the remaining change.
         cx.changed(removed - 1);
         cx.remove(key);
         cx.notify(EventClass::ZSet, event, key);

@@ -55,7 +55,8 @@ impl Propagation<'_, '_> {
         }
         let Some((mut out, stream)) = self.find_stream(key) else { return };
         let log = stream.log();
-        // `ACKED` can remove entries behind one that stays. `XDEL` raises the greatest deleted ID, which a trim does not.
+        // `ACKED` can remove entries behind one that stays. `XDEL` raises the greatest deleted ID, which a
+        // trim does not.
         let gaps = &ids[ids.partition_point(|id| log.is_empty() || *id < log.first_id())..];
         out.push_ids(&[b"XDEL", key], gaps);
         if gaps.last().is_some_and(|id| *id > log.greatest_deleted_id()) {
@@ -77,7 +78,8 @@ impl Propagation<'_, '_> {
         self.position(key, group);
     }
 
-    /// Makes pending entries what they are now. A released one goes to the consumer with an empty name.
+    /// Adds commands that recreate the current state of these pending entries. A released one goes to the
+    /// consumer with an empty name.
     pub fn pending(&mut self, key: &[u8], group: &[u8], ids: &[Id]) {
         let Some((mut out, stream)) = self.find_stream(key) else { return };
         let Some(state) = stream.group(group) else { return };

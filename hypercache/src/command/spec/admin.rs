@@ -1,4 +1,5 @@
-//! What the command table knows about admin commands. Their entries and handlers are in `admin`, a higher layer.
+//! What the command table knows about admin commands. Their entries and handlers are in `admin`, a higher
+//! layer.
 
 use std::any::Any;
 
@@ -16,7 +17,8 @@ pub enum AdminHandler {
     Erased(&'static (dyn Any + Send + Sync)),
 }
 
-/// Tags the session commands that the dispatcher, routing or access control must recognize. A new command is `Other`.
+/// Tags the session commands that the dispatcher, routing or access control must recognize. A new command is
+/// `Other`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names of the commands")]
 pub enum SessionCommand {
@@ -44,7 +46,8 @@ pub enum SessionCommand {
     Other,
 }
 
-/// Tags the node commands that the connection, routing or access control must recognize. A new command is `Other`.
+/// Tags the node commands that the connection, routing or access control must recognize. A new command is
+/// `Other`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names of the commands")]
 pub enum NodeCommand {

@@ -1,53 +1,53 @@
-//! What a command may do and what it needs.
+//! Command flags.
 
-/// What a command may do and what it needs, as a set of bits.
+/// A command's properties and restrictions, as a bit set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Flags(u32);
 
 impl Flags {
-    /// None.
+    /// No flags.
     pub(super) const NONE: Self = Self(0);
     /// Reads data and changes none.
     pub const READONLY: Self = Self(1);
     /// May change data.
     pub const WRITE: Self = Self(1 << 1);
-    /// May need more memory: refused where there is none.
+    /// May allocate memory, so it is refused at the memory limit.
     pub const DENYOOM: Self = Self(1 << 2);
     /// Constant or logarithmic time.
     pub const FAST: Self = Self(1 << 3);
-    /// For administrators.
+    /// An administrative command.
     pub const ADMIN: Self = Self(1 << 4);
     /// Allowed while data is loading.
     pub const LOADING: Self = Self(1 << 5);
     /// Allowed on a replica with stale data.
     pub const STALE: Self = Self(1 << 6);
-    /// Not for scripts.
+    /// Not allowed in scripts.
     pub const NOSCRIPT: Self = Self(1 << 7);
     /// Allowed before authentication.
     pub const NO_AUTH: Self = Self(1 << 8);
-    /// Part of publish and subscribe.
+    /// A Pub/Sub command.
     pub const PUBSUB: Self = Self(1 << 9);
     /// May block its client.
     pub const BLOCKING: Self = Self(1 << 10);
-    /// Which keys it touches cannot be told from positions alone.
+    /// Its key positions depend on the arguments' values.
     pub const MOVABLEKEYS: Self = Self(1 << 11);
     /// Not shown to `MONITOR`.
     pub const SKIP_MONITOR: Self = Self(1 << 12);
-    /// Not inside `MULTI`.
+    /// Not allowed inside `MULTI`.
     pub const NO_MULTI: Self = Self(1 << 13);
 
-    /// Reads, and may yet change how what it read is kept.
+    /// Not a write command, but may still cause changes that are replicated.
     pub const MAY_REPLICATE: Self = Self(1 << 15);
 
     /// Allowed in RESP2 for a client that has subscribed.
     pub const SUBSCRIBED: Self = Self(1 << 14);
 
-    /// Left out of the log of slow commands.
+    /// Excluded from the slow log.
     pub const SKIP_SLOWLOG: Self = Self(1 << 20);
 
-    /// Only where the configuration lets it.
+    /// Allowed only if the configuration enables it.
     pub const PROTECTED: Self = Self(1 << 21);
-    /// Runs also while a script runs for too long.
+    /// Allowed while a script is overdue.
     pub const ALLOW_BUSY: Self = Self(1 << 16);
 
     /// Has an argument that may name a numbered database, which is created first if it is unused.
@@ -59,20 +59,21 @@ impl Flags {
     /// May be called without any key.
     pub const NO_MANDATORY_KEYS: Self = Self(1 << 17);
 
-    /// Refused while a replica loads a full sync. Such a command never has `LOADING`, which is what is enforced.
+    /// Refused while a replica loads a full sync. Such a command never has `LOADING`, which is what is
+    /// enforced.
     pub const NO_ASYNC_LOADING: Self = Self(1 << 18);
 
-    /// What is in here and not in `other`.
+    /// These flags without those in `other`.
     pub const fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)
     }
 
-    /// Both sets.
+    /// The union of both sets.
     pub const fn and(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
-    /// Whether all of `other` is in here.
+    /// Whether all flags of `other` are set.
     pub const fn has(self, other: Self) -> bool {
         self.0 & other.0 == other.0
     }

@@ -1,6 +1,6 @@
 //! The families of commands, as Redis names them.
 
-/// Which family a command belongs to; `COMMAND DOCS` and the categories tell it.
+/// A command's family. It appears in `COMMAND DOCS` and implies an ACL category.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names of the families")]
 pub enum Group {

@@ -1,48 +1,49 @@
-//! Where the keys of a command stand among its arguments.
+//! The positions of a command's keys among its arguments.
 
 use crate::resp::Args;
 use crate::value::number;
 
-/// Where the keys stand among the arguments.
+/// The positions of a command's keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Keys {
-    /// There are none.
+    /// The command has no keys.
     None,
-    /// From `first` to `last` in steps of `step`; `last` counts from the end where it is negative.
+    /// From `first` to `last` in steps of `step`. A negative `last` counts from the end.
     Range {
         /// Index of the first key.
         first: usize,
-        /// Index of the last key, -1 the last argument.
+        /// Index of the last key; -1 is the last argument.
         last: i32,
         /// Distance from one key to the next.
         step: usize,
     },
-    /// The first argument, which is written, and as many as the second one says, right after it, which are read.
+    /// `destination numkeys key [key ...]`. The destination is written, and the other keys are read.
     DestinationAndNumkeys,
-    /// As many as the argument at `at` says, right after it.
+    /// `numkeys key [key ...]`, starting at `at`.
     Numkeys {
-        /// Index of the number.
+        /// Index of `numkeys`.
         at: usize,
     },
-    /// As many pairs of key and value as the argument at `at` says, right after it.
+    /// `numkeys key value [key value ...]`, starting at `at`.
     NumkeysPairs {
-        /// Index of the number.
+        /// Index of `numkeys`.
         at: usize,
     },
-    /// The first half of what follows the word `STREAMS`, which stands among options of `XREAD`.
+    /// The first half of the arguments after `STREAMS`, as in `XREAD`.
     AfterStreams,
-    /// The first argument, which is read, and the one after the last `STORE` or `STOREDIST`, which is written.
+    /// The first argument, which is read, and the one after the last `STORE` or `STOREDIST`, which is
+    /// written.
     OneAndStored {
-        /// Index from which on these words may stand.
+        /// Index of the first argument that may be one of these options.
         from: usize,
     },
-    /// The first argument, which is read, and, where the command stores, the one after the last `STORE` among the options of
-    /// `SORT`, which is written.
+    /// The keys of `SORT`: the first argument, which is read, and the one after the last `STORE` option,
+    /// which is written.
     Sorted {
         /// Whether `STORE` is an option.
         stores: bool,
     },
-    /// The third argument of `MIGRATE`, or all that follow its option `KEYS`.
+    /// The third argument of `MIGRATE`, or all arguments after its `KEYS` option.
     Migrated,
 }
 
@@ -58,8 +59,8 @@ impl Keys {
     /// The first two arguments.
     pub const TWO: Self = Self::Range { first: 1, last: 2, step: 1 };
 
-    /// The most arguments, the command's name counted, with which the first one after the name is the only key; 0: there may be others,
-    /// or none, with any number.
+    /// The highest argument count, including the name, at which the first argument is the only key. 0 if the
+    /// count never guarantees that.
     pub const fn arguments_of_one(self) -> usize {
         match self {
             Self::Range { first: 1, last: 1, .. } => usize::MAX,
@@ -68,7 +69,7 @@ impl Keys {
         }
     }
 
-    /// Whether positions alone do not tell them.
+    /// Whether the key positions depend on the arguments' values.
     pub const fn are_movable(self) -> bool {
         !matches!(self, Self::None | Self::Range { .. })
     }
@@ -78,7 +79,7 @@ impl Keys {
         let counted = |at: usize, step: usize| {
             let after = args.from(at + 1).len();
             let count = args.get(at).and_then(number::decimal).and_then(|count| usize::try_from(count).ok());
-            // A number that is wrong names no key; the handler says so.
+            // An invalid count yields no keys; the handler reports the error.
             let count = count.filter(|count| *count <= after / step).unwrap_or(0);
             (at + 1, at + 1 + count * step, step)
         };
@@ -114,7 +115,7 @@ impl Keys {
     }
 }
 
-/// The argument after the last `STORE` or `STOREDIST` that stands at `from` or later.
+/// Index of the argument after the last `STORE` or `STOREDIST` at or after `from`.
 fn stored_key(args: Args<'_>, from: usize) -> Option<usize> {
     let (mut at, mut found) = (from, None);
     while at + 1 < args.len() {
@@ -127,8 +128,8 @@ fn stored_key(args: Args<'_>, from: usize) -> Option<usize> {
     found
 }
 
-/// Index of the first argument after `STREAMS`, read as `XREAD` and `XREADGROUP` read their options; none where it is not
-/// there or is not followed by as many IDs as keys.
+/// Index of the first argument after `STREAMS`, skipping options as `XREAD` and `XREADGROUP` do. `None` if
+/// `STREAMS` is missing, or is not followed by as many IDs as keys.
 fn streams(args: Args<'_>) -> Option<usize> {
     let mut at = 1;
     loop {
@@ -146,7 +147,8 @@ fn streams(args: Args<'_>) -> Option<usize> {
     }
 }
 
-/// The argument after the last `STORE` that is an option of `SORT` and not the argument of another one.
+/// Index of the argument after the last `STORE` option of `SORT`. Ignores a `STORE` that is the value of
+/// another option.
 fn sorted_key(args: Args<'_>) -> Option<usize> {
     let (mut at, mut found) = (2, None);
     while at + 1 < args.len() {

@@ -1,38 +1,39 @@
-//! Who answers a command in a cluster, and what becomes of several replies.
+//! Which nodes run a command in a cluster, and how their replies are merged.
 
-/// Who answers a command in a cluster.
+/// Which nodes run a command in a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Route {
-    /// The node that is asked: it is about that node, its clients or the connection.
+    /// The node that receives it. The command concerns that node, its clients or the connection.
     Here,
-    /// Who has the keys, which has to be one node.
+    /// The leader of the keys, which must be a single node.
     Keys,
-    /// Each node that has some of the keys, for these.
+    /// Each node that leads some of the keys, for those keys.
     EachKey(Merge),
-    /// All nodes that have keys.
+    /// All nodes that lead partitions.
     Holders(Merge),
     /// All nodes.
     Members(Merge),
-    /// The nodes that have keys, one after the other, as the cursor goes on.
+    /// The nodes that lead partitions, one at a time as the cursor advances.
     Scan,
 }
 
-/// What becomes of the replies of several nodes. An error of one is the reply, unless said otherwise.
+/// How the replies of several nodes are merged. An error from any node becomes the reply, unless noted
+/// otherwise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Merge {
-    /// Any of them: they are alike.
+    /// Any one reply, because they are equal.
     Alike,
-    /// Any element that is there; none where all have none.
+    /// Any non-null reply, or null if all are null.
     Any,
     /// One element for each key, in the order of the keys.
     ByKey,
-    /// The elements of all lists.
+    /// The elements of all arrays.
     Concat,
-    /// The elements of all lists, each once.
+    /// The elements of all arrays, without duplicates.
     Distinct,
-    /// The lowest number; of lists, the lowest at each place.
+    /// The lowest number. For arrays, the lowest at each position.
     Least,
-    /// One that is no error, where there is one.
+    /// A reply that is not an error, if there is one.
     Success,
     /// The sum of the numbers.
     Sum,

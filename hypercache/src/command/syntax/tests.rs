@@ -1,7 +1,8 @@
 use super::*;
 use crate::command::table::table;
 
-/// A tree in short: `name:kind`, a token before, `?` optional, `*` repeated, `**` repeated with its token.
+/// A compact form of a tree: `name:kind` after any token, with `?` for optional, `*` for repeated, and `**`
+/// for repeated with its token.
 fn short(arguments: &[Argument]) -> String {
     arguments.iter().map(one_short).collect::<Vec<_>>().join(" ")
 }
@@ -21,7 +22,7 @@ fn one_short(argument: &Argument) -> String {
 }
 
 #[test]
-fn every_command_has_a_readable_notation() {
+fn the_syntax_of_every_command_parses() {
     for command in table().all().iter().skip(1) {
         let arguments = parse(command.spec.syntax);
         assert!(arguments.is_ok(), "{}: {}", command.name, arguments.unwrap_err());
@@ -99,7 +100,7 @@ fn reads_repetitions_groups_and_tokens() {
 }
 
 #[test]
-fn errors_say_where() {
+fn errors_include_their_position() {
     for (text, problem, at) in [
         ("key [value", "a bracket is not closed", 10),
         ("key <a | b]", "a bracket is not closed", 10),

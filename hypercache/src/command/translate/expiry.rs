@@ -1,5 +1,5 @@
-//! Translates the commands that set TTLs. Every time becomes absolute and later than the replay's clock, so that no
-//! handler takes it for a deletion.
+//! Translates the commands that set TTLs. Every time becomes absolute and later than the replay's clock, so
+//! that no handler takes it for a deletion.
 
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
@@ -28,8 +28,8 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Sets the handlers' time back to the 1970s or 1980s, by whole periods of the access clock: the keys that they
-    /// write then have the right idle time.
+    /// Sets the handlers' time back to the 1970s or 1980s, by whole periods of the access clock: the keys
+    /// that they write then have the right idle time.
     pub fn at(now: UnixMillis) -> Self {
         Self { now, frozen: now.min(now % TICKS_PERIOD_MS + TICKS_PERIOD_MS) }
     }

@@ -22,9 +22,9 @@ struct Options<'a> {
     /// `MAXLEN` or `MINID`, and the threshold.
     trim: Option<(&'static str, &'a [u8])>,
     is_approximate: bool,
-    /// Of `IDMP` or `IDMPAUTO`.
+    /// The producer ID of `IDMP` or `IDMPAUTO`.
     producer: Option<&'a [u8]>,
-    /// Of `IDMP`.
+    /// The request ID of `IDMP`.
     request: Option<&'a [u8]>,
     needs_stream: bool,
 }
@@ -68,7 +68,8 @@ pub(super) fn xadd(args: Args<'_>) -> Translation {
     let mut cursor = Cursor::at(args, 1);
     let (key, options) = (cursor.required()?, Options::parse(&mut cursor)?);
     let id = cursor.required()?;
-    // The source replaces `*` with the ID that it has assigned, unless it has rejected the entry as a duplicate.
+    // The source replaces `*` with the ID that it has assigned, unless it has rejected the entry as a
+    // duplicate.
     if options.producer.is_some() && id == b"*" {
         return Ok(vec![Action::Emulated {
             handler: count_duplicate,

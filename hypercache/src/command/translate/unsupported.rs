@@ -1,4 +1,5 @@
-//! The write commands of types that HyperCache does not have: arrays, vector sets, time series and search indexes.
+//! The write commands of types that HyperCache does not have: arrays, vector sets, time series and search
+//! indexes.
 
 use crate::command::spec::Group;
 use crate::command::spec::Keys;
@@ -7,7 +8,7 @@ use crate::rdb::Loss;
 use crate::rdb::file::ARRAY;
 use crate::resp::Args;
 
-/// Returns none for a command of any other type. `name` is in upper case.
+/// Returns `None` for a command of any other type. `name` is in upper case.
 pub(super) fn translate(name: &[u8], args: Args<'_>) -> Option<Vec<Action>> {
     let type_name = match name {
         b"ARSET" | b"ARMSET" | b"ARINSERT" | b"ARRING" | b"ARSEEK" | b"ARDEL" | b"ARDELRANGE" => ARRAY,
@@ -31,7 +32,8 @@ pub(super) fn translate(name: &[u8], args: Args<'_>) -> Option<Vec<Action>> {
     (args.len() > 1).then(|| keys.positions(args).map(action).collect())
 }
 
-/// The RedisBloom type that the commands of a group write. HyperCache has these commands, but not that data format.
+/// The RedisBloom type that the commands of a group write. HyperCache has these commands, but not that data
+/// format.
 pub fn filter_type(group: Group) -> Option<&'static str> {
     match group {
         Group::Bloom => Some("MBbloom--"),

@@ -7,7 +7,7 @@ use crate::resp::Args;
 use crate::value::hash::Hash;
 
 impl Context<'_> {
-    /// As `notify`, for a change to these fields of a hash.
+    /// Like `notify`, for a change to these fields of a hash.
     #[inline]
     pub fn notify_fields<'f>(
         &mut self,
@@ -21,8 +21,8 @@ impl Context<'_> {
         }
     }
 
-    /// Calls `change` for each field, counts those for which it returns true as changes, and emits `event` for them.
-    /// Returns their number, or none if the key does not exist.
+    /// Calls `change` for each field, counts those for which it returns true as changes, and emits `event`
+    /// for them. Returns their number, or `None` if the key does not exist.
     #[inline]
     pub fn change_fields(
         &mut self,

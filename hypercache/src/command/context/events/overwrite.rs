@@ -1,5 +1,5 @@
-//! The `overwritten` and `type_changed` events. The context records a value's type before replacing it, and emits these
-//! events when the handler reports its own event for the key.
+//! The `overwritten` and `type_changed` events. The context records a value's type before replacing it, and
+//! emits these events when the handler reports its own event for the key.
 
 use crate::command::Context;
 use crate::command::context::EventClass;
@@ -24,7 +24,8 @@ pub struct Overwrite {
 }
 
 impl Context<'_> {
-    /// Prepares to replace the value of `key`, and removes it if it has expired. Returns whether the key exists.
+    /// Prepares to replace the value of `key`, and removes it if it has expired. Returns whether the key
+    /// exists.
     #[inline(never)]
     pub(in crate::command::context) fn begin_overwrite(
         &mut self,

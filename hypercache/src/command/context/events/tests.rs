@@ -7,7 +7,7 @@ fn listening() -> Bench {
 }
 
 #[test]
-fn strings_and_keys_tell_what_redis_tells() {
+fn string_and_key_commands_emit_the_same_events_as_redis() {
     listening().events(&[
         ("SET a 1", "new:a set:a"),
         ("SET a 1 EX 100", "set:a expire:a"),
@@ -63,7 +63,7 @@ fn strings_and_keys_tell_what_redis_tells() {
 }
 
 #[test]
-fn collections_tell_their_change_and_then_their_end() {
+fn collections_emit_their_change_and_then_del_when_emptied() {
     listening().events(&[
         ("RPUSH l a b c", "new:l rpush:l"),
         ("LPUSHX none a", ""),
@@ -122,7 +122,7 @@ fn collections_tell_their_change_and_then_their_end() {
 }
 
 #[test]
-fn hashes_tell_of_fields_and_their_times() {
+fn hashes_emit_field_and_expiry_events() {
     let mut bench = listening();
     bench.events(&[
         ("HSET h a 1 b 2", "new:h hset:h"),
@@ -155,7 +155,7 @@ fn hashes_tell_of_fields_and_their_times() {
 }
 
 #[test]
-fn streams_tell_of_entries_and_of_consumers() {
+fn streams_emit_entry_and_consumer_events() {
     let mut bench = listening();
     bench.events(&[
         ("XADD x 1-1 f v", "new:x xadd:x"),
@@ -177,12 +177,12 @@ fn streams_tell_of_entries_and_of_consumers() {
     let notices = bench.execute(&["XGROUP", "CREATE", "x", "g", "0"]).notices;
     assert!(
         notices.keys.iter().all(|notice| notice.modified.is_none()),
-        "whoever reads entries reads the same"
+        "creating a group must not invalidate the key"
     );
 }
 
 #[test]
-fn nothing_is_kept_while_nobody_listens() {
+fn no_events_are_recorded_without_listeners() {
     let mut bench = Bench::new();
     assert!(bench.execute(&["SET", "a", "1"]).notices.is_empty());
     assert!(bench.execute(&["FLUSHALL"]).notices.is_empty());

@@ -7,7 +7,7 @@ fn bench() -> Bench {
 }
 
 #[test]
-fn a_time_to_live_holds_for_all_keys_of_a_session_and_slides() {
+fn a_ttl_applies_to_all_keys_of_a_session_and_slides() {
     let mut bench = bench();
     bench.table(&[
         ("SET u1:name Ada EX 10", "+OK"),
@@ -46,7 +46,7 @@ fn a_time_to_live_holds_for_all_keys_of_a_session_and_slides() {
 }
 
 #[test]
-fn commands_give_take_and_keep_the_sessions_time() {
+fn commands_set_remove_and_keep_the_session_ttl() {
     let mut bench = bench();
     bench.table(&[
         ("MSET s:a 1 s:b 2", "+OK"),
@@ -80,7 +80,7 @@ fn commands_give_take_and_keep_the_sessions_time() {
 }
 
 #[test]
-fn keys_that_move_join_or_bring_their_time() {
+fn moved_keys_adopt_the_session_ttl_or_bring_their_own() {
     let mut bench = bench();
     bench.table(&[
         ("SET old:a 1 EX 100", "+OK"),
@@ -116,7 +116,7 @@ fn keys_that_move_join_or_bring_their_time() {
 }
 
 #[test]
-fn a_default_time_is_given_to_sessions_that_begin() {
+fn new_sessions_get_the_default_ttl() {
     let mut bench = Bench::by_session(1_000_000, Duration::from_secs(60));
     bench.table(&[
         ("SET s:a 1", "+OK"),
@@ -136,7 +136,7 @@ fn a_default_time_is_given_to_sessions_that_begin() {
 }
 
 #[test]
-fn all_keys_of_a_session_are_told_of_when_one_is_found_expired() {
+fn an_expired_session_emits_an_event_for_each_key() {
     let mut bench = bench();
     bench.listen();
     bench.table(&[("SET s:a 1 PX 500", "+OK"), ("SET s:b 1", "+OK"), ("SADD s:c m", ":1")]);
@@ -159,7 +159,7 @@ fn all_keys_of_a_session_are_told_of_when_one_is_found_expired() {
 }
 
 #[test]
-fn scans_sweeps_and_exchanges_see_sessions_as_commands_do() {
+fn scans_sweeps_and_swaps_respect_session_expiry() {
     let mut bench = bench();
     bench.table(&[("MSET s:a 1 s:b 2 t:a 3", "+OK"), ("PEXPIRE s:a 100", ":1"), ("SWAPDB 0 1", "+OK")]);
     assert_eq!((bench.census().keys, bench.census().sessions), (0, 0));
@@ -184,7 +184,7 @@ fn scans_sweeps_and_exchanges_see_sessions_as_commands_do() {
 }
 
 #[test]
-fn a_restored_key_gives_its_session_its_time() {
+fn a_restored_key_sets_its_session_ttl() {
     let mut bench = bench();
     bench.table(&[("SET s:a 1", "+OK")]);
     let dump = bench.execute(&["DUMP", "s:a"]).reply;

@@ -7,19 +7,19 @@ use crate::value::bloom::Settings;
 use crate::value::bloom::USUAL_CAPACITY;
 use crate::value::number;
 
-/// The most that a filter can be made for; RedisBloom's limit.
+/// The maximum capacity, as in RedisBloom.
 const CAPACITY_MAX: u64 = 1 << 30;
 const EXPANSION_MAX: u32 = 32_768;
-/// Greater rates are taken for this one, as RedisBloom does.
+/// Higher error rates are capped at this one, as in RedisBloom.
 const RATE_CAP: f64 = 0.25;
-/// Arguments of `BF.RESERVE` at the most.
+/// The maximum number of arguments of `BF.RESERVE`.
 const RESERVE_ARGUMENTS_MAX: usize = 7;
 
-// RedisBloom's errors without a code: their first word stands in its place.
+// These RedisBloom errors have no error code, so their first word takes its place.
 const UNKNOWN: ReplyError = ReplyError::new("Unknown", "argument received");
 const CANNOT_EXPAND: ReplyError = ReplyError::new("Nonscaling", "filters cannot expand");
 
-/// A rate that is a number.
+/// Validates and caps an error rate.
 fn rate_in_range(rate: f64) -> Option<f64> {
     (rate > 0.0 && rate < 1.0).then(|| rate.min(RATE_CAP))
 }
@@ -32,12 +32,12 @@ fn expansion_in_range(number: i64) -> Option<u32> {
     u32::try_from(number).ok().filter(|expansion| *expansion <= EXPANSION_MAX)
 }
 
-/// What a filter is to be like.
+/// The parameters of a new filter.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Reservation {
-    /// Items that it is made for.
+    /// The number of items that it is sized for.
     pub capacity: u64,
-    /// The rest.
+    /// The error rate and growth settings.
     pub settings: Settings,
 }
 
@@ -45,7 +45,7 @@ impl Reservation {
     /// RedisBloom's defaults.
     pub const USUAL: Self = Self { capacity: USUAL_CAPACITY, settings: Settings::USUAL };
 
-    /// An expansion of 0 is none.
+    /// An expansion of 0 disables scaling.
     fn expand(&mut self, expansion: u32) {
         if expansion == 0 {
             self.settings.scales = false;
@@ -89,17 +89,18 @@ impl Reservation {
     }
 }
 
-/// What `BF.INSERT` is asked for.
+/// The parsed arguments of `BF.INSERT`.
 #[derive(Debug, Clone, Copy)]
 pub struct Insertion<'a> {
-    /// What a filter is to be like where there is none; none: there has to be one.
+    /// The filter to create if the key does not exist. `None` with `NOCREATE`.
     pub reservation: Option<Reservation>,
-    /// The items.
+    /// The items to add.
     pub items: Args<'a>,
 }
 
 impl<'a> Insertion<'a> {
-    /// Reads `[CAPACITY capacity] [ERROR error] [EXPANSION expansion] [NOCREATE] [NONSCALING] ITEMS item [item ...]`.
+    /// Parses the arguments after the key:
+    /// `[CAPACITY n] [ERROR rate] [EXPANSION n] [NOCREATE] [NONSCALING] ITEMS item [item ...]`.
     pub fn parse(args: Args<'a>) -> Result<Self, ReplyError> {
         let arity = || ReplyError::arity("bf.insert");
         let (mut reservation, mut creates) = (Reservation::USUAL, true);

@@ -26,7 +26,7 @@ fn items_are_added_and_found() {
 }
 
 #[test]
-fn a_filter_tells_of_itself() {
+fn info_describes_the_filter() {
     let mut bench = Bench::new();
     bench.table(&[
         ("BF.RESERVE f 0.01 100 EXPANSION 4", "+OK"),
@@ -54,7 +54,7 @@ fn a_filter_tells_of_itself() {
 }
 
 #[test]
-fn resp3_has_truth_values() {
+fn resp3_replies_are_booleans() {
     let mut bench = Bench::new();
     bench.speak(Protocol::Resp3);
     bench.table(&[
@@ -85,7 +85,7 @@ fn a_full_filter_refuses_or_grows() {
 }
 
 #[test]
-fn what_cannot_be_is_refused() {
+fn invalid_options_are_rejected() {
     let mut bench = Bench::new();
     bench.table(&[
         ("BF.RESERVE f x 100", "-ERR bad error rate"),
@@ -138,7 +138,7 @@ fn keys_of_other_types_are_refused() {
 }
 
 #[test]
-fn what_changes_is_counted_and_told() {
+fn changes_are_counted_and_emit_events() {
     let mut bench = Bench::new();
     for (line, changes) in [
         ("BF.RESERVE f 0.1 100", 1),
@@ -161,7 +161,7 @@ fn what_changes_is_counted_and_told() {
 }
 
 #[test]
-fn a_filter_can_be_transferred_in_parts_and_whole() {
+fn a_filter_can_be_transferred_in_chunks_and_whole() {
     let mut bench = Bench::new();
     bench.table(&[("BF.RESERVE f 0.01 8", "+OK")]);
     for item in 0..60 {
@@ -182,7 +182,7 @@ fn a_filter_can_be_transferred_in_parts_and_whole() {
 }
 
 #[test]
-fn parts_that_do_not_fit_are_refused() {
+fn invalid_chunks_are_rejected() {
     let mut bench = Bench::new();
     bench.table(&[
         ("BF.SCANDUMP none 0", "-ERR not found"),

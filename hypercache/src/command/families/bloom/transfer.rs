@@ -1,5 +1,5 @@
-//! Bloom filters in parts. As with RedisBloom, part 1 is the header, and the iterator of any further part is 1 more than
-//! where the part ends. What is in the parts is this server's own.
+//! `BF.SCANDUMP` and `BF.LOADCHUNK`. As in RedisBloom, chunk 1 is the header, and the iterator of any later
+//! chunk is its end offset plus 1. The chunks' format is specific to this server.
 
 use crate::command::Context;
 use crate::command::Outcome;

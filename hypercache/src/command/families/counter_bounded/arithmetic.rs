@@ -28,7 +28,7 @@ pub(super) trait Number<'a>: Sized {
     fn as_value(&self) -> StrRef<'_>;
     fn write(&self, reply: &mut ReplyWriter);
     fn is_below(&self, other: &Self) -> bool;
-    /// Returns none on overflow.
+    /// Returns `None` on overflow.
     fn plus(&self, other: &Self) -> Option<Self>;
     fn minus(&self, other: &Self) -> Result<Self, ReplyError>;
 
@@ -51,7 +51,8 @@ impl<'a, N: Number<'a>> Bounds<N> {
         if upper.is_below(&lower) { Err(CROSSED_BOUNDS) } else { Ok(Self { lower, upper }) }
     }
 
-    /// Returns the result and its difference from `old`, or none if it is out of bounds and does not saturate.
+    /// Returns the result and its difference from `old`, or `None` if it is out of bounds and does not
+    /// saturate.
     pub(super) fn add(&self, old: &N, amount: &N, saturates: bool) -> Result<Option<(N, N)>, ReplyError> {
         let within = match old.plus(amount) {
             Some(sum) if sum.is_below(&self.lower) => Err(&self.lower),

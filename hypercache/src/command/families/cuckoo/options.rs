@@ -10,14 +10,14 @@ use crate::value::cuckoo::USUAL_CAPACITY;
 use crate::value::cuckoo::rate;
 use crate::value::number;
 
-/// The most that a filter can be made for; RedisBloom's limit.
+/// The maximum capacity, as in RedisBloom.
 const CAPACITY_MAX: i64 = 1 << 30;
 const ITERATIONS_MAX: i64 = 65_535;
 const BUCKET_SIZE_MAX: i64 = 255;
 const EXPANSION_MAX: i64 = 32_768;
 const CREATED_CAPACITY_MIN: i64 = 4;
 
-// RedisBloom's errors have no code of their own: their first word stands in its place.
+// These RedisBloom errors have no error code, so their first word takes its place.
 const BAD_CAPACITY: ReplyError = ReplyError::new("Bad", "capacity");
 const BAD_RATE: ReplyError = ReplyError::new("Bad", "error rate");
 const UNKNOWN: ReplyError = ReplyError::new("Unknown", "argument received");
@@ -26,7 +26,7 @@ fn out_of_range(option: &'static str, min: i64, max: i64) -> ReplyError {
     ReplyError { prefix: option, text: Cow::Owned(format!("value must be in the range [{min}, {max}]")) }
 }
 
-/// The value of an option within its range.
+/// Reads an option's value and checks its range.
 fn in_range(
     cursor: &mut Cursor<'_>,
     arity: &ReplyError,
@@ -41,17 +41,17 @@ fn in_range(
     value.ok_or_else(|| out_of_range(names.0, min, max))
 }
 
-/// What a filter is to be like.
+/// The parameters of a new filter.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Reservation {
-    /// Items that it is made for.
+    /// The number of items that it is sized for.
     pub capacity: u64,
-    /// The rest.
+    /// The bucket, growth and error rate settings.
     pub settings: Settings,
 }
 
 impl Reservation {
-    /// Reads `capacity [BUCKETSIZE bucketsize] [MAXITERATIONS maxiterations] [EXPANSION expansion] [ERROR rate]`.
+    /// Parses `capacity [BUCKETSIZE n] [MAXITERATIONS n] [EXPANSION n] [ERROR rate]`.
     pub fn parse(args: Args<'_>) -> Result<Self, ReplyError> {
         let arity = ReplyError::arity("cf.reserve");
         let capacity = number::decimal(&args[2]).ok_or(BAD_CAPACITY)?;
@@ -83,12 +83,12 @@ impl Reservation {
     }
 }
 
-/// What `CF.INSERT` and `CF.INSERTNX` are asked for.
+/// The parsed arguments of `CF.INSERT` and `CF.INSERTNX`.
 #[derive(Debug, Clone, Copy)]
 pub struct Insertion<'a> {
-    /// Items that a filter is made for where there is none; none: there has to be one.
+    /// The capacity of the filter to create if the key does not exist. `None` with `NOCREATE`.
     pub capacity: Option<u64>,
-    /// The items.
+    /// The items to add.
     pub items: Args<'a>,
 }
 

@@ -35,7 +35,7 @@ fn items_are_added_found_and_removed() {
 }
 
 #[test]
-fn a_filter_tells_of_itself() {
+fn info_describes_the_filter() {
     let mut bench = Bench::new();
     bench.table(&[
         ("CF.RESERVE f 1000 BUCKETSIZE 4 MAXITERATIONS 30 EXPANSION 3", "+OK"),
@@ -54,7 +54,7 @@ fn a_filter_tells_of_itself() {
 }
 
 #[test]
-fn resp3_has_truth_values_where_two_answers_are_enough() {
+fn resp3_replies_are_booleans_where_there_are_two_results() {
     let mut bench = Bench::new();
     bench.speak(Protocol::Resp3);
     bench.table(&[
@@ -73,7 +73,7 @@ fn resp3_has_truth_values_where_two_answers_are_enough() {
 }
 
 #[test]
-fn a_full_filter_refuses_and_says_why() {
+fn a_full_filter_rejects_items_with_the_reason() {
     let mut bench = Bench::new();
     bench.table(&[
         ("CF.RESERVE f 4 EXPANSION 0", "+OK"),
@@ -89,7 +89,7 @@ fn a_full_filter_refuses_and_says_why() {
 }
 
 #[test]
-fn what_cannot_be_is_refused() {
+fn invalid_options_are_rejected() {
     let mut bench = Bench::new();
     bench.table(&[
         ("CF.RESERVE f x", "-Bad capacity"),
@@ -145,7 +145,7 @@ fn keys_of_other_types_are_refused() {
 }
 
 #[test]
-fn what_changes_is_counted_and_told() {
+fn changes_are_counted_and_emit_events() {
     let mut bench = Bench::new();
     for (line, changes) in [
         ("CF.RESERVE f 100", 1),
@@ -173,7 +173,7 @@ fn what_changes_is_counted_and_told() {
 }
 
 #[test]
-fn a_filter_can_be_transferred_in_parts() {
+fn a_filter_can_be_transferred_in_chunks() {
     let mut bench = Bench::new();
     bench.table(&[("CF.RESERVE f 8", "+OK"), ("CF.SCANDUMP f 0", "*2 :0 $-1")]);
     for item in 0..60 {
@@ -187,7 +187,7 @@ fn a_filter_can_be_transferred_in_parts() {
 }
 
 #[test]
-fn parts_that_do_not_fit_are_refused() {
+fn invalid_chunks_are_rejected() {
     let mut bench = Bench::new();
     bench.table(&[
         ("CF.SCANDUMP none 0", "-ERR not found"),

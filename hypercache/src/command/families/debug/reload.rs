@@ -1,4 +1,4 @@
-//! `DEBUG RELOAD`: what saving all data and loading it again would make of it, without a file.
+//! `DEBUG RELOAD`: has the effect of saving and loading all data, without using a file.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -12,18 +12,18 @@ use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::value::Value;
 
-/// An entry as it comes back.
+/// An entry after the round trip.
 struct Reloaded {
     key: Box<[u8]>,
-    /// None: its time is over.
+    /// `None` if the entry has expired.
     value: Option<Value>,
     deadline: Option<UnixMillis>,
 }
 
-/// Writes every value as `DUMP` does and puts what is read of it into its place, shard by shard.
+/// Replaces every value with the result of decoding its `DUMP` payload, shard by shard.
 pub fn reload(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     if args.len() > 2 {
-        // There is no file that could be merged with what is there, or loaded without being saved first.
+        // Redis's options do not apply: there is no file to merge, or to load without saving first.
         return Err(error::SYNTAX);
     }
     let (now, limits) = (cx.now(), cx.limits());
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_whose_time_is_over_do_not_come_back() {
+    fn expired_keys_are_not_reloaded() {
         let mut bench = Bench::new();
         bench.table(&[("SET a 1 PX 10", "+OK"), ("SET b 1", "+OK")]);
         bench.advance(20);

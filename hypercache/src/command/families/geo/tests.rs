@@ -8,7 +8,7 @@ fn sicily() -> Bench {
 }
 
 #[test]
-fn places_are_scores_of_a_sorted_set() {
+fn locations_are_stored_as_sorted_set_scores() {
     sicily().table(&[
         ("TYPE s", "+zset"),
         ("ZSCORE s Palermo", "$16 3479099956230698"),
@@ -22,7 +22,7 @@ fn places_are_scores_of_a_sorted_set() {
 }
 
 #[test]
-fn places_are_added_under_conditions() {
+fn geoadd_honors_its_conditions() {
     sicily().table(&[
         ("GEOADD s 13 38 Palermo 13 38 new", ":1"),
         ("GEOADD s CH 13 38.5 Palermo 13 38 new", ":1"),
@@ -37,7 +37,7 @@ fn places_are_added_under_conditions() {
 }
 
 #[test]
-fn distances_are_told_in_four_units() {
+fn distances_are_returned_in_four_units() {
     sicily().table(&[
         ("GEODIST s Palermo Catania", "$11 166274.1516"),
         ("GEODIST s Palermo Catania m", "$11 166274.1516"),
@@ -51,7 +51,7 @@ fn distances_are_told_in_four_units() {
 }
 
 #[test]
-fn numbers_are_of_their_own_type_in_the_newer_protocol() {
+fn resp3_coordinates_are_doubles() {
     let mut bench = sicily();
     bench.speak(Protocol::Resp3);
     bench.table(&[
@@ -63,7 +63,7 @@ fn numbers_are_of_their_own_type_in_the_newer_protocol() {
 }
 
 #[test]
-fn mistakes_are_told() {
+fn invalid_arguments_are_rejected() {
     let mut bench = sicily();
     bench.table(&[
         ("SET t x", "+OK"),

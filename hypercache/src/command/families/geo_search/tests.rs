@@ -39,7 +39,7 @@ fn circles_and_boxes_are_searched() {
 }
 
 #[test]
-fn any_places_will_do_where_only_a_few_are_wanted() {
+fn count_any_returns_the_first_matches() {
     let mut bench = sicily();
     let found = bench.run_line("GEOSEARCH s FROMLONLAT 15 37 BYBOX 400 400 km COUNT 2 ANY");
     assert!(found.starts_with("*2\r\n"), "{found}");
@@ -50,7 +50,7 @@ fn any_places_will_do_where_only_a_few_are_wanted() {
 }
 
 #[test]
-fn what_is_found_is_stored() {
+fn results_are_stored() {
     let mut bench = sicily();
     bench.table(&[
         ("GEOSEARCHSTORE d s FROMLONLAT 15 37 BYRADIUS 200 km", ":2"),
@@ -72,7 +72,7 @@ fn what_is_found_is_stored() {
 }
 
 #[test]
-fn coordinates_are_numbers_in_the_newer_protocol() {
+fn resp3_coordinates_are_doubles() {
     let mut bench = sicily();
     bench.speak(Protocol::Resp3);
     bench.table(&[(
@@ -82,7 +82,7 @@ fn coordinates_are_numbers_in_the_newer_protocol() {
 }
 
 #[test]
-fn mistakes_are_told() {
+fn invalid_arguments_are_rejected() {
     let (syntax, unit) = ("-ERR syntax error", "-ERR unsupported unit provided. please use M, KM, FT, MI");
     let middle = "-ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for geosearch";
     let extent = "-ERR exactly one of BYRADIUS and BYBOX can be specified for GEOSEARCH";

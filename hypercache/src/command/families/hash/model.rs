@@ -1,4 +1,4 @@
-//! The commands on hashes against a map of fields, each with an end of its own.
+//! Tests the hash commands against a map of fields with individual deadlines.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::command::test_model::key;
 use crate::command::test_model::stream;
 use crate::value::limits::Limits;
 
-/// Fields with their values and ends.
+/// Fields with their values and deadlines.
 #[derive(Debug, Default, Clone)]
 struct Hash {
     fields: BTreeMap<String, (String, Option<u64>)>,
@@ -35,7 +35,7 @@ impl Hash {
         self.fields.get(field).map(|(value, _)| value.clone())
     }
 
-    /// Whether it is new; an end goes.
+    /// Sets a field and clears its deadline. Returns whether the field is new.
     fn set(&mut self, field: &str, value: &str) -> bool {
         self.fields.insert(field.to_owned(), (value.to_owned(), None)).is_none()
     }
@@ -55,7 +55,7 @@ impl Hash {
         Answer::number(sum)
     }
 
-    /// `HPEXPIRE`: what it answers for one field.
+    /// Applies `HPEXPIRE` to one field and returns its reply.
     fn expire(&mut self, field: &str, deadline: u64, now: u64, condition: &str) -> i64 {
         let Some((_, old)) = self.fields.get_mut(field) else { return -2 };
         let met = match condition {
@@ -147,7 +147,7 @@ fn read(hash: &Hash, now: u64, words: &[&str]) -> Answer {
                 .flat_map(|(field, (value, _))| [field.clone(), value.clone()])
                 .collect(),
         },
-        _ => panic!("the model knows no {words:?}"),
+        _ => panic!("the model does not implement {words:?}"),
     }
 }
 

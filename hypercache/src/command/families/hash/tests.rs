@@ -46,7 +46,7 @@ fn fields_are_written_read_and_deleted() {
 }
 
 #[test]
-fn another_type_is_refused() {
+fn keys_of_other_types_are_rejected() {
     let mut bench = Bench::new();
     bench.table(&[("SET s 1", "+OK"), ("HSET h a 1", ":1"), ("GET h", Bench::WRONG_TYPE)]);
     for line in [
@@ -80,7 +80,7 @@ fn another_type_is_refused() {
 }
 
 #[test]
-fn replies_have_their_types_in_the_newer_protocol() {
+fn replies_use_resp3_types() {
     let mut bench = Bench::new();
     bench.speak(Protocol::Resp3);
     bench.table(&[
@@ -122,7 +122,7 @@ fn random_fields_are_chosen() {
 }
 
 #[test]
-fn encodings_follow_the_limits_that_are_set() {
+fn encodings_follow_the_configured_limits() {
     let mut bench = Bench::new();
     bench.limit(Limits { hash_listpack_entries: 2, hash_listpack_value: 5, ..Limits::DEFAULT });
     bench.table(&[
@@ -153,14 +153,14 @@ fn whole_hashes_are_copied_renamed_and_moved() {
         ("MOVE name 1", ":1"),
         ("DBSIZE", ":1"),
     ]);
-    assert_eq!(bench.census().expiring_in_part, 0, "what has left takes its deadlines along");
+    assert_eq!(bench.census().expiring_in_part, 0, "a moved key takes its field deadlines with it");
     bench.select(1);
     bench.table(&[("HTTL name FIELDS 1 a", "*1 :100")]);
     assert_eq!(bench.census().expiring_in_part, 1);
 }
 
 #[test]
-fn big_hashes_are_put_aside_instead_of_dropped() {
+fn large_hashes_are_dropped_later_in_steps() {
     let mut bench = Bench::new();
     let fill = |bench: &mut Bench| {
         for n in 0..12_000 {
@@ -181,7 +181,7 @@ fn big_hashes_are_put_aside_instead_of_dropped() {
     assert!(bench.garbage("DEL h").is_empty());
 }
 
-/// Fields and whether their values came, over a whole scan.
+/// Everything that a complete scan returns.
 fn scanned(bench: &mut Bench, options: &str) -> Vec<String> {
     let (mut found, mut cursor) = (Vec::new(), "0".to_owned());
     loop {

@@ -1,4 +1,4 @@
-//! Reads what the commands on the time of fields are told.
+//! Parses the arguments of the commands on field TTLs.
 
 use crate::command::Context;
 use crate::command::Outcome;
@@ -10,7 +10,7 @@ use crate::keyspace::entry::UnixMillis;
 use crate::resp::Args;
 use crate::value::number;
 
-/// The latest deadline that a field may have: 46 bits of milliseconds, as in Redis; in the year 4199.
+/// The latest allowed field deadline: 46 bits of milliseconds, as in Redis, which is in the year 4199.
 const DEADLINE_MAX: i64 = (1 << 46) - 1;
 
 const FIELDS_MISSING: ReplyError =
@@ -29,11 +29,11 @@ const TIME_MISSING: ReplyError = ReplyError::err("missing expire time");
 const NO_FIELD_COUNT: ReplyError = ReplyError::err("invalid number of fields");
 const TWO_CONDITIONS: ReplyError = ReplyError::err("Only one of FXX or FNX arguments can be specified");
 
-/// What a time is given in.
+/// The unit and base of a time argument.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TimeUnit {
     pub(super) word: &'static str,
-    /// Milliseconds of one.
+    /// Milliseconds per unit.
     pub(super) millis: i64,
     /// Whether it counts from now.
     pub(super) relative: bool,
@@ -46,7 +46,7 @@ const UNITS: [TimeUnit; 4] = [
     TimeUnit { word: "PXAT", millis: 1, relative: false },
 ];
 
-/// The deadline that an argument tells; one that has come already is none to be kept.
+/// Parses a time argument into a deadline, which may be in the past.
 pub(super) fn field_deadline(
     cx: &Context<'_>,
     argument: &[u8],
@@ -81,7 +81,7 @@ pub(super) fn named_fields(args: Args<'_>) -> Result<Args<'_>, ReplyError> {
     }
 }
 
-/// What a new deadline depends on.
+/// `NX`, `XX`, `GT` or `LT`: the condition for setting a deadline.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Condition {
     Without,
@@ -126,7 +126,7 @@ impl Condition {
         }
     }
 
-    /// Whether `new` may take the place of `old`; no deadline counts as the latest.
+    /// Whether `new` may replace `old`. No deadline counts as infinitely late.
     pub(super) fn holds(self, old: Option<UnixMillis>, new: UnixMillis) -> bool {
         match self {
             Self::Without => old.is_none(),
@@ -137,7 +137,7 @@ impl Condition {
     }
 }
 
-/// When fields are to expire, as `HGETEX` and `HSETEX` are told.
+/// The expiry option of `HGETEX` and `HSETEX`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Expiry {
     Unsaid,
@@ -173,7 +173,7 @@ pub(super) struct SetOptions<'a> {
     pub(super) expiry: Expiry,
     pub(super) key_rule: Overwrite,
     pub(super) field_rule: Overwrite,
-    /// Fields and values in turn.
+    /// Alternating fields and values.
     pub(super) rest: Args<'a>,
 }
 
@@ -217,7 +217,7 @@ impl Expiry {
         matches!(self, Self::At(deadline) if deadline <= now)
     }
 
-    /// Reads an option about the time; `other` is the one that is no time.
+    /// Reads an expiry option. `other` is the command's option without a time: `KEEPTTL` or `PERSIST`.
     fn option(
         &mut self,
         cx: &Context<'_>,
@@ -241,8 +241,8 @@ impl Expiry {
     }
 }
 
-/// Reads the `FIELDS` list and the options on either side of it, starting at `from`. `count` reads how many arguments the
-/// list has, and `option` reads one option.
+/// Reads the `FIELDS` list and the options on either side of it, starting at `from`. `count` reads how many
+/// arguments the list has, and `option` reads one option.
 fn fields_and_options<'a>(
     cx: &Context<'_>,
     args: Args<'a>,

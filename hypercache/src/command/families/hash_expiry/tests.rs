@@ -4,7 +4,7 @@ use crate::keyspace::shard::Swept;
 const MISCOUNTED: &str = "-ERR The `numfields` parameter must match the number of arguments";
 const NO_FIELDS: &str = "-ERR Mandatory argument FIELDS is missing or not at the right position";
 
-/// A hash of a, b and c at 1000 seconds.
+/// A hash with the fields a, b and c, with the clock at 1000 seconds.
 fn bench() -> Bench {
     let mut bench = Bench::at(1_000_000);
     bench.table(&[("HSET h a 1 b 2 c 3", ":3")]);
@@ -12,7 +12,7 @@ fn bench() -> Bench {
 }
 
 #[test]
-fn deadlines_are_set_told_and_removed() {
+fn deadlines_are_set_returned_and_removed() {
     bench().table(&[
         ("HTTL h FIELDS 2 a none", "*2 :-1 :-2"),
         ("HTTL none FIELDS 1 a", "*1 :-2"),
@@ -37,7 +37,7 @@ fn deadlines_are_set_told_and_removed() {
 }
 
 #[test]
-fn conditions_hold() {
+fn conditions_are_enforced() {
     bench().table(&[
         ("HEXPIRE h 10 XX FIELDS 1 a", "*1 :0"),
         ("HEXPIRE h 10 GT FIELDS 1 a", "*1 :0"),
@@ -53,7 +53,7 @@ fn conditions_hold() {
 }
 
 #[test]
-fn mistakes_are_told() {
+fn invalid_arguments_are_rejected() {
     let invalid = "-ERR invalid expire time in 'hexpire' command";
     bench().table(&[
         ("HEXPIRE h 10 NX 1 a b", "-ERR unknown argument: 1"),
@@ -78,7 +78,7 @@ fn mistakes_are_told() {
 }
 
 #[test]
-fn values_are_taken_out() {
+fn hgetdel_returns_and_deletes_fields() {
     let mut bench = bench();
     bench.table(&[
         ("HGETDEL h FIELDS 3 a a none", "*3 $1 1 $-1 $-1"),
@@ -90,7 +90,7 @@ fn values_are_taken_out() {
 }
 
 #[test]
-fn reading_sets_and_removes_deadlines() {
+fn hgetex_sets_and_removes_deadlines() {
     let mut bench = bench();
     let one_of = "-ERR Only one of EX, PX, EXAT, PXAT or PERSIST arguments can be specified";
     bench.table(&[
@@ -153,7 +153,7 @@ fn fields_are_written_with_a_deadline() {
 }
 
 #[test]
-fn fields_expire_one_by_one_and_the_last_takes_the_key_along() {
+fn fields_expire_individually_and_the_last_one_removes_the_key() {
     let mut bench = bench();
     bench.table(&[("HPEXPIRE h 10 FIELDS 1 a", "*1 :1"), ("HPEXPIRE h 20 FIELDS 2 b c", "*2 :1 :1")]);
     bench.advance(9);
@@ -170,7 +170,7 @@ fn fields_expire_one_by_one_and_the_last_takes_the_key_along() {
 }
 
 #[test]
-fn sweeps_find_fields_that_nobody_asks_for() {
+fn sweeps_remove_expired_fields_that_are_never_accessed() {
     let mut bench = bench();
     for n in 0..300 {
         bench.run_line(&format!("HSETEX big PX {} FIELDS 1 f{n} v", 10 + n % 2 * 10));

@@ -24,12 +24,12 @@ fn elements_are_counted_once() {
 }
 
 #[test]
-fn the_count_of_one_key_is_kept_with_it_and_of_several_is_not() {
+fn only_the_count_of_a_single_key_is_cached() {
     let mut bench = Bench::new();
     bench.run_line("PFADD h a b c");
     assert_eq!(bench.effects("PFCOUNT h h").changes, 0);
     let counted = bench.effects("PFCOUNT h");
-    assert_eq!((counted.changes, counted.hits), (1, 1), "the key holds other bytes now");
+    assert_eq!((counted.changes, counted.hits), (1, 1), "caching the count changes the value");
     assert_eq!(bench.effects("PFCOUNT h").changes, 0);
     bench.table(&[
         ("GETRANGE h 8 15", "$8 \u{3}\0\0\0\0\0\0\0"),
@@ -43,7 +43,7 @@ fn the_count_of_one_key_is_kept_with_it_and_of_several_is_not() {
 }
 
 #[test]
-fn merging_keeps_what_was_there() {
+fn merging_includes_the_destination() {
     let mut bench = Bench::new();
     bench.table(&[
         ("PFMERGE empty", "+OK"),
@@ -63,7 +63,7 @@ fn merging_keeps_what_was_there() {
 }
 
 #[test]
-fn registers_can_be_looked_into() {
+fn pfdebug_shows_the_registers() {
     let mut bench = Bench::new();
     bench.table(&[
         ("PFDEBUG ENCODING none", "-ERR The specified key does not exist"),
@@ -83,7 +83,7 @@ fn registers_can_be_looked_into() {
 }
 
 #[test]
-fn the_limit_of_sparse_registers_holds_for_what_is_added() {
+fn the_sparse_size_limit_applies_when_elements_are_added() {
     let mut bench = Bench::new();
     bench.table(&[("PFADD h a b c d e", ":1"), ("PFDEBUG ENCODING h", "+sparse")]);
     bench.limit(Limits { hll_sparse_bytes: 30, ..Limits::DEFAULT });
@@ -97,7 +97,7 @@ fn the_limit_of_sparse_registers_holds_for_what_is_added() {
 }
 
 #[test]
-fn strings_that_are_none_and_damaged_ones_are_refused() {
+fn foreign_and_corrupt_values_are_rejected() {
     let mut bench = Bench::new();
     bench.no_string("o");
     bench.table(&[

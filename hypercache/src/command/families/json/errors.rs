@@ -1,4 +1,4 @@
-//! The error replies of the JSON commands, in RedisJSON's words.
+//! The error replies of the JSON commands, in RedisJSON's wording.
 
 use crate::command::ReplyError;
 use crate::command::error;

@@ -1,7 +1,7 @@
 //! `JSON.MSET`, which plans all its writes before it applies the first.
 //!
-//! Every path must have a target, both before the command and after its earlier writes. RedisJSON skips a write that has
-//! none and still replies OK; here the whole command fails.
+//! Every path must have a target, both before the command and after its earlier writes. RedisJSON skips a
+//! write that has none and still replies OK; here the whole command fails.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -29,7 +29,8 @@ const EVENT: &str = "json.mset";
 /// The planned writes to one key.
 #[derive(Default)]
 struct Pending {
-    /// The locations that the plans replace. Until a write goes below one, all plans hold for the stored document.
+    /// The locations that the plans replace. Until a write goes below one, all plans hold for the stored
+    /// document.
     replaced: BTreeSet<Location>,
     plans: Vec<Plan>,
     added_text_bytes: usize,

@@ -8,7 +8,8 @@ use crate::value::json::Layout;
 use crate::value::json::Node;
 use crate::value::json::TEXT_BYTES_MAX;
 
-/// The most JSON text in one reply. Overlapping matches and indentation can make it much larger than the document.
+/// The most JSON text in one reply. Overlapping matches and indentation can make it much larger than the
+/// document.
 const BYTES_MAX: usize = 2 * TEXT_BYTES_MAX;
 
 /// The `FORMAT` of a value in a reply.

@@ -71,7 +71,8 @@ fn write(
     document::commit(cx, key, plan, event)
 }
 
-/// Plans to write `value` to each match of `path`. Without a match, the last step can add a member to an object.
+/// Plans to write `value` to each match of `path`. Without a match, the last step can add a member to an
+/// object.
 pub fn plan(
     document: Option<&Json>,
     path: &Path<'_>,

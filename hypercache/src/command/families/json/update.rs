@@ -14,7 +14,7 @@ use crate::value::json::Node;
 use crate::value::json::Path;
 use crate::value::json::Plan;
 
-/// The result for a value and its edit, if it needs one. None if the value has another type.
+/// The result for a value and its edit, if it needs one. `None` if the value has another type.
 type Decision<T> = Result<Option<(T, Option<Edit>)>, ReplyError>;
 
 pub struct Update<'a, 'p> {

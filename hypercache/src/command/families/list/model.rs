@@ -1,4 +1,4 @@
-//! The commands on lists against a vector.
+//! Tests the list commands against a vector.
 
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -21,7 +21,7 @@ impl Content for List {
     }
 }
 
-/// Where an index lies that may count from the end.
+/// Resolves an index that may count from the end.
 fn place(index: &str, len: usize) -> Option<usize> {
     let index: i64 = index.parse().unwrap();
     let index = if index < 0 { index + len as i64 } else { index };
@@ -36,7 +36,7 @@ fn pop(list: &mut List, left: bool) -> Option<String> {
     if list.as_slice().is_empty() { None } else { Some(list.remove(if left { 0 } else { list.len() - 1 })) }
 }
 
-/// `LREM`: how many went.
+/// `LREM`. Returns the number of removed elements.
 fn remove(list: &mut List, count: i64, element: &str) -> usize {
     let mut matching: Vec<usize> = (0..list.len()).filter(|at| list[*at] == element).collect();
     if count < 0 {
@@ -50,7 +50,7 @@ fn remove(list: &mut List, count: i64, element: &str) -> usize {
     matching.len()
 }
 
-/// `LPOS` with a rank and a count, 0 for all.
+/// `LPOS` with a rank and a count; a count of 0 means all.
 fn positions(list: &List, element: &str, rank: i64, count: usize) -> Vec<i64> {
     let mut matching: Vec<i64> =
         (0..list.len()).filter(|at| list[*at] == element).map(|at| at as i64).collect();
@@ -63,7 +63,7 @@ fn positions(list: &List, element: &str, rank: i64, count: usize) -> Vec<i64> {
 
 fn moved(keys: &mut Keys<List>, [from, to]: [&str; 2], [out, back]: [bool; 2]) -> Answer {
     if from == to {
-        // The list is there all the time, and with it its time to live.
+        // The list is never deleted in between, so it keeps its TTL.
         return Answer::text(keys.change(from, |list| {
             let moved = pop(list, out);
             moved.iter().for_each(|element| push(list, back, element));
@@ -156,7 +156,7 @@ fn read(list: &List, words: &[&str]) -> Answer {
         ["LPOS", _, element, "RANK", rank, "COUNT", count] => {
             Answer::numbers(positions(list, element, rank.parse().unwrap(), count.parse().unwrap()))
         }
-        _ => panic!("the model knows no {words:?}"),
+        _ => panic!("the model does not implement {words:?}"),
     }
 }
 

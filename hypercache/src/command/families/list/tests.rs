@@ -31,7 +31,7 @@ fn elements_are_pushed_and_popped_at_both_ends() {
 }
 
 #[test]
-fn mistakes_are_told_in_redis_words() {
+fn errors_match_redis() {
     Bench::new().table(&[
         ("SET s x", "+OK"),
         ("LPUSH s a", Bench::WRONG_TYPE),
@@ -51,7 +51,7 @@ fn mistakes_are_told_in_redis_words() {
 }
 
 #[test]
-fn a_missing_list_is_null_in_the_newer_protocol() {
+fn a_missing_list_is_null_in_resp3() {
     let mut bench = Bench::new();
     bench.speak(Protocol::Resp3);
     bench.table(&[("LPOP l", "_"), ("LPOP l 1", "_"), ("LMPOP 1 l LEFT", "_"), ("LRANGE l 0 -1", "*0")]);
@@ -78,7 +78,7 @@ fn lists_are_copied_and_renamed_and_keep_their_encoding() {
 }
 
 #[test]
-fn a_big_list_is_put_aside_to_be_dropped() {
+fn a_large_list_is_dropped_later() {
     let mut bench = Bench::new();
     let element = "x".repeat(1000);
     let words: Vec<&str> = ["RPUSH", "l"].into_iter().chain(std::iter::repeat_n(&*element, 2000)).collect();

@@ -3,7 +3,7 @@ use crate::command::test_bench::Bench;
 const NOT_AN_INTEGER: &str = "-ERR value is not an integer or out of range";
 
 #[test]
-fn elements_are_read_and_written_by_number() {
+fn elements_are_read_and_written_by_index() {
     Bench::new().table(&[
         ("RPUSH l a b c d", ":4"),
         ("LINDEX l 0", "$1 a"),
@@ -31,7 +31,7 @@ fn elements_are_read_and_written_by_number() {
 }
 
 #[test]
-fn elements_are_inserted_beside_others() {
+fn elements_are_inserted_next_to_a_pivot() {
     Bench::new().table(&[
         ("RPUSH l 1 2", ":2"),
         ("LINSERT l before 1 a", ":3"),
@@ -123,7 +123,7 @@ fn other_types_are_refused() {
 }
 
 #[test]
-fn what_changes_nothing_says_so() {
+fn no_op_commands_count_no_changes() {
     let mut bench = Bench::new();
     bench.table(&[("RPUSH l a b", ":2")]);
     for line in ["LREM l 0 c", "LTRIM l 0 -1", "LINSERT l BEFORE c d", "LPOP l 0", "LTRIM none 1 0"] {

@@ -1,4 +1,4 @@
-//! The commands on sets against an ordered set.
+//! Tests the set commands against a `BTreeSet`.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ fn all(set: Set) -> Answer {
     Answer::AnyOrder { width: 1, elements: set.into_iter().collect() }
 }
 
-/// `SINTER`, `SUNION` or `SDIFF` of keys, the first one's set on the left.
+/// `SINTER`, `SUNION` or `SDIFF` of these keys, from left to right.
 fn combined(keys: &Keys<Set>, name: &str, of: &[&str]) -> Set {
     let mut sets = of.iter().map(|key| keys.copy(key));
     let first = sets.next().unwrap();
@@ -73,7 +73,7 @@ fn run(keys: &mut Keys<Set>, words: &[&str]) -> Answer {
             keys.put(destination, result);
             Answer::number(count)
         }
-        _ => panic!("the model knows no {words:?}"),
+        _ => panic!("the model does not implement {words:?}"),
     }
 }
 

@@ -35,7 +35,7 @@ fn members_are_added_found_and_removed() {
 }
 
 #[test]
-fn another_type_is_refused() {
+fn keys_of_other_types_are_rejected() {
     let mut bench = Bench::new();
     bench.table(&[("SET s 1", "+OK"), ("SADD set a", ":1"), ("GET set", Bench::WRONG_TYPE)]);
     for line in [
@@ -64,7 +64,7 @@ fn another_type_is_refused() {
 }
 
 #[test]
-fn replies_have_their_types_in_the_newer_protocol() {
+fn replies_use_resp3_types() {
     let mut bench = Bench::new();
     bench.speak(Protocol::Resp3);
     bench.table(&[
@@ -134,7 +134,7 @@ fn random_members_are_chosen_and_taken() {
 }
 
 #[test]
-fn what_is_popped_is_gone_and_nothing_else() {
+fn spop_removes_exactly_the_returned_members() {
     let mut bench = Bench::new();
     for n in 0..2000 {
         bench.run_line(&format!("SADD s member{n}"));
@@ -148,7 +148,7 @@ fn what_is_popped_is_gone_and_nothing_else() {
 }
 
 #[test]
-fn encodings_follow_the_limits_that_are_set() {
+fn encodings_follow_the_configured_limits() {
     let mut bench = Bench::new();
     bench.limit(Limits {
         set_intset_entries: 3,

@@ -66,7 +66,7 @@ fn the_intersection_is_counted() {
 }
 
 #[test]
-fn keys_are_found_by_their_number() {
+fn keys_are_located_by_numkeys() {
     let positions =
         |words: &[&str]| Keys::Numkeys { at: 1 }.positions(OwnedArgs::new(words).view()).collect::<Vec<_>>();
     assert_eq!(positions(&["SINTERCARD", "2", "a", "b", "LIMIT", "1"]), [2, 3]);

@@ -1,32 +1,31 @@
-//! What `SORT` is asked for.
+//! The parsed options of `SORT`.
 
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::error;
 use crate::resp::Args;
 
-/// The options.
 #[derive(Debug, Default)]
 pub struct Query<'a> {
-    /// The pattern of what elements are sorted by; none: by themselves.
+    /// The `BY` pattern. Without one, elements are sorted by their own values.
     pub by: Option<&'a [u8]>,
-    /// Whether they are sorted at all.
+    /// Whether to sort at all.
     pub sorts: bool,
-    /// From the greatest to the least.
+    /// `DESC`.
     pub descending: bool,
-    /// By bytes; otherwise by numbers.
+    /// `ALPHA`: compare bytes instead of numbers.
     pub alphabetically: bool,
-    /// Patterns of what is told of each.
+    /// The `GET` patterns.
     pub gets: Vec<&'a [u8]>,
-    /// The key that takes the result.
+    /// The `STORE` key.
     pub destination: Option<&'a [u8]>,
     offset: i64,
-    /// Below 0: all.
+    /// A negative count means all.
     count: i64,
 }
 
 impl<'a> Query<'a> {
-    /// Reads the options that follow the key; `STORE` is among them where `stores`.
+    /// Parses the options after the key. `STORE` is allowed only if `stores` is set.
     pub fn parse(args: Args<'a>, stores: bool) -> Result<Self, ReplyError> {
         let mut query = Self { sorts: true, count: -1, ..Self::default() };
         let mut cursor = Cursor::at(args, 2);
@@ -43,7 +42,7 @@ impl<'a> Query<'a> {
                 query.destination = cursor.next();
             } else if cursor.remaining() > 1 && cursor.word("BY") {
                 query.by = cursor.next();
-                // A name that is the same for all gives no order; that holds even where another one follows.
+                // A pattern without `*` disables sorting, even if another `BY` follows.
                 query.sorts &= query.by.is_some_and(|pattern| pattern.contains(&b'*'));
             } else if cursor.remaining() > 1 && cursor.word("GET") {
                 query.gets.extend(cursor.next());
@@ -54,7 +53,7 @@ impl<'a> Query<'a> {
         Ok(query)
     }
 
-    /// Which of `len` elements are wanted.
+    /// The `LIMIT` range within `len` elements.
     pub fn range(&self, len: usize) -> std::ops::Range<usize> {
         let within = |number: i64| usize::try_from(number.max(0)).unwrap_or(usize::MAX).min(len);
         let start = within(self.offset);

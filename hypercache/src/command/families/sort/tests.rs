@@ -19,7 +19,7 @@ fn filled() -> Bench {
 }
 
 #[test]
-fn elements_are_sorted_by_themselves() {
+fn elements_are_sorted_by_their_values() {
     filled().table(&[
         ("SORT none", "*0"),
         ("SORT list", "*3 $1 1 $1 2 $1 3"),
@@ -40,7 +40,7 @@ fn elements_are_sorted_by_themselves() {
 }
 
 #[test]
-fn elements_are_sorted_by_what_other_keys_hold() {
+fn elements_are_sorted_by_the_values_of_other_keys() {
     filled().table(&[
         ("SORT list BY w_*", "*3 $1 3 $1 2 $1 1"),
         ("SORT list BY h_*->f", "*3 $1 2 $1 3 $1 1"),
@@ -62,7 +62,7 @@ fn elements_are_sorted_by_what_other_keys_hold() {
 }
 
 #[test]
-fn a_constant_keeps_the_order_of_the_key() {
+fn a_constant_by_pattern_skips_sorting() {
     filled().table(&[
         ("SORT list BY nosort", "*3 $1 3 $1 1 $1 2"),
         ("SORT list BY nosort DESC", "*3 $1 2 $1 1 $1 3"),
@@ -98,7 +98,7 @@ fn the_result_is_stored() {
 }
 
 #[test]
-fn numbers_are_read_as_the_c_library_reads_them() {
+fn numbers_are_parsed_as_in_c() {
     let mut bench = Bench::new();
     bench.run(&["RPUSH", "list", " 2", "", "1e1", "-inf", "+inf", "1.5", "-0.5"]);
     bench.table(&[("SORT list", "*7 $4 -inf $4 -0.5 $0  $3 1.5 $2  2 $3 1e1 $4 +inf")]);
@@ -122,7 +122,7 @@ fn options_are_checked() {
 }
 
 #[test]
-fn the_stored_key_is_found_among_options_that_look_like_it() {
+fn the_store_key_is_found_among_option_values_named_store() {
     for (line, positions) in [
         ("SORT k", &[1][..]),
         ("SORT k STORE d", &[1, 3]),

@@ -127,7 +127,7 @@ fn new_id(wanted: NewId, last: Id, now: u64) -> Result<Id, ReplyError> {
     let id = match wanted {
         NewId::Auto if now > last.ms => Id { ms: now, seq: 0 },
         NewId::Auto => next,
-        // After the last one of these milliseconds the next one would be of others.
+        // After the highest sequence number, `next` lies in the following millisecond.
         NewId::Within(ms) if ms == last.ms && next.ms == ms => next,
         NewId::Within(ms) => Id { ms, seq: 0 },
         NewId::Given(id) => id,

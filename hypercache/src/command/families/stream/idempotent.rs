@@ -20,12 +20,13 @@ const CONFLICT: ReplyError =
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Idempotent<'a> {
     pub(super) producer: &'a [u8],
-    /// None if it is computed from the fields.
+    /// `None` if it is computed from the fields.
     pub(super) request: Option<&'a [u8]>,
 }
 
 impl<'a> Idempotent<'a> {
-    /// Reads the option at `at` into `found`, and returns the index after it. None if another word is there.
+    /// Reads the option at `at` into `found`, and returns the index after it. `None` if another word is
+    /// there.
     pub(super) fn read(
         args: Args<'a>,
         at: usize,
@@ -52,8 +53,8 @@ impl<'a> Idempotent<'a> {
     }
 }
 
-/// The configured retention for a stream that the command creates, unless it is the default. The caller passes it to
-/// `record_retention`, because the configuration can differ in a replay.
+/// The configured retention for a stream that the command creates, unless it is the default. The caller
+/// passes it to `record_retention`, because the configuration can differ in a replay.
 pub(in crate::command::families) fn configured_retention(cx: &Context<'_>) -> Option<Retention> {
     let retention = Retention::of(&cx.limits());
     (retention != Retention::DEFAULT && !cx.replays() && cx.require_redis_8().is_ok()).then_some(retention)
@@ -118,7 +119,8 @@ pub(super) fn xidmprecord(cx: &mut Context<'_>, args: Args<'_>, reply: &mut Repl
     if request.is_empty() {
         return Err(ReplyError::err("idempotent ID must be non-empty"));
     }
-    // A source server may have expired a record that is still valid here, and keeps the records of deleted entries.
+    // A source server may have expired a record that is still valid here, and keeps the records of deleted
+    // entries.
     let (now, is_checked) = (cx.now(), !cx.replays() && !cx.is_from_primary());
     let stream: &Stream = cx.peek_collection(key)?.ok_or(error::NO_SUCH_KEY)?;
     if is_checked && !stream.log().contains(id) {

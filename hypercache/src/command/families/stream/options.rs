@@ -12,7 +12,8 @@ use crate::value::stream::references::References;
 use crate::value::stream::trim::Keep;
 use crate::value::stream::trim::Trim;
 
-/// Most entries that go where `~` stands without `LIMIT`, in blocks, and what bounds that.
+/// The default `LIMIT` of an approximate trim is this many blocks' worth of entries. The next two constants
+/// bound it.
 const BLOCKS_TRIMMED_MAX: usize = 100;
 const ENTRIES_TRIMMED_MAX: usize = 1_000_000;
 const ENTRIES_TRIMMED_OF_UNBOUNDED_BLOCKS: usize = 10_000;
@@ -28,20 +29,20 @@ const NO_STRATEGY: ReplyError =
 const LIMIT_OF_EXACT: ReplyError =
     ReplyError::err("syntax error, LIMIT cannot be used without the special ~ option");
 
-/// What `XADD` is asked for.
+/// The parsed options of `XADD`.
 #[derive(Debug)]
 pub(super) struct AddOptions<'a> {
     pub(super) trim: Option<Trim>,
     pub(super) references: Option<References>,
     pub(super) idempotent: Option<Idempotent<'a>>,
-    /// Adds nothing where there is no stream.
+    /// `NOMKSTREAM`: do not create the stream.
     pub(super) only_present: bool,
     pub(super) id: NewId,
     /// Index of the first field.
     pub(super) fields_at: usize,
 }
 
-/// What was read so far.
+/// The trim options parsed so far.
 #[derive(Default)]
 struct Reading {
     keep: Option<Keep>,
@@ -77,7 +78,7 @@ impl<'a> AddOptions<'a> {
     }
 }
 
-/// What `XTRIM` is asked for.
+/// Parses the options of `XTRIM`.
 pub(super) fn trim_options(
     args: Args<'_>,
     limits: &Limits,
@@ -93,7 +94,7 @@ pub(super) fn trim_options(
 }
 
 impl Reading {
-    /// Reads the option at `at`; the index after it. None where there is another word.
+    /// Reads the option at `at`, and returns the index after it. `None` if another word is there.
     fn option(&mut self, args: Args<'_>, at: usize) -> Result<Option<usize>, ReplyError> {
         if self.references.is_none()
             && let Some(references) = References::parse(&args[at])
@@ -146,7 +147,7 @@ impl Reading {
     }
 }
 
-/// Most entries that go where nothing was said of it.
+/// The default `LIMIT` of an approximate trim.
 fn usual_limit(limits: &Limits) -> usize {
     match limits.stream_node_entries {
         0 => ENTRIES_TRIMMED_OF_UNBOUNDED_BLOCKS,

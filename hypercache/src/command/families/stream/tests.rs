@@ -7,7 +7,7 @@ const NOT_ABOVE_LAST: &str =
 const ARITY: &str = "-ERR wrong number of arguments for 'xadd' command";
 
 #[test]
-fn entries_get_ids_that_ascend() {
+fn entries_get_ascending_ids() {
     let mut bench = Bench::at(1000);
     bench.table(&[
         ("XADD s * f 1", "$6 1000-0"),
@@ -45,7 +45,7 @@ fn entries_get_ids_that_ascend() {
 }
 
 #[test]
-fn ranges_are_told_from_either_end() {
+fn ranges_are_returned_in_both_directions() {
     let mut bench = Bench::new();
     bench.table(&[
         ("XADD s 1-1 f a", "$3 1-1"),
@@ -114,7 +114,7 @@ fn streams_are_trimmed() {
 }
 
 #[test]
-fn what_is_remembered_can_be_set() {
+fn xsetid_sets_the_stream_metadata() {
     Bench::new().table(&[
         ("XSETID s 1-1", "-ERR no such key"),
         ("XADD s 5-0 f 1", "$3 5-0"),

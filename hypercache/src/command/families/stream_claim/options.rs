@@ -1,4 +1,4 @@
-//! What `XCLAIM` and `XAUTOCLAIM` are asked for.
+//! Parses the arguments of `XCLAIM` and `XAUTOCLAIM`.
 
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
@@ -8,21 +8,21 @@ use crate::resp::Args;
 use crate::value::number;
 use crate::value::stream::id::Id;
 
-/// Entries that `XAUTOCLAIM` claims where nothing is said of it, and at the most.
+/// The default `COUNT` of `XAUTOCLAIM`.
 const COUNT_USUAL: usize = 100;
 const COUNT_MAX: i64 = i64::MAX / 16;
 
-/// What `XCLAIM` is asked for.
+/// The parsed arguments of `XCLAIM`.
 pub(super) struct Claim {
     pub(super) ids: Vec<Id>,
     pub(super) idle_min: u64,
-    /// When the entries are to have been delivered, in milliseconds since the Unix epoch.
+    /// The delivery time to set, in milliseconds since the Unix epoch.
     pub(super) delivered: u64,
-    /// How often; none: once more than before.
+    /// The delivery count to set. `None` increments it, except with `JUSTID`.
     pub(super) deliveries: Option<u64>,
     pub(super) force: bool,
     pub(super) just_id: bool,
-    /// An ID that the group has read up to.
+    /// `LASTID`: advances the group's last delivered ID to this one.
     pub(super) last_id: Id,
 }
 
@@ -54,7 +54,8 @@ impl Claim {
                 return Err(ReplyError::text(format!("Unrecognized XCLAIM option '{word}'")));
             }
         }
-        // A time that cannot be is taken for now: clients compute it by clocks of their own.
+        // A negative or future time is replaced with the current one, because clients compute it from their
+        // own clocks.
         let delivered = delivered.and_then(|time| u64::try_from(time).ok()).map_or(now, |time| time.min(now));
         Ok(Self { ids, idle_min, delivered, deliveries, force, just_id, last_id })
     }
@@ -70,10 +71,10 @@ fn idle_min(argument: &[u8], command: &str) -> Result<u64, ReplyError> {
     Ok(u64::try_from(number::decimal(argument).ok_or_else(wrong)?).unwrap_or(0))
 }
 
-/// What `XAUTOCLAIM` is asked for.
+/// The parsed arguments of `XAUTOCLAIM`.
 pub(super) struct AutoClaim {
     pub(super) idle_min: u64,
-    /// Where it begins among what is pending.
+    /// The first pending ID to examine.
     pub(super) start: Id,
     pub(super) count: usize,
     pub(super) just_id: bool,

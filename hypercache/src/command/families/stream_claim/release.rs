@@ -21,7 +21,7 @@ const BAD_RETRY_COUNT: ReplyError = ReplyError::err("Invalid RETRYCOUNT value, m
 /// The most memory that an entry takes when `FORCE` makes it pending.
 const FORCED_BYTES: usize = 256;
 
-/// What becomes of the delivery count.
+/// How the delivery count changes.
 #[derive(Clone, Copy)]
 enum Deliveries {
     Subtract(u64),

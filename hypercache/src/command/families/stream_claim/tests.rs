@@ -2,7 +2,7 @@ use crate::command::test_bench::Bench;
 
 const NO_GROUP: &str = "-NOGROUP No such key 's' or consumer group 'no'";
 
-/// Three entries, all with `a`, delivered 50 ms ago.
+/// Three entries that were delivered to the consumer `a` 50 ms ago.
 fn delivered() -> Bench {
     let mut bench = Bench::at(1000);
     for line in [
@@ -19,7 +19,7 @@ fn delivered() -> Bench {
 }
 
 #[test]
-fn entries_are_claimed_one_by_one() {
+fn xclaim_claims_entries_by_id() {
     let mut bench = delivered();
     bench.table(&[
         ("XCLAIM s g b 100 1", "*0"),
@@ -49,7 +49,7 @@ fn entries_are_claimed_one_by_one() {
 }
 
 #[test]
-fn what_is_pending_is_claimed_in_order() {
+fn xautoclaim_claims_pending_entries_in_order() {
     let mut bench = delivered();
     bench.table(&[
         ("XAUTOCLAIM s g b 100 -", "*3 $3 0-0 *0 *0"),
@@ -62,7 +62,7 @@ fn what_is_pending_is_claimed_in_order() {
 }
 
 #[test]
-fn mistakes_are_told_in_redis_words() {
+fn errors_match_redis() {
     delivered().table(&[
         ("XCLAIM s no b 0 1", NO_GROUP),
         ("XAUTOCLAIM s no b 0 1", NO_GROUP),

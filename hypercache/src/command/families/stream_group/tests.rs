@@ -34,7 +34,7 @@ fn groups_are_created_moved_and_destroyed() {
 }
 
 #[test]
-fn consumers_come_and_go_with_what_is_pending() {
+fn deleting_a_consumer_drops_its_pending_entries() {
     let mut bench = Bench::new();
     bench.table(&[
         ("XADD s 1 f a", "$3 1-0"),
@@ -51,7 +51,7 @@ fn consumers_come_and_go_with_what_is_pending() {
 }
 
 #[test]
-fn what_is_acknowledged_is_no_longer_pending() {
+fn acknowledged_entries_are_no_longer_pending() {
     let mut bench = Bench::new();
     bench.table(&[
         ("XACK s g 1", ":0"),

@@ -2,7 +2,7 @@ use crate::command::test_bench::Bench;
 use crate::resp::Protocol;
 
 #[test]
-fn a_stream_is_told_in_full() {
+fn xinfo_stream_returns_the_summary_and_the_full_form() {
     let mut bench = Bench::at(1000);
     for line in
         ["XADD s 1 f a", "XADD s 2 f b", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c COUNT 1 STREAMS s >"]
@@ -32,7 +32,7 @@ fn a_stream_is_told_in_full() {
 }
 
 #[test]
-fn consumers_are_told_by_when_they_were_seen_and_active() {
+fn consumers_report_their_idle_and_inactive_times() {
     let mut bench = Bench::at(1000);
     for line in ["XADD s 1 f a", "XGROUP CREATE s g $", "XGROUP CREATECONSUMER s g c"] {
         assert!(!bench.run_line(line).starts_with('-'), "{line}");
@@ -48,7 +48,7 @@ fn consumers_are_told_by_when_they_were_seen_and_active() {
 }
 
 #[test]
-fn mistakes_are_told_in_redis_words() {
+fn errors_match_redis() {
     const MISUSED: &str =
         "-ERR unknown subcommand or wrong number of arguments for 'STREAM'. Try XINFO HELP.";
     let mut bench = Bench::new();

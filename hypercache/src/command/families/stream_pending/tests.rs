@@ -1,7 +1,7 @@
 use crate::command::test_bench::Bench;
 
 #[test]
-fn what_is_pending_is_told_in_ranges() {
+fn pending_entries_are_returned_by_range() {
     let mut bench = Bench::at(1000);
     for line in
         ["XADD s 1 f a", "XADD s 2 f b", "XGROUP CREATE s g 0", "XREADGROUP GROUP g a COUNT 1 STREAMS s >"]

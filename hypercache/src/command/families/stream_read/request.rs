@@ -1,4 +1,4 @@
-//! What `XREAD` and `XREADGROUP` are asked for.
+//! Parses the arguments of `XREAD` and `XREADGROUP`.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -24,23 +24,22 @@ const IDLE_NOT_AN_INTEGER: ReplyError = ReplyError::err("min-idle-time is not an
 const IDLE_NEGATIVE: ReplyError = ReplyError::err("min-idle-time must be a positive integer");
 const NO_GROUP: ReplyError = ReplyError::err("Missing GROUP option for XREADGROUP");
 
-/// The request.
 pub(super) struct Request<'a> {
     pub(super) keys: Args<'a>,
-    /// Where they stand among the arguments.
+    /// The argument positions of the keys.
     keys_at: Range<usize>,
-    /// How long to wait where there is nothing, none for ever; none at all where it is not to wait.
+    /// The `BLOCK` timeout. `None` does not block, and `Some(None)` blocks indefinitely.
     block: Option<Option<Duration>>,
-    /// As many as keys.
+    /// One per key.
     pub(super) ids: Args<'a>,
-    /// Most entries of each stream.
+    /// The maximum number of entries per stream.
     pub(super) count: usize,
-    /// Of `XREADGROUP`, whose reader this is.
+    /// The group of `XREADGROUP`; empty for `XREAD`.
     pub(super) group: &'a [u8],
     pub(super) consumer: &'a [u8],
-    /// What is delivered does not become pending.
+    /// `NOACK`: delivered entries do not become pending.
     pub(super) no_ack: bool,
-    /// `CLAIM`: pending entries that have been idle for so many milliseconds are delivered first.
+    /// `CLAIM`: pending entries that have been idle for this many milliseconds are delivered first.
     pub(super) claim: Option<u64>,
 }
 
@@ -100,7 +99,7 @@ impl<'a> Request<'a> {
         })
     }
 
-    /// How to wait for these streams, if that is asked for; `args` is what to run then, if not the same again.
+    /// How to block on these streams, if `BLOCK` was given. `args` replaces the original request on wake-up.
     pub(super) fn wait(&self, awaited: Awaited, args: Option<OwnedArgs>) -> Option<Wait> {
         let (keys, unserved) = (self.keys_at.clone(), Unserved::NullArray);
         self.block.map(|timeout| Wait { keys, awaited, timeout, unserved, args })

@@ -31,7 +31,7 @@ fn streams_are_read_after_an_id() {
 }
 
 #[test]
-fn mistakes_are_told_in_redis_words() {
+fn errors_match_redis() {
     filled().table(&[
         ("XREAD STREAMS s t 0", "-ERR Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified."),
         ("XREADGROUP GROUP g c STREAMS s t 0", "-ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified."),
@@ -71,7 +71,7 @@ fn a_group_gives_each_entry_to_one_consumer() {
         ("XADD s 3 f c", "$3 3-0"),
         ("XREADGROUP GROUP g c NOACK STREAMS s >", "*1 *2 $1 s *1 *2 $3 3-0 *2 $1 f $1 c"),
         ("XPENDING s g", "*4 :2 $3 1-0 $3 2-0 *2 *2 $1 a $1 1 *2 $1 b $1 1"),
-        // What was delivered is delivered anew where the group is set back, and then with another.
+        // After the group is rewound, entries are delivered again and can move to another consumer.
         ("XGROUP SETID s g 0", "+OK"),
         ("XREADGROUP GROUP g b COUNT 1 STREAMS s >", &format!("*1 *2 $1 s *1 {FIRST}")),
         ("XPENDING s g - + 9 a", "*0"),

@@ -1,4 +1,4 @@
-//! The commands on strings against the simplest model of them: a map, and a clock that moves.
+//! Tests the string commands against a map with a simulated clock.
 
 use std::collections::HashMap;
 
@@ -28,7 +28,7 @@ fn number(number: i64) -> String {
     format!(":{number}\r\n")
 }
 
-/// Where Redis's indexes of `len` bytes lie.
+/// Resolves a Redis index range over `len` bytes.
 fn range(start: i64, end: i64, len: usize) -> std::ops::Range<usize> {
     let len = len as i64;
     if start < 0 && end < 0 && start > end {
@@ -58,7 +58,7 @@ impl Model {
         self.keys.insert(key.into(), (value.into(), deadline));
     }
 
-    /// Changes a value, an empty one where there is none, and keeps its deadline.
+    /// Changes a value, starting from an empty one if the key is missing, and keeps its deadline.
     fn change(&mut self, key: &str, change: impl FnOnce(&mut Bytes)) -> usize {
         let value = &mut self.keys.entry(key.into()).or_default().0;
         change(value);
@@ -183,12 +183,12 @@ impl Model {
                     .map_or(0, |value| value.iter().map(|byte| byte.count_ones()).sum::<u32>())
                     .into(),
             ),
-            _ => panic!("the model knows no {words:?}"),
+            _ => panic!("the model does not implement {words:?}"),
         }
     }
 }
 
-/// A command line of the model.
+/// Generates a command that the model implements.
 fn line() -> impl Strategy<Value = String> {
     let key = || select(vec!["a", "b", "c", "d"]);
     let value = || select(vec!["0", "-5", "41", "9223372036854775807", "x", "007", "hello", "''"]);

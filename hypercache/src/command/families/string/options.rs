@@ -14,7 +14,7 @@ use crate::resp::Args;
 /// The TTL option of a string command.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Expiry<'a> {
-    /// Nothing is said.
+    /// No option was given.
     Unsaid,
     /// `KEEPTTL`.
     Keep,
@@ -40,7 +40,8 @@ static TIME_OPTIONS: [TimeOption; 4] = [
 ];
 
 impl<'a> Expiry<'a> {
-    /// Reads a time option, if one is next. The same one may come again and then counts; a second kind is an error.
+    /// Reads a time option, if one is next. If the same option is repeated, the last one wins. A different
+    /// TTL option is an error.
     #[inline]
     pub fn time_option(&mut self, cursor: &mut Cursor<'a>) -> Result<bool, ReplyError> {
         let Some(option) = TIME_OPTIONS.iter().find(|option| cursor.word(option.word)) else {
@@ -54,7 +55,7 @@ impl<'a> Expiry<'a> {
         Ok(true)
     }
 
-    /// Reads the option that stands for `other`, if its word is next; an error where something else has been said.
+    /// Sets the option to `other` if `word` is next. Fails if a different TTL option was given before.
     #[inline]
     pub fn other_option(
         &mut self,
@@ -87,7 +88,7 @@ impl<'a> Expiry<'a> {
     }
 }
 
-/// What a write depends on.
+/// The condition of a write.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Condition<'a> {
     Always,

@@ -7,7 +7,7 @@ const SYNTAX: &str = "-ERR syntax error";
 const NOT_AN_INTEGER: &str = "-ERR value is not an integer or out of range";
 
 #[test]
-fn set_writes_under_its_conditions() {
+fn set_honors_its_conditions() {
     Bench::new().table(&[
         ("SET a 1 XX", "$-1"),
         ("SET a 1 NX", "+OK"),
@@ -30,7 +30,7 @@ fn set_writes_under_its_conditions() {
 }
 
 #[test]
-fn set_gives_a_time_to_live() {
+fn set_applies_its_ttl_options() {
     let mut bench = Bench::at(1_000_000);
     bench.table(&[
         ("SET a 1 EX 10", "+OK"),
@@ -57,7 +57,7 @@ fn set_gives_a_time_to_live() {
 }
 
 #[test]
-fn mistakes_of_set_are_told() {
+fn invalid_set_options_are_rejected() {
     let invalid = "-ERR invalid expire time in 'set' command";
     for (line, error) in [
         ("SET a 1 NX XX", SYNTAX),
@@ -103,7 +103,7 @@ fn other_types_are_refused_or_overwritten() {
 }
 
 #[test]
-fn reads_that_write() {
+fn getset_getex_and_getdel_read_and_write() {
     let mut bench = Bench::at(1_000_000);
     bench.table(&[
         ("SETNX a 1", ":1"),
@@ -137,7 +137,7 @@ fn reads_that_write() {
 }
 
 #[test]
-fn many_keys_at_once() {
+fn multi_key_commands_read_and_write_all_keys() {
     Bench::new().table(&[
         ("MSET a 1 b x a 3", "+OK"),
         ("MGET a b none a", "*4 $1 3 $1 x $-1 $1 3"),
@@ -178,7 +178,7 @@ fn reads_count_hits_and_misses_and_writes_do_not() {
 }
 
 #[test]
-fn keys_written_without_a_time_get_that_of_their_store() {
+fn keys_written_without_a_ttl_get_the_store_default() {
     let mut bench = Bench::with(1_000_000, HashSeed(1), Duration::from_secs(60));
     bench.table(&[
         ("SET a 1", "+OK"),

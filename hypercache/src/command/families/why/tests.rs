@@ -6,7 +6,7 @@ use crate::resp::frame::Frame;
 use crate::resp::frame::FrameLimits;
 use crate::resp::frame::decode;
 
-/// The map that a line answers with, its names and its contents as texts.
+/// Converts a map reply to a `HashMap` with string keys.
 fn map(frame: &Frame) -> HashMap<String, Frame> {
     let Frame::Map(pairs) = frame else { panic!("{frame:?}") };
     let name = |frame: &Frame| match frame {
@@ -37,7 +37,7 @@ fn words(known: &HashMap<String, Frame>) -> Vec<Frame> {
 }
 
 #[test]
-fn a_key_that_is_there_tells_of_itself() {
+fn why_describes_an_existing_key() {
     let mut bench = Bench::new();
     bench.table(&[("SET k value PX 60000", "+OK")]);
     bench.advance(5000);
@@ -69,7 +69,7 @@ fn a_key_that_is_there_tells_of_itself() {
 }
 
 #[test]
-fn a_key_that_has_left_tells_why() {
+fn why_explains_the_removal_of_a_key() {
     let mut bench = Bench::new();
     assert_eq!(why(&mut bench, "k")["state"], bulk("never_seen"));
     bench.table(&[("SET k 1", "+OK"), ("INCR k", ":2"), ("APPEND k 5", ":2"), ("DEL k", ":1")]);
@@ -78,7 +78,7 @@ fn a_key_that_has_left_tells_why() {
     assert_eq!((&known["state"], &known["type"]), (&bulk("deleted"), &Frame::Null));
     assert_eq!(known["left_at"], Frame::Integer(1_700_000_000_000));
     bench.table(&[("SET k 1", "+OK"), ("SET k 2", "+OK"), ("PEXPIRE k 100", ":1")]);
-    assert_eq!(why(&mut bench, "k")["left_at"], Frame::Null, "it is back");
+    assert_eq!(why(&mut bench, "k")["left_at"], Frame::Null, "the key exists again");
     bench.advance(2000);
     let known = why(&mut bench, "k");
     assert_eq!(words(&known)[..4], ["expired", "ttl_changed", "overwritten", "created"].map(bulk));
@@ -99,7 +99,7 @@ fn a_key_that_has_left_tells_why() {
 }
 
 #[test]
-fn misses_are_counted_by_why_the_key_has_left() {
+fn misses_are_counted_by_removal_reason() {
     let mut bench = Bench::new();
     bench.table(&[
         ("MSET d 1 e 1", "+OK"),
@@ -130,7 +130,7 @@ fn misses_are_counted_by_why_the_key_has_left() {
 }
 
 #[test]
-fn an_emptied_store_says_so() {
+fn why_reports_a_flush() {
     let mut bench = Bench::new();
     bench.table(&[("MSET a 1 b 1", "+OK"), ("DEL a", ":1")]);
     bench.advance(1000);
@@ -141,13 +141,13 @@ fn an_emptied_store_says_so() {
         assert_eq!(known["state"], Frame::Bulk(state.into()), "{key}");
         assert_eq!(map(&known["flushed"])["at"], Frame::Integer(1_700_000_001_000));
     }
-    assert_eq!(bench.effects("MGET a b c").departed, [1, 0, 0], "each key would have to be remembered");
+    assert_eq!(bench.effects("MGET a b c").departed, [1, 0, 0], "a flush does not record each key");
     bench.table(&[("SET b 2", "+OK")]);
     assert_eq!(why(&mut bench, "b")["state"], bulk("present"));
 }
 
 #[test]
-fn what_is_remembered_goes_with_the_keys_to_another_place() {
+fn history_follows_swapped_stores_and_records_moves() {
     let mut bench = Bench::new();
     bench.table(&[("SET a 1", "+OK"), ("DEL a", ":1"), ("SWAPDB 0 1", "+OK")]);
     assert_eq!(why(&mut bench, "a")["state"], bulk("never_seen"));

@@ -1,4 +1,4 @@
-//! The commands on sorted sets against a map of scores that is sorted when it is asked.
+//! Tests the sorted set commands against a map of scores that is sorted on demand.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::command::test_model::range;
 use crate::command::test_model::stream;
 use crate::value::limits::Limits;
 
-/// Scores are halves here, so that their text and their sums are exact.
+/// Scores are multiples of 0.5, so that their text and their sums are exact.
 type ZSet = BTreeMap<String, f64>;
 
 impl Content for ZSet {
@@ -35,7 +35,7 @@ fn with_scores(pairs: &[(String, f64)]) -> Answer {
     Answer::texts(pairs.iter().flat_map(|(member, score)| [Some(member.clone()), Some(score.to_string())]))
 }
 
-/// Whether a score is within bounds, `(` in front of one leaves it out itself.
+/// Whether a score is within the bounds. A leading `(` makes a bound exclusive.
 fn within(score: f64, min: &str, max: &str) -> bool {
     let above = match min.strip_prefix('(') {
         Some(min) => score > min.parse().unwrap(),
@@ -184,7 +184,7 @@ fn read(zset: &ZSet, words: &[&str]) -> Answer {
             let found = pairs.into_iter().skip(offset.parse().unwrap()).take(limit);
             Answer::texts(found.map(|(member, _)| Some(member)))
         }
-        _ => panic!("the model knows no {words:?}"),
+        _ => panic!("the model does not implement {words:?}"),
     }
 }
 

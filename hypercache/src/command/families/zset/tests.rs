@@ -8,7 +8,7 @@ const NOT_A_MEMBER: &str = "-ERR min or max not valid string range item";
 const RANGE: &str = "-ERR value is out of range";
 
 #[test]
-fn members_are_counted_and_their_scores_told() {
+fn members_are_counted_and_their_scores_returned() {
     let mut bench = Bench::new();
     bench.table(&[
         ("ZADD z 1 a 2.5 b inf c -inf d", ":4"),
@@ -34,7 +34,7 @@ fn members_are_counted_and_their_scores_told() {
 }
 
 #[test]
-fn members_are_counted_by_their_bytes() {
+fn members_are_counted_by_lexicographical_range() {
     Bench::new().table(&[
         ("ZADD z 0 a 0 b 0 c 0 d", ":4"),
         ("ZLEXCOUNT z - +", ":4"),
@@ -68,7 +68,7 @@ fn ranks_count_from_either_end() {
 }
 
 #[test]
-fn members_are_removed_and_the_last_one_takes_the_key_along() {
+fn removing_the_last_member_deletes_the_key() {
     Bench::new().table(&[
         ("ZADD z 1 a 2 b", ":2"),
         ("ZREM z a none a", ":1"),
@@ -109,7 +109,7 @@ fn other_types_are_refused() {
 }
 
 #[test]
-fn members_are_chosen_by_chance() {
+fn random_members_are_chosen() {
     let mut bench = Bench::new();
     bench.table(&[
         ("ZRANDMEMBER none", "$-1"),
@@ -132,7 +132,7 @@ fn members_are_chosen_by_chance() {
 }
 
 #[test]
-fn a_scan_tells_members_with_scores() {
+fn a_scan_returns_members_with_scores() {
     let mut bench = Bench::new();
     bench.table(&[
         ("ZADD z 1 aa 2.5 ab 3 b", ":3"),
@@ -161,7 +161,7 @@ fn a_scan_tells_members_with_scores() {
 }
 
 #[test]
-fn sorted_sets_are_copied_and_renamed_and_big_ones_put_aside() {
+fn sorted_sets_are_copied_and_renamed_and_large_ones_dropped_later() {
     let mut bench = Bench::new();
     bench.table(&[
         ("ZADD z 1 a", ":1"),

@@ -49,7 +49,7 @@ fn scores_are_incremented() {
 }
 
 #[test]
-fn mistakes_are_told_in_redis_words() {
+fn errors_match_redis() {
     const GREATER_AND_LESS: &str = "-ERR GT, LT, and/or NX options at the same time are not compatible";
     Bench::new().table(&[
         ("ZADD z NX XX 1 a", "-ERR XX and NX options at the same time are not compatible"),
@@ -68,7 +68,7 @@ fn mistakes_are_told_in_redis_words() {
 }
 
 #[test]
-fn many_members_at_once_are_kept_as_a_large_sorted_set() {
+fn many_members_convert_the_encoding_to_skiplist() {
     let mut bench = Bench::new();
     bench.limit(Limits { zset_listpack_entries: 2, ..Limits::DEFAULT });
     bench.table(&[
@@ -86,7 +86,7 @@ fn many_members_at_once_are_kept_as_a_large_sorted_set() {
 }
 
 #[test]
-fn a_long_member_counts_where_it_is_written_or_the_first_of_a_new_sorted_set() {
+fn a_long_member_converts_the_encoding_only_if_it_is_written() {
     let mut bench = Bench::new();
     bench.limit(Limits { zset_listpack_value: 3, ..Limits::DEFAULT });
     bench.table(&[

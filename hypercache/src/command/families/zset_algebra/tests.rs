@@ -33,7 +33,7 @@ fn unions_have_all_members() {
 }
 
 #[test]
-fn intersections_have_the_members_of_all() {
+fn intersections_have_the_common_members() {
     filled().table(&[
         ("ZINTER 2 a b", "*2 $1 y $1 z"),
         ("ZINTER 3 a b s WITHSCORES", "*2 $1 z $2 24"),
@@ -52,7 +52,7 @@ fn intersections_have_the_members_of_all() {
 }
 
 #[test]
-fn differences_have_the_members_of_the_first_alone() {
+fn differences_have_the_members_only_in_the_first() {
     filled().table(&[
         ("ZDIFF 2 a b WITHSCORES", "*2 $1 x $1 1"),
         ("ZDIFF 2 a s", "*2 $1 x $1 y"),
@@ -79,7 +79,7 @@ fn infinite_scores_that_cancel_out_are_zero() {
 }
 
 #[test]
-fn infinity_times_zero_is_taken_as_redis_takes_it() {
+fn infinity_times_zero_matches_redis() {
     Bench::new().table(&[
         ("ZADD a 1 x", ":1"),
         ("ZADD b inf x 2 y", ":2"),
@@ -91,7 +91,7 @@ fn infinity_times_zero_is_taken_as_redis_takes_it() {
 }
 
 #[test]
-fn mistakes_are_told_in_redis_words() {
+fn errors_match_redis() {
     filled().table(&[
         ("ZUNION 0 a", "-ERR at least 1 input key is needed for 'zunion' command"),
         ("ZDIFFSTORE d -1 a", "-ERR at least 1 input key is needed for 'zdiffstore' command"),

@@ -2,7 +2,7 @@ use crate::command::test_bench::Bench;
 use crate::resp::Protocol;
 
 #[test]
-fn the_least_and_the_greatest_are_popped() {
+fn the_lowest_and_the_highest_members_are_popped() {
     let mut bench = Bench::new();
     bench.table(&[
         ("ZADD z 1 a 2 b 3 c 4 d 5 e", ":5"),

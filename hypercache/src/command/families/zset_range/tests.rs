@@ -5,7 +5,7 @@ use crate::value::limits::Limits;
 const NOT_AN_INTEGER: &str = "-ERR value is not an integer or out of range";
 const SYNTAX: &str = "-ERR syntax error";
 
-/// Both forms of sorted set.
+/// One bench for each sorted set encoding.
 fn benches() -> [Bench; 2] {
     let (small, mut large) = (Bench::new(), Bench::new());
     large.limit(Limits { zset_listpack_entries: 0, ..Limits::DEFAULT });
