@@ -157,10 +157,11 @@ impl Run<'_> {
     }
 
     pub fn fail(&self, check: &'static str, text: &str) {
-        self.note(&format!("FAILED {check}: {text}"));
-        if !self.is_aborted.load(SeqCst) {
+        let mut failures = self.failures.lock();
+        if !self.is_aborted.load(SeqCst) && !failures.contains_key(check) {
+            self.note(&format!("FAILED {check}: {text}"));
             let line: String = text.trim().replace('\n', " ").chars().take(400).collect();
-            self.failures.lock().entry(check).or_insert(format!("at {:.1?}, {line}", self.now()));
+            failures.insert(check, format!("at {:.1?}, {line}", self.now()));
         }
     }
 

@@ -1,5 +1,6 @@
 //! Clients with special needs.
 
+use std::thread;
 use std::time::Duration;
 
 use hypercache_protocol::resp::frame::Frame;
@@ -24,10 +25,20 @@ return redis.call('del', KEYS[1], KEYS[2])";
 pub fn slow_script(run: &Run<'_>, node: usize, duration: Duration) {
     let (node, millis) = (run.reachable(node), (duration.as_millis() / 2).to_string());
     let script = wire(&["EVAL", SLOW_SCRIPT, "2", "{slow}source", "{slow}union", &millis]);
-    let start = run.now();
-    if let Some(Err(error)) = run.load.unless_paused(|| run.connect(node).send(&script, 1)) {
-        checks::client_error(run, node, Span { start, end: run.now() }, &error);
-    }
+    let write = |command: &[u8]| {
+        let start = run.now();
+        if let Some(Err(error)) = run.load.unless_paused(|| run.connect(node).send(command, 1)) {
+            checks::client_error(run, node, Span { start, end: run.now() }, &error);
+        }
+    };
+    thread::scope(|scope| {
+        let running = scope.spawn(|| write(&script));
+        // The steady writers all wait for the script, so only new clients see what happens meanwhile.
+        for _ in (0..40).take_while(|_| !running.is_finished()) {
+            thread::sleep(Duration::from_millis(200));
+            scope.spawn(|| write(&encode("SET {slow}probe 1")));
+        }
+    });
 }
 
 pub fn waitaof(run: &Run<'_>, node: usize, _: Duration) {
