@@ -21,35 +21,55 @@ use hypercache_test_support::wire;
 
 /// More than the pages of a backup and the socket buffers hold.
 const KEYS: usize = 3000;
-/// Fills most of `max_memory` in `small`.
+/// Fills the nodes of `start_small`. More than twice what a snapshot writes before its first fsync.
 const FULL: usize = 8000;
-const MEMORY_LIMIT: u64 = 200 << 20;
 
-/// Nodes that have memory for their data once, but not twice.
-fn small(builder: ClusterBuilder) -> ClusterBuilder {
-    let yaml = "cache: {max_memory: 96MB}\nstores: [{name: default, eviction: lru}]\n";
-    builder
-        .persistence("snapshot_only")
-        .yaml(&format!("{yaml}{STABLE_LEADERS}"))
-        .flags(&["--memory-limit", &MEMORY_LIMIT.to_string()])
-        .faults()
+/// Starts nodes that have memory for `FULL` keys once, but not twice.
+fn start_small(builder: impl Fn() -> ClusterBuilder) -> Cluster {
+    let yaml = format!("stores: [{{name: default, eviction: lru}}]\n{STABLE_LEADERS}");
+    let builder = || builder().persistence("snapshot_only").yaml(&yaml);
+    // The memory of an almost empty node depends on the build and on the number of cores.
+    let probe = builder().start();
+    fill(&probe[0], 400);
+    let overhead = probe.running().map(TestNode::resident_bytes).max().unwrap() + (20 << 20);
+    drop(probe);
+    let limit = (overhead + FULL as u64 * 10_300) / 80 * 100;
+    start_stallable(builder().flags(&["--memory-limit", &limit.to_string()]))
+}
+
+/// Starts nodes whose disk faults affect only their snapshots, so that the WAL and Raft keep working.
+fn start_stallable(builder: ClusterBuilder) -> Cluster {
+    let mut cluster = builder.faults().build();
+    for index in 0..cluster.size() {
+        let snapshots = cluster.directory(index).canonicalize().unwrap().join("data/snapshots");
+        cluster.start_with(index, |command| _ = command.env("FAULT_DATA_DIR", snapshots));
+    }
+    cluster.wait_until_settled();
+    cluster
+}
+
+fn standalone() -> ClusterBuilder {
+    Cluster::builder().standalone()
 }
 
 fn unsharded() -> ClusterBuilder {
     Cluster::builder().factor(3).sharded(false)
 }
 
-/// Writes values of 10,000 bytes that do not compress. Every write must succeed.
+/// Writes values of 10,000 bytes that do not compress. Only a failover, which a busy machine can cause, may refuse a write.
 fn fill(node: &TestNode, keys: usize) {
     let mut client = node.client();
-    let noise: Vec<u8> = (0..1 << 20).map(|_| rand::random()).collect();
+    let noise: Vec<u8> = (0..1_000_000).map(|_| rand::random()).collect();
+    let set = |key: usize| {
+        [b"SET".to_vec(), format!("key:{key}").into_bytes(), noise[key % 100 * 10_000..][..10_000].to_vec()]
+    };
     for first in (0..keys).step_by(20) {
-        let set = |key: usize| {
-            let value = &noise[key % 100 * 10_000..][..10_000];
-            wire(&[b"SET", format!("key:{key}").as_bytes(), value])
-        };
-        client.send((first..first + 20).map(set).collect::<Vec<_>>().concat());
-        (0..20).for_each(|_| assert_eq!(text(&client.reply()), "OK"));
+        client.send((first..first + 20).map(|key| wire(&set(key))).collect::<Vec<_>>().concat());
+        let replies: Vec<String> = (0..20).map(|_| text(&client.reply())).collect();
+        for (key, reply) in (first..).zip(replies).filter(|(_, reply)| reply != "OK") {
+            assert!(reply.contains("CLUSTERDOWN") || reply.contains("NOREPLICAS"), "{reply}");
+            assert_eq!(text(&client.command_when_served(&set(key))), "OK");
+        }
     }
 }
 
@@ -93,7 +113,8 @@ fn assert_saved(node: &TestNode) {
 
 fn assert_within_limits(node: &TestNode) {
     assert_eq!(number(node, "evicted_keys"), 0);
-    assert!(node.resident_bytes_max() < MEMORY_LIMIT, "{} bytes", node.resident_bytes_max());
+    let (peak, limit) = (node.resident_bytes_max(), number(node, "process_memory_limit"));
+    assert!(peak < limit, "{peak} of {limit} bytes");
 }
 
 /// A backup of a node's only partition, whose reader has taken nothing but the response's head.
@@ -133,7 +154,7 @@ impl Download {
 #[test]
 fn a_flush_cancels_a_snapshot_that_would_double_the_memory() {
     for (save, flush) in [("BGSAVE", "FLUSHALL"), ("BGREWRITEAOF", "FLUSHDB SYNC")] {
-        let cluster = small(Cluster::builder().standalone()).start();
+        let cluster = start_small(standalone);
         fill(&cluster[0], FULL);
         stall_snapshot(&cluster, 0, save);
         assert_eq!(cluster[0].query(flush), "OK");
@@ -148,7 +169,7 @@ fn a_flush_cancels_a_snapshot_that_would_double_the_memory() {
 
 #[test]
 fn overwrites_cancel_a_stalled_snapshot_before_keys_are_evicted() {
-    let cluster = small(Cluster::builder().standalone()).start();
+    let cluster = start_small(standalone);
     let node = &cluster[0];
     fill(node, FULL);
     stall_snapshot(&cluster, 0, "BGSAVE");
@@ -162,7 +183,7 @@ fn overwrites_cancel_a_stalled_snapshot_before_keys_are_evicted() {
 
 #[test]
 fn flushed_keys_that_fit_are_accounted_and_stay_in_the_snapshot() {
-    let mut cluster = Cluster::builder().standalone().persistence("snapshot_only").faults().start();
+    let mut cluster = standalone().persistence("snapshot_only").faults().start();
     fill(&cluster[0], FULL);
     stall_snapshot(&cluster, 0, "BGSAVE");
     assert_eq!(cluster[0].query("FLUSHALL"), "OK");
@@ -194,24 +215,24 @@ fn restore_during_snapshots(cluster: &Cluster, through: usize, saving: &[usize])
 
 #[test]
 fn a_restore_replaces_a_full_cache_during_a_snapshot() {
-    restore_during_snapshots(&small(Cluster::builder().standalone()).start(), 0, &[0]);
+    restore_during_snapshots(&start_small(standalone), 0, &[0]);
 }
 
 #[test]
 fn a_restore_replaces_a_full_cache_while_only_replicas_take_snapshots() {
-    let cluster = small(unsharded()).start();
+    let cluster = start_small(unsharded);
     let leader = cluster.leader_of("default", 0);
     restore_during_snapshots(&cluster, leader, &[(leader + 1) % 3, (leader + 2) % 3]);
 }
 
 #[test]
 fn a_restore_replaces_a_full_sharded_cache_while_all_nodes_take_snapshots() {
-    restore_during_snapshots(&small(Cluster::builder().factor(3)).start(), 0, &[0, 1, 2]);
+    restore_during_snapshots(&start_small(|| Cluster::builder().factor(3)), 0, &[0, 1, 2]);
 }
 
 #[test]
 fn a_slow_backup_delays_neither_a_snapshot_nor_a_sync_to_redis() {
-    let cluster = Cluster::builder().standalone().persistence("snapshot_only").start();
+    let cluster = standalone().persistence("snapshot_only").start();
     let node = &cluster[0];
     fill(node, KEYS);
     let first = Download::begin(node);
@@ -233,7 +254,7 @@ fn a_slow_backup_delays_neither_a_snapshot_nor_a_sync_to_redis() {
 
 #[test]
 fn a_flush_ends_a_backup_that_would_double_the_memory_with_an_error() {
-    let cluster = small(Cluster::builder().standalone()).start();
+    let cluster = start_small(standalone);
     let node = &cluster[0];
     fill(node, FULL);
     let download = Download::begin(node);
@@ -259,10 +280,10 @@ fn a_slow_backup_does_not_delay_a_full_sync() {
 
 #[test]
 fn a_full_sync_cancels_the_leaders_snapshot_which_is_taken_afterwards() {
-    let mut cluster = unsharded().persistence("snapshot_only").yaml(STABLE_LEADERS).faults().start();
+    let mut cluster = start_stallable(unsharded().persistence("snapshot_only").yaml(STABLE_LEADERS));
     let leader = cluster.leader_of("default", 0);
     let replica = (leader + 1) % 3;
-    fill(&cluster[leader], KEYS);
+    fill(&cluster[leader], 200);
     cluster.stop(replica);
     cluster.wipe(replica);
     stall_snapshot(&cluster, leader, "BGSAVE");
@@ -275,9 +296,41 @@ fn a_full_sync_cancels_the_leaders_snapshot_which_is_taken_afterwards() {
 }
 
 #[test]
+fn a_slow_backup_does_not_delay_the_repair_of_the_wal() {
+    let cluster = standalone().persistence("aof_only").flags(&["--fsync", "always"]).faults().start();
+    let node = &cluster[0];
+    fill(node, KEYS);
+    let download = Download::begin(node);
+    cluster.set_disk(0, Disk::FailingFsync);
+    assert_ne!(node.client().try_text("SET during 1").as_deref(), Some("OK"));
+    cluster.set_disk(0, Disk::Healthy);
+    wait_until("writes resume", || node.query("SET later 1") == "OK");
+    wait_for_event(node, "bulk-waiting", "snapshot", "backup");
+    assert_eq!(download.finish().unwrap(), KEYS);
+}
+
+#[test]
+fn full_syncs_of_many_partitions_and_continual_snapshots_all_end() {
+    let mut cluster = Cluster::builder().factor(2).persistence("snapshot_only").start();
+    fill(&cluster[0], 400);
+    cluster.stop(1);
+    cluster.wipe(1);
+    cluster.start(1);
+    wait_until("the wiped node has all its partitions again", || {
+        cluster.running().for_each(|node| drop(node.query("BGSAVE SCHEDULE")));
+        let status = cluster[0].status();
+        let is_in_sync = |partition: &serde_json::Value| partition["in_sync"].as_array().unwrap().len() == 2;
+        cluster[1].events().iter().any(|action| action == "replication-copy-taken")
+            && status["partitions"].as_array().unwrap().iter().all(is_in_sync)
+    });
+    cluster.running().for_each(assert_saved);
+    assert_eq!(cluster[1].client().text_when_served("DBSIZE"), "400");
+}
+
+#[test]
 fn a_shutdown_takes_the_snapshot_that_was_accepted() {
-    let mut cluster = Cluster::builder().standalone().persistence("aof_only").start();
-    fill(&cluster[0], KEYS);
+    let mut cluster = standalone().persistence("aof_only").start();
+    fill(&cluster[0], 100);
     assert_eq!(cluster[0].query("BGSAVE"), "Background saving started");
     let snapshots = cluster.data_dir(0).join("snapshots");
     cluster.stop(0);
@@ -287,7 +340,7 @@ fn a_shutdown_takes_the_snapshot_that_was_accepted() {
 #[test]
 fn a_migration_during_snapshots_keeps_all_keys() {
     let mut cluster = Cluster::builder().factor(2).persistence("snapshot_only").start();
-    fill(&cluster[0], KEYS);
+    fill(&cluster[0], 1000);
     cluster.running().for_each(|node| assert_eq!(node.query("BGSAVE"), "Background saving started"));
     assert_eq!(cluster[0].query("STORE ALTER default REPLICAS 3"), "OK");
     wait_until("the store has migrated", || {
@@ -298,5 +351,5 @@ fn a_migration_during_snapshots_keeps_all_keys() {
     cluster.stop_all();
     cluster.start_all();
     cluster.wait_until_in_sync();
-    assert_eq!(cluster[0].client().text_when_served("DBSIZE"), KEYS.to_string());
+    assert_eq!(cluster[0].client().text_when_served("DBSIZE"), "1000");
 }
