@@ -52,8 +52,9 @@ fn standalone() -> ClusterBuilder {
     Cluster::builder().standalone()
 }
 
+/// Without a spool, a replica that is more than a few megabytes behind needs a full sync.
 fn unsharded() -> ClusterBuilder {
-    Cluster::builder().factor(3).sharded(false)
+    Cluster::builder().factor(3).sharded(false).env("HYPERCACHE_CLUSTER_SPOOL_MAX_SIZE", "0")
 }
 
 /// Writes values of 10,000 bytes that do not compress. Only a failover, which a busy machine can cause, may refuse a write.
@@ -117,13 +118,21 @@ fn assert_within_limits(node: &TestNode) {
     assert!(peak < limit, "{peak} of {limit} bytes");
 }
 
+/// The id of the first placement group. All nodes must be reachable.
+fn first_group(node: &TestNode) -> String {
+    let inventory = node.get("/api/admin/inventory").success().json();
+    inventory["replicas"].as_object().unwrap().keys().next().unwrap().clone()
+}
+
 /// A backup of a node's only partition, whose reader has taken nothing but the response's head.
 struct Download(TcpStream);
 
 impl Download {
     fn begin(node: &TestNode) -> Self {
-        let inventory = node.get("/api/admin/inventory").success().json();
-        let group = inventory["replicas"].as_object().unwrap().keys().next().unwrap().clone();
+        Self::of_group(node, &first_group(node))
+    }
+
+    fn of_group(node: &TestNode, group: &str) -> Self {
         let mut socket = TcpStream::connect(node.http).unwrap();
         // With HTTP/1.0 the body is not chunked.
         write!(socket, "GET /api/admin/partition?group={group}&number=0 HTTP/1.0\r\n\r\n").unwrap();
@@ -270,8 +279,9 @@ fn a_slow_backup_does_not_delay_a_full_sync() {
     let mut cluster = unsharded().persistence("disabled").yaml(STABLE_LEADERS).start();
     let leader = cluster.leader_of("default", 0);
     fill(&cluster[leader], KEYS);
+    let group = first_group(&cluster[leader]);
     cluster.stop((leader + 1) % 3);
-    let download = Download::begin(&cluster[leader]);
+    let download = Download::of_group(&cluster[leader], &group);
     cluster.start((leader + 1) % 3);
     wait_for_event(&cluster[leader], "bulk-waiting", "full_sync", "backup");
     cluster.wait_for_event("replication-copy-sent");
@@ -283,7 +293,7 @@ fn a_full_sync_cancels_the_leaders_snapshot_which_is_taken_afterwards() {
     let mut cluster = start_stallable(unsharded().persistence("snapshot_only").yaml(STABLE_LEADERS));
     let leader = cluster.leader_of("default", 0);
     let replica = (leader + 1) % 3;
-    fill(&cluster[leader], 200);
+    fill(&cluster[leader], 1000);
     cluster.stop(replica);
     cluster.wipe(replica);
     stall_snapshot(&cluster, leader, "BGSAVE");
@@ -313,9 +323,11 @@ fn a_slow_backup_does_not_delay_the_repair_of_the_wal() {
 fn full_syncs_of_many_partitions_and_continual_snapshots_all_end() {
     let mut cluster = Cluster::builder().factor(2).persistence("snapshot_only").start();
     fill(&cluster[0], 400);
-    cluster.stop(1);
+    // The restart empties the backlogs, from which the node could otherwise catch up.
+    cluster.stop_all();
     cluster.wipe(1);
-    cluster.start(1);
+    cluster.start_all();
+    cluster[0].wait_until_ready();
     wait_until("the wiped node has all its partitions again", || {
         cluster.running().for_each(|node| drop(node.query("BGSAVE SCHEDULE")));
         let status = cluster[0].status();
