@@ -112,10 +112,11 @@ pub fn queue(
     Ok(Execution { queued: true, effects, ..Execution::default() })
 }
 
-/// Whether a store may evict keys, but is unsharded and led by another node.
+/// Whether a store may evict keys, and another node may be the one to run the transaction.
 fn evicts_elsewhere(registry: &Registry, store: usize) -> bool {
     registry.get(store).is_some_and(|store| {
-        !store.group().is_sharded() && store.eviction() != Eviction::None && !registry.leads(store, 0)
+        let is_spread = store.group().is_sharded() && registry.streams().is_some();
+        store.eviction() != Eviction::None && (is_spread || !registry.leads(store, 0))
     })
 }
 

@@ -31,6 +31,8 @@ pub struct Caller<'a> {
     pub is_primary: bool,
     /// See `Session::pinned`.
     pub pinned: &'a [Partition],
+    /// See `Session::lacked_replicas`.
+    pub lacked_replicas: bool,
 }
 
 impl Caller<'_> {

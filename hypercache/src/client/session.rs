@@ -124,6 +124,8 @@ pub struct Session {
     pub in_transaction: bool,
     /// The partitions that this node led when the running transaction or script took its locks; see `Engine::pin`.
     pub pinned: Vec<Partition>,
+    /// Whether one of them had too few in-sync replicas then. The verdict holds for all writes, so none is applied alone.
+    pub lacked_replicas: bool,
     /// The keys that must not change before `EXEC`.
     pub watched: Option<WatchList>,
     /// The request whose reply it waits for.
@@ -211,6 +213,7 @@ impl Session {
             transaction: None,
             in_transaction: false,
             pinned: Vec::new(),
+            lacked_replicas: false,
             watched: None,
             waiting: None,
             hold: None,
@@ -287,6 +290,7 @@ impl Session {
             reads_copies: self.reads_copies && !self.in_transaction && !self.in_script,
             is_primary: self.link != 0,
             pinned: &self.pinned,
+            lacked_replicas: self.lacked_replicas,
         }
     }
 

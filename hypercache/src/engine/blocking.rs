@@ -232,6 +232,7 @@ impl Waiter {
             reads_copies: false,
             is_primary: false,
             pinned: &[],
+            lacked_replicas: false,
         }
     }
 

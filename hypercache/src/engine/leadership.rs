@@ -59,9 +59,12 @@ impl Engine {
         let writes = call.command.spec.flags.has(Flags::WRITE);
         let check = |store: &Store, shard: usize| {
             let partition = self.registry.section(store, shard).partition;
+            let is_short = || {
+                if caller.pinned.is_empty() { streams.is_short(partition) } else { caller.lacked_replicas }
+            };
             match () {
                 () if !streams.leads(partition) && !caller.pinned.contains(&partition) => Err(error::NOT_LED),
-                () if writes && streams.is_short(partition) => Err(error::NO_REPLICAS),
+                () if writes && is_short() => Err(error::NO_REPLICAS),
                 () => Ok(()),
             }
         };
@@ -137,6 +140,7 @@ impl Engine {
             }
             session.pinned.push(partition);
         }
+        session.lacked_replicas = session.pinned.iter().any(|partition| streams.is_short(*partition));
         Ok(())
     }
 

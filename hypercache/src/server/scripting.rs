@@ -429,8 +429,11 @@ impl<'a> Actor<'a, '_, '_> {
         if self.rules.read_only && writes {
             return Err("ERR Write commands are not allowed from read-only scripts.".to_owned());
         }
-        self.dispatch.admit(call, self.session).map_err(|error| error.to_string())?;
         let running = self.dispatch.node.scripting.running();
+        // As in Redis, a disk failure does not stop a script halfway.
+        if !running.has_written() {
+            self.dispatch.admit(call, self.session).map_err(|error| error.to_string())?;
+        }
         let needs_room = spec.flags.has(Flags::DENYOOM) && !self.rules.allow_oom && !running.has_written();
         if needs_room && self.full {
             return Err(error::OUT_OF_MEMORY.to_string());

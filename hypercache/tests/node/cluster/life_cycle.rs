@@ -223,3 +223,30 @@ fn replicas_that_apply_a_slow_script_stay_in_sync() {
     assert_eq!(cluster[other].query("SET other 1"), "OK");
     assert_eq!(cluster[leader].status()["map_version"], version, "the in-sync set has changed");
 }
+
+#[test]
+fn a_script_is_not_cut_in_half_when_its_replicas_go() {
+    // Raft needs a quorum without the two replicas.
+    let cluster = unsharded("disabled").size(5).start();
+    let leader = cluster.leader_of("default", 0);
+    let replicas: Vec<_> =
+        (0..5).filter(|node| *node != leader && state(&cluster, leader, *node) == "in_sync").collect();
+    let mut client = cluster[leader].client();
+    let script = "local start = redis.call('TIME')[1]
+        redis.call('APPEND', KEYS[1], 'first')
+        repeat until redis.call('TIME')[1] - start >= 4
+        return redis.call('APPEND', KEYS[1], '-last')";
+    // The unacknowledged write makes the leader drop the replicas while the script runs.
+    replicas.iter().for_each(|node| cluster[*node].freeze());
+    let mut earlier = cluster[leader].client();
+    earlier.send(hypercache_test_support::wire(&["SET", "earlier", "1"]));
+    client.send(hypercache_test_support::wire(&["EVAL", script, "1", "key"]));
+    wait_until("the replicas are dropped", || state(&cluster, leader, replicas[0]) != "in_sync");
+    // The second write must come while the replicas are out. A slow machine cannot fail the assertion.
+    std::thread::sleep(std::time::Duration::from_secs(4));
+    replicas.iter().for_each(|node| cluster[*node].resume());
+    let reply = text(&client.reply());
+    cluster.wait_until_in_sync();
+    let expected = if reply == "10" { "10" } else { "0" };
+    assert_eq!(cluster[leader].query("STRLEN key"), expected, "{reply}");
+}

@@ -65,5 +65,6 @@ pub const CASES: &[Case] = &[
         "slow-backup@0+3000",
     ),
     case("waitaof", "unsharded,factor=3,persistence=aof+snapshot,fsync=periodic,fill=10", "waitaof:leader@0"),
+    case("transaction-when-full", "sharded,factor=3,partitions=1,eviction=lru,fill=100", "snapshot@0+1000"),
     case("own-invalidation", "unsharded,factor=3,fill=10", "tracking:replica@0+2000"),
 ];
