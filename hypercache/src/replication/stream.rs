@@ -38,8 +38,10 @@ use crate::telemetry::TraceContext;
 const BACKLOG_BYTES: usize = 4 << 20;
 /// Bytes of entries that are kept for who needs them. Who is further behind gets a copy, and replies do not wait for it for long.
 const BACKLOG_BYTES_MAX: usize = 256 << 20;
-/// All backlogs together keep this fraction of the process's memory limit. Entries that wait for the spool may add as much.
+/// All backlogs together keep this fraction of the process's memory limit.
 const BACKLOG_DIVISOR: u64 = 16;
+/// Entries that wait for the spool may add a quarter of that. More could bring a full cache under memory pressure.
+const SPOOLING_DIVISOR: usize = 4;
 /// Terms of which it is remembered how they ended, for replies that have not noticed yet.
 const TERMS_REMEMBERED: usize = 8;
 /// The generation of a stream that takes nothing more: no leader has it.
@@ -64,7 +66,7 @@ pub struct BacklogLimits {
 
 impl Default for BacklogLimits {
     fn default() -> Self {
-        Self { kept: BACKLOG_BYTES, syncing: BACKLOG_BYTES_MAX }
+        Self { kept: BACKLOG_BYTES, syncing: BACKLOG_BYTES_MAX / 2 }
     }
 }
 
@@ -74,7 +76,9 @@ impl BacklogLimits {
         match usize::try_from(process_bytes / BACKLOG_DIVISOR) {
             Ok(0) | Err(_) => Self::default(),
             Ok(all) => {
-                Self { kept: BACKLOG_BYTES.min(all / partitions.max(1)), syncing: BACKLOG_BYTES_MAX.min(all) }
+                let share = all / partitions.max(1);
+                let kept = BACKLOG_BYTES.min(share);
+                Self { kept, syncing: (kept + share / SPOOLING_DIVISOR).min(BACKLOG_BYTES_MAX / 2) }
             }
         }
     }

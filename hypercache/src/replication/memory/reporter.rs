@@ -267,7 +267,11 @@ fn placed(registry: &Registry, map: &ClusterMap, reports: &Reports, me: NodeId) 
 fn limit_backlogs(replication: &Replication, map: &ClusterMap, me: NodeId) {
     let pressure = replication.registry().pressure();
     let replicated = map.used_partitions().filter(|it| it.replicas.len() > 1 && it.replicas.contains(&me));
-    let divisor = if pressure.level() >= Level::High { 4 } else { 1 };
-    let limits = BacklogLimits::under(pressure.limit().bytes / divisor, replicated.count());
+    let (bytes, partitions) = (pressure.limit().bytes, replicated.count());
+    let mut limits = BacklogLimits::under(bytes, partitions);
+    // `syncing` stays, because lowering it would end a full sync that depends on it.
+    if pressure.level() >= Level::High {
+        limits.kept = BacklogLimits::under(bytes / 4, partitions).kept;
+    }
     replication.streams().for_each(|stream| stream.limit_backlog(limits));
 }

@@ -116,7 +116,7 @@ fn with_absent_replica(limits: BacklogLimits) -> (Arc<Stream>, impl Fn(usize)) {
 
 #[test]
 fn replies_wait_for_the_spool_when_the_backlog_is_full() {
-    let limits = BacklogLimits::under(16 << 20, 16);
+    let limits = BacklogLimits { kept: 64 << 10, syncing: 1 << 20 };
     let (stream, push) = with_absent_replica(limits);
     push(50);
     assert_eq!(stream.confirmed(), 50);
@@ -130,7 +130,7 @@ fn replies_wait_for_the_spool_when_the_backlog_is_full() {
 
 #[test]
 fn without_a_spool_a_replica_is_given_up_instead_of_delaying_replies() {
-    let limits = BacklogLimits::under(16 << 20, 16);
+    let limits = BacklogLimits { kept: 64 << 10, syncing: 1 << 20 };
     let (stream, push) = with_absent_replica(limits);
     stream.state().followers.get_mut(&NodeId(1)).unwrap().image = Some(0);
     stream.regulate(stream.state(), None, false);
