@@ -7,15 +7,22 @@ use crate::command::Call;
 use crate::command::ReplyError;
 use crate::command::context::Effects;
 use crate::command::context::Garbage;
+use crate::command::context::Place;
 use crate::command::error;
 use crate::command::spec::Flags;
+use crate::config::Eviction;
 use crate::engine::Engine;
+use crate::keyspace::entry::UnixMillis;
 use crate::store::Store;
 use crate::store::eviction::Freed;
 use crate::store::registry::LimitReached;
 use crate::telemetry::Event;
 use crate::telemetry::events::store::StoreWriteRefused;
 use crate::telemetry::nanoseconds;
+
+/// A command with `Flags::RELOADS` may exceed a limit by this fraction. The same keys take a little more or less memory when
+/// they are written in another order.
+const RELOAD_SLACK_DIVISOR: u64 = 64;
 
 impl Engine {
     /// Makes room for a command that needs some, before any lock is taken for it. What had to go, if something had; an error where
@@ -60,7 +67,45 @@ impl Engine {
             cold_path();
             reached = self.make_room_on_replicas((store, call), session.now(), &mut freed);
         }
+        if reached.is_some() {
+            reached = self.reconsider(reached, (store, call), session.now(), &mut freed);
+        }
         (freed.map(|freed| self.note_freed(freed)), reached)
+    }
+
+    /// The limit that refuses a write, unless the write is a reload or the node could not evict only because its role was changing.
+    #[cold]
+    fn reconsider(
+        &self,
+        reached: Option<LimitReached>,
+        (store, call): (&Store, &Call<'_>),
+        now: UnixMillis,
+        freed: &mut Option<Freed>,
+    ) -> Option<LimitReached> {
+        let (reached, wanted) = (reached?, call.args.bytes() as u64);
+        if reached.reason == "memory_pressure" {
+            return Some(reached);
+        }
+        if call.command.spec.flags.has(Flags::RELOADS)
+            && reached.used_bytes + wanted <= reached.limit_bytes + reached.limit_bytes / RELOAD_SLACK_DIVISOR
+        {
+            return None;
+        }
+        if self.registry.streams().is_none()
+            || store.eviction() == Eviction::None
+            || freed.as_ref().is_some_and(|it| it.keys > 0)
+        {
+            return Some(reached);
+        }
+        let key = call.command.spec.keys.positions(call.args).next().map(|at| &call.args[at]);
+        if !self.registry.leads(store, key.map_or(0, |key| Place::within(store, key).shard)) {
+            // The leadership check under the locks sends the command to the leader.
+            return Some(reached).filter(|_| key.is_none() && store.group().is_sharded());
+        }
+        // The node may have become the leader since the first attempt.
+        let reached;
+        (*freed, reached) = self.evictor.make_room(store, wanted, now);
+        reached.or_else(|| self.make_room_on_replicas((store, call), now, freed))
     }
 
     #[cold]

@@ -503,7 +503,8 @@ impl Storage {
             }
         }
         let failed = self.last_round().filter(|round| round.error.is_some());
-        if failed.is_some_and(|round| now.saturating_sub(round.ended_at) < RETRY.as_millis() as u64) {
+        if failed.as_ref().is_some_and(|round| now.saturating_sub(round.ended_at) < RETRY.as_millis() as u64)
+        {
             return Ok(());
         }
         if matches!(self.log.state(), LogState::Broken(_)) {
@@ -513,7 +514,8 @@ impl Storage {
             self.try_snapshots(&self.logged_stores(), Reason::Incomplete)?;
             return self.log.whole().map_err(SnapshotError::Log);
         }
-        match self.due(now) {
+        // The node reports a disk error until a round succeeds, so a failed one is repeated even if none is due.
+        match self.due(now).or_else(|| failed.map(|round| (self.kept_stores(), round.reason))) {
             Some((stores, reason)) => self.try_snapshots(&stores, reason),
             None => Ok(()),
         }

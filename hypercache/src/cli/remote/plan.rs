@@ -14,6 +14,9 @@ use crate::config::units::Size;
 use crate::persistence::backup::StoreInfo;
 use crate::persistence::backup::inventory::Inventory;
 
+/// Data may exceed a limit by this fraction: half of what the server allows `RESTORE`, because the sizes are lower bounds.
+const OVERSHOOT_DIVISOR: u64 = 128;
+
 /// Where the data goes.
 #[derive(Debug, Default)]
 pub struct Plan {
@@ -148,6 +151,9 @@ impl Plan {
     /// Adds up what each node would hold, replicas included. The sizes are lower bounds.
     fn check_memory(&self, survey: &Survey, target: &Inventory) -> Result<(), String> {
         let mut totals = BTreeMap::<&str, u64>::new();
+        // The last write can take a store that does not evict over its limit, and `RESTORE` may do the same.
+        let evicts = self.stores.values().any(|store| store.eviction != Eviction::None);
+        let slack = |limit: u64| if evicts { 0 } else { limit / OVERSHOOT_DIVISOR };
         for (source, usage) in &survey.usage {
             let index = self.destinations.get(source).ok_or("keys belong to an unknown store")?;
             let store = &self.stores[index];
@@ -163,14 +169,15 @@ impl Plan {
                 }
             }
             for (node, bytes) in shares {
-                check_limit(node, bytes, &format!("max_memory of store {}", store.name), store.max_memory)?;
+                let setting = format!("max_memory of store {}", store.name);
+                check_limit(node, bytes, &setting, (store.max_memory, slack(store.max_memory)))?;
                 *totals.entry(node).or_default() += bytes;
             }
         }
         for (node, report) in &target.nodes {
             let bytes = totals.get(node.as_str()).copied().unwrap_or(0);
-            check_limit(node, bytes, "cache.max_memory", report.max_memory)?;
-            check_limit(node, bytes, "node.memory_limit", report.memory_limit)?;
+            check_limit(node, bytes, "cache.max_memory", (report.max_memory, slack(report.max_memory)))?;
+            check_limit(node, bytes, "node.memory_limit", (report.memory_limit, 0))?;
         }
         Ok(())
     }
@@ -194,8 +201,8 @@ fn store_name(store: &StoreInfo) -> String {
     }
 }
 
-fn check_limit(node: &str, bytes: u64, setting: &str, limit: u64) -> Result<(), String> {
-    if limit == 0 || bytes <= limit {
+fn check_limit(node: &str, bytes: u64, setting: &str, (limit, slack): (u64, u64)) -> Result<(), String> {
+    if limit == 0 || bytes <= limit + slack {
         return Ok(());
     }
     let unit = if bytes < 10 << 20 { 1 << 10 } else { 1 << 20 };

@@ -27,12 +27,16 @@ pub const COMMANDS: &[Spec] = &[
         "key",
         "O(N) where N is the size of the value",
     ),
-    Spec::write("RESTORE", -4, Group::Generic, restore).with(Flags::DENYOOM).keys(Keys::ONE).dangerous().doc(
-        "2.6.0",
-        "Creates a key from a value serialized by DUMP in HyperCache or Redis.",
-        "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
-        "O(N*log(N)) where N is the size of the value",
-    ),
+    Spec::write("RESTORE", -4, Group::Generic, restore)
+        .with(Flags::DENYOOM.and(Flags::RELOADS))
+        .keys(Keys::ONE)
+        .dangerous()
+        .doc(
+            "2.6.0",
+            "Creates a key from a value serialized by DUMP in HyperCache or Redis.",
+            "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
+            "O(N*log(N)) where N is the size of the value",
+        ),
 ];
 
 const BUSY_KEY: ReplyError = ReplyError::new("BUSYKEY", "Target key name already exists.");

@@ -56,6 +56,9 @@ impl Flags {
     /// An admin command that the HTTP API may run. Data commands always run there, and scripts never.
     pub const HTTP: Self = Self(1 << 23);
 
+    /// It may slightly exceed a memory limit, because it reloads data that fitted. Not reported by `COMMAND`.
+    pub const RELOADS: Self = Self(1 << 24);
+
     /// May be called without any key.
     pub const NO_MANDATORY_KEYS: Self = Self(1 << 17);
 

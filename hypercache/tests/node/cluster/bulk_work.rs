@@ -365,3 +365,26 @@ fn a_migration_during_snapshots_keeps_all_keys() {
     cluster.wait_until_in_sync();
     assert_eq!(cluster[0].client().text_when_served("DBSIZE"), "1000");
 }
+
+#[test]
+fn a_store_that_is_full_to_the_last_key_is_restored_whole() {
+    for builder in [standalone(), unsharded()] {
+        let cluster = builder
+            .yaml(&format!(
+                "cache: {{max_memory: 2MB}}\nstores: [{{name: default, eviction: none}}]\n{STABLE_LEADERS}"
+            ))
+            .start();
+        let (node, archive) = (&cluster[0], cluster.directory(0).join("full.hcb"));
+        let (mut client, mut keys) = (node.client(), 0);
+        // Ever smaller values use up the last bytes.
+        for bytes in [10_000, 1000, 10] {
+            while text(&client.command(&["SET", &format!("key:{keys}"), &"v".repeat(bytes)])) == "OK" {
+                keys += 1;
+            }
+        }
+        node.cli(&["backup", archive.to_str().unwrap()]).success();
+        node.cli(&["restore", archive.to_str().unwrap(), "--replace"]).success();
+        assert_eq!(node.query("DBSIZE"), keys.to_string());
+        assert!(node.query(&format!("SET more {}", "v".repeat(1000))).starts_with("OOM"));
+    }
+}

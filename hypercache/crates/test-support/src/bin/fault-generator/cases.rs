@@ -66,5 +66,15 @@ pub const CASES: &[Case] = &[
     ),
     case("waitaof", "unsharded,factor=3,persistence=aof+snapshot,fsync=periodic,fill=10", "waitaof:leader@0"),
     case("transaction-when-full", "sharded,factor=3,partitions=1,eviction=lru,fill=100", "snapshot@0+1000"),
+    case(
+        "failover-when-full",
+        "unsharded,factor=3,eviction=lru,fill=100",
+        "alter:leader@0,kill:leader@0+2000",
+    ),
+    case(
+        "failed-snapshot",
+        "standalone,persistence=aof_only,snapshots=300,fill=10",
+        "disk-full:leader@0+2500,snapshot@250+1000",
+    ),
     case("own-invalidation", "unsharded,factor=3,fill=10", "tracking:replica@0+2000"),
 ];

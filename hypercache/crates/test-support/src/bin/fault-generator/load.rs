@@ -130,6 +130,8 @@ fn write_lanes(run: &Run<'_>, node: usize, store: &'static str) {
         let Some((start, reply, end)) =
             run.load.unless_paused(|| (run.now(), connection.run(&command), run.now()))
         else {
+            // The node may restart during the pause.
+            connection = run.connect(node).in_store(store);
             continue;
         };
         let (span, error) = (Span { start, end }, reply.err());
@@ -184,6 +186,7 @@ fn write_strings(run: &Run<'_>) {
                 node = (node + 1) % shape.nodes;
                 connection = run.connect(node);
             }
+            None if run.load.is_paused() => connection = run.connect(node),
             None => {}
         }
         thread::sleep(BULK_INTERVAL);
