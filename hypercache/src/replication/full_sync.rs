@@ -1,7 +1,7 @@
 //! Sends a whole partition to a replica that cannot resume from the backlog.
 //!
-//! The keys are a point-in-time image (`keyspace::capture`). Each piece is captured and sent after the replica has accepted
-//! the previous one, which bounds both memory and the delay for other work. The `spooler` keeps the later writes,
+//! The keys are a point-in-time image (`keyspace::capture`). The next piece is captured while the replica works on
+//! one, and no further, which bounds both memory and the delay for other work. The `spooler` keeps the later writes,
 //! which the replica gets when it has loaded the image.
 
 use std::collections::VecDeque;
@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use thiserror::Error;
+use tokio::task::JoinHandle;
 
 use crate::clock::unix_millis;
 use crate::cluster::NodeId;
@@ -25,6 +26,7 @@ use crate::persistence::snapshot::large::RestoreCommands;
 use crate::persistence::snapshot::parcel::Packing;
 use crate::persistence::snapshot::parcel::Parcel;
 use crate::replication::Replication;
+use crate::replication::memory::Held;
 use crate::replication::message;
 use crate::replication::message::Mark;
 use crate::replication::message::Message;
@@ -49,7 +51,9 @@ const DEADLINE: Duration = Duration::from_secs(30);
 /// How long to wait for a shard's lock before another attempt.
 const PATIENCE: Duration = Duration::from_millis(10);
 /// Bytes that go out in a second, at the most, to one node: others want the network, too.
-const BYTES_PER_SECOND: u64 = 256 << 20;
+const BYTES_PER_SECOND: u64 = 512 << 20;
+/// Small entries are sent in pieces of this size.
+const PIECE_BYTES: usize = 256 << 10;
 /// The deadline of the last message allows the replica to load a staged image at this rate, in bytes per second.
 const LOAD_RATE_MIN: u64 = 1 << 20;
 
@@ -92,6 +96,10 @@ struct FullSync<'a> {
     time: u64,
     bytes: u64,
     began: Instant,
+    /// Entries of one store that are not sent yet.
+    piece: (u64, Vec<u8>),
+    /// The message that the replica is working on.
+    in_flight: Option<(JoinHandle<Result<Bytes, CallError>>, Held)>,
 }
 
 /// Sends a partition that the node leads in this term; returns the last entry that the replica then has. Blocks its thread.
@@ -111,6 +119,8 @@ pub fn send(replication: &Replication, partition: Partition, term: u64, to: Node
         time: unix_millis(),
         bytes: 0,
         began: Instant::now(),
+        piece: (0, Vec::new()),
+        in_flight: None,
     };
     let is_repeated = stream.state().followers.get(&to).is_some_and(|follower| follower.has_synced);
     let sent = copying.run();
@@ -181,6 +191,7 @@ impl FullSync<'_> {
 
     fn transfer(&mut self, captured: &Captured, mark: Mark) -> Result<u64, FullSyncError> {
         self.call(&Message::CopyBegins(mark), DEADLINE)?;
+        self.await_answer()?;
         let mut is_open = vec![true; captured.len()];
         for (number, (store, shard)) in captured.iter().enumerate() {
             while is_open[number] {
@@ -195,7 +206,9 @@ impl FullSync<'_> {
             }
         }
         self.claim = None;
+        self.send_piece()?;
         self.call(&Message::CopyEnds(mark), DEADLINE + Duration::from_secs(self.bytes / LOAD_RATE_MIN))?;
+        self.await_answer()?;
         Ok(mark.last.index)
     }
 
@@ -215,9 +228,7 @@ impl FullSync<'_> {
                     return Err(FullSyncError::Busy);
                 }
                 Some(Parcel::Lost(_)) => return Err(FullSyncError::Gone),
-                Some(Parcel::Entries { shard, bytes }) => {
-                    self.send(Message::CopyGoesOn, store_of(shard)?, bytes)?
-                }
+                Some(Parcel::Entries { shard, bytes }) => self.add_to_piece(store_of(shard)?, &bytes)?,
                 Some(Parcel::Large { shard, entry })
                     if self.replication.supports(features::MEMORY_LIMITS) =>
                 {
@@ -237,6 +248,20 @@ impl FullSync<'_> {
                 }
             }
         }
+    }
+
+    fn add_to_piece(&mut self, store: u64, entries: &[u8]) -> Result<(), FullSyncError> {
+        if self.piece.0 != store || self.piece.1.len() + entries.len() > PIECE_BYTES {
+            self.send_piece()?;
+            self.piece = (store, Vec::with_capacity(PIECE_BYTES));
+        }
+        self.piece.1.extend_from_slice(entries);
+        Ok(())
+    }
+
+    fn send_piece(&mut self) -> Result<(), FullSyncError> {
+        let (store, entries) = std::mem::take(&mut self.piece);
+        if entries.is_empty() { Ok(()) } else { self.send(Message::CopyGoesOn, store, entries) }
     }
 
     /// Sends one piece, within the rate limit.
@@ -259,12 +284,21 @@ impl FullSync<'_> {
         Ok(())
     }
 
-    /// Sends a message and waits until the replica has staged or loaded it.
-    fn call(&self, message: &Message, deadline: Duration) -> Result<(), FullSyncError> {
+    /// Sends a message as soon as the replica has accepted the previous one. Concurrent requests could overtake each other.
+    fn call(&mut self, message: &Message, deadline: Duration) -> Result<(), FullSyncError> {
         let request = Request { kind: Kind::Copy, body: message.write().into(), deadline, trace: None };
+        let buffer = self.replication.buffers().hold(request.body.len());
+        self.await_answer()?;
         self.replication.sent.add_bytes(request.body.len() as u64);
-        let _buffer = self.replication.buffers().hold(request.body.len());
-        let answer = self.replication.block_on(self.replication.peers().call(self.to, request))?;
+        let call = self.replication.peers().call(self.to, request);
+        self.in_flight = Some((self.replication.handle.spawn(call), buffer));
+        Ok(())
+    }
+
+    /// Waits until the replica has staged or loaded the last message.
+    fn await_answer(&mut self) -> Result<(), FullSyncError> {
+        let Some((call, _buffer)) = self.in_flight.take() else { return Ok(()) };
+        let answer = self.replication.block_on(call).map_err(|_| FullSyncError::Over)??;
         match message::read_standings(answer).as_deref() {
             Ok([ReplicaState::Has(_)]) => Ok(()),
             _ => Err(FullSyncError::Waits),

@@ -104,7 +104,7 @@ impl Context<'_> {
 pub(super) fn remake(data: &Shard, key: HashedKey<'_>) -> OwnedArgs {
     match data.get(key) {
         Some(entry) => {
-            let (value, deadline) = (payload::of_value(entry.value()), data.deadline(entry).unwrap_or(0));
+            let (value, deadline) = (payload::uncompressed(entry.value()), data.deadline(entry).unwrap_or(0));
             let deadline = deadline.to_string();
             OwnedArgs::new([b"RESTORE", key.bytes, deadline.as_bytes(), &value, b"REPLACE", b"ABSTTL"])
         }

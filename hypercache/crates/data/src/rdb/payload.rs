@@ -43,7 +43,15 @@ pub enum Refused {
 
 /// A value as a payload.
 pub fn of_value(value: ValueRef<'_>) -> Vec<u8> {
-    let mut writer = Writer::new();
+    written_by(Writer::new(), value)
+}
+
+/// As `of_value`, without LZF, which takes several times as long as the rest.
+pub fn uncompressed(value: ValueRef<'_>) -> Vec<u8> {
+    written_by(Writer::uncompressed(), value)
+}
+
+fn written_by(mut writer: Writer<'_>, value: ValueRef<'_>) -> Vec<u8> {
     write_value(value, &mut writer);
     let version = if value.as_stream().is_some_and(Stream::needs_redis_8) {
         version::REDIS_8_8

@@ -28,6 +28,8 @@ pub type Sink<'s> = &'s mut dyn FnMut(&[u8]) -> io::Result<()>;
 pub struct Writer<'s> {
     bytes: Vec<u8>,
     is_exact: bool,
+    /// Strings are not compressed.
+    is_plain: bool,
     /// The sink and its first error, after which output is discarded.
     sink: Option<(Sink<'s>, io::Result<()>)>,
 }
@@ -47,7 +49,12 @@ impl<'s> Writer<'s> {
     /// Appends to `bytes`, encoding values for `read_exact`: elements keep their order, and strings are not
     /// compressed individually.
     pub fn exact(bytes: Vec<u8>) -> Self {
-        Self { bytes, is_exact: true, sink: None }
+        Self { bytes, is_exact: true, is_plain: true, sink: None }
+    }
+
+    /// Creates an empty writer that compresses no strings.
+    pub fn uncompressed() -> Self {
+        Self { is_plain: true, ..Self::default() }
     }
 
     /// Passes all that `write` writes to a sink, in bounded pieces.
@@ -142,7 +149,7 @@ impl<'s> Writer<'s> {
         if self.sink.is_some() && string.len() > PIECE_BYTES {
             return self.long_string(string);
         }
-        let compressed = (string.len() > PLAIN_BYTES_MAX && !self.is_exact)
+        let compressed = (string.len() > PLAIN_BYTES_MAX && !self.is_plain)
             .then(|| lzf::compress(string, string.len() - SAVED_MIN));
         if let Some(compressed) = compressed.flatten() {
             self.bytes.reserve(compressed.len() + FRAME_BYTES);
@@ -164,7 +171,7 @@ impl<'s> Writer<'s> {
                 .chunks(PIECE_BYTES)
                 .map(|piece| lzf::compress(piece, usize::MAX).expect("there is no limit"))
         };
-        let compressed = if self.is_exact { usize::MAX } else { pieces().map(|piece| piece.len()).sum() };
+        let compressed = if self.is_plain { usize::MAX } else { pieces().map(|piece| piece.len()).sum() };
         if compressed > string.len() - SAVED_MIN {
             self.count(string.len());
             return self.bytes(string);
