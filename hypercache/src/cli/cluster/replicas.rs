@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::cli::cluster::text;
 use crate::human;
 
-/// One line for each running node that has such replicas or an unhealthy disk.
+/// One line for each node that has such replicas or an unhealthy disk.
 pub(super) fn not_in_sync(status: &Value) -> Vec<String> {
     let list = |key: &str| status[key].as_array().into_iter().flatten();
     let describe = |node: &Value| {
@@ -17,7 +17,7 @@ pub(super) fn not_in_sync(status: &Value) -> Vec<String> {
         {
             *counts.entry(state).or_default() += 1;
         }
-        counts.retain(|state, _| !["in_sync", "down"].contains(state));
+        counts.remove("in_sync");
         let count =
             |(state, count): (&&str, &usize)| format!("{count} {}", text(&state.replace('_', " ").into()));
         let mut facts: Vec<String> = counts.iter().map(count).collect();
@@ -52,6 +52,9 @@ mod tests {
             ],
         });
         let syncing = format!("replicas on b: 2 catching up, 1 syncing, {} received", human::bytes(5.0));
-        assert_eq!(not_in_sync(&status), [&syncing, "replicas on c: 1 failing, no space"]);
+        assert_eq!(
+            not_in_sync(&status),
+            [&syncing, "replicas on c: 1 failing, no space", "replicas on d: 1 down"]
+        );
     }
 }

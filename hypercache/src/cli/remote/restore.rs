@@ -200,7 +200,7 @@ impl Upload<'_> {
             let earlier = before.nodes.get(node).map_or(0, |report| report.evicted_keys);
             if report.evicted_keys > earlier {
                 return Err(format!(
-                    "{node} has evicted {} keys for lack of memory",
+                    "{node} has evicted {} keys for lack of memory; raise its max_memory or node.memory_limit",
                     report.evicted_keys - earlier
                 ));
             }
