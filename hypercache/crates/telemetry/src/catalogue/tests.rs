@@ -35,6 +35,8 @@ const COUNTED: &[&str] = &[
     "hypercache_cluster_term",
     "hypercache_cluster_replicas",
     "hypercache_replication_lag_entries",
+    "hypercache_replication_replicas",
+    "hypercache_replication_throttled_partitions",
     "hypercache_primary_link_state",
     "hypercache_redis_replicas",
     "hypercache_evicted_hits",
