@@ -38,6 +38,9 @@ enum Message {
     IsApplying,
 }
 
+/// The size of a full cache varies by up to this fraction as it evicts.
+const PEAK_SLACK_DIVISOR: u64 = 16;
+
 const GRANTED: &[u8] = b"granted";
 
 impl Message {
@@ -114,11 +117,20 @@ impl Replication {
         self.streams().map(|stream| stream.state().backlog.bytes()).sum()
     }
 
-    /// Whether a node has the memory for a full sync of a partition, by a report no older than `map_version`.
+    /// Whether a node has the memory to catch up with a partition, by a report no older than `map_version`.
     pub(super) fn has_room_for(&self, node: NodeId, partition: Partition, map_version: u64) -> bool {
         let Some(peers) = self.memory.peers.load_full() else { return true };
         let peer = peers.iter().find(|peer| peer.node == node && peer.map_version >= map_version);
         peer.is_some_and(|peer| peer.may_sync && peer.partitions.binary_search(&partition).is_ok())
+    }
+
+    /// Whether a node that has room for a partition can also replay writes that took it to `peak_bytes` and back.
+    pub(super) fn has_room_for_peak(&self, node: NodeId, partition: Partition, peak_bytes: u64) -> bool {
+        let (bytes, peers) = (self.registry().size_of(partition).bytes, self.memory.peers.load_full());
+        let peer = peers.as_ref().and_then(|peers| peers.iter().find(|peer| peer.node == node));
+        peer.is_none_or(|peer| {
+            peak_bytes.saturating_sub(bytes) <= peer.free_bytes.max(bytes / PEAK_SLACK_DIVISOR)
+        })
     }
 }
 

@@ -101,7 +101,7 @@ struct ReplicaSender {
     cursors: HashMap<Partition, Cursor>,
     messages: Pending<Sent>,
     transfers: Pending<Transferred>,
-    /// The map version at which the replica last needed a full sync. It may have restarted with less memory before that.
+    /// The map version at which the replica last reported an unexpected position. It may have restarted with less memory before that.
     lost_at: u64,
     /// What the next message is a part of, if anybody traces that.
     trace: Option<TraceContext>,
@@ -267,6 +267,7 @@ impl ReplicaSender {
                 }
                 Some(ReplicaState::Has(_)) => {}
                 Some(ReplicaState::IsAt(place)) => {
+                    self.lost_at = seen;
                     let can_resume = stream.state().can_resume(place);
                     if can_resume {
                         stream.rewind(self.to, term, place.index);
@@ -274,7 +275,6 @@ impl ReplicaSender {
                         cursor.turn(Stage::Sent(place.index));
                     } else {
                         stream.lose(self.to, term);
-                        self.lost_at = seen;
                         cursor.turn(Stage::Lost);
                     }
                 }
@@ -295,18 +295,22 @@ impl ReplicaSender {
             state
                 .is_some_and(|state| state.followers.get(&self.to).is_some_and(|follower| !follower.required))
         };
-        let is_due = |partition: Partition, stage: Stage| match stage {
-            Stage::Behind(_) => true,
-            Stage::Lost => {
-                is_left_out(partition) && replication.has_room_for(self.to, partition, self.lost_at)
-            }
-            _ => false,
+        let is_due = |partition: Partition, stage: Stage| {
+            (matches!(stage, Stage::Behind(_)) || stage == Stage::Lost && is_left_out(partition))
+                && replication.has_room_for(self.to, partition, self.lost_at)
         };
         let due = self.cursors.iter_mut().filter(|(partition, cursor)| is_due(**partition, cursor.stage));
         let Some((partition, cursor)) = due.min_by_key(|(_, cursor)| cursor.stage == Stage::Lost) else {
             return;
         };
         let (partition, term, to, stage) = (*partition, cursor.term, self.to, cursor.stage);
+        if let Some(stream) = replication.stream(partition).filter(|_| stage != Stage::Lost) {
+            let peak_bytes = stream.state().followers.get(&to).map_or(0, |follower| follower.peak_bytes);
+            if !replication.has_room_for_peak(to, partition, peak_bytes) {
+                stream.lose(to, term);
+                return cursor.turn(Stage::Lost);
+            }
+        }
         cursor.turn(Stage::Transferring);
         let replication = Arc::clone(replication);
         let transfer = tokio::task::spawn_blocking(move || match stage {

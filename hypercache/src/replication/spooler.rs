@@ -101,11 +101,15 @@ impl Job {
 
     /// Gives up on the replicas whose entries cannot be kept, and sets how far replies may go.
     fn regulate(&mut self, replication: &Replication, stream: &Stream) {
+        let partition_bytes = replication.registry().size_of(stream.partition).bytes;
         let spool_bytes = stream.spool.lock().bytes();
         let free_bytes = if self.error.is_some() { 0 } else { replication.spool_space.free_bytes() };
         let (mut state, now) = (stream.state(), Instant::now());
         if !self.is_current(&state) {
             return;
+        }
+        for follower in state.followers.values_mut().filter(|follower| follower.needed_after().is_some()) {
+            follower.peak_bytes = follower.peak_bytes.max(partition_bytes);
         }
         let overrun = state.lose_overrun_replicas(self.error.is_some(), now);
         let sample = sample(stream, &state, &replication.view().map(), (spool_bytes, free_bytes), now);

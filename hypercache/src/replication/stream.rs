@@ -105,6 +105,8 @@ pub struct Follower {
     pub is_joining: bool,
     /// The last entry in the image of the full sync that it is receiving.
     pub image: Option<u64>,
+    /// The largest size of the partition since it fell behind. It reaches that size too when it catches up.
+    pub peak_bytes: u64,
     /// It has had a full sync since it was last in sync.
     pub has_synced: bool,
     /// Wakes its sender.
@@ -115,6 +117,7 @@ impl Follower {
     /// Notes that it needs a full sync.
     pub fn lose(&mut self) {
         (self.has, self.seen, self.is_lost, self.is_joining, self.image) = (0, 0, true, false, None);
+        self.peak_bytes = 0;
     }
 
     fn is_awaited(&self) -> bool {
@@ -379,12 +382,15 @@ impl Stream {
                 is_lost: false,
                 is_joining: false,
                 image: None,
+                peak_bytes: 0,
                 has_synced: false,
                 signal: Arc::clone(signal),
             };
             let follower = state.followers.entry(*node).or_insert_with(new);
             follower.required = *required;
-            follower.has_synced &= !required;
+            if *required {
+                (follower.has_synced, follower.peak_bytes) = (false, 0);
+            }
         }
         state.update_retention();
         self.is_short.store(is_short, Relaxed);

@@ -171,4 +171,6 @@ fn a_node_that_returns_with_less_memory_gets_no_full_sync_that_would_overfill_it
     (5..100).for_each(|number| assert_eq!(client.text(&format!("DEL {}{number}", tags[0])), "1"));
     wait_until_replicated(&cluster);
     assert!(metric(&cluster[2], USED) >= 5 << 20);
+    // The spool has all hundred values, which would not fit.
+    cluster.wait_for_event("replication-copy-sent");
 }
