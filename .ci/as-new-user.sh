@@ -8,6 +8,8 @@ sysroot=$(rustc --print sysroot) cargo_home=${CARGO_HOME:-$HOME/.cargo} home=$CA
 if [ "${1:?Usage: as-new-user.sh COMMAND ...}" != --unshared ]; then
   # The user reads this download cache, but cannot write to it.
   cargo fetch --locked --quiet
+  # Some crates are published with files that only their owner may read.
+  chmod --recursive a+rX "$cargo_home/registry"
   # A checkout made with a strict umask is not readable otherwise.
   chmod a+rx .
   git ls-tree -r -t -z --name-only HEAD | xargs -0 chmod --silent a+rX || true
