@@ -182,7 +182,8 @@ def main() -> None:
         sides = [samples[case, name] for name in SIDES]
         ratios = [ours["seconds"] / theirs["seconds"] for ours, theirs in zip(*sides, strict=True)]
         seconds, rates = (
-            " / ".join(f"{statistics.median(run[key] for run in side):.1f}" for side in sides) for key in ("seconds", "rate")
+            " / ".join(f"{statistics.median(run[key] for run in side):.1f}" for side in sides)
+            for key in ("seconds", "rate")
         )
         print(f"| {case} | {race.spread(ratios)} | {seconds} | {rates} |")
     race.write(chosen, [{"case": case, "server": name, "samples": runs} for (case, name), runs in samples.items()])
