@@ -34,6 +34,8 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const PURGE_INTERVAL: Duration = Duration::from_secs(1);
 /// A purge is worth its work when this share of the limit can be had, as a divisor: a hundredth.
 const PURGE_SHARE: u64 = 100;
+/// With this fraction of the limit unused, a purge does not wait for `PURGE_INTERVAL`.
+const URGENT_PURGE_SHARE: u64 = 25;
 
 /// What a level changes, for the event that tells of it.
 const fn changed(level: Level) -> &'static str {
@@ -151,7 +153,8 @@ impl Watch {
         let near = self.is_near(usage.resident_bytes, limit);
         let rested = self.purged.is_none_or(|purged| self.began.elapsed() >= purged + PURGE_INTERVAL);
         // No key should be evicted for pages that a purge can release.
-        let is_urgent = usage.resident_bytes > self.target.goal_bytes();
+        let is_urgent = usage.resident_bytes >= Level::High.mark(limit)
+            || usage.unused_bytes >= limit / URGENT_PURGE_SHARE;
         near && (rested || is_urgent) && usage.unused_bytes >= limit / PURGE_SHARE
     }
 

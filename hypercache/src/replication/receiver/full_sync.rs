@@ -239,7 +239,9 @@ impl Replication {
     pub(in crate::replication) fn resume_full_sync(self: &Arc<Self>, stream: &Stream) {
         let (partition, mark) = (stream.partition, self.positions.mark(stream.partition));
         let Some(image) = CompleteImage::find(&self.means.data_dir, partition) else { return };
-        let (Some(me), true) = (self.view().me(), mark == positions::Mark::default()) else {
+        let is_unfinished =
+            mark.integrity == Integrity::Missing && mark.position == Position::default() && !mark.rewound;
+        let (Some(me), true) = (self.view().me(), is_unfinished) else {
             return image.remove();
         };
         stream.state().is_installing = true;
