@@ -135,7 +135,7 @@ pub fn send(replication: &Replication, partition: Partition, term: u64, to: Node
     match &sent {
         Ok(_) if is_repeated => CopyRepeated { partition: &name, node: &node, bytes, duration_ns }.emit(),
         Ok(_) => CopySent { partition: &name, node: &node, bytes, duration_ns }.emit(),
-        // It has not looked at the map yet, or somebody else asks it to take a copy; or the capture has to be repeated.
+        // The replica has an older map or another full sync in progress, or the capture must be repeated.
         Err(FullSyncError::Waits | FullSyncError::Busy) => {}
         Err(error) => CopyFailed { partition: &name, node: &node, message: &error.to_string() }.emit(),
     }
