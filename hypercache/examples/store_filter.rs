@@ -15,7 +15,7 @@ use hypercache::keyspace::setup::Setup;
 use hypercache::value::string::Str;
 
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: hypercache::allocator::Jemalloc = hypercache::allocator::Jemalloc;
 
 const SHARDS: usize = 64;
 const ROUNDS: usize = 11;

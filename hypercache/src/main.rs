@@ -31,7 +31,7 @@ use tokio::signal::unix::signal;
 /// jemalloc limits fragmentation under churn, and provides memory statistics.
 #[cfg(not(feature = "system-allocator"))]
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: hypercache::allocator::Jemalloc = hypercache::allocator::Jemalloc;
 
 /// jemalloc's options as a C string; `_RJEM_MALLOC_CONF` overrides them. By default, these size classes have slabs of
 /// fewer than four pages. The metadata of such a slab adds up to 3%. Free slabs of that size are also not coalesced as

@@ -8,7 +8,7 @@ use hypercache::telemetry::Telemetry;
 use hypercache_test_support::in_own_process;
 
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: hypercache::allocator::Jemalloc = hypercache::allocator::Jemalloc;
 
 /// Bytes in pages that hold at least one allocation.
 fn active() -> u64 {

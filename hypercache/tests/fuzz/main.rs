@@ -28,7 +28,7 @@ use rand::rngs::SmallRng;
 
 /// The server's allocator, which counts allocations per thread.
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: hypercache::allocator::Jemalloc = hypercache::allocator::Jemalloc;
 
 fn number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;

@@ -42,8 +42,11 @@ pub const REDIS_8: Level = hypercache_data::value::data_type::REDIS_8_LEVEL;
 /// Adds the forms of `REPLAPPLY` that reproduce the results of a particular kind of Redis primary.
 pub const PRIMARY_DIALECTS: Level = 6;
 
+/// Adds the store setting `value_compression`. Leaders may then hold more data than fits uncompressed.
+pub const VALUE_COMPRESSION: Level = 7;
+
 /// The highest level that this build supports.
-pub const SUPPORTED: Level = 6;
+pub const SUPPORTED: Level = 7;
 
 const _: () =
     assert!(hypercache_data::value::view::has_all_types(SUPPORTED), "a data type needs a higher `SUPPORTED`");

@@ -261,6 +261,7 @@ pub struct Store {
     pub miss_history: u64,
     /// The capacity of the key journal, which records events such as which client wrote a key; 0 disables it.
     pub key_journal: usize,
+    pub value_compression: ValueCompression,
     pub persistence: Persistence,
     /// The number of cluster nodes that hold each key.
     pub replication_factor: u8,
@@ -279,11 +280,22 @@ impl Store {
             cuckoo_filter: None,
             miss_history: 1 << 20,
             key_journal: 16_384,
+            value_compression: ValueCompression::Auto,
             persistence: Persistence::default(),
             replication_factor: 1,
             sharded: true,
         }
     }
+}
+
+/// When a store compresses its values in memory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ValueCompression {
+    No,
+    /// From half of a memory limit.
+    #[default]
+    Auto,
+    Yes,
 }
 
 /// What a store does when it is at its memory limit.

@@ -4,6 +4,7 @@ use super::CommandLog;
 use super::Eviction;
 use super::KeyRedaction;
 use super::TracingMode;
+use super::ValueCompression;
 
 /// A setting with a fixed set of named values.
 pub trait Word: Copy + PartialEq + 'static {
@@ -28,6 +29,12 @@ pub trait Word: Copy + PartialEq + 'static {
         let found = Self::WORDS.iter().find(|(_, meaning)| *meaning == self);
         found.map(|(word, _)| *word).expect("WORDS holds every variant; a test holds it to that")
     }
+}
+
+impl Word for ValueCompression {
+    const SYNONYMS: &'static [(&'static str, Self)] = &[("false", Self::No), ("true", Self::Yes)];
+    const WORDS: &'static [(&'static str, Self)] =
+        &[("no", Self::No), ("auto", Self::Auto), ("yes", Self::Yes)];
 }
 
 impl Word for Eviction {

@@ -1,18 +1,16 @@
 //! The allocator's size classes.
 
 /// Minimum spacing between size classes.
-const QUANTUM: usize = 16;
+const QUANTUM: usize = 8;
 /// Size classes up to this value are multiples of the quantum. Above it, there are four per doubling.
-const EVEN_BYTES_MAX: usize = 128;
+const EVEN_BYTES_MAX: usize = 64;
 
-/// The size that jemalloc allocates for a request of `bytes`. Its manual (jemalloc 5, 16-byte quantum) lists
-/// 8, the multiples of 16 up to 128, then four classes per doubling.
+/// The size that jemalloc allocates for a request of `bytes`. With an 8-byte quantum, jemalloc 5 has the
+/// multiples of 8 up to 64, then four classes per doubling.
 #[inline]
 pub fn size_class(bytes: usize) -> usize {
     match bytes {
-        0 => 0,
-        1..=8 => 8,
-        9..=EVEN_BYTES_MAX => bytes.next_multiple_of(QUANTUM),
+        0..=EVEN_BYTES_MAX => bytes.next_multiple_of(QUANTUM),
         _ => {
             let below_step = usize::MAX >> ((bytes - 1).leading_zeros() + 3);
             ((bytes - 1) | below_step).saturating_add(1)
@@ -37,9 +35,9 @@ mod tests {
     #[test]
     fn size_classes_match_the_jemalloc_manual() {
         let listed = [
-            8, 16, 32, 48, 64, 80, 96, 112, 128, 160, 192, 224, 256, 320, 384, 448, 512, 640, 768, 896, 1024,
-            1280, 1536, 1792, 2048, 2560, 3072, 3584, 4096, 5120, 6144, 7168, 8192, 10240, 12288, 14336,
-            16384, 20480,
+            8, 16, 24, 32, 40, 48, 56, 64, 80, 96, 112, 128, 160, 192, 224, 256, 320, 384, 448, 512, 640,
+            768, 896, 1024, 1280, 1536, 1792, 2048, 2560, 3072, 3584, 4096, 5120, 6144, 7168, 8192, 10240,
+            12288, 14336, 16384, 20480,
         ];
         let mut smaller = 0;
         for size in listed {

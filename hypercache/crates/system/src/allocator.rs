@@ -1,6 +1,9 @@
 //! Reads jemalloc's statistics and purges its unused pages.
 
+mod global;
 pub mod sparse;
+
+pub use global::Jemalloc;
 
 use std::hint::black_box;
 use std::sync::LazyLock;

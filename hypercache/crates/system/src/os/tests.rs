@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use super::*;
 
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: crate::allocator::Jemalloc = crate::allocator::Jemalloc;
 
 /// Held by tests that change the resident size.
 static HEAP: Mutex<()> = Mutex::new(());
