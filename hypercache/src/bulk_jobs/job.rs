@@ -10,7 +10,7 @@ use crate::command::error;
 use crate::resp::Args;
 
 /// The keys that a job changes per second, unless it has a `RATE`.
-const DEFAULT_RATE: u64 = 50_000;
+const DEFAULT_RATE: u64 = 20_000;
 const PATTERN_BYTES_MAX: usize = 1024;
 /// 100 years.
 const SECONDS_MAX: u64 = 100 * 365 * 24 * 3600;
