@@ -1,5 +1,6 @@
 //! `CONFIG`: reads and changes parameters at runtime, under their Redis names.
 
+pub(super) mod compression;
 mod databases;
 pub mod eviction;
 pub(super) mod initial;

@@ -10,6 +10,7 @@ use crate::admin::Context;
 use crate::admin::Handler;
 use crate::admin::NodeState;
 use crate::admin::Outcome;
+use crate::admin::config::compression;
 use crate::admin::config::values::memory;
 use crate::client::Session;
 use crate::command::Flow;
@@ -22,6 +23,8 @@ use crate::command::spec::StoreAccess;
 use crate::command::spec::argument;
 use crate::config;
 use crate::config::StoreChange;
+use crate::config::VALUE_COMPRESSION_KEY;
+use crate::config::ValueCompression;
 use crate::config::Word;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
@@ -64,7 +67,8 @@ const STORE: &[Spec] = &[
         "store [MAXMEMORY size] [EVICTION policy] [TTL duration] [FILTER <ON | OFF | rate>] [HISTORY \
          size] [JOURNAL entries] [REPLICAS replication-factor] [SHARDED <YES | NO>] [RATE \
          bytes-per-second] [PERSISTENCE mode] [FSYNC <ALWAYS | PERIODIC | NEVER>] [FSYNCINTERVAL \
-         duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] [COMPRESSION <NONE | LZ4 | ZSTD>]",
+         duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] [COMPRESSION <NONE | LZ4 | ZSTD>] \
+         [VALUECOMPRESSION <NO | AUTO | YES>]",
         "O(1); O(N) where N is the number of shards if the key layout changes",
     ),
     change("CREATE", -3, &Handler::new(|cx, args, reply| apply(Operation::Create, cx, args, reply))).stores(StoreAccess::Named(argument::<2>)).doc(
@@ -73,7 +77,7 @@ const STORE: &[Spec] = &[
         "name [MAXMEMORY size] [EVICTION policy] [TTL duration] [FILTER <ON | OFF | rate>] [HISTORY \
          size] [JOURNAL entries] [REPLICAS replication-factor] [SHARDED <YES | NO>] [PERSISTENCE mode] [FSYNC <ALWAYS | \
          PERIODIC | NEVER>] [FSYNCINTERVAL duration] [BATCHSIZE records] [SNAPSHOTINTERVAL duration] \
-         [COMPRESSION <NONE | LZ4 | ZSTD>]",
+         [COMPRESSION <NONE | LZ4 | ZSTD>] [VALUECOMPRESSION <NO | AUTO | YES>]",
         "O(N) where N is the number of shards",
     ),
     change("DROP", 3, &Handler::new(|cx, args, reply| apply(Operation::Drop, cx, args, reply)))
@@ -190,6 +194,10 @@ fn new_store(args: Args<'_>, node: &NodeState) -> Result<config::Store, ReplyErr
     }
     let persistence = &node.config.persistence;
     let mut store = node.config.new_store(name.to_owned());
+    if !compression::is_settable(node) {
+        // `cache.value_compression` must not prevent the creation of stores during a rolling upgrade.
+        store.value_compression = ValueCompression::default();
+    }
     change.check_persistence(&store, persistence.enabled).map_err(ReplyError::text)?;
     change.apply(&mut store);
     if store.replication_factor > 1 && !node.config.cluster.enabled {
@@ -217,12 +225,10 @@ fn alter(
     if let Some(sharded) = change.sharded.filter(|_| config::database::is_numbered(index, &after.name)) {
         node.registry.alter_databases(|store| store.sharded = sharded).map_err(refusal)?;
     }
-    let settings = |store: &config::Store| {
-        let rules = store.rules().into_iter().filter(|(key, _)| *key != "sharded");
-        rules.chain([("sharded", store.sharded.to_string())])
-    };
-    let (old, new): (Vec<_>, Vec<_>) = settings(&before)
-        .zip(settings(&after))
+    let (old, new): (Vec<_>, Vec<_>) = before
+        .all_rules()
+        .into_iter()
+        .zip(after.all_rules())
         .filter(|(old, new)| old != new)
         .map(|((key, old), (_, new))| (format!("{key}: {old}"), format!("{key}: {new}")))
         .unzip();
@@ -336,6 +342,9 @@ fn rule(option: &[u8], value: &str) -> Option<Result<StoreChange, String>> {
     if is("EVICTION") {
         return Some(StoreChange::from_word("eviction", &lower()));
     }
+    if is("VALUECOMPRESSION") || is("VALUE-COMPRESSION") {
+        return Some(StoreChange::from_word(VALUE_COMPRESSION_KEY, value));
+    }
     if is("TTL") {
         // As in EXPIRE, a bare number means seconds.
         let seconds = number::decimal(value.as_bytes()).is_some();
@@ -367,7 +376,7 @@ fn describe(store: &Store, totals: &Totals, reply: &mut ReplyWriter) {
     let (rules, census) = (store.rules(), store.census());
     let nothing = StoreTotals::default();
     let counts = totals.stores.get(store.index()).unwrap_or(&nothing);
-    reply.map(25);
+    reply.map(26);
     reply.bulk("name");
     reply.bulk(&rules.name);
     reply.bulk("index");
@@ -419,6 +428,8 @@ fn describe(store: &Store, totals: &Totals, reply: &mut ReplyWriter) {
     }
     reply.bulk("sharded");
     reply.bulk(if rules.sharded { "yes" } else { "no" });
+    reply.bulk("value-compression");
+    reply.bulk(rules.value_compression.word());
 }
 
 fn describe_persistence(persistence: &config::Persistence, reply: &mut ReplyWriter) {

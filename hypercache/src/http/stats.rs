@@ -221,6 +221,7 @@ fn one(state: &HttpState, store: &Store, totals: &Totals) -> Value {
         "expired": expired,
         "evicted": store.evictions().evicted_keys(),
         "cache": effectiveness(hits, misses),
+        "value_compression": rules.value_compression.word(),
     })
 }
 

@@ -83,7 +83,7 @@ pub async fn alter(
     }
     if change == StoreChange::default() {
         return Err(Problem::bad_request(
-            "specify at least one of max_memory, eviction, default_ttl, cuckoo_filter, miss_history, key_journal, persistence, replication_factor and sharded",
+            "specify at least one of max_memory, eviction, default_ttl, cuckoo_filter, miss_history, key_journal, value_compression, persistence, replication_factor and sharded",
         ));
     }
     run(&context, "ALTER", store.name().as_bytes(), &change).await?;
@@ -138,6 +138,9 @@ async fn run(
     }
     if let Some(facts) = change.key_journal {
         push_option("JOURNAL", facts.to_string());
+    }
+    if let Some(setting) = change.value_compression {
+        push_option("VALUECOMPRESSION", setting.word().to_owned());
     }
     if let Some(factor) = change.replication_factor {
         push_option("REPLICAS", factor.to_string());

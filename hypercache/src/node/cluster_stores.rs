@@ -109,7 +109,7 @@ fn apply(
         }
         let (present, before) = (Rules::of(&store.rules()), previous.and_then(|it| it.stores.get(index)));
         let mut rules = present.clone();
-        rules.rules.extend(wanted.changes_from(before.unwrap_or(&present)));
+        rules.set(wanted.changes_from(before.unwrap_or(&present)));
         if rules != present {
             let rules = rules.store().map_err(failed)?;
             let persists = rules.persistence.mode != config::PersistenceMode::Disabled;
@@ -133,7 +133,7 @@ fn create(state: &NodeState, metadata: &ClusterMetadata, index: usize, number: u
         && let (Some(local), Some(definition)) = (state.registry.get(0), metadata.stores.get(&0))
     {
         let group = rules.group(index);
-        rules.rules.extend(Rules::of(&local.rules()).changes_from(definition));
+        rules.set(Rules::of(&local.rules()).changes_from(definition));
         rules.place_in(group);
     }
     let failed = |message: String| (rules.name.clone(), message);

@@ -166,6 +166,9 @@ fn scopes(page: &mut String) {
         let overridden = match parameter.target {
             Target::Setting(Some(key)) => format!("`{key}`"),
             Target::Eviction => "The store setting `eviction` of all numbered databases".to_owned(),
+            Target::ValueCompression => {
+                "The store setting `value_compression` of all numbered databases".to_owned()
+            }
             Target::Persistence => "The store setting `persistence` of all numbered databases".to_owned(),
             Target::Setting(None) => {
                 unkeyed.extend(names);

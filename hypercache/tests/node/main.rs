@@ -56,6 +56,7 @@ mod scripts;
 mod security;
 mod sessions;
 mod spec_config;
+mod store_compression;
 mod stores;
 mod streams;
 mod telemetry;

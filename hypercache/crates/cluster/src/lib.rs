@@ -540,8 +540,13 @@ impl Shared {
 
 /// Proposes a change. The first store of a placement group needs that group's partitions before it.
 async fn propose(raft_group: &RaftGroup, change: Change, within: Duration) -> Result<u64, ProposeError> {
-    let Change::MakeStore(rules) = &change else { return raft_group.propose(change, within).await };
     let metadata = Arc::clone(&raft_group.metadata_updates().borrow());
+    if change.sets_value_compression() && metadata.feature_level < features::VALUE_COMPRESSION {
+        let refused =
+            if metadata.map.has_formed() { Refused::CompressionOutdated } else { Refused::NotFormed };
+        return Err(ProposeError::Refused(refused));
+    }
+    let Change::MakeStore(rules) = &change else { return raft_group.propose(change, within).await };
     if !rules.is_sharded() && metadata.map.has_formed() && metadata.feature_level < features::PLACEMENT_GROUPS
     {
         return Err(ProposeError::Refused(Refused::Outdated));

@@ -264,7 +264,7 @@ impl ClusterMetadata {
 
     fn alter_store(&mut self, name: &str, rules: &BTreeMap<String, String>) -> Result<(), Refused> {
         let (_, store) = self.store_mut(name).ok_or(Refused::NoStore)?;
-        store.rules.extend(rules.clone());
+        store.set(rules.clone());
         Ok(())
     }
 

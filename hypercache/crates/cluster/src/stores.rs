@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hypercache_config as config;
+use hypercache_config::OMITTED_RULES;
 use hypercache_config::PlacementGroup;
 use hypercache_config::StoreChange;
 use serde::Deserialize;
@@ -34,6 +35,23 @@ impl Rules {
         Ok(store)
     }
 
+    /// The value of a setting, even if it is omitted.
+    pub fn get(&self, key: &str) -> Option<&str> {
+        let omitted = || OMITTED_RULES.iter().find(|(known, _)| *known == key).map(|(_, value)| *value);
+        self.rules.get(key).map(String::as_str).or_else(omitted)
+    }
+
+    /// Changes settings, and omits those that `config::Store::rules` omits.
+    pub fn set(&mut self, changes: impl IntoIterator<Item = (String, String)>) {
+        for (key, value) in changes {
+            if OMITTED_RULES.contains(&(key.as_str(), value.as_str())) {
+                self.rules.remove(&key);
+            } else {
+                self.rules.insert(key, value);
+            }
+        }
+    }
+
     /// The replication factor.
     pub fn replication_factor(&self) -> u8 {
         self.rules
@@ -54,10 +72,13 @@ impl Rules {
 
     /// The settings that differ from `other`, with their values in this store.
     pub fn changes_from(&self, other: &Self) -> BTreeMap<String, String> {
-        let differs = |(key, value): &(&String, &String)| other.rules.get(*key) != Some(*value);
-        let changes = self.rules.iter().filter(differs).map(|(key, value)| (key.clone(), value.clone()));
-        let becomes_sharded = self.is_sharded() && !other.is_sharded();
-        changes.chain(becomes_sharded.then(|| (SHARDED.to_owned(), "true".to_owned()))).collect()
+        let mut changes = BTreeMap::new();
+        for key in self.rules.keys().map(String::as_str).chain(OMITTED_RULES.map(|(key, _)| key)) {
+            if let Some(value) = self.get(key).filter(|value| other.get(key) != Some(*value)) {
+                changes.insert(key.to_owned(), value.to_owned());
+            }
+        }
+        changes
     }
 }
 
@@ -99,8 +120,7 @@ impl FoundingConfig {
         }
         for (mine, other) in self.stores.iter().zip(&theirs.stores) {
             if let Some((key, here)) = mine.changes_from(other).pop_first() {
-                let absent = if key == SHARDED { "true" } else { "unknown" };
-                let there = other.rules.get(&key).map_or(absent, String::as_str);
+                let there = other.get(&key).unwrap_or("unknown");
                 return Err(format!(
                     "{key} of store {} is {here} on this node but {there} in the cluster",
                     mine.name
@@ -133,6 +153,21 @@ mod tests {
         assert!(unknown.store().unwrap_err().contains("colour"));
         let changed = unknown.changes_from(&rules);
         assert_eq!(changed, BTreeMap::from([("colour".to_owned(), "red".to_owned())]));
+    }
+
+    #[test]
+    fn the_default_value_compression_is_omitted_but_can_be_restored() {
+        let auto = store("pages", 0);
+        assert!(!auto.rules.contains_key("value_compression"));
+        let value_compression = config::ValueCompression::No;
+        let no = Rules::of(&config::Store { value_compression, ..auto.store().unwrap() });
+        for (from, to, word) in [(&auto, &no, "no"), (&no, &auto, "auto")] {
+            let changes = to.changes_from(from);
+            assert_eq!(changes, BTreeMap::from([("value_compression".to_owned(), word.to_owned())]));
+            let mut changed = from.clone();
+            changed.set(changes);
+            assert_eq!(changed, *to);
+        }
     }
 
     #[test]

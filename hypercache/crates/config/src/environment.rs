@@ -63,6 +63,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_DATABASES", "cache.databases"),
     ("HYPERCACHE_MAX_MEMORY", "cache.max_memory"),
     ("HYPERCACHE_EVICTION_POLICY", "cache.eviction_policy"),
+    ("HYPERCACHE_VALUE_COMPRESSION", "cache.value_compression"),
     ("HYPERCACHE_DEFAULT_TTL", "cache.default_ttl"),
     ("HYPERCACHE_PERSISTENCE", "persistence.mode"),
     ("HYPERCACHE_FSYNC", "persistence.fsync"),

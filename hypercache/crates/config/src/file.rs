@@ -25,6 +25,7 @@ use super::RequireTls;
 use super::Secret;
 use super::TracingMode;
 use super::User;
+use super::ValueCompression;
 use super::address::Addresses;
 use super::address::Permissions;
 use super::parameters::Parameters;
@@ -122,6 +123,7 @@ section! {
         cleanup_interval: HumanDuration,
         max_memory: MemoryLimit,
         eviction_policy: Eviction,
+        value_compression: ValueCompression,
         default_ttl: HumanDuration,
         keyspace_events: String,
         miss_ratio_curves: bool,
@@ -201,6 +203,7 @@ section! {
         cuckoo_filter: CuckooFilter,
         miss_history: Size,
         key_journal: usize,
+        value_compression: ValueCompression,
         persistence: StorePersistence,
         replication_factor: ReplicationFactor,
         sharded: bool,

@@ -74,7 +74,9 @@ pub use role::Role;
 pub use role::pattern_roles;
 pub use secret::Secret;
 pub use security::Security;
+pub use store_change::OMITTED_RULES;
 pub use store_change::StoreChange;
+pub use store_change::VALUE_COMPRESSION_KEY;
 pub use tls::Tls;
 pub use units::SizeOrShare;
 pub use user::User;
@@ -117,6 +119,7 @@ impl Config {
         Store {
             eviction: self.cache.eviction_policy,
             default_ttl: self.cache.default_ttl,
+            value_compression: self.cache.value_compression,
             persistence: self.persistence.stores.clone(),
             replication_factor: self.cluster.default_replication_factor(),
             sharded: self.cluster.sharded || !self.cluster.enabled,
@@ -235,6 +238,8 @@ pub struct Cache {
     pub derives_max_memory: bool,
     /// Eviction policy of stores that do not set their own.
     pub eviction_policy: Eviction,
+    /// Value compression of stores that do not set their own.
+    pub value_compression: ValueCompression,
     /// Default TTL of stores that do not set their own; zero: none.
     pub default_ttl: Duration,
     /// The keyspace notifications to publish, as `notify-keyspace-events` flags. Empty disables them.
@@ -491,6 +496,7 @@ impl Default for Config {
                 max_memory: 0,
                 derives_max_memory: true,
                 eviction_policy: Eviction::None,
+                value_compression: ValueCompression::Auto,
                 default_ttl: Duration::ZERO,
                 keyspace_events: String::new(),
                 miss_ratio_curves: true,

@@ -95,6 +95,7 @@ impl Config {
         page.key(2, "expiry_interval", time(self.cache.expiry_interval));
         page.key(2, "max_memory", self.cache.configured_max_memory());
         page.key(2, "eviction_policy", quoted(self.cache.eviction_policy.word()));
+        page.key(2, "value_compression", quoted(self.cache.value_compression.word()));
         page.key(2, "default_ttl", time(self.cache.default_ttl));
         page.key(2, "keyspace_events", quoted(&self.cache.keyspace_events));
         page.key(2, "miss_ratio_curves", self.cache.miss_ratio_curves);
@@ -191,6 +192,7 @@ impl Config {
             }
             page.key(4, "miss_history", Size(store.miss_history));
             page.key(4, "key_journal", store.key_journal);
+            page.key(4, "value_compression", quoted(store.value_compression.word()));
             page.section(4, "persistence");
             page.persistence(6, &store.persistence);
             page.key(4, "replication_factor", store.replication_factor);

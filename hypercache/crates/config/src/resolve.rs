@@ -128,6 +128,7 @@ fn cache(config: &mut Config, section: CacheSection) {
         (config.cache.max_memory, config.cache.derives_max_memory) = (bytes, false);
     }
     set(&mut config.cache.eviction_policy, section.eviction_policy);
+    set(&mut config.cache.value_compression, section.value_compression);
     set_time(&mut config.cache.default_ttl, section.default_ttl);
     set(&mut config.cache.keyspace_events, section.keyspace_events);
     set(&mut config.cache.miss_ratio_curves, section.miss_ratio_curves);
@@ -274,6 +275,7 @@ fn stores(listed: Vec<StoreSection>, usual: &Store, findings: &mut Findings) -> 
         set_time(&mut store.default_ttl, section.default_ttl);
         set(&mut store.miss_history, section.miss_history.map(|Size(bytes)| bytes));
         set(&mut store.key_journal, section.key_journal);
+        set(&mut store.value_compression, section.value_compression);
         set(
             &mut store.replication_factor,
             section.replication_factor.map(|ReplicationFactor(copies)| copies),

@@ -8,6 +8,7 @@ use super::Eviction;
 use super::PersistenceChange;
 use super::PersistenceMode;
 use super::Store;
+use super::ValueCompression;
 use super::file::CuckooFilter;
 use super::file::ReplicationFactor;
 use super::file::StorePersistence;
@@ -25,6 +26,11 @@ use super::yaml::Entry;
 use super::yaml::Node;
 use super::yaml::Value;
 
+pub const VALUE_COMPRESSION_KEY: &str = "value_compression";
+
+/// The keys that [`Store::rules`] omits when they have these values, because older builds do not know them.
+pub const OMITTED_RULES: [(&str, &str); 2] = [("sharded", "true"), (VALUE_COMPRESSION_KEY, "auto")];
+
 /// A partial update of a store's settings. `None` leaves a setting unchanged.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct StoreChange {
@@ -40,6 +46,7 @@ pub struct StoreChange {
     pub miss_history: Option<u64>,
     /// `key_journal`, in entries.
     pub key_journal: Option<usize>,
+    pub value_compression: Option<ValueCompression>,
     pub persistence: PersistenceChange,
     /// `replication_factor`: for a new store only.
     pub replication_factor: Option<u8>,
@@ -111,6 +118,7 @@ impl StoreChange {
             cuckoo_filter: section.cuckoo_filter.map(|CuckooFilter(rate)| rate),
             miss_history: section.miss_history.map(|Size(bytes)| bytes),
             key_journal: section.key_journal,
+            value_compression: section.value_compression,
             persistence: section.persistence.map(|StorePersistence(map)| map.change()).unwrap_or_default(),
             replication_factor: section.replication_factor.map(|ReplicationFactor(copies)| copies),
             sharded: section.sharded,
@@ -139,6 +147,7 @@ impl StoreChange {
         one(&mut self.cuckoo_filter, other.cuckoo_filter, "cuckoo_filter")?;
         one(&mut self.miss_history, other.miss_history, "miss_history")?;
         one(&mut self.key_journal, other.key_journal, "key_journal")?;
+        one(&mut self.value_compression, other.value_compression, VALUE_COMPRESSION_KEY)?;
         one(&mut self.replication_factor, other.replication_factor, "replication_factor")?;
         one(&mut self.sharded, other.sharded, "sharded")?;
         let (kept, other) = (&mut self.persistence, other.persistence);
@@ -177,6 +186,7 @@ impl StoreChange {
         store.cuckoo_filter = self.cuckoo_filter.unwrap_or(store.cuckoo_filter);
         store.miss_history = self.miss_history.unwrap_or(store.miss_history);
         store.key_journal = self.key_journal.unwrap_or(store.key_journal);
+        store.value_compression = self.value_compression.unwrap_or(store.value_compression);
         self.persistence.apply(&mut store.persistence);
         store.replication_factor = self.replication_factor.unwrap_or(store.replication_factor);
         store.sharded = self.sharded.unwrap_or(store.sharded);
@@ -184,10 +194,9 @@ impl StoreChange {
 }
 
 impl Store {
-    /// The settings other than the name, as keys and values in the configuration file syntax. `sharded`
-    /// appears only when it is false, so that older builds can read the settings of a sharded store.
-    pub fn rules(&self) -> Vec<(&'static str, String)> {
-        let mut rules = vec![
+    /// The settings other than the name, as keys and values in the configuration file syntax.
+    pub fn all_rules(&self) -> Vec<(&'static str, String)> {
+        vec![
             ("max_memory", Size(self.max_memory).to_string()),
             ("eviction", self.eviction.word().to_owned()),
             ("default_ttl", HumanDuration(self.default_ttl).to_string()),
@@ -196,8 +205,15 @@ impl Store {
             ("key_journal", self.key_journal.to_string()),
             ("persistence", self.persistence.to_string()),
             ("replication_factor", self.replication_factor.to_string()),
-        ];
-        rules.extend((!self.sharded).then(|| ("sharded", "false".to_owned())));
+            ("sharded", self.sharded.to_string()),
+            (VALUE_COMPRESSION_KEY, self.value_compression.word().to_owned()),
+        ]
+    }
+
+    /// The settings as they are stored and sent to other nodes: all but the [`OMITTED_RULES`].
+    pub fn rules(&self) -> Vec<(&'static str, String)> {
+        let mut rules = self.all_rules();
+        rules.retain(|(key, value)| !OMITTED_RULES.contains(&(*key, value.as_str())));
         rules
     }
 }
@@ -208,7 +224,7 @@ mod tests {
 
     #[test]
     fn a_json_body_uses_the_configuration_file_syntax() {
-        let text = r#"{"name": "a", "max_memory": "1GB", "eviction": "lru", "default_ttl": "1h", "cuckoo_filter": {"false_positive_rate": 0.02}, "miss_history": "2MB", "key_journal": 100, "persistence": "aof_only", "replication_factor": 3, "sharded": false}"#;
+        let text = r#"{"name": "a", "max_memory": "1GB", "eviction": "lru", "default_ttl": "1h", "cuckoo_filter": {"false_positive_rate": 0.02}, "miss_history": "2MB", "key_journal": 100, "persistence": "aof_only", "replication_factor": 3, "sharded": false, "value_compression": true}"#;
         let change = StoreChange::from_json(text).unwrap();
         let expected = StoreChange {
             name: Some("a".to_owned()),
@@ -218,6 +234,7 @@ mod tests {
             cuckoo_filter: Some(Some(0.02)),
             miss_history: Some(2 << 20),
             key_journal: Some(100),
+            value_compression: Some(ValueCompression::Yes),
             persistence: PersistenceChange {
                 mode: Some(PersistenceMode::AofOnly),
                 ..PersistenceChange::default()
@@ -243,7 +260,8 @@ mod tests {
                     "{mode: aof_only, fsync: periodic, fsync_interval: 1s, batch_size: 10000, snapshot_interval: 5m, \
                      compression: none}",
                     "3",
-                    "false"
+                    "false",
+                    "yes"
                 ]
             )
         );
@@ -307,6 +325,8 @@ mod tests {
             ("persistence.mode.fsync", "always"),
             ("persistence.batch_size", "1k"),
             ("key_journal", "-1"),
+            ("value_compression", "zstd"),
+            ("value_compression", ""),
             ("miss_history", "much"),
             ("cuckoo_filter", "0.2"),
             ("cuckoo_filter", "nan"),

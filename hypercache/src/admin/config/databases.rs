@@ -1,11 +1,13 @@
-//! The cluster-wide parameters that map to settings of the numbered databases: the eviction policy and persistence.
+//! The cluster-wide parameters that map to settings of the numbered databases: eviction, value compression and persistence.
 
 use crate::admin::NodeState;
+use crate::admin::config::compression;
 use crate::admin::config::eviction;
 use crate::admin::config::parameters;
 use crate::admin::config::persistence;
 use crate::admin::config::scope;
 use crate::admin::config::scope::Target;
+use crate::cluster::features;
 use crate::cluster::metadata::ClusterMetadata;
 use crate::cluster::metadata::shared::settings::Rewrites;
 use crate::cluster::metadata::shared::settings::Settings;
@@ -15,6 +17,7 @@ use crate::config;
 use crate::config::Eviction;
 use crate::config::Persistence;
 use crate::config::PersistenceMode;
+use crate::config::VALUE_COMPRESSION_KEY;
 
 /// The parameters that can be set while persistence is disabled, and apply once it is enabled.
 const DORMANT: [&str; 2] = ["appendfsync", "rdbcompression"];
@@ -34,6 +37,11 @@ pub fn rewrites(
             let key = match scope::find(name.as_bytes())?.target {
                 Target::Setting(_) => return None,
                 Target::Eviction => "eviction",
+                // Below this level, every store has the default, and no other value is accepted.
+                Target::ValueCompression if metadata.feature_level < features::VALUE_COMPRESSION => {
+                    return None;
+                }
+                Target::ValueCompression => VALUE_COMPRESSION_KEY,
                 Target::Persistence => "persistence",
             };
             Some((key, name.as_str(), value.as_deref()?))
@@ -49,6 +57,8 @@ pub fn rewrites(
         for (key, name, value) in &changes {
             if *key == "persistence" {
                 change_persistence(&mut store.persistence, name, value).map_err(failed)?;
+            } else if *key == VALUE_COMPRESSION_KEY {
+                store.value_compression = compression::parse(value).map_err(failed)?;
             } else if store.eviction != Eviction::Session {
                 store.eviction = eviction::parse_policy(value).map_err(failed)?;
             }
@@ -56,12 +66,12 @@ pub fn rewrites(
         config::check_store(&store).map_err(failed)?;
         let after = Rules::of(&store);
         for (key, name, _) in &changes {
-            let (Some(old), Some(new)) = (before.rules.get(*key), after.rules.get(*key)) else { continue };
+            let (Some(old), Some(new)) = (before.get(key), after.get(key)) else { continue };
             let persists = *key == "persistence" && store.persistence.mode != PersistenceMode::Disabled;
             if persists && old != new && !node.config.persistence.enabled {
                 return Err(((*name).to_owned(), persistence::DISABLED.to_owned()));
             }
-            rewrites.entry((*key).to_owned()).or_default().insert(old.clone(), new.clone());
+            rewrites.entry((*key).to_owned()).or_default().insert(old.to_owned(), new.to_owned());
         }
     }
     Ok(rewrites)
@@ -72,10 +82,10 @@ pub fn reset(node: &NodeState, metadata: &ClusterMetadata, target: Target) -> Re
     for store in node.registry.databases() {
         let Some(agreed) = metadata.stores.get(&store.index()) else { continue };
         let agreed = agreed.store()?;
-        let altered = node.registry.alter(store.index().to_string().as_bytes(), |local| {
-            if target == Target::Eviction {
-                local.eviction = agreed.eviction;
-            } else {
+        let altered = node.registry.alter(store.index().to_string().as_bytes(), |local| match target {
+            Target::Eviction => local.eviction = agreed.eviction,
+            Target::ValueCompression => local.value_compression = agreed.value_compression,
+            Target::Persistence | Target::Setting(_) => {
                 local.persistence = effective(node, &metadata.shared.settings, agreed.persistence);
             }
         });

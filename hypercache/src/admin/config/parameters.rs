@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::admin::NodeState;
+use crate::admin::config::compression;
 use crate::admin::config::eviction;
 use crate::admin::config::persistence;
 use crate::admin::config::prefixes;
@@ -109,6 +110,7 @@ pub fn all() -> impl Iterator<Item = &'static Parameter> {
     let others = [
         persistence::PARAMETERS,
         eviction::PARAMETERS,
+        compression::PARAMETERS,
         profiler::PARAMETERS,
         prefixes::PARAMETERS,
         redis_replicas::PARAMETERS,

@@ -10,6 +10,8 @@ pub enum Target {
     Setting(Option<&'static str>),
     /// In the `eviction` setting of the numbered databases.
     Eviction,
+    /// In the `value_compression` setting of the numbered databases.
+    ValueCompression,
     /// In the `persistence` setting of the numbered databases.
     Persistence,
 }
@@ -56,6 +58,7 @@ pub const CLUSTER_WIDE: &[ClusterWide] = &[
     keyed("commandlog-reply-larger-than", "telemetry.command_logs.large_reply"),
     keyed("commandlog-large-reply-max-len", "telemetry.command_logs.large_reply_entries"),
     ClusterWide::new("maxmemory-policy", Target::Eviction),
+    ClusterWide::new("value-compression", Target::ValueCompression),
     ClusterWide::new("appendonly", Target::Persistence),
     ClusterWide::new("appendfsync", Target::Persistence),
     ClusterWide::new("save", Target::Persistence),
@@ -117,6 +120,7 @@ mod tests {
                 "maxmemory-policy" => "allkeys-lru",
                 "appendonly" | "rdbcompression" | "tls-replication" | "replica-announced" => "yes",
                 "replica-empty-primary" => "hold",
+                "value-compression" => "no",
                 "appendfsync" => "always",
                 "save" => "60 1",
                 "prefix-roles" => "job:*=durable",

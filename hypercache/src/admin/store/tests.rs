@@ -30,7 +30,7 @@ fn stores_are_created_altered_and_described() {
     is(
         &mut fixture,
         "STORE INFO cache",
-        "*50\r\n$4\r\nname\r\n$5\r\ncache\r\n$5\r\nindex\r\n:2\r\n$4\r\nkeys\r\n:1\r\n$13\r\nexpiring-keys\r\n:0\r\n\
+        "*52\r\n$4\r\nname\r\n$5\r\ncache\r\n$5\r\nindex\r\n:2\r\n$4\r\nkeys\r\n:1\r\n$13\r\nexpiring-keys\r\n:0\r\n\
          $12\r\nmemory-bytes\r\n:BYTES\r\n$10\r\nmax-memory\r\n:104857600\r\n$8\r\neviction\r\n$4\r\nnone\r\n\
          $14\r\ndefault-ttl-ms\r\n:0\r\n$11\r\nfilter-rate\r\n$-1\r\n\
          $18\r\nmiss-history-bytes\r\n:262144\r\n$11\r\nkey-journal\r\n:500\r\n\
@@ -39,7 +39,7 @@ fn stores_are_created_altered_and_described() {
          $18\r\nreplication-factor\r\n:1\r\n$8\r\nsessions\r\n$-1\r\n\
          $12\r\nexpired-keys\r\n:0\r\n$12\r\nevicted-keys\r\n:0\r\n$4\r\nhits\r\n:2\r\n$6\r\nmisses\r\n:0\r\n\
          $16\r\nmisses-by-reason\r\n*8\r\n$10\r\nnever_seen\r\n:0\r\n$7\r\ndeleted\r\n:0\r\n$7\r\nexpired\r\n:0\r\n\
-         $7\r\nevicted\r\n:0\r\n$7\r\nsharded\r\n$3\r\nyes"
+         $7\r\nevicted\r\n:0\r\n$7\r\nsharded\r\n$3\r\nyes\r\n$17\r\nvalue-compression\r\n$4\r\nauto"
             .replace("BYTES", &bytes)
             .as_str(),
     );
@@ -141,7 +141,7 @@ fn a_client_of_a_dropped_store_gets_nostore() {
     is("SWAPDB 1 b", "+OK");
     is("SELECT 1", "+OK");
     is("GET k", "$1");
-    is("STORE INFO 1", "*50\r\n$4\r\nname\r\n$8\r\nsessions");
+    is("STORE INFO 1", "*52\r\n$4\r\nname\r\n$8\r\nsessions");
     is("STORE DROP 1", "+OK");
     is("FLUSHALL", NO_STORE);
     is("SELECT 0", "+OK");
@@ -172,7 +172,7 @@ fn changes_are_audited_and_counted_and_a_dropped_store_has_no_metrics() {
             "SELECT a",
             "SET k v",
             "GET k",
-            "STORE ALTER a TTL 6s EVICTION none JOURNAL 9",
+            "STORE ALTER a TTL 6s EVICTION none JOURNAL 9 VALUECOMPRESSION no",
         ] {
             assert!(!fixture.raw(line).starts_with('-'), "{line}");
         }
@@ -201,8 +201,11 @@ fn changes_are_audited_and_counted_and_a_dropped_store_has_no_metrics() {
         created[0]["hypercache.config.new"],
         "max_memory: 0, eviction: none, default_ttl: 5s, cuckoo_filter: false, miss_history: 1MB, key_journal: 16384, persistence: disabled, replication_factor: 1"
     );
-    assert_eq!(altered[0]["hypercache.config.old"], "default_ttl: 5s, key_journal: 16384");
-    assert_eq!(altered[0]["hypercache.config.new"], "default_ttl: 6s, key_journal: 9");
+    assert_eq!(
+        altered[0]["hypercache.config.old"],
+        "default_ttl: 5s, key_journal: 16384, value_compression: auto"
+    );
+    assert_eq!(altered[0]["hypercache.config.new"], "default_ttl: 6s, key_journal: 9, value_compression: no");
     assert_eq!((&altered[0]["user.name"], &altered[0]["client.port"]), (&"default".into(), &1001.into()));
     let dropped = of("store-dropped");
     assert_eq!((dropped.len(), &dropped[0]["hypercache.keys"]), (1, &1.into()));

@@ -10,6 +10,7 @@ use crate::config::PersistenceMode;
 use crate::config::PlacementGroup;
 use crate::config::STORES_MAX;
 use crate::config::Store;
+use crate::config::VALUE_COMPRESSION_KEY;
 use crate::config::database;
 use crate::config::units::Size;
 use crate::persistence::backup::StoreInfo;
@@ -137,6 +138,11 @@ impl Plan {
         let follows = database::is_numbered(source.index, &source.name)
             || source_default.is_none_or(is_sharded) == is_sharded(source);
         store.sharded = if follows { default.sharded } else { is_sharded(source) };
+        let compression = |store: &StoreInfo| store.settings.get(VALUE_COMPRESSION_KEY).cloned();
+        let follows = database::is_numbered(source.index, &source.name)
+            && source_default.and_then(compression) == compression(source);
+        store.value_compression =
+            if follows { default.value_compression } else { source.parse()?.value_compression };
         let factors = target.replicas.keys().map(|group| group.factor());
         let possible = factors.filter(|factor| *factor <= store.replication_factor).max();
         let factor = possible.unwrap_or(default.replication_factor);
@@ -175,8 +181,10 @@ impl Plan {
         if is_persistent(&original) && !is_persistent(store) {
             self.warnings.push(format!("{name} was persistent, but has persistence disabled on the target"));
         }
-        for ((key, before), (_, after)) in original.rules().into_iter().zip(store.rules()) {
-            if before != after && ["max_memory", "eviction", "default_ttl"].contains(&key) {
+        for ((key, before), (_, after)) in original.all_rules().into_iter().zip(store.all_rules()) {
+            if before != after
+                && ["max_memory", "eviction", "default_ttl", VALUE_COMPRESSION_KEY].contains(&key)
+            {
                 self.warnings.push(format!("{name} has {key} {after} on the target instead of {before}"));
             }
         }

@@ -27,6 +27,9 @@ fn stores(target: &mut Peer) -> Result<Vec<StoreInfo>> {
         if fields.get("sharded").is_some_and(|sharded| sharded == "no") {
             settings.insert("sharded".to_owned(), "false".to_owned());
         }
+        if let Some(setting) = fields.get("value-compression") {
+            settings.insert("value_compression".to_owned(), setting.clone());
+        }
         Some(StoreInfo {
             id: 0,
             index: fields.get("index")?.parse().ok()?,

@@ -41,13 +41,14 @@ const MERGE_COMMANDS: [&str; 8] =
     ["RESTORE", "EXISTS", "MEMORY", "EXPIRE", "PERSIST", "RENAME", "RENAMENX", "UNLINK"];
 
 /// The option of `STORE CREATE` and `STORE ALTER` for each setting except the persistence and the replication factor.
-const OPTIONS: [(&str, &str); 6] = [
+const OPTIONS: [(&str, &str); 7] = [
     ("max_memory", "MAXMEMORY"),
     ("eviction", "EVICTION"),
     ("default_ttl", "TTL"),
     ("cuckoo_filter", "FILTER"),
     ("miss_history", "HISTORY"),
     ("key_journal", "JOURNAL"),
+    ("value_compression", "VALUECOMPRESSION"),
 ];
 
 /// Begins a restore.
@@ -172,7 +173,7 @@ async fn create(
 fn store_command(subcommand: &str, name: &str, store: &config::Store) -> Vec<String> {
     let mut command = ["STORE", subcommand, name].map(str::to_owned).to_vec();
     let mut add = |option: &str, value: String| command.extend([option.to_owned(), value]);
-    for (key, value) in store.rules() {
+    for (key, value) in store.all_rules() {
         if let Some((_, option)) = OPTIONS.iter().find(|(known, _)| *known == key) {
             add(option, value);
         }

@@ -12,6 +12,7 @@ use crate::config::Eviction;
 use crate::config::Fsync;
 use crate::config::PersistenceMode;
 use crate::config::REPLICATION_FACTORS;
+use crate::config::ValueCompression;
 use crate::config::Word;
 use crate::http::openapi::schema::Schema;
 use crate::http::openapi::schema::merge;
@@ -137,6 +138,7 @@ fn store_rules() -> Value {
         ("cuckoo_filter?", merge(described("boolean|object", "The store's key filter."), &filter)),
         ("miss_history?", described("string|integer", "Memory for why keys were removed, such as 1MB.")),
         ("key_journal?", merge(journal, &json!({ "minimum": 0, "maximum": 262_144 }))),
+        ("value_compression?", json!({ "anyOf": [words::<ValueCompression>(), of("boolean")] })),
         ("persistence?", json!({ "anyOf": [words::<PersistenceMode>(), persistence] })),
     ])
 }

@@ -91,6 +91,11 @@ fn of_store(wanted: &Store, mut current: Store, is_default: bool) -> Vec<String>
             current.eviction = wanted.eviction;
         }
     }
+    if is_default && wanted.value_compression != current.value_compression {
+        let command = format!("CONFIG SET value-compression {}", wanted.value_compression.word());
+        messages.push(message(&format!("VALUECOMPRESSION {}", current.value_compression.word()), &command));
+        current.value_compression = wanted.value_compression;
+    }
     let (fsync, present) = (wanted.persistence.fsync, &mut current.persistence);
     let both_persist = ![wanted.persistence.mode, present.mode].contains(&PersistenceMode::Disabled);
     if is_default && both_persist && fsync != present.fsync {
@@ -131,6 +136,7 @@ fn settings(store: &Store) -> Options {
         ("FILTER", store.cuckoo_filter.map_or_else(|| "off".to_owned(), |rate| rate.to_string())),
         ("HISTORY", Size(store.miss_history).to_string()),
         ("JOURNAL", store.key_journal.to_string()),
+        ("VALUECOMPRESSION", store.value_compression.word().to_owned()),
         ("PERSISTENCE", persistence.mode.word().to_owned()),
     ];
     if persistence.mode != PersistenceMode::Disabled {

@@ -7,7 +7,6 @@ use crate::persistence::Manifest;
 use crate::persistence::manifest::StoreEntry;
 use crate::recovery::OpenParams;
 use crate::recovery::RecoveryError;
-use crate::recovery::rules_of;
 use crate::store::lifecycle::Refusal;
 use crate::telemetry::Event;
 use crate::telemetry::events::config::ConfigWarned;
@@ -77,10 +76,8 @@ impl OpenParams<'_> {
             && let Some(before) = manifest.stores.iter().find(|other| other.name == default.name)
         {
             let inherited = |(key, _): &(String, String)| persisted.rules.get(key) == before.rules.get(key);
-            if persisted.rules.get("sharded") == before.rules.get("sharded") {
-                words.remove("sharded");
-            }
-            words.extend(rules_of(&default).into_iter().filter(inherited));
+            let configured = default.all_rules().into_iter().map(|(key, word)| (key.to_owned(), word));
+            words.extend(configured.filter(inherited));
         }
         let mut rules = config::Store::named(persisted.name.clone());
         for (key, word) in &words {

@@ -6,6 +6,7 @@ use std::fmt;
 
 use hypercache_config::PlacementGroup;
 use hypercache_config::STORES_MAX;
+use hypercache_config::VALUE_COMPRESSION_KEY;
 use serde::Deserialize;
 use serde::Serialize;
 use thiserror::Error;
@@ -223,6 +224,23 @@ impl fmt::Display for Proposal {
     }
 }
 
+impl Change {
+    /// Whether it contains the store setting `value_compression`, which older builds cannot parse.
+    pub fn sets_value_compression(&self) -> bool {
+        let sets = |rules: &BTreeMap<String, String>| rules.contains_key(VALUE_COMPRESSION_KEY);
+        match self {
+            Change::Form { common, .. } => common.stores.iter().any(|store| sets(&store.rules)),
+            Change::Found { common, stores, .. } => {
+                common.stores.iter().chain(stores.values()).any(|store| sets(&store.rules))
+            }
+            Change::MakeStore(store) => sets(&store.rules),
+            Change::AlterStore { rules, .. } | Change::Migrate { rules, .. } => sets(rules),
+            Change::Configure(edit) => edit.databases.contains_key(VALUE_COMPRESSION_KEY),
+            _ => false,
+        }
+    }
+}
+
 /// Why a change was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Error)]
 pub enum Refused {
@@ -254,6 +272,9 @@ pub enum Refused {
     /// A member runs a build without placement groups. It is returned before the change is proposed.
     #[error("unsharded stores need every node of the cluster to be upgraded")]
     Outdated,
+    /// The cluster is below `features::VALUE_COMPRESSION`. It is returned before the change is proposed.
+    #[error("value compression can be set once every node of the cluster is upgraded")]
+    CompressionOutdated,
     #[error("replication factor {factor} exceeds the number of nodes in the cluster ({nodes})")]
     TooFewNodes { factor: u8, nodes: usize },
     #[error("node {} still leads partitions or holds the only replica of some data; drain it first", .0.name())]

@@ -83,6 +83,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("maxmemory-policy", Key("cache.eviction_policy")),
     ("maxmemory-samples", Parameter(Kind::Integer(1, 64))),
     ("maxmemory-eviction-tenacity", Parameter(Kind::Integer(0, 100))),
+    ("value-compression", Key("cache.value_compression")),
     ("notify-keyspace-events", Key("cache.keyspace_events")),
     ("busy-reply-threshold lua-time-limit", Duration("scripts.busy_after", "ms")),
     ("hz", Parameter(Kind::Integer(0, i32::MAX as i64))),

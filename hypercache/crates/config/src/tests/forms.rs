@@ -84,6 +84,31 @@ fn variables_override_alternative_keys() {
 }
 
 #[test]
+fn stores_inherit_value_compression_unless_they_set_their_own() {
+    use ValueCompression::Auto;
+    use ValueCompression::No;
+    use ValueCompression::Yes;
+    let settings = |config: &Config| config.stores.iter().map(|it| it.value_compression).collect::<Vec<_>>();
+    assert_eq!(settings(&loaded("")), [Auto]);
+    for (word, setting) in
+        [("no", No), ("false", No), ("Off", No), ("AUTO", Auto), ("yes", Yes), ("'yes'", Yes), ("true", Yes)]
+    {
+        let config = loaded(&format!(
+            "cache: {{value_compression: {word}}}\nstores: {{a: {{}}, b: {{value_compression: auto}}}}"
+        ));
+        assert_eq!(settings(&config), [setting, setting, Auto], "{word}");
+        assert_eq!(loaded(&config.to_yaml()), config);
+        let own = loaded(&format!("stores: {{a: {{value_compression: {word}}}}}"));
+        assert_eq!(settings(&own), [Auto, setting], "{word}");
+    }
+    assert_eq!(settings(&of_variables(&[("HYPERCACHE_VALUE_COMPRESSION", "No")]).unwrap()), [No]);
+    refused(
+        "cache: {value_compression: zstd}",
+        "x.yaml:1: cache.value_compression: \"zstd\" is not valid: expected one of no, auto, yes",
+    );
+}
+
+#[test]
 fn stores_inherit_the_eviction_policy_and_ttl_unless_they_set_their_own() {
     let config = loaded(
         "cache: {eviction_policy: lfu, default_ttl: 1h}\nstores: {a: {}, b: {eviction: none, default_ttl: 0}}",

@@ -74,9 +74,11 @@ fn directives_set_their_keys_in_the_units_of_redis() {
         "MaxMemory 1g\r\nmaxmemory 1GB\r\n\tMAXMEMORY-POLICY Allkeys-LRU\r\ntimeout 90\nlua-time-limit 250\n\
          appendfsync no\nloglevel warning\nslowlog-log-slower-than 500\nclient-query-buffer-limit 2m\n\
          client-output-buffer-limit normal 1k 1kb 3 replica 0 0 0\nrequirepass \"a b\\x21\"\nunixsocketperm 0\n\
-         hash-max-listpack-value 1\nhash-max-ziplist-value 1kb\ncommandlog-reply-larger-than -1",
+         hash-max-listpack-value 1\nhash-max-ziplist-value 1kb\ncommandlog-reply-larger-than -1\n\
+         Value-Compression YES",
     );
     assert_eq!((config.cache.max_memory, config.stores[0].eviction), (1 << 30, Eviction::Lru));
+    assert_eq!(config.stores[0].value_compression, ValueCompression::Yes);
     assert_eq!(config.network.idle_timeout, Duration::from_secs(90));
     assert_eq!(config.scripts.busy_after, Duration::from_millis(250));
     assert_eq!(config.telemetry.slow_command, Duration::from_micros(500));

@@ -74,8 +74,8 @@ impl ClusterMetadata {
             stores.iter_mut().filter(|(index, store)| database::is_numbered(**index, &store.name))
         {
             for (key, rewrite) in &edit.databases {
-                let value = store.rules.get_mut(key).ok_or(Refused::Superseded)?;
-                *value = rewrite.get(value.as_str()).ok_or(Refused::Superseded)?.clone();
+                let value = store.get(key).and_then(|value| rewrite.get(value)).ok_or(Refused::Superseded)?;
+                store.set([(key.clone(), value.clone())]);
             }
         }
         self.stores = stores;

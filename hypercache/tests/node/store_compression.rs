@@ -1,0 +1,140 @@
+//! The store setting `value_compression`: how it is set, inherited, persisted and restored.
+
+use std::path::Path;
+
+use hypercache_test_support::Outcome;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::hypercache;
+use hypercache_test_support::temp_dir;
+use serde_json::Value;
+
+use crate::databases::expect;
+use crate::databases::setting;
+
+fn settings(node: &TestNode, stores: &str) -> String {
+    let values: Vec<_> = stores.split(' ').map(|store| setting(node, store, "value-compression")).collect();
+    values.join(" ")
+}
+
+#[track_caller]
+fn run_cli(directory: &Path, line: &str, node: &TestNode) -> String {
+    let url = format!("http://{}", node.http);
+    let outcome = Outcome::of(hypercache(directory).args(line.split(' ')).args(["--url", &url]));
+    assert!(outcome.is_success(), "{line}: {}", outcome.text());
+    outcome.text()
+}
+
+#[test]
+fn config_set_changes_the_numbered_databases_and_store_alter_one_store() {
+    let node = TestNode::configured("cache: {value_compression: false}");
+    let mut client = node.client();
+    expect(&mut client, &[("STORE CREATE a", "1"), ("STORE CREATE b valuecompression AUTO", "2")]);
+    expect(
+        &mut client,
+        &[("SELECT 3", "OK"), ("CONFIG SET value-compression YES", "OK"), ("SELECT 4", "OK")],
+    );
+    assert_eq!(settings(&node, "0 a b 3 4"), "yes no auto yes yes");
+    assert!(client.text("CONFIG GET value-compression").contains("yes"));
+    for (command, reason) in [
+        ("CONFIG SET value-compression zstd", "must be one of the following: no, auto, yes"),
+        ("CONFIG SET value-compression no maxmemory much", "maxmemory"),
+        ("STORE ALTER a VALUECOMPRESSION zstd", "expected one of no, auto, yes"),
+        ("STORE ALTER a VALUECOMPRESSION yes VALUE-COMPRESSION auto", "more than once"),
+    ] {
+        let reply = client.text(command);
+        assert!(reply.starts_with("ERR") && reply.contains(reason), "{command}: {reply}");
+    }
+    assert_eq!(settings(&node, "0 a"), "yes no");
+    expect(
+        &mut client,
+        &[("CONFIG UNSET value-compression", "OK"), ("STORE ALTER 3 VALUECOMPRESSION auto", "OK")],
+    );
+    assert_eq!(settings(&node, "0 a b 3 4"), "no no auto auto no");
+}
+
+#[test]
+fn the_http_api_takes_words_and_booleans() {
+    let node = TestNode::start();
+    for (method, path, body, status, expected) in [
+        ("POST", "/api/stores", r#"{"name": "a", "value_compression": "yes"}"#, 201, "yes"),
+        ("PATCH", "/api/stores/a", r#"{"value_compression": false}"#, 200, "no"),
+        ("PATCH", "/api/stores/a", r#"{"value_compression": "lz4"}"#, 400, "no"),
+        ("PATCH", "/api/stores/a", r#"{"value_compression": "auto"}"#, 200, "auto"),
+    ] {
+        assert_eq!(node.request(method, path).json(body).send().status, status, "{body}");
+        let store: Value = serde_json::from_slice(&node.request("GET", "/api/stores/a").send().body).unwrap();
+        assert_eq!(store["value_compression"], expected, "{body}");
+    }
+}
+
+#[test]
+fn after_a_restart_only_inherited_settings_follow_the_configuration() {
+    let directory = temp_dir();
+    let start = |value: &str| {
+        TestNode::start_in(&directory, |command| {
+            command.args(["--persistence", "aof_only"]).env("HYPERCACHE_VALUE_COMPRESSION", value);
+        })
+    };
+    let mut node = start("yes");
+    expect(&mut node.client(), &[("STORE CREATE a", "1"), ("SELECT 2", "OK"), ("SELECT 3", "OK")]);
+    expect(&mut node.client(), &[("STORE ALTER 3 VALUECOMPRESSION no", "OK")]);
+    for (value, expected) in [("auto", "auto yes auto no"), ("yes", "yes yes yes no")] {
+        node.kill();
+        node = start(value);
+        assert_eq!(settings(&node, "0 a 2 3"), expected);
+    }
+}
+
+#[test]
+fn a_restore_creates_stores_with_their_setting() {
+    let (work, source) = (temp_dir(), TestNode::start());
+    let mut client = source.client();
+    expect(
+        &mut client,
+        &[("SET k v", "OK"), ("STORE CREATE a", "1"), ("STORE CREATE b VALUECOMPRESSION yes", "2")],
+    );
+    expect(
+        &mut client,
+        &[("SELECT 3", "OK"), ("SELECT 4", "OK"), ("STORE ALTER 4 VALUECOMPRESSION yes", "OK")],
+    );
+    run_cli(work.path(), "backup all.hcb", &source);
+    let target = TestNode::configured("cache: {value_compression: no}");
+    let output = run_cli(work.path(), "restore all.hcb", &target);
+    assert_eq!(settings(&target, "0 a b 3 4"), "no auto yes no yes");
+    assert!(output.contains("has value_compression no on the target instead of auto"), "{output}");
+}
+
+mod cluster {
+    use hypercache_test_support::Cluster;
+    use hypercache_test_support::wait_until;
+
+    use super::*;
+
+    #[test]
+    fn all_nodes_share_the_setting_and_keep_it_over_a_restart() {
+        let mut cluster = Cluster::builder().factor(2).yaml("cache: {value_compression: no}").start();
+        let all_have = |cluster: &Cluster, expected: &str| {
+            wait_until(expected, || cluster.running().all(|node| settings(node, "0 a b 3 4") == expected));
+        };
+        let mut client = cluster[1].client();
+        expect(&mut client, &[("STORE CREATE a", "1"), ("STORE CREATE b VALUECOMPRESSION yes", "2")]);
+        expect(
+            &mut client,
+            &[("SELECT 3", "OK"), ("CONFIG SET value-compression auto", "OK"), ("SELECT 4", "OK")],
+        );
+        all_have(&cluster, "auto no yes auto auto");
+        expect(&mut client, &[("CONFIG SET value-compression yes", "OK")]);
+        expect(
+            &mut client,
+            &[("STORE ALTER b VALUECOMPRESSION auto", "OK"), ("STORE ALTER a SHARDED NO", "OK")],
+        );
+        all_have(&cluster, "yes no auto yes yes");
+        wait_until("the store has migrated", || {
+            cluster.running().all(|node| setting(node, "a", "sharded") == "no")
+        });
+        cluster.restart(2);
+        all_have(&cluster, "yes no auto yes yes");
+        expect(&mut cluster[2].client(), &[("CONFIG UNSET value-compression", "OK")]);
+        all_have(&cluster, "no no auto no no");
+    }
+}
