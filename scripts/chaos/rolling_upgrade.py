@@ -26,9 +26,15 @@ PROBE_KEYS = [f"app:{number}" for number in range(24)]
 TIMEOUT_SECONDS = 120
 UNSHARDED_STORE = "accounts"
 TRANSFERS_PER_STEP = 20
-# The feature levels that add unsharded stores and the writes of Redis 8.
+# The feature levels that add unsharded stores, the writes of Redis 8 and value compression.
 UNSHARDED_LEVEL = 3
 REDIS_8_LEVEL = 5
+COMPRESSION_LEVEL = 7
+COMPRESSION_CHANGES = [
+    "CONFIG SET value-compression yes",
+    "STORE ALTER default VALUECOMPRESSION no",
+    "STORE CREATE compressed VALUECOMPRESSION yes",
+]
 REDIS_8_WRITES = pathlib.Path(__file__).resolve().parents[2] / "hypercache/tests/fixtures/redis-8-writes.txt"
 
 
@@ -163,6 +169,10 @@ def check_features_of_mixed_cluster(node: Node, old_level: int) -> None:
             check_accepted(node, lines)
     if old_level < UNSHARDED_LEVEL:
         check_unsharded_store_is_refused(node)
+    if old_level < COMPRESSION_LEVEL:
+        for line in COMPRESSION_CHANGES:
+            if sum("every node" in error for error in refusals(node, line)) != len(PROBE_KEYS):
+                raise CheckFailed(f"{line} was not refused while a node of the release was a member")
 
 
 def open_accounts(cluster: Cluster, transfers: Transfers) -> None:

@@ -3,6 +3,7 @@
 pub(super) mod args;
 mod backup;
 mod client;
+mod compression;
 mod export;
 mod merge;
 pub(super) mod plan;

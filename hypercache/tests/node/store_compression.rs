@@ -104,6 +104,21 @@ fn a_restore_creates_stores_with_their_setting() {
     assert!(output.contains("has value_compression no on the target instead of auto"), "{output}");
 }
 
+#[test]
+fn a_backup_that_fits_only_compressed_is_restored() {
+    let (work, source) = (temp_dir(), TestNode::start());
+    let mut client = source.client();
+    let value = |number: usize| format!(r#"{{"id":{number},"state":"shipped"}},"#).repeat(60);
+    for number in 0..3000 {
+        assert_eq!(client.text(&format!("SET order:{number} {}", value(number))), "OK");
+    }
+    run_cli(work.path(), "backup all.hcb", &source);
+    let target = TestNode::configured("cache: {max_memory: 2MB, eviction_policy: lru}");
+    let output = run_cli(work.path(), "restore all.hcb", &target);
+    assert!(output.contains("fits only if the target compresses"), "{output}");
+    expect(&mut target.client(), &[("DBSIZE", "3000"), ("GET order:7", &value(7))]);
+}
+
 mod cluster {
     use hypercache_test_support::Cluster;
     use hypercache_test_support::wait_until;

@@ -11,6 +11,7 @@ use crate::config::PlacementGroup;
 use crate::config::STORES_MAX;
 use crate::config::Store;
 use crate::config::VALUE_COMPRESSION_KEY;
+use crate::config::ValueCompression;
 use crate::config::database;
 use crate::config::units::Size;
 use crate::persistence::backup::StoreInfo;
@@ -43,12 +44,31 @@ fn is_session_store(store: &Store) -> bool {
 impl Plan {
     /// Makes the plan, or explains why the target cannot take the data.
     pub fn new(survey: &Survey, target: &Inventory) -> Result<Self, String> {
-        let plan = Self::without_memory_check(survey, target)?;
+        let mut plan = Self::without_memory_check(survey, target)?;
         // The last write can take a store that does not evict over its limit, and `RESTORE` may do the same.
         let evicts = plan.stores.values().any(|store| store.eviction != Eviction::None);
         let slack = |limit: u64| if evicts { 0 } else { limit / OVERSHOOT_DIVISOR };
-        plan.check_memory(&survey.usage, target, |_, _| 0, slack, |data| data)?;
+        let check =
+            |usage: &BTreeMap<usize, Usage>| plan.check_memory(usage, target, |_, _| 0, slack, |data| data);
+        if check(&survey.usage).is_err() {
+            check(&plan.compressed_usage(survey))?;
+            plan.warnings.push("the data fits only if the target compresses its values".to_owned());
+        }
         Ok(plan)
+    }
+
+    /// The size of each store, after compression if its destination allows that.
+    fn compressed_usage(&self, survey: &Survey) -> BTreeMap<usize, Usage> {
+        let mut usage = survey.usage.clone();
+        for (source, usage) in &mut usage {
+            let store = self.destinations.get(source).map(|index| self.store(*index));
+            if let Some(candidates) = survey.candidates.get(source)
+                && store.is_some_and(|store| store.value_compression != ValueCompression::No)
+            {
+                candidates.subtract_saving(usage);
+            }
+        }
+        usage
     }
 
     /// Checks that the nodes can hold `growth` in addition to their data.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use crate::cli::backup_restore::compression::Candidates;
 use crate::cli::backup_restore::summary;
 use crate::config::PARTITIONS_MAX;
 use crate::persistence::backup::Contents;
@@ -68,6 +69,8 @@ pub struct Survey {
     pub contents: Contents,
     /// The size of each store that has keys, by index.
     pub usage: BTreeMap<usize, Usage>,
+    /// What the target could compress, by index.
+    pub(super) candidates: BTreeMap<usize, Candidates>,
     /// The indexes of the stores that are not restored.
     pub excluded: BTreeSet<usize>,
     /// The memory of all keys, including expired ones.
@@ -110,6 +113,9 @@ impl Survey {
             survey.scanned_bytes += key.bytes;
             if !has_expired(&key, now) {
                 survey.usage.entry(store).or_default().add(KeySize::of(&key));
+                if target.is_some_and(|target| target.can_compress) {
+                    survey.candidates.entry(store).or_default().add(&key);
+                }
                 survey.oversized = survey.oversized.take().or_else(|| oversized(&key, target?));
             }
             Ok(())

@@ -67,6 +67,7 @@ pub(super) fn inventory(target: &mut Peer) -> Result<Inventory> {
         max_value_bytes: u64::MAX,
         accepts_parts: true,
         is_following: false,
+        can_compress: false,
     })
 }
 

@@ -75,12 +75,14 @@ pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response,
         max_value_bytes: (BODY_BYTES_MAX - RESERVED_BYTES) as u64,
         accepts_parts: true,
         is_following: state.registry.following().is_active(),
+        can_compress: true,
     };
     if let Some(cluster) = &state.cluster {
         let forwarded = state.settings.request_limits(true).bulk_bytes;
         inventory.max_value_bytes = forwarded.min(FORWARDED_BYTES_MAX - RESERVED_BYTES) as u64;
-        inventory.accepts_parts =
-            cluster.metadata_updates().borrow().feature_level >= features::MEMORY_LIMITS;
+        let level = cluster.metadata_updates().borrow().feature_level;
+        inventory.accepts_parts = level >= features::MEMORY_LIMITS;
+        inventory.can_compress = level >= features::VALUE_COMPRESSION;
         let capacity = backup::capacity(cluster, &state.registry).await.map_err(unavailable)?;
         (inventory.replicas, inventory.nodes) = (capacity.replicas, capacity.nodes);
     }

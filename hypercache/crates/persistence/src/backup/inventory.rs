@@ -30,6 +30,9 @@ pub struct Inventory {
     /// Whether it follows a Redis primary, and so refuses writes.
     #[serde(default)]
     pub is_following: bool,
+    /// Whether every node supports value compression.
+    #[serde(default)]
+    pub can_compress: bool,
 }
 
 /// Where the partitions are, and how much memory the nodes have.
