@@ -212,6 +212,9 @@ pub struct RunArgs {
     /// Value size in bytes: 128, 64..4KB, lognormal:1KB,1.0 (or 1KB,1.0,64KB with a maximum) or zipf:16..64KB,1.1
     #[arg(long, value_name = "SIZE", help_heading = "Requests")]
     pub value_size: Option<ValueSize>,
+    /// Take values from a file in which each follows its length (4 bytes, little-endian); SET writes the Nth to key N
+    #[arg(long, value_name = "FILE", conflicts_with = "value_size", help_heading = "Requests")]
+    pub value_file: Option<PathBuf>,
     /// TTL of written keys: none, 60s, 10s..60s, exp:30s, or until:10s (all keys expire at the next multiple
     /// of 10 s on the clock)
     #[arg(long, value_name = "TTL", help_heading = "Requests")]

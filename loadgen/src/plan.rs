@@ -260,6 +260,7 @@ pub fn request_flags(args: &RunArgs) -> Vec<(&'static str, bool)> {
         ("--key-dist", args.key_dist.is_some()),
         ("--miss-ratio", args.miss_ratio.is_some()),
         ("--value-size", args.value_size.is_some()),
+        ("--value-file", args.value_file.is_some()),
         ("--ttl", args.ttl.is_some()),
         ("--batch", args.batch.is_some()),
         ("--preload", args.preload.is_some()),
@@ -293,10 +294,10 @@ fn phase(draft: Draft, args: &RunArgs, total: Duration, notes: &mut Vec<String>)
     if transport == Transport::Http {
         check_http(&mix, args)?;
     }
-    let size = args.value_size.unwrap_or(draft.value_size);
+    let values = values(&draft, args)?;
     let batch = args.batch.map_or(draft.batch, usize::from);
     let per_request = if mix.operations().any(|operation| operation == Operation::Mset) { batch } else { 1 };
-    let group_bytes = size.max().saturating_mul(per_request).saturating_mul(pipeline);
+    let group_bytes = values.size().max().saturating_mul(per_request).saturating_mul(pipeline);
     if group_bytes > GROUP_BYTES_MAX {
         return Err(format!(
             "one pipeline could reach {group_bytes} bytes, above the limit of {GROUP_BYTES_MAX}; lower \
@@ -312,7 +313,7 @@ fn phase(draft: Draft, args: &RunArgs, total: Duration, notes: &mut Vec<String>)
         workload: Arc::new(Workload {
             mix,
             keys,
-            values: Values::new(size, args.seed),
+            values,
             ttl: args.ttl.unwrap_or(draft.ttl),
             batch,
             expected_error: draft.expected_error,
@@ -336,6 +337,13 @@ fn phase(draft: Draft, args: &RunArgs, total: Duration, notes: &mut Vec<String>)
         services: Vec::new(),
         planted: None,
     })
+}
+
+fn values(draft: &Draft, args: &RunArgs) -> Result<Values, String> {
+    match &args.value_file {
+        Some(file) => Values::from_file(file),
+        None => Ok(Values::new(args.value_size.unwrap_or(draft.value_size), args.seed)),
+    }
 }
 
 fn stop(draft: &Draft, args: &RunArgs, total: Duration) -> Stop {
@@ -504,6 +512,7 @@ mod tests {
             ("--protocol http --password x", "cannot be used"),
             ("--keys 5 --key-dist hot:9,0.5", "more hot keys"),
             ("--value-size 512MB --pipeline 16", "lower --value-size"),
+            ("--value-file /no/such/file", "cannot read values from /no/such/file"),
             ("--timeout 0s", "greater than zero"),
             ("--scenario pubsub --protocol http", "is not available over HTTP"),
             ("--rate 1..9 --requests 5", "requires a finite --duration"),

@@ -326,6 +326,7 @@ impl Generator {
                 let version = self.ledger.as_mut().map_or(0, |ledger| ledger.write(number, ttl));
                 workload.values.of(number, version)
             }
+            (Some(number), None) if workload.values.is_from_file() => workload.values.of(number, 0),
             _ => workload.values.pick(&mut self.rng),
         }
     }

@@ -1,5 +1,7 @@
 //! Generates values and TTLs.
 
+use std::ops::Range;
+use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -183,11 +185,13 @@ fn time_left(period: Duration, now: SystemTime) -> Duration {
     Duration::from_nanos(u64::try_from(period - since % period).unwrap_or(u64::MAX))
 }
 
-/// Generates values as slices of one pool of random text, so a value costs only a copy.
+/// Generates values as slices of one pool, so a value costs only a copy. The pool is random text or a file.
 #[derive(Debug, Clone)]
 pub struct Values {
     pool: Arc<[u8]>,
     size: ValueSize,
+    /// The positions of a file's values in the pool. Empty for random text.
+    records: Arc<[Range<usize>]>,
 }
 
 impl Values {
@@ -198,7 +202,40 @@ impl Values {
         let mut rng = SmallRng::seed_from_u64(seed);
         let alphabet = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
         let pool = (0..size.max() + Self::SLACK).map(|_| alphabet[(rng.next_u32() >> 26) as usize]).collect();
-        Self { pool, size }
+        Self { pool, size, records: Arc::default() }
+    }
+
+    /// Reads a file in which each value follows its length (4 bytes, little-endian).
+    pub fn from_file(path: &Path) -> Result<Self, String> {
+        std::fs::read(path)
+            .map_err(|error| error.to_string())
+            .and_then(Self::from_records)
+            .map_err(|error| format!("cannot read values from {}: {error}", path.display()))
+    }
+
+    fn from_records(pool: Vec<u8>) -> Result<Self, String> {
+        let (mut records, mut offset) = (Vec::new(), 0);
+        while offset < pool.len() {
+            let record = pool[offset..]
+                .first_chunk::<4>()
+                .map(|length| offset + 4..offset + 4 + u32::from_le_bytes(*length) as usize)
+                .filter(|record| record.end <= pool.len())
+                .ok_or_else(|| format!("the value at byte {offset} is incomplete"))?;
+            offset = record.end;
+            records.push(record);
+        }
+        let max = records.iter().map(Range::len).max().ok_or("the file is empty")?;
+        Ok(Self { pool: pool.into(), size: ValueSize::Uniform { min: 0, max }, records: records.into() })
+    }
+
+    pub fn is_from_file(&self) -> bool {
+        !self.records.is_empty()
+    }
+
+    /// A file's value by its index, which wraps around.
+    #[expect(clippy::cast_possible_truncation, reason = "the remainder is below a length")]
+    fn record(&self, index: u64) -> &[u8] {
+        &self.pool[self.records[(index % self.records.len() as u64) as usize].clone()]
     }
 
     pub const fn size(&self) -> ValueSize {
@@ -207,12 +244,18 @@ impl Values {
 
     /// The deterministic value of key `number` at `version`.
     pub fn of(&self, number: u64, version: u32) -> &[u8] {
+        if self.is_from_file() {
+            return self.record(number + u64::from(version));
+        }
         let seed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15)
             ^ u64::from(version).wrapping_mul(0xd6e8_feb8_6659_fd93);
         self.pick(&mut SmallRng::seed_from_u64(seed))
     }
 
     pub fn pick(&self, rng: &mut impl Rng) -> &[u8] {
+        if self.is_from_file() {
+            return self.record(rng.next_u64());
+        }
         let size = self.pick_size(rng);
         let start = rng.random_range(0..=self.pool.len() - size);
         &self.pool[start..start + size]
@@ -297,6 +340,26 @@ mod tests {
         assert_eq!(values.of(5, 1), values.clone().of(5, 1));
         assert_ne!(values.of(5, 1), values.of(5, 2));
         assert_ne!(values.of(5, 1), values.of(6, 1));
+    }
+
+    #[test]
+    fn keys_take_the_values_of_a_file_in_order() {
+        let values = Values::from_records(b"\x02\0\0\0ab\0\0\0\0\x03\0\0\0cde".to_vec()).unwrap();
+        let found: Vec<&[u8]> = (0..4).map(|number| values.of(number, 0)).collect();
+        assert_eq!(found, [&b"ab"[..], b"", b"cde", b"ab"]);
+        assert_eq!(values.of(0, 2), b"cde");
+        assert_eq!(values.size().max(), 3);
+        assert!(found.contains(&values.pick(&mut SmallRng::seed_from_u64(5))));
+    }
+
+    #[test]
+    fn an_empty_or_truncated_file_of_values_is_rejected() {
+        for (file, expected) in
+            [(&b""[..], "empty"), (b"\x02\0\0\0a", "at byte 0"), (b"\x01\0\0\0a\x01", "at byte 5")]
+        {
+            let error = Values::from_records(file.to_vec()).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
     }
 
     #[test]
