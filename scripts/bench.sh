@@ -29,6 +29,10 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
   bulk          other clients' p99 latency while BULK DELETE removes a million keys, relative to the
                 same load without it, and the same for a SCAN and UNLINK loop on Valkey. 12 min;
                 requires valkey-server
+  compression   value compression on public data: memory relative to Valkey, speed relative to
+                compression off, and misses on public traces. 9 min; requires valkey-server, and pip
+                and apt-get for the first run. --parts sizes compares the memory of strings from 16 B
+                to 16 KB without compression instead. 2 min
   allocators    throughput, CPU time and memory per key with other allocators (libmimalloc and
                 libtcmalloc_minimal, if installed). 10 min; requires valkey-server
   loadgen       loadgen against redis-benchmark, and against memtier_benchmark with --memtier. 1 min
@@ -95,6 +99,10 @@ case $what in
   bulk)
     shift
     smoke=(--rounds 1 --keys 20000 --rate 1000 --rest 0)
+    ;;
+  compression)
+    shift
+    smoke=(--parts memory speed --speed-sets places --fraction 0.02 --rest 0 --rounds 1 --warmup 0 --window 0.1)
     ;;
   allocators)
     shift
@@ -164,7 +172,7 @@ if [ "$what" = allocators ]; then
   cargo build --quiet --locked --profile dist -p hypercache --bin hypercache
 fi
 case $what in
-  speed | scale | processors | latency | bulk | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/dist/loadgen" ${options[@]+"${options[@]}"}) ;;
+  speed | scale | processors | latency | bulk | compression | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/dist/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/dist/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$target/dist/loadgen" --bare "$target/dist/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
   families | follower | json | replicated | resync | scrape | sentinel | telemetry) program=${what}_bench.py ;;

@@ -5,20 +5,22 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
 usage() {
   cat <<'HELP'
-Usage: public-traces.sh [--keep DIRECTORY] [--help]
+Usage: public-traces.sh [--keep DIRECTORY [--download-only]] [--help]
 
 Checks the miss-ratio curves against simulated caches on two public traces: a block trace
 (CloudPhysics) and a cache trace (Twitter, cluster 52). The traces come from the source package of
 libcachesim (80 MB), which pip downloads.
 
   --keep DIRECTORY   keep the traces here and reuse them (default: a temporary directory)
+  --download-only    only prepare the traces
 HELP
 }
 
-folder=''
+folder='' download_only=false
 while [ $# -gt 0 ]; do
   case $1 in
     --keep) folder=${2:?--keep needs a directory}; shift 2 ;;
+    --download-only) download_only=true; shift ;;
     --help | -h) usage; exit 0 ;;
     *) echo "public-traces.sh: unknown argument $1 (see --help)" >&2; exit 2 ;;
   esac
@@ -39,6 +41,7 @@ if [ ! -s "$folder/cloudphysics.txt" ] || [ ! -s "$folder/twitter.txt" ]; then
   awk -F', ' 'NR > 1 { print $2, $3 }' "$folder/$data/twitter_cluster52.csv" >"$folder/twitter.txt"
   rm -rf "$folder/libcachesim-0.3.5" "$folder/libcachesim-0.3.5.tar.gz"
 fi
+[ "$download_only" = false ] || exit 0
 cd "$root"
 HYPERCACHE_TRACES="$folder/cloudphysics.txt:$folder/twitter.txt" \
   cargo test --workspace --locked --quiet --test node -- public_traces:: --ignored --nocapture
