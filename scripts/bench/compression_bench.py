@@ -76,7 +76,8 @@ class Dataset:
         command = {"string": b"GET", "hash": b"HGETALL", "JSON": b"JSON.GET"}[self.kind]
         with server.connect() as client:
             for batch in self.batches():
-                for (key, value), reply in zip(batch, client.ask_all([[command, key] for key, _ in batch]), strict=True):
+                replies = client.ask_all([[command, key] for key, _ in batch])
+                for (key, value), reply in zip(batch, replies, strict=True):
                     if not self.is_intact(value, reply):
                         raise RuntimeError(f"{server.name} returned a wrong value for {key!r} of {self.name}")
 
@@ -150,7 +151,9 @@ def memory_growth(datasets: Sequence[Dataset], names: Sequence[str], chosen: arg
             for name, server in servers.items():
                 dataset.verify(server)
                 server.kill()
-                row[name] = {measure: (now - before[server][measure]) / row["keys"] for measure, now in after[server].items()}
+                row[name] = {
+                    measure: (now - before[server][measure]) / row["keys"] for measure, now in after[server].items()
+                }
             results.append(row)
         return results
 
@@ -198,7 +201,7 @@ def sizes_part(chosen: argparse.Namespace) -> Results:
     results = memory_growth(datasets, (VALKEY, "no"), chosen)
     print_table(
         "Growth of memory without compression, in bytes per key",
-        ["Value bytes", "Keys", "Valkey, resident", "HyperCache", "Ratio", "Valkey, used_memory", "HyperCache", "Ratio"],
+        ["Value bytes", "Keys", "Valkey RSS", "HyperCache", "Ratio", "Valkey used_memory", "HyperCache", "Ratio"],
         (
             [row["name"], f"{row['keys']:,}"]
             + [per_key(row, VALKEY), per_key(row, "no"), ratio(row, "no", VALKEY)]
@@ -244,14 +247,16 @@ def race_set(set_name: str, chosen: argparse.Namespace) -> Results:
             for number in range(chosen.rounds):
                 if number == 0 or load.name == "cold GET":
                     settle([servers["yes"]], 0)
-                seeded = dataclasses.replace(load, command=(*load.command, f"--seed={1 + index * chosen.rounds + number}"))
+                seed = f"--seed={1 + index * chosen.rounds + number}"
+                seeded = dataclasses.replace(load, command=(*load.command, seed))
                 for name in race.in_turn(servers, number + index):
                     with race.alone(servers[name], servers):
                         contest.note(name, load, run_load(servers[name], seeded, chosen))
         dataset.verify(servers["yes"])
     print_table(
         f"Speed on {set_name}: yes / no, {race.SPREAD}",
-        ["Load", "Pipeline depth", "no: requests/s", "no: CPUs busy", "Throughput", "p99", "CPU time", "used_memory after"],
+        ["Load", "Pipeline depth", "no: requests/s", "no: CPUs busy"]
+        + ["Throughput", "p99", "CPU time", "used_memory after"],
         (
             [load.name, str(load.pipeline), f"{contest.middle(load, 'no', 'throughput'):,.0f}"]
             + [f"{contest.middle(load, 'no', 'throughput') * contest.middle(load, 'no', 'processor') / 1e6:.2f}"]
@@ -352,7 +357,7 @@ def main() -> None:
     options.add_argument("--warmup", type=float, default=2, help="seconds of a Zipf load that are not measured")
     options.add_argument("--window", type=float, default=2, help="seconds of a Zipf load that are measured")
     options.add_argument("--speed-sets", nargs="+", choices=corpora.NAMES, default=["mixed", "random"])
-    options.add_argument("--traces", nargs="+", metavar="FILE", help="other traces, with a key at the start of each line")
+    options.add_argument("--traces", nargs="+", metavar="FILE", help="other traces; each line starts with a key")
     options.add_argument("--policies", nargs="+", default=POLICIES)
     options.add_argument("--cache-share", type=float, default=0.1, help="memory limit, as a share of a trace's data")
     options.add_argument("--sizes", nargs="+", type=int, default=SIZES, help="value sizes of the part named sizes")
