@@ -24,6 +24,11 @@ const GRACE_SHARE: usize = 100;
 const NEWEST_SPARE: usize = 64;
 /// Idle time multiplier for entries not accessed since they were written.
 const UNPROVEN_WEIGHT: Rank = 8;
+/// The size weight of an entry whose footprint is the mean of its shard.
+const MEAN_WEIGHT: Rank = 16;
+/// Bounds of the size weight. Wider ones save few further misses and miss more bytes.
+const WEIGHT_MIN: Rank = MEAN_WEIGHT / 2;
+const WEIGHT_MAX: Rank = MEAN_WEIGHT * 8;
 /// Bits of a rank that encode the last access time.
 const SINCE_BITS: u32 = 48;
 
@@ -192,15 +197,21 @@ impl Shard {
             return Some(OVERDUE);
         }
         Some(match policy.order {
-            Order::Recency => weighed_idle(entry, now),
+            Order::Recency => weighted_idle(entry, self.size_weight(entry), now),
             Order::Frequency => self.disuse(entry, hash, now),
             Order::Random => 0,
             Order::Deadline => OVERDUE - entry.deadline()?,
         })
     }
 
+    /// An entry's footprint relative to the shard's mean. Size has no effect if all entries are equally large.
+    fn size_weight(&self, entry: &Entry) -> Rank {
+        let scaled = (entry.footprint() as Rank).saturating_mul(self.len() as Rank * MEAN_WEIGHT);
+        (scaled / (self.entry_bytes as Rank).max(1)).clamp(WEIGHT_MIN, WEIGHT_MAX)
+    }
+
     /// The LFU rank. Orders by frequency, then by whether the entry was accessed since it was written, then
-    /// by idle time.
+    /// by idle time. Each doubling of the size cancels one access.
     fn disuse(&self, entry: &Entry, hash: u64, now: UnixMillis) -> Rank {
         let idle = disuse_since(entry, now);
         let Some(usage) = &self.usage else { return idle };
@@ -213,7 +224,7 @@ impl Shard {
         let proven = is_proven(entry, now);
         // Discount the miss that preceded the write: it is no reason to keep the key.
         let frequency = 2 * Rank::from(usage.popularity.estimate(hash).saturating_sub(u8::from(!proven)));
-        (32 - frequency - Rank::from(proven)) << SINCE_BITS | idle
+        (32 + half_doublings(self.size_weight(entry)) - frequency - Rank::from(proven)) << SINCE_BITS | idle
     }
 }
 
@@ -224,9 +235,28 @@ fn is_proven(entry: &Entry, now: UnixMillis) -> bool {
 
 /// The idle time, weighted more heavily if the entry was never accessed. Keys used only once are evicted
 /// early, and a cyclic scan larger than memory does not thrash the cache.
-fn weighed_idle(entry: &Entry, now: UnixMillis) -> Rank {
-    let idle = Rank::from(entry.idle_ticks(now));
-    if is_proven(entry, now) { idle } else { UNPROVEN_WEIGHT * idle + UNPROVEN_WEIGHT / 2 }
+///
+/// It is also weighted by size. Accesses reduce the weight of a large entry, down to that of an average one.
+fn weighted_idle(entry: &Entry, size_weight: Rank, now: UnixMillis) -> Rank {
+    let proven = is_proven(entry, now);
+    let weight = match entry.hits() {
+        0 if !proven => size_weight,
+        // Changes in place are not counted, so the entry may be in frequent use.
+        0 => size_weight.min(MEAN_WEIGHT),
+        hits => size_weight.min(MEAN_WEIGHT.max(size_weight / Rank::from(hits))),
+    };
+    // Size does not apply to the first tick, which can pass immediately after an access.
+    let ticks = Rank::from(entry.idle_ticks(now));
+    let idle = ticks.min(1) * MEAN_WEIGHT + ticks.saturating_sub(1) * weight;
+    if proven { idle } else { UNPROVEN_WEIGHT * (idle + MEAN_WEIGHT / 2) }
+}
+
+/// The factors of √2 from `WEIGHT_MIN` to a size weight. Rounds toward the mean, so that entries of similar
+/// size rank equally.
+fn half_doublings(size_weight: Rank) -> Rank {
+    let squared = size_weight * size_weight;
+    let log = if size_weight < MEAN_WEIGHT { squared.next_power_of_two().ilog2() } else { squared.ilog2() };
+    Rank::from(log - 2 * WEIGHT_MIN.ilog2())
 }
 
 /// A rank that is higher for an older last access and does not change as time passes.

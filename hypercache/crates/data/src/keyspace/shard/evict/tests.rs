@@ -117,3 +117,89 @@ fn finds_the_only_volatile_key_among_many() {
         assert_eq!(found, [hashed(b"fleeting").hash]);
     }
 }
+
+const LRU: Policy = Policy { order: Order::Recency, expiring_only: false };
+const LFU: Policy = Policy { order: Order::Frequency, expiring_only: false };
+
+fn write(shard: &mut Shard, key: &[u8], bytes: usize, now: u64) {
+    shard.set(hashed(key), Given::Value(Str::Growing(vec![b'x'; bytes]).into()), None, now);
+}
+
+/// A shard with `small`, `average` and `large` keys written at `now`, followed by enough average keys to set
+/// the mean and end the grace period.
+fn shard_of_mixed_sizes(policy: Policy, now: u64) -> Shard {
+    let mut shard = Shard::new(Setup::plain(SEED), 0);
+    shard.count_usage(policy == LFU);
+    for (key, bytes) in [("small", 10), ("average", 300), ("large", 20_000)] {
+        write(&mut shard, key.as_bytes(), bytes, now);
+    }
+    (0..1000u32).for_each(|key| write(&mut shard, &key.to_le_bytes(), 300, now + 1000));
+    shard
+}
+
+/// The named keys of `shard_of_mixed_sizes`, first victim first.
+fn victims(shard: &Shard, policy: Policy, now: u64) -> [&'static str; 3] {
+    let mut keys = ["small", "average", "large"];
+    keys.sort_by_key(|key| {
+        std::cmp::Reverse(shard.rank_at(hashed(key.as_bytes()).hash, policy, now).unwrap())
+    });
+    keys
+}
+
+#[test]
+fn the_largest_of_equally_used_keys_is_evicted_first() {
+    for policy in [LRU, LFU] {
+        let mut shard = shard_of_mixed_sizes(policy, 1000);
+        assert_eq!(victims(&shard, policy, NOW), ["large", "average", "small"], "{policy:?}");
+        for key in ["small", "average", "large"] {
+            shard.read(hashed(key.as_bytes()), 5000);
+        }
+        assert_eq!(victims(&shard, policy, NOW), ["large", "average", "small"], "{policy:?}");
+    }
+}
+
+#[test]
+fn a_large_key_in_frequent_use_outlasts_small_idle_keys() {
+    for policy in [LRU, LFU] {
+        for is_read in [true, false] {
+            let mut shard = shard_of_mixed_sizes(policy, 1000);
+            shard.read(hashed(b"small"), 5000);
+            shard.read(hashed(b"average"), 5000);
+            for _ in 0..8 {
+                if is_read {
+                    shard.read(hashed(b"large"), 70_000);
+                } else {
+                    shard.update(hashed(b"large"), 70_000, |_| true, |_| ());
+                }
+            }
+            assert_eq!(
+                victims(&shard, policy, 100_000),
+                ["average", "small", "large"],
+                "{policy:?}, {is_read}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_large_key_that_was_just_written_outlasts_older_small_keys() {
+    let mut shard = shard_of_mixed_sizes(LRU, 1000);
+    write(&mut shard, b"large", 20_000, 2062);
+    write(&mut shard, b"small", 10, 1900);
+    // One millisecond later, but in the next tick.
+    assert_eq!(victims(&shard, LRU, 2063), ["average", "small", "large"]);
+}
+
+#[test]
+fn size_outweighs_at_most_a_sixteenfold_idle_time() {
+    let mut shard = shard_of_mixed_sizes(LRU, 1000);
+    write(&mut shard, b"large", 400_000, 161_000);
+    assert_eq!(victims(&shard, LRU, 170_000)[2], "large");
+    assert_eq!(victims(&shard, LRU, 173_000)[0], "large");
+}
+
+#[test]
+fn similar_sizes_have_the_same_lfu_rank() {
+    let weights = [WEIGHT_MIN, 11, 12, MEAN_WEIGHT, 22, 23, 2 * MEAN_WEIGHT, WEIGHT_MAX];
+    assert_eq!(weights.map(half_doublings), [0, 1, 2, 2, 2, 3, 4, 8]);
+}
