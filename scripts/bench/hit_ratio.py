@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Replays the same key traces against several servers and compares their hit ratios.
 
-Each request is a GET, followed on a miss by a SET of a fixed-size value. Every server gets the same
-memory for data: maxmemory is the budget plus the server's usage when empty (used_memory if its
-limit counts all memory, used_memory_dataset if it counts only data).
+Each request is a GET, followed on a miss by a SET of random bytes, which do not compress. Every
+server gets the same memory for data: maxmemory is the budget plus the server's usage when empty
+(used_memory if its limit counts all memory, used_memory_dataset if it counts only data).
 """
 
 import argparse
@@ -17,7 +17,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from resp_client import Connection
 
-VALUE = b"v" * 100
+VALUE_BYTES = 100
 BATCH = 32
 POLICIES = ("allkeys-lru", "allkeys-lfu")
 
@@ -43,16 +43,29 @@ def traces(keys, loop, length):
     yield f"loop over {loop} keys", [number % loop for number in range(length)]
 
 
-def replay(connection, trace):
+def read_trace(path: pathlib.Path) -> tuple[list[int], dict[int, int]]:
+    """Returns a file's requests as key numbers, and each key's first value size."""
+    numbers: dict[str, int] = {}
+    sizes: dict[int, int] = {}
+    trace = []
+    for line in path.read_text().splitlines():
+        key, size = line.split()
+        trace.append(numbers.setdefault(key, len(numbers)))
+        sizes.setdefault(trace[-1], int(size))
+    return trace, sizes
+
+
+def replay(connection, trace, sizes):
     """The share of hits after the first fifth, which fills the cache."""
     hits = asked = 0
     warm = len(trace) // 5
+    chance = random.Random(4)
     for start in range(0, len(trace), BATCH):
-        keys = [b"key:%011d" % key for key in trace[start : start + BATCH]]
-        connection.send(*([b"GET", key] for key in keys))
+        keys = trace[start : start + BATCH]
+        connection.send(*([b"GET", b"key:%011d" % key] for key in keys))
         missed = [key for key in keys if connection.reply() is None]
         if missed:
-            connection.send(*([b"SET", key, VALUE] for key in missed))
+            connection.send(*([b"SET", b"key:%011d" % key, chance.randbytes(sizes.get(key, VALUE_BYTES))] for key in missed))
             for _ in missed:
                 connection.reply()
         if start >= warm:
@@ -61,7 +74,7 @@ def replay(connection, trace):
     return hits / asked
 
 
-def measure(address, budget, policy, trace):
+def measure(address, budget, policy, trace, sizes):
     connection = Connection(address)
     connection.ask("CONFIG", "SET", "maxmemory", "0")
     connection.ask("FLUSHALL", "SYNC")
@@ -69,7 +82,7 @@ def measure(address, budget, policy, trace):
     empty = int(connection.info("memory")["used_memory_dataset" if ours else "used_memory"])
     connection.ask("CONFIG", "SET", "maxmemory-policy", policy)
     connection.ask("CONFIG", "SET", "maxmemory", str(empty + budget))
-    ratio = replay(connection, trace)
+    ratio = replay(connection, trace, sizes)
     return ratio, int(connection.ask("DBSIZE"))
 
 
@@ -81,20 +94,25 @@ def main():
     options.add_argument("--budget", type=int, default=4 << 20, help="memory for data, in bytes (default: %(default)s)")
     options.add_argument("--keys", type=int, default=100_000, help="keys in the Zipf traces (default: %(default)s)")
     options.add_argument("--requests", type=int, default=600_000, help="requests per trace (default: %(default)s)")
+    options.add_argument("--trace", type=pathlib.Path, metavar="FILE", help="replay only this file, with a key and a value size on each line")
     options.add_argument("--tolerance", type=float, default=0.0, help="how far the node's hit ratio may fall below a peer's")
     chosen = options.parse_args()
     peers = [peer.split("=", 1) for peer in chosen.peer + chosen.shown]
     # A peer's entry of this size takes about 200 bytes.
     loop = chosen.budget // 200 * 5 // 4
+    workloads, sizes = traces(chosen.keys, loop, chosen.requests), {}
+    if chosen.trace:
+        trace, sizes = read_trace(chosen.trace)
+        workloads = [(chosen.trace.stem, trace[: chosen.requests])]
     worse = []
     print("| trace | policy | HyperCache |" + "".join(f" {name} | HyperCache / {name} |" for name, _ in peers))
     print("| --- | --- | --- |" + " --- | --- |" * len(peers))
-    for name, trace in traces(chosen.keys, loop, chosen.requests):
+    for name, trace in workloads:
         for policy in POLICIES:
-            ours, kept = measure(chosen.ours, chosen.budget, policy, trace)
+            ours, kept = measure(chosen.ours, chosen.budget, policy, trace, sizes)
             cells = [f"{ours:.4f} ({kept} keys)"]
             for peer, address in peers:
-                theirs, kept = measure(address, chosen.budget, policy, trace)
+                theirs, kept = measure(address, chosen.budget, policy, trace, sizes)
                 cells += [f"{theirs:.4f} ({kept} keys)", f"{ours / max(theirs, 1e-9):.3f}"]
                 if f"{peer}={address}" in chosen.peer and ours < theirs - chosen.tolerance:
                     worse.append(f"{name}, {policy}: {ours:.4f}, {peer} has {theirs:.4f}")
