@@ -4,6 +4,7 @@ mod cluster;
 mod cluster_stores;
 #[cfg(test)]
 mod cluster_tests;
+mod compression;
 mod defragmentation;
 mod descriptors;
 mod directories;
@@ -135,6 +136,7 @@ pub struct Node {
     defragmentation: StoppableThread,
     evictor: EvictionThread,
     filters: StoppableThread,
+    compression: StoppableThread,
     diagnosis: StoppableThread,
     history: HistoryThreads,
     storage: SnapshotThread,
@@ -302,6 +304,7 @@ impl Opened {
             defragmentation: defragmentation::start(Arc::clone(&state))?,
             evictor: EvictionThread::start(&state)?,
             filters: filters::start(&state)?,
+            compression: compression::start(&state)?,
             diagnosis: monitor::start(Arc::clone(&state.diagnosis))?,
             history: HistoryThreads::start(&state.diagnosis)?,
             storage: SnapshotThread::start(&state)?,
@@ -389,6 +392,7 @@ impl Node {
         self.memory_watch.stop();
         self.evictor.stop();
         self.filters.stop();
+        self.compression.stop();
         self.diagnosis.stop();
         let positions = self.replication.map(|replication| {
             replication.stop();

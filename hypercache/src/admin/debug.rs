@@ -8,6 +8,7 @@ use crate::admin::Outcome;
 use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::float;
+use crate::command::error;
 use crate::command::families::debug;
 use crate::command::families::debug::FLAGS;
 use crate::command::spec::Flags;
@@ -27,6 +28,12 @@ pub const COMMANDS: &[Spec] = &[Spec::container("DEBUG", Group::Server, DEBUG).w
 )];
 
 const DEBUG: &[Spec] = &[
+    node("COMPRESSION", -3, &Handler::new(compression)).with(Flags::NO_MULTI).doc(
+        "8.8.0",
+        "Makes this node compress every value as soon as it is written, or damages a compressed value on this node.",
+        "FORCE | DAMAGE key",
+        "O(N) where N is the size of all data",
+    ),
     debug::DIGEST,
     debug::DIGEST_VALUE,
     node("ERROR", 3, &Handler::new(error)).doc(
@@ -85,6 +92,23 @@ const UNKNOWN_TYPE: ReplyError = ReplyError::err(
     "Wrong protocol type name. Please use one of the following: string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false",
 );
 const NOT_IN_RESP2: ReplyError = ReplyError::err("RESP2 is not supported by this command");
+
+fn compression(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let registry = &cx.node.registry;
+    match args.len() {
+        3 if args[2].eq_ignore_ascii_case(b"FORCE") => registry.force_compression(),
+        4 if args[2].eq_ignore_ascii_case(b"DAMAGE") => {
+            let keyspace = registry.selected(cx.session.selected()).ok_or(error::NO_STORE)?.keyspace();
+            let key = keyspace.hashed(&args[3]);
+            if !keyspace.lock(keyspace.shard_of(key.hash)).damage(key) {
+                return Err(ReplyError::err("the key has no compressed value on this node"));
+            }
+        }
+        _ => return Err(error::SYNTAX),
+    }
+    reply.ok();
+    Ok(Flow::Continue)
+}
 
 /// `DEBUG ERROR`. The message includes the error code.
 fn error(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {

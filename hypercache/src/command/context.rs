@@ -49,12 +49,14 @@ use crate::command::ReplyError;
 use crate::command::context::events::overwrite::Order;
 use crate::command::context::locating::Known;
 use crate::command::error;
+use crate::keyspace::compression::Damaged;
 use crate::keyspace::departure::Departure;
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::Given;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::journal::Author;
 use crate::keyspace::key::HashedKey;
+use crate::keyspace::seen::Seen;
 use crate::keyspace::shard::Lookup;
 use crate::keyspace::shard::Shard;
 use crate::resp::Args;
@@ -66,6 +68,7 @@ use crate::value::Value;
 use crate::value::split_mix;
 use crate::value::string::Str;
 use crate::value::string::StrRef;
+use crate::value::view::ValueRef;
 
 /// A request's time and random seed. The same stamp gives the same result for a client, in WAL replay and on
 /// a replica.
@@ -244,27 +247,27 @@ impl<'a> Context<'a> {
     }
 
     /// Reads `key`, counts a hit or a miss, and records the access.
-    pub fn read(&mut self, key: &[u8]) -> Option<&Entry> {
+    pub fn read(&mut self, key: &[u8]) -> Option<Seen<'_>> {
         let (hashed, at) = self.look_up(key)?;
         self.read_at(hashed, at)
     }
 
     #[inline(always)]
-    fn read_at(&mut self, hashed: HashedKey<'_>, at: usize) -> Option<&Entry> {
+    fn read_at(&mut self, hashed: HashedKey<'_>, at: usize) -> Option<Seen<'_>> {
         let data = &mut self.locks[at].data;
-        if self.touches { data.read(hashed, self.stamp.now) } else { data.get(hashed) }
+        if self.touches { data.read(hashed, self.stamp.now) } else { data.look(hashed) }
     }
 
     /// Like `read`, but does not record the access.
-    pub fn inspect(&mut self, key: &[u8]) -> Option<&Entry> {
+    pub fn inspect(&mut self, key: &[u8]) -> Option<Seen<'_>> {
         let (hashed, at) = self.look_up(key)?;
-        self.locks[at].data.get(hashed)
+        self.locks[at].data.look(hashed)
     }
 
     /// Like `inspect`, without the `keymiss` event.
-    pub fn inspect_quietly(&mut self, key: &[u8]) -> Option<&Entry> {
+    pub fn inspect_quietly(&mut self, key: &[u8]) -> Option<Seen<'_>> {
         let (hashed, at) = self.find(key)?;
-        self.locks[at].data.get(hashed)
+        self.locks[at].data.look(hashed)
     }
 
     /// Like `read`, for a string. Fails if the key holds another type.
@@ -277,26 +280,29 @@ impl<'a> Context<'a> {
         let mut places = SmallVec::<[_; 4]>::new();
         for key in keys.iter() {
             let place = self.look_up(key);
-            place.and_then(|(hashed, at)| self.read_at(hashed, at)).map(string).transpose()?;
+            if place.and_then(|(hashed, at)| self.read_at(hashed, at)).is_some_and(|entry| !entry.is_string())
+            {
+                return Err(error::WRONG_TYPE);
+            }
             places.push(place);
         }
         let mut strings = SmallVec::new();
         for place in &places {
-            let entry = place.and_then(|(hashed, at)| self.locks[at].data.get(hashed));
-            strings.push(entry.map(string).transpose()?.map(StrRef::bytes).unwrap_or_default());
+            let entry = place.and_then(|(hashed, at)| self.locks[at].data.see(hashed));
+            strings.push(entry.map(string_bytes).transpose()?.unwrap_or_default());
         }
         Ok(strings)
     }
 
     /// Looks up `key` for a write: counts no hit or miss, and does not record the access.
-    pub fn peek(&mut self, key: &[u8]) -> Option<&Entry> {
+    pub fn peek(&mut self, key: &[u8]) -> Option<Seen<'_>> {
         self.peek_in(self.store.index(), key)
     }
 
     /// Like `peek`, in any store where the key is locked.
-    pub fn peek_in(&mut self, store: usize, key: &[u8]) -> Option<&Entry> {
+    pub fn peek_in(&mut self, store: usize, key: &[u8]) -> Option<Seen<'_>> {
         let (hashed, at) = self.locate(store, key);
-        if self.is_live(hashed, at) { self.locks[at].data.get(hashed) } else { None }
+        if self.is_live(hashed, at) { self.locks[at].data.look(hashed) } else { None }
     }
 
     /// Like `peek`, for a string. Fails if the key holds another type.
@@ -361,7 +367,7 @@ impl<'a> Context<'a> {
             .data
             .update(hashed, now, |value| value.as_str().is_some(), |value| value.as_str_mut().map(change))
             .flatten()
-            .ok_or(error::WRONG_TYPE)?;
+            .ok_or_else(|| self.refusal(hashed, at))?;
         self.sign(hashed, at);
         self.changed(1);
         Ok(changed)
@@ -381,8 +387,10 @@ impl<'a> Context<'a> {
         let (hashed, at) = self.locate(index, key);
         if self.is_live(hashed, at) {
             let data = &mut self.locks[at].data;
-            data.remake(hashed, now, |entry| make(Some(string(entry)?)))
-                .expect("the key is there: it was looked at above, under the same lock")?;
+            data.remake(hashed, now, |entry| {
+                make(Some(entry.plain().ok_or(Damaged)?.as_str().ok_or(error::WRONG_TYPE)?))
+            })
+            .expect("the key is there: it was looked at above, under the same lock")?;
         } else {
             let (string, deadline) = (make(None)?, self.default_deadline(key));
             self.locks[at].data.set(hashed, string.into(), deadline, now);
@@ -405,9 +413,20 @@ impl<'a> Context<'a> {
         done
     }
 
-    /// Removes `key` and returns its entry, unless it is missing or expired. Counts one change if it returns
-    /// an entry.
-    pub fn take(&mut self, key: &[u8]) -> Option<Entry> {
+    /// Removes `key` and returns its value, unless it is missing or expired. Counts one change if it returns
+    /// a value. Fails without a change if that is damaged.
+    pub fn take(&mut self, key: &[u8]) -> Result<Option<Value>, ReplyError> {
+        let (hashed, at) = self.locate(self.store.index(), key);
+        if self.locks[at].data.get(hashed).is_some_and(Entry::is_compressed) {
+            self.locks[at].data.expand_for_write(hashed);
+        }
+        if self.peek(key).is_some_and(|entry| entry.is_compressed()) {
+            return Err(Damaged.into());
+        }
+        Ok(self.take_entry(key).map(Entry::into_value))
+    }
+
+    fn take_entry(&mut self, key: &[u8]) -> Option<Entry> {
         let (hashed, at) = self.locate(self.store.index(), key);
         if !self.is_live(hashed, at) {
             return None;
@@ -419,10 +438,10 @@ impl<'a> Context<'a> {
 
     /// Removes `key`. Returns whether it existed and had not expired, and counts one change if so.
     pub fn remove(&mut self, key: &[u8]) -> bool {
-        let taken = self.take(key);
+        let taken = self.take_entry(key);
         let removed = taken.is_some();
         if let Some(entry) = taken {
-            self.discard_value(entry.into_value());
+            self.discard_entry(entry);
         }
         removed
     }
@@ -530,7 +549,7 @@ impl<'a> Context<'a> {
         }
         if let Some(entry) = self.remove_at(key, at, Departure::Expired) {
             self.replicate_departure(key.bytes, at);
-            match entry.value().as_hash().filter(|hash| hash.lapsed(now)) {
+            match entry.plain().and_then(ValueRef::as_hash).filter(|hash| hash.lapsed(now)) {
                 Some(hash) => {
                     self.effects.expired_fields += u32::try_from(hash.len()).unwrap_or(u32::MAX);
                     self.note_fields_expired(store, key.bytes, hash.iter().map(|pair| pair.field), true);
@@ -541,9 +560,19 @@ impl<'a> Context<'a> {
                     self.note_expired(store, key.bytes);
                 }
             }
-            self.discard_value(entry.into_value());
+            self.discard_entry(entry);
         }
         false
+    }
+
+    /// Why a value could not be changed in place. It is still compressed only if it is damaged.
+    #[cold]
+    fn refusal(&self, key: HashedKey<'_>, at: usize) -> ReplyError {
+        if self.locks[at].data.get(key).is_some_and(Entry::is_compressed) {
+            Damaged.into()
+        } else {
+            error::WRONG_TYPE
+        }
     }
 
     /// Records how long after its `deadline` an expired key was removed.
@@ -553,6 +582,23 @@ impl<'a> Context<'a> {
     }
 }
 
-fn string(entry: &Entry) -> Result<StrRef<'_>, ReplyError> {
-    entry.value().as_str().ok_or(error::WRONG_TYPE)
+#[inline]
+fn string(entry: Seen<'_>) -> Result<StrRef<'_>, ReplyError> {
+    entry.value()?.as_str().ok_or(error::WRONG_TYPE)
+}
+
+/// The bytes of a string, with a copy of their own if they are compressed.
+fn string_bytes(entry: Seen<'_>) -> Result<Cow<'_, [u8]>, ReplyError> {
+    let bytes = match entry.plain() {
+        Some(value) => value.as_str().map(StrRef::bytes),
+        None => entry.with_value(|value| value.as_str().map(|string| string.bytes().into_owned().into()))?,
+    };
+    bytes.ok_or(error::WRONG_TYPE)
+}
+
+impl From<Damaged> for ReplyError {
+    #[cold]
+    fn from(damaged: Damaged) -> Self {
+        Self::text(damaged.to_string())
+    }
 }

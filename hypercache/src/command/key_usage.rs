@@ -77,7 +77,7 @@ pub fn count(context: &Context<'_>, call: &Call<'_>, sampled: Sampled) {
         amounts.push((outcome, lookups));
         let stored = stores_data.then(|| context.stored(key)).flatten();
         let mut access = Access {
-            type_index: stored.map(|it| it.value().type_index()),
+            type_index: stored.map(|it| it.type_index()),
             has_ttl: stored.is_some_and(|it| it.deadline().is_some()),
             is_missed_get: outcome != Figure::Hits && (usage == Some(Figure::Gets) || name == "EXISTS"),
             writer: None,

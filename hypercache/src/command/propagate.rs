@@ -14,8 +14,8 @@ use crate::command::spec::Group;
 use crate::command::spec::Spec;
 use crate::command::spec::has_option;
 use crate::command::table::table;
-use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::key::HashedKey;
+use crate::keyspace::seen::Seen;
 use crate::rdb::Format;
 use crate::rdb::part;
 use crate::rdb::payload;
@@ -28,6 +28,8 @@ use crate::value::hash::Hash;
 use crate::value::number;
 use crate::value::view::ValueRef;
 
+const DAMAGED: &str = "a compressed value is damaged";
+
 const OLDEST_REPLICA: &str = "7.0.0";
 
 /// Adds the commands that Redis replicas receive for a write.
@@ -39,12 +41,6 @@ pub struct Propagation<'l, 'a> {
     store: &'l Store,
     locks: &'l mut Locks<'a>,
     batch: Batch,
-}
-
-/// A key as it is after the write.
-struct Found<'s> {
-    value: ValueRef<'s>,
-    deadline: Option<UnixMillis>,
 }
 
 /// Writes commands for one database.
@@ -101,20 +97,19 @@ impl<'l, 'a> Propagation<'l, 'a> {
         Out { batch: &mut self.batch, database: self.store.index() }
     }
 
-    fn find(&mut self, key: &[u8]) -> (Out<'_>, Option<Found<'_>>) {
+    fn find(&mut self, key: &[u8]) -> (Out<'_>, Option<Seen<'_>>) {
         let place = Place::within(self.store, key);
-        let found = self.locks.shard(place).and_then(|shard| {
-            let shard = &*shard;
-            let entry = shard.get(HashedKey { bytes: key, hash: place.hash })?;
-            Some(Found { value: entry.value(), deadline: shard.deadline(entry) })
-        });
+        let found =
+            self.locks.shard(place).and_then(|shard| shard.see(HashedKey { bytes: key, hash: place.hash }));
         (Out { batch: &mut self.batch, database: self.store.index() }, found)
     }
 
     /// Adds commands that recreate a key's current state.
     fn value(&mut self, key: &[u8]) {
+        let feed = self.registry.feed();
         let (mut out, found) = self.find(key);
-        let Some(Found { value, deadline }) = found else { return out.push([b"DEL", key]) };
+        let Some(found) = found else { return out.push([b"DEL", key]) };
+        let (Ok(value), deadline) = (found.value(), found.deadline()) else { return feed.end(DAMAGED) };
         let time = deadline.unwrap_or(0).to_string();
         let need = Need::of(value);
         need.into_iter().for_each(|need| out.batch.require(need, out.database, key));
@@ -141,7 +136,7 @@ impl<'l, 'a> Propagation<'l, 'a> {
     /// Adds a command that sets a key's current expiration time.
     fn deadline(&mut self, key: &[u8]) {
         let (mut out, found) = self.find(key);
-        match found.map(|found| found.deadline) {
+        match found.map(|found| found.deadline()) {
             None => out.push([b"DEL", key]),
             Some(None) => out.push([b"PERSIST", key]),
             Some(Some(deadline)) => out.push([b"PEXPIREAT", key, deadline.to_string().as_bytes()]),
@@ -150,8 +145,11 @@ impl<'l, 'a> Propagation<'l, 'a> {
 
     /// Adds commands that recreate the current state of these hash fields.
     fn fields<'f>(&mut self, key: &[u8], fields: impl IntoIterator<Item = &'f [u8]>) {
+        let feed = self.registry.feed();
         let (mut out, found) = self.find(key);
-        let Some((hash, deadline)) = found.and_then(|it| Some((it.value.as_hash()?, it.deadline))) else {
+        let Ok(value) = found.map(Seen::value).transpose() else { return feed.end(DAMAGED) };
+        let (Some(hash), deadline) = (value.and_then(ValueRef::as_hash), found.and_then(Seen::deadline))
+        else {
             return out.push([b"DEL", key]);
         };
         fields.into_iter().for_each(|field| out.field(key, hash, field));

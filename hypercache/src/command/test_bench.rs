@@ -366,7 +366,7 @@ impl Bench {
             noted = (noted.0 + census.bytes, noted.1 + census.expiring_in_part);
             store.keyspace().scan(0, usize::MAX, |entry| {
                 counted.0 += entry.footprint();
-                counted.1 += usize::from(entry.value().earliest_part().is_some());
+                counted.1 += usize::from(entry.earliest_part().is_some());
             });
         }
         [noted, counted]
@@ -389,8 +389,8 @@ pub fn dump_without(registry: &Registry, now: UnixMillis, is_over: impl Fn(Seen<
     for store in registry.all() {
         store.keyspace().scan(0, usize::MAX, |entry| {
             if !is_over(entry) {
-                let bytes = content(entry.value(), now);
-                let kept = (entry.value().type_name(), bytes, entry.deadline());
+                let bytes = entry.with_value(|value| content(value, now)).expect("no value is damaged");
+                let kept = (entry.type_name(), bytes, entry.deadline());
                 dump.insert((store.index(), entry.key().to_vec()), kept);
             }
         });

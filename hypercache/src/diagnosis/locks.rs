@@ -200,8 +200,10 @@ impl Held {
     fn of(shard: &Shard, key: HashedKey<'_>, now: UnixMillis) -> Option<Self> {
         let entry = shard.see(key).filter(|entry| !entry.expired(now))?;
         let mut token = DefaultHasher::new();
-        if let Some(value) = entry.value().as_str().filter(|value| value.len() <= TOKEN_BYTES_MAX) {
-            token.write(&value.bytes());
+        if entry.is_string() && entry.plain_bytes() <= TOKEN_BYTES_MAX {
+            entry
+                .with_value(|value| value.as_str().inspect(|value| token.write(&value.bytes())).is_some())
+                .ok()?;
         }
         Some(Self { age_seconds: entry.age_seconds(now), deadline: entry.deadline(), token: token.finish() })
     }

@@ -247,11 +247,11 @@ impl Waiter {
         let key = HashedKey { bytes: &args[*at], hash: place.hash };
         let entry =
             locks.shard(place).and_then(|shard| shard.get(key).filter(|entry| !shard.expired(entry, now)));
-        match (self.awaited, entry.map(|entry| entry.value())) {
+        match (self.awaited, entry.map(|entry| entry.plain())) {
             (Awaited::Group { .. }, _)
-            | (Awaited::List, Some(ValueRef::List(_)))
-            | (Awaited::Stream, Some(ValueRef::Stream(_)))
-            | (Awaited::ZSet, Some(ValueRef::ZSet(_))) => Found::Awaited,
+            | (Awaited::List, Some(Some(ValueRef::List(_))))
+            | (Awaited::Stream, Some(Some(ValueRef::Stream(_))))
+            | (Awaited::ZSet, Some(Some(ValueRef::ZSet(_)))) => Found::Awaited,
             (_, Some(_)) => Found::OtherType,
             (_, None) => Found::Nothing,
         }

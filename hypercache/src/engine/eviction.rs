@@ -29,11 +29,20 @@ impl Engine {
     /// an out-of-memory error if too little can be evicted.
     #[inline(always)]
     pub fn evict_for(&self, call: &Call<'_>, session: &Session) -> Result<Option<Effects>, ReplyError> {
-        if !call.command.spec.flags.has(Flags::DENYOOM) {
+        let flags = call.command.spec.flags;
+        if !flags.has(Flags::DENYOOM) && !flags.has(Flags::WRITE) {
             return Ok(None);
         }
         // A dropped store is reported when the command runs. A transaction may have selected another one by then.
         let Some(store) = self.registry.selected(session.selected()) else { return Ok(None) };
+        if !flags.has(Flags::DENYOOM) {
+            self.registry.compress_excess(store);
+            return Ok(None);
+        }
+        if flags.has(Flags::RELOADS) {
+            cold_path();
+            store.note_loading();
+        }
         let (effects, reached) = self.evict(store, call, session);
         match reached {
             None => Ok(effects),

@@ -148,20 +148,18 @@ fn write(node: &StoppedNode, target: impl io::Write, format: Format) -> io::Resu
                 transfer.expired += 1;
                 return;
             }
-            let entry = EntryRef {
-                key: seen.key(),
-                value: seen.value(),
-                deadline: seen.deadline(),
-                idle: Some(seen.idle_seconds(now)),
-                frequency: None,
-            };
-            if let Some(loss) = format.loses(entry.value) {
-                transfer.warnings.push(format!("{}: {loss}", describe_key(number, entry.key)));
-            }
-            match file.entry(&entry) {
-                Ok(()) => transfer.keys += 1,
-                Err(error @ WriteError::Refused { .. }) => transfer.left_out.push(error.to_string()),
-                Err(WriteError::Target(error)) => outcome = Err(error),
+            let (key, deadline, idle) = (seen.key(), seen.deadline(), Some(seen.idle_seconds(now)));
+            let written = seen.with_value(|value| {
+                if let Some(loss) = format.loses(value) {
+                    transfer.warnings.push(format!("{}: {loss}", describe_key(number, key)));
+                }
+                file.entry(&EntryRef { key, value, deadline, idle, frequency: None })
+            });
+            match written {
+                Ok(Ok(())) => transfer.keys += 1,
+                Ok(Err(error @ WriteError::Refused { .. })) => transfer.left_out.push(error.to_string()),
+                Ok(Err(WriteError::Target(error))) => outcome = Err(error),
+                Err(damaged) => transfer.left_out.push(format!("{}: {damaged}", describe_key(number, key))),
             }
         });
         outcome?;

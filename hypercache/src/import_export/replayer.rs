@@ -342,7 +342,8 @@ impl<'a> Replayer<'a> {
     }
 
     fn is_placeholder(&self, cx: &mut Context<'_>, key: &[u8]) -> bool {
-        cx.peek(key).is_some_and(|entry| self.placeholders.type_of(entry.value()).is_some())
+        cx.peek(key)
+            .is_some_and(|entry| entry.plain().and_then(|value| self.placeholders.type_of(value)).is_some())
     }
 
     fn remove_placeholder(&self, store: &'a Store, key: &[u8]) -> Outcome {
@@ -417,7 +418,9 @@ impl<'a> Replayer<'a> {
     fn tidy(&self, database: u32, store: &'a Store, now: UnixMillis) -> Result<Vec<String>, ReplyError> {
         let mut unsupported = Vec::new();
         store.keyspace().scan(0, usize::MAX, |seen| {
-            if let Some(type_name) = self.placeholders.type_of(seen.value()).filter(|_| !seen.expired(now)) {
+            if let Some(type_name) =
+                seen.plain().and_then(|value| self.placeholders.type_of(value)).filter(|_| !seen.expired(now))
+            {
                 unsupported.push(Foreign { database, key: seen.key().to_vec(), type_name, deadline: None });
             }
         });

@@ -162,7 +162,7 @@ fn add_digests(contents: &mut Contents, store: &Store, shard: usize, now: UnixMi
         }
         // Loading restarts each session's TTL, so it differs between nodes.
         let deadline = entry.deadline().filter(|_| !keyspace.by_session());
-        let mut digest = digest::of_entry(&entry, false, now);
+        let mut digest = digest::of_entry(entry, false, now);
         digest.mix(&deadline.unwrap_or(0).to_le_bytes());
         digest.mix(&(store.index() as u64).to_le_bytes());
         contents.keys += 1;

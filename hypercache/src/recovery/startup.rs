@@ -183,6 +183,7 @@ impl OpenParams<'_> {
         if !is_new {
             self.restart_session_ttls();
         }
+        self.registry.compress_all_loaded();
         // Log this at every start, even if there was nothing to load.
         let keys = self.registry.all().map(|store| store.census().keys as u64);
         let keys = if is_new { 0 } else { keys.sum() };
@@ -314,7 +315,9 @@ impl OpenParams<'_> {
         let snapshot = Snapshot::open(&*self.disk, &path, repair)?;
         let threads = thread::available_parallelism().map_or(1, usize::from);
         let progress = Progress::default();
-        let loaded = snapshot::load(&snapshot, store.keyspace(), threads, self.registry.limits(), &progress)?;
+        let (limits, make_room) = (self.registry.limits(), || self.registry.compress_loaded());
+        let loaded =
+            snapshot::load_with(&snapshot, store.keyspace(), threads, limits, &progress, &make_room)?;
         self.loading.advance(snapshot.bytes(), loaded.keys);
         Ok(())
     }

@@ -166,6 +166,7 @@ impl<'a> Apply<'a> {
             }
         };
         self.requests = requests;
+        self.registry.compress_loaded();
         applied
     }
 
@@ -442,6 +443,8 @@ impl<'a> Apply<'a> {
         if let Some((sequence, wal_policy)) = locks.writes.submit() {
             self.due.add_logged(sequence, wal_policy.fsync);
         }
+        drop(locks);
+        self.registry.compress_loaded();
         Ok(())
     }
 

@@ -83,7 +83,7 @@ impl Verifier {
         let Some(shard) = keyspace.try_lock_for(at, Duration::ZERO) else { return };
         let (now, mut args) = (shard.time(unix_millis()), OwnedArgs::new([KEY_DIGESTS]));
         let next = shard.scan(self.from.max(keyspace.first_position(at)), KEYS, |entry| {
-            if !entry.expired(now) && entry.footprint() <= ENTRY_BYTES_MAX {
+            if !entry.expired(now) && entry.plain_footprint() <= ENTRY_BYTES_MAX {
                 args.push(entry.key());
                 args.push(&digest_of(entry, store, now).to_le_bytes());
             }
@@ -127,7 +127,7 @@ pub fn no_op() -> Bytes {
 /// only.
 fn digest_of(entry: Seen<'_>, store: &Store, now: UnixMillis) -> u64 {
     let deadline = entry.deadline().filter(|_| !store.keyspace().by_session());
-    let mut digest = digest::of_entry(&entry, false, now);
+    let mut digest = digest::of_entry(entry, false, now);
     digest.mix(&deadline.unwrap_or(0).to_le_bytes());
     digest.short()
 }

@@ -10,7 +10,7 @@ use crate::cluster::metadata::migration::Generations;
 use crate::cluster::metadata::migration::Stage;
 use crate::cluster::peers::Request;
 use crate::keyspace::LockedShard;
-use crate::keyspace::entry::Entry;
+use crate::keyspace::seen::Seen;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::table::Position;
 use crate::persistence::record;
@@ -193,8 +193,8 @@ impl RangeCopy {
                     }
                     for key in data.take_change().unwrap_or_default() {
                         self.large.forget(&key);
-                        match data.get(store.keyspace().hashed(&key)) {
-                            Some(entry) if self.large.take(&data, entry) => {
+                        match data.see(store.keyspace().hashed(&key)) {
+                            Some(entry) if self.large.take(&data, &entry) => {
                                 self.large.freeze(store, &mut data);
                             }
                             Some(entry) => push_entry(record, &data, entry),
@@ -229,7 +229,7 @@ impl RangeCopy {
             let next = data.scan(self.cursor, KEYS_PER_HOLD, |entry| {
                 self.large.forget(entry.key());
                 if !self.large.take(&data, &entry) {
-                    push_entry(record, &data, &entry);
+                    push_entry(record, &data, entry);
                 }
                 self.scanned_keys += 1;
             });
@@ -251,9 +251,11 @@ impl RangeCopy {
 }
 
 /// Adds the writes that reproduce an entry.
-fn push_entry(record: &mut Vec<u8>, shard: &Shard, entry: &Entry) {
+fn push_entry(record: &mut Vec<u8>, shard: &Shard, entry: Seen<'_>) {
     let (key, now) = (entry.key(), shard.time(unix_millis()));
-    let (value, idle) = (payload::of_value(entry.value()), entry.idle_seconds(now).to_string());
+    // The target refuses the empty payload of a damaged value, so the migration does not finish without the key.
+    let (value, idle) =
+        (entry.with_value(payload::of_value).unwrap_or_default(), entry.idle_seconds(now).to_string());
     let Some(sessions) = shard.sessions() else {
         let deadline = entry.deadline().unwrap_or(0).to_string();
         let (deadline, idle) = (deadline.as_bytes(), idle.as_bytes());

@@ -43,7 +43,7 @@ pub const REDIS_8: Level = hypercache_data::value::data_type::REDIS_8_LEVEL;
 pub const PRIMARY_DIALECTS: Level = 6;
 
 /// Adds the store setting `value_compression`. Leaders may then hold more data than fits uncompressed.
-pub const VALUE_COMPRESSION: Level = 7;
+pub const VALUE_COMPRESSION: Level = hypercache_data::keyspace::compression::FEATURE_LEVEL;
 
 /// The highest level that this build supports.
 pub const SUPPORTED: Level = 7;

@@ -43,6 +43,9 @@ pub const CONFIG_VARIABLE: &str = "HYPERCACHE_CONFIG";
 /// The variable that names the directory in which `redis-server` would have been started.
 const REDIS_DIR_VARIABLE: &str = "HYPERCACHE_REDIS_DIR";
 
+/// For tests: a node that has this variable starts as after `DEBUG COMPRESSION FORCE`.
+pub const FORCE_COMPRESSION_VARIABLE: &str = "HYPERCACHE_DEBUG_FORCE_COMPRESSION";
+
 /// Each variable and the configuration key that it sets.
 pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_NODE_ID", "node.id"),
@@ -170,7 +173,7 @@ pub fn read(variables: impl Iterator<Item = (String, String)>) -> Environment {
 impl Environment {
     fn read_own(&mut self, variables: &BTreeMap<String, String>) {
         for (name, value) in variables.iter().filter(|(name, _)| name.starts_with(PREFIX)) {
-            if is_service_link(name, value) {
+            if is_service_link(name, value) || name == FORCE_COMPRESSION_VARIABLE {
                 continue;
             }
             let place = Place::Variable(name.clone());

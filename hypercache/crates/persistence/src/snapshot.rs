@@ -20,6 +20,7 @@ pub use format::Head;
 pub use format::Sums;
 pub use format::VERSION;
 pub use load::load;
+pub use load::load_with;
 pub use progress::Progress;
 pub use read::Snapshot;
 pub use take::Taking;

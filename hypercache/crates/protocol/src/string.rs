@@ -173,9 +173,14 @@ impl<'a> StrRef<'a> {
     pub fn encoding(self) -> &'static str {
         match self {
             Self::Int(_) => "int",
-            Self::Fixed(bytes) if bytes.len() <= EMBEDDED_BYTES_MAX => "embstr",
-            Self::Fixed(_) | Self::Growing(_) | Self::Long(_) => "raw",
+            Self::Fixed(bytes) => Self::fixed_encoding(bytes.len()),
+            Self::Growing(_) | Self::Long(_) => "raw",
         }
+    }
+
+    /// The encoding name of a `Fixed` string of this length.
+    pub fn fixed_encoding(len: usize) -> &'static str {
+        if len <= EMBEDDED_BYTES_MAX { "embstr" } else { "raw" }
     }
 
     /// The number of stored bytes; 0 for an integer.

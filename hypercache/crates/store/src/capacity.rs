@@ -234,6 +234,15 @@ impl Registry {
         size
     }
 
+    /// The data and the capacity of each node that holds a partition that this node leads.
+    pub(crate) fn holder_loads(&self) -> impl Iterator<Item = (u64, u64)> {
+        let loads = self.capacity().layout().map(|layout| {
+            let sizes = layout.sizes(self);
+            layout.holders.iter().map(|it| (layout.load(it, &sizes).bytes, it.capacity)).collect::<Vec<_>>()
+        });
+        loads.into_iter().flatten()
+    }
+
     /// The part of `used_bytes` that other nodes lead.
     pub fn replica_bytes(&self) -> u64 {
         let Some(streams) = self.streams() else { return 0 };

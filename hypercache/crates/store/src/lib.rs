@@ -6,6 +6,7 @@
 
 pub mod bulk;
 pub mod capacity;
+pub mod compression;
 mod databases;
 pub mod defragmentation;
 pub mod events;
@@ -90,6 +91,7 @@ pub struct Store {
     serves: AtomicU64,
     is_shadow: AtomicBool,
     evictions: Evictions,
+    compression: compression::Compression,
     keyspace: OnceLock<Keyspace>,
     traffic: Traffic,
     prefixes: Prefixes,
@@ -134,6 +136,7 @@ impl Store {
             serves: AtomicU64::new(migration::ANY_STORE),
             is_shadow: AtomicBool::new(false),
             evictions: Evictions::default(),
+            compression: compression::Compression::default(),
             keyspace: OnceLock::new(),
             traffic: Traffic::default(),
             prefixes: Prefixes::default(),

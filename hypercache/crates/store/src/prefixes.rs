@@ -117,13 +117,13 @@ impl Prefixes {
     /// Counts an evicted key, if it is sampled. A list or a stream can hold a whole queue, so it is always counted.
     #[inline]
     pub fn evicted(&self, settings: &Settings, entry: &Entry, now: UnixMillis) {
-        let weight = if matches!(entry.value(), ValueRef::List(_) | ValueRef::Stream(_)) {
+        let weight = if matches!(entry.plain(), Some(ValueRef::List(_) | ValueRef::Stream(_))) {
             (settings.samples() > 0).then_some(1.0)
         } else {
             EVICTIONS.with(|sampler| sampler.sample(0, settings.samples(), now))
         };
         if let Some(weight) = weight {
-            let access = Access { type_index: Some(entry.value().type_index()), ..Access::default() };
+            let access = Access { type_index: Some(entry.type_index()), ..Access::default() };
             let amounts = &[(Figure::Evictions, 1.0)];
             self.add(settings, Sample { key: entry.key(), amounts, weight, group: 1, now, access });
         }

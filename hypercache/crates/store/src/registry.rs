@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::OnceLock;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Acquire;
 use std::sync::atomic::Ordering::Relaxed;
@@ -74,6 +75,7 @@ pub struct Registry {
     pressure: Pressure,
     capacity: Capacity,
     eviction: eviction::Settings,
+    pub(super) is_compression_forced: AtomicBool,
     recorder: OnceLock<Arc<dyn Recorder>>,
     streams: OnceLock<Arc<dyn Streams>>,
     /// A store whose cluster-wide id is below this, and which is not here, has been dropped.
@@ -126,6 +128,7 @@ impl Registry {
             pressure: Pressure::default(),
             capacity: Capacity::default(),
             eviction: eviction::Settings::default(),
+            is_compression_forced: AtomicBool::new(false),
             recorder: OnceLock::new(),
             streams: OnceLock::new(),
             followed: AtomicU64::new(0),

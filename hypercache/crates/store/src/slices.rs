@@ -1,5 +1,6 @@
 //! Throttles background work into short slices, so that clients get the CPU and the locks in between.
 
+use std::sync::LazyLock;
 use std::thread;
 use std::time::Duration;
 use std::time::Instant;
@@ -24,6 +25,12 @@ const SPEEDUP_INTERVAL: Duration = Duration::from_secs(60);
 /// Work does not pause during this initial period.
 const SHORT: Duration = Duration::from_millis(1);
 
+/// Multiples of the usual pause, for `Slices::by_spare_cpu`.
+const SPARE_REST_FACTOR: f64 = 3.0 / 9.0;
+const SCARCE_REST_FACTOR: f64 = 39.0 / 9.0;
+
+static CORES: LazyLock<f64> = LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from) as f64);
+
 /// The pause that limits the work to a tenth of a CPU and a twentieth of the disk's time. `since` is the time since the
 /// work began. Disk time counts because it uses CPU on a virtual machine.
 fn rest_after(worked: Duration, waited: Duration, since: Duration) -> Duration {
@@ -42,6 +49,8 @@ pub struct Slices {
     rested: Duration,
     window: Window,
     others_busy: bool,
+    /// Scales the pauses; see `by_spare_cpu`.
+    rest_factor: Option<f64>,
     /// Tracks the work since the last pause.
     courtesy: Courtesy,
 }
@@ -59,11 +68,16 @@ impl Window {
         Self { began: Instant::now(), own, process: used(ClockId::ProcessCPUTime) }
     }
 
-    /// Whether other threads have worked for more than a twentieth of the time since `self`.
-    fn others_busy(&self, now: &Self) -> bool {
+    /// The cores that other threads have used since `self`.
+    fn others(&self, now: &Self) -> f64 {
         let own = now.own.saturating_sub(self.own);
         let others = now.process.saturating_sub(self.process).saturating_sub(own);
-        others * 20 > now.began.duration_since(self.began)
+        others.div_duration_f64(now.began.duration_since(self.began))
+    }
+
+    /// Whether other threads have worked for more than a twentieth of the time since `self`.
+    fn others_busy(&self, now: &Self) -> bool {
+        self.others(now) > 0.05
     }
 }
 
@@ -76,7 +90,14 @@ impl Slices {
     pub fn begin() -> Self {
         let rested = used(ClockId::ThreadCPUTime);
         let (window, courtesy) = (Window::now(rested), Courtesy::begin());
-        Self { began: Instant::now(), rested, window, others_busy: true, courtesy }
+        Self { began: Instant::now(), rested, window, others_busy: true, rest_factor: None, courtesy }
+    }
+
+    /// For work that never ends. It may use a quarter of a core while the other threads use less than a quarter of
+    /// all cores, and otherwise a fortieth.
+    #[must_use]
+    pub fn by_spare_cpu(self) -> Self {
+        Self { rest_factor: Some(SCARCE_REST_FACTOR), ..self }
     }
 
     /// Call this between steps of a few microseconds. Pauses if a slice has ended and other threads are busy, and
@@ -90,10 +111,19 @@ impl Slices {
         if self.window.began.elapsed() >= WINDOW {
             let now = Window::now(own);
             self.others_busy = self.window.others_busy(&now);
+            if let Some(factor) = &mut self.rest_factor {
+                *factor = if self.window.others(&now) * 4.0 < *CORES {
+                    SPARE_REST_FACTOR
+                } else {
+                    SCARCE_REST_FACTOR
+                };
+            }
             self.window = now;
         }
         if self.others_busy {
-            thread::sleep(rest_after(worked, waited, self.began.elapsed()));
+            thread::sleep(
+                rest_after(worked, waited, self.began.elapsed()).mul_f64(self.rest_factor.unwrap_or(1.0)),
+            );
             self.courtesy = Courtesy::begin();
         } else {
             // Too few clients to count as load should not wait for a kernel time slice either.

@@ -6,6 +6,7 @@ use crate::command::Context;
 use crate::command::context::Garbage;
 use crate::command::context::Wait;
 use crate::command::context::events::overwrite::Overwrite;
+use crate::keyspace::entry::Entry;
 use crate::keyspace::lag::Lags;
 use crate::store::events::Notices;
 use crate::value::Value;
@@ -50,6 +51,13 @@ impl Context<'_> {
     #[inline]
     pub fn discard_value(&mut self, value: Value) {
         if value.view().takes_long_to_drop() {
+            self.aside().garbage.add(value);
+        }
+    }
+
+    /// As `discard_value`, for the value of a removed entry.
+    pub(super) fn discard_entry(&mut self, entry: Entry) {
+        if let Some(value) = entry.into_garbage() {
             self.aside().garbage.add(value);
         }
     }

@@ -4,8 +4,8 @@ use crate::command::Context;
 use crate::command::ReplyError;
 use crate::command::error;
 use crate::keyspace::departure::Departure;
-use crate::keyspace::entry::Entry;
 use crate::keyspace::key::HashedKey;
+use crate::keyspace::seen::Seen;
 use crate::value::Collection;
 use crate::value::DataType;
 use crate::value::Value;
@@ -20,26 +20,24 @@ impl Context<'_> {
 
     /// Like `read`, for a collection. Fails if the key holds another type.
     pub fn read_collection<C: Collection>(&mut self, key: &[u8]) -> Result<Option<&C>, ReplyError> {
-        self.read(key).map(|entry| C::of(entry.value()).ok_or(error::WRONG_TYPE)).transpose()
+        self.read(key).map(|entry| C::of(entry.value()?).ok_or(error::WRONG_TYPE)).transpose()
     }
 
     /// Like `peek`, for a collection. Fails if the key holds another type.
     pub fn peek_collection<C: Collection>(&mut self, key: &[u8]) -> Result<Option<&C>, ReplyError> {
-        self.peek(key).map(|entry| C::of(entry.value()).ok_or(error::WRONG_TYPE)).transpose()
+        self.peek(key).map(|entry| C::of(entry.value()?).ok_or(error::WRONG_TYPE)).transpose()
     }
 
     /// The collection at a key that this command has already looked up. Several can be borrowed at the same
     /// time.
     pub fn seen_collection<C: Collection>(&self, key: &[u8]) -> Option<&C> {
-        self.seen_value(key).and_then(C::of)
+        self.seen(key)?.value().ok().and_then(C::of)
     }
 
-    /// The value of a key that this command has already looked up, whatever its type.
-    pub fn seen_value(&self, key: &[u8]) -> Option<ValueRef<'_>> {
+    /// The entry of a key that this command has already looked up.
+    pub fn seen(&self, key: &[u8]) -> Option<Seen<'_>> {
         let (hashed, at) = self.locate(self.store.index(), key);
-        let data = &self.locks[at].data;
-        let live = data.get(hashed).filter(|entry| !data.expired(entry, self.stamp.now));
-        live.map(Entry::value)
+        self.locks[at].data.see(hashed).filter(|entry| !entry.expired(self.stamp.now))
     }
 
     /// Changes the collection at `key` in place, creating it if the key does not exist. Fails if the key
@@ -85,13 +83,13 @@ impl Context<'_> {
                 let result = C::of_mut(value).map(change);
                 (result, value.is_empty_collection())
             })
-            .ok_or(error::WRONG_TYPE)?;
+            .ok_or_else(|| self.refusal(key, at))?;
         self.emptied = emptied;
         self.sign(key, at);
         if emptied {
             // An empty collection may still have a large capacity.
             let entry = self.remove_at(key, at, Departure::Deleted);
-            entry.into_iter().for_each(|entry| self.discard_value(entry.into_value()));
+            entry.into_iter().for_each(|entry| self.discard_entry(entry));
         }
         result.ok_or(error::WRONG_TYPE)
     }

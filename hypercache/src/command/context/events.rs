@@ -6,7 +6,7 @@ pub(super) mod overwrite;
 
 use crate::command::Context;
 use crate::command::context::events::overwrite::Order;
-use crate::keyspace::entry::Entry;
+use crate::keyspace::seen::Seen;
 use crate::store::events::Cause;
 pub use crate::store::events::EventClass;
 
@@ -59,10 +59,10 @@ impl Context<'_> {
     }
 
     /// Like `read`, without the `keymiss` event.
-    pub fn read_quietly(&mut self, key: &[u8]) -> Option<&Entry> {
+    pub fn read_quietly(&mut self, key: &[u8]) -> Option<Seen<'_>> {
         let (hashed, at) = self.find(key)?;
         let data = &mut self.locks[at].data;
-        if self.touches { data.read(hashed, self.stamp.now) } else { data.get(hashed) }
+        if self.touches { data.read(hashed, self.stamp.now) } else { data.look(hashed) }
     }
 
     /// Emits `keymiss`.

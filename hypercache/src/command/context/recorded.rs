@@ -102,9 +102,11 @@ impl Context<'_> {
 
 /// A request that recreates the current state of a key.
 pub(super) fn remake(data: &Shard, key: HashedKey<'_>) -> OwnedArgs {
-    match data.get(key) {
+    match data.see(key) {
         Some(entry) => {
-            let (value, deadline) = (payload::uncompressed(entry.value()), data.deadline(entry).unwrap_or(0));
+            // The command has just written the value. If it is damaged all the same, the empty payload fails a replay.
+            let (value, deadline) =
+                (entry.with_value(payload::uncompressed).unwrap_or_default(), entry.deadline().unwrap_or(0));
             let deadline = deadline.to_string();
             OwnedArgs::new([b"RESTORE", key.bytes, deadline.as_bytes(), &value, b"REPLACE", b"ABSTTL"])
         }

@@ -38,7 +38,7 @@ impl Context<'_> {
         if self.begin_overwrite(hashed, at, Order::AfterEvent)
             && let Some(entry) = self.remove_at(hashed, at, Departure::Deleted)
         {
-            self.discard_value(entry.into_value());
+            self.discard_entry(entry);
         }
     }
 
@@ -70,7 +70,7 @@ impl Context<'_> {
                 let shard = self.locks[at].shard();
                 self.registry.record_departure((store, shard), entry.key(), now);
             }
-            self.discard_value(entry.into_value());
+            self.discard_entry(entry);
         }
         over
     }

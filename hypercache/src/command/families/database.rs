@@ -172,7 +172,7 @@ fn copy(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     if there == here && source == destination {
         return Err(SAME_OBJECT);
     }
-    let bytes = cx.read(source).map(|entry| entry.value().heap_bytes());
+    let bytes = cx.read(source).map(|entry| entry.plain_bytes());
     let deadline = cx.deadline(source);
     let done = match bytes {
         Some(bytes) if options.replace || cx.peek_in(there, destination).is_none() => {
@@ -180,7 +180,7 @@ fn copy(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
             if options.store.is_some() {
                 cx.reserve_record(there, destination, bytes)?;
             }
-            let value = cx.seen_value(source).map(unshared_copy).ok_or(error::NO_SUCH_KEY)?;
+            let value = cx.seen(source).ok_or(error::NO_SUCH_KEY)?.with_value(unshared_copy)?;
             cx.move_in(there, destination, value, deadline);
             cx.notify_in(there, EventClass::Generic, "copy_to", destination);
             // After a `SWAPDB` the index in the request would mean another store on replay.
@@ -219,15 +219,15 @@ fn move_key(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     let deadline = cx.deadline(key);
     let taken = if cx.peek_in(there, key).is_none() {
         if cx.is_recorded(there) {
-            cx.reserve_record(there, key, cx.seen_value(key).map_or(0, ValueRef::heap_bytes))?;
+            cx.reserve_record(there, key, cx.seen(key).map_or(0, |entry| entry.plain_bytes()))?;
         }
-        cx.take(key)
+        cx.take(key)?
     } else {
         None
     };
     let moved = taken.is_some();
-    if let Some(entry) = taken {
-        cx.move_in(there, key, entry.into_value(), deadline);
+    if let Some(value) = taken {
+        cx.move_in(there, key, value, deadline);
         cx.notify(EventClass::Generic, "move_from", key);
         cx.notify_in(there, EventClass::Generic, "move_to", key);
         // Each store records its own half of the move, if it records anything.

@@ -62,7 +62,7 @@ fn whole(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome 
         if entry.expired(now) {
             return;
         }
-        let mut one = digest::of_entry(&entry, entry.deadline().is_some(), now);
+        let mut one = digest::of_entry(entry, entry.deadline().is_some(), now);
         one.mix(&store.to_be_bytes());
         all.join(one);
     });
@@ -87,11 +87,12 @@ fn object(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     let entry = cx.peek(&args[2]).ok_or(error::NO_SUCH_KEY)?;
     let idle = entry.idle_seconds(now);
     reply.simple(&format!(
-        "Value at:0x0 refcount:1 encoding:{} serializedlength:{} lru:{} lru_seconds_idle:{idle}",
-        entry.value().encoding(),
-        entry.value().heap_bytes().max(1),
+        "Value at:0x0 refcount:1 encoding:{} serializedlength:{} lru:{} lru_seconds_idle:{idle}{}",
+        entry.encoding(),
+        entry.plain_bytes().max(1),
         // Redis's LRU clock: seconds, in 24 bits.
         (now / 1000).saturating_sub(idle) & 0xff_ffff,
+        if entry.is_compressed() { " compressed:1" } else { "" },
     ));
     Ok(())
 }

@@ -87,8 +87,8 @@ fn dump(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     match cx.read(&args[1]) {
         Some(entry) => {
             // The payload, and a copy while it grows or is compressed.
-            let reserved = memory.scratch(2 * entry.value().heap_bytes())?;
-            let payload = payload::of_value(entry.value());
+            let reserved = memory.scratch(2 * entry.plain_bytes())?;
+            let payload = payload::of_value(entry.value()?);
             drop(reserved);
             reply.bulk(payload);
         }

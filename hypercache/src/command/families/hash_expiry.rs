@@ -246,7 +246,7 @@ fn reply_deadlines(
 
 /// Reads a hash for a command that may change it. Redis emits no `keymiss` event for these.
 fn read_hash<'c>(cx: &'c mut Context<'_>, key: &[u8]) -> Result<Option<&'c Hash>, ReplyError> {
-    cx.read_quietly(key).map(|entry| entry.value().as_hash().ok_or(error::WRONG_TYPE)).transpose()
+    cx.read_quietly(key).map(|entry| entry.value()?.as_hash().ok_or(error::WRONG_TYPE)).transpose()
 }
 
 fn hgetdel(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {

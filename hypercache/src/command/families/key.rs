@@ -12,7 +12,7 @@ use crate::command::spec::Keys;
 use crate::command::spec::Merge;
 use crate::command::spec::Route;
 use crate::command::spec::Spec;
-use crate::keyspace::entry::Entry;
+use crate::keyspace::seen::Seen;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 
@@ -144,7 +144,7 @@ fn touch(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
 }
 
 fn type_of(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    reply.simple(cx.inspect(&args[1]).map_or("none", |entry| entry.value().type_name()));
+    reply.simple(cx.inspect(&args[1]).map_or("none", |entry| entry.type_name()));
     Ok(())
 }
 
@@ -152,7 +152,7 @@ fn rename(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outc
     if cx.peek(&args[1]).is_none() {
         return Err(error::NO_SUCH_KEY);
     }
-    rename_present(cx, &args[1], &args[2]);
+    rename_present(cx, &args[1], &args[2])?;
     reply.ok();
     Ok(())
 }
@@ -163,28 +163,29 @@ fn renamenx(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     }
     let free = cx.peek(&args[2]).is_none();
     if free {
-        rename_present(cx, &args[1], &args[2]);
+        rename_present(cx, &args[1], &args[2])?;
     }
     reply.integer(free.into());
     Ok(())
 }
 
 /// Renames an existing key, which keeps its deadline.
-fn rename_present(cx: &mut Context<'_>, from: &[u8], to: &[u8]) {
+fn rename_present(cx: &mut Context<'_>, from: &[u8], to: &[u8]) -> Outcome {
     if from == to {
-        return;
+        return Ok(());
     }
     let deadline = cx.deadline(from);
-    if let Some(entry) = cx.take(from) {
-        cx.move_in(cx.store().index(), to, entry.into_value(), deadline);
+    if let Some(value) = cx.take(from)? {
+        cx.move_in(cx.store().index(), to, value, deadline);
         cx.notify(EventClass::Generic, "rename_from", from);
         cx.notify(EventClass::Generic, "rename_to", to);
     }
+    Ok(())
 }
 
 fn object_encoding(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     match cx.inspect_quietly(&args[2]) {
-        Some(entry) => reply.bulk(entry.value().encoding()),
+        Some(entry) => reply.bulk(entry.encoding()),
         None => reply.null(),
     }
     Ok(())
@@ -215,7 +216,7 @@ fn object_refcount(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter
     Ok(())
 }
 
-fn write_count(reply: &mut ReplyWriter, entry: Option<&Entry>, count: impl Fn(&Entry) -> u64) {
+fn write_count(reply: &mut ReplyWriter, entry: Option<Seen<'_>>, count: impl Fn(Seen<'_>) -> u64) {
     match entry {
         Some(entry) => reply.integer(count(entry).cast_signed()),
         None => reply.null(),

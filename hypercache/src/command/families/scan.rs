@@ -127,7 +127,7 @@ impl<'a> ScanOptions<'a> {
     }
 
     fn want(&self, entry: &Entry) -> bool {
-        let named = |name: &[u8]| entry.value().type_name().as_bytes().eq_ignore_ascii_case(name);
+        let named = |name: &[u8]| entry.type_name().as_bytes().eq_ignore_ascii_case(name);
         self.pattern.is_none_or(|pattern| glob::matches(pattern, entry.key()))
             && self.type_name.is_none_or(named)
     }

@@ -107,16 +107,19 @@ fn run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, stores: bo
         own.into_iter().chain(query.gets.iter().copied()).map(move |pattern| (pattern, &sorted.element))
     });
     let Some(destination) = query.destination else {
-        return memory.reply(reply, |reply| {
+        let mut outcome = Ok(());
+        memory.reply(reply, |reply| {
             reply.array(elements.len() * columns);
             for (pattern, element) in found {
                 match look_up(cx, pattern, element) {
                     _ if reply.is_cut() => break,
-                    Some(value) => reply.bulk(value),
-                    None => reply.null(),
+                    Ok(Some(value)) => reply.bulk(value),
+                    Ok(None) => reply.null(),
+                    Err(error) => outcome = Err(error),
                 }
             }
-        });
+        })?;
+        return outcome;
     };
     let bytes = found
         .clone()
@@ -126,7 +129,7 @@ fn run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter, stores: bo
     cx.reserve_record(cx.store().index(), destination, bytes)?;
     let (mut list, limits) = (List::new(), cx.limits());
     for (pattern, element) in found {
-        list.push(End::Right, &look_up(cx, pattern, element).unwrap_or_default(), &limits);
+        list.push(End::Right, &look_up(cx, pattern, element)?.unwrap_or_default(), &limits);
     }
     reply.count(list.len());
     store(cx, destination, list);
@@ -155,7 +158,7 @@ fn load(cx: &mut Context<'_>, key: &[u8], query: &mut Query<'_>) -> Result<Vec<S
     // is sorted.
     let order_matters = query.destination.is_some() || cx.in_script();
     let Some(entry) = cx.read(key) else { return Ok(Vec::new()) };
-    Ok(match entry.value() {
+    Ok(match entry.plain().ok_or(error::WRONG_TYPE)? {
         ValueRef::List(list) if query.sorts => {
             list.iter().map(|element| Sorted::new(element.bytes())).collect()
         }
@@ -200,7 +203,7 @@ fn weigh(cx: &mut Context<'_>, query: &Query<'_>, elements: &mut [Sorted]) -> Ou
         |pattern| elements.iter().map(|sorted| element_bytes(length_of(cx, pattern, &sorted.element))).sum();
     let _reserved = cx.memory().scratch(texts.map_or(0, bytes))?;
     for sorted in elements {
-        let found = look_up(cx, query.by.unwrap_or(b"#"), &sorted.element);
+        let found = look_up(cx, query.by.unwrap_or(b"#"), &sorted.element)?;
         if query.alphabetically {
             sorted.text = found.map(Cow::into_owned);
         } else if let Some(text) = found {
@@ -241,18 +244,29 @@ fn order(query: &Query<'_>, elements: &mut [Sorted]) {
 /// Resolves a `BY` or `GET` pattern for an element. `#` is the element itself. Otherwise the element replaces
 /// the first `*` to form the name of a string key, or of a hash key if `->field` follows. A pattern without
 /// `*` yields nothing.
-fn look_up<'a>(cx: &'a mut Context<'_>, pattern: &[u8], element: &'a [u8]) -> Option<Cow<'a, [u8]>> {
-    resolve(pattern, element, |key| cx.read(key).map(|entry| entry.value()))
+fn look_up<'a>(
+    cx: &'a mut Context<'_>,
+    pattern: &[u8],
+    element: &'a [u8],
+) -> Result<Option<Cow<'a, [u8]>>, ReplyError> {
+    let Some((key, field)) = resolve(pattern, element) else {
+        return Ok((pattern == b"#").then_some(element.into()));
+    };
+    Ok(cx.read(&key).map(|entry| entry.value()).transpose()?.and_then(|value| part_of(value, field)))
 }
 
 /// The length of what `look_up` returns. Does not count as an access.
 fn length_of(cx: &Context<'_>, pattern: &[u8], element: &[u8]) -> usize {
-    resolve(pattern, element, |key| cx.seen_value(key)).map_or(0, |found| found.len())
+    let Some((key, field)) = resolve(pattern, element) else {
+        return if pattern == b"#" { element.len() } else { 0 };
+    };
+    let length = |value: ValueRef<'_>| part_of(value, field).map_or(0, |found| found.len());
+    cx.seen(&key).and_then(|entry| entry.with_value(length).ok()).unwrap_or(0)
 }
 
 /// Reserves memory for loading and sorting the elements of `key`.
 fn reserve_elements(cx: &Context<'_>, key: &[u8], query: &Query<'_>) -> Reserved {
-    let value = cx.seen_value(key);
+    let value = cx.seen(key).and_then(|entry| entry.plain());
     let len = match value {
         Some(ValueRef::List(list)) => list.len(),
         Some(ValueRef::Set(set)) => set.len(),
@@ -275,14 +289,8 @@ fn reserve_elements(cx: &Context<'_>, key: &[u8], query: &Query<'_>) -> Reserved
     })
 }
 
-fn resolve<'a>(
-    pattern: &[u8],
-    element: &'a [u8],
-    read: impl FnOnce(&[u8]) -> Option<ValueRef<'a>>,
-) -> Option<Cow<'a, [u8]>> {
-    if pattern == b"#" {
-        return Some(element.into());
-    }
+/// The key and the hash field that a pattern with a `*` names for an element.
+fn resolve<'p>(pattern: &'p [u8], element: &[u8]) -> Option<(Vec<u8>, Option<&'p [u8]>)> {
     let star = pattern.iter().position(|byte| *byte == b'*')?;
     let (before, after) = (&pattern[..star], &pattern[star + 1..]);
     let arrow = after.windows(2).position(|two| two == b"->").filter(|at| at + 2 < after.len());
@@ -290,7 +298,10 @@ fn resolve<'a>(
         Some(at) => (&after[..at], Some(&after[at + 2..])),
         None => (after, None),
     };
-    let value = read(&[before, element, after].concat())?;
+    Some(([before, element, after].concat(), field))
+}
+
+fn part_of<'a>(value: ValueRef<'a>, field: Option<&[u8]>) -> Option<Cow<'a, [u8]>> {
     match field {
         Some(field) => value.as_hash()?.get(field).map(Cow::Borrowed),
         None => value.as_str().map(|string| string.bytes()),

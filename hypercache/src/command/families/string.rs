@@ -228,7 +228,10 @@ fn write_expired(cx: &mut Context<'_>, key: &[u8], value: StrRef<'_>, deadline: 
 fn mget(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     reply.array(args.len() - 1);
     for key in args.from(1).iter() {
-        write_string(reply, cx.read(key).and_then(|entry| entry.value().as_str()));
+        write_string(
+            reply,
+            cx.read(key).map(|entry| entry.value()).transpose()?.and_then(|value| value.as_str()),
+        );
     }
     Ok(())
 }

@@ -81,7 +81,7 @@ fn delex(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
         2 => true,
         4 => match cx.read(&args[1]) {
             Some(entry) => {
-                let value = entry.value().as_str().ok_or(NOT_A_STRING)?;
+                let value = entry.value()?.as_str().ok_or(NOT_A_STRING)?;
                 Comparison::parse(&args[2]).ok_or(BAD_CONDITION)?.holds(value, &args[3])?
             }
             None => false,

@@ -170,11 +170,16 @@ impl LcsOptions {
 }
 
 fn longest_common(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let length = |at: usize| cx.seen_value(&args[at]).and_then(|value| value.as_str()).map_or(0, StrRef::len);
+    let length = |at: usize| {
+        cx.seen(&args[at]).filter(|entry| entry.is_string()).map_or(0, |entry| entry.plain_bytes())
+    };
     let _copies = cx.memory().scratch(length(1) + length(2))?;
     let mut read = |key| match cx.read_string(key) {
         Ok(string) => Ok(string.map(|string| string.bytes().into_owned()).unwrap_or_default()),
-        Err(_) => Err(ReplyError::err("The specified keys must contain string values")),
+        Err(error) if error == error::WRONG_TYPE => {
+            Err(ReplyError::err("The specified keys must contain string values"))
+        }
+        Err(error) => Err(error),
     };
     // Both keys are looked up, even if the first is not a string.
     let [left, right] = [read(&args[1]), read(&args[2])];

@@ -52,8 +52,8 @@ struct Present {
 impl Present {
     fn of(entry: &Entry, now: UnixMillis) -> Self {
         Self {
-            kind: entry.value().type_name(),
-            encoding: entry.value().encoding(),
+            kind: entry.type_name(),
+            encoding: entry.encoding(),
             bytes: entry.footprint(),
             age: entry.age_seconds(now),
             idle: entry.idle_seconds(now),
@@ -64,7 +64,7 @@ impl Present {
 
 fn why(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (now, authors) = (cx.now(), cx.shows_authors());
-    let present = cx.peek(&args[1]).map(|entry| Present::of(entry, now));
+    let present = cx.peek(&args[1]).map(|entry| Present::of(&entry, now));
     let deadline = cx.deadline(&args[1]);
     let Past { departure, facts, flush } = cx.past(&args[1]);
     let state = match (&present, departure) {

@@ -230,7 +230,7 @@ fn read<'c>(
     let (end, limits) = (at + 1 + count, cx.limits());
     let keys = args.first(end).from(at + 1);
     for key in keys.iter() {
-        if cx.read(key).is_some_and(|entry| Source::of(entry.value()).is_none()) {
+        if cx.read(key).is_some_and(|entry| entry.plain().and_then(Source::of).is_none()) {
             return Err(error::WRONG_TYPE);
         }
     }
@@ -239,7 +239,8 @@ fn read<'c>(
     let mut weights = vec![1.0; count];
     inputs.options(cx, Cursor::at(args, end), &mut weights, allowed)?;
     let cx = &*cx;
-    let source = |key| cx.seen_value(key).and_then(Source::of).unwrap_or(Source::Nothing);
+    let source =
+        |key| cx.seen(key).and_then(|entry| entry.plain()).and_then(Source::of).unwrap_or(Source::Nothing);
     inputs.sources = keys.iter().map(source).zip(weights).collect();
     Ok(inputs)
 }

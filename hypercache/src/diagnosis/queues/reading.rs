@@ -141,7 +141,11 @@ pub(super) fn search(store: &Store, registry: &Registry, searched: &mut HashSet<
             let kinds = TYPE_NAMES.into_iter().enumerate();
             for (kind, name) in kinds.filter(|(_, name)| matches!(*name, "list" | "zset" | "stream")) {
                 shard.visit_biggest(kind, now, |entry| {
-                    let event = match entry.value().as_stream().and_then(|stream| stream.groups().next()) {
+                    let event = match entry
+                        .plain()
+                        .and_then(ValueRef::as_stream)
+                        .and_then(|stream| stream.groups().next())
+                    {
                         Some((group, _)) => Event::Delivered { group, count: 0, skipped: 0 },
                         None if Name::of(entry.key()).hint.is_strong() => Event::Added(0),
                         None => return,
@@ -175,7 +179,7 @@ impl Reading {
         let blocked = shard.waits().queue(key.hash).count();
         let mut reading = Self { activity: activity?, blocked, ..Self::default() };
         let Some(entry) = shard.see(key).filter(|entry| !entry.expired(now)) else { return Some(reading) };
-        reading.depth = match entry.value() {
+        reading.depth = match entry.plain()? {
             ValueRef::List(list) => list.len(),
             ValueRef::ZSet(zset) => {
                 reading.due = Due::of(zset, now);
@@ -193,7 +197,7 @@ impl Reading {
             }
             _ => return None,
         } as u64;
-        Some(Self { kind: Some(entry.value().type_name()), has_ttl: entry.deadline().is_some(), ..reading })
+        Some(Self { kind: Some(entry.type_name()), has_ttl: entry.deadline().is_some(), ..reading })
     }
 }
 

@@ -269,6 +269,7 @@ impl OpenParams<'_> {
             // A flush, such as that of a full sync, spans shards.
             let before = batch.spans_shards.then(|| self.registry.held_bytes());
             let applied = replay.apply(sequence, record);
+            self.registry.compress_loaded();
             if let Some(before) = before {
                 allocator::purge_after_freeing(before.saturating_sub(self.registry.held_bytes()));
             }

@@ -89,8 +89,8 @@ pub(super) fn check(sender: &Sender, profile: Profile) -> Result<(), SnapshotErr
         let Place { shard, hash, .. } = Place::within(store, &key);
         let has_need = |shard: &Shard| {
             shard
-                .get(HashedKey { bytes: &key, hash })
-                .is_some_and(|entry| Need::of(entry.value()) == Some(need))
+                .see(HashedKey { bytes: &key, hash })
+                .is_some_and(|entry| entry.with_value(Need::of) == Ok(Some(need)))
         };
         if store.keyspace().try_lock_for(shard, LOCK_TIMEOUT).is_some_and(|shard| has_need(&shard)) {
             return Err(SnapshotError::unmet(need, &key));

@@ -20,7 +20,6 @@ use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::sessions::Lifetime;
 use crate::value::frozen::Frozen;
-use crate::value::string::StrRef;
 
 /// An entry of this size is frozen instead of being encoded under the lock.
 pub const LARGE_BYTES: usize = 512 << 10;
@@ -38,9 +37,7 @@ pub struct Captured<E> {
 impl<E: Borrow<Entry>> Captured<E> {
     /// A copy with a placeholder for the value.
     pub fn header(&self) -> Captured<Entry> {
-        let entry = self.entry.borrow();
-        let entry = Entry::again(entry.key(), StrRef::Int(0).into(), entry.deadline(), entry.access());
-        Captured { entry, lifetime: self.lifetime, frequency: self.frequency }
+        Captured { entry: self.entry.borrow().header(), lifetime: self.lifetime, frequency: self.frequency }
     }
 
     /// The expiration time, if any.
@@ -64,7 +61,7 @@ pub struct LargeEntry {
 
 /// Receives captured entries. Called under the shard lock, mostly by commands, so it must not block.
 pub trait CaptureSink: Debug + Send {
-    /// Receives each entry exactly once, in no particular order.
+    /// Receives each entry exactly once, uncompressed and in no particular order.
     fn keep(&mut self, captured: Captured<&Entry>);
 
     /// As `keep`, for an entry of at least `LARGE_BYTES`.
@@ -93,6 +90,8 @@ pub(super) struct Capture {
     pub(super) settled: HashSet<u64>,
     /// The original lifetimes of sessions that have ended or changed their TTL since the start.
     pub(super) lifetimes: HashMap<u64, Lifetime>,
+    /// A value is damaged. The sink is dropped without `finish`, which reports the shard as lost.
+    pub(super) is_incomplete: bool,
 }
 
 impl Capture {
@@ -104,6 +103,7 @@ impl Capture {
             large: Vec::new(),
             settled: HashSet::new(),
             lifetimes: HashMap::new(),
+            is_incomplete: false,
         }
     }
 }

@@ -4,8 +4,8 @@ use xxhash_rust::xxh3::Xxh3;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
+use crate::keyspace::seen::Seen;
 use crate::rdb::Writer;
 use crate::rdb::write_value;
 use crate::value::stream::Stream;
@@ -52,15 +52,16 @@ impl Digest {
 }
 
 /// The digest of a key and its value.
-pub fn of_entry(entry: &Entry, expires: bool, now: UnixMillis) -> Digest {
+pub fn of_entry(entry: Seen<'_>, expires: bool, now: UnixMillis) -> Digest {
     let mut digest = of_value(entry, expires, now);
     digest.mix(entry.key());
     digest
 }
 
-/// The digest of a value and of whether it has a TTL. Expired parts are excluded.
-pub fn of_value(entry: &Entry, expires: bool, now: UnixMillis) -> Digest {
-    let mut digest = of_content(entry.value(), now);
+/// The digest of a value and of whether it has a TTL. Expired parts are excluded. A damaged value has a digest that no
+/// intact one has.
+pub fn of_value(entry: Seen<'_>, expires: bool, now: UnixMillis) -> Digest {
+    let mut digest = entry.with_value(|value| of_content(value, now)).unwrap_or(Digest([0xff; BYTES]));
     if expires {
         digest.add(DEADLINE);
     }

@@ -1,5 +1,6 @@
 //! The entry stored for each key.
 
+mod compressed;
 mod given;
 mod layout;
 
@@ -26,7 +27,7 @@ pub type UnixMillis = u64;
 /// Sixteenths of a second, to order accesses within one second. Wraps after 8.5 years.
 pub type Ticks = u32;
 
-const TICKS_PER_SECOND: Ticks = 16;
+pub(super) const TICKS_PER_SECOND: Ticks = 16;
 
 /// The period of `Ticks`. Times that differ by a multiple of it give a key the same idle time and age.
 pub const TICKS_PERIOD_MS: u64 = (1 << Ticks::BITS) / TICKS_PER_SECOND as u64 * 1000;
@@ -35,8 +36,8 @@ pub const TICKS_PERIOD_MS: u64 = (1 << Ticks::BITS) / TICKS_PER_SECOND as u64 * 
 /// pages.
 const MOVED_BYTES_MAX: usize = 16 * 1024;
 
-/// A key with its value, deadline and access metadata. It is one pointer to one allocation, which also holds
-/// a short string value inline.
+/// A key with its value, deadline and access metadata. It is one pointer to one allocation, which usually
+/// also holds a string or a compressed value.
 pub struct Entry(Piece);
 
 impl Entry {
@@ -49,6 +50,11 @@ impl Entry {
     /// Restores an entry with its saved access metadata. The key must be shorter than 4 GiB.
     pub fn again(key: &[u8], value: Given<'_>, deadline: Option<UnixMillis>, access: Access) -> Self {
         value.with_content(|content| Self(Piece::new(access, normalized(deadline), key, content)))
+    }
+
+    /// A copy with a placeholder for the value.
+    pub fn header(&self) -> Self {
+        Self::again(self.key(), StrRef::Int(0).into(), self.deadline(), self.access())
     }
 
     /// Prefetches the start of the entry.
@@ -66,6 +72,7 @@ impl Entry {
         self.0.key()
     }
 
+    /// Panics if the value is compressed, which only an entry in a shard can be. See `Seen::value`.
     #[inline]
     pub fn value(&self) -> ValueRef<'_> {
         self.0.value()
@@ -132,7 +139,8 @@ impl Entry {
         self.0.bytes() + if self.0.is_whole() { 0 } else { self.own_bytes() }
     }
 
-    /// The index of its type in `TYPE_NAMES`, its bin in that type's size histogram, and its `footprint`.
+    /// The index of its type in `TYPE_NAMES`, its bin in that type's size histogram, and its `footprint`. The value
+    /// must not be compressed.
     #[inline(always)]
     pub(super) fn measure(&self) -> (u8, u8, usize) {
         if self.0.is_whole()
@@ -165,9 +173,15 @@ impl Entry {
         }
     }
 
-    /// Takes the value out.
+    /// Takes the value out. Panics if it is compressed.
     pub fn into_value(mut self) -> Value {
         self.take_or_copy()
+    }
+
+    /// Drops the entry, but returns its value if that is large enough to be dropped in the background.
+    #[inline]
+    pub fn into_garbage(mut self) -> Option<Value> {
+        (!self.0.is_whole() && self.value().takes_long_to_drop()).then(|| self.0.take_own()).flatten()
     }
 
     /// Takes a separately allocated value. Returns `None` for an inline value.
@@ -210,7 +224,9 @@ impl Entry {
     /// Moves each allocation whose address `is_sparse` selects. Returns the bytes moved.
     pub(super) fn relocate(&mut self, is_sparse: IsSparse<'_>) -> usize {
         let mut moved = 0;
-        if is_sparse(self.0.address()) {
+        let text = self.0.text_address().filter(|_| self.0.bytes() <= MOVED_BYTES_MAX);
+        let is_cheap = text.is_some() || self.0.text_address().is_none();
+        if is_cheap && (is_sparse(self.0.address()) || text.is_some_and(&mut *is_sparse)) {
             self.0.relocate();
             moved += self.0.bytes();
         }
@@ -232,7 +248,7 @@ impl Entry {
             Some(Str::Fixed(bytes)) => Some(bytes.as_ptr()),
             Some(Str::Growing(bytes)) => Some(bytes.as_ptr()),
             Some(Str::Int(_) | Str::Long(_)) => None,
-            None => self.value().address(),
+            None => self.plain()?.address(),
         }
     }
 
@@ -249,7 +265,7 @@ impl fmt::Debug for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Entry")
             .field("key", &self.key())
-            .field("value", &self.value())
+            .field("value", &self.plain())
             .field("deadline", &self.deadline())
             .field("access", &self.0.access())
             .finish()

@@ -28,7 +28,7 @@ const ALL_BINS: u64 = (1 << BINS) - 1;
 const DEADLINES: u64 = 1 << BINS;
 
 #[inline]
-fn bin_of_length(length: usize) -> u8 {
+pub(super) fn bin_of_length(length: usize) -> u8 {
     (usize::BITS - length.leading_zeros()).min(BINS as u32 - 1) as u8
 }
 

@@ -11,8 +11,10 @@ use crate::keyspace::Sizes;
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::key::HashedKey;
+use crate::keyspace::seen::Seen;
 use crate::keyspace::shard::Lookup;
 use crate::keyspace::shard::Shard;
+use crate::keyspace::shard::compressing::Compressing;
 
 /// How far a shard's size may drift before it updates the total. Most writes are smaller than this, and all
 /// threads contend for the total's cache line.
@@ -24,8 +26,8 @@ pub(super) const UNPUBLISHED_BYTES: usize = 1024;
 /// again.
 pub struct LockedShard<'a> {
     shard: MutexGuard<'a, Shard>,
-    sizes: &'a Sizes,
-    keyspace: &'a Keyspace,
+    pub(super) sizes: &'a Sizes,
+    pub(super) keyspace: &'a Keyspace,
     /// The published sizes may be stale.
     is_changed: bool,
 }
@@ -54,11 +56,37 @@ impl<'a> LockedShard<'a> {
         self.shard.looked_up(key, found, now);
     }
 
-    /// As `Shard::read`.
+    /// As `Shard::read`. A compressed value that is read often is expanded first.
     #[inline]
-    pub fn read(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Option<&Entry> {
+    pub fn read(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Option<Seen<'_>> {
         self.is_changed |= self.shard.reads_change_stats();
+        if self.is_compressed(key) {
+            self.prepare_read(key, Some(now));
+        }
         self.shard.read(key, now)
+    }
+
+    /// As `Shard::see`, and frees the copies that earlier lookups have decompressed.
+    #[inline]
+    pub fn look(&mut self, key: HashedKey<'_>) -> Option<Seen<'_>> {
+        if self.is_compressed(key) {
+            self.prepare_read(key, None);
+        }
+        self.shard.see(key)
+    }
+
+    #[inline(always)]
+    fn is_compressed(&self, key: HashedKey<'_>) -> bool {
+        self.shard.compressing.is_some() && self.shard.get(key).is_some_and(Entry::is_compressed)
+    }
+
+    /// The shard's state of compression, for changes that do not affect its sizes.
+    pub(super) fn compressing(&mut self) -> Option<&mut Compressing> {
+        self.shard.compressing.as_deref_mut()
+    }
+
+    pub(super) fn is_changed(&self) -> bool {
+        self.is_changed
     }
 
     /// As `Shard::note_access`.
@@ -112,6 +140,9 @@ impl DerefMut for LockedShard<'_> {
 
 impl Drop for LockedShard<'_> {
     fn drop(&mut self) {
+        if self.shard.compressing.is_some() {
+            self.settle_compression();
+        }
         if self.is_changed {
             self.publish_sizes();
         }

@@ -173,6 +173,7 @@ impl State {
             Touch::Hit { hash, .. }
             | Touch::Miss { hash, .. }
             | Touch::Written { hash, .. }
+            | Touch::Resized { hash, .. }
             | Touch::Removed { hash } => {
                 if !follows(self.threshold, hash) {
                     return;
@@ -193,6 +194,7 @@ impl State {
                 }
             }
             Touch::Written { hash, bytes, deadline } => self.put(hash, bytes, deadline),
+            Touch::Resized { hash, bytes } => return self.stack.resize(hash, bytes),
             Touch::Removed { hash } => self.stack.remove(hash),
         }
         self.touches += 1;

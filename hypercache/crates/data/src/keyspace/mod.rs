@@ -5,6 +5,7 @@
 
 pub mod biggest;
 pub mod capture;
+pub mod compression;
 pub mod departure;
 pub mod digest;
 mod directory;
@@ -71,6 +72,7 @@ pub struct Keyspace {
     shard_bits: u32,
     shards: Box<[Slot]>,
     sampler: Sampler,
+    compression: compression::Control,
     total: Total,
 }
 
@@ -119,6 +121,7 @@ struct Sizes {
     published: AtomicUsize,
     filter: Published,
     key_stats: PublishedKeyStats,
+    compression: compression::Published,
 }
 
 /// Sizes of a whole keyspace.
@@ -156,8 +159,9 @@ impl Keyspace {
         let shard_bits = shards.trailing_zeros();
         assert!(setup.partition_bits <= shard_bits, "each partition has shards of its own");
         let empty_table = Shard::new(setup, shard_bits).overhead_bytes();
-        let slot = || {
-            let (shard, sizes) = (Shard::new(setup, shard_bits), Sizes::default());
+        let slot = |index| {
+            let shard = Shard::new(setup, shard_bits);
+            let sizes = Sizes { compression: compression::Published::of_shard(index), ..Sizes::default() };
             shard.publish_filter(&sizes.filter);
             Slot { shard: Mutex::new(shard), sizes }
         };
@@ -169,8 +173,9 @@ impl Keyspace {
             miss_history: AtomicUsize::new(setup.miss_history),
             key_journal: AtomicUsize::new(setup.key_journal),
             shard_bits,
-            shards: std::iter::repeat_with(slot).take(shards).collect(),
+            shards: (0..shards).map(slot).collect(),
             sampler: Sampler::off(),
+            compression: compression::Control::new(shards),
             total: Total { empty_table, ..Total::default() },
         }
     }

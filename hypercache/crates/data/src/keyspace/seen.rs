@@ -1,19 +1,42 @@
-//! The view of an entry that a scan yields.
+//! The view of an entry that a lookup or a scan yields.
 
 use std::ops::Deref;
 
+use crate::keyspace::compression::Damaged;
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::shard::Shard;
+use crate::value::view::ValueRef;
 
-/// An entry, whose deadline may be that of its session.
+/// An entry, whose deadline may be that of its session, and whose value may be compressed.
 #[derive(Debug, Clone, Copy)]
 pub struct Seen<'a> {
     pub(super) entry: &'a Entry,
     pub(super) shard: &'a Shard,
 }
 
-impl Seen<'_> {
+impl<'a> Seen<'a> {
+    /// The value. The shard keeps a decompressed copy until its next lookup of a compressed value, or until it is
+    /// unlocked. A loop over entries must therefore use `with_value`.
+    #[inline]
+    pub fn value(self) -> Result<ValueRef<'a>, Damaged> {
+        self.entry.plain().map_or_else(|| self.shard.open(self.entry), Ok)
+    }
+
+    /// Calls `read` with the value, and keeps no decompressed copy.
+    pub fn with_value<R>(self, read: impl FnOnce(ValueRef<'_>) -> R) -> Result<R, Damaged> {
+        match self.entry.plain() {
+            Some(value) => Ok(read(value)),
+            None => self.shard.decompress(self.entry).map(|value| read(value.view())),
+        }
+    }
+
+    /// The value, unless it is compressed. Only strings, hashes and JSON documents can be.
+    #[inline]
+    pub fn plain(self) -> Option<ValueRef<'a>> {
+        self.entry.plain()
+    }
+
     /// The expiration time, if any.
     pub fn deadline(self) -> Option<UnixMillis> {
         self.shard.deadline(self.entry)

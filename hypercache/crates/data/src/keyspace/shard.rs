@@ -3,6 +3,7 @@
 mod big_keys;
 mod capturing;
 mod changes;
+pub(super) mod compressing;
 mod evict;
 pub mod filtering;
 mod freezing;
@@ -29,6 +30,7 @@ use crate::keyspace::seen::Seen;
 use crate::keyspace::sessions::Sessions;
 use crate::keyspace::setup::Setup;
 use crate::keyspace::shard::changes::Changes;
+use crate::keyspace::shard::compressing::Compressing;
 use crate::keyspace::shard::filtering::Filtering;
 use crate::keyspace::shard::noted::Noted;
 use crate::keyspace::table::Position;
@@ -127,6 +129,8 @@ pub struct Shard {
     sessions: Option<Box<Sessions>>,
     /// Access frequencies, if the eviction policy needs them.
     usage: Option<Box<evict::Usage>>,
+    /// Set while values are compressed or wait for it.
+    pub(super) compressing: Option<Box<Compressing>>,
     filtering: Filtering,
     history: History,
     journal: Journal,
@@ -152,6 +156,7 @@ impl Shard {
             biggest: Biggest::default(),
             sessions: setup.by_session.then(|| Box::new(Sessions::new(hasher))),
             usage: None,
+            compressing: None,
             filtering: Filtering::new(setup, prefix_bits),
             history: History::new(setup.miss_history_of_shard(prefix_bits)),
             journal: Journal::new(setup.key_journal_of_shard(prefix_bits)),
@@ -208,19 +213,22 @@ impl Shard {
         self.entry_bytes
     }
 
-    /// Bytes of the table itself, of deadlines, of sessions and of the filter.
+    /// Bytes of the table itself, of deadlines, of sessions, of the filter and of dictionaries.
     pub fn overhead_bytes(&self) -> usize {
         self.table.overhead_bytes()
             + self.field_deadlines.bytes()
             + self.usage_bytes()
             + self.sessions.as_ref().map_or(0, |sessions| sessions.bytes())
             + self.filtering.heap_bytes()
+            + self.compressing.as_ref().map_or(0, |state| state.dictionary_bytes())
     }
 
-    /// Bytes of the removal history and the journal. They do not count toward the memory limit, because
+    /// Bytes of the removal history, the journal and the queues for compression. They do not count toward the memory limit, because
     /// eviction cannot free them.
     pub fn recall_bytes(&self) -> usize {
-        self.history.bytes() + self.journal.bytes()
+        self.history.bytes()
+            + self.journal.bytes()
+            + self.compressing.as_ref().map_or(0, |state| state.queue_bytes())
     }
 
     /// The entry of `key`, even if it has expired.
@@ -230,12 +238,12 @@ impl Shard {
 
     /// Returns the entry of `key` and records a read at `now`.
     #[inline]
-    pub fn read(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Option<&Entry> {
+    pub fn read(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Option<Seen<'_>> {
         self.touch_session(key.bytes, now);
         self.note_access(key.hash);
-        let entry = self.table.find_mut(key.hash, key.bytes)?;
-        entry.hit(now);
-        Some(entry)
+        let spot = self.table.spot_of(key.hash, key.bytes)?;
+        self.table.at_mut(spot).hit(now);
+        Some(Seen { entry: self.table.at(spot), shard: self })
     }
 
     /// Returns the entry of `key` and sets its access time to `now`.
@@ -257,8 +265,8 @@ impl Shard {
         self.about_to_change(key.hash);
         let deadline = self.begin_session(key.bytes, deadline, now);
         let Some(entry) = self.table.find_mut(key.hash, key.bytes) else {
-            let entry = Entry::new(key.bytes, value, deadline, now);
-            self.arrived(key.hash, &entry, now);
+            let mut entry = Entry::new(key.bytes, value, deadline, now);
+            self.arrived(key.hash, &mut entry, now);
             self.journal.written(key.hash, entry.footprint(), deadline, true, now);
             self.table.insert(key.hash, entry);
             return None;
@@ -269,6 +277,9 @@ impl Shard {
         }
         let old = entry.take_own().unwrap_or_else(|| Str::Fixed(Box::default()).into());
         entry.rewrite(value, deadline, now);
+        if let Some(compressing) = &mut self.compressing {
+            compressing.written(key.hash, entry, before.plain_bytes != 0);
+        }
         let after = Noted::of(entry);
         self.note_change(key.hash, before, after);
         self.journal.written(key.hash, after.bytes, deadline, false, now);
@@ -276,7 +287,7 @@ impl Shard {
     }
 
     /// Applies `change` to the value of `key` in place. Returns `None`, without recording an access, if the
-    /// key is missing or `fits` rejects the value.
+    /// key is missing, `fits` rejects the value, or it is damaged.
     pub fn update<R>(
         &mut self,
         key: HashedKey<'_>,
@@ -284,12 +295,12 @@ impl Shard {
         fits: impl FnOnce(ValueRef<'_>) -> bool,
         change: impl FnOnce(&mut Value) -> R,
     ) -> Option<R> {
-        let plan = |entry: &Entry| fits(entry.value()).then_some(()).ok_or(());
+        let plan = |entry: &Entry| entry.plain().is_some_and(fits).then_some(()).ok_or(());
         self.update_entry(key, now, plan, |entry, ()| entry.change(change))?.ok()
     }
 
     /// Replaces the value of `key` with the string that `make` computes. Returns `None` if the key is
-    /// missing.
+    /// missing. `make` gets a compressed entry only if that is damaged.
     ///
     /// # Errors
     /// Returns the error from `make`, without recording an access.
@@ -311,6 +322,9 @@ impl Shard {
         change: impl FnOnce(&mut Entry, P) -> R,
     ) -> Option<Result<R, E>> {
         let spot = self.table.spot_of(key.hash, key.bytes)?;
+        if self.table.at(spot).is_compressed() {
+            self.expand_for_write(key);
+        }
         let plan = match plan(self.table.at(spot)) {
             Ok(plan) => plan,
             Err(error) => return Some(Err(error)),
@@ -321,6 +335,9 @@ impl Shard {
         let before = Noted::of(entry);
         let result = change(entry, plan);
         entry.touch(now);
+        if let Some(compressing) = &mut self.compressing {
+            compressing.written(key.hash, entry, false);
+        }
         let after = Noted::of(entry);
         self.note_change(key.hash, before, after);
         self.note_access(key.hash);
@@ -387,6 +404,7 @@ impl Shard {
     }
 
     /// An entry as a scan shows it.
+    #[inline]
     pub fn see(&self, key: HashedKey<'_>) -> Option<Seen<'_>> {
         Some(Seen { entry: self.get(key)?, shard: self })
     }
@@ -424,7 +442,10 @@ impl Shard {
     }
 
     /// Bookkeeping before an entry is inserted into the table.
-    fn arrived(&mut self, hash: u64, entry: &Entry, now: UnixMillis) {
+    fn arrived(&mut self, hash: u64, entry: &mut Entry, now: UnixMillis) {
+        if let Some(compressing) = &mut self.compressing {
+            compressing.written(hash, entry, false);
+        }
         self.history.remove(hash);
         self.note(hash, Noted::NOTHING, Noted::of(entry));
         self.join_session(hash, entry.key());
@@ -490,6 +511,7 @@ impl Shard {
         self.keep_touches(&mut taken);
         self.count_usage(taken.usage.is_some());
         self.retain_filter(&taken);
+        self.note_replaced();
         taken.note_flushed();
         taken
     }
@@ -516,6 +538,8 @@ impl Shard {
         self.retain_filters(other);
         self.history.exchange_limits(&mut other.history);
         self.journal.exchange_limits(&mut other.journal);
+        self.note_replaced();
+        other.note_replaced();
         self.note_exchanged(other, now);
         other.note_exchanged(self, now);
     }

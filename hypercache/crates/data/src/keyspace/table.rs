@@ -118,10 +118,8 @@ impl Table {
     pub fn dispose(self, mut between: impl FnMut()) {
         for segment in self.segments {
             segment.entries.iter().for_each(Entry::prefetch);
-            for mut entry in segment.entries.into_entries() {
-                if entry.value().takes_long_to_drop() {
-                    entry.take_own().into_iter().for_each(|value| value.dispose(&mut between));
-                }
+            for value in segment.entries.into_entries().filter_map(Entry::into_garbage) {
+                value.dispose(&mut between);
             }
             between();
         }

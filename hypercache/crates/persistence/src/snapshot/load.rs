@@ -49,6 +49,7 @@ struct Loader<'a> {
     keyspace: &'a Keyspace,
     limits: Limits,
     progress: &'a Progress,
+    after_block: &'a (dyn Fn() + Sync),
     /// Set after an error or a cancellation.
     is_over: AtomicBool,
     /// The first disk error of a thread that decodes.
@@ -68,12 +69,28 @@ pub fn load(
     limits: Limits,
     progress: &Progress,
 ) -> Result<Loaded, ReadError> {
+    load_with(snapshot, keyspace, threads, limits, progress, &|| {})
+}
+
+/// As `load`. The inserting threads call `after_block` after each block, while they hold no lock.
+///
+/// # Errors
+/// As for `load`.
+pub fn load_with(
+    snapshot: &Snapshot,
+    keyspace: &Keyspace,
+    threads: usize,
+    limits: Limits,
+    progress: &Progress,
+    after_block: &(dyn Fn() + Sync),
+) -> Result<Loaded, ReadError> {
     let began = Instant::now();
     let loader = Loader {
         snapshot,
         keyspace,
         limits,
         progress,
+        after_block,
         is_over: AtomicBool::new(false),
         error: OnceLock::new(),
     };
@@ -163,6 +180,7 @@ impl Loader<'_> {
             match self.snapshot.unpack(&block, offset, stored, &self.limits) {
                 Ok(Ok(entries)) => {
                     let (all, put) = (entries.len(), self.put(entries));
+                    (self.after_block)();
                     keys += put as u64;
                     self.progress.add_keys(put as u64);
                     if put < all {

@@ -19,6 +19,7 @@ use smallvec::SmallVec;
 
 use crate::Registry;
 use crate::Store;
+use crate::compression::Relief;
 use crate::events::Cause;
 use crate::events::EventClass;
 use crate::events::Listener;
@@ -32,6 +33,11 @@ use crate::registry::LimitReached;
 const QUOTA_BYTES_MIN: u64 = 1024;
 /// A command evicts more than its own quota only if usage exceeds the limit by more than this.
 const BATCH_BYTES: u64 = 1 << 20;
+/// While values wait to be compressed in locked shards, a limit may be exceeded by this fraction or the minimum.
+const WAITING_DIVISOR: u64 = 64;
+const WAITING_BYTES_MIN: u64 = 64 << 10;
+/// What the background thread frees by compression between two clock checks.
+const COMPRESSION_STEP_BYTES: u64 = 16 << 10;
 /// Steps between two clock checks.
 const STEPS_PER_CLOCK_CHECK: u32 = 16;
 /// The most shards that are sampled for one victim, if each has few entries.
@@ -169,6 +175,11 @@ impl Evictor {
             if over == 0 {
                 break End::Enough;
             }
+            match self.compress(scope, over.min(COMPRESSION_STEP_BYTES), now) {
+                (Relief::Exhausted, 0) => {}
+                (_, 1..) if Instant::now() < until => continue,
+                _ => break End::Later,
+            }
             match self.free(scope, over.min(BATCH_BYTES), STEPS_PER_CLOCK_CHECK, now, freed) {
                 End::Nothing => break End::Nothing,
                 _ if Instant::now() >= until => break End::Later,
@@ -184,6 +195,31 @@ impl Evictor {
             store.inspect(|store| store.evictions().stripe().tally.worked(nanoseconds(took)));
         }
         end
+    }
+
+    fn compress(&self, scope: Scope<'_>, bytes: u64, now: UnixMillis) -> (Relief, u64) {
+        match scope {
+            Scope::One(store) => self.registry.compress_for(std::iter::once(store), bytes, now),
+            Scope::All => self.registry.compress_for(self.registry.all(), bytes, now),
+        }
+    }
+
+    /// Compresses values for a write that would exceed `limit` by `over` bytes. Returns whether the write may then
+    /// proceed without eviction, and the bytes freed.
+    fn compress_for_write(
+        &self,
+        scope: Scope<'_>,
+        (over, limit): (u64, u64),
+        quota: u64,
+        now: UnixMillis,
+    ) -> (bool, u64) {
+        let (relief, freed) = self.compress(scope, quota, now);
+        let may_proceed = match relief {
+            Relief::Enough => true,
+            Relief::Later => over <= WAITING_BYTES_MIN.max(limit / WAITING_DIVISOR).min(limit),
+            Relief::Exhausted => false,
+        };
+        (may_proceed, freed)
     }
 
     /// The bytes that count against a limit.
@@ -211,13 +247,30 @@ impl Evictor {
         now: UnixMillis,
         freed: &mut Freed,
     ) -> Option<LimitReached> {
-        let used_bytes = self.used(scope, limit_bytes);
-        let full = used_bytes + Registry::ENTRY_BYTES_MIN > limit_bytes;
-        let reached = LimitReached { reason, used_bytes, limit_bytes };
         let may_evict = match scope {
             Scope::One(store) => store.evicts(),
             Scope::All => self.registry.all().any(Store::evicts),
         };
+        let excess = |used_bytes: u64| {
+            (used_bytes + wanted.max(Registry::ENTRY_BYTES_MIN)).saturating_sub(limit_bytes)
+        };
+        let quota = wanted.saturating_mul(2).saturating_add(QUOTA_BYTES_MIN);
+        let mut used_bytes = self.used(scope, limit_bytes);
+        let over = excess(used_bytes);
+        if over > 0 && wanted <= limit_bytes {
+            // A write that would be refused has to free all of the excess.
+            let quota = if may_evict { over.min(quota) } else { over };
+            let (may_proceed, compressed) = self.compress_for_write(scope, (over, limit_bytes), quota, now);
+            if may_proceed {
+                if quota < over {
+                    self.registry.eviction().wake();
+                }
+                return None;
+            }
+            used_bytes = used_bytes.saturating_sub(compressed);
+        }
+        let full = used_bytes + Registry::ENTRY_BYTES_MIN > limit_bytes;
+        let reached = LimitReached { reason, used_bytes, limit_bytes };
         if !may_evict {
             return full.then_some(reached);
         }
@@ -225,8 +278,8 @@ impl Evictor {
             // The write would not fit even in an empty store, so evict nothing.
             return Some(reached);
         }
-        let over = (used_bytes + wanted.max(Registry::ENTRY_BYTES_MIN)).saturating_sub(limit_bytes);
-        let quota = over.min(wanted.saturating_mul(2).saturating_add(QUOTA_BYTES_MIN));
+        let over = excess(used_bytes);
+        let quota = over.min(quota);
         let before = freed.bytes;
         let mut end = self.free(scope, quota, u32::MAX, now, freed);
         let left = |freed: &Freed| over.saturating_sub(freed.bytes - before);
@@ -509,7 +562,5 @@ fn count_removed(entry: Entry, is_expired: bool, stripe: &mut Stripe, now: UnixM
         freed.keys += 1;
     }
     freed.bytes += entry.footprint() as u64;
-    if entry.value().takes_long_to_drop() {
-        freed.garbage.push(entry.into_value());
-    }
+    freed.garbage.extend(entry.into_garbage());
 }

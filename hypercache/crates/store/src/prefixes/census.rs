@@ -15,7 +15,6 @@ use hypercache_data::keyspace::entry::Entry;
 use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_data::keyspace::shard::Shard;
 use hypercache_data::value::view::TYPE_NAMES;
-use hypercache_data::value::view::ValueRef;
 use hypercache_system::background::Courtesy;
 
 use crate::Registry;
@@ -234,20 +233,12 @@ impl Count {
     fn copy(&mut self, entry: &Entry, deadline: Option<UnixMillis>, weight: f64) {
         self.keys.extend_from_slice(name(entry));
         let (end, bytes, was_read) = (self.keys.len(), entry.footprint(), entry.hits() > 0);
-        let value = entry.value();
-        let elements = match value {
-            ValueRef::Hash(hash) => hash.len(),
-            ValueRef::List(list) => list.len(),
-            ValueRef::Set(set) => set.len(),
-            ValueRef::ZSet(zset) => zset.len(),
-            _ => 0,
-        };
         self.copied.push(Copied {
             end,
             bytes,
             deadline,
-            type_index: value.type_index(),
-            elements,
+            type_index: entry.type_index(),
+            elements: entry.elements(),
             was_read,
             weight,
         });

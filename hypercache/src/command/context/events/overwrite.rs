@@ -59,6 +59,6 @@ impl Context<'_> {
     }
 
     fn type_at(&self, key: HashedKey<'_>, at: usize) -> Option<&'static str> {
-        self.locks[at].data.get(key).map(|entry| entry.value().type_name())
+        self.locks[at].data.get(key).map(|entry| entry.type_name())
     }
 }

@@ -35,7 +35,7 @@ pub fn reload(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
             let again = |entry: Seen<'_>| {
                 let there = !entry.expired(now);
                 let value = there.then(|| {
-                    payload::value_of(&payload::of_value(entry.value()), &limits).map_err(|refused| {
+                    payload::value_of(&entry.with_value(payload::of_value)?, &limits).map_err(|refused| {
                         ReplyError::text(format!("Error trying to load the RDB dump: {refused}"))
                     })
                 });
@@ -56,6 +56,8 @@ pub fn reload(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> 
                     drop(data.remove(key, Departure::Expired));
                 }
             }
+            drop(data);
+            cx.registry().compress_loaded();
         }
     }
     reply.ok();

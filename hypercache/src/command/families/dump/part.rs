@@ -32,7 +32,7 @@ pub(super) fn restore(
     if part.is_first() {
         cx.recreate(cx.store().index(), key, part.create(&limits).ok_or(BAD_FORMAT)?, None);
     } else {
-        match cx.peek(key).map(|entry| entry.value()) {
+        match cx.peek(key).map(|entry| entry.value()).transpose()? {
             value if !part.continues(value) => return Err(INTERRUPTED),
             // All fields of the hash have expired.
             None => return Ok(()),
@@ -60,7 +60,7 @@ pub(super) fn restore(
 /// Replaces a string that holds a `DUMP` payload with the value in it.
 fn decode(cx: &mut Context<'_>, key: &[u8]) -> Outcome {
     cx.require_redis_8()?;
-    let encoded = cx.seen_value(key).and_then(ValueRef::as_str).ok_or(INTERRUPTED)?.bytes();
+    let encoded = cx.seen(key).ok_or(INTERRUPTED)?.value()?.as_str().ok_or(INTERRUPTED)?.bytes();
     let _reserved = cx.memory().data(key, footprint::of_payload(&encoded))?;
     let value = payload::value_of(&encoded, &cx.limits()).map_err(refusal)?;
     cx.require_level(value.view().feature_level())?;

@@ -7,8 +7,8 @@ use crate::command::args::Cursor;
 use crate::command::args::integer;
 use crate::command::error;
 use crate::command::families::string::comparison::Comparison;
-use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
+use crate::keyspace::seen::Seen;
 use crate::resp::Args;
 
 /// The TTL option of a string command.
@@ -126,13 +126,13 @@ impl Condition<'_> {
 
     /// Whether a key with this entry may be written.
     #[inline]
-    pub fn holds(self, found: Option<&Entry>) -> Result<bool, ReplyError> {
+    pub fn holds(self, found: Option<Seen<'_>>) -> Result<bool, ReplyError> {
         Ok(match (self, found) {
             (Self::Always, _) | (Self::Absent, None) | (Self::Present, Some(_)) => true,
             (Self::Absent, Some(_)) | (Self::Present, None) => false,
             (Self::Value(comparison, _), None) => comparison.is_negated(),
             (Self::Value(comparison, operand), Some(entry)) => {
-                comparison.holds(entry.value().as_str().ok_or(error::WRONG_TYPE)?, operand)?
+                comparison.holds(entry.value()?.as_str().ok_or(error::WRONG_TYPE)?, operand)?
             }
         })
     }

@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use crate::keyspace::entry::layout::Content;
-use crate::keyspace::entry::layout::TEXT_BYTES_MAX;
 use crate::value::Value;
 use crate::value::string::Str;
 use crate::value::string::StrRef;
 use crate::value::string::long;
 use crate::value::string::long::Long;
 
-/// A value to store in an entry. Strings can be borrowed, because short ones are copied inline anyway.
+/// The longest string that is stored in its entry although it is modified in place. Each change copies it out and back.
+pub(super) const GROWING_BYTES_MAX: usize = 448;
+
+/// A value to store in an entry. Strings can be borrowed, because most are copied into the entry anyway.
 #[derive(Debug)]
 pub enum Given<'a> {
     /// A string.
@@ -45,7 +47,10 @@ impl Given<'_> {
 }
 
 fn is_short(string: StrRef<'_>) -> bool {
-    string.heap_bytes() <= TEXT_BYTES_MAX
+    match string {
+        StrRef::Fixed(bytes) => bytes.len() < long::BYTES_MIN,
+        other => other.heap_bytes() <= GROWING_BYTES_MAX,
+    }
 }
 
 impl<'a> From<StrRef<'a>> for Given<'a> {

@@ -1,37 +1,38 @@
 //! The memory layout of an entry: one allocation behind a thin pointer.
 //!
-//! The allocation holds, in order, the header, the deadline (if any), the slot (unless the value is a short
-//! string), the key, and the bytes of a short string. The slot holds an integer, a box, or the two-word head
-//! of a collection type that is usually small. The header records which parts are present. That determines
-//! the allocation size, which is always a whole allocator size class.
+//! The allocation holds, in order, the header, the deadline (if any), the slot (if any), the lengths that do not fit
+//! in the header, the key, and the text. The text is a string's bytes or a compressed value. It gets an allocation of
+//! its own if the two then need smaller size classes. The slot holds the address of such a text, an integer, a box,
+//! or the two-word head of a collection type that is usually small. The header records which parts are present. That
+//! determines the allocation size, which is always a whole allocator size class.
 
 #![expect(
     unsafe_code,
     reason = "neither an enum nor a slice can be of the size that its content needs and have a thin pointer"
 )]
 
+mod shape;
+
 use std::alloc::Layout;
 use std::alloc::alloc;
 use std::alloc::dealloc;
 use std::alloc::handle_alloc_error;
+use std::hint::cold_path;
 use std::ptr::NonNull;
 
+use crate::keyspace::entry::layout::shape::ALIGN;
+use crate::keyspace::entry::layout::shape::HEADER_BYTES;
+use crate::keyspace::entry::layout::shape::KIND_MAX;
+use crate::keyspace::entry::layout::shape::Plan;
+use crate::keyspace::entry::layout::shape::Shape;
+use crate::keyspace::entry::layout::shape::WORD;
+use crate::keyspace::entry::layout::shape::WORDS_AT;
 use crate::prefetch::prefetch;
 use crate::value::Value;
 use crate::value::data_type::data_types;
-use crate::value::size_class::size_class;
 use crate::value::string::Str;
 use crate::value::string::StrRef;
 use crate::value::view::ValueRef;
-
-/// Maximum length of an inline string. A longer one would often need a larger size class inline than it does
-/// on its own.
-pub(super) const TEXT_BYTES_MAX: usize = 448;
-
-/// Alignment of the header, the deadline and the slot.
-const ALIGN: usize = 8;
-/// Bytes of a deadline or a slot; a wide slot has twice as many.
-const WORD: usize = 8;
 
 /// When and how often an entry was used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,97 +45,75 @@ pub struct Access {
     pub hits: u16,
 }
 
-#[repr(C)]
+/// The largest `key_len` means that both lengths are in the word before the key.
+#[repr(C, packed)]
 struct Header {
     touched: u32,
     written: u32,
-    key_len: u32,
     hits: u16,
     shape: Shape,
+    text_len: u16,
+    key_len: u8,
 }
 
-/// Describes what follows the header. Bit 0: has a deadline. Bit 1: has a slot. Bit 2: the slot is wide. The
-/// next four bits are the value kind, and the last nine are the length of an inline string.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[repr(transparent)]
-struct Shape(u16);
-
-const DEADLINE: u16 = 1;
-const SLOT: u16 = 2;
-const WIDE: u16 = 4;
-const KIND_SHIFT: u32 = 3;
-const KIND_MASK: u16 = 0xf;
-const LEN_SHIFT: u32 = 7;
-
-/// Value kinds. All but the first two have a slot. The kinds of the other data types follow: first the boxed
-/// ones, then those with a wide slot. The numbers are not persisted.
-const TEXT: u16 = 0;
-const GROWN: u16 = 1;
-const INTEGER: u16 = 2;
-const STRING: u16 = 3;
+/// Value kinds. The first three have a text. The kinds of the other data types follow: first the boxed ones, then
+/// those with a wide slot. The numbers are not persisted.
+const COMPRESSED: u16 = 0;
+const TEXT: u16 = 1;
+const GROWN: u16 = 2;
+const INTEGER: u16 = 3;
+const STRING: u16 = 4;
 /// An empty wide slot, left after its collection was taken. Reads as the integer 0.
 const VACANT: u16 = Kind::Vacant as u16;
 
-const _: () = assert!(VACANT <= KIND_MASK, "out of kinds: let related types share a row, as the sketches do");
-
-impl Shape {
-    fn new(kind: u16, text: usize, deadline: bool) -> Self {
-        debug_assert!(text <= TEXT_BYTES_MAX, "the caller boxes longer strings");
-        let slot = match kind {
-            TEXT | GROWN => 0,
-            FIRST_WIDE.. => SLOT | WIDE,
-            _ => SLOT,
-        };
-        let deadline = if deadline { DEADLINE } else { 0 };
-        Self(kind << KIND_SHIFT | slot | deadline | (text as u16) << LEN_SHIFT)
-    }
-
-    fn kind(self) -> u16 {
-        self.0 >> KIND_SHIFT & KIND_MASK
-    }
-
-    #[inline]
-    fn text_len(self) -> usize {
-        usize::from(self.0 >> LEN_SHIFT)
-    }
-
-    fn has_deadline(self) -> bool {
-        self.0 & DEADLINE != 0
-    }
-
-    #[inline]
-    fn slot_at(self) -> usize {
-        size_of::<Header>() + WORD * usize::from(self.0 & DEADLINE)
-    }
-
-    #[inline]
-    fn key_at(self) -> usize {
-        size_of::<Header>() + WORD * (self.0 & (DEADLINE | SLOT | WIDE)).count_ones() as usize
-    }
-
-    /// The allocation's layout. Shapes in one size class have the same layout, so they can reuse an
-    /// allocation.
-    #[inline]
-    fn layout(self, key_len: usize) -> Layout {
-        let bytes = size_class(self.key_at() + key_len + self.text_len());
-        Layout::from_size_align(bytes, ALIGN).expect("a key has less than 4 GiB")
-    }
-}
+const _: () = assert!(VACANT <= KIND_MAX, "out of kinds: let related types share a row, as the sketches do");
 
 /// A value to store in an entry.
 #[derive(Debug)]
 pub(super) enum Content<'a> {
-    /// A string of at most `TEXT_BYTES_MAX` bytes, or an integer.
+    /// A string that is copied into the entry, or an integer.
     Short(StrRef<'a>),
+    /// See `compression::encoded`.
+    Compressed(&'a [u8]),
     /// Any other value. It is allocated separately.
     Own(Value),
 }
 
+impl Content<'_> {
+    #[inline(always)]
+    fn plan(&self, key_len: usize, has_deadline: bool) -> Plan {
+        let (kind, text) = self.kind_and_text();
+        plan(kind, key_len, text.len(), has_deadline)
+    }
+}
+
+#[inline(always)]
+fn plan(kind: u16, key_len: usize, text_len: usize, has_deadline: bool) -> Plan {
+    let slot_words = usize::from(kind >= INTEGER) + usize::from(kind >= FIRST_WIDE);
+    Plan::new(kind, slot_words, key_len, text_len, has_deadline)
+}
+
+/// The bytes that an entry with a text needs.
+pub(super) fn bytes_with_text(key_len: usize, text_len: usize, has_deadline: bool) -> usize {
+    plan(TEXT, key_len, text_len, has_deadline).bytes()
+}
+
+/// The bytes that an entry with a slot needs, excluding what the slot points to.
+pub(super) fn bytes_with_slot(key_len: usize, is_wide: bool, has_deadline: bool) -> usize {
+    plan(if is_wide { VACANT } else { INTEGER }, key_len, 0, has_deadline).bytes()
+}
+
+fn allocate(layout: Layout) -> NonNull<u8> {
+    debug_assert!(layout.size() > 0);
+    // SAFETY: neither a header nor a text that is apart is empty.
+    NonNull::new(unsafe { alloc(layout) }).unwrap_or_else(|| handle_alloc_error(layout))
+}
+
 /// An entry's owned allocation.
 ///
-/// Invariants: the pointer comes from `alloc`, with the layout given by the shape and key length. The header,
-/// key and text are initialized. So are the deadline and the slot if the shape has them, and the slot's type
-/// matches the shape's kind.
+/// Invariants: the pointer comes from `alloc`, with the layout of the entry's plan. The header, key and text are
+/// initialized. So are the deadline, the slot and the long lengths if the shape has them, and the slot's type matches
+/// the shape's kind. If the text is apart, the slot owns an allocation with the plan's `text_layout`.
 pub(super) struct Piece(NonNull<Header>);
 
 // SAFETY: a piece owns its allocation exclusively and exposes it only through borrows of itself. It is
@@ -146,25 +125,25 @@ unsafe impl Sync for Piece {}
 const _: () = {
     const fn goes_between_threads<T: Send + Sync>() {}
     goes_between_threads::<Value>();
-    assert!(size_of::<Header>() == 16 && align_of::<Header>() <= ALIGN);
+    assert!(size_of::<Header>() == HEADER_BYTES);
     assert!(size_of::<Box<Str>>() == WORD && align_of::<Box<Str>>() <= ALIGN);
 };
 
 impl Piece {
     pub(super) fn new(access: Access, deadline: Option<u64>, key: &[u8], content: Content<'_>) -> Self {
-        let (kind, text) = content.kind_and_text();
-        let shape = Shape::new(kind, text.len(), deadline.is_some());
-        let key_len = u32::try_from(key.len()).expect("requests are limited to less than 4 GiB");
-        let layout = shape.layout(key.len());
-        // SAFETY: the layout is at least as large as a header.
-        let Some(start) = NonNull::new(unsafe { alloc(layout) }) else { handle_alloc_error(layout) };
+        let plan = content.plan(key.len(), deadline.is_some());
+        let start = allocate(plan.layout());
         let Access { touched, written, hits } = access;
         let mut piece = Self(start.cast());
-        // SAFETY: the allocation is ours and aligned for a header. The layout has space for the header and
-        // for the key at the shape's offset. `key` does not overlap the allocation.
+        // SAFETY: the allocation is ours. Its layout has space for the header, for the slot of a text that is apart,
+        // and for the key at the shape's offset. `key` does not overlap the allocation.
         unsafe {
-            piece.0.write(Header { touched, written, key_len, hits, shape });
-            start.add(shape.key_at()).copy_from_nonoverlapping(NonNull::from(key).cast(), key.len());
+            piece.0.write(Header { touched, written, hits, shape: plan.shape, text_len: 0, key_len: 0 });
+            piece.write_plan(plan);
+            start.add(plan.shape.key_at()).copy_from_nonoverlapping(NonNull::from(key).cast(), key.len());
+            if plan.shape.is_apart() {
+                start.add(plan.shape.slot_at()).cast().write(allocate(plan.text_layout()));
+            }
         }
         piece.write_deadline(deadline);
         piece.write_content(content);
@@ -178,11 +157,13 @@ impl Piece {
 
     /// Prefetches a separately allocated value. This has to load the value's address from the piece.
     pub(super) fn prefetch_own(&self) {
-        if self.is_whole() {
-            return;
-        }
-        let string = self.boxed_string().map(|string| std::ptr::from_ref(string).cast());
-        if let Some(address) = string.or_else(|| self.value().address()) {
+        let address = if self.is_whole() {
+            self.text_address()
+        } else {
+            let string = self.boxed_string().map(|string| std::ptr::from_ref(string).cast());
+            string.or_else(|| self.value().address())
+        };
+        if let Some(address) = address {
             prefetch::<2>(address);
         }
     }
@@ -195,39 +176,55 @@ impl Piece {
 
     #[inline]
     pub(super) fn set_access(&mut self, access: Access) {
-        // SAFETY: the header is initialized, and `&mut self` gives exclusive access.
-        let header = unsafe { self.0.as_mut() };
+        let header = self.header_mut();
         (header.touched, header.written, header.hits) = (access.touched, access.written, access.hits);
+    }
+
+    /// Two bits for the shard's use. They start as 0, and outlast changes of the value.
+    #[inline]
+    pub(super) fn mark(&self) -> u8 {
+        self.shape().mark()
+    }
+
+    #[inline]
+    pub(super) fn set_mark(&mut self, mark: u8) {
+        self.header_mut().shape = self.shape().with_mark(mark);
     }
 
     #[inline]
     pub(super) fn key(&self) -> &[u8] {
-        let Header { key_len, shape, .. } = *self.header();
+        let Plan { shape, key_len, .. } = self.plan();
         // SAFETY: a key of this length was written there.
-        unsafe { std::slice::from_raw_parts(self.at(shape.key_at()).as_ptr(), key_len as usize) }
+        unsafe { std::slice::from_raw_parts(self.at(shape.key_at()).as_ptr(), key_len) }
     }
 
     #[inline]
     pub(super) fn deadline(&self) -> Option<u64> {
-        // SAFETY: where the shape has a deadline, it follows the header and was written; all words are
-        // aligned.
-        self.shape().has_deadline().then(|| unsafe { self.at(size_of::<Header>()).cast::<u64>().read() })
+        // SAFETY: where the shape has a deadline, it is the first word and was written; all words are aligned.
+        self.shape().has_deadline().then(|| unsafe { self.at(WORDS_AT).cast::<u64>().read() })
     }
 
-    /// The integer, the box or the head in the slot.
+    /// The address, the integer, the box or the head in the slot.
     ///
     /// # Safety
-    /// The shape's kind must be one that keeps a `T` in the slot.
+    /// The shape must be one that keeps a `T` in the slot.
+    #[inline]
     unsafe fn slot<T>(&self) -> &T {
-        debug_assert!(size_of::<T>() == self.shape().key_at() - self.shape().slot_at());
+        debug_assert!(size_of::<T>() <= self.shape().key_at() - self.shape().slot_at());
         // SAFETY: the caller guarantees that a `T` was written there; all words are aligned.
         unsafe { self.at(self.shape().slot_at()).cast::<T>().as_ref() }
     }
 
-    /// Whether the value is inline: a short string or an integer.
+    /// Whether the value is a text or an integer, so that there is no `Value` to take.
     #[inline]
     pub(super) fn is_whole(&self) -> bool {
         self.shape().kind() <= INTEGER
+    }
+
+    /// The text of a compressed value.
+    #[inline]
+    pub(super) fn compressed(&self) -> Option<&[u8]> {
+        (self.shape().kind() == COMPRESSED).then(|| self.text())
     }
 
     /// The value if it is a hash: the only kind with parts that expire.
@@ -238,7 +235,7 @@ impl Piece {
     }
 
     pub(super) fn boxed_string(&self) -> Option<&Str> {
-        // SAFETY: a string that is not in the piece itself is in a box in the slot.
+        // SAFETY: a string that is not a text is in a box in the slot.
         (self.shape().kind() == STRING).then(|| unsafe { &**self.slot::<Box<Str>>() })
     }
 
@@ -247,29 +244,30 @@ impl Piece {
         if !self.is_whole() && self.shape().kind() != VACANT {
             drop(self.take_own());
         }
-        let (kind, text) = content.kind_and_text();
-        let (old, new) = (self.shape(), Shape::new(kind, text.len(), deadline.is_some()));
-        if !self.reshape(old, new) {
-            *self = Self::new(self.access(), deadline, self.key(), content);
-            return;
+        let old = self.plan();
+        let new = content.plan(old.key_len, deadline.is_some());
+        if !old.has_room_for(new) {
+            return self.replace_with(Self::new(self.access(), deadline, self.key(), content));
+        }
+        // SAFETY: the piece has room for the key at both places, and `copy_to` lets them overlap. The slot holds
+        // nothing to drop, or the address of a text that stays where it is. The other parts are written next.
+        unsafe {
+            if old.shape.key_at() != new.shape.key_at() {
+                self.at(old.shape.key_at()).copy_to(self.at(new.shape.key_at()), old.key_len);
+            }
+            self.write_plan(Plan { shape: new.shape.with_mark(old.shape.mark()), ..new });
         }
         self.write_deadline(deadline);
         self.write_content(content);
     }
 
     pub(super) fn set_deadline(&mut self, deadline: Option<u64>) {
-        let old = self.shape();
-        if old.has_deadline() == deadline.is_some() {
+        if self.shape().has_deadline() == deadline.is_some() {
             self.write_deadline(deadline);
-            return;
-        }
-        if let Some(value) = self.take_own() {
+        } else if let Some(value) = self.take_own() {
             self.put(deadline, Content::Own(value));
-        } else if let ValueRef::Str(StrRef::Int(number)) = self.value() {
-            self.put(deadline, Content::Short(StrRef::Int(number)));
         } else {
-            let moved = Self::new(self.access(), deadline, self.key(), self.short_content());
-            *self = moved;
+            self.copy_whole(deadline);
         }
     }
 
@@ -277,11 +275,18 @@ impl Piece {
         self.0.as_ptr().cast()
     }
 
-    /// Moves the piece to a new allocation.
+    /// The address of a text that has an allocation of its own.
+    pub(super) fn text_address(&self) -> Option<*const u8> {
+        self.shape().is_apart().then(|| self.text().as_ptr())
+    }
+
+    /// Moves the piece to a new allocation, and so its text.
     pub(super) fn relocate(&mut self) {
-        let layout = self.layout();
-        // SAFETY: the layout is at least as large as a header.
-        let Some(start) = NonNull::new(unsafe { alloc(layout) }) else { handle_alloc_error(layout) };
+        if self.shape().is_apart() {
+            return self.copy_whole(self.deadline());
+        }
+        let layout = self.plan().layout();
+        let start = allocate(layout);
         let old = std::mem::replace(&mut self.0, start.cast());
         // SAFETY: both allocations have this layout and are ours. The copy transfers ownership of the
         // contents, since moving a box only moves its pointer. Nothing remains to drop in the old allocation,
@@ -292,52 +297,81 @@ impl Piece {
         }
     }
 
-    /// Bytes allocated for the piece, excluding a separately allocated value.
+    /// Bytes allocated for the piece and its text, excluding any other separately allocated value.
     #[inline]
     pub(super) fn bytes(&self) -> usize {
-        self.layout().size()
+        self.plan().bytes()
     }
 
-    fn short_content(&self) -> Content<'_> {
-        match self.value() {
-            ValueRef::Str(string) => Content::Short(string),
-            _ => unreachable!("the caller has taken out what has memory of its own"),
+    /// Replaces a piece that has a text or an integer with a copy.
+    fn copy_whole(&mut self, deadline: Option<u64>) {
+        let content = match self.compressed().map_or_else(|| Ok(self.value()), Err) {
+            Ok(ValueRef::Str(string)) => Content::Short(string),
+            Err(compressed) => Content::Compressed(compressed),
+            Ok(_) => unreachable!("the caller has taken out what has memory of its own"),
+        };
+        self.replace_with(Self::new(self.access(), deadline, self.key(), content));
+    }
+
+    fn replace_with(&mut self, mut other: Self) {
+        other.set_mark(self.mark());
+        *self = other;
+    }
+
+    /// Writes the shape and the lengths.
+    ///
+    /// # Safety
+    /// The allocation must have the plan's layout, and the caller must make the other parts match the plan.
+    #[inline(always)]
+    unsafe fn write_plan(&mut self, plan: Plan) {
+        let header = self.header_mut();
+        (header.shape, header.key_len, header.text_len) =
+            (plan.shape, plan.key_len as u8, plan.text_len as u16);
+        if plan.has_long_lengths() {
+            cold_path();
+            header.key_len = u8::MAX;
+            let lengths = [plan.key_len, plan.text_len]
+                .map(|len| u32::try_from(len).expect("requests are limited to less than 4 GiB"));
+            // SAFETY: such a plan has a word for the lengths before the key; all words are aligned.
+            unsafe { self.0.cast::<u8>().add(plan.shape.key_at() - WORD).cast().write(lengths) };
         }
     }
 
-    /// Changes the shape in place, if `new` is in the same size class. The slot must hold nothing that needs
-    /// dropping. The caller then writes the deadline, slot and text.
-    fn reshape(&mut self, old: Shape, new: Shape) -> bool {
-        let key_len = self.header().key_len as usize;
-        let is_as_long = old.key_at() + old.text_len() == new.key_at() + new.text_len();
-        if !is_as_long && old.layout(key_len) != new.layout(key_len) {
-            return false;
+    #[inline(always)]
+    fn plan(&self) -> Plan {
+        let Header { shape, key_len, text_len, .. } = *self.header();
+        if key_len != u8::MAX {
+            return Plan { shape, key_len: key_len.into(), text_len: text_len.into() };
         }
-        if old.key_at() != new.key_at() {
-            // SAFETY: the piece has room for the key at both places, and `copy_to` lets them overlap.
-            unsafe { self.at(old.key_at()).copy_to(self.at(new.key_at()), key_len) };
-        }
-        // SAFETY: the header is initialized, and `&mut self` gives exclusive access.
-        unsafe { self.0.as_mut().shape = new };
-        true
+        cold_path();
+        // SAFETY: `write_plan` has written the lengths there.
+        let [key_len, text_len] =
+            unsafe { self.0.cast::<u8>().add(shape.key_at() - WORD).cast::<[u32; 2]>().read() };
+        Plan { shape, key_len: key_len as usize, text_len: text_len as usize }
     }
 
     fn write_deadline(&mut self, deadline: Option<u64>) {
         debug_assert_eq!(self.shape().has_deadline(), deadline.is_some());
         if let Some(deadline) = deadline {
-            // SAFETY: the shape has a deadline, so that there is room for one after the header; all words are
+            // SAFETY: the shape has a deadline, so that there is room for one in the first word; all words are
             // aligned.
-            unsafe { self.at(size_of::<Header>()).cast::<u64>().write(deadline) };
+            unsafe { self.at(WORDS_AT).cast::<u64>().write(deadline) };
         }
     }
 
+    /// Where the text is, and its length, which is 0 if there is none.
+    #[inline(always)]
+    fn text_place(&self) -> (NonNull<u8>, usize) {
+        let Plan { shape, key_len, text_len } = self.plan();
+        // SAFETY: the slot has the address of a text that is apart, and any other text follows the key.
+        (unsafe { if shape.is_apart() { *self.slot() } else { self.at(shape.key_at() + key_len) } }, text_len)
+    }
+
+    #[inline]
     fn text(&self) -> &[u8] {
-        let Header { key_len, shape, .. } = *self.header();
-        // SAFETY: a text of this length was written after the key; the length is 0 where there is none.
-        unsafe {
-            let at = self.at(shape.key_at() + key_len as usize);
-            std::slice::from_raw_parts(at.as_ptr(), shape.text_len())
-        }
+        let (at, len) = self.text_place();
+        // SAFETY: a text of this length was written there.
+        unsafe { std::slice::from_raw_parts(at.as_ptr(), len) }
     }
 
     #[inline]
@@ -347,21 +381,23 @@ impl Piece {
     }
 
     #[inline]
-    fn shape(&self) -> Shape {
-        self.header().shape
+    fn header_mut(&mut self) -> &mut Header {
+        // SAFETY: the header is initialized, and `&mut self` gives exclusive access.
+        unsafe { self.0.as_mut() }
     }
 
     #[inline]
-    fn layout(&self) -> Layout {
-        self.shape().layout(self.header().key_len as usize)
+    fn shape(&self) -> Shape {
+        self.header().shape
     }
 
     /// The byte at this offset.
     ///
     /// # Safety
     /// The offset must be within the piece or at its end.
+    #[inline]
     unsafe fn at(&self, offset: usize) -> NonNull<u8> {
-        debug_assert!(offset <= self.layout().size());
+        debug_assert!(offset <= self.plan().layout().size());
         // SAFETY: the caller guarantees that the offset is in bounds.
         unsafe { self.0.cast::<u8>().add(offset) }
     }
@@ -396,6 +432,7 @@ macro_rules! define_kinds {
                     Self::Short(StrRef::Growing(text)) => (GROWN, text),
                     Self::Short(StrRef::Long(long)) => (GROWN, long.bytes()),
                     Self::Short(StrRef::Int(_)) => (INTEGER, &[]),
+                    Self::Compressed(text) => (COMPRESSED, text),
                     Self::Own(Value::Str(_)) => (STRING, &[]),
                     $(Self::Own(Value::$boxed(_)) => ($boxed::KIND, &[]),)*
                     $(Self::Own(Value::$inline(_)) => ($inline::KIND, &[]),)*
@@ -404,6 +441,7 @@ macro_rules! define_kinds {
         }
 
         impl Piece {
+            /// Panics if the value is compressed.
             #[inline]
             pub(super) fn value(&self) -> ValueRef<'_> {
                 // SAFETY: the slot holds the type that `write_content` writes for this kind.
@@ -416,13 +454,13 @@ macro_rules! define_kinds {
                         $($boxed::KIND => ValueRef::$boxed(self.slot::<Box<$boxed>>()),)*
                         $($inline::KIND => ValueRef::$inline(self.slot()),)*
                         VACANT => ValueRef::Str(StrRef::Int(0)),
-                        kind => unreachable!("no value is of kind {kind}"),
+                        _ => panic!("a compressed value must be read through its shard"),
                     }
                 }
             }
 
             /// Takes a separately allocated value; the piece then reads as the integer 0. Returns `None` for
-            /// an inline value.
+            /// a text or an integer.
             pub(super) fn take_own(&mut self) -> Option<Value> {
                 let shape = self.shape();
                 // SAFETY: the slot holds the type that `write_content` writes for this kind. After the value
@@ -438,7 +476,7 @@ macro_rules! define_kinds {
                     };
                     slot.cast::<i64>().write(0);
                     let left = if shape.kind() < FIRST_WIDE { INTEGER } else { VACANT };
-                    self.0.as_mut().shape = Shape::new(left, 0, shape.has_deadline());
+                    self.header_mut().shape = shape.with_kind(left);
                     Some(value)
                 }
             }
@@ -449,15 +487,14 @@ macro_rules! define_kinds {
             fn write_content(&mut self, content: Content<'_>) {
                 let (kind, text) = content.kind_and_text();
                 debug_assert_eq!(self.shape().kind(), kind);
-                let Header { key_len, shape, .. } = *self.header();
-                // SAFETY: the shape has a slot for this content, or room for this text after the key.
+                // SAFETY: the shape has a slot for this content, or room for this text. Every piece has 16 bytes.
                 unsafe {
-                    let slot = self.at(shape.slot_at());
+                    let slot = self.at(self.shape().slot_at());
                     match content {
                         Content::Short(StrRef::Int(number)) => slot.cast().write(number),
-                        Content::Short(_) => {
-                            debug_assert_eq!(shape.text_len(), text.len());
-                            let at = self.at(shape.key_at() + key_len as usize);
+                        Content::Short(_) | Content::Compressed(_) => {
+                            let (at, len) = self.text_place();
+                            debug_assert_eq!(len, text.len());
                             at.copy_from_nonoverlapping(NonNull::from(text).cast(), text.len());
                         }
                         Content::Own(Value::Str(string)) => slot.cast().write(Box::new(string)),
@@ -474,9 +511,14 @@ data_types!(by_storage => define_kinds);
 impl Drop for Piece {
     fn drop(&mut self) {
         drop(self.take_own());
-        let layout = self.layout();
-        // SAFETY: the memory came from `alloc` with this layout, and nothing within is left to be dropped.
-        unsafe { dealloc(self.0.as_ptr().cast(), layout) };
+        let plan = self.plan();
+        // SAFETY: the memory came from `alloc` with these layouts, and nothing within is left to be dropped.
+        unsafe {
+            if plan.shape.is_apart() {
+                dealloc(self.text_place().0.as_ptr(), plan.text_layout());
+            }
+            dealloc(self.0.as_ptr().cast(), plan.layout());
+        }
     }
 }
 

@@ -13,12 +13,13 @@ fn entry(value: &[u8], deadline: Option<UnixMillis>) -> Entry {
 }
 
 #[test]
-fn a_short_string_uses_one_allocation_and_a_long_one_three() {
+fn a_string_uses_one_allocation_unless_two_are_smaller() {
     assert_eq!(entry(&text(64), None).footprint(), 96);
     assert_eq!(entry(&text(64), Some(9)).footprint(), 112);
     assert_eq!(entry(&text(64), Some(0)).footprint(), 96, "0 is no deadline");
-    assert_eq!(entry(b"12345", None).footprint(), 48);
-    assert_eq!(entry(&text(1000), None).footprint(), 48 + 32 + 1024);
+    assert_eq!(entry(b"12345", None).footprint(), 40);
+    assert_eq!(entry(&text(990), None).footprint(), 1024);
+    assert_eq!(entry(&text(1000), None).footprint(), 40 + 1024);
     let mut hash = Hash::new();
     hash.set(Pair { field: b"f", value: b"v", deadline: None }, &Limits::default());
     let inside = hash.heap_bytes();
@@ -38,7 +39,7 @@ fn a_change_in_place_moves_a_string_in_and_out() {
         assert_eq!((entry.value().encoding(), entry.deadline()), ("raw", Some(9)));
     }
     entry.change(|value| value.as_str_mut().unwrap().make_growing().truncate(2));
-    assert_eq!((entry.value().as_str().unwrap().bytes().as_ref(), entry.footprint()), (&b"1x"[..], 48));
+    assert_eq!((entry.value().as_str().unwrap().bytes().as_ref(), entry.footprint()), (&b"1x"[..], 40));
 }
 
 #[test]
@@ -54,8 +55,8 @@ fn a_value_is_put_back_if_its_change_panics() {
 
 #[test]
 fn take_own_returns_only_separately_allocated_values() {
-    assert_eq!(entry(&text(64), None).take_own(), None);
-    assert_eq!(entry(&text(1000), None).take_own(), Some(Str::new(&text(1000)).into()));
+    assert_eq!(entry(&text(1000), None).take_own(), None);
+    assert_eq!(entry(&text(70_000), None).take_own(), Some(Str::new(&text(70_000)).settled().into()));
 }
 
 #[test]

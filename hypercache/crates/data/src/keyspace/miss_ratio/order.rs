@@ -107,7 +107,7 @@ impl Order {
         }
     }
 
-    fn add(&mut self, place: usize, bytes: u64) {
+    pub(super) fn add(&mut self, place: usize, bytes: u64) {
         self.total = self.total.wrapping_add(bytes);
         let mut at = place + 1;
         while at < self.sums.len() {

@@ -69,6 +69,14 @@ impl Stack {
         }
     }
 
+    /// Changes a key's size without moving it.
+    pub(super) fn resize(&mut self, hash: u64, bytes: u64) {
+        if let Some(sampled) = self.keys.get_mut(&hash) {
+            self.order.add(sampled.place, bytes.wrapping_sub(sampled.bytes));
+            sampled.bytes = bytes;
+        }
+    }
+
     pub(super) fn remove(&mut self, hash: u64) {
         if let Some(Sampled { place, bytes, .. }) = self.keys.remove(&hash) {
             self.order.remove(place, bytes);

@@ -16,6 +16,8 @@ pub(super) enum Touch {
     Miss { hash: u64, now: UnixMillis },
     /// The key was created or changed.
     Written { hash: u64, bytes: u64, deadline: Option<UnixMillis> },
+    /// The value was compressed or expanded.
+    Resized { hash: u64, bytes: u64 },
     /// The key was deleted or expired.
     Removed { hash: u64 },
     /// The shard was flushed or swapped.
@@ -65,6 +67,13 @@ impl Touches {
     pub fn written(&mut self, hash: u64, bytes: usize, deadline: Option<UnixMillis>) {
         if self.samples(hash) {
             self.push(Touch::Written { hash, bytes: bytes as u64, deadline });
+        }
+    }
+
+    /// Records a change of size that is not an access.
+    pub fn resized(&mut self, hash: u64, bytes: usize) {
+        if self.samples(hash) {
+            self.push(Touch::Resized { hash, bytes: bytes as u64 });
         }
     }
 

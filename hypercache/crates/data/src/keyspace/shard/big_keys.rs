@@ -9,7 +9,7 @@ impl Shard {
     /// into `TYPE_NAMES`.
     pub fn visit_biggest<'a>(&'a self, kind: usize, now: UnixMillis, mut visit: impl FnMut(&'a Entry)) {
         for hash in self.biggest.hashes(kind) {
-            let wanted = |entry: &Entry| entry.value().type_index() == kind && !self.expired(entry, now);
+            let wanted = |entry: &Entry| entry.type_index() == kind && !self.expired(entry, now);
             if let Some(entry) = self.table.find_by(hash, wanted) {
                 visit(entry);
             }

@@ -4,6 +4,7 @@ use crate::keyspace::capture::Capture;
 use crate::keyspace::capture::CaptureSink;
 use crate::keyspace::capture::Captured;
 use crate::keyspace::capture::LARGE_BYTES;
+use crate::keyspace::compression::Damaged;
 use crate::keyspace::entry::Entry;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::sessions::Lifetime;
@@ -64,7 +65,7 @@ impl Shard {
         } else if let Some(lifetime) = lifetime {
             entry.set_deadline(Some(lifetime.deadline));
         }
-        self.arrived(hash, &entry, now);
+        self.arrived(hash, &mut entry, now);
         self.table.insert(hash, entry);
         if let Some(frequency) = frequency {
             self.raise_frequency(hash, frequency);
@@ -104,7 +105,7 @@ impl Shard {
             self.table.visit_hash(hash, |entry| self.keep(&mut capture, hash, entry));
             self.keep_large(&mut capture);
         }
-        self.capture = Some(capture);
+        self.capture = Some(capture).filter(|capture| !capture.is_incomplete);
     }
 
     /// Like `capture_on`, for the current capture.
@@ -127,6 +128,9 @@ impl Shard {
                 entries < count && bytes < STEP_BYTES
             });
         }
+        if capture.is_incomplete {
+            return false;
+        }
         // After a large value, one more step merges the changes that were made while it was encoded.
         if next.is_none() && capture.large.is_empty() {
             capture.sink.finish();
@@ -145,7 +149,15 @@ impl Shard {
             before.or_else(|| sessions.lifetime(session)).unwrap_or_default()
         });
         let captured = Captured { entry, lifetime, frequency: self.frequency(hash) };
-        if entry.footprint() < LARGE_BYTES {
+        if entry.is_compressed() {
+            match self.decompress(entry) {
+                Ok(value) => {
+                    let entry = &Entry::again(entry.key(), value.into(), entry.deadline(), entry.access());
+                    capture.sink.keep(Captured { entry, ..captured });
+                }
+                Err(Damaged) => capture.is_incomplete = true,
+            }
+        } else if entry.footprint() < LARGE_BYTES {
             capture.sink.keep(captured);
         } else {
             capture.large.push((hash, captured.header()));

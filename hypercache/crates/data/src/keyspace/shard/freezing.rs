@@ -72,14 +72,13 @@ impl Shard {
         })?
     }
 
-    /// Changes a value's representation, which does not count as a write or an access.
+    /// Changes a value's representation, which does not count as a write or an access. Skips a compressed value.
     fn rearrange<R>(&mut self, key: HashedKey<'_>, change: impl FnOnce(&mut Value) -> R) -> Option<R> {
-        let entry = self.table.find_mut(key.hash, key.bytes)?;
+        let entry = self.table.find_mut(key.hash, key.bytes).filter(|entry| !entry.is_compressed())?;
         let before = Noted::of(entry);
         let result = entry.change(change);
-        let bytes = entry.footprint();
-        self.biggest.note(key.hash, (before.kind, before.bytes), (before.kind, bytes));
-        self.entry_bytes = self.entry_bytes - before.bytes + bytes;
+        let after = Noted::of(entry);
+        self.note_size(key.hash, before, after);
         Some(result)
     }
 }

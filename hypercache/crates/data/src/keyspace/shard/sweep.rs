@@ -101,8 +101,9 @@ impl Shard {
             swept.bytes += before.bytes.saturating_sub(after.bytes) as u64;
             swept.lag_max = swept.lag_max.max(now - deadline);
             if emptied {
-                let removed =
-                    self.remove_by(hash, Departure::Expired, |entry| entry.value().is_empty_collection());
+                let removed = self.remove_by(hash, Departure::Expired, |entry| {
+                    entry.plain().is_some_and(|value| value.is_empty_collection())
+                });
                 if let Some(entry) = removed {
                     self.journal.left(hash, &entry, Departure::Expired, now);
                     swept.bytes += entry.footprint() as u64;

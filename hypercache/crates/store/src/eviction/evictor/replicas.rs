@@ -6,15 +6,18 @@ use hypercache_data::keyspace::entry::UnixMillis;
 use hypercache_telemetry::nanoseconds;
 
 use super::BATCH_BYTES;
+use super::COMPRESSION_STEP_BYTES;
 use super::End;
 use super::Evictor;
 use super::Freed;
 use super::QUOTA_BYTES_MIN;
 use super::STEPS_PER_CLOCK_CHECK;
 use super::Scope;
+use crate::Registry;
 use crate::Store;
 use crate::capacity::Holder;
 use crate::capacity::Layout;
+use crate::compression::Relief;
 use crate::registry::LimitReached;
 use crate::streams::Partition;
 
@@ -46,6 +49,28 @@ impl Evictor {
             if partitions.iter().any(|partition| layout.leads_on(holder, *partition)) {
                 let reason = if holder.is_local { "node_limit" } else { "replica_limit" };
                 let reached = LimitReached { reason, used_bytes: load.bytes, limit_bytes: holder.capacity };
+                if holder.refuses(&load, wanted) || holder.eviction_for(&load, wanted) > 0 {
+                    let over =
+                        (load.bytes + wanted.max(Registry::ENTRY_BYTES_MIN)).saturating_sub(holder.capacity);
+                    let quota = if holder.refuses(&load, wanted) {
+                        over
+                    } else {
+                        over.min(2 * wanted + QUOTA_BYTES_MIN)
+                    };
+                    if over > 0 && wanted <= holder.capacity && load.bytes < holder.ceiling {
+                        let limit = (over, holder.capacity);
+                        let (may_proceed, compressed) =
+                            self.compress_for_write(Scope::All, limit, quota, now);
+                        if may_proceed {
+                            credit = 0;
+                            continue;
+                        }
+                        if compressed > 0 {
+                            sizes = layout.sizes(registry);
+                            load = layout.load(holder, &sizes);
+                        }
+                    }
+                }
                 if holder.refuses(&load, wanted) {
                     return Some(reached);
                 }
@@ -77,13 +102,13 @@ impl Evictor {
         let (mut sizes, mut more) = (layout.sizes(&self.registry), false);
         for holder in &layout.holders {
             while let excess @ 1.. = holder.own_excess(&layout.load(holder, &sizes), 0) {
-                let end = self.free_on(
-                    (&layout, holder, store),
-                    excess.min(BATCH_BYTES),
-                    STEPS_PER_CLOCK_CHECK,
-                    now,
-                    freed,
-                );
+                let end = match self.compress(Scope::All, excess.min(COMPRESSION_STEP_BYTES), now) {
+                    (Relief::Exhausted, 0) => {
+                        let target = excess.min(BATCH_BYTES);
+                        self.free_on((&layout, holder, store), target, STEPS_PER_CLOCK_CHECK, now, freed)
+                    }
+                    _ => End::Later,
+                };
                 sizes = layout.sizes(&self.registry);
                 if end == End::Nothing || Instant::now() >= until {
                     more |= end != End::Nothing;

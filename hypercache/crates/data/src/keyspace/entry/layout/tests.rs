@@ -1,6 +1,7 @@
 use super::*;
 use crate::value::limits::Limits;
 use crate::value::list::End;
+use crate::value::size_class::size_class;
 
 const ACCESS: Access = Access { touched: 7, written: 3, hits: 9 };
 
@@ -9,7 +10,7 @@ fn values() -> Vec<Value> {
     let limits = Limits::default();
     let mut list = List::new();
     list.push(End::Left, b"element", &limits);
-    let mut strings: Vec<Str> = [0, 1, 7, 8, 9, 64, 447, TEXT_BYTES_MAX, TEXT_BYTES_MAX + 1, 5000]
+    let mut strings: Vec<Str> = [0, 1, 7, 8, 9, 64, 447, 448, 449, 1000, 1001, 5000, 70_000]
         .into_iter()
         .flat_map(|len| [Str::Fixed(vec![b'f'; len].into()), Str::Growing(vec![b'g'; len])])
         .collect();
@@ -28,7 +29,8 @@ fn values() -> Vec<Value> {
 
 fn content(value: &Value) -> Content<'_> {
     match value {
-        Value::Str(string) if string.view().heap_bytes() <= TEXT_BYTES_MAX => Content::Short(string.view()),
+        Value::Str(string @ (Str::Fixed(_) | Str::Int(_))) => Content::Short(string.view()),
+        Value::Str(string) if string.len() <= 448 => Content::Short(string.view()),
         value => Content::Own(value.clone()),
     }
 }
@@ -37,12 +39,15 @@ fn content(value: &Value) -> Content<'_> {
 fn check(piece: &Piece, deadline: Option<u64>, key: &[u8], value: &Value) {
     assert_eq!((piece.key(), piece.deadline(), piece.access()), (key, deadline, ACCESS));
     assert_eq!(piece.value(), value.view());
-    let inside = match content(value) {
-        Content::Short(StrRef::Fixed(text) | StrRef::Growing(text)) => text.len(),
-        Content::Own(Value::Hash(_) | Value::List(_) | Value::Set(_) | Value::ZSet(_)) => 16,
-        _ => 8,
+    let (slot, text) = match content(value) {
+        Content::Short(StrRef::Fixed(text) | StrRef::Growing(text)) => (0, text.len()),
+        Content::Own(Value::Hash(_) | Value::List(_) | Value::Set(_) | Value::ZSet(_)) => (2, 0),
+        _ => (1, 0),
     };
-    assert_eq!(piece.bytes(), size_class(16 + 8 * usize::from(deadline.is_some()) + key.len() + inside));
+    let words = slot + usize::from(deadline.is_some()) + usize::from(key.len() >= 255 || text > 65_535);
+    let together = size_class(15 + usize::from(words > 0) + 8 * words + key.len() + text);
+    let apart = size_class(24 + 8 * words + key.len()) + size_class(text);
+    assert_eq!(piece.bytes(), if text < 96 { together } else { together.min(apart) });
     assert_eq!(piece.hash().is_some(), matches!(value, Value::Hash(_)));
 }
 
@@ -71,12 +76,14 @@ fn every_kind_round_trips() {
 #[test]
 fn any_value_can_replace_any_other() {
     let values = values();
-    for key in [&b""[..], b"12345678", b"a key of 21 bytes    "] {
+    for key in [&b""[..], b"12345678", b"a key of 21 bytes    ", &[b'k'; 255]] {
         for old in &values {
             for new in &values {
                 for (before, after) in [(None, None), (None, Some(5)), (Some(5), None), (Some(5), Some(6))] {
                     let mut piece = Piece::new(ACCESS, before, key, content(old));
+                    piece.set_mark(2);
                     piece.put(after, content(new));
+                    assert_eq!(piece.mark(), 2);
                     check(&piece, after, key, new);
                 }
             }
@@ -92,9 +99,23 @@ fn changing_the_deadline_preserves_the_other_fields() {
             let mut piece = Piece::new(ACCESS, None, &key, content(&value));
             for deadline in [Some(1), Some(u64::MAX), None, None, Some(2)] {
                 piece.set_deadline(deadline);
+                piece.relocate();
                 check(&piece, deadline, &key, &value);
             }
         }
+    }
+}
+
+/// Valkey 9.1 has 8 bytes and the key before a value of up to 128 bytes in all, and otherwise 16. Its strings have a header
+/// of 3 or 5 bytes and a terminator.
+#[test]
+fn no_string_takes_more_memory_than_in_valkey() {
+    for len in 16..=16 << 10 {
+        let (key, string) = (1 + 1 + 16 + 1, len + if len < 253 { 4 } else { 6 });
+        let embedded = 8 + key + string;
+        let valkey =
+            if embedded <= 128 { size_class(embedded) } else { size_class(16 + key) + size_class(string) };
+        assert!(bytes_with_text(16, len, false) <= valkey, "{len}");
     }
 }
 

@@ -1,0 +1,142 @@
+//! Compresses and decompresses bytes with zstd and a dictionary.
+
+use std::cell::RefCell;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::OnceLock;
+
+use zstd::zstd_safe;
+use zstd::zstd_safe::CCtx;
+use zstd::zstd_safe::CDict;
+use zstd::zstd_safe::DCtx;
+use zstd::zstd_safe::DDict;
+
+pub(super) const LEVEL: i32 = 3;
+/// The level for data that does not fit otherwise. It is several times slower to compress, but not to decompress.
+const DENSE_LEVEL: i32 = 12;
+
+/// The magic number, a descriptor without optional fields, and a window of 1 MiB (RFC 8878, section 3.1.1).
+const FRAME_HEADER: [u8; 6] = [0x28, 0xb5, 0x2f, 0xfd, 0, 0x50];
+const BLOCK_HEADER_BYTES: usize = 3;
+/// The low bits of a block header: the block is the last one, and compressed.
+const LAST_COMPRESSED: u32 = 0b101;
+
+/// A thread frees a larger compression context or buffer after each use.
+const RETAINED_BYTES_MAX: usize = 1 << 20;
+
+/// Returns monotonic nanoseconds.
+pub type Stopwatch = fn() -> u64;
+
+thread_local! {
+    static COMPRESSOR: RefCell<Option<CCtx<'static>>> = const { RefCell::new(None) };
+    static DECOMPRESSOR: RefCell<(Option<DCtx<'static>>, Vec<u8>)> = const { RefCell::new((None, Vec::new())) };
+}
+
+/// What values need to be decompressed. The shards that have such values share it.
+pub struct Dictionary {
+    /// `None` if there was too little data to train one.
+    tables: Option<DDict<'static>>,
+    pub(in crate::keyspace) stopwatch: Stopwatch,
+}
+
+impl Dictionary {
+    /// The memory that it uses.
+    pub fn bytes(&self) -> usize {
+        self.tables.as_ref().map_or(0, DDict::sizeof)
+    }
+
+    /// Reverses `Encoder::compress`. Returns `None` if the blocks are invalid or yield more than `bytes`.
+    pub(super) fn decompress(&self, blocks: &[u8], is_one_block: bool, bytes: usize) -> Option<Vec<u8>> {
+        DECOMPRESSOR.with_borrow_mut(|(context, frame)| {
+            frame.clear();
+            frame.extend(FRAME_HEADER);
+            if is_one_block {
+                frame.extend(&block_header(blocks.len())[..BLOCK_HEADER_BYTES]);
+            }
+            frame.extend_from_slice(blocks);
+            let (context, mut plain) = (context.get_or_insert_with(DCtx::create), Vec::with_capacity(bytes));
+            match &self.tables {
+                Some(tables) => context.decompress_using_ddict(&mut plain, frame, tables),
+                None => context.decompress(&mut plain, frame),
+            }
+            .ok()?;
+            Some(plain)
+        })
+    }
+}
+
+impl fmt::Debug for Dictionary {
+    /// Omits the content, which has fragments of values.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Dictionary").field("bytes", &self.bytes()).finish_non_exhaustive()
+    }
+}
+
+/// A dictionary with the larger tables that compression needs. Only a store's current dictionary has them.
+pub struct Encoder {
+    pub(in crate::keyspace) dictionary: Arc<Dictionary>,
+    /// The keyspace's generation when the samples were taken.
+    pub(in crate::keyspace) generation: u64,
+    content: Vec<u8>,
+    /// For the usual and the dense level.
+    tables: [OnceLock<Option<CDict<'static>>>; 2],
+}
+
+impl Encoder {
+    /// An empty `content` means no dictionary.
+    pub(in crate::keyspace) fn new(mut content: Vec<u8>, generation: u64, stopwatch: Stopwatch) -> Self {
+        let tables = (!content.is_empty()).then(|| DDict::try_create(&content)).flatten();
+        if tables.is_none() {
+            content = Vec::new();
+        }
+        Self {
+            dictionary: Arc::new(Dictionary { tables, stopwatch }),
+            generation,
+            content,
+            tables: Default::default(),
+        }
+    }
+
+    pub fn dictionary(&self) -> &Dictionary {
+        &self.dictionary
+    }
+
+    /// Appends the blocks for `plain` to `out`. Returns whether that is a single block without its header, or `None`
+    /// if zstd has no memory.
+    pub(super) fn compress(&self, plain: &[u8], is_dense: bool, out: &mut Vec<u8>) -> Option<bool> {
+        let level = if is_dense { DENSE_LEVEL } else { LEVEL };
+        let mut frame = Vec::with_capacity(zstd_safe::compress_bound(plain.len()));
+        let mut context = COMPRESSOR.take().or_else(CCtx::try_create)?;
+        if self.content.is_empty() {
+            context.compress(&mut frame, plain, level).ok()?;
+        } else {
+            let tables =
+                self.tables[usize::from(is_dense)].get_or_init(|| CDict::try_create(&self.content, level));
+            context.compress_using_cdict(&mut frame, plain, tables.as_ref()?).ok()?;
+        }
+        COMPRESSOR.set(Some(context).filter(|context| context.sizeof() <= RETAINED_BYTES_MAX));
+        let blocks = frame.get(frame_header_bytes(*frame.get(4)?)..)?;
+        let (header, first) = blocks.split_at_checked(BLOCK_HEADER_BYTES)?;
+        let is_one_block = *header == block_header(first.len())[..BLOCK_HEADER_BYTES];
+        out.extend_from_slice(if is_one_block { first } else { blocks });
+        Some(is_one_block)
+    }
+}
+
+impl fmt::Debug for Encoder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Encoder").field("dictionary", &self.dictionary).finish_non_exhaustive()
+    }
+}
+
+/// The header of a frame's only block, and one more byte.
+fn block_header(bytes: usize) -> [u8; 4] {
+    ((bytes as u32) << 3 | LAST_COMPRESSED).to_le_bytes()
+}
+
+/// The length of a frame header with this descriptor.
+fn frame_header_bytes(descriptor: u8) -> usize {
+    let is_one_segment = descriptor & 0x20 != 0;
+    let content_size = [usize::from(is_one_segment), 2, 4, 8][usize::from(descriptor >> 6)];
+    5 + usize::from(!is_one_segment) + [0, 1, 2, 4][usize::from(descriptor & 3)] + content_size
+}

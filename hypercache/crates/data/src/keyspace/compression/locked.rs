@@ -1,0 +1,128 @@
+//! The steps of compression that need both a locked shard and its keyspace.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Acquire;
+use std::sync::atomic::Ordering::Relaxed;
+
+use crate::keyspace::Keyspace;
+use crate::keyspace::LockedShard;
+use crate::keyspace::compression::Batch;
+use crate::keyspace::compression::Encoder;
+use crate::keyspace::compression::Goal;
+use crate::keyspace::compression::Pass;
+use crate::keyspace::compression::saves_enough;
+use crate::keyspace::entry::UnixMillis;
+use crate::keyspace::key::HashedKey;
+use crate::keyspace::locked::UNPUBLISHED_BYTES;
+use crate::keyspace::shard::compressing::Orders;
+
+/// Values are expanded only while this fraction of each limit stays free.
+const FREE_DIVISOR: u64 = 16;
+/// While writes evict keys, hot values may exceed a limit by this fraction until the next write.
+const EXCESS_DIVISOR: u64 = 1024;
+
+impl Keyspace {
+    /// Whether values may grow by `bytes`. Any room ends before a limit does, unless `may_displace`.
+    pub fn has_room(&self, bytes: usize, may_displace: bool) -> bool {
+        let may_displace = may_displace && self.compression.is_evicting.load(Relaxed);
+        let unpublished = (self.shards() * UNPUBLISHED_BYTES) as u64;
+        let sizes = [&self.total.bytes, &self.total.joint].map(|sum| (sum.get() + bytes) as u64);
+        sizes.into_iter().zip(&self.compression.limits).all(|(size, limit)| match limit.load(Relaxed) {
+            limit if may_displace => size <= limit.saturating_add(limit / EXCESS_DIVISOR),
+            limit => size + unpublished <= limit - limit / FREE_DIVISOR,
+        })
+    }
+}
+
+impl LockedShard<'_> {
+    /// Does a short step of a pass. Returns the values to compress, and then to give to `put_batch`.
+    pub fn take_batch(&mut self, pass: Pass, now: UnixMillis) -> Batch {
+        let (keyspace, control) = (self.keyspace, &self.keyspace.compression);
+        let epochs = [&control.epoch, &control.dense_epoch].map(|epoch| epoch.load(Acquire));
+        let (goal, is_evicting) = (control.goal(), control.is_evicting.load(Relaxed));
+        let mut encoder = control.encoder();
+        if goal == Goal::Force && encoder.is_none() {
+            control.adopt(Encoder::new(Vec::new(), control.generation(), || 0));
+            encoder = control.encoder();
+        }
+        let mut batch = Batch { jobs: Vec::new(), encoder, is_dense: pass == Pass::Dense, has_more: false };
+        let has_room = &|bytes| keyspace.has_room(bytes, false);
+        self.select(&Orders { goal, pass, epochs, is_evicting, now, has_room }, &mut batch);
+        batch
+    }
+
+    /// Stores the compressed values of a batch, unless they have changed or save too little. Returns the bytes freed.
+    pub fn put_batch(&mut self, batch: Batch) -> usize {
+        let keyspace = self.keyspace;
+        let (goal, before) = (keyspace.compression.goal(), self.entry_bytes());
+        let is_current = |encoder: &Arc<Encoder>| encoder.generation == keyspace.compression.generation();
+        let Some(encoder) = batch.encoder.filter(|it| is_current(it) && goal.compresses()) else { return 0 };
+        let share = encoder.dictionary.bytes() / keyspace.shards();
+        for job in batch.jobs {
+            let Some((stored, plain, compressed)) = self.sizes_of(&job) else { continue };
+            // A value may grow to leave an older dictionary, so that this can be freed.
+            let fits =
+                |bytes: usize| bytes <= stored || !batch.is_dense && keyspace.has_room(bytes - stored, false);
+            if goal == Goal::Force || saves_enough(plain, compressed) && fits(compressed) {
+                self.put_compressed(job, (&encoder.dictionary, share));
+            } else if job.before.is_some() && !saves_enough(plain, compressed) && fits(plain) {
+                self.expand(job.hash, |_| true);
+            }
+        }
+        before.saturating_sub(self.entry_bytes())
+    }
+
+    /// Prepares a lookup of a compressed value. If it is a read at `now`, expands a value that has become hot.
+    #[cold]
+    pub(in crate::keyspace) fn prepare_read(&mut self, key: HashedKey<'_>, now: Option<UnixMillis>) {
+        self.close();
+        let keyspace = self.keyspace;
+        if let Some(now) = now
+            && let Some(growth) = self.heat(key, now)
+            && keyspace.compression.goal() != Goal::Force
+            && keyspace.has_room(growth, self.may_keep_hot())
+        {
+            self.expand_hot(key);
+            // One command can read any number of keys.
+            self.publish_sizes();
+        }
+    }
+
+    /// Publishes the figures before the shard is unlocked.
+    #[inline(never)]
+    pub(in crate::keyspace) fn settle_compression(&mut self) {
+        let (control, published) = (&self.keyspace.compression, &self.sizes.compression);
+        let is_changed = self.is_changed();
+        let Some(state) = self.compressing().filter(|state| is_changed || state.has_read()) else { return };
+        if state.take_replaced() {
+            control.note_replaced();
+        }
+        if control.goal() == Goal::Force {
+            self.force();
+        }
+        let Some(state) = self.compressing() else { return };
+        state.take_damaged_key().into_iter().for_each(|key| control.note_damaged(key));
+        published.publish(&state.take_figures());
+        let [walked, walked_dense] = state.walked();
+        published.walked.store(walked, Relaxed);
+        published.walked_dense.store(walked_dense, Relaxed);
+        published.hot.store(state.hot_values() as u64, Relaxed);
+        control.set_queued(published.shard, state.has_queued());
+        if state.is_unused() {
+            self.compressing = None;
+        }
+    }
+
+    #[cold]
+    fn force(&mut self) {
+        for pass in [Pass::Existing, Pass::Queued] {
+            let mut has_more = true;
+            while has_more {
+                let mut batch = self.take_batch(pass, 0);
+                has_more = batch.has_more;
+                batch.compress();
+                self.put_batch(batch);
+            }
+        }
+    }
+}

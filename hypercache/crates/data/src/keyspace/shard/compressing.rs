@@ -1,0 +1,272 @@
+//! A shard's compressed values and their dictionaries. `selection` chooses the values to compress.
+
+mod selection;
+
+pub(in crate::keyspace) use selection::Orders;
+
+use std::cell::Cell;
+use std::cell::OnceCell;
+use std::sync::Arc;
+
+use crate::keyspace::compression::Damaged;
+use crate::keyspace::compression::Dictionary;
+use crate::keyspace::compression::Figures;
+use crate::keyspace::compression::Job;
+use crate::keyspace::compression::encoded;
+use crate::keyspace::compression::encoded::Serialized;
+use crate::keyspace::entry::Entry;
+use crate::keyspace::key::HashedKey;
+use crate::keyspace::shard::Shard;
+use crate::keyspace::shard::compressing::selection::Queues;
+use crate::keyspace::shard::noted::Noted;
+use crate::value::Value;
+use crate::value::view::ValueRef;
+
+/// A shard's state of compression. It follows the keys through a flush or a swap.
+#[derive(Default)]
+pub(in crate::keyspace) struct Compressing {
+    queues: Queues,
+    /// The dictionaries that values use, by the index that those store.
+    dictionaries: Vec<Option<Used>>,
+    /// The gauges.
+    figures: Figures,
+    /// Decompressions, their nanoseconds, and the failed ones, since the figures were taken.
+    reads: Cell<[u64; 3]>,
+    damaged_key: Cell<Option<Box<[u8]>>>,
+    opened: OnceCell<Box<Opened>>,
+    /// The keys were flushed or swapped, and the keyspace does not know it yet.
+    is_replaced: bool,
+}
+
+struct Used {
+    dictionary: Arc<Dictionary>,
+    values: usize,
+    /// The shard's share of its memory.
+    bytes: u64,
+}
+
+/// A list of decompressed copies, which grows through a shared reference.
+struct Opened {
+    value: Value,
+    next: OnceCell<Box<Opened>>,
+}
+
+impl std::fmt::Debug for Compressing {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Compressing").field("figures", &self.figures).finish_non_exhaustive()
+    }
+}
+
+impl Compressing {
+    #[inline]
+    pub(super) fn dictionary_bytes(&self) -> usize {
+        self.figures.dictionary_bytes as usize
+    }
+
+    /// Whether a value was decompressed since the figures were taken.
+    #[inline]
+    pub(in crate::keyspace) fn has_read(&self) -> bool {
+        self.reads.get()[0] > 0
+    }
+
+    /// Returns the gauges, and the counts since the last call. Frees the decompressed copies.
+    pub(in crate::keyspace) fn take_figures(&mut self) -> Figures {
+        self.opened.take();
+        let [decompressions, decompression_ns, damaged] = self.reads.take();
+        let (backlog, written_bytes) = self.queues.take_figures();
+        Figures { backlog, written_bytes, decompressions, decompression_ns, damaged, ..self.figures }
+    }
+
+    pub(in crate::keyspace) fn take_damaged_key(&mut self) -> Option<Box<[u8]>> {
+        self.damaged_key.take()
+    }
+
+    pub(in crate::keyspace) fn take_replaced(&mut self) -> bool {
+        std::mem::take(&mut self.is_replaced)
+    }
+
+    /// Whether the shard can do without this state.
+    pub(in crate::keyspace) fn is_unused(&self) -> bool {
+        self.figures.keys == 0 && self.queues.is_idle()
+    }
+
+    fn dictionary(&self, index: u8) -> Option<&Arc<Dictionary>> {
+        Some(&self.dictionaries.get(usize::from(index))?.as_ref()?.dictionary)
+    }
+
+    /// The index of a dictionary, which is added if there is room. A value must use it next.
+    fn index_of(&mut self, dictionary: &Arc<Dictionary>, bytes: usize) -> Option<u8> {
+        let is_it =
+            |used: &Option<Used>| used.as_ref().is_some_and(|it| Arc::ptr_eq(&it.dictionary, dictionary));
+        if let Some(index) = self.dictionaries.iter().position(is_it) {
+            return Some(index as u8);
+        }
+        let free = self.dictionaries.iter().position(Option::is_none).unwrap_or(self.dictionaries.len());
+        if free == encoded::DICTIONARIES_MAX {
+            return None;
+        }
+        self.dictionaries.resize_with(self.dictionaries.len().max(free + 1), || None);
+        self.dictionaries[free] =
+            Some(Used { dictionary: Arc::clone(dictionary), values: 0, bytes: bytes as u64 });
+        self.figures.dictionaries += 1;
+        self.figures.dictionary_bytes += bytes as u64;
+        Some(free as u8)
+    }
+
+    /// Adds (1) or removes (-1) a compressed entry. A dictionary is released with its last value.
+    fn count(&mut self, entry: Noted, sign: i64) {
+        let Figures { keys, bytes, plain_bytes, dictionaries, dictionary_bytes, .. } = &mut self.figures;
+        *keys = keys.saturating_add_signed(sign);
+        *bytes = bytes.saturating_add_signed(sign * entry.bytes as i64);
+        *plain_bytes = plain_bytes.saturating_add_signed(sign * i64::from(entry.plain_bytes));
+        let Some(slot) = self.dictionaries.get_mut(usize::from(entry.dictionary)) else { return };
+        let is_unused = |used: &mut Used| {
+            used.values = used.values.saturating_add_signed(sign as isize);
+            used.values == 0
+        };
+        if let Some(released) = slot.take_if(is_unused) {
+            *dictionaries -= 1;
+            *dictionary_bytes -= released.bytes;
+        }
+    }
+
+    fn decode(&self, entry: &Entry) -> Result<Serialized<'static>, Damaged> {
+        let (encoded, summary) = entry.encoded().zip(entry.summary()).ok_or(Damaged)?;
+        let (mut decoded, mut took) = (Err(Damaged), 0);
+        if let Some(dictionary) = self.dictionary(summary.dictionary) {
+            let began = (dictionary.stopwatch)();
+            decoded = Serialized::decode(encoded, dictionary);
+            took = (dictionary.stopwatch)().saturating_sub(began);
+        }
+        if decoded.is_err() {
+            self.damaged_key.set(Some(entry.key().into()));
+        }
+        self.reads.update(|[all, time, failed]| [all + 1, time + took, failed + u64::from(decoded.is_err())]);
+        decoded
+    }
+}
+
+impl Shard {
+    /// A copy of the value of one of its compressed entries.
+    pub(in crate::keyspace) fn decompress(&self, entry: &Entry) -> Result<Value, Damaged> {
+        self.compressing.as_ref().ok_or(Damaged)?.decode(entry)?.into_value()
+    }
+
+    /// As `decompress`, but the shard keeps the copy until `close`.
+    #[cold]
+    pub(in crate::keyspace) fn open(&self, entry: &Entry) -> Result<ValueRef<'_>, Damaged> {
+        let value = self.decompress(entry)?;
+        let mut last = &self.compressing.as_ref().ok_or(Damaged)?.opened;
+        while let Some(opened) = last.get() {
+            last = &opened.next;
+        }
+        Ok(last.get_or_init(|| Box::new(Opened { value, next: OnceCell::new() })).value.view())
+    }
+
+    pub(in crate::keyspace) fn close(&mut self) {
+        self.compressing.iter_mut().for_each(|state| drop(state.opened.take()));
+    }
+
+    /// The value of one of its entries as bytes, unless it may not be compressed or is damaged.
+    pub(in crate::keyspace) fn serialize<'a>(&self, entry: &'a Entry) -> Option<Serialized<'a>> {
+        match entry.plain() {
+            Some(value) => Serialized::of(value),
+            None => self.compressing.as_ref()?.decode(entry).ok(),
+        }
+    }
+
+    /// Visits at most `count` distinct entries from a random position, until `visit` returns false.
+    pub(in crate::keyspace) fn visit_sample(
+        &self,
+        random: u64,
+        count: usize,
+        visit: impl FnMut(&Entry) -> bool,
+    ) {
+        self.table.visit_from(random, count, visit);
+    }
+
+    /// The footprint of a job's entry: as it is, raw, and with the job's result. `None` if its value has changed.
+    pub(in crate::keyspace) fn sizes_of(&self, job: &Job) -> Option<(usize, usize, usize)> {
+        let entry = self.table.find_by(job.hash, |_| true)?;
+        let is_unchanged = match &job.before {
+            Some(before) => entry.encoded() == Some(before),
+            None => entry.plain().and_then(Serialized::of).is_some_and(|value| value == job.value),
+        };
+        let encoded = job.encoded.as_ref().filter(|_| is_unchanged)?;
+        Some((entry.footprint(), entry.plain_footprint(), entry.footprint_with_text(encoded.len())))
+    }
+
+    /// Stores the result of a job that `sizes_of` has accepted. `bytes` is the shard's share of the dictionary.
+    pub(in crate::keyspace) fn put_compressed(
+        &mut self,
+        job: Job,
+        (dictionary, bytes): (&Arc<Dictionary>, usize),
+    ) {
+        let Some(mut encoded) = job.encoded else { return };
+        let Some(index) = self.compressing.get_or_insert_default().index_of(dictionary, bytes) else {
+            return;
+        };
+        encoded::set_dictionary(&mut encoded, index);
+        self.represent(job.hash, |_| true, |entry| entry.put_encoded(&encoded));
+    }
+
+    /// Makes a compressed value raw. Returns false if it is missing or damaged.
+    pub(in crate::keyspace) fn expand(&mut self, hash: u64, wanted: impl Fn(&Entry) -> bool) -> bool {
+        let wanted = |entry: &Entry| entry.is_compressed() && wanted(entry);
+        let Some(Ok(value)) = self.table.find_by(hash, wanted).map(|entry| self.decompress(entry)) else {
+            return false;
+        };
+        self.represent(hash, wanted, |entry| entry.put_plain(value));
+        true
+    }
+
+    /// Makes the value of `key` raw, if it is compressed and intact, and queues it again.
+    #[cold]
+    pub fn expand_for_write(&mut self, key: HashedKey<'_>) {
+        if self.expand(key.hash, |entry| entry.key() == key.bytes)
+            && let Some((state, entry)) =
+                self.compressing.as_mut().zip(self.table.find_mut(key.hash, key.bytes))
+        {
+            state.written(key.hash, entry, true);
+        }
+    }
+
+    /// For tests: flips a bit of the checksum of a compressed value. Returns whether `key` has one.
+    pub fn damage(&mut self, key: HashedKey<'_>) -> bool {
+        let Some(mut encoded) = self.get(key).and_then(Entry::encoded).map(<[u8]>::to_vec) else {
+            return false;
+        };
+        encoded[1] ^= 1;
+        self.represent(key.hash, |entry| entry.key() == key.bytes, |entry| entry.put_encoded(&encoded));
+        true
+    }
+
+    /// Changes how a value is stored, which is neither a write nor an access.
+    fn represent(&mut self, hash: u64, wanted: impl Fn(&Entry) -> bool, change: impl FnOnce(&mut Entry)) {
+        let Some(entry) = self.table.find_by_mut(hash, wanted) else { return };
+        let before = Noted::of(entry);
+        change(entry);
+        entry.set_mark(0);
+        let after = Noted::of(entry);
+        self.note_size(hash, before, after);
+        self.touches.resized(hash, after.bytes);
+    }
+
+    #[cold]
+    pub(super) fn note_compressed(&mut self, before: Noted, after: Noted) {
+        let Some(state) = &mut self.compressing else { return };
+        // Adding first keeps a dictionary that both use.
+        for (entry, sign) in
+            [(after, 1), (before, -1)].into_iter().filter(|(entry, _)| entry.plain_bytes != 0)
+        {
+            state.count(entry, sign);
+        }
+    }
+
+    /// Records that the keys were flushed or swapped.
+    pub(super) fn note_replaced(&mut self) {
+        let state = self.compressing.get_or_insert_default();
+        state.is_replaced = true;
+        state.queues.forget_walks();
+    }
+}

@@ -1,0 +1,121 @@
+//! Starts and stops each store's compression, and compresses values once they are cold.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use std::time::Instant;
+
+use hypercache_config::ValueCompression;
+use hypercache_data::keyspace::compression::Goal;
+use hypercache_data::keyspace::compression::Pass;
+use hypercache_data::keyspace::entry::UnixMillis;
+
+use crate::Registry;
+use crate::Store;
+use crate::compression::or_unlimited;
+use crate::slices::Slices;
+
+/// The longest round, and the pause after one while a store compresses.
+const ROUND: Duration = Duration::from_millis(250);
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+/// A script can hold a shard for long.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
+
+/// `auto` starts when the data would fill this share of a limit without compression, and stops below the second.
+const START_SHARE: f64 = 0.5;
+const STOP_SHARE: f64 = 0.375;
+
+pub struct Compressor {
+    registry: Arc<Registry>,
+}
+
+impl Compressor {
+    pub fn new(registry: Arc<Registry>) -> Self {
+        Self { registry }
+    }
+
+    /// Works for a short time, and returns the pause before the next round. `clock` gives the time.
+    pub fn run_round(&self, clock: impl Fn() -> UnixMillis) -> Duration {
+        let registry = &*self.registry;
+        let node_share = registry.plain_share();
+        for store in registry.all() {
+            store.set_goal(registry.goal_of(store, node_share));
+            if store.keyspace().compression().goal() != Goal::Keep {
+                registry.limit_expansion(store);
+            }
+            if store.keyspace().compression().goal().compresses() {
+                store.ensure_dictionary();
+                store.retrain_if_due();
+            } else {
+                store.estimate_if_due();
+            }
+        }
+        let (began, mut slices) = (Instant::now(), Slices::begin().by_spare_cpu());
+        while registry.all().filter(|store| step(store, &clock, &mut slices)).count() > 0 {
+            if began.elapsed() >= ROUND {
+                return Duration::ZERO;
+            }
+        }
+        let is_busy = |store: &Store| store.keyspace().has_queued_values();
+        if registry.all().any(is_busy) { ROUND } else { IDLE_INTERVAL }
+    }
+}
+
+/// Does one step in each shard that has work. Returns whether any has more.
+fn step(store: &Store, clock: impl Fn() -> UnixMillis, slices: &mut Slices) -> bool {
+    let (keyspace, mut has_more) = (store.keyspace(), false);
+    for index in (0..keyspace.shards()).filter(|index| keyspace.has_work(*index, Pass::Background)) {
+        let taken =
+            keyspace.try_lock_for(index, LOCK_TIMEOUT).map(|mut it| it.take_batch(Pass::Background, clock()));
+        let Some(mut batch) = taken else { continue };
+        has_more |= batch.has_more;
+        if !batch.is_empty() {
+            store.compression.compress(&mut batch);
+            keyspace.lock(index).put_batch(batch);
+        }
+        slices.step(Duration::ZERO);
+    }
+    has_more
+}
+
+impl Registry {
+    fn goal_of(&self, store: &Store, node_share: f64) -> Goal {
+        if self.is_compression_forced.load(Relaxed) {
+            return Goal::Force;
+        }
+        let is_active = store.keyspace().compression().goal().compresses();
+        let share = || node_share.max(store.plain_bytes() as f64 / or_unlimited(store.limit_bytes()) as f64);
+        match self.compression_mode(store) {
+            _ if store.compression.shortage.is_rescuing() => Goal::Compress,
+            Some(ValueCompression::Yes) => Goal::Compress,
+            Some(ValueCompression::Auto) if share() > if is_active { STOP_SHARE } else { START_SHARE } => {
+                Goal::Compress
+            }
+            Some(ValueCompression::No) if store.keyspace().compression_figures().keys > 0 => Goal::Expand,
+            _ => Goal::Keep,
+        }
+    }
+
+    /// The largest share of a node's limit that the data would fill without compression: of this node's, or of one
+    /// that holds its partitions.
+    fn plain_share(&self) -> f64 {
+        let (plain, used) =
+            (self.all().map(Store::plain_bytes).sum::<u64>() as f64, self.used_bytes().max(1) as f64);
+        let of_holders =
+            self.holder_loads().map(|(bytes, capacity)| bytes as f64 * plain / used / capacity.max(1) as f64);
+        of_holders.fold(plain / self.data_limit_bytes().max(1) as f64, f64::max)
+    }
+
+    /// Tells a store how far its values may be expanded.
+    pub(super) fn limit_expansion(&self, store: &Store) {
+        let held = self.held_bytes();
+        let of_holders =
+            self.holder_loads().map(|(bytes, capacity)| held.saturating_add(capacity).saturating_sub(bytes));
+        let joint = of_holders.fold(self.data_limit_bytes(), u64::min);
+        store.keyspace().compression().set_room(
+            or_unlimited(store.limit_bytes()),
+            joint,
+            store.is_evicting(),
+        );
+    }
+}

@@ -1,0 +1,178 @@
+//! Decides when a store gets a new dictionary, and estimates the saving where compression is off.
+
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use hypercache_data::keyspace::compression::Samples;
+use hypercache_data::keyspace::compression::Trial;
+
+use crate::Store;
+use crate::compression::Change;
+use crate::compression::stopwatch;
+
+/// The bytes that are sampled for a dictionary, and for an estimate.
+const TRAINING_BYTES: usize = 2 << 20;
+const ESTIMATE_BYTES: usize = 512 << 10;
+/// A smaller store gets no estimate.
+const ESTIMATED_BYTES_MIN: u64 = 1 << 20;
+
+/// A training is due when this fraction of the data, and at least the minimum, has been written since the last.
+const WRITTEN_DIVISOR: u64 = 4;
+const WRITTEN_BYTES_MIN: u64 = 32 << 10;
+/// Less writing makes a training due after this long.
+const STALE: Duration = Duration::from_secs(600);
+/// A new dictionary must reduce the memory by this fraction, because all values are then compressed again.
+const GAIN_DIVISOR: u64 = 32;
+
+/// The pause after a training, as a multiple of its duration. It doubles with each dictionary that is not adopted.
+const PAUSE_FACTOR: u32 = 50;
+const DOUBLINGS_MAX: u32 = 4;
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// The state after the last training.
+#[derive(Debug, Default)]
+pub(super) struct Schedule {
+    ended: Option<Instant>,
+    pause: Duration,
+    rejections: u32,
+    written_bytes: u64,
+    candidate_bytes: u64,
+    plain_bytes: u64,
+    /// The store's size in the previous round, while compression is off.
+    seen_bytes: u64,
+}
+
+impl Schedule {
+    fn has_paused(&self) -> bool {
+        self.ended.is_none_or(|ended| ended.elapsed() >= self.pause)
+    }
+
+    fn is_stale(&self) -> bool {
+        self.ended.is_none_or(|ended| ended.elapsed() >= STALE)
+    }
+
+    fn is_outdated(&self, store: &Store) -> bool {
+        let written = store.keyspace().compression_figures().written_bytes.saturating_sub(self.written_bytes);
+        written >= WRITTEN_BYTES_MIN && (written >= self.candidate_bytes / WRITTEN_DIVISOR || self.is_stale())
+    }
+
+    fn end(&mut self, took: Duration) {
+        self.pause =
+            (took * (PAUSE_FACTOR << self.rejections.min(DOUBLINGS_MAX))).clamp(PAUSE_MIN, PAUSE_MAX);
+        self.ended = Some(Instant::now());
+    }
+}
+
+/// What compression would save.
+#[derive(Debug, Clone)]
+pub(super) struct Estimate {
+    pub trial: Arc<Trial>,
+    /// The store's size without compression, and its generation, at the time.
+    plain_bytes: u64,
+    generation: u64,
+}
+
+impl Estimate {
+    /// The saving for a store that has grown or shrunk to this size.
+    pub(super) fn saved_of(&self, plain_bytes: u64) -> u64 {
+        let saved =
+            self.trial.candidate_bytes.saturating_sub(self.trial.compressed_bytes()).min(self.plain_bytes);
+        (saved as f64 * plain_bytes as f64 / self.plain_bytes.max(1) as f64) as u64
+    }
+}
+
+impl Store {
+    /// Trains a dictionary if the store has none. Waits if another thread is training.
+    pub(super) fn ensure_dictionary(&self) {
+        let is_missing = || self.keyspace().compression().encoder().is_none();
+        if is_missing() {
+            let mut schedule = self.compression.training.lock();
+            if is_missing() {
+                self.train(&mut schedule);
+            }
+        }
+    }
+
+    /// Trains in the background if the data may have changed.
+    pub(super) fn retrain_if_due(&self) {
+        let mut schedule = self.compression.training.lock();
+        if schedule.has_paused() && schedule.is_outdated(self) {
+            self.train(&mut schedule);
+        }
+    }
+
+    /// Trains because nothing else frees memory, if the data may have changed. A store that is still filling does not
+    /// pause. Returns whether there is a new dictionary.
+    pub(super) fn retrain_for_room(&self) -> bool {
+        let Some(mut schedule) = self.compression.training.try_lock() else {
+            let before = self.keyspace().compression().encoder().map(|encoder| Arc::as_ptr(&encoder));
+            drop(self.compression.training.lock());
+            return before != self.keyspace().compression().encoder().map(|encoder| Arc::as_ptr(&encoder));
+        };
+        let has_grown = || self.plain_bytes() >= schedule.plain_bytes + schedule.plain_bytes / 8;
+        schedule.is_outdated(self) && (schedule.has_paused() || has_grown()) && self.train(&mut schedule)
+    }
+
+    /// Returns whether the new dictionary was adopted.
+    fn train(&self, schedule: &mut Schedule) -> bool {
+        let (began, control) = (Instant::now(), self.keyspace().compression());
+        schedule.written_bytes = self.keyspace().compression_figures().written_bytes;
+        schedule.plain_bytes = self.plain_bytes();
+        let samples = self.samples(TRAINING_BYTES);
+        let (encoder, trial) = samples.train(stopwatch);
+        let current = control.encoder().map(|current| samples.try_out(&current).compressed_bytes());
+        let is_better =
+            current.is_none_or(|current| trial.compressed_bytes() < current - current / GAIN_DIVISOR);
+        let is_adopted = is_better && control.adopt(encoder);
+        let took = began.elapsed();
+        schedule.candidate_bytes = trial.candidate_bytes;
+        schedule.rejections = if is_adopted { 0 } else { schedule.rejections + 1 };
+        schedule.end(took);
+        if samples.count() > 0 {
+            self.compression.trainings.add(1, took);
+            let (dictionary_bytes, samples) = (trial.dictionary_bytes, samples.count() as u64);
+            self.compression.report(Change::Trained {
+                dictionary_bytes,
+                samples,
+                ratio: trial.ratio(),
+                is_adopted,
+                took,
+            });
+        }
+        is_adopted
+    }
+
+    fn samples(&self, bytes: usize) -> Samples {
+        self.keyspace().sample_values(bytes, stopwatch())
+    }
+
+    /// The estimate, unless compression is active or the store was flushed since.
+    pub(super) fn estimate(&self) -> Option<Estimate> {
+        let (control, mut estimate) = (self.keyspace().compression(), self.compression.estimate.lock());
+        estimate.take_if(|it| control.goal().compresses() || it.generation != control.generation());
+        estimate.clone()
+    }
+
+    /// Updates the estimate once the store's size has changed and settled. Its dictionary is discarded.
+    pub(super) fn estimate_if_due(&self) {
+        let (mut schedule, plain_bytes) = (self.compression.training.lock(), self.plain_bytes());
+        let has_settled = std::mem::replace(&mut schedule.seen_bytes, plain_bytes).abs_diff(plain_bytes)
+            <= plain_bytes / 16;
+        let is_due = self.estimate().is_none_or(|estimate| {
+            let change = estimate.plain_bytes.abs_diff(plain_bytes);
+            change >= estimate.plain_bytes / WRITTEN_DIVISOR || change > 0 && schedule.is_stale()
+        });
+        if plain_bytes < ESTIMATED_BYTES_MIN {
+            *self.compression.estimate.lock() = None;
+        } else if is_due && has_settled && schedule.has_paused() {
+            let (began, generation) = (Instant::now(), self.keyspace().compression().generation());
+            let trial = Arc::new(self.samples(ESTIMATE_BYTES).train(stopwatch).1);
+            *self.compression.estimate.lock() = Some(Estimate { trial, plain_bytes, generation });
+            self.compression.trainings.add(1, began.elapsed());
+            schedule.rejections = 0;
+            schedule.end(began.elapsed());
+        }
+    }
+}
