@@ -48,6 +48,8 @@ x-node-environment: &node-environment
   # Persistence is off by default. The short interval makes snapshots visible on the dashboard.
   HYPERCACHE_PERSISTENCE: aof+snapshot
   HYPERCACHE_SNAPSHOT_INTERVAL: 1m
+  # Compressed values are written to disk in full. This keeps the files near their size in memory.
+  HYPERCACHE_PERSISTENCE_COMPRESSION: zstd
   # The three nodes form a cluster automatically.
   HYPERCACHE_CLUSTER_ENABLED: "true"
   HYPERCACHE_CLUSTER_SEEDS: node-1:7946,node-2:7946,node-3:7946

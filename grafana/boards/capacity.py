@@ -14,16 +14,23 @@ DATA = gauge(AREAS, where='area=~"data|tables"')
 REPLICAS = "hypercache_memory_replica_bytes"
 # Every node reports the figure of the whole cluster.
 FAILOVER_MISSING = gauge("hypercache_cluster_failover_memory_missing_bytes", of="max")
+COMPRESSED = "hypercache_store_compression_bytes"
+# All stores count towards the node's limit, whichever are selected. An older node has no such series.
+SAVED = 'hypercache_store_compression_saved_bytes{node=~"$node"}'
+PER_NODE = f"(sum without (store) (%s) or 0 * {USED})"
+# In uncompressed bytes, compressing or expanding values is no trend.
+UNCOMPRESSED_GROWTH = f"({GROWTH % USED} + {PER_NODE % (GROWTH % SAVED)})"
+UNCOMPRESSED_ROOM = f"((({LIMIT} > 0) - {USED}) * (1 + {PER_NODE % SAVED} / clamp_min({USED}, 1)))"
 DAY = 86400
 NEVER = 10**10
 PREDICTED = "hypercache_store_predicted_hit_ratio"
 TWICE, ONCE = (gauge(PREDICTED, "store", where=f'size="{size}"', of="avg") for size in (2, 1))
 
 
-def until_gone(left, metric, sign=""):
+def until_gone(left, metric, growth):
     """Seconds until nothing is left, as things went for six hours. `NEVER` where it does not shrink. Empty in the first hour: a start would be
     taken for growth."""
-    return or_else(NEVER, f"min({left} / (({sign}{GROWTH % metric} > 0) and {metric} offset 1h))", f"{left} and {metric} offset 1h")
+    return or_else(NEVER, f"min({left} / (({growth} > 0) and {metric} offset 1h))", f"{left} and {metric} offset 1h")
 
 
 BOARD = board(
@@ -33,8 +40,9 @@ BOARD = board(
     [
         stat(
             "Time until memory is full",
-            "Extrapolated from the last six hours, for the node that fills first. Requires maxmemory and an hour of data.",
-            until_gone(f"(({LIMIT} > 0) - {USED})", USED),
+            "Extrapolated from the last six hours, for the node that fills first, at its present compression ratio. Requires "
+            "maxmemory and an hour of data.",
+            until_gone(UNCOMPRESSED_ROOM, USED, UNCOMPRESSED_GROWTH),
             unit="s",
             decimals=0,
             words={NEVER: "NO GROWTH TREND"},
@@ -44,7 +52,7 @@ BOARD = board(
         stat(
             "Time until disk is full",
             "Extrapolated from the last six hours, for the node that fills first. Requires an hour of data.",
-            until_gone(DISK, DISK, "-"),
+            until_gone(DISK, DISK, "-" + GROWTH % DISK),
             unit="s",
             decimals=0,
             words={NEVER: "NO GROWTH TREND"},
@@ -197,6 +205,59 @@ BOARD = board(
             unit="percentunit",
             overrides=[beside("/ sampling ratio$/", "percentunit")],
             links=[to("effectiveness", "store")],
+        ),
+    ],
+    "Value compression",
+    [
+        graph(
+            "Memory saved by compression",
+            "After subtracting the dictionaries, with replicas. The estimate is what a store would save if it compressed its values.",
+            {
+                "{{store}}": gauge("hypercache_store_compression_saved_bytes", "store"),
+                "{{store}} estimate": gauge("hypercache_store_compression_estimated_saved_bytes", "store") + " > 0",
+            },
+            unit="bytes",
+            overrides=[limit("/ estimate$/")],
+        ),
+        graph(
+            "Compression ratio",
+            "The uncompressed size of the compressed keys, divided by their memory with the dictionaries.",
+            {
+                "{{store}}": ratio(
+                    gauge(COMPRESSED, "store", where='kind="uncompressed"'), gauge(COMPRESSED, "store", where='kind!="uncompressed"')
+                )
+            },
+            empty="Nothing is compressed",
+        ),
+        graph(
+            "CPU cores used by compression",
+            "Decompression is part of the commands' execution time. Training and most compression run in the background.",
+            {"{{store}} {{operation}}": rate("hypercache_store_compression_cpu_seconds_total", "store", "operation")},
+            stacked=True,
+        ),
+    ],
+    [
+        graph(
+            "Compressed and queued keys",
+            "A written value is queued until it is compressed or found not to shrink.",
+            {"{{store}} {{state}}": gauge("hypercache_store_compression_keys", "store", "state")},
+        ),
+        graph(
+            "Compression operations",
+            "A damaged read is a compressed value that failed its checksum; there should be none.",
+            {
+                "{{operation}}": rate("hypercache_store_compression_operations_total", "operation"),
+                "damaged reads": rate("hypercache_store_compression_damaged_total"),
+            },
+            unit="ops",
+        ),
+        graph(
+            "Compressing nodes and dictionaries",
+            "With auto, each node starts to compress at half of a memory limit. A dictionary is freed with the last value that uses it.",
+            {
+                "{{store}} nodes": gauge("hypercache_store_compression_active", "store"),
+                "{{store}} dictionaries": gauge("hypercache_store_compression_dictionaries", "store"),
+            },
         ),
     ],
     "Process memory",

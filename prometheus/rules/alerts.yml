@@ -381,6 +381,15 @@ groups:
           runbook: docs/runbooks.md#datadamaged
           dashboard: "http://localhost:3000/d/hc-persistence?var-node={{ $labels.node }}"
 
+      - alert: ValueDamaged
+        expr: increase(hypercache_store_compression_damaged_total[10m]) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "A value in the store {{ $labels.store }} is damaged in the memory of {{ $labels.node }}"
+          description: "A compressed value failed its checksum. Reads of its key fail, and so do snapshots and full syncs from this node, until the key is written again or deleted. The log identifies it (event.action:compression-value-damaged). Test the host's memory."
+          runbook: docs/runbooks.md#valuedamaged
+          dashboard: "http://localhost:3000/d/hc-capacity?var-node={{ $labels.node }}"
+
       - alert: FaultInside
         expr: increase(hypercache_panics_total[10m]) > 0
         labels: { severity: warning }

@@ -28,6 +28,9 @@ groups:
       - record: cluster:hypercache_finding_covered:info
         expr: group by (cluster) (last_over_time(ALERTS{alertname="QueueStalled"}[6m]))
         labels: { kind: queue-stalled }
+      - record: cluster:hypercache_finding_covered:info
+        expr: group by (cluster) (last_over_time(ALERTS{alertname="ValueDamaged"}[6m]))
+        labels: { kind: value-damaged }
 
       # One node evaluates the findings. Dropping its labels, and keep_firing_for, carry an alert across a failover.
       - alert: FindingCritical

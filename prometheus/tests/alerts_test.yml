@@ -523,6 +523,24 @@ tests:
               dashboard: "http://localhost:3000/d/hc-cluster?var-node=node-1"
       - { eval_time: 20m, alertname: ReplicaDiffers, exp_alerts: [] }
 
+  - name: a damaged value alerts until ten minutes after its last read
+    interval: 1m
+    input_series:
+      - { series: 'hypercache_store_compression_damaged_total{cluster="c",node="node-1",store="s"}', values: "0x5 1x15" }
+      - { series: 'hypercache_store_compression_damaged_total{cluster="c",node="node-2",store="s"}', values: "0x20" }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: ValueDamaged, exp_alerts: [] }
+      - eval_time: 7m
+        alertname: ValueDamaged
+        exp_alerts:
+          - exp_labels: { severity: page, cluster: c, node: node-1, store: s }
+            exp_annotations:
+              summary: "A value in the store s is damaged in the memory of node-1"
+              description: "A compressed value failed its checksum. Reads of its key fail, and so do snapshots and full syncs from this node, until the key is written again or deleted. The log identifies it (event.action:compression-value-damaged). Test the host's memory."
+              runbook: docs/runbooks.md#valuedamaged
+              dashboard: "http://localhost:3000/d/hc-capacity?var-node=node-1"
+      - { eval_time: 17m, alertname: ValueDamaged, exp_alerts: [] }
+
   - name: a loss alerts for an hour, also if it happened before the first scrape
     interval: 1m
     input_series:

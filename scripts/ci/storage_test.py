@@ -15,7 +15,8 @@ from compose_test import MIB, ROOT, load
 
 BUDGET_GB = 10
 HISTORY_MB = 64
-# docs/sizing.md: three snapshots, and the WAL since the previous one.
+# docs/sizing.md: three snapshots, and the WAL since the previous one. With zstd, a snapshot is no larger
+# than its data in memory.
 DISK_PER_DATA_BYTE = 5
 LOG_STREAMS = 3
 # What no setting limits: Elasticsearch's merges, Tempo's blocks awaiting deletion, Prometheus's compactions,
@@ -77,6 +78,10 @@ class Budget(unittest.TestCase):
         configured = limits(self.services)
         documented = {name: int(size.replace(",", "")) for name, size in rows}
         self.assertEqual(documented, {**configured, "Total": sum(configured.values())})
+
+    def test_the_data_files_are_compressed_like_the_values_in_memory(self):
+        nodes = [service["environment"] for name, service in self.services.items() if name.startswith("node-")]
+        self.assertEqual({node.get("HYPERCACHE_PERSISTENCE_COMPRESSION") for node in nodes}, {"zstd"})
 
     def test_every_volume_is_counted(self):
         mounts = [mount for service in self.services.values() for mount in service.get("volumes", [])]

@@ -39,8 +39,8 @@ pub const COMMANDS: &[Spec] = &[
     Spec::node("PREFIXES", -1, &Handler::new(prefixes)).with(FLAGS).stores(StoreAccess::Named(store_options::<1>)).doc(
         "7.2.0",
         "Returns keys, memory, traffic, hit ratio and CPU time by key pattern. A HyperCache extension.",
-        "[STORE store] [BY <MEMORY | KEYS | READS | WRITES | MISSES | EVICTIONS | BYTES | CPU>] [COUNT count] \
-         [NODE name]",
+        "[STORE store] [BY <MEMORY | KEYS | READS | WRITES | MISSES | EVICTIONS | BYTES | CPU | SAVED>] \
+         [COUNT count] [NODE name]",
         "O(N) where N is the number of stores",
     ),
     Spec::node("QUEUES", -1, &Handler::new(queues)).with(FLAGS).stores(StoreAccess::Named(store_options::<1>)).doc(

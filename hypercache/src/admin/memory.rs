@@ -16,6 +16,7 @@ use crate::command::spec::Group;
 use crate::command::spec::Spec;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
+use crate::store::compression::Stats;
 use crate::store::pressure::Level;
 
 pub const COMMANDS: &[Spec] = &[Spec::container("MEMORY", Group::Server, MEMORY).doc(
@@ -76,7 +77,7 @@ fn stats(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome 
     let scripts = node.scripting.census();
     let (areas, _) = node.accounting.read_recent();
     let percent = |part: u64, total: u64| if total == 0 { 0.0 } else { 100.0 * part as f64 / total as f64 };
-    reply.map(29 + stores.len());
+    reply.map(34 + stores.len());
     for (name, bytes) in [
         ("peak.allocated", peak),
         ("total.allocated", used),
@@ -121,7 +122,16 @@ fn stats(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome 
     reply.integer(memory.resident().wrapping_sub(used).cast_signed());
     write_count("replication.dataset", node.registry.replica_bytes(), reply);
     write_count("replication.buffers", areas.of(Area::SyncBuffers), reply);
+    write_compression(&node.registry.compression_stats(), reply);
     Ok(Flow::Continue)
+}
+
+fn write_compression(stats: &Stats, reply: &mut ReplyWriter) {
+    write_count("compression.keys", stats.keys, reply);
+    write_count("compression.dictionaries.bytes", stats.dictionary_bytes, reply);
+    write_count("compression.saved.bytes", stats.saved_bytes(), reply);
+    write_count("compression.estimated-saved.bytes", stats.estimated_saved_bytes, reply);
+    write_double("compression.ratio", stats.ratio().unwrap_or(1.0), reply);
 }
 
 fn write_count(name: &str, bytes: u64, reply: &mut ReplyWriter) {
@@ -236,7 +246,7 @@ mod tests {
         let mut fixture = Fixture::new();
         fixture.raw("SET a 1");
         let redis::Value::Array(parts) = fixture.value("MEMORY STATS") else { panic!("no list") };
-        assert_eq!(parts.len(), 2 * 30);
+        assert_eq!(parts.len(), 2 * 35);
         let value = |name: &str| {
             let at = parts.iter().position(|part| *part == redis::Value::BulkString(name.into())).unwrap();
             &parts[at + 1]

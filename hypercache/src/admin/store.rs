@@ -29,6 +29,8 @@ use crate::config::Word;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::store::Store;
+use crate::store::compression::Figure;
+use crate::store::compression::Stats;
 use crate::store::lifecycle::Altered;
 use crate::store::lifecycle::Refusal;
 use crate::telemetry::Event;
@@ -376,7 +378,7 @@ fn describe(store: &Store, totals: &Totals, reply: &mut ReplyWriter) {
     let (rules, census) = (store.rules(), store.census());
     let nothing = StoreTotals::default();
     let counts = totals.stores.get(store.index()).unwrap_or(&nothing);
-    reply.map(26);
+    reply.map(27);
     reply.bulk("name");
     reply.bulk(&rules.name);
     reply.bulk("index");
@@ -430,6 +432,21 @@ fn describe(store: &Store, totals: &Totals, reply: &mut ReplyWriter) {
     reply.bulk(if rules.sharded { "yes" } else { "no" });
     reply.bulk("value-compression");
     reply.bulk(rules.value_compression.word());
+    reply.bulk("value-compression-stats");
+    describe_compression(&store.compression_stats(), reply);
+}
+
+fn describe_compression(stats: &Stats, reply: &mut ReplyWriter) {
+    let figures = stats.figures();
+    reply.map(figures.len());
+    for (name, figure) in figures {
+        reply.bulk(name.replace('_', "-"));
+        match figure {
+            Figure::Count(count) => reply.integer(count.cast_signed()),
+            Figure::Seconds(number) | Figure::Ratio(Some(number)) => reply.double(number),
+            Figure::Ratio(None) => reply.null(),
+        }
+    }
 }
 
 fn describe_persistence(persistence: &config::Persistence, reply: &mut ReplyWriter) {

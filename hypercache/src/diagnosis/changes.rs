@@ -139,7 +139,8 @@ fn translate(event: &ChangeEvent, store_name: impl Fn(&str) -> Option<String>) -
             // These values are key patterns.
             name @ ("prefix-patterns" | "prefix-roles") => (CONFIG, name, format!("CONFIG SET {name}")),
             name => {
-                let subject = if is_raised(old, new) { "" } else { name };
+                let is_relief = is_raised(old, new) || name == "value-compression" && new != "no";
+                let subject = if is_relief { "" } else { name };
                 (CONFIG, subject, format!("CONFIG SET {name} '{new}' (was '{old}')"))
             }
         },

@@ -11,6 +11,7 @@ use crate::clock::unix_millis;
 use crate::cluster::map::MemberStatus;
 use crate::diagnosis::Diagnoser;
 use crate::diagnosis::changes::Change;
+use crate::diagnosis::compression::Compression;
 use crate::diagnosis::monitor::HotKeys;
 use crate::diagnosis::monitor::Readings;
 use crate::diagnosis::mutes::Mute;
@@ -75,6 +76,7 @@ pub(super) struct StoreEvidence {
     /// Key, type and bytes.
     pub big_keys: Vec<(Box<[u8]>, String, u64)>,
     pub stampedes: Vec<Stampede>,
+    pub compression: Compression,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -184,6 +186,7 @@ impl Diagnoser {
                 .map(|it| (it.key, it.kind.to_owned(), it.bytes))
                 .collect(),
             stampedes: stampedes.collect(),
+            compression: Compression::of(store, registry),
             name,
         }
     }

@@ -5,6 +5,7 @@
 
 pub mod changes;
 pub mod clients;
+mod compression;
 mod document;
 mod evidence;
 pub mod findings;

@@ -10,6 +10,7 @@ use crate::diagnosis::Diagnoser;
 use crate::diagnosis::Document;
 use crate::diagnosis::Report;
 use crate::diagnosis::Viewer;
+use crate::diagnosis::compression::Compression;
 use crate::diagnosis::document::Field;
 use crate::diagnosis::profile::Profile;
 use crate::diagnosis::profile::Writer;
@@ -32,7 +33,7 @@ use crate::survey::Survey;
 use crate::telemetry::meters::MISS_REASONS;
 
 /// What patterns can be sorted by.
-const ORDERS: [(&str, &[Figure]); 8] = [
+const ORDERS: [(&str, &[Figure]); 9] = [
     ("memory", &[Figure::Memory]),
     ("keys", &[Figure::Keys]),
     ("reads", &[Figure::Reads]),
@@ -41,6 +42,7 @@ const ORDERS: [(&str, &[Figure]); 8] = [
     ("evictions", &[Figure::Evictions]),
     ("bytes", &[Figure::Bytes]),
     ("cpu", &[Figure::Cpu]),
+    ("saved", &[Figure::SavedMemory, Figure::SavableMemory]),
 ];
 
 /// The arguments of `PREFIXES`.
@@ -59,7 +61,8 @@ impl Request {
     /// Sets the sort order by its name.
     pub fn sort_by(&mut self, name: &str) -> Result<(), &'static str> {
         let order = ORDERS.iter().position(|(known, _)| known.eq_ignore_ascii_case(name));
-        self.order = order.ok_or("must be memory, keys, reads, writes, misses, evictions, bytes or cpu")?;
+        self.order =
+            order.ok_or("must be memory, keys, reads, writes, misses, evictions, bytes, cpu or saved")?;
         Ok(())
     }
 }
@@ -229,6 +232,8 @@ impl Pattern {
             ("role", Field::Text(self.role.word().to_owned())),
             ("role_pinned", Field::Flag(self.profile.pinned_role.is_some())),
             ("writers", Field::List(self.profile.writers(Writes::All).into_iter().map(writer).collect())),
+            ("saved_bytes", count(Figure::SavedMemory)),
+            ("estimated_saved_bytes", count(Figure::SavableMemory)),
         ])
     }
 }
@@ -248,6 +253,9 @@ pub struct Part {
     /// The age of the oldest census.
     age_seconds: f64,
     patterns_max: usize,
+    /// By store.
+    #[serde(default)]
+    compression: Vec<(String, Compression)>,
 }
 
 impl Diagnoser {
@@ -284,6 +292,7 @@ impl Query for Request {
             let age = snapshot.measured.map_or(0, |measured| now.saturating_sub(measured));
             part.age_seconds = part.age_seconds.max(age as f64 / 1e3);
             part.patterns.extend(diagnosis.patterns(store, &snapshot, now));
+            part.compression.push((store.name(), Compression::of(store, registry)));
         }
         Ok(part)
     }
@@ -299,9 +308,15 @@ impl Report for Request {
             |pattern: &Pattern| ORDERS[self.order].1.iter().map(|it| pattern.value(*it)).sum::<f64>();
         patterns.sort_by(|left, right| amount(right).total_cmp(&amount(left)));
         patterns.truncate(self.count.unwrap_or(usize::MAX));
+        let mut stores = BTreeMap::<&str, Compression>::new();
+        for (store, more) in parts().flat_map(|part| &part.compression).filter(|it| viewer.sees_store(&it.0))
+        {
+            stores.entry(store).or_default().merge(more);
+        }
         Document(vec![
             ("age_seconds", Field::decimal(parts().map(|part| part.age_seconds).fold(0.0, f64::max), 1)),
             ("prefixes", Field::List(patterns.iter().map(Pattern::document).collect())),
+            ("compression", Field::List(stores.iter().map(|(store, it)| it.document(store)).collect())),
         ])
     }
 }
@@ -358,6 +373,12 @@ mod tests {
         let again = serde_json::to_value(pattern).unwrap();
         assert_eq!(again["trends"], older["trends"]);
         assert_eq!(again["figures"].as_array().unwrap()[..16], older["figures"].as_array().unwrap()[..]);
+    }
+
+    #[test]
+    fn the_report_of_an_older_build_has_no_compression() {
+        let older = serde_json::json!({ "patterns": [], "age_seconds": 1.0, "patterns_max": 64 });
+        assert!(serde_json::from_value::<Part>(older).unwrap().compression.is_empty());
     }
 
     #[test]

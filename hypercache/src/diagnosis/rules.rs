@@ -2,6 +2,7 @@
 
 pub(super) mod causes;
 mod clients;
+mod compression;
 mod connections;
 mod durability;
 pub(super) mod forecast;
@@ -81,6 +82,7 @@ pub const KINDS: &[&str] = &[
     "traffic-surge",
     "unacknowledged-entries",
     "unread-keys",
+    "value-damaged",
     "value-size-grew",
     "wal-failing",
 ];
@@ -209,6 +211,7 @@ pub(super) fn findings(survey: &Survey<Evidence>) -> Vec<Finding> {
     found.extend(queues::judge(&survey.replies));
     found.extend(locks::judge(&survey.replies));
     found.extend(forecast::judge(&survey.replies));
+    compression::advise(&survey.replies, &mut found);
     recording::add_starts(&mut found, &survey.replies);
     sort(&mut found);
     found

@@ -56,6 +56,7 @@ const FILES: &[File] = files! {
         "command-line.js"
         "command-syntax.js"
         "commands.js"
+        "compression.js"
         "console.js"
         "diagnosis.js"
         "dialogs.js"

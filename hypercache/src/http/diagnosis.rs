@@ -29,7 +29,8 @@ use crate::http::survey;
 pub struct PrefixesQuery {
     /// The store's name or database number. All stores that the user may see if omitted.
     store: Option<String>,
-    /// The sort order: `memory` (the default), `keys`, `reads`, `writes`, `misses`, `evictions`, `bytes` or `cpu`.
+    /// The sort order: `memory` (the default), `keys`, `reads`, `writes`, `misses`, `evictions`, `bytes`, `cpu`
+    /// or `saved`.
     by: Option<String>,
     /// The maximum number of rows. All if omitted.
     #[param(value_type = Option<usize>, minimum = 1)]

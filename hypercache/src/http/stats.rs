@@ -1,5 +1,6 @@
 //! `/stats` and `/api/cache/stats`: node and store statistics as JSON.
 
+mod compression;
 mod merge;
 mod usable;
 
@@ -124,6 +125,7 @@ fn local(state: &HttpState, is_visible: impl Fn(&Store) -> bool) -> Value {
             "areas": areas.labelled().map(by_name).collect::<Map<_, _>>(),
             "allocator": allocator,
             "process": pressure(state),
+            (compression::MEMBER): compression::describe(&state.registry.compression_stats()),
         },
         "cache": effectiveness(totals.hits(), totals.misses_by_reason()),
         "stores": stores.map(|store| one(state, store, &totals)).collect::<Value>(),
@@ -222,6 +224,7 @@ fn one(state: &HttpState, store: &Store, totals: &Totals) -> Value {
         "evicted": store.evictions().evicted_keys(),
         "cache": effectiveness(hits, misses),
         "value_compression": rules.value_compression.word(),
+        (compression::MEMBER): compression::describe(&store.compression_stats()),
     })
 }
 

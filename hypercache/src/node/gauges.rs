@@ -1,6 +1,7 @@
 //! Sets the gauges of the node's state at each scrape: stores, connections and limits.
 
 mod cluster;
+mod compression;
 pub mod persistence;
 mod redis_replication;
 mod zeros;
@@ -28,6 +29,12 @@ pub fn set_at_each_scrape(state: &Arc<NodeState>, http: &Arc<HttpState>) {
     state.telemetry.on_scrape(Box::new(move || {
         if let (Some(state), Some(http)) = (weak_state.upgrade(), weak_http.upgrade()) {
             set(&state, &http);
+        }
+    }));
+    let registry = Arc::downgrade(&state.registry);
+    state.telemetry.collect_on_scrape(Box::new(move |page| {
+        if let Some(registry) = registry.upgrade() {
+            compression::write(&registry, page);
         }
     }));
 }

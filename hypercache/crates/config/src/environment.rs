@@ -71,6 +71,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_PERSISTENCE", "persistence.mode"),
     ("HYPERCACHE_FSYNC", "persistence.fsync"),
     ("HYPERCACHE_SNAPSHOT_INTERVAL", "persistence.snapshot_interval"),
+    ("HYPERCACHE_PERSISTENCE_COMPRESSION", "persistence.compression"),
     ("HYPERCACHE_RECOVERY", "persistence.recovery"),
     ("HYPERCACHE_RECOVER_TO", "persistence.recover_to"),
     ("HYPERCACHE_CLUSTER_ENABLED", "cluster.enabled"),

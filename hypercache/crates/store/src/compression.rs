@@ -4,12 +4,16 @@
 //! Both use `training` for dictionaries. The mechanism is in `keyspace::compression`.
 
 mod background;
+mod figures;
+mod reporter;
 mod shortage;
 mod training;
 
 pub use background::Compressor;
+pub use figures::Figure;
 pub use hypercache_data::keyspace::compression::Sample;
 pub use hypercache_data::keyspace::compression::Trial;
+pub use reporter::report;
 
 pub(crate) use shortage::Relief;
 
@@ -228,6 +232,15 @@ impl Store {
 }
 
 impl Registry {
+    /// The sum over all stores. The counters include those that were dropped.
+    pub fn compression_stats(&self) -> Stats {
+        let mut sum = Stats::default();
+        self.indexes()
+            .filter_map(|index| self.slot(index))
+            .for_each(|store| sum.add(store.compression_stats()));
+        Stats { is_active: self.all().any(|store| store.keyspace().compression().goal().compresses()), ..sum }
+    }
+
     /// For tests: makes every store compress values of any size as soon as they are written.
     pub fn force_compression(&self) {
         self.is_compression_forced.store(true, Relaxed);
@@ -239,7 +252,7 @@ impl Registry {
     }
 
     /// A store's setting, or `None` while a node of the cluster is not known to support compression.
-    fn compression_mode(&self, store: &Store) -> Option<ValueCompression> {
+    pub fn compression_mode(&self, store: &Store) -> Option<ValueCompression> {
         let is_supported = self.streams().is_none_or(|streams| streams.accepts_level(FEATURE_LEVEL));
         is_supported.then(|| store.rules.load().value_compression)
     }

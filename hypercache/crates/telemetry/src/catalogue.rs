@@ -86,6 +86,33 @@ catalogue! {
     GaugeDef STORE_HOT_KEYS ["store", "keys"] Facade "hypercache_store_hot_keys_ratio";
     "Fraction of a store's accesses that go to its hottest keys; keys is how many (1 or 10)."
 
+    GaugeDef COMPRESSION_ACTIVE ["store"] Collected "hypercache_store_compression_active";
+    "1 while a store compresses values, otherwise 0."
+
+    GaugeDef COMPRESSION_KEYS ["store", "state"] Collected "hypercache_store_compression_keys";
+    "Keys by state, including replicas: compressed, or queued for compression."
+
+    GaugeDef COMPRESSION_BYTES ["store", "kind"] Collected "hypercache_store_compression_bytes";
+    "Memory of the compressed keys; kind is compressed (what they use), uncompressed (what they would use) or dictionaries."
+
+    GaugeDef COMPRESSION_SAVED ["store"] Collected "hypercache_store_compression_saved_bytes";
+    "Memory that value compression saves, after subtracting its dictionaries."
+
+    GaugeDef COMPRESSION_ESTIMATE ["store"] Collected "hypercache_store_compression_estimated_saved_bytes";
+    "Further memory that value compression would save, from a sample; 0 while it is active."
+
+    GaugeDef COMPRESSION_DICTIONARIES ["store"] Collected "hypercache_store_compression_dictionaries";
+    "Compression dictionaries that a store holds."
+
+    CounterDef COMPRESSION_OPERATIONS ["store", "operation"] Collected "hypercache_store_compression_operations_total";
+    "Operations of value compression; operation is compress, decompress or train."
+
+    CounterDef COMPRESSION_CPU ["store", "operation"] Collected "hypercache_store_compression_cpu_seconds_total";
+    "Execution time of value compression; operation is compress, decompress or train."
+
+    CounterDef COMPRESSION_DAMAGED ["store"] Collected "hypercache_store_compression_damaged_total";
+    "Attempts to read a compressed value that is damaged."
+
     CounterDef FILTER_LOOKUPS ["store", "result"] Facade "hypercache_filter_lookups_total";
     "Cuckoo filter lookups; result is negative (hash table lookup skipped), true_positive or false_positive."
 

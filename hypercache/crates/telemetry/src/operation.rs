@@ -74,6 +74,9 @@ operations! {
     STORE_EVICT "store.evict" 0 None;
     "The evictions that one `store-evicted` log line reports. Its duration is their total."
 
+    COMPRESSION_TRAIN "compression.train" 0 None;
+    "Training a dictionary for a store's value compression."
+
     BULK_JOB "bulk.job" 0 None;
     "A `BULK DELETE` or `BULK EXPIRE` job."
 

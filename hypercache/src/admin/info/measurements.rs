@@ -12,8 +12,10 @@ use crate::admin::info::Page;
 use crate::allocator;
 use crate::client::CloseReason;
 use crate::client::topics::Topic;
+use crate::config::Word;
 use crate::config::memory_limit;
 use crate::security::acl::log::Reason;
+use crate::store::compression::Figure;
 use crate::telemetry::meters::MISS_REASONS;
 use crate::telemetry::process;
 use crate::value::number::fixed;
@@ -119,6 +121,7 @@ pub fn memory(facts: &Facts<'_>, page: &mut Page) {
     page.line("mem_aof_buffer", areas.of(Area::WalBuffers));
     page.line("mem_allocator", if allocator::is_jemalloc() { "jemalloc" } else { "system" });
     own_memory(facts, &areas, page);
+    value_compression(node, page);
     page.line("active_defrag_running", u8::from(node.profiler.defragmentation.is_running()));
     page.line("lazyfree_pending_objects", node.disposal.pending_objects());
     page.line("lazyfreed_objects", facts.counts.lazily_freed);
@@ -160,6 +163,22 @@ fn own_memory(facts: &Facts<'_>, areas: &Areas, page: &mut Page) {
     page.line("process_memory_limit_human", human(pressure.limit().bytes));
     page.line("process_memory_limit_source", pressure.limit().source.word());
     page.line("memory_pressure", pressure.level().word());
+}
+
+/// The sum over this node's stores, with their replicas. The mode is that of database 0, like `maxmemory_policy`.
+fn value_compression(node: &NodeState, page: &mut Page) {
+    let mode = node.registry.get(0).map(|store| store.rules().value_compression.word());
+    page.line("value_compression", mode.unwrap_or_default());
+    let stats = node.registry.compression_stats();
+    for (name, figure) in stats.figures() {
+        page.text.push_str("value_compression_");
+        match figure {
+            Figure::Count(count) => page.line(name, count),
+            Figure::Seconds(seconds) => page.line(name, fixed(seconds, 6)),
+            Figure::Ratio(ratio) => page.line(name, fixed(ratio.unwrap_or(1.0), 2)),
+        }
+    }
+    page.line("value_compression_saved_human", human(stats.saved_bytes()));
 }
 
 /// Formats a size like Redis's `*_human` fields.

@@ -36,6 +36,12 @@ pub fn draw_prefixes(rows: &Rows, area: Rect, buffer: &mut Buffer) {
         ("hits", "/recent/hit_ratio", percent),
         ("CPU", "/recent/cpu_ratio", percent),
     ];
+    let is_shown = |(_, pointer, _): &Column| {
+        rows.iter().flatten().any(|row| row.pointer(pointer).and_then(Value::as_u64) > Some(0))
+    };
+    let savings: [Column; 2] =
+        [("saved", "/saved_bytes", bytes), ("can save", "/estimated_saved_bytes", bytes)];
+    let columns: Vec<_> = columns.into_iter().chain(savings.into_iter().filter(is_shown)).collect();
     let name = |row: &Value| format!("{} ({})", text(&row["prefix"]), text(&row["store"]));
     draw(("prefix (estimated)", name), &columns, rows, area, buffer);
 }

@@ -44,6 +44,8 @@ struct Present {
     kind: &'static str,
     encoding: &'static str,
     bytes: usize,
+    /// None unless the value is compressed.
+    uncompressed_bytes: Option<usize>,
     age: u64,
     idle: u64,
     hits: u16,
@@ -55,6 +57,7 @@ impl Present {
             kind: entry.type_name(),
             encoding: entry.encoding(),
             bytes: entry.footprint(),
+            uncompressed_bytes: entry.is_compressed().then(|| entry.plain_footprint()),
             age: entry.age_seconds(now),
             idle: entry.idle_seconds(now),
             hits: entry.hits(),
@@ -73,7 +76,7 @@ fn why(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
         (None, None) => "never_seen",
     };
     let page = &mut Page { reply, now, authors };
-    page.reply.map(15);
+    page.reply.map(16);
     page.word("state", Some(state));
     page.word("type", present.as_ref().map(|present| present.kind));
     page.word("encoding", present.as_ref().map(|present| present.encoding));
@@ -95,6 +98,7 @@ fn why(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
     page.name("events");
     page.reply.array(facts.len());
     facts.iter().for_each(|fact| page.event(fact));
+    page.number("uncompressed_bytes", present.and_then(|present| Some(present.uncompressed_bytes? as u64)));
     Ok(())
 }
 

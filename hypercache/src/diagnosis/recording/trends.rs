@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use crate::clock::unix_millis;
 use crate::diagnosis::Diagnoser;
+use crate::diagnosis::compression::Compression;
 use crate::diagnosis::recording::disk::DiskReading;
 use crate::store::Registry;
 use crate::store::Store;
@@ -23,6 +24,8 @@ const GROWTH_MIN: f64 = 16_384.0;
 const WARM_UP_SECONDS: f64 = 3000.0;
 /// Without a configured limit, writes are refused at about this share of the process's limit.
 const PROCESS_SHARE: f64 = 0.85;
+/// If compression saves more of the growth, it has also compressed older data.
+const SAVED_SHARE_MAX: f64 = 0.95;
 
 /// A steady trend towards a limit.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -36,6 +39,8 @@ pub(in crate::diagnosis) struct Outlook {
     pub free_bytes: f64,
     /// Whether the limit is so near, and so likely to be reached, that this is a finding.
     pub is_near: bool,
+    /// Whether the data takes less memory than the rate and the free bytes say.
+    pub is_compressed: bool,
 }
 
 impl Outlook {
@@ -47,7 +52,10 @@ impl Outlook {
 #[derive(Debug, Clone, Copy, Default)]
 struct Point {
     seconds: f64,
+    /// Without compression, so that compressing or expanding values is no trend.
     bytes: f64,
+    /// The part of them that compression saves.
+    saved: f64,
     /// Keys with a TTL minus keys without one. It rises if most new keys expire.
     expiring: f64,
 }
@@ -60,12 +68,26 @@ struct Track {
 }
 
 /// What limits a track.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 struct Room {
     free: f64,
     used: f64,
     /// The mean remaining TTL of the keys, in seconds.
     ttl: f64,
+    /// The share of the data that compression saves, or will save.
+    saved_share: f64,
+    /// Whether compression has yet to start. `free` includes what it will save.
+    is_saving_pending: bool,
+}
+
+impl Room {
+    /// The uncompressed bytes that still fit, if they compress like those that were added between two points.
+    fn fits(self, from: &Point, to: &Point) -> f64 {
+        let measured = (to.saved - from.saved) / (to.bytes - from.bytes);
+        let is_measured = !self.is_saving_pending && measured <= SAVED_SHARE_MAX;
+        let share = if is_measured { measured } else { self.saved_share };
+        self.free / (1.0 - share.clamp(0.0, SAVED_SHARE_MAX))
+    }
 }
 
 fn slope(from: &Point, to: &Point) -> f64 {
@@ -103,14 +125,23 @@ impl Track {
         if last.bytes - first.bytes < GROWTH_MIN || !is_even || latest < rate / 4.0 || late < early * 0.7 {
             return None;
         }
-        let (seconds, left) = (last.seconds - first.seconds, room.free / rate);
+        let free = room.fits(first, last);
+        let (seconds, left) = (last.seconds - first.seconds, free / rate);
         // A cache that warms up slows down. If that continues, its growth is a geometric series.
-        let levels_off = late < early && late * seconds / 2.0 * late / (early - late) < room.free;
+        let levels_off = late < early && late * seconds / 2.0 * late / (early - late) < free;
         let may_expire = last.expiring > first.expiring
             && seconds < WARM_UP_SECONDS
             && (room.used < room.free || left > room.ttl / 2.0);
         let is_near = left <= SCALES[scale].1 && !levels_off && !may_expire;
-        Some(Outlook { store: None, bytes_per_second: rate, seconds, free_bytes: room.free, is_near })
+        let is_compressed = free > room.free;
+        Some(Outlook {
+            store: None,
+            bytes_per_second: rate,
+            seconds,
+            free_bytes: free,
+            is_near,
+            is_compressed,
+        })
     }
 }
 
@@ -138,6 +169,12 @@ fn fixed_bytes(store: &Store) -> f64 {
     store.census().total_bytes() as f64 * fixed_share(store)
 }
 
+/// The memory that its compressed keys would take in addition if they were not compressed.
+fn saved_bytes(store: &Store) -> f64 {
+    let stats = store.compression_stats();
+    stats.plain_bytes.saturating_sub(stats.bytes) as f64
+}
+
 fn room(store: &Store, registry: &Registry, all_fixed: f64) -> Option<Room> {
     let limits = [
         (store.limit_bytes() as f64, fixed_bytes(store)),
@@ -151,7 +188,14 @@ fn room(store: &Store, registry: &Registry, all_fixed: f64) -> Option<Room> {
         keyspace.mean_deadline(shard).saturating_sub(now) as f64 * keyspace.census_of(shard).expiring as f64
     };
     let ttl = (0..keyspace.shards()).map(ttl).sum::<f64>() / 1e3 / store.census().expiring.max(1) as f64;
-    Some(Room { free: (limit - used).max(0.0), used, ttl })
+    let (saved, pending) = (saved_bytes(store), Compression::of(store, registry).pending_bytes());
+    Some(Room {
+        free: (limit - used + pending * fixed_share(store)).max(0.0),
+        used,
+        ttl,
+        saved_share: (saved + pending) / (store.census().bytes as f64 + saved).max(1.0),
+        is_saving_pending: pending > 0.0,
+    })
 }
 
 impl Trends {
@@ -166,7 +210,8 @@ impl Trends {
             // Evictable keys are not part of the trend. Hash tables are left out because they grow in leaps.
             let expiring =
                 if store.evicts() { 0.0 } else { 2.0 * census.expiring as f64 - census.keys as f64 };
-            track.add(Point { seconds, bytes: census.bytes as f64 * fixed_share(store), expiring });
+            let [stored, saved] = [census.bytes as f64, saved_bytes(store)].map(|it| it * fixed_share(store));
+            track.add(Point { seconds, bytes: stored + saved, saved, expiring });
             let outlook = room(store, registry, all_fixed).and_then(|room| track.outlook(room));
             outlooks.extend(outlook.map(|outlook| Outlook { store: Some(store.name()), ..outlook }));
         }
@@ -184,9 +229,9 @@ impl Trends {
             self.settled_bytes = used - disk.wal_bytes as f64;
         }
         let [whole, settled] = &mut self.disk;
-        whole.add(Point { seconds, bytes: self.settled_bytes + disk.wal_bytes as f64, expiring: 0.0 });
-        settled.add(Point { seconds, bytes: self.settled_bytes, expiring: 0.0 });
-        let (room, (size, interval)) = (Room { free, used, ttl: 0.0 }, disk.compaction);
+        whole.add(Point { seconds, bytes: self.settled_bytes + disk.wal_bytes as f64, ..Point::default() });
+        settled.add(Point { seconds, bytes: self.settled_bytes, ..Point::default() });
+        let (room, (size, interval)) = (Room { free, used, ..Room::default() }, disk.compaction);
         let fills_first = |outlook: &Outlook| {
             size.is_none_or(|size| size.saturating_sub(disk.wal_bytes) >= disk.space.free)
                 && interval.is_none_or(|interval| outlook.seconds_left() < interval.as_secs_f64())
@@ -209,9 +254,14 @@ mod tests {
         let mut track = Track::default();
         let outlooks = (0..=seconds).step_by(5).map(f64::from).map(|seconds| {
             let used = bytes(seconds);
-            track.add(Point { seconds, bytes: used, expiring: if ttl.is_some() { used } else { -used } });
+            track.add(Point {
+                seconds,
+                bytes: used,
+                saved: 0.0,
+                expiring: if ttl.is_some() { used } else { -used },
+            });
             let ttl = ttl.map_or(0.0, |ttl| ttl - seconds.min(ttl) / 2.0);
-            track.outlook(Room { free: 100.0 * MB - used, used, ttl })
+            track.outlook(Room { free: 100.0 * MB - used, used, ttl, ..Room::default() })
         });
         outlooks.collect()
     }
@@ -256,6 +306,37 @@ mod tests {
         assert_eq!(near(&load(40.0)), [0; 0]);
         assert!(near(&load(200.0)).last() <= Some(&210));
         assert!(near(&load(1500.0)).last() <= Some(&1560));
+    }
+
+    /// The seconds until a store with 100 MB is full, after its data has grown from 80 to 92 MB in a minute.
+    fn seconds_left(saved: impl Fn(f64) -> f64, pending_share: f64) -> f64 {
+        let (mut track, bytes) = (Track::default(), |seconds: f64| (80.0 + 0.2 * seconds) * MB);
+        for seconds in (0..=60).step_by(5).map(f64::from) {
+            track.add(Point { seconds, bytes: bytes(seconds), saved: saved(seconds) * MB, expiring: 0.0 });
+        }
+        let saved = saved(60.0) * MB + bytes(60.0) * pending_share;
+        let (used, saved_share, is_saving_pending) =
+            (bytes(60.0) - saved, saved / bytes(60.0), pending_share > 0.0);
+        let room = Room { free: 100.0 * MB - used, used, ttl: 0.0, saved_share, is_saving_pending };
+        track.outlook(room).unwrap().seconds_left().round()
+    }
+
+    #[test]
+    fn compression_extends_a_forecast_if_the_new_data_shrinks() {
+        assert_eq!(seconds_left(|_| 0.0, 0.0), 40.0);
+        assert_eq!(
+            seconds_left(|seconds| 60.0 + 0.15 * seconds, 0.0),
+            1540.0,
+            "all data shrinks to a quarter"
+        );
+        assert_eq!(seconds_left(|_| 0.0, 0.75), 1540.0, "it will when compression starts");
+        assert_eq!(
+            seconds_left(|seconds| 69.0 * (seconds / 30.0).min(1.0), 0.0),
+            1540.0,
+            "it has just started"
+        );
+        assert_eq!(seconds_left(|_| 60.0, 0.0), 340.0, "only the old data shrinks");
+        assert_eq!(seconds_left(|seconds| 60.0 - seconds / 2.0, 0.0), 190.0, "it was turned off");
     }
 
     /// The WAL grows by 1 MB per second on a disk of 500 MB.

@@ -58,7 +58,7 @@ fn explains(change: &Change, finding: &Finding) -> bool {
         (changes::COMMAND, _) => fails(&["ERR script failed"]),
         (changes::ACL, user) => denies(user),
         (changes::CONFIG, "requirepass") => denies(DEFAULT_USER),
-        (changes::CONFIG, "maxmemory" | "maxmemory-policy") => lacks_memory,
+        (changes::CONFIG, "maxmemory" | "maxmemory-policy" | "value-compression") => lacks_memory,
         (changes::CONFIG, "appendonly" | "appendfsync" | "save") => is(DISK) || is(&["commands-slow"]),
         (changes::CONFIG, "maxclients") => is(CONNECTIONS),
         (changes::CONFIG, "timeout") => fails(&["idle"]),

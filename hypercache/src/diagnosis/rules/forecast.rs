@@ -73,11 +73,12 @@ impl Forecast<'_> {
             None => format!("The disk of {node}"),
         };
         format!(
-            "{what} will be full in about {}: {} are free, and usage grew steadily by {} per minute in the last {}.",
+            "{what} will be full in about {}: {} are free, and usage grew steadily by {} per minute in the last {}.{}",
             duration(self.outlook.seconds_left().max(1.0).round()),
             bytes(*free_bytes),
             bytes(bytes_per_second * 60.0),
             duration((seconds / 60.0).round() * 60.0),
+            if self.outlook.is_compressed { " Both sizes are before compression." } else { "" },
         )
     }
 
@@ -142,7 +143,14 @@ mod tests {
             pattern
         };
         let (store, is_near) = (Some("default".to_owned()), free_bytes < 9e7);
-        let outlooks = vec![Outlook { store, bytes_per_second: 1e5, seconds: 60.0, free_bytes, is_near }];
+        let outlooks = vec![Outlook {
+            store,
+            bytes_per_second: 1e5,
+            seconds: 60.0,
+            free_bytes,
+            is_near,
+            is_compressed: false,
+        }];
         (
             name.into(),
             Evidence { patterns: rates.iter().map(pattern).collect(), outlooks, ..Evidence::default() },

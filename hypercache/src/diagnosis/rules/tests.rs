@@ -5,6 +5,7 @@ use crate::client::meter::Measure;
 use crate::client::usage::Account;
 use crate::client::usage::Expensive;
 use crate::client::usage::Owner;
+use crate::diagnosis::compression::Compression;
 use crate::diagnosis::evidence::Replica;
 use crate::diagnosis::prefixes::Pattern;
 use crate::store::prefixes::Figure;
@@ -73,6 +74,50 @@ fn more_memory_is_recommended_only_if_it_would_help() {
             (it.patterns[0].rates[Figure::MissesEvicted], it.patterns[0].rates[Figure::Evictions]) =
                 (400.0, 400.0);
             it.stores[0].predictions = Some(predictions);
+        });
+    }
+}
+
+#[test]
+fn a_full_store_is_told_to_compress_if_that_is_off_and_would_help() {
+    for (is_off, estimated_saved_bytes, is_advised) in
+        [(true, 600, true), (true, 100, false), (false, 600, false)]
+    {
+        let found = diagnose(|it| {
+            let store = &mut it.stores[0];
+            (store.rejects_writes, store.used_bytes) = (true, 1000);
+            store.compression = Compression { is_off, estimated_saved_bytes, ..Compression::default() };
+            it.pressure = Some("high".into());
+        });
+        let [store, node] = ["store-full", "memory-pressure"]
+            .map(|kind| &found.iter().find(|it| it.kind == kind).unwrap().action);
+        assert_eq!(
+            store.contains("60.0 % of the data. Enable it with STORE ALTER s "),
+            is_advised,
+            "{store}"
+        );
+        assert_eq!(node.contains("60.0 % of the data. STORE LIST"), is_advised, "{node}");
+    }
+}
+
+#[test]
+fn slow_growth_is_no_finding_if_compression_makes_room_for_it() {
+    // Uncompressed, the next ten minutes add 12 MB to a store with 10 of 16 MB.
+    let grow = |evidence: &mut Evidence| {
+        let slopes = [[2e4; 3], [0.0; 3], [0.0; 3], [0.0; 3]];
+        evidence.patterns[0].trends[1] = Some(Trend { seconds: 360.0, slopes });
+        (evidence.stores[0].used_bytes, evidence.stores[0].limit_bytes) = (10_000_000, Some(16_000_000));
+    };
+    expect(&["memory-growth"], grow);
+    expect(&[], |it| {
+        grow(it);
+        it.patterns[0].figures[Figure::SavedMemory].value = 2e7;
+    });
+    for (kinds, is_off) in [(&["memory-growth"][..], true), (&[], false)] {
+        expect(kinds, |it| {
+            grow(it);
+            it.stores[0].compression =
+                Compression { is_off, estimated_saved_bytes: 7_000_000, ..Compression::default() };
         });
     }
 }

@@ -77,6 +77,15 @@ const RULES: &[Rule] = &[
         ..ERROR
     },
     Rule {
+        events: &["compression-value-damaged"],
+        kind: "value-damaged",
+        is_critical: true,
+        seconds: 600,
+        action: "Reads of the key fail, and so do snapshots and full syncs from this node, until it is written again or \
+                 deleted. The node's log identifies it. Test the host's memory; if that is healthy, report a bug.",
+        ..ERROR
+    },
+    Rule {
         events: &["replication-copy-repeated"],
         kind: "full-sync-failing",
         seconds: 300,

@@ -3,6 +3,7 @@
 import { jobsRefused, readJobs } from './bulk-jobs.js';
 import { clientsRefused, readClients } from './clients.js';
 import { forgetCommands, prepareCommandLine } from './command-line.js';
+import { showCompression } from './compression.js';
 import { diagnosisRefused, latestDiagnosis, readDiagnosis, showDiagnosis } from './diagnosis.js';
 import { byId, heedOverflow, make, refusal, say } from './elements.js';
 import { historyRefused, readHistory, showLive } from './history.js';
@@ -70,6 +71,7 @@ async function readStatistics() {
   showInstruments(stats, known.recent);
   showLive(readings.history);
   showStores(stats.stores);
+  showCompression(stats.stores, known.recent);
 }
 
 /** A user who may not read statistics can still browse keys and run commands. */

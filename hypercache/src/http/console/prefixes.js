@@ -104,12 +104,27 @@ const REPAIR = {
   control: ({ store, prefix }) => (prefix === REST ? '' : button('Repair…', () => repairPattern(store, text(prefix)), { class: 'small' })),
 };
 
+/**
+ * What compression saves, or else what it would save.
+ * @type {Column}
+ */
+const SAVED = {
+  id: 'saved',
+  by: 'saved',
+  title: 'Saved',
+  value: (row) => row.saved_bytes || row.estimated_saved_bytes || null,
+  format: (value, row) => `${row.saved_bytes ? '' : '≈'}${bytes(value)}`,
+  detail: ({ saved_bytes: saved, estimated_saved_bytes: estimate, memory_bytes: memory }) =>
+    saved ? `ratio\u00a0${((memory + saved) / memory).toFixed(1)}×` : estimate ? 'if\u00a0compressed' : '',
+};
+
 /** @type {Column[]} */
 const CONTENT = [
   { id: 'prefix', title: 'Prefix', value: (row) => text(row.prefix), detail: origin, href: keysLink, ascending: true },
   { id: 'role', title: 'Role and writers', value: role, detail: writers, ascending: true },
   total('keys', 'keys', 'Keys', count),
   total('memory_bytes', 'memory', 'Memory', bytes),
+  SAVED,
   { id: 'no-ttl', by: 'keys', title: 'No TTL', value: (row) => row.no_ttl_ratio, format: percent },
 ];
 const HIT_RATIO = { id: 'hit-ratio', by: 'misses', title: 'Hit ratio', format: percent, ascending: true };

@@ -1,5 +1,7 @@
 // What has happened between two readings of /stats, which counts from the start of the node.
 
+import { cpuSeconds } from './compression.js';
+
 /** Seconds that figures are taken over, so that one odd second does not make them jump. */
 const WINDOW_SECONDS = 10;
 /** Seconds that charts look back. */
@@ -71,6 +73,7 @@ export function difference(before, after) {
     return { name, calls: of('calls'), failed: of('failed'), slow: of('slow'), latency };
   });
   const [hits, misses] = ['hits', 'misses'].map((what) => rate(after.cache[what], before.cache[what]));
+  const compressing = ({ stores }, name) => cpuSeconds(stores.find((store) => store.name === name)?.value_compression_stats);
   return {
     commands: rate(after.commands.total, before.commands.total),
     failed: rate(after.commands.failed, before.commands.failed),
@@ -86,6 +89,7 @@ export function difference(before, after) {
     bytesIn: rate(after.network.bytes_in, before.network.bytes_in),
     bytesOut: rate(after.network.bytes_out, before.network.bytes_out),
     processors: rate(after.processor_seconds, before.processor_seconds),
+    compressionCores: new Map(after.stores.map(({ name }) => [name, rate(compressing(after, name), compressing(before, name))])),
   };
 }
 

@@ -46,7 +46,7 @@ bodies! {
     MissRatios = miss_ratios();
     NewStore = new_store();
     PersistenceStatistics = persistence_statistics();
-    Prefixes = report(&[("age_seconds", of("number")), ("prefixes", array(prefix()))]);
+    Prefixes = report(&[("age_seconds", of("number")), ("prefixes", array(prefix())), ("compression", compression())]);
     SlowCommands = slow_commands();
     Store = json!({ "type": "object", "required": ["name"] });
     StoreFilter = store_filter();
@@ -181,6 +181,10 @@ fn key_history() -> Value {
             "size_bytes ttl_ms age_seconds idle_seconds hits written_at left_at limit_bytes",
             of("integer|null"),
         ),
+        (
+            "uncompressed_bytes?",
+            described("integer|null", "The size without compression, if the value is compressed."),
+        ),
         ("written_by", author.clone()),
         ("flushed", nullable(&[("at", of("integer|null")), ("by", author)])),
         ("events", array(event)),
@@ -268,6 +272,7 @@ fn prefix() -> Value {
     object(&[
         ("store prefix", of("string")),
         (counts, of("integer")),
+        ("saved_bytes estimated_saved_bytes", of("integer")),
         ("no_ttl_ratio hit_ratio", of("number|null")),
         ("misses_by_reason", object(&[("never_seen deleted expired evicted", of("integer"))])),
         ("cpu_seconds", of("number")),
@@ -278,6 +283,12 @@ fn prefix() -> Value {
         ("role", one_of(&crate::config::Role::WORDS.map(|(word, _)| word).join(" "))),
         ("writers", array(object(&[("client host", of("string")), ("share", of("number"))]))),
     ])
+}
+
+fn compression() -> Value {
+    let sizes = ("saved_bytes estimated_saved_bytes", of("integer"));
+    let store = object(&[("store", of("string")), sizes, ("cpu_seconds", of("number"))]);
+    describe(array(store), "The value compression of each store, with its replicas.")
 }
 
 fn client() -> Value {

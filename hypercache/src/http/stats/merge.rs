@@ -4,6 +4,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use crate::http::stats::NodeReport;
+use crate::http::stats::compression;
 use crate::survey::Survey;
 
 /// The members that are added up. All others are those of the first node.
@@ -20,6 +21,7 @@ const STORE_SUMS: &[&str] = &[
     "expired",
     "evicted",
     "cache",
+    compression::MEMBER,
 ];
 /// Memory pressure levels, in ascending order.
 const PRESSURES: [&str; 3] = ["elevated", "high", "critical"];
@@ -80,6 +82,10 @@ fn add(name: &str, sum: &mut Value, other: &Value) {
         ("limit_bytes", sum, _) if *sum == 0 || *other == 0 => *sum = 0.into(),
         ("pressure", sum, _) if severity(other) > severity(sum) => sum.clone_from(other),
         (_, sum @ Value::Null, _) => sum.clone_from(other),
+        (compression::MEMBER, sum, Value::Object(_)) => {
+            add("", sum, other);
+            compression::recompute_ratio(sum);
+        }
         (_, Value::Object(sums), Value::Object(others)) => {
             for (name, other) in others {
                 add(name, sums.entry(name).or_insert(Value::Null), other);
@@ -101,6 +107,7 @@ fn add(name: &str, sum: &mut Value, other: &Value) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::compression::Stats;
 
     #[test]
     fn counts_add_up_but_bounds_ratios_and_levels_do_not() {
@@ -119,5 +126,19 @@ mod tests {
         assert_eq!(sum, stats(1.5, 1, 3, 20, "high"));
         add_members(&mut sum, &stats(1.0, 4, 0, 0, "elevated"), NODE_SUMS);
         assert_eq!(sum, stats(2.5, 5, 3, 0, "high"));
+    }
+
+    #[test]
+    fn the_compression_ratio_is_that_of_the_sum_and_an_older_node_adds_nothing() {
+        let node = |bytes, plain_bytes| {
+            let stats = Stats { bytes, plain_bytes, dictionary_bytes: 10, ..Stats::default() };
+            json!({ (compression::MEMBER): compression::describe(&stats) })
+        };
+        let mut sum = json!({});
+        for other in [json!({}), node(90, 800), json!({}), node(290, 400)] {
+            add_members(&mut sum, &other, STORE_SUMS);
+        }
+        let sum = &sum[compression::MEMBER];
+        assert_eq!((&sum["ratio"], &sum["saved_bytes"]), (&json!(3.0), &json!(800)));
     }
 }

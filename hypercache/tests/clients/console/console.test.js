@@ -66,6 +66,7 @@ describe('the console', { timeout: 600_000 }, () => {
     await eventually('the line to go on', async () => (await drawn()) !== first);
     await visit(page, 'Stores');
     await reads(page, '#stores', /default.*sessions/);
+    await reads(page, '#compression-stores', /defaultauto \(not active\)\d/);
     await reads(page, '#curve-words', /The predicted hit ratio is [\d.]+\s% at/);
     await visit(page, 'Events');
     await page.locator('#events-told li').first().waitFor();

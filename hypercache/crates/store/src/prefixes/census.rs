@@ -4,6 +4,7 @@
 //! time, so differences between two censuses have little noise. The largest keys are counted exactly.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::HashMap;
@@ -19,6 +20,7 @@ use hypercache_system::background::Courtesy;
 
 use crate::Registry;
 use crate::Store;
+use crate::compression::Trial;
 use crate::prefixes::Figure;
 use crate::prefixes::Figures;
 use crate::prefixes::Wave;
@@ -59,6 +61,8 @@ pub(super) struct Stored {
     pub elements: f64,
     /// The keys that expire in each of the next seconds; empty if there are none.
     expiries: Vec<f32>,
+    /// The memory of the keys that could be compressed and are not.
+    compressible_bytes: f64,
 }
 
 impl Stored {
@@ -85,8 +89,8 @@ pub struct BigKey {
     pub bytes: u64,
 }
 
-/// A census is needed when this changes: the sizes, the writes and the settings.
-type Fingerprint = (Census, f64, u64);
+/// A census is needed when this changes: the sizes, the writes, the settings and the estimate of compression.
+type Fingerprint = (Census, f64, u64, Option<Arc<Trial>>);
 
 /// When a store's next census is due.
 #[derive(Debug, Default)]
@@ -113,7 +117,8 @@ impl Schedule {
         let (selected, sizes) = (store.selected(), registry.own_census(store));
         let (writes, is_new) =
             prefixes.with_table(settings, |table| (table.writes(), table.measured.is_none()));
-        let (fingerprint, elapsed) = ((sizes, writes, settings.version()), now.abs_diff(self.taken));
+        let (fingerprint, elapsed) =
+            ((sizes, writes, settings.version(), store.compression_trial()), now.abs_diff(self.taken));
         if !is_new && fingerprint == self.fingerprint && elapsed < UNCHANGED_PAUSE_MS.max(self.pause_ms) {
             return prefixes.with_table(settings, |table| table.confirm(now));
         }
@@ -132,6 +137,9 @@ impl Schedule {
             // The first keys were classified with an older vocabulary.
             let Some(again) = Count::take(store, registry, count.classifier, share, now) else { return };
             count = again;
+        }
+        if let Some(trial) = &fingerprint.3 {
+            count.estimate_savings(trial);
         }
         let error = count.worst_error();
         if error > ERROR_MAX {
@@ -158,6 +166,9 @@ struct Copied {
     /// Where its key ends in `Count::keys`.
     end: usize,
     bytes: usize,
+    /// What compression saves, if it is compressed.
+    saved_bytes: Option<usize>,
+    is_compressible: bool,
     deadline: Option<UnixMillis>,
     type_index: usize,
     elements: usize,
@@ -236,6 +247,8 @@ impl Count {
         self.copied.push(Copied {
             end,
             bytes,
+            saved_bytes: entry.is_compressed().then(|| entry.plain_footprint().saturating_sub(bytes)),
+            is_compressible: entry.is_compressible(),
             deadline,
             type_index: entry.type_index(),
             elements: entry.elements(),
@@ -247,7 +260,8 @@ impl Count {
     /// Counts the copied entries. `overhead` is a key's share of its shard's tables.
     fn classify(&mut self, overhead: f64, now: UnixMillis, courtesy: &mut Courtesy) {
         let mut start = 0;
-        for Copied { end, bytes, deadline, type_index, elements, was_read, weight } in self.copied.drain(..) {
+        for copied in self.copied.drain(..) {
+            let Copied { end, bytes, deadline, type_index, elements, was_read, weight, .. } = copied;
             let pattern = self.classifier.pattern(&self.keys[start..end], Origin::Survey);
             let stored = if self.found.len() < PATTERNS_MAX {
                 self.found.entry_ref(pattern).or_default()
@@ -271,10 +285,32 @@ impl Count {
             if !was_read {
                 figures[Figure::UnreadKeys].add(1.0, weight, 1);
             }
+            if let Some(saved) = copied.saved_bytes {
+                figures[Figure::SavedMemory].add(saved as f64, weight, 1);
+            } else if copied.is_compressible {
+                stored.compressible_bytes += bytes as f64 * weight;
+            }
             start = end;
         }
         self.keys.clear();
         courtesy.step();
+    }
+
+    /// Assumes that a pattern's values shrink like its samples in the trial.
+    fn estimate_savings(&mut self, trial: &Trial) {
+        let mut sizes = HashMap::<String, (f64, f64)>::new();
+        for sample in &trial.samples {
+            let (raw, compressed) =
+                sizes.entry_ref(self.classifier.pattern(&sample.key, Origin::Lookup)).or_default();
+            *raw += f64::from(sample.bytes);
+            *compressed += f64::from(sample.compressed_bytes);
+        }
+        for (pattern, (raw, compressed)) in sizes {
+            if let Some(stored) = self.found.get_mut(&pattern) {
+                stored.figures[Figure::SavableMemory].value =
+                    stored.compressible_bytes * (1.0 - compressed / raw);
+            }
+        }
     }
 
     /// The largest relative error among the significant patterns.

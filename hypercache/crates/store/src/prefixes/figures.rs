@@ -2,6 +2,7 @@
 
 use std::ops::Index;
 use std::ops::IndexMut;
+use std::ops::Range;
 
 /// The time constant of recent rates, in seconds. Seven eighths of a rate come from the last two of these periods.
 const SMOOTHING_SECONDS: f64 = 10.0;
@@ -87,18 +88,27 @@ pub enum Figure {
     TtlsTooLong,
     /// TTLs in milliseconds that look like seconds.
     TtlsTooShort,
+    /// The memory that the compression of the stored keys saves.
+    SavedMemory,
+    /// What compression would save, in a store that does not compress.
+    SavableMemory,
 }
 
 impl Figure {
-    pub const COUNT: usize = Self::TtlsTooShort as usize + 1;
+    pub const COUNT: usize = Self::SavableMemory as usize + 1;
     /// The implausible TTLs.
     pub const ODD_TTLS: [Self; 4] =
         [Self::TtlsInThePast, Self::TtlsOfUnixTime, Self::TtlsTooLong, Self::TtlsTooShort];
     /// The misses, in the order of the telemetry's miss reasons.
     pub const MISSES: [Self; 4] =
         [Self::MissesNeverSeen, Self::MissesDeleted, Self::MissesExpired, Self::MissesEvicted];
-    /// The figures before this index come from the census. The others only grow.
-    pub(super) const STORED: usize = Self::Reads as usize;
+    /// The indexes of the figures that only grow.
+    pub(super) const COUNTERS: Range<usize> = Self::Reads as usize..Self::SavedMemory as usize;
+
+    /// The indexes of the figures that come from the census.
+    pub(super) fn stored() -> impl Iterator<Item = usize> {
+        (0..Self::COUNTERS.start).chain(Self::COUNTERS.end..Self::COUNT)
+    }
 }
 
 /// A Horvitz-Thompson estimate of a sum.
@@ -165,6 +175,11 @@ impl Figures {
         let mut sum = self.misses();
         sum.merge(self[Figure::Hits]);
         sum
+    }
+
+    /// The memory that the stored keys would take without compression.
+    pub fn uncompressed_memory(&self) -> Estimate {
+        self.sum(&[Figure::Memory, Figure::SavedMemory])
     }
 
     pub fn sum(&self, figures: &[Figure]) -> Estimate {

@@ -11,6 +11,7 @@ pub const SIZES: usize = 4;
 /// A size of a pattern, as an index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Size {
+    /// Its memory without compression, which does not change when values are compressed or expanded.
     Memory,
     KeysWithoutTtl,
     Keys,

@@ -67,7 +67,7 @@ impl Row {
 
     fn tick(&mut self, seconds: f64, now: UnixMillis) {
         let mut period = Figures::default();
-        for at in Figure::STORED..Figure::COUNT {
+        for at in Figure::COUNTERS {
             let (total, before) = (self.figures.0[at], self.previous.0[at]);
             period.0[at] =
                 Estimate { value: total.value - before.value, variance: total.variance - before.variance };
@@ -200,7 +200,7 @@ impl Table {
             return false;
         };
         // Its counters end here. Added to `other`, they would look like a burst of traffic.
-        for figure in 0..Figure::STORED {
+        for figure in Figure::stored() {
             self.other.figures.0[figure].merge(row.figures.0[figure]);
         }
         true
@@ -264,7 +264,7 @@ impl Table {
     ) {
         self.follow_vocabulary();
         for row in self.rows.values_mut().chain([&mut self.other]) {
-            row.figures.0[..Figure::STORED].fill(Default::default());
+            Figure::stored().for_each(|at| row.figures.0[at] = Estimate::default());
             row.elements = 0.0;
         }
         let (mut total, mut new, mut waves) = (unlisted, Vec::new(), HashMap::new());
@@ -290,9 +290,8 @@ impl Table {
         for (pattern, stored) in new {
             if self.list(&pattern, share(&stored), now) {
                 self.rows.entry(pattern).or_default().add_stored(&stored);
-                for (rest, listed) in
-                    self.other.figures.0.iter_mut().zip(stored.figures.0).take(Figure::STORED)
-                {
+                for at in Figure::stored() {
+                    let (rest, listed) = (&mut self.other.figures.0[at], stored.figures.0[at]);
                     rest.value = Some(rest.value - listed.value).filter(|value| *value > 0.01).unwrap_or(0.0);
                     rest.variance = (rest.variance - listed.variance).max(0.0);
                 }
@@ -311,9 +310,8 @@ impl Table {
         for Row { figures, history, elements, behavior, expiries, .. } in
             self.rows.values_mut().chain([&mut self.other])
         {
-            let [memory, without_ttl, keys] =
-                [Figure::Memory, Figure::KeysWithoutTtl, Figure::Keys].map(|it| figures[it].value);
-            history.record(now, [memory, without_ttl, keys, *elements]);
+            let [without_ttl, keys] = [Figure::KeysWithoutTtl, Figure::Keys].map(|it| figures[it].value);
+            history.record(now, [figures.uncompressed_memory().value, without_ttl, keys, *elements]);
             behavior.measured(figures, *expiries, now);
         }
     }

@@ -8,6 +8,9 @@ const UNITS: &[&str] = &["seconds", "bytes", "ratio", "total", "info"];
 /// Gauges and histograms that count things have no unit.
 const COUNTED: &[&str] = &[
     "hypercache_store_keys",
+    "hypercache_store_compression_active",
+    "hypercache_store_compression_keys",
+    "hypercache_store_compression_dictionaries",
     "hypercache_prefix_keys",
     "hypercache_prefix_keys_without_ttl",
     "hypercache_queue_depth",

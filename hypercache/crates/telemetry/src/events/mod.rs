@@ -2,6 +2,7 @@
 
 pub mod bulk;
 pub mod cluster;
+pub mod compression;
 pub mod config;
 pub mod connection;
 pub mod diagnosis;
@@ -27,6 +28,7 @@ pub fn catalogue() -> impl Iterator<Item = &'static EventInfo> {
     [
         bulk::CATALOGUE,
         cluster::CATALOGUE,
+        compression::CATALOGUE,
         config::CATALOGUE,
         connection::CATALOGUE,
         diagnosis::CATALOGUE,

@@ -94,8 +94,8 @@ impl Store<'_> {
         let (value, margin, store) = match size {
             Size::Elements => (pattern.profile.elements, 0.0, 0.0),
             Size::Memory => {
-                let memory = pattern.figures[Figure::Memory];
-                (memory.value, memory.margin(), self.total(Figure::Memory))
+                let memory = pattern.figures.uncompressed_memory();
+                (memory.value, memory.margin(), self.total(Figure::Memory) + self.total(Figure::SavedMemory))
             }
             Size::Keys | Size::KeysWithoutTtl => {
                 let keys =
@@ -125,10 +125,13 @@ impl Store<'_> {
     fn fills(&self, pattern: &Pattern, growth: Growth) -> bool {
         let seconds =
             pattern.ttl_seconds().map_or(FULL_SECONDS, |ttl| (ttl - pattern.seconds).min(FULL_SECONDS));
-        let coming = pattern.slope(growth.scale, Size::Memory) * seconds;
+        let uncompressed = pattern.figures.uncompressed_memory().value;
+        let stored_share = 1.0 - pattern.value(Figure::SavedMemory) / uncompressed.max(1.0);
+        let coming = pattern.slope(growth.scale, Size::Memory) * seconds * stored_share;
         parts_of(self.nodes, self.name).any(|part| {
-            !part.evicts_any_key
-                && part.limit_bytes.is_some_and(|limit| part.used_bytes as f64 + coming >= limit as f64)
+            let used = part.used_bytes as f64;
+            let needed = (used + coming) * (1.0 - part.compression.pending_bytes() / used.max(1.0));
+            !part.evicts_any_key && part.limit_bytes.is_some_and(|limit| needed >= limit as f64)
         })
     }
 
@@ -227,7 +230,8 @@ impl Store<'_> {
     pub(super) fn memory_growth(&self, pattern: &Pattern) -> Option<Finding> {
         let is_leak = |it: &Growth| {
             let new_keys = pattern.slope(it.scale, Size::Keys);
-            let key_bytes = pattern.value(Figure::Memory) / pattern.value(Figure::Keys).max(1.0);
+            let key_bytes =
+                pattern.figures.uncompressed_memory().value / pattern.value(Figure::Keys).max(1.0);
             let is_from_new_keys = new_keys * key_bytes >= it.rate() / 2.0;
             // A cache that warms up, and a stream that keeps its history, grow by design.
             let is_expected = pattern.role == Role::Stream
@@ -242,8 +246,9 @@ impl Store<'_> {
         };
         let growth = self.steady(pattern, Size::Memory, MEMORY_MIN).find(is_leak)?;
         let evidence = format!(
-            "Its memory grew steadily by {} in {}. Its {} keys now take {}, {} of the store.",
+            "Its memory grew steadily by {}{} in {}. Its {} keys now take {}, {} of the store.",
             bytes(growth.amount),
+            if pattern.value(Figure::SavedMemory) > 0.0 { " before compression" } else { "" },
             duration(growth.seconds),
             count(pattern.value(Figure::Keys)),
             bytes(pattern.value(Figure::Memory)),

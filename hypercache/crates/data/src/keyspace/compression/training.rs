@@ -8,8 +8,6 @@ use crate::keyspace::Keyspace;
 use crate::keyspace::compression::codec::Encoder;
 use crate::keyspace::compression::codec::LEVEL;
 use crate::keyspace::compression::codec::Stopwatch;
-use crate::keyspace::compression::encoded::BYTES_MIN;
-use crate::keyspace::compression::encoded::Form;
 use crate::keyspace::compression::encoded::Serialized;
 use crate::keyspace::compression::saves_enough;
 use crate::keyspace::entry::Entry;
@@ -108,8 +106,7 @@ impl Samples {
         let (mut entries, mut bytes, mut footprints) = (0, 0, 0);
         shard.visit_sample(random, entries_max, |entry| {
             entries += 1;
-            let is_candidate = entry.plain().is_none_or(|value| Form::of(value, BYTES_MIN).is_some());
-            if let Some(mut value) = is_candidate.then(|| shard.serialize(entry)).flatten() {
+            if let Some(mut value) = entry.is_compressible().then(|| shard.serialize(entry)).flatten() {
                 let whole_bytes = value.bytes.len();
                 value.bytes = value.bytes[..whole_bytes.min(SAMPLE_BYTES_MAX)].to_vec().into();
                 let footprint = entry.plain_footprint();

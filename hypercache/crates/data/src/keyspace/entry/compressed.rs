@@ -1,5 +1,6 @@
 //! What an entry can tell about its value without decompressing it.
 
+use crate::keyspace::compression::encoded::BYTES_MIN;
 use crate::keyspace::compression::encoded::Form;
 use crate::keyspace::compression::encoded::Summary;
 use crate::keyspace::entry::Entry;
@@ -20,6 +21,11 @@ impl Entry {
     #[inline]
     pub fn plain(&self) -> Option<ValueRef<'_>> {
         (!self.is_compressed()).then(|| self.value())
+    }
+
+    /// Whether its value is compressed, or has a type and a size that may be.
+    pub fn is_compressible(&self) -> bool {
+        self.plain().is_none_or(|value| Form::of(value, BYTES_MIN).is_some())
     }
 
     /// The index of its type in `TYPE_NAMES`.

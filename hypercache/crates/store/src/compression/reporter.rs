@@ -1,0 +1,49 @@
+//! Logs what has happened to the stores' compression.
+
+use hypercache_telemetry::Event;
+use hypercache_telemetry::Telemetry;
+use hypercache_telemetry::events::compression::CompressionStarted;
+use hypercache_telemetry::events::compression::CompressionStopped;
+use hypercache_telemetry::events::compression::CompressionTrained;
+use hypercache_telemetry::events::compression::ValueDamaged;
+use hypercache_telemetry::nanoseconds;
+use hypercache_telemetry::operation::COMPRESSION_TRAIN;
+
+use crate::Registry;
+use crate::Store;
+use crate::compression::Change;
+
+/// Emits an event for each change since the previous call.
+pub fn report(registry: &Registry, telemetry: &Telemetry) {
+    for store in registry.all() {
+        store.take_compression_events().into_iter().for_each(|change| emit(change, store, telemetry));
+    }
+}
+
+fn emit(change: Change, store: &Store, telemetry: &Telemetry) {
+    let name = &*store.name();
+    match change {
+        Change::Started => {
+            let used_bytes = store.census().total_bytes() as u64;
+            CompressionStarted { store: name, used_bytes, limit_bytes: store.limit_bytes() }.emit();
+        }
+        Change::Stopped => CompressionStopped { store: name, keys: store.compression_stats().keys }.emit(),
+        Change::Trained { dictionary_bytes: bytes, samples, ratio, is_adopted, took } => {
+            let duration_ns = nanoseconds(took);
+            let trained = CompressionTrained { store: name, bytes, samples, ratio, is_adopted, duration_ns };
+            telemetry.succeeded_with(&COMPRESSION_TRAIN, took, || trained.emit());
+        }
+        Change::Damaged { key } => {
+            let shown = telemetry.shown_key(&key);
+            let field =
+                |name: &str| shown.as_ref().filter(|(field, _)| *field == name).map(|(_, text)| &**text);
+            ValueDamaged {
+                store: name,
+                key_text: field("hypercache.key.text"),
+                key_hash: field("hypercache.key.hash"),
+                key_prefix: field("hypercache.key.prefix"),
+            }
+            .emit();
+        }
+    }
+}
