@@ -100,7 +100,7 @@ impl Propagation<'_, '_> {
 
     fn find_stream(&mut self, key: &[u8]) -> Option<(Out<'_>, &Stream)> {
         let (out, found) = self.find(key);
-        Some((out, found?.value.as_stream()?))
+        Some((out, found?.plain()?.as_stream()?))
     }
 }
 
