@@ -109,8 +109,9 @@ fn a_backup_that_fits_only_compressed_is_restored() {
     let (work, source) = (temp_dir(), TestNode::start());
     let mut client = source.client();
     let value = |number: usize| format!(r#"{{"id":{number},"state":"shipped"}},"#).repeat(60);
-    for number in 0..3000 {
-        assert_eq!(client.text(&format!("SET order:{number} {}", value(number))), "OK");
+    for first in (0..3000).step_by(100) {
+        let pairs: Vec<_> = (first..first + 100).map(|at| format!("order:{at} {}", value(at))).collect();
+        assert_eq!(client.text(&format!("MSET {}", pairs.join(" "))), "OK");
     }
     run_cli(work.path(), "backup all.hcb", &source);
     let target = TestNode::configured("cache: {max_memory: 2MB, eviction_policy: lru}");
@@ -121,13 +122,15 @@ fn a_backup_that_fits_only_compressed_is_restored() {
 
 mod cluster {
     use hypercache_test_support::Cluster;
+    use hypercache_test_support::STABLE_LEADERS;
     use hypercache_test_support::wait_until;
 
     use super::*;
 
     #[test]
     fn all_nodes_share_the_setting_and_keep_it_over_a_restart() {
-        let mut cluster = Cluster::builder().factor(2).yaml("cache: {value_compression: no}").start();
+        let yaml = format!("cache: {{value_compression: no}}\n{STABLE_LEADERS}");
+        let mut cluster = Cluster::builder().factor(2).yaml(&yaml).start();
         let all_have = |cluster: &Cluster, expected: &str| {
             wait_until(expected, || cluster.running().all(|node| settings(node, "0 a b 3 4") == expected));
         };
