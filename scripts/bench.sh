@@ -102,7 +102,7 @@ case $what in
     ;;
   compression)
     shift
-    smoke=(--parts memory speed --speed-sets places --fraction 0.02 --rest 0 --rounds 1 --warmup 0 --window 0.1)
+    smoke=(--parts memory misses --sets places --policies allkeys-lru --fraction 0.1 --rest 0)
     ;;
   allocators)
     shift

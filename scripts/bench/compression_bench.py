@@ -32,6 +32,8 @@ TRACES = ("twitter", "cloudphysics")
 POLICIES = ("allkeys-lru", "allkeys-lfu")
 SIZES = (16, 17, 25, 32, 44, 64, 65, 100, 128, 200, 256, 448, 460, 500, 1000, 1018, 1024, 2048, 4090, 4096, 16384)
 SIZE_KEYS_MAX = 400_000
+RECORD_KINDS = ("hash", "JSON")
+MEMORY_SETS = (*corpora.NAMES, *RECORD_KINDS)
 RECORD_KEYS_MAX = 100_000
 STABLE_BYTES = 256 * 1024
 STABLE_SECONDS = 5
@@ -169,13 +171,16 @@ def per_key(row: dict[str, Any], name: str, measure: str = "resident") -> str:
 
 
 def ratio(row: dict[str, Any], name: str, base: str, measure: str = "resident") -> str:
-    return f"{row[name][measure] / row[base][measure]:.3f}" if base in row else "-"
+    return f"{row[name][measure] / row[base][measure]:.3f}" if base in row and row[base][measure] else "-"
 
 
 def memory_part(chosen: argparse.Namespace) -> Results:
-    datasets = [Dataset(name, read_set(name, chosen)) for name in corpora.NAMES]
-    records = read_set("places", chosen)[:RECORD_KEYS_MAX]
-    datasets += [Dataset("places as hashes", records, "hash"), Dataset("places as JSON documents", records, "JSON")]
+    datasets = [
+        Dataset(f"places as {name}", read_set("places", chosen)[:RECORD_KEYS_MAX], name)
+        if name in RECORD_KINDS
+        else Dataset(name, read_set(name, chosen))
+        for name in chosen.sets
+    ]
     results = memory_growth(datasets, (VALKEY, "no", "yes"), chosen)
     print_table(
         "Growth of resident memory, in bytes per key",
@@ -187,8 +192,9 @@ def memory_part(chosen: argparse.Namespace) -> Results:
             for row in results
         ),
     )
-    ratios = [row["yes"]["resident"] / row[VALKEY]["resident"] for row in results if row["name"] in corpora.SOURCES]
-    print(f"\nyes / Valkey over {', '.join(corpora.SOURCES)}: {race.spread(ratios)}", flush=True)
+    public = [row for row in results if row["name"] in corpora.SOURCES]
+    ratios = [row["yes"]["resident"] / row[VALKEY]["resident"] for row in public]
+    print(f"\nMedian yes / Valkey of {', '.join(row['name'] for row in public)}: {race.spread(ratios)}", flush=True)
     return results
 
 
@@ -356,6 +362,7 @@ def main() -> None:
     options.add_argument("--rounds", type=int, default=3, help="rounds of each load")
     options.add_argument("--warmup", type=float, default=2, help="seconds of a Zipf load that are not measured")
     options.add_argument("--window", type=float, default=2, help="seconds of a Zipf load that are measured")
+    options.add_argument("--sets", nargs="+", choices=MEMORY_SETS, default=MEMORY_SETS, help="for the memory part")
     options.add_argument("--speed-sets", nargs="+", choices=corpora.NAMES, default=["mixed", "random"])
     options.add_argument("--traces", nargs="+", metavar="FILE", help="other traces; each line starts with a key")
     options.add_argument("--policies", nargs="+", default=POLICIES)
