@@ -19,6 +19,7 @@ use crate::cluster::map::PartitionId;
 use crate::command::context::Locks;
 use crate::command::context::Place;
 use crate::command::context::Places;
+use crate::keyspace::capture::DAMAGED;
 use crate::persistence::backup::frame::Encoder;
 use crate::persistence::backup::frame::KeyBlock;
 use crate::persistence::backup::frame::Kind;
@@ -191,6 +192,7 @@ impl Capture {
                 match parcel {
                     Parcel::Finished(shard) => self.shards[shard as usize].is_complete = true,
                     Parcel::Lost(_) => return self.check().and(Err(store_dropped())),
+                    Parcel::Damaged => return Err(ImageError::failed(DAMAGED)),
                     entries => return Ok(Some(entries)),
                 }
             }
@@ -248,7 +250,7 @@ impl Capture {
                 sent.map_err(ImageError::failed)?;
                 self.encoder = encoder;
             }
-            Parcel::Finished(_) | Parcel::Lost(_) => {}
+            Parcel::Finished(_) | Parcel::Lost(_) | Parcel::Damaged => {}
         }
         Ok(())
     }

@@ -21,6 +21,7 @@ use crate::cluster::peers::Request;
 use crate::command::context::Locks;
 use crate::command::context::Place;
 use crate::command::context::Places;
+use crate::keyspace::capture::DAMAGED;
 use crate::persistence::snapshot::large;
 use crate::persistence::snapshot::large::RestoreCommands;
 use crate::persistence::snapshot::parcel::Packing;
@@ -68,6 +69,8 @@ enum FullSyncError {
     Busy,
     #[error("a store was dropped during the full sync")]
     Gone,
+    #[error("{DAMAGED}")]
+    Damaged,
     #[error(transparent)]
     Call(#[from] CallError),
     #[error("the replica is not ready for a full sync")]
@@ -243,6 +246,7 @@ impl FullSync<'_> {
                     return Err(FullSyncError::Busy);
                 }
                 Some(Parcel::Lost(_)) => return Err(FullSyncError::Gone),
+                Some(Parcel::Damaged) => return Err(FullSyncError::Damaged),
                 Some(Parcel::Entries { shard, bytes }) => self.add_to_piece(store_of(shard)?, &bytes)?,
                 Some(Parcel::Large { shard, entry })
                     if self.replication.supports(features::MEMORY_LIMITS) =>

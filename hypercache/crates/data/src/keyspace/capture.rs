@@ -21,6 +21,10 @@ use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::sessions::Lifetime;
 use crate::value::frozen::Frozen;
 
+/// Why a capture fails after `CaptureSink::damaged`.
+pub const DAMAGED: &str = "a compressed value is damaged in memory; delete or overwrite its key, which the node has \
+                           logged with the event compression-value-damaged";
+
 /// An entry of this size is frozen instead of being encoded under the lock.
 pub const LARGE_BYTES: usize = 512 << 10;
 
@@ -70,6 +74,9 @@ pub trait CaptureSink: Debug + Send {
     /// Called after the last entry.
     fn finish(self: Box<Self>);
 
+    /// Called for an entry whose compressed value is damaged. The sink is then dropped without `finish`.
+    fn damaged(&mut self) {}
+
     /// Called when the shard, which holds this many bytes, leaves its store. From then on only the capture needs them.
     fn flushed(&mut self, _bytes: usize) {}
 
@@ -90,7 +97,7 @@ pub(super) struct Capture {
     pub(super) settled: HashSet<u64>,
     /// The original lifetimes of sessions that have ended or changed their TTL since the start.
     pub(super) lifetimes: HashMap<u64, Lifetime>,
-    /// A value is damaged. The sink is dropped without `finish`, which reports the shard as lost.
+    /// A value is damaged.
     pub(super) is_incomplete: bool,
 }
 

@@ -39,6 +39,8 @@ pub enum Parcel {
     Finished(u32),
     /// A shard was dropped with its keys, or the capture was cancelled.
     Lost(u32),
+    /// A compressed value is damaged, so the capture cannot complete.
+    Damaged,
 }
 
 /// Captures shards, which may be of several stores. Dropping it ends the capture.
@@ -99,6 +101,7 @@ impl Packing {
             }
             Part::Finished(shard) => Parcel::Finished(number(shard)),
             Part::Lost(shard) => Parcel::Lost(number(shard)),
+            Part::Damaged => Parcel::Damaged,
         })
     }
 }

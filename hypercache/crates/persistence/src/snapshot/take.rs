@@ -13,6 +13,7 @@ use std::time::Instant;
 use hypercache_config::Compression;
 use hypercache_data::keyspace::Keyspace;
 use hypercache_data::keyspace::capture::Control;
+use hypercache_data::keyspace::capture::DAMAGED;
 use hypercache_data::keyspace::shard::Shard;
 use thiserror::Error;
 
@@ -69,6 +70,8 @@ pub enum TakeError {
     /// A shard was not captured, or was dropped before it handed over its keys.
     #[error("keys of shard {0} are missing")]
     Incomplete(usize),
+    #[error("{DAMAGED}")]
+    Damaged,
 }
 
 /// Another snapshot is capturing the same keys. It may have started in another store, before a swap.
@@ -177,6 +180,7 @@ impl Taking {
                     progress.set_bytes(file.bytes());
                 }
                 Part::Finished(shard) => walk.finished(shard),
+                Part::Damaged => return Err(TakeError::Damaged),
                 Part::Lost(_) if progress.is_cancelled() => return Err(TakeError::Cancelled),
                 Part::Lost(shard) => return Err(TakeError::Incomplete(shard)),
             }

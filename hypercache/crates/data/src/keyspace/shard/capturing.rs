@@ -122,7 +122,7 @@ impl Shard {
             next = self.table.walk(from, |hash, entry| {
                 entries += 1;
                 if !capture.settled.contains(&hash) {
-                    bytes += entry.footprint();
+                    bytes += entry.plain_footprint();
                     self.keep(&mut capture, hash, entry);
                 }
                 entries < count && bytes < STEP_BYTES
@@ -155,7 +155,10 @@ impl Shard {
                     let entry = &Entry::again(entry.key(), value.into(), entry.deadline(), entry.access());
                     capture.sink.keep(Captured { entry, ..captured });
                 }
-                Err(Damaged) => capture.is_incomplete = true,
+                Err(Damaged) => {
+                    capture.sink.damaged();
+                    capture.is_incomplete = true;
+                }
             }
         } else if entry.footprint() < LARGE_BYTES {
             capture.sink.keep(captured);

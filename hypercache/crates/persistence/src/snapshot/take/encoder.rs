@@ -28,6 +28,8 @@ pub(in crate::snapshot) enum Part {
     Finished(usize),
     /// A shard will never be complete.
     Lost(usize),
+    /// A compressed value is damaged, so its shard will never be complete.
+    Damaged,
 }
 
 impl Part {
@@ -36,7 +38,7 @@ impl Part {
         match self {
             Self::Chunk(chunk) => chunk.bytes.len(),
             Self::Large(_, _, bytes) => *bytes,
-            Self::Finished(_) | Self::Lost(_) => 0,
+            Self::Finished(_) | Self::Lost(_) | Self::Damaged => 0,
         }
     }
 }
@@ -86,6 +88,10 @@ impl CaptureSink for ShardEncoder {
         // A very large entry usually shares most of its memory with the live value, if there is one.
         let bytes = if self.flushed_bytes > 0 { entry.bytes } else { entry.bytes.min(2 * WHOLE_BYTES_MAX) };
         self.send(Part::Large(self.chunk.shard, entry, bytes));
+    }
+
+    fn damaged(&mut self) {
+        self.send(Part::Damaged);
     }
 
     fn flushed(&mut self, bytes: usize) {
