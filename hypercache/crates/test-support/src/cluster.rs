@@ -25,6 +25,7 @@ use crate::faults::network::Network;
 use crate::faults::shim::Shim;
 use crate::hypercache;
 use crate::program;
+use crate::program::inherited_variables;
 use crate::temp_dir;
 
 /// A cluster of processes. `cluster[0]` is the latest process of `node-1`, which may have stopped.
@@ -143,7 +144,7 @@ impl Cluster {
             None => Command::new(&slot.program),
         };
         command.env_clear().current_dir(self.directory(index)).args(["--node-id", &Self::name(index)]);
-        self.apply_options(index, &mut command);
+        self.apply_options(index, command.envs(inherited_variables()));
         let mut ports = vec![("--resp-addr", &slot.resp), ("--http-addr", &slot.http)];
         if !options.is_standalone {
             ports.extend([

@@ -49,6 +49,7 @@
 //! | --- | --- |
 //! | `BINARY` | The server to test, absolute or relative to the repository. Default: the one that Cargo built. |
 //! | `REDIS_SERVER`, `REDIS8_SERVER`, `VALKEY_SERVER` | The paths of those servers |
+//! | `HYPERCACHE_DEBUG_FORCE_COMPRESSION` | Passed on to the nodes, which then compress every value |
 //! | `EMITTED_TELEMETRY_DIR` | A directory in which nodes record the events and metrics that they emitted |
 
 #![expect(clippy::unwrap_used, reason = "a failure in the harness fails the test that called it")]
@@ -84,6 +85,7 @@ pub use crate::ports::Port;
 pub use crate::process::Outcome;
 pub use crate::process::Process;
 pub use crate::process::in_own_process;
+pub use crate::program::FORCE_COMPRESSION;
 pub use crate::program::hypercache;
 pub use crate::program::program;
 pub use crate::program::tool;

@@ -1,6 +1,7 @@
 //! Finds the server and external tools.
 
 use std::env;
+use std::ffi::OsString;
 use std::path::Path;
 use std::path::PathBuf;
 use std::process::Command;
@@ -21,10 +22,18 @@ pub fn program() -> PathBuf {
     path
 }
 
-/// The server with an empty environment and this working directory.
+/// Makes a node compress every value as soon as it is written.
+pub const FORCE_COMPRESSION: &str = "HYPERCACHE_DEBUG_FORCE_COMPRESSION";
+
+/// The part of the tests' environment that the nodes inherit.
+pub fn inherited_variables() -> impl Iterator<Item = (OsString, OsString)> {
+    env::vars_os().filter(|(name, _)| name == FORCE_COMPRESSION)
+}
+
+/// The server with this working directory, and only the inherited variables.
 pub fn hypercache(directory: &Path) -> Command {
     let mut command = Command::new(program());
-    command.env_clear().current_dir(directory);
+    command.env_clear().envs(inherited_variables()).current_dir(directory);
     command
 }
 

@@ -1,4 +1,4 @@
-//! Pinned scenarios. Each has found a bug, and the seed draws only what it leaves open.
+//! Pinned scenarios. Most have found a bug, and the seed draws only what it leaves open.
 
 pub struct Case {
     pub name: &'static str,
@@ -93,5 +93,15 @@ pub const CASES: &[Case] = &[
         "restart-while-following",
         "standalone,persistence=aof_only,fill=10",
         "redis-empty:leader@0+2000,kill:leader@600+200",
+    ),
+    case(
+        "compressed-when-full",
+        "unsharded,factor=3,persistence=aof+snapshot,eviction=none,fill=100,burst=0,values=compressible",
+        "wipe:replica@0+200,kill:leader@2000+200",
+    ),
+    case(
+        "compression-changes",
+        "sharded,factor=2,persistence=aof_only,eviction=lru,fill=100,burst=0,values=compressible",
+        "compression@0+1000,kill:leader@1200+200",
     ),
 ];

@@ -17,13 +17,15 @@ use crate::operations::Trait;
 use crate::run::Run;
 use crate::run::ensure;
 use crate::run::list;
+use crate::shape::MB;
 
 /// The errors that mean that a write has an unknown outcome.
 const UNKNOWN_OUTCOMES: &[&str] =
     &[NO_REPLY, "ERR the node that owns the key did not respond", "ERR the write may be lost"];
 
 /// The log events that no fault of a schedule justifies.
-const FORBIDDEN_EVENTS: &[&str] = &["panic-caught", "replication-differs", "replication-entry-refused"];
+const FORBIDDEN_EVENTS: &[&str] =
+    &["panic-caught", "replication-differs", "replication-entry-refused", "compression-value-damaged"];
 
 const TIMELINE: &str = "/api/diagnose?since=1d";
 
@@ -211,7 +213,8 @@ pub fn monitor(run: &Run<'_>) {
     let (scenario, shape) = (run.scenario, &run.scenario.shape);
     // Leaders evict to make room for a partition that moves to a full node.
     let makes_room = scenario.has(Trait::Moves) && shape.is_sharded();
-    let counts = shape.evicts() && scenario.guarantees_data() && !scenario.has(Trait::Erases) && !makes_room;
+    let may_shrink = makes_room || scenario.has(Trait::Erases) || scenario.has(Trait::Expands);
+    let counts = shape.evicts() && scenario.guarantees_data() && !may_shrink;
     let mut full = None;
     for round in (0..).take_while(|_| !run.load.is_stopped()) {
         processes(run);
@@ -226,6 +229,40 @@ pub fn monitor(run: &Run<'_>) {
         }
         thread::sleep(Duration::from_millis(200));
     }
+}
+
+/// A field of `INFO memory`; 0 if the node's release lacks it.
+fn memory_field(connection: &mut Connection, field: &str) -> Result<u64, String> {
+    let page = connection.text("INFO memory")?;
+    Ok(page.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':')?.parse().ok()).unwrap_or(0))
+}
+
+/// For the time before the last node of an upgrade has started.
+pub fn nothing_is_compressed(run: &Run<'_>) {
+    for node in run.members() {
+        let mut connection = Connection::new(run.nodes.lock().resp(node), Duration::from_secs(1));
+        if let Ok(keys @ 1..) = memory_field(&mut connection, "value_compression_keys") {
+            run.fail(
+                "memory",
+                &format!("{} has compressed {keys} keys during an upgrade", Cluster::name(node)),
+            );
+        }
+    }
+}
+
+/// Each node's data is within the limit and its documented tolerance.
+pub fn data_fits(run: &Run<'_>) {
+    let shape = &run.scenario.shape;
+    let check = |node| {
+        let (mut connection, name) = (run.connect(node), Cluster::name(node));
+        let bytes = memory_field(&mut connection, "used_memory_dataset")?;
+        let keys = memory_field(&mut connection, "value_compression_keys")?;
+        let summary = format!("{name} holds {bytes} bytes, with {keys} compressed keys");
+        ensure(bytes <= shape.memory_mb * MB * 17 / 16 + shape.value_bytes, || summary.clone())?;
+        run.note(&summary);
+        Ok(())
+    };
+    run.wait("memory", || run.members().into_iter().try_for_each(check));
 }
 
 /// No node is OOM-killed or exits by itself.

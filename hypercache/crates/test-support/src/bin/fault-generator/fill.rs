@@ -24,6 +24,10 @@ use crate::shape::Shape;
 /// The load overwrites the strings below this number. The others never change.
 pub const OVERWRITTEN: u64 = 16;
 
+/// A compressible value alternates between random bytes and this text.
+const TEXT: &[u8; 56] = br#"","state":"shipped","warehouse":"north","gift":0},{"id":"#;
+const NOISE_BYTES: u64 = 24;
+
 pub struct Fill {
     pub strings: Strings,
     /// The number of strings that were written.
@@ -34,25 +38,33 @@ pub struct Fill {
 
 /// Derives each string's value from its number.
 pub struct Strings {
-    noise: Vec<u8>,
+    seed: u64,
+    is_compressible: bool,
     length: usize,
     has_ttl: bool,
 }
 
 impl Strings {
     fn new(seed: u64, shape: &Shape) -> Self {
-        let (mut random, length) = (Random(seed), shape.value_bytes as usize);
-        let noise = (0..length / 8 + 8192).flat_map(|_| random.number().to_le_bytes()).collect();
-        Self { noise, length, has_ttl: shape.eviction.starts_with("volatile") }
+        let (length, is_compressible) = (shape.value_bytes as usize, shape.is_compressible());
+        Self { seed, is_compressible, length, has_ttl: shape.eviction.starts_with("volatile") }
     }
 
-    fn value(&self, number: u64) -> &[u8] {
-        &self.noise[(number * 61 % 65_000) as usize..][..self.length]
+    fn value(&self, number: u64) -> Vec<u8> {
+        let (mut random, mut value) = (Random(Random(self.seed << 32 | number).number()), Vec::new());
+        while value.len() < self.length {
+            (0..NOISE_BYTES / 8).for_each(|_| value.extend_from_slice(&random.number().to_le_bytes()));
+            if self.is_compressible {
+                value.extend_from_slice(TEXT);
+            }
+        }
+        value.truncate(self.length);
+        value
     }
 
     pub fn set(&self, number: u64) -> Vec<u8> {
-        let key = format!("fill:{number}");
-        let command: [&[u8]; 5] = [b"SET", key.as_bytes(), self.value(number), b"EX", b"86400"];
+        let (key, value) = (format!("fill:{number}"), self.value(number));
+        let command: [&[u8]; 5] = [b"SET", key.as_bytes(), &value, b"EX", b"86400"];
         wire(&command[..if self.has_ttl { 5 } else { 3 }])
     }
 
@@ -112,7 +124,7 @@ impl Fill {
         ensure(allows(found, all, shape.evicts()), || {
             format!("{found} of {all} strings exist, not {expected:?}")
         })?;
-        for number in stable.step_by(all as usize / 16 + 1) {
+        for number in stable.step_by(all as usize / if shape.is_compressible() { 128 } else { 16 } + 1) {
             if let Frame::Bulk(value) = connection.run(&format!("GET fill:{number}"))? {
                 ensure(value == self.strings.value(number), || format!("fill:{number} has a wrong value"))?;
             }
@@ -131,7 +143,14 @@ fn write_strings(run: &Run<'_>, connection: &mut Connection, strings: &Strings) 
         // Any node can hold this much, wherever the partitions move.
         percent => shape.memory_mb * MB * percent / 100,
     };
-    let (wanted, mut written) = (bytes / (shape.value_bytes * 21 / 20 + 80), 0);
+    let stored_bytes = match shape.fill {
+        _ if !shape.is_compressible() => shape.value_bytes,
+        // No compression gets below the random part.
+        100 => shape.value_bytes * NOISE_BYTES / (NOISE_BYTES + TEXT.len() as u64),
+        _ if run.scenario.has(Trait::Upgrades) || run.scenario.has(Trait::Expands) => shape.value_bytes,
+        _ => shape.value_bytes * 2 / 5,
+    };
+    let (wanted, mut written) = (bytes / (stored_bytes * 21 / 20 + 80), 0);
     while written < wanted {
         let batch = written..wanted.min(written + strings.batch());
         let commands: Vec<_> = batch.clone().map(|number| strings.set(number)).collect();

@@ -10,6 +10,7 @@ use std::process::ExitStatus;
 
 use hypercache_test_support::Cluster;
 use hypercache_test_support::Disk;
+use hypercache_test_support::FORCE_COMPRESSION;
 use hypercache_test_support::Outcome;
 use hypercache_test_support::program;
 use rustix::process::Pid;
@@ -37,11 +38,13 @@ pub fn configuration(scenario: &Scenario, first_stores: &str) -> String {
     let Shape { persistence, fsync, snapshot_seconds, eviction, memory_mb, limit_mb, partitions, .. } =
         scenario.shape;
     let orders = if scenario.shape.has_orders { "{name: orders}" } else { "" };
+    // The last release does not know the setting.
+    let compression = if scenario.shape.compression == "yes" { ", value_compression: yes" } else { "" };
     // Where no error is allowed, a busy machine must not cause a failover.
     let election_timeout = if scenario.forbids_errors() { "3s" } else { "1250ms" };
     format!(
         "node: {{memory_limit: {limit_mb}MB}}\n\
-         cache: {{max_memory: {memory_mb}MB}}\n\
+         cache: {{max_memory: {memory_mb}MB{compression}}}\n\
          persistence: {{mode: {persistence}, fsync: {fsync}, snapshot_interval: {snapshot_seconds}s, \
          segment_size: {}MB, rewrite_min_size: {}MB}}\n\
          stores: [{{name: default, eviction: {eviction}}}, {first_stores}{orders}]\n\
@@ -69,6 +72,8 @@ impl Nodes {
         } else {
             builder.standalone()
         };
+        let builder =
+            if shape.compression == "forced" { builder.env(FORCE_COMPRESSION, "1") } else { builder };
         let first = build(old.filter(|_| scenario.has(Trait::Upgrades)).unwrap_or(&program()));
         let (mut cluster, builds) = (builder.build(), vec![first; shape.nodes]);
         (0..shape.nodes).for_each(|node| cluster.limit_memory(node, shape.limit_mb * MB));

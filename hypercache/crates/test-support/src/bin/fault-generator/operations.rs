@@ -57,6 +57,8 @@ pub enum Trait {
     Silences,
     /// Leaves out the data types that Redis cannot load.
     NeedsCoreTypes,
+    /// Turns compression off, so fewer keys fit.
+    Expands,
 }
 
 /// Receives the node that the step's role selects, and the step's duration. Undoes its faults before it returns.
@@ -117,7 +119,9 @@ pub const OPERATIONS: &[Operation] = &[
     .when(is_clustered),
     Operation::new("upgrade", "A rolling restart from the last release", Restart, processes::upgrade)
         // The release runs out of memory in a full sync, and its replicas take no snapshots.
-        .when(|it| it.shape.fill <= 60 && it.shape.persistence != "snapshot_only")
+        .when(|it| {
+            it.shape.fill <= 60 && it.shape.persistence != "snapshot_only" && it.shape.compression == "auto"
+        })
         .with(&[Upgrades, WorksOnRelease])
         .weight(4),
     Operation::new("kill", "Kills a node and starts it again", Crash, processes::kill)
@@ -196,6 +200,10 @@ pub const OPERATIONS: &[Operation] = &[
         .weight(4),
     Operation::new("alter", "STORE ALTER of the key filter and the persistence", Online, admin::alter)
         .with(&[WorksOnRelease]),
+    Operation::new("compression", "Changes value_compression, again and again", Online, admin::compression)
+        .when(|it| it.shape.is_compressible() && it.shape.compression != "forced")
+        .with(&[Expands])
+        .weight(8),
     Operation::new("migrate", "STORE ALTER of the sharding and the factor", Online, admin::migrate)
         // The nodes hold the old and the new replicas.
         .when(|it| is_clustered(it) && it.shape.fill <= 30)

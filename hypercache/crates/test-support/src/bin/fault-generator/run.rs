@@ -100,6 +100,9 @@ impl Run<'_> {
             checks::health_recovers(self);
             checks::diagnosis(self, &[]);
             checks::data(self);
+            if self.scenario.shape.is_compressible() {
+                checks::data_fits(self);
+            }
             checks::timeline_answers(self);
             let final_checks = std::mem::take(&mut *self.final_checks.lock());
             final_checks.into_iter().for_each(|check| check(self));

@@ -45,6 +45,10 @@ pub struct Shape {
     pub value_bytes: u64,
     pub memory_mb: u64,
     pub limit_mb: u64,
+    /// `random` bytes, or `compressible` to about a third.
+    pub values: &'static str,
+    /// The setting `value_compression`, or `forced`.
+    pub compression: &'static str,
 }
 
 /// Takes each setting from the command line, or else at random.
@@ -67,10 +71,14 @@ impl Chooser<'_> {
 }
 
 impl Shape {
-    /// `forced` has the syntax that `Display` writes, and may leave out any setting.
+    /// `forced` has the syntax that `Display` writes, and may leave out any setting. Unless it is empty, it gets
+    /// random values and the default compression if it names no others.
     pub fn draw(random: &mut Random, is_compose: bool, forced: &str) -> Result<Self, String> {
         let items = forced.split(',').filter(|item| !item.is_empty());
-        let forced = items.map(|item| item.split_once('=').unwrap_or(("topology", item))).collect();
+        let items = items.map(|item| item.split_once('=').unwrap_or(("topology", item)));
+        let defaults =
+            [("values", "random"), ("compression", "auto")].into_iter().filter(|_| !forced.is_empty());
+        let forced = defaults.chain(items).collect();
         let mut choose = Chooser { random, forced };
         let sized = |small: &'static [u64], compose: &'static [u64]| if is_compose { compose } else { small };
 
@@ -100,6 +108,8 @@ impl Shape {
             value_bytes: choose.number("value", sized(&[32_000], &[1000]))?,
             memory_mb: choose.number("memory", sized(&[6], &[320]))?,
             limit_mb: choose.number("limit", sized(&[256], &[512]))?,
+            values: choose.word("values", &["random", "compressible"])?,
+            compression: choose.word("compression", &["auto", "auto", "auto", "yes", "forced"])?,
         };
         if let Some(key) = choose.forced.keys().next() {
             return Err(format!("a shape has no setting {key}"));
@@ -128,6 +138,10 @@ impl Shape {
         self.persistence != "disabled"
     }
 
+    pub fn is_compressible(&self) -> bool {
+        self.values == "compressible"
+    }
+
     /// Whether new keys cause evictions.
     pub fn evicts(&self) -> bool {
         self.fill == 100 && self.eviction != "none"
@@ -149,13 +163,13 @@ impl fmt::Display for Shape {
         let Self { topology, nodes, factor, partitions, persistence, fsync, eviction, fill, .. } = self;
         let Self { snapshot_seconds, spool_mb, burst_mb, rate_kb, value_bytes, memory_mb, limit_mb, .. } =
             self;
-        let orders = u8::from(self.has_orders);
+        let (orders, values, compression) = (u8::from(self.has_orders), self.values, self.compression);
         write!(
             formatter,
             "{topology},nodes={nodes},factor={factor},partitions={partitions},persistence={persistence},\
              fsync={fsync},snapshots={snapshot_seconds},eviction={eviction},fill={fill},orders={orders},\
              spool={spool_mb},burst={burst_mb},rate={rate_kb},value={value_bytes},memory={memory_mb},\
-             limit={limit_mb}"
+             limit={limit_mb},values={values},compression={compression}"
         )
     }
 }

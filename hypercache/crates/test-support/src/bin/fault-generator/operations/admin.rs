@@ -221,6 +221,13 @@ pub fn alter(run: &Run<'_>, node: usize, _: Duration) {
     run.operate(|| command(run, node, &format!("STORE ALTER default FILTER ON {persistence}")));
 }
 
+pub fn compression(run: &Run<'_>, node: usize, duration: Duration) {
+    for setting in ["yes", "no", "auto"] {
+        run.operate(|| command(run, node, &format!("STORE ALTER default VALUECOMPRESSION {setting}")));
+        thread::sleep(duration);
+    }
+}
+
 /// The factor never falls, so the guarantees of the shape still hold.
 pub fn migrate(run: &Run<'_>, node: usize, _: Duration) {
     let shape = &run.scenario.shape;
