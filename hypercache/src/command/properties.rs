@@ -276,6 +276,11 @@ fn depends_on_what_was_met(words: &[String]) -> bool {
     ["DBSIZE", "WHY"].contains(&words[0].as_str())
 }
 
+/// Whether the reply has sizes in memory.
+fn reports_memory(words: &[String]) -> bool {
+    ["BIGKEYS", "DEBUG", "HOTKEYS", "JSON.DEBUG", "MEMORY", "MRC", "WHY"].contains(&words[0].as_str())
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
@@ -377,6 +382,35 @@ proptest! {
                     |effects: Effects| Effects { expired: 0, expired_fields: 0, changes: changes(&effects), ..effects };
                 prop_assert_eq!(counted(left.effects), counted(right.effects), "{:?}", words);
             }
+        }
+        prop_assert_eq!(benches[0].dump(), benches[1].dump());
+    }
+
+    /// Only sizes show that values are compressed.
+    #[test]
+    fn compression_has_no_visible_effect(
+        stream in prop::collection::vec((any_command(), 0..50_u64), 1..60),
+        is_narrow: bool,
+    ) {
+        let mut benches = [Bench::at(1_000_000), Bench::at(1_000_000)];
+        benches[1].force_compression();
+        for bench in &mut benches {
+            bench.limit(if is_narrow { NARROW } else { Limits::DEFAULT });
+            bench.table(&[("SET a foobar", "+OK"), ("HSET b 1 1 foobar 1.5", ":2"), ("JSON.SET c $ [1,{}]", "+OK")]);
+            bench.listen();
+        }
+        prop_assert!(benches[1].run_line("DEBUG OBJECT b").contains("compressed:1"));
+        for (words, passed) in stream {
+            let [raw, compressed] = benches.each_mut().map(|bench| {
+                bench.advance(passed);
+                let executed = bench.execute(&words);
+                let events: Vec<_> = executed.notices.keys.iter().map(|it| (it.key.to_vec(), it.event)).collect();
+                let reply = if reports_memory(&words) { Vec::new() } else { executed.reply };
+                (reply.escape_ascii().to_string(), executed.effects.changes, events)
+            });
+            prop_assert_eq!(raw, compressed, "{:?}", words);
+            let [noted, counted] = benches[1].noted_and_counted();
+            prop_assert_eq!(noted, counted, "{:?}", words);
         }
         prop_assert_eq!(benches[0].dump(), benches[1].dump());
     }

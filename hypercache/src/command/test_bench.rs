@@ -14,6 +14,7 @@ use crate::command::context::Stamp;
 use crate::command::spec::Run;
 use crate::command::table::table;
 use crate::config;
+use crate::config::environment::FORCE_COMPRESSION_VARIABLE;
 use crate::keyspace::Census;
 use crate::keyspace::departure::Departure;
 use crate::keyspace::entry::UnixMillis;
@@ -62,6 +63,15 @@ pub struct Executed {
 /// Splits a line into words. `''` is an empty word.
 fn words(line: &str) -> Vec<&str> {
     line.split_whitespace().map(|word| if word == "''" { "" } else { word }).collect()
+}
+
+/// Stores that compress every value if the environment asks for it, as those of a node do.
+fn registry(stores: &[config::Store], cache: &config::Cache, seed: HashSeed) -> Registry {
+    let registry = Registry::new(stores, cache, seed);
+    if std::env::var_os(FORCE_COMPRESSION_VARIABLE).is_some_and(|value| !value.is_empty()) {
+        registry.force_compression();
+    }
+    registry
 }
 
 /// A handler's outputs other than its reply.
@@ -144,7 +154,7 @@ impl Bench {
         let stores = [store("default", default_ttl), store("second", Duration::ZERO)];
         let cache = config::Cache { shards: 4, ..config::Config::default().cache };
         Self {
-            registry: Registry::new(&stores, &cache, seed),
+            registry: registry(&stores, &cache, seed),
             selected: 0,
             stamp: Stamp { now, seed: 1 },
             protocol: Protocol::Resp2,
@@ -165,7 +175,12 @@ impl Bench {
             store("plain", Duration::ZERO, config::Eviction::None),
         ];
         let cache = config::Cache { shards: 4, ..config::Config::default().cache };
-        Self { registry: Registry::new(&stores, &cache, HashSeed(7)), ..Self::at(now) }
+        Self { registry: registry(&stores, &cache, HashSeed(7)), ..Self::at(now) }
+    }
+
+    /// Compresses every value from now on.
+    pub fn force_compression(&mut self) {
+        self.registry.force_compression();
     }
 
     /// Selects a store.

@@ -36,6 +36,17 @@ fn lua_scripts_match() {
 }
 
 #[test]
+fn replies_and_events_match_when_every_value_is_compressed() {
+    let node = standalone();
+    assert_eq!(node.query("DEBUG COMPRESSION FORCE"), "OK");
+    compare_families(REDIS_8, &node, &[]);
+    compare_conversations(REDIS_8, &node, CONVERSATION);
+    events::compare_families(REDIS_8, &node);
+    scripts::compare_scripts(REDIS_8, &node);
+    assert!(node.query("SET key value; DEBUG OBJECT key").contains("compressed:1"));
+}
+
+#[test]
 fn every_missing_command_is_listed() {
     command_table::check_missing(REDIS_8);
 }

@@ -1,1 +1,198 @@
+use std::sync::atomic::AtomicBool;
 
+use hypercache_config::Config;
+use hypercache_config::Eviction;
+use hypercache_data::keyspace::departure::Departure;
+use hypercache_data::keyspace::entry::Given;
+use hypercache_data::keyspace::key::HashSeed;
+use hypercache_data::value::string::StrRef;
+
+use super::*;
+use crate::events::Listener;
+use crate::events::Notices;
+use crate::eviction::Evictor;
+use crate::streams;
+use crate::streams::Awaited;
+use crate::streams::Partition;
+use crate::streams::Section;
+use crate::streams::Streams;
+
+const LIMIT: u64 = 1 << 20;
+/// The number of values that fill `LIMIT` without compression, roughly.
+const FULL: u64 = 1000;
+const NOW: u64 = 1_700_000_000_000;
+
+struct Deaf;
+
+impl Listener for Deaf {
+    fn on_changes(&self, _: Notices) {}
+}
+
+/// The leader of all partitions, in a cluster that is being upgraded.
+#[derive(Debug, Default)]
+struct Upgrading {
+    is_complete: AtomicBool,
+}
+
+impl Streams for Upgrading {
+    fn leads(&self, _: Partition) -> bool {
+        true
+    }
+
+    fn has_local_replica(&self, _: Partition) -> bool {
+        false
+    }
+
+    fn has_replicas(&self, _: Partition) -> bool {
+        false
+    }
+
+    fn is_short(&self, _: Partition) -> bool {
+        false
+    }
+
+    fn accepts_level(&self, level: u32) -> bool {
+        level < FEATURE_LEVEL || self.is_complete.load(Relaxed)
+    }
+
+    fn commit(&self, _: &mut [streams::Entry], _: Option<streams::WalRecord<'_>>) -> Option<u64> {
+        None
+    }
+
+    fn commit_departure(&self, _: Section, _: &Store, _: &[u8], _: u64) {}
+
+    fn unconfirmed(&self, _: Section) -> Option<Awaited> {
+        None
+    }
+
+    fn all_unconfirmed(&self) -> Vec<Awaited> {
+        Vec::new()
+    }
+}
+
+/// One store with a limit of `LIMIT`.
+struct Fixture {
+    registry: Arc<Registry>,
+    evictor: Evictor,
+    now: u64,
+}
+
+impl Fixture {
+    fn new(value_compression: ValueCompression, eviction: Eviction) -> Self {
+        let mut config = Config::default();
+        config.cache.shards = 4;
+        let rules = &mut config.stores[0];
+        (rules.value_compression, rules.eviction, rules.max_memory) = (value_compression, eviction, LIMIT);
+        let registry = Arc::new(Registry::new(&config.stores, &config.cache, HashSeed(11)));
+        Self { evictor: Evictor::new(Arc::clone(&registry), Arc::new(Deaf)), registry, now: NOW }
+    }
+
+    fn store(&self) -> &Store {
+        self.registry.get(0).unwrap()
+    }
+
+    fn set(&self, number: u64) {
+        let item = |item: u64| {
+            format!(
+                r#"{{"article":{:05},"state":"shipped","warehouse":"north"}},"#,
+                (number * 18 + item).pow(2) % 65_521
+            )
+        };
+        let (key, value) = (format!("order:{number}"), (0..18).map(item).collect::<String>());
+        let keyspace = self.store().keyspace();
+        let (key, value) = (keyspace.hashed(key.as_bytes()), Given::from(StrRef::Fixed(value.as_bytes())));
+        keyspace.lock(keyspace.shard_of(key.hash)).set(key, value, None, self.now);
+    }
+
+    /// Writes as a client does. Returns how many writes were refused.
+    fn write(&self, numbers: std::ops::Range<u64>) -> usize {
+        let is_refused = |number: &u64| {
+            let is_refused = self.evictor.evict_for_write(self.store(), 1100, self.now).1.is_some();
+            if !is_refused {
+                self.set(*number);
+            }
+            is_refused
+        };
+        numbers.filter(is_refused).count()
+    }
+
+    /// Advances the clock, and lets the background thread do what is due.
+    fn wait(&mut self, seconds: u64) -> Stats {
+        self.now += 1000 * seconds;
+        let compressor = Compressor::new(Arc::clone(&self.registry));
+        while compressor.run_round(|| self.now).is_zero() {}
+        self.store().compression_stats()
+    }
+
+    fn used(&self) -> u64 {
+        self.store().census().total_bytes() as u64
+    }
+}
+
+#[test]
+fn auto_starts_at_half_of_the_limit_and_stops_well_below() {
+    let mut fixture = Fixture::new(ValueCompression::Auto, Eviction::None);
+    fixture.write(0..FULL * 4 / 10);
+    assert!(!fixture.wait(5).is_active);
+    fixture.write(0..FULL * 6 / 10);
+    assert_eq!(fixture.wait(5).keys, FULL * 6 / 10);
+    assert!(fixture.used() < LIMIT / 4);
+    assert!(fixture.wait(5).is_active, "the saving itself must not stop it");
+
+    let keyspace = fixture.store().keyspace();
+    for key in (FULL / 4..FULL).map(|number| format!("order:{number}")) {
+        let key = keyspace.hashed(key.as_bytes());
+        keyspace.lock(keyspace.shard_of(key.hash)).remove(key, Departure::Evicted);
+    }
+    let stats = fixture.wait(5);
+    assert_eq!((stats.is_active, stats.keys), (false, FULL / 4));
+    let events = fixture.store().take_compression_events();
+    assert_eq!((events.first(), events.last()), (Some(&Change::Started), Some(&Change::Stopped)));
+}
+
+#[test]
+fn a_value_is_compressed_once_it_is_cold() {
+    let mut fixture = Fixture::new(ValueCompression::Yes, Eviction::None);
+    fixture.write(0..100);
+    assert_eq!(fixture.wait(5).keys, 100);
+    fixture.write(100..110);
+    let stats = fixture.wait(0);
+    assert_eq!((stats.keys, stats.backlog), (100, 10));
+    let stats = fixture.wait(2);
+    assert_eq!((stats.keys, stats.backlog), (110, 0));
+    assert_eq!(fixture.wait(60).compressions, stats.compressions, "an idle store does no work");
+}
+
+#[test]
+fn a_write_at_the_limit_compresses_without_the_background_thread() {
+    for eviction in [Eviction::None, Eviction::Lru] {
+        let fixture = Fixture::new(ValueCompression::Auto, eviction);
+        assert_eq!(fixture.write(0..3 * FULL), 0);
+        assert_eq!(fixture.store().census().keys as u64, 3 * FULL);
+        assert!(fixture.used() <= LIMIT, "{}", fixture.used());
+    }
+}
+
+#[test]
+fn no_compresses_only_loaded_data_that_is_far_over_the_limit() {
+    let mut fixture = Fixture::new(ValueCompression::No, Eviction::None);
+    assert!(fixture.write(0..2 * FULL) > 0);
+    fixture.set(2 * FULL);
+    fixture.registry.compress_all_loaded();
+    assert_eq!(fixture.wait(5).keys, 0);
+    (0..2 * FULL).for_each(|number| fixture.set(number));
+    fixture.registry.compress_all_loaded();
+    assert!(fixture.used() <= LIMIT, "{}", fixture.used());
+}
+
+#[test]
+fn nothing_is_compressed_until_every_node_supports_it() {
+    let (mut fixture, cluster) =
+        (Fixture::new(ValueCompression::Yes, Eviction::None), Arc::new(Upgrading::default()));
+    fixture.registry.set_streams(Arc::<Upgrading>::clone(&cluster));
+    assert!(fixture.write(0..2 * FULL) > 0);
+    assert_eq!(fixture.wait(5).keys, 0);
+    cluster.is_complete.store(true, Relaxed);
+    assert!(fixture.wait(5).keys > FULL / 2);
+    assert_eq!(fixture.write(0..2 * FULL), 0);
+}

@@ -1,0 +1,138 @@
+//! Value compression together with limits, restarts, replication and backups.
+
+mod against_redis;
+mod cluster;
+mod damage;
+mod fitting;
+mod lifetime;
+
+use std::ops::Range;
+use std::path::Path;
+
+use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::ClusterBuilder;
+use hypercache_test_support::Outcome;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::hypercache;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
+use rand::RngExt;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+const LIMIT: u64 = 1 << 20;
+/// The last write that a store admits may exceed its limit.
+const WRITE_BYTES_MAX: u64 = 4096;
+/// The number of keys that takes twice `LIMIT` without compression.
+const TWICE_THE_LIMIT: u64 = 1400;
+const PIPELINE: usize = 50;
+
+/// The key and the value of a number. Each value has about 1,500 bytes, and compresses to about a quarter.
+type Kind = fn(u64) -> (String, String);
+
+fn order(number: u64) -> (String, String) {
+    let mut random = StdRng::seed_from_u64(number);
+    let items = (0..12).map(|_| {
+        let (id, cents): (u64, u16) = random.random();
+        format!(
+            r#"{{"article":"{id:016x}","price":{{"cents":{cents},"currency":"EUR"}},"state":"shipped","warehouse":"north","gift":false}}"#
+        )
+    });
+    (format!("order:{number}"), format!("[{}]", items.collect::<Vec<_>>().join(",")))
+}
+
+fn page(number: u64) -> (String, String) {
+    let mut random = StdRng::seed_from_u64(!number);
+    let rows = (0..12).map(|_| {
+        let (id, votes): (u64, u16) = random.random();
+        format!("<li class=topic><a href=/forum/thread/{id}>Read the whole discussion</a><span class=votes>{votes}</span></li>")
+    });
+    (format!("page:{number}"), rows.collect())
+}
+
+fn limited(policy: &str, bytes: u64) -> String {
+    format!("cluster: {{election_timeout: 3s}}\ncache: {{max_memory: {bytes}, eviction_policy: {policy}}}")
+}
+
+fn standalone(yaml: &str) -> ClusterBuilder {
+    hypercache_test_support::Cluster::builder().standalone().yaml(yaml)
+}
+
+/// Sends commands in pipelines, and returns their replies.
+fn pipelined(client: &mut Client, commands: impl Iterator<Item = Vec<u8>>) -> Vec<Frame> {
+    let mut replies = Vec::new();
+    for commands in commands.collect::<Vec<_>>().chunks(PIPELINE) {
+        client.send(commands.concat());
+        replies.extend(commands.iter().map(|_| client.reply()));
+    }
+    replies
+}
+
+/// Returns how many writes got `-OOM`.
+fn try_write(client: &mut Client, kind: Kind, numbers: Range<u64>) -> usize {
+    let replies = pipelined(client, numbers.map(kind).map(|(key, value)| wire(&["SET", &key, &value])));
+    let refusals: Vec<_> = replies.iter().map(text).filter(|reply| reply != "OK").collect();
+    assert!(refusals.iter().all(|reply| reply.starts_with("OOM")), "{refusals:?}");
+    refusals.len()
+}
+
+#[track_caller]
+fn write(node: &TestNode, kind: Kind, numbers: Range<u64>) {
+    assert_eq!(try_write(&mut node.client(), kind, numbers), 0, "writes were refused");
+}
+
+/// Writes until a write is refused or a key is evicted. Returns the numbers that it has tried.
+fn fill(node: &TestNode, kind: Kind) -> Range<u64> {
+    let (mut client, evicted) = (node.client(), info(node, "evicted_keys"));
+    let is_full =
+        |end: &u64| try_write(&mut client, kind, end - 100..*end) > 0 || info(node, "evicted_keys") > evicted;
+    0..(100..100_000).step_by(100).find(is_full).expect("the store has a limit")
+}
+
+/// Returns how many of the keys exist. Each must have its value.
+#[track_caller]
+fn read(client: &mut Client, kind: Kind, numbers: Range<u64>) -> u64 {
+    let replies = pipelined(client, numbers.clone().map(|number| wire(&["GET", &kind(number).0])));
+    let found = numbers.map(kind).zip(replies).filter(|(_, reply)| *reply != Frame::Null);
+    found.map(|((key, value), reply)| assert_eq!(text(&reply), value, "{key}")).count() as u64
+}
+
+#[track_caller]
+fn info(node: &TestNode, field: &str) -> u64 {
+    let page = node.query("INFO memory stats");
+    let value = page.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
+    value.unwrap_or_else(|| panic!("INFO has no {field}")).parse().unwrap()
+}
+
+fn used(node: &TestNode) -> u64 {
+    info(node, "used_memory_dataset")
+}
+
+fn compressed_keys(node: &TestNode) -> u64 {
+    info(node, "value_compression_keys")
+}
+
+#[track_caller]
+fn wait_for_compressed_keys(node: &TestNode, keys: u64) {
+    wait_until(&format!("{keys} keys are compressed"), || compressed_keys(node) == keys);
+}
+
+fn is_compressed(client: &mut Client, key: &str) -> bool {
+    client.text(&format!("DEBUG OBJECT {key}")).contains("compressed:1")
+}
+
+fn keys(node: &TestNode) -> u64 {
+    node.query("DBSIZE").parse().unwrap()
+}
+
+#[track_caller]
+fn assert_fits(node: &TestNode) {
+    assert!(used(node) <= LIMIT + WRITE_BYTES_MAX, "{}", node.query("INFO memory"));
+    assert_eq!(info(node, "evicted_keys"), 0, "{}", node.query("INFO memory"));
+}
+
+fn cli(node: &TestNode, directory: &Path, line: &str) -> Outcome {
+    Outcome::of(hypercache(directory).args(line.split(' ')).args(["--url", &format!("http://{}", node.http)]))
+}

@@ -1,0 +1,68 @@
+//! A value that has changed in memory is reported, and is neither returned nor silently left out.
+
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::wait_for;
+
+use super::*;
+use crate::databases::expect;
+
+/// Waits for a log line that gives the damage as the reason for a failure.
+pub fn wait_for_failure(node: &TestNode, action: &str) {
+    let is_it = |line: &serde_json::Value| {
+        line["event.action"].as_str().is_some_and(|it| it.contains(action))
+            && line.to_string().contains("delete or overwrite")
+    };
+    wait_for(&format!("the {action} failure is logged"), || node.lines("node").into_iter().find(is_it));
+}
+
+#[test]
+fn commands_fail_until_the_key_is_deleted_or_overwritten() {
+    let node = TestNode::start();
+    let mut client = node.client();
+    client
+        .query(r#"DEBUG COMPRESSION FORCE; SET s text; SET intact text; JSON.SET j $ {"a":[1]}; HSET h a 1"#);
+    client.query(
+        "DEBUG COMPRESSION DAMAGE s; DEBUG COMPRESSION DAMAGE j; DEBUG COMPRESSION DAMAGE h; RPUSH l h",
+    );
+    let commands = "GET s; GETRANGE s 0 1; GETEX s EX 100; GETDEL s; GETSET s new; SET s new GET; APPEND s more; \
+        SETRANGE s 0 x; INCR s; SETBIT s 0 1; BITCOUNT s; BITOP OR to s intact; LCS s intact; PFADD s a; DUMP s; \
+        COPY s to; SORT l BY nosort GET *->a; HGET h a; HGETALL h; HSET h b 2; HDEL h a; HINCRBY h a 1; HSCAN h 0; \
+        HEXPIRE h 100 FIELDS 1 a; JSON.GET j; JSON.SET j $.b 1; JSON.DEL j $.a; RENAME s to; MOVE s 1; \
+        EVAL return(redis.call('GET','s')) 1 s";
+    expect(&mut node.client(), &[("SELECT 1", "OK")]);
+    let replies = commands.split(';').map(|command| (command, client.text(command)));
+    let others: Vec<_> =
+        replies.filter(|(_, reply)| !reply.contains("compressed value is damaged")).collect();
+    assert!(others.is_empty(), "{others:?}");
+    assert!(client.text("MGET intact s").contains("damaged"));
+    assert_eq!(node.get("/api/cache/s").status, 500);
+    wait_until("the damage is logged", || {
+        node.events().iter().any(|event| event == "compression-value-damaged")
+    });
+
+    expect(
+        &mut client,
+        &[("EXISTS s h j", "3"), ("EXISTS to", "0"), ("TYPE h", "hash"), ("GET intact", "text")],
+    );
+    expect(&mut client, &[("SET s new", "OK"), ("GET s", "new"), ("DEL h j", "2"), ("HSET h a 2", "1")]);
+}
+
+#[test]
+fn a_snapshot_and_a_backup_fail_and_say_why() {
+    let (work, mut cluster) = (temp_dir(), standalone("{}").persistence("snapshot_only").start());
+    let node = &cluster[0];
+    node.query("DEBUG COMPRESSION FORCE");
+    write(node, order, 0..100);
+    assert_eq!(node.query("SAVE; DEBUG COMPRESSION DAMAGE order:7"), "OK");
+    write(node, order, 100..101);
+    assert!(node.query("SAVE").starts_with("ERR"));
+    wait_for_failure(node, "snapshot");
+    let output = cli(node, work.path(), "backup all.hcb").failure();
+    assert!(output.contains("damaged") && output.contains("delete or overwrite"), "{output}");
+    assert!(!work.path().join("all.hcb").exists());
+    assert_eq!(node.query("DEL order:7"), "1", "a failed snapshot must not prevent the repair");
+    cli(node, work.path(), "backup all.hcb").success();
+    cluster.restart(0);
+    cluster[0].wait_until_ready();
+    assert_eq!(read(&mut cluster[0].client(), order, 0..101), 100);
+}

@@ -1,0 +1,165 @@
+//! What has fitted into a limit keeps fitting.
+
+use hypercache_test_support::Cluster;
+use hypercache_test_support::temp_dir;
+
+use super::*;
+
+/// Restarts a node whose keys are among `written`. All of them must return, within the limit.
+#[track_caller]
+fn restart(cluster: &mut Cluster, mode: &str, written: &[(Kind, Range<u64>)]) {
+    wait_until("eviction has ended", || used(&cluster[0]) <= LIMIT + WRITE_BYTES_MAX);
+    let before = keys(&cluster[0]);
+    assert!(before > TWICE_THE_LIMIT, "only {before} keys fit");
+    if mode == "aof_only" {
+        cluster.kill(0)
+    } else {
+        cluster.stop(0)
+    }
+    cluster.start(0);
+    let node = &cluster[0];
+    node.wait_until_ready();
+    assert_fits(node);
+    let found = written.iter().map(|(kind, numbers)| read(&mut node.client(), *kind, numbers.clone()));
+    assert_eq!(found.sum::<u64>(), before);
+    assert_fits(node);
+}
+
+fn restart_when_full(mode: &str, policy: &str) {
+    let mut cluster = standalone(&limited(policy, LIMIT)).persistence(mode).start();
+    let numbers = fill(&cluster[0], order);
+    restart(&mut cluster, mode, &[(order, numbers)]);
+}
+
+#[test]
+fn a_full_store_returns_from_a_snapshot() {
+    restart_when_full("snapshot_only", "none");
+}
+
+#[test]
+fn a_full_store_returns_from_the_wal() {
+    restart_when_full("aof_only", "none");
+}
+
+#[test]
+fn a_full_cache_returns_from_a_snapshot() {
+    restart_when_full("snapshot_only", "lru");
+}
+
+#[test]
+fn a_full_cache_returns_from_the_wal() {
+    restart_when_full("aof_only", "lru");
+}
+
+#[test]
+fn a_full_store_whose_data_has_drifted_returns() {
+    for mode in ["snapshot_only", "aof_only"] {
+        let mut cluster = standalone(&limited("none", LIMIT)).persistence(mode).start();
+        write(&cluster[0], order, 0..1000);
+        let pages = fill(&cluster[0], page);
+        restart(&mut cluster, mode, &[(order, 0..1000), (page, pages)]);
+    }
+}
+
+#[test]
+fn a_restart_with_compression_off_loses_nothing() {
+    let mut cluster = standalone(&limited("lru", LIMIT)).persistence("snapshot_only").start();
+    write(&cluster[0], order, 0..TWICE_THE_LIMIT + 1);
+    cluster.configure(|options| options.env("HYPERCACHE_VALUE_COMPRESSION", "no"));
+    restart(&mut cluster, "snapshot_only", &[(order, 0..TWICE_THE_LIMIT + 1)]);
+}
+
+fn restore_when_full(policy: &str) {
+    let (work, [source, target]) =
+        (temp_dir(), [(); 2].map(|()| TestNode::configured(&limited(policy, LIMIT))));
+    let numbers = fill(&source, order);
+    wait_until("eviction has ended", || used(&source) <= LIMIT + WRITE_BYTES_MAX);
+    cli(&source, work.path(), "backup all.hcb").success();
+    cli(&target, work.path(), "restore all.hcb").success();
+    assert_eq!(read(&mut target.client(), order, numbers), keys(&source));
+    assert_fits(&target);
+}
+
+#[test]
+fn a_full_store_is_restored_into_the_same_limit() {
+    restore_when_full("none");
+}
+
+#[test]
+fn a_full_cache_is_restored_into_the_same_limit() {
+    restore_when_full("lru");
+}
+
+#[test]
+fn a_burst_is_compressed_before_keys_are_evicted_or_writes_are_refused() {
+    let of_store = format!("stores: [{{name: default, max_memory: {LIMIT}, eviction: lru}}]");
+    for yaml in [limited("none", LIMIT), limited("lru", LIMIT), of_store] {
+        let (node, share) = (TestNode::configured(&yaml), TWICE_THE_LIMIT / 4);
+        std::thread::scope(|scope| {
+            for (node, first) in (0..4).map(|writer| (&node, writer * share)) {
+                scope.spawn(move || write(node, order, first..first + share));
+            }
+        });
+        assert_eq!(read(&mut node.client(), order, 0..TWICE_THE_LIMIT), TWICE_THE_LIMIT, "{yaml}");
+        wait_until("the last writes are compressed", || used(&node) <= LIMIT);
+        assert_fits(&node);
+    }
+}
+
+#[test]
+fn repeated_reads_stay_within_the_limit() {
+    for policy in ["none", "lru"] {
+        let node = TestNode::configured(&limited(policy, LIMIT));
+        write(&node, order, 0..TWICE_THE_LIMIT);
+        for _ in 0..4 {
+            assert_eq!(read(&mut node.client(), order, 0..TWICE_THE_LIMIT), TWICE_THE_LIMIT);
+            assert_fits(&node);
+        }
+    }
+}
+
+#[test]
+fn turning_it_off_expands_only_what_fits() {
+    let node = TestNode::configured(&limited("lru", LIMIT));
+    write(&node, order, 0..TWICE_THE_LIMIT);
+    wait_for_compressed_keys(&node, TWICE_THE_LIMIT);
+    assert_eq!(node.query("CONFIG SET value-compression no"), "OK");
+    wait_until("values are expanded", || compressed_keys(&node) < TWICE_THE_LIMIT);
+    for _ in 0..4 {
+        assert_eq!(read(&mut node.client(), order, 0..TWICE_THE_LIMIT), TWICE_THE_LIMIT);
+        assert_fits(&node);
+    }
+    assert_eq!(node.query("CONFIG SET maxmemory 8mb"), "OK");
+    wait_for_compressed_keys(&node, 0);
+    assert_eq!(info(&node, "value_compression_dictionaries"), 0);
+    assert_eq!(read(&mut node.client(), order, 0..TWICE_THE_LIMIT), TWICE_THE_LIMIT);
+}
+
+/// These commands expand a value, and are never refused.
+#[test]
+fn hdel_and_rename_of_every_key_stay_within_the_limit() {
+    for (policy, setting) in [("none", "auto"), ("lru", "auto"), ("none", "no"), ("lru", "no")] {
+        let node = TestNode::configured(&limited(policy, LIMIT));
+        let mut client = node.client();
+        let mut on_every_key = |command: fn(&str, &str) -> Vec<u8>, expected: &str| {
+            let commands = (0..TWICE_THE_LIMIT).map(order).map(|(key, value)| command(&key, &value));
+            for commands in commands.collect::<Vec<_>>().chunks(200) {
+                for reply in pipelined(&mut client, commands.iter().cloned()) {
+                    assert!(text(&reply) == expected, "{policy} {setting}: {reply:?}");
+                }
+                // With `no`, values are compressed again only beyond the tolerance of a limit.
+                assert!(
+                    used(&node) <= LIMIT + LIMIT / 16 + WRITE_BYTES_MAX,
+                    "{policy} {setting}: {}",
+                    used(&node)
+                );
+            }
+        };
+        on_every_key(|key, value| wire(&["HSET", key, "items", value, "note", "new"]), "2");
+        node.query(&format!("CONFIG SET value-compression {setting}"));
+        on_every_key(|key, _| wire(&["HDEL", key, "note"]), "1");
+        on_every_key(|key, _| wire(&["RENAME", key, &format!("old:{key}")]), "OK");
+        assert_eq!(keys(&node), TWICE_THE_LIMIT, "{policy} {setting}");
+        assert_eq!(node.query("HGET old:order:7 items"), order(7).1);
+    }
+}
