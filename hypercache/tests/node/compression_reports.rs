@@ -14,6 +14,7 @@ use serde_json::Value;
 use crate::costs::words;
 use crate::counting::Metrics;
 
+const WITH_DEBUG: &str = "security: {enable_debug_command: local}";
 const STATS: &str = "value_compression_stats";
 
 /// Writes pages of about 2 KB that compress well.
@@ -66,7 +67,7 @@ fn number(value: &Value) -> f64 {
 
 #[test]
 fn every_report_has_the_same_saving() {
-    let node = TestNode::start();
+    let node = TestNode::configured(WITH_DEBUG);
     assert!(node.query("INFO memory").contains("value_compression:auto\r\nvalue_compression_active:0\r\n"));
     node.query("DEBUG COMPRESSION FORCE; RPUSH list:1 a");
     write_pages(&node, 0..50);
@@ -105,7 +106,7 @@ fn every_report_has_the_same_saving() {
 
 #[test]
 fn a_damaged_value_is_logged_without_its_key_and_diagnosed() {
-    let node = TestNode::start();
+    let node = TestNode::configured(WITH_DEBUG);
     node.query("DEBUG COMPRESSION FORCE");
     write_pages(&node, 0..1);
     wait_until("the page is compressed", || info(&node)["keys"] == 1.0);
