@@ -24,10 +24,13 @@ import compression_corpora as corpora
 import race
 import steady_load
 from local_server import Server
+from resp_client import Refused
 
 VALKEY = "Valkey"
 BATCH = 500
 TRACE_BATCH = 32
+# The caches hold a few megabytes, and one huge page would empty them.
+TRACE_VALUE_BYTES_MAX = 64 * 1024
 TRACES = ("twitter", "cloudphysics")
 POLICIES = ("allkeys-lru", "allkeys-lfu")
 SIZES = (16, 17, 25, 32, 44, 64, 65, 100, 128, 200, 256, 448, 460, 500, 1000, 1018, 1024, 2048, 4090, 4096, 16384)
@@ -194,7 +197,8 @@ def memory_part(chosen: argparse.Namespace) -> Results:
     )
     public = [row for row in results if row["name"] in corpora.SOURCES]
     ratios = [row["yes"]["resident"] / row[VALKEY]["resident"] for row in public]
-    print(f"\nMedian yes / Valkey of {', '.join(row['name'] for row in public)}: {race.spread(ratios)}", flush=True)
+    if ratios:
+        print(f"\nMedian yes / Valkey of {', '.join(row['name'] for row in public)}: {race.spread(ratios)}", flush=True)
     return results
 
 
@@ -279,7 +283,7 @@ def speed_part(chosen: argparse.Namespace) -> Results:
 
 def replay(server: Server, trace: Sequence[bytes], values: dict[bytes, bytes]) -> float:
     """Sends a GET for each request and a SET after a miss. Returns the miss ratio after the first fifth."""
-    misses = requests = 0
+    misses = requests = refused = 0
     with server.connect() as client:
         for first in range(0, len(trace), TRACE_BATCH):
             keys = trace[first : first + TRACE_BATCH]
@@ -290,9 +294,18 @@ def replay(server: Server, trace: Sequence[bytes], values: dict[bytes, bytes]) -
                     missed[key] = values[key]
                 elif reply != values[key]:
                     raise RuntimeError(f"{server.name} returned a wrong value for {key!r}")
-            client.ask_all([[b"SET", key, value] for key, value in missed.items()])
+            client.send(*([b"SET", key, value] for key, value in missed.items()))
+            for _ in missed:
+                try:
+                    client.reply()
+                except Refused as error:
+                    if not str(error).startswith("-OOM"):
+                        raise
+                    refused += 1
             if first >= len(trace) // 5:
                 misses, requests = misses + len(missed), requests + len(keys)
+    if refused:
+        print(f"{server.folder.name} refused {refused:,} writes with -OOM", flush=True)
     return misses / requests
 
 
@@ -333,7 +346,7 @@ def misses_part(chosen: argparse.Namespace) -> Results:
         script = pathlib.Path(__file__).resolve().parents[1] / "public-traces.sh"
         subprocess.run([script, "--keep", chosen.corpora, "--download-only"], check=True)
         files = [pathlib.Path(chosen.corpora, f"{name}.txt") for name in TRACES]
-    pool = corpora.read("mixed", chosen.corpora)
+    pool = [value for value in corpora.read("mixed", chosen.corpora) if len(value) <= TRACE_VALUE_BYTES_MAX]
     results = [row for file in files for row in replay_file(file, pool, chosen)]
     print_table(
         "Misses at an equal memory limit, in percent",
