@@ -5,7 +5,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 usage() {
   cat <<'HELP'
-Usage: redis-suite.sh [--help] [--cluster] [FILE ...]
+Usage: redis-suite.sh [--help] [--cluster] [--compressed] [FILE ...]
 
 Runs files of the Redis project's test suite, such as unit/type/hash, in external-server mode, each
 against a new node. The default is every file that applies to a single node.
@@ -18,6 +18,7 @@ Options:
   --cluster       run each file against a new cluster of three nodes with unsharded databases, through
                   a node that is not their leader. docs/cluster-clients.md lists the further failures.
                   The default is the files that the page names.
+  --compressed    make the nodes compress every value as soon as it is written
 
 Environment:
   BINARY          the node to test (default: a debug build, which is too slow for a few tests)
@@ -32,11 +33,12 @@ Requires cargo, tclsh, python3, timeout, redis-cli and redis-benchmark; git or c
 HELP
 }
 
-files=() cluster=''
+files=() cluster='' compressed=''
 for argument in "$@"; do
   case $argument in
     --help | -h) usage; exit 0 ;;
     --cluster) cluster=1 ;;
+    --compressed) compressed=1 ;;
     -*) echo "redis-suite.sh: unknown argument $argument (see --help)" >&2; exit 2 ;;
     *) argument=${argument#tests/}; files+=("${argument%.tcl}") ;;
   esac
@@ -59,7 +61,8 @@ root=$PWD
 version=${REDIS_VERSION:-8.6.3} seed=$((${TEST_SEED:-1}))
 source "$root/scripts/lib/debug-build.sh"
 source "$root/scripts/lib/await-node.sh"
-home=$target/redis-suite
+[ -z "$compressed" ] || export HYPERCACHE_DEBUG_FORCE_COMPRESSION=1
+home=$target/redis-suite${compressed:+-compressed}
 logs=$home/logs
 report=$root/scripts/ci/redis_suite_report.py
 page=$root/docs/compatibility.md
@@ -104,7 +107,7 @@ take_suite() {
   if [ -z "$source" ]; then
     source=$target/redis-suite/redis-$version.tar.gz
     if [ ! -s "$source" ]; then
-      mkdir -p "$home"
+      mkdir -p "${source%/*}"
       curl --fail --silent --show-error --location --output "$source.part" \
         "https://download.redis.io/releases/redis-$version.tar.gz"
       mv "$source.part" "$source"
@@ -157,6 +160,8 @@ write_configuration() {
     echo 'security: {enable_debug_command: "yes"}'
     # A stall of a loaded machine must not cause a failover.
     [ -z "$cluster" ] || echo 'cluster: {election_timeout: 5s}'
+    # The tests of maxmemory fill it with repeated bytes.
+    echo 'cache: {value_compression: no}'
     echo 'stores:'
     printf '  - name: %s\n' default db{1..15}
     echo 'telemetry: {log: {stdout: false, level: warn, command_log: "off"}, tracing: {mode: "off"}}'

@@ -98,7 +98,12 @@ pub async fn ensure_store(
     settings: &[&str],
     deadline: Instant,
 ) -> Result<bool, LinkError> {
-    let create: Vec<&str> = ["STORE", "CREATE", name].iter().chain(settings).copied().collect();
+    let mut create: Vec<&str> = ["STORE", "CREATE", name].iter().chain(settings).copied().collect();
+    let required = create.len();
+    // A scenario that limits a store needs it to fill, and the generated values compress well.
+    if settings.contains(&"MAXMEMORY") {
+        create.extend(["VALUECOMPRESSION", "no"]);
+    }
     while !accepts(connection, &["SELECT", name], deadline).await? {
         match query(connection, &create, deadline).await {
             Ok(()) => break,
@@ -106,6 +111,8 @@ pub async fn ensure_store(
             Err(LinkError::Refused { reply, .. }) if reply.contains("exists already") => {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
+            // An older node lacks that setting.
+            Err(LinkError::Refused { .. }) if create.len() > required => create.truncate(required),
             Err(LinkError::Refused { .. }) => return Ok(false),
             Err(error) => return Err(error),
         }

@@ -98,6 +98,8 @@ class Events:
 
     def a_tenth_is_evicted(self):
         self.ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+        if self.server.name == "hypercache":
+            self.ask("CONFIG", "SET", "value-compression", "no")
         fill(self.server, self.many, OTHER)
         with self.server.connect() as connection:
             used = int(connection.info("memory")["used_memory"])

@@ -242,13 +242,13 @@ def faults(watch, loadgen, binary, folder, nodes):
         collector.bind(("127.0.0.1", 0))
         settings["otlp_endpoint"] = f"http://127.0.0.1:{collector.getsockname()[1]}"
         troubled = stack.enter_context(Node(binary, folder, "troubled", "troubles", before=cramped, **settings))
-        full = stack.enter_context(Node(binary, folder, "full", "slowness", memory_limit="160MB", persistence="disabled"))
+        full = stack.enter_context(Node(binary, folder, "full", "slowness", memory_limit="160MB", persistence="disabled", value_compression="no"))
         for node in (troubled, full):
             node.wait_until_ready()
         watch.add([*nodes, troubled, full])
         with troubled.connect() as client:
             for name, rules in STORES.items():
-                client.ask("STORE", "CREATE", name, "PERSISTENCE", "disabled", *rules)
+                client.ask("STORE", "CREATE", name, "PERSISTENCE", "disabled", "VALUECOMPRESSION", "no", *rules)
         for options in TROUBLE:
             run(stack, loadgen, troubled, *options)
         fill(full)

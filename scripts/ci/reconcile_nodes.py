@@ -23,8 +23,8 @@ SAMPLING_BUDGET = 600
 STORES = [
     {"name": "default"},
     {"name": "sharded", "sharded": True},
-    {"name": "full", "max_memory": "512KB"},
-    {"name": "evicting", "max_memory": "512KB", "eviction_policy": "lru"},
+    {"name": "full", "max_memory": "512KB", "value_compression": "no"},
+    {"name": "evicting", "max_memory": "512KB", "eviction_policy": "lru", "value_compression": "no"},
 ]
 
 

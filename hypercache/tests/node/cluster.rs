@@ -43,7 +43,10 @@ use hypercache_test_support::wait_until;
 fn an_evicting_store_accepts_every_write_although_replicas_use_memory() {
     let cluster = Cluster::builder().start();
     let mut client = cluster[0].client();
-    assert_eq!(client.text("STORE CREATE pages MAXMEMORY 512kb EVICTION lru REPLICAS 2"), "1");
+    assert_eq!(
+        client.text("STORE CREATE pages MAXMEMORY 512kb EVICTION lru REPLICAS 2 VALUECOMPRESSION no"),
+        "1"
+    );
     assert_eq!(client.text("SELECT 1"), "OK");
     wait_until("the store takes writes", || client.text("SET first 1") == "OK");
     let value = "v".repeat(2000);

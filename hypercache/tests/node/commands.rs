@@ -8,7 +8,7 @@ use hypercache_test_support::wait_until;
 #[test]
 fn stores_are_isolated_and_have_their_own_settings() {
     let node = TestNode::configured(
-        "stores:\n- name: default\n- name: sessions\n  default_ttl: 1h\n- name: small\n  max_memory: 64KB\n",
+        "stores:\n- name: default\n- name: sessions\n  default_ttl: 1h\n- name: small\n  max_memory: 64KB\n  value_compression: no\n",
     );
     let mut client = node.client();
     assert_eq!(client.text("SET k default"), "OK");
@@ -41,8 +41,9 @@ fn stores_are_isolated_and_have_their_own_settings() {
 
 #[test]
 fn the_node_memory_limit_applies_to_the_sum_of_all_stores() {
-    let node =
-        TestNode::configured("cache: { max_memory: 128KB }\nstores: [{ name: default }, { name: other }]\n");
+    let node = TestNode::configured(
+        "cache: { max_memory: 128KB, value_compression: no }\nstores: [{ name: default }, { name: other }]\n",
+    );
     let mut client = node.client();
     let value = "x".repeat(1000);
     let fill =

@@ -176,7 +176,10 @@ fn evicted_jobs_are_critical_and_an_evicted_cache_is_not() {
         &mut client,
         (0..1000).flat_map(|n| [format!("SET job:{n} {value}"), format!("SET blob:{n} {value}")]),
     );
-    assert_eq!(client.text("CONFIG SET maxmemory-policy allkeys-lru maxmemory 1mb"), "OK");
+    assert_eq!(
+        client.text("CONFIG SET maxmemory-policy allkeys-lru value-compression no maxmemory 1mb"),
+        "OK"
+    );
     let found = wait_for("the eviction is found", || {
         client.text("SET blob:0 x");
         find(&node, "/api/diagnose", "findings", ("kind", "data-evicted"))
@@ -219,7 +222,9 @@ fn a_command_that_only_waits_is_not_expensive() {
 
 #[test]
 fn evictions_and_their_misses_count_for_their_pattern() {
-    let node = TestNode::configured("stores:\n  - name: default\n    max_memory: 1MB\n    eviction: lru\n");
+    let node = TestNode::configured(
+        "stores:\n  - name: default\n    max_memory: 1MB\n    eviction: lru\n    value_compression: no\n",
+    );
     let mut client = node.client();
     pipeline(&mut client, (0..400).map(|n| format!("SET blob:{n} {}", "x".repeat(5000))));
     pipeline(&mut client, (0..400).map(|n| format!("GET blob:{n}")));

@@ -250,7 +250,13 @@ fn counters_of_rules_and_panels_exist_from_the_start() {
 fn a_first_burst_of_oom_replies_and_evictions_is_an_increase() {
     let node = TestNode::start();
     let mut client = node.client();
-    expect(&mut client, &[("STORE CREATE pages MAXMEMORY 256kb EVICTION none", "1"), ("SELECT pages", "OK")]);
+    expect(
+        &mut client,
+        &[
+            ("STORE CREATE pages MAXMEMORY 256kb EVICTION none VALUECOMPRESSION no", "1"),
+            ("SELECT pages", "OK"),
+        ],
+    );
     let (before, value) = (Metrics::of(&node), "v".repeat(4000));
     assert_eq!(before.0[r#"hypercache_command_errors_total{command="SET",error_type="OOM"}"#], 0.0);
     let refused =

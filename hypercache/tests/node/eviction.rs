@@ -15,6 +15,10 @@ fn info(client: &mut Client, field: &str) -> String {
     value.unwrap_or_else(|| panic!("{field} is not in {page}"))
 }
 
+fn start() -> TestNode {
+    TestNode::configured("cache: {value_compression: no}")
+}
+
 fn number(client: &mut Client, field: &str) -> u64 {
     info(client, field).parse().unwrap()
 }
@@ -29,7 +33,7 @@ fn write(client: &mut Client, keys: std::ops::Range<u32>, bytes: usize) {
 
 #[test]
 fn writes_succeed_at_the_limit_and_evictions_are_reported() {
-    let node = TestNode::start();
+    let node = start();
     let (mut writer, mut listener, mut watcher) = (node.client(), node.client(), node.client());
     writer.run("CONFIG SET notify-keyspace-events Ee maxmemory 2mb maxmemory-policy allkeys-lru");
     listener.run("SUBSCRIBE __keyevent@0__:evicted");
@@ -59,7 +63,7 @@ fn writes_succeed_at_the_limit_and_evictions_are_reported() {
 
 #[test]
 fn lowering_the_limit_evicts_just_enough_without_writes() {
-    let node = TestNode::start();
+    let node = start();
     let mut client = node.client();
     client.run("CONFIG SET maxmemory-policy allkeys-random");
     write(&mut client, 0..4000, 1000);
@@ -76,7 +80,7 @@ fn lowering_the_limit_evicts_just_enough_without_writes() {
 
 #[test]
 fn a_volatile_policy_keeps_keys_without_a_ttl_and_then_refuses_writes() {
-    let node = TestNode::start();
+    let node = start();
     let mut client = node.client();
     client.run("CONFIG SET maxmemory 1mb maxmemory-policy volatile-ttl");
     for key in 0..200 {
@@ -96,7 +100,7 @@ fn a_volatile_policy_keeps_keys_without_a_ttl_and_then_refuses_writes() {
 
 #[test]
 fn eviction_catches_up_with_writes_that_allocate_more_than_they_send() {
-    let node = TestNode::start();
+    let node = start();
     let mut client = node.client();
     client.run("CONFIG SET maxmemory 8mb maxmemory-policy allkeys-lru");
     write(&mut client, 0..6000, 1000);

@@ -135,7 +135,8 @@ mod privileged {
     /// Writes twice the limit to a node in a cgroup. Returns the first reply that is not `OK`, or `None` if the node
     /// dies.
     fn overfill(flags: &[&str]) -> (Cluster, Option<String>) {
-        let mut cluster = Cluster::builder().standalone().flags(flags).build();
+        let mut cluster =
+            Cluster::builder().standalone().flags(flags).env("HYPERCACHE_VALUE_COMPRESSION", "no").build();
         cluster.limit_memory(0, LIMIT);
         cluster.start(0);
         let (mut client, value) = (cluster[0].client(), "v".repeat(32 << 10));

@@ -193,7 +193,8 @@ mod slow {
     /// The same writes go to a store that evicts, and to one that cannot.
     fn a_leak_is_forecast() {
         let node = TestNode::configured(
-            "stores: [{name: default, max_memory: 16MB, eviction: noeviction}, {name: cache, max_memory: 16MB, eviction: lru}]",
+            "cache: {value_compression: no}\n\
+             stores: [{name: default, max_memory: 16MB, eviction: noeviction}, {name: cache, max_memory: 16MB, eviction: lru}]",
         );
         let (mut clients, began, value) = ([node.client(), node.client()], Instant::now(), "x".repeat(2000));
         assert_eq!(clients[1].text("SELECT cache"), "OK");

@@ -14,7 +14,10 @@ const HUGE_PAGES: &str = "narenas:64,thp:always,metadata_thp:always";
 
 fn lru_cache(variables: &[(&str, &str)]) -> TestNode {
     TestNode::start_with(|command| {
-        command.env("HYPERCACHE_EVICTION_POLICY", "allkeys-lru").envs(variables.iter().copied());
+        command
+            .env("HYPERCACHE_EVICTION_POLICY", "allkeys-lru")
+            .env("HYPERCACHE_VALUE_COMPRESSION", "no")
+            .envs(variables.iter().copied());
     })
 }
 

@@ -17,7 +17,7 @@ const UNEXPLAINED_PERCENT: u64 = 10;
 
 fn limited(size: &str) -> TestNode {
     TestNode::start_with(|command| {
-        command.args(["--memory-limit", size]);
+        command.args(["--memory-limit", size]).env("HYPERCACHE_VALUE_COMPRESSION", "no");
     })
 }
 

@@ -115,7 +115,10 @@ fn lines<'a>(page: &'a str, store: &str) -> Vec<&'a str> {
 fn a_store_that_reuses_an_index_starts_with_empty_statistics() {
     let node = TestNode::start();
     let mut client = node.client();
-    assert_eq!(client.text("STORE CREATE old MAXMEMORY 300kb EVICTION lru FILTER ON"), "1");
+    assert_eq!(
+        client.text("STORE CREATE old MAXMEMORY 300kb EVICTION lru FILTER ON VALUECOMPRESSION no"),
+        "1"
+    );
     client.run("SELECT old");
     let value = "x".repeat(1000);
     for key in 0..1000 {

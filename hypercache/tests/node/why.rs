@@ -100,7 +100,7 @@ fn every_miss_is_reported_with_its_reason() {
 fn an_evicted_key_reports_the_policy() {
     let node = TestNode::start();
     let mut client = node.client();
-    client.run("CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lru");
+    client.run("CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lru value-compression no");
     let value = "x".repeat(1000);
     for key in 0..2000 {
         assert_eq!(text(&client.command(&["SET", &format!("key:{key}"), &value])), "OK");

@@ -372,7 +372,7 @@ fn a_store_that_is_full_to_the_last_key_is_restored_whole() {
     for builder in [standalone(), unsharded()] {
         let cluster = builder
             .yaml(&format!(
-                "cache: {{max_memory: 2MB}}\nstores: [{{name: default, eviction: none}}]\n{STABLE_LEADERS}"
+                "cache: {{max_memory: 2MB, value_compression: no}}\nstores: [{{name: default, eviction: none}}]\n{STABLE_LEADERS}"
             ))
             .start();
         let (node, archive) = (&cluster[0], cluster.directory(0).join("full.hcb"));

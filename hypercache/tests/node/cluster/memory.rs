@@ -19,7 +19,7 @@ fn start(factor: usize, policy: &str, limits: [u64; 3]) -> Cluster {
     let mut cluster = Cluster::builder().factor(factor).persistence("aof_only").build();
     for (index, limit) in limits.into_iter().enumerate() {
         let yaml = format!(
-            "cluster: {{election_timeout: 2s}}\ncache: {{max_memory: {limit}, eviction_policy: {policy}}}"
+            "cluster: {{election_timeout: 2s}}\ncache: {{max_memory: {limit}, eviction_policy: {policy}, value_compression: no}}"
         );
         cluster.configure(|options| options.yaml(&yaml));
         cluster.start(index);

@@ -275,7 +275,7 @@ fn refusals_change_nothing(node: &TestNode) {
     refused("STORE ALTER 0 TTL 5 RATE 5mb", "RATE applies only");
     refused("STORE ALTER 0 SHARDED NO MAXMEMORY 300kb", "whose max_memory is 300KB");
     refused("STORE CREATE ~0-1", "reserved");
-    expect(&mut node.client(), &[("CONFIG SET maxmemory 2mb", "OK")]);
+    expect(&mut node.client(), &[("CONFIG SET value-compression no maxmemory 2mb", "OK")]);
     refused("STORE ALTER 0 REPLICAS 3", "more bytes during the migration");
     expect(&mut node.client(), &[("CONFIG SET maxmemory 0", "OK")]);
     assert_eq!(["sharded", "max-memory"].map(|name| setting(node, "0", name)), ["yes", "0"]);

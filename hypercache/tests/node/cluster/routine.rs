@@ -177,7 +177,8 @@ mod full_size {
     /// A full LRU cache with the limits of the compose file, in real cgroups.
     #[test]
     fn a_replica_that_resyncs_during_a_snapshot_or_after_a_restart_harms_no_client() {
-        let yaml = "cache: {max_memory: 320MB}\nstores: [{name: default, eviction: lru}]\n";
+        let yaml =
+            "cache: {max_memory: 320MB, value_compression: no}\nstores: [{name: default, eviction: lru}]\n";
         let yaml = format!("{yaml}{}", hypercache_test_support::STABLE_LEADERS);
         let mut cluster = unsharded("aof+snapshot")
             .yaml(&yaml)

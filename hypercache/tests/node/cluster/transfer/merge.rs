@@ -149,7 +149,8 @@ fn only_the_missing_keys_must_fit_and_nothing_is_evicted() {
         data::run(&mut node.client(), &lines);
     };
     let work = archive(|source| fill(source, "key", 1200));
-    let target = TestNode::configured("cache: {max_memory: 2MB, eviction_policy: lru}");
+    let target =
+        TestNode::configured("cache: {max_memory: 2MB, eviction_policy: lru, value_compression: no}");
     fill(&target, "own", 1000);
     fails(
         work.path(),

@@ -94,7 +94,7 @@ fn documents_are_exported_and_imported_and_sketches_fail_an_export() {
 fn documents_and_sketches_count_as_memory_and_are_evicted() {
     let node = TestNode::start();
     let mut client = node.client();
-    data::run(&mut client, &["CONFIG SET maxmemory 2mb maxmemory-policy allkeys-lru"]);
+    data::run(&mut client, &["CONFIG SET maxmemory 2mb maxmemory-policy allkeys-lru value-compression no"]);
     let document = format!("JSON.SET @ $ [{}0]", "0,".repeat(5000));
     for create in [&document, "CMS.INITBYDIM @ 5000 2", "TOPK.RESERVE @ 5 2500 2 0.9"] {
         data::run(&mut client, &["FLUSHALL"]);

@@ -236,7 +236,8 @@ fn other_placement_groups(cluster: &Cluster) {
 }
 
 fn memory_limits(cluster: &Cluster) {
-    let stores = "STORE CREATE lru MAXMEMORY 256kb EVICTION lru; STORE CREATE full MAXMEMORY 256kb EVICTION volatile-lru";
+    let stores = "STORE CREATE lru MAXMEMORY 256kb EVICTION lru VALUECOMPRESSION no; \
+        STORE CREATE full MAXMEMORY 256kb EVICTION volatile-lru VALUECOMPRESSION no";
     pipeline(&mut cluster[0].client(), stores);
     cluster.wait_until_in_sync();
     let value = "v".repeat(20_000);
