@@ -168,7 +168,7 @@ struct Image {
 fn image(store: &Store, covered: Sequence) -> Image {
     let mut entries = Vec::new();
     store.keyspace().scan(0, usize::MAX, |seen| {
-        entries.push((seen.key().to_vec(), payload::of_value(seen.value()), seen.deadline()));
+        entries.push((seen.key().to_vec(), seen.with_value(payload::of_value).unwrap(), seen.deadline()));
     });
     Image { covered, entries }
 }
@@ -237,7 +237,7 @@ fn check(
     // A session's expiry depends on reads, but the expiry of hash fields does not.
     let timed = eviction != Eviction::Session;
     let is_expired = |entry: Seen<'_>| {
-        let has_lapsed = || entry.value().as_hash().is_some_and(|hash| hash.lapsed(world.now));
+        let has_lapsed = || entry.value().unwrap().as_hash().is_some_and(|hash| hash.lapsed(world.now));
         if timed { entry.expired(world.now) } else { has_lapsed() }
     };
     let contents =

@@ -149,7 +149,7 @@ impl Group {
         for store in replication.registry().all() {
             store.keyspace().scan(0, usize::MAX, |entry| {
                 if store.keyspace().partition_of(entry.key()) == usize::from(id.number) {
-                    let value = payload::of_value(entry.value());
+                    let value = entry.with_value(payload::of_value).unwrap();
                     let deadline = entry.deadline().filter(|_| !store.keyspace().by_session());
                     rows.insert((store.index(), entry.key().to_vec(), value, deadline));
                 }

@@ -170,7 +170,7 @@ proptest! {
         }
         let (mut content, mut bytes) = (BTreeMap::new(), 0);
         keyspace.scan(0, usize::MAX, |entry| {
-            content.insert(entry.key()[0], (entry.value().as_str().unwrap().bytes().into_owned(), entry.deadline()));
+            content.insert(entry.key()[0], (entry.value().unwrap().as_str().unwrap().bytes().into_owned(), entry.deadline()));
             bytes += entry.footprint();
         });
         let census = keyspace.census();

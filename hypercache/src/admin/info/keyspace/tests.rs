@@ -82,7 +82,7 @@ fn assert_matches_recount(keyspace: &Keyspace, context: &str) {
     keyspace.scan(0, usize::MAX, |entry| {
         deadlines += u128::from(entry.deadline().unwrap_or(0));
         subexpiry += usize::from(entry.earliest_part().is_some());
-        let length = match entry.value() {
+        let length = match entry.value().unwrap() {
             ValueRef::Str(string) => string.bytes().len(),
             ValueRef::List(list) => list.iter().count(),
             ValueRef::Set(set) => set.iter().count(),
@@ -91,7 +91,7 @@ fn assert_matches_recount(keyspace: &Keyspace, context: &str) {
             _ => return,
         };
         *sizes
-            .entry((entry.value().type_index(), (length as u64 + 1).next_power_of_two() / 2))
+            .entry((entry.type_index(), (length as u64 + 1).next_power_of_two() / 2))
             .or_insert(0) += 1;
     });
     let count = Count::of(keyspace, 0..keyspace.shards(), 0);

@@ -91,7 +91,7 @@ fn held(shard: &Shard) -> BTreeMap<Vec<u8>, Held> {
     shard.scan(0, usize::MAX, |seen| {
         let lifetime = shard.sessions().map(|sessions| sessions.lifetime(sessions.of_key(seen.key())));
         let until = lifetime.map_or(seen.deadline(), |lifetime| lifetime.map(|lifetime| lifetime.ttl));
-        held.insert(seen.key().to_vec(), (seen.value().to_value(), until));
+        held.insert(seen.key().to_vec(), (seen.value().unwrap().to_value(), until));
     });
     held
 }

@@ -176,7 +176,7 @@ fn train(samples: &[u8], lengths: &[usize], bytes: usize) -> Option<Vec<u8>> {
     assert_eq!(lengths.iter().sum::<usize>(), samples.len());
     let parameters = zstd_sys::ZDICT_fastCover_params_t {
         // Segments of `k` bytes are scored by their substrings of `d` bytes, counted in a table of 2^`f` cells.
-        k: 256,
+        k: 700,
         d: 8,
         f: 18,
         steps: 0,
