@@ -39,6 +39,7 @@ use crate::script::Scripting;
 use crate::security::Authenticator;
 use crate::store::Registry;
 use crate::store::Store;
+use crate::store::compression;
 use crate::store::prediction;
 use crate::store::traffic;
 use crate::telemetry::Telemetry;
@@ -107,6 +108,7 @@ impl NodeState {
         prediction::tick(&self.registry);
         courtesy.step();
         traffic::tick(&self.registry, &self.telemetry);
+        compression::report(&self.registry, &self.telemetry);
         courtesy.step();
         self.limit_clients();
         for client in self.clients.in_any_order() {

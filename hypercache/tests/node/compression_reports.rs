@@ -131,6 +131,8 @@ mod slow {
             Some(number(&pattern(&node, "page:*")["estimated_saved_bytes"])).filter(|bytes| *bytes > 2.5e6)
         });
         assert_eq!(pattern(&node, "list:*")["estimated_saved_bytes"], 0);
+        let of_store = info(&node)["estimated_saved_bytes"];
+        assert!((of_store / estimate - 1.0).abs() < 0.1, "{of_store} and {estimate}");
         assert!(node.query("STORE ALTER 0 MAXMEMORY 3mb; SET more 1").starts_with("OOM"));
         wait_until("the finding recommends compression", || {
             finding(&node, "store-full")["action"]

@@ -167,11 +167,12 @@ impl Compression {
         }
     }
 
-    fn compress(&self, batch: &mut Batch) {
+    /// `clock` measures the cost. Elapsed time is cheaper to read than CPU time, but wrong at a low priority.
+    fn compress(&self, batch: &mut Batch, clock: impl Fn() -> Duration) {
         if !batch.is_empty() {
-            let began = Instant::now();
+            let began = clock();
             batch.compress();
-            self.compressions.add(batch.len(), began.elapsed());
+            self.compressions.add(batch.len(), clock().saturating_sub(began));
         }
     }
 }

@@ -81,6 +81,11 @@ impl Window {
     }
 }
 
+/// The CPU time that this thread has used.
+pub(crate) fn thread_time() -> Duration {
+    used(ClockId::ThreadCPUTime)
+}
+
 fn used(clock: ClockId) -> Duration {
     Duration::try_from(clock_gettime(clock)).unwrap_or_default()
 }

@@ -100,6 +100,7 @@ fn follows_from(symptom: &Finding, root: &Finding) -> bool {
         }
         ("missing-ttl" | "memory-growth", "unread-keys" | "memory-forecast") => has_same_culprit,
         ("connection-leak" | "connections-refused", "connection-churn") => has_same_culprit,
+        ("value-damaged", "snapshot-failing" | "backup-failing") => has_same_culprit,
         ("data-evicted", "poor-hit-ratio") => has_same_culprit,
         ("node-missing", _) => symptom.cause.as_ref().is_some_and(|cause| {
             cause.kind == changes::FAILOVER && root.culprit == Culprit::Node(cause.subject.clone())

@@ -14,6 +14,7 @@ use crate::Registry;
 use crate::Store;
 use crate::compression::or_unlimited;
 use crate::slices::Slices;
+use crate::slices::thread_time;
 
 /// The longest round, and the pause after one while a store compresses.
 const ROUND: Duration = Duration::from_millis(250);
@@ -70,7 +71,7 @@ fn step(store: &Store, clock: impl Fn() -> UnixMillis, slices: &mut Slices) -> b
         let Some(mut batch) = taken else { continue };
         has_more |= batch.has_more;
         if !batch.is_empty() {
-            store.compression.compress(&mut batch);
+            store.compression.compress(&mut batch, thread_time);
             keyspace.lock(index).put_batch(batch);
         }
         slices.step(Duration::ZERO);

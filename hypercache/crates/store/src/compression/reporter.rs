@@ -13,7 +13,7 @@ use crate::Registry;
 use crate::Store;
 use crate::compression::Change;
 
-/// Emits an event for each change since the previous call.
+/// Emits an event for each change since the previous call. The compression thread has too low a priority for that.
 pub fn report(registry: &Registry, telemetry: &Telemetry) {
     for store in registry.all() {
         store.take_compression_events().into_iter().for_each(|change| emit(change, store, telemetry));

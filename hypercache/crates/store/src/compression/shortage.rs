@@ -16,6 +16,7 @@ use crate::Registry;
 use crate::Store;
 use crate::compression::Moment;
 use crate::compression::or_unlimited;
+use crate::compression::stopwatch;
 
 /// The most steps for one caller, and two more for each shard. Each examines at most about 100 entries.
 const STEPS_MAX: usize = 1024;
@@ -153,7 +154,7 @@ impl Store {
                 };
                 let mut batch = shard.take_batch(pass, effort.now);
                 let has_more = batch.has_more;
-                self.compression.compress(&mut batch);
+                self.compression.compress(&mut batch, || Duration::from_nanos(stopwatch()));
                 effort.freed += shard.put_batch(batch) as u64;
                 effort.steps -= 1;
                 if effort.is_over() && has_more {

@@ -10,6 +10,7 @@ use hypercache_data::keyspace::compression::Trial;
 use crate::Store;
 use crate::compression::Change;
 use crate::compression::stopwatch;
+use crate::slices::thread_time;
 
 /// The bytes that are sampled for a dictionary, and for an estimate.
 const TRAINING_BYTES: usize = 2 << 20;
@@ -77,9 +78,10 @@ pub(super) struct Estimate {
 impl Estimate {
     /// The saving for a store that has grown or shrunk to this size.
     pub(super) fn saved_of(&self, plain_bytes: u64) -> u64 {
-        let saved =
-            self.trial.candidate_bytes.saturating_sub(self.trial.compressed_bytes()).min(self.plain_bytes);
-        (saved as f64 * plain_bytes as f64 / self.plain_bytes.max(1) as f64) as u64
+        let saved = self.trial.candidate_bytes.saturating_sub(self.trial.compressed_bytes());
+        // Sampling can put the candidates above the whole store.
+        let whole = self.plain_bytes.max(self.trial.candidate_bytes).max(1);
+        (saved as f64 * plain_bytes as f64 / whole as f64) as u64
     }
 }
 
@@ -117,7 +119,7 @@ impl Store {
 
     /// Returns whether the new dictionary was adopted.
     fn train(&self, schedule: &mut Schedule) -> bool {
-        let (began, control) = (Instant::now(), self.keyspace().compression());
+        let (began, used, control) = (Instant::now(), thread_time(), self.keyspace().compression());
         schedule.written_bytes = self.keyspace().compression_figures().written_bytes;
         schedule.plain_bytes = self.plain_bytes();
         let samples = self.samples(TRAINING_BYTES);
@@ -131,7 +133,7 @@ impl Store {
         schedule.rejections = if is_adopted { 0 } else { schedule.rejections + 1 };
         schedule.end(took);
         if samples.count() > 0 {
-            self.compression.trainings.add(1, took);
+            self.compression.trainings.add(1, thread_time().saturating_sub(used));
             let (dictionary_bytes, samples) = (trial.dictionary_bytes, samples.count() as u64);
             self.compression.report(Change::Trained {
                 dictionary_bytes,
@@ -168,9 +170,10 @@ impl Store {
             *self.compression.estimate.lock() = None;
         } else if is_due && has_settled && schedule.has_paused() {
             let (began, generation) = (Instant::now(), self.keyspace().compression().generation());
+            let used = thread_time();
             let trial = Arc::new(self.samples(ESTIMATE_BYTES).train(stopwatch).1);
             *self.compression.estimate.lock() = Some(Estimate { trial, plain_bytes, generation });
-            self.compression.trainings.add(1, began.elapsed());
+            self.compression.trainings.add(1, thread_time().saturating_sub(used));
             schedule.rejections = 0;
             schedule.end(began.elapsed());
         }

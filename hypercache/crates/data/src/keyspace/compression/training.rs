@@ -23,6 +23,8 @@ const TRAINING_DIVISOR: usize = 8;
 const SAMPLE_BYTES_MAX: usize = 16 << 10;
 /// The most entries that are examined, in all shards together.
 const ENTRIES_MAX: usize = 64 << 10;
+/// This fraction of them is always measured. The copying tends to end with a large value, so it overstates their mean.
+const MEASURED_DIVISOR: usize = 16;
 /// One sample in this many is left out of the training, up to `TRIED_MAX`.
 const TRIED_DIVISOR: usize = 6;
 const TRIED_MAX: usize = 256;
@@ -106,19 +108,22 @@ impl Samples {
         let (mut entries, mut bytes, mut footprints) = (0, 0, 0);
         shard.visit_sample(random, entries_max, |entry| {
             entries += 1;
-            if let Some(mut value) = entry.is_compressible().then(|| shard.serialize(entry)).flatten() {
+            let is_candidate = entry.is_compressible();
+            footprints += if is_candidate { entry.plain_footprint() } else { 0 };
+            if let Some(mut value) =
+                (is_candidate && bytes < bytes_max).then(|| shard.serialize(entry)).flatten()
+            {
                 let whole_bytes = value.bytes.len();
                 value.bytes = value.bytes[..whole_bytes.min(SAMPLE_BYTES_MAX)].to_vec().into();
-                let footprint = entry.plain_footprint();
-                (bytes, footprints) = (bytes + value.bytes.len(), footprints + footprint);
+                bytes += value.bytes.len();
                 self.values.push(Sampled {
                     header: entry.header(),
-                    footprint,
+                    footprint: entry.plain_footprint(),
                     value: value.into_owned(),
                     whole_bytes,
                 });
             }
-            bytes < bytes_max
+            bytes < bytes_max || entries < entries_max / MEASURED_DIVISOR
         });
         self.candidate_bytes += footprints * shard.len() / entries.max(1);
     }
