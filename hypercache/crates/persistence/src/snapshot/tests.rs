@@ -118,7 +118,11 @@ struct Held {
 fn contents(keyspace: &Keyspace) -> BTreeMap<Vec<u8>, Held> {
     let mut found = BTreeMap::new();
     keyspace.scan(0, usize::MAX, |seen| {
-        let held = Held { value: seen.value().unwrap().to_value(), deadline: seen.deadline(), access: seen.access() };
+        let held = Held {
+            value: seen.value().unwrap().to_value(),
+            deadline: seen.deadline(),
+            access: seen.access(),
+        };
         assert!(found.insert(seen.key().to_vec(), held).is_none());
     });
     found

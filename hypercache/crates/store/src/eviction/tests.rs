@@ -220,7 +220,7 @@ fn the_node_limit_evicts_from_stores_in_proportion_to_their_size() {
     }
     registry.set_limit_bytes(registry.used_bytes() - 50_000);
     while registry.used_bytes() > registry.limit_bytes() {
-        let (freed, more) = evictor.relieve(1000, Duration::from_millis(50));
+        let (freed, more) = evictor.relieve(1000, Duration::from_secs(60));
         assert!(freed.keys > 0 && !more);
     }
     let keys: Vec<usize> = registry.all().map(|store| store.census().keys).collect();

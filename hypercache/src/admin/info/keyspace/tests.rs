@@ -90,9 +90,7 @@ fn assert_matches_recount(keyspace: &Keyspace, context: &str) {
             ValueRef::Hash(hash) => hash.iter().count(),
             _ => return,
         };
-        *sizes
-            .entry((entry.type_index(), (length as u64 + 1).next_power_of_two() / 2))
-            .or_insert(0) += 1;
+        *sizes.entry((entry.type_index(), (length as u64 + 1).next_power_of_two() / 2)).or_insert(0) += 1;
     });
     let count = Count::of(keyspace, 0..keyspace.shards(), 0);
     let details = count.details.unwrap();

@@ -29,6 +29,8 @@ const MEAN_WEIGHT: Rank = 16;
 /// Bounds of the size weight. Wider ones save few further misses and miss more bytes.
 const WEIGHT_MIN: Rank = MEAN_WEIGHT / 2;
 const WEIGHT_MAX: Rank = MEAN_WEIGHT * 8;
+/// The LFU class of entries with a frequency of zero, which is above all others.
+const UNUSED_CLASS: Rank = 64;
 /// Bits of a rank that encode the last access time.
 const SINCE_BITS: u32 = 48;
 
@@ -224,7 +226,13 @@ impl Shard {
         let proven = is_proven(entry, now);
         // Discount the miss that preceded the write: it is no reason to keep the key.
         let frequency = 2 * Rank::from(usage.popularity.estimate(hash).saturating_sub(u8::from(!proven)));
-        (32 + half_doublings(self.size_weight(entry)) - frequency - Rank::from(proven)) << SINCE_BITS | idle
+        let size_weight = self.size_weight(entry);
+        if frequency == 0 {
+            // Size only shortens or extends the stay here. Otherwise small unused keys would never leave.
+            return (UNUSED_CLASS - Rank::from(proven)) << SINCE_BITS
+                | weighted_idle(entry, size_weight, now);
+        }
+        (32 + half_doublings(size_weight) - frequency - Rank::from(proven)) << SINCE_BITS | idle
     }
 }
 

@@ -20,16 +20,19 @@ struct Known {
     deadline: Option<u64>,
     accesses: u32,
     written: u64,
+    reads: u64,
 }
 
-/// The rank that the model gives: the highest goes first.
-fn model_rank(known: &Known, order: Order) -> (u64, u64) {
+/// The rank that the model gives: the highest goes first. `size` is in sixteenths of the mean.
+fn model_rank(known: &Known, size: u64, order: Order) -> (u64, u64) {
     let unused = u64::MAX - known.used / 1000;
     let proven = known.used > known.written;
     match order {
         Order::Recency => {
-            let idle = (NOW - known.used) / 1000 * 16;
-            (if proven { idle } else { 8 * idle + 4 }, 0)
+            let size = size.clamp(8, 128);
+            let weight = if proven && size > 16 { (size / known.reads).max(16) } else { size };
+            let idle = 16 + ((NOW - known.used) / 1000 * 16 - 1) * weight;
+            (if proven { idle } else { 8 * idle + 64 }, 0)
         }
         Order::Frequency => (u64::from(15 - known.accesses.min(15)), unused),
         Order::Deadline => (u64::MAX - known.deadline.unwrap_or(u64::MAX), 0),
@@ -55,11 +58,11 @@ proptest! {
             if writes || !model.contains_key(&key) {
                 let known = shard.set(hashed(&[key]), Given::Value(Str::Growing(vec![1]).into()), deadline, now).is_some();
                 let accesses = model.get(&key).map_or(0, |known| known.accesses) + u32::from(known);
-                model.insert(key, Known { used: now, deadline, accesses, written: now });
+                model.insert(key, Known { used: now, deadline, accesses, written: now, reads: 0 });
             } else {
                 shard.read(hashed(&[key]), now);
                 let known = model.get_mut(&key).unwrap();
-                (known.used, known.accesses) = (now, known.accesses + 1);
+                (known.used, known.accesses, known.reads) = (now, known.accesses + 1, known.reads + 1);
             }
         }
         let now = NOW;
@@ -69,7 +72,11 @@ proptest! {
                 best = best.max(Some((rank, hash)));
             });
             let may_go = |known: &Known| !policy.expiring_only || known.deadline.is_some();
-            let expected = model.values().filter(|known| may_go(known)).map(|known| model_rank(known, order)).max();
+            let bytes: BTreeMap<u8, u64> =
+                model.keys().map(|key| (*key, shard.get(hashed(&[*key])).unwrap().footprint() as u64)).collect();
+            let size = |key: u8| 16 * bytes[&key] * bytes.len() as u64 / bytes.values().sum::<u64>();
+            let eligible = model.iter().filter(|(_, known)| may_go(known));
+            let expected = eligible.map(|(key, known)| model_rank(known, size(*key), order)).max();
             let Some((_, hash)) = best else {
                 prop_assert_eq!(expected, None);
                 break;
@@ -82,7 +89,7 @@ proptest! {
             prop_assert!(!overdue && may_go(&known));
             // Keys that collide in the sketch can be evicted in either order.
             if order != Order::Frequency {
-                prop_assert_eq!(Some(model_rank(&known, order)), expected);
+                prop_assert_eq!(Some(model_rank(&known, size(entry.key()[0]), order)), expected);
             } else {
                 prop_assert!(shard.frequency(hash).unwrap() >= known.accesses.min(15) as u8);
             }
@@ -196,6 +203,16 @@ fn size_outweighs_at_most_a_sixteenfold_idle_time() {
     write(&mut shard, b"large", 400_000, 161_000);
     assert_eq!(victims(&shard, LRU, 170_000)[2], "large");
     assert_eq!(victims(&shard, LRU, 173_000)[0], "large");
+}
+
+#[test]
+fn a_small_unused_key_does_not_outlast_newer_keys_forever() {
+    for policy in [LRU, LFU] {
+        let mut shard = shard_of_mixed_sizes(policy, 1000);
+        write(&mut shard, b"large", 20_000, NOW - 10_000);
+        (1000..1100u32).for_each(|key| write(&mut shard, &key.to_le_bytes(), 300, NOW - 5000));
+        assert_eq!(victims(&shard, policy, NOW), ["average", "small", "large"], "{policy:?}");
+    }
 }
 
 #[test]
