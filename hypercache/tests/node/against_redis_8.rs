@@ -1,5 +1,7 @@
 //! The differential tests against Redis 8.8, the reference.
 
+use hypercache_test_support::Cluster;
+use hypercache_test_support::FORCE_COMPRESSION;
 use hypercache_test_support::REDIS_8;
 
 use crate::against_redis::CONVERSATION;
@@ -37,13 +39,14 @@ fn lua_scripts_match() {
 
 #[test]
 fn replies_and_events_match_when_every_value_is_compressed() {
-    let node = standalone();
-    assert_eq!(node.query("DEBUG COMPRESSION FORCE"), "OK");
-    compare_families(REDIS_8, &node, &[]);
-    compare_conversations(REDIS_8, &node, CONVERSATION);
-    events::compare_families(REDIS_8, &node);
-    scripts::compare_scripts(REDIS_8, &node);
-    assert!(node.query("SET key value; DEBUG OBJECT key").contains("compressed:1"));
+    let yaml = "stores: [{name: default}, {name: other}]";
+    let cluster = Cluster::builder().standalone().yaml(yaml).env(FORCE_COMPRESSION, "1").start();
+    let node = &cluster[0];
+    compare_families(REDIS_8, node, &[]);
+    compare_conversations(REDIS_8, node, CONVERSATION);
+    events::compare_families(REDIS_8, node);
+    scripts::compare_scripts(REDIS_8, node);
+    assert!(node.query("INFO memory").contains("value_compression_active:1"));
 }
 
 #[test]

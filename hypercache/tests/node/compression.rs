@@ -56,8 +56,17 @@ fn limited(policy: &str, bytes: u64) -> String {
     format!("cluster: {{election_timeout: 3s}}\ncache: {{max_memory: {bytes}, eviction_policy: {policy}}}")
 }
 
+/// Allows `DEBUG`, and keeps a node on a busy machine from shedding load.
+fn for_tests(yaml: &str) -> String {
+    format!("security: {{enable_debug_command: local}}\nnetwork: {{max_queue_delay: 0}}\n{yaml}")
+}
+
+fn configured(yaml: &str) -> TestNode {
+    TestNode::configured(&for_tests(yaml))
+}
+
 fn standalone(yaml: &str) -> ClusterBuilder {
-    hypercache_test_support::Cluster::builder().standalone().yaml(yaml)
+    hypercache_test_support::Cluster::builder().standalone().yaml(&for_tests(yaml))
 }
 
 /// Sends commands in pipelines, and returns their replies.
@@ -73,9 +82,8 @@ fn pipelined(client: &mut Client, commands: impl Iterator<Item = Vec<u8>>) -> Ve
 /// Returns how many writes got `-OOM`.
 fn try_write(client: &mut Client, kind: Kind, numbers: Range<u64>) -> usize {
     let replies = pipelined(client, numbers.map(kind).map(|(key, value)| wire(&["SET", &key, &value])));
-    let refusals: Vec<_> = replies.iter().map(text).filter(|reply| reply != "OK").collect();
-    assert!(refusals.iter().all(|reply| reply.starts_with("OOM")), "{refusals:?}");
-    refusals.len()
+    let refusals = replies.iter().map(text).filter(|reply| reply != "OK");
+    refusals.map(|reply| assert!(reply.starts_with("OOM"), "{reply}")).count()
 }
 
 #[track_caller]

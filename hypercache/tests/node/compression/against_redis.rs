@@ -8,7 +8,7 @@ use super::*;
 
 #[test]
 fn a_replica_gets_the_same_bytes() {
-    let (node, redis) = (TestNode::configured(&limited("none", LIMIT)), Redis::start(REDIS_7, &[]));
+    let (node, redis) = (configured(&limited("none", LIMIT)), Redis::start(REDIS_7, &[]));
     write(&node, order, 0..TWICE_THE_LIMIT);
     wait_for_compressed_keys(&node, TWICE_THE_LIMIT);
     let mut replica = redis.client();

@@ -8,7 +8,7 @@ use super::*;
 fn start(policy: &str, limits: [u64; 3]) -> Cluster {
     let mut cluster = Cluster::builder().factor(3).sharded(false).persistence("aof_only").build();
     for (index, limit) in limits.into_iter().enumerate() {
-        cluster.configure(|options| options.yaml(&limited(policy, limit)));
+        cluster.configure(|options| options.yaml(&for_tests(&limited(policy, limit))));
         cluster.start(index);
     }
     cluster.wait_until_settled();
@@ -65,7 +65,7 @@ fn a_replica_with_the_smallest_limit_compresses_before_its_leader_evicts_or_refu
         let mut cluster = start(policy, [16 * LIMIT; 3]);
         let leader = cluster.leader_of("default", 0);
         let small = (leader + 1) % 3;
-        cluster.configure(|options| options.yaml(&limited(policy, LIMIT)));
+        cluster.configure(|options| options.yaml(&for_tests(&limited(policy, LIMIT))));
         cluster.restart(small);
         cluster[small].wait_until_ready();
         cluster.wait_until_in_sync();

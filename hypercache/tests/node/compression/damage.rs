@@ -17,7 +17,7 @@ pub fn wait_for_failure(node: &TestNode, action: &str) {
 
 #[test]
 fn commands_fail_until_the_key_is_deleted_or_overwritten() {
-    let node = TestNode::start();
+    let node = configured("");
     let mut client = node.client();
     client
         .query(r#"DEBUG COMPRESSION FORCE; SET s text; SET intact text; JSON.SET j $ {"a":[1]}; HSET h a 1"#);
@@ -49,7 +49,7 @@ fn commands_fail_until_the_key_is_deleted_or_overwritten() {
 
 #[test]
 fn a_snapshot_and_a_backup_fail_and_say_why() {
-    let (work, mut cluster) = (temp_dir(), standalone("{}").persistence("snapshot_only").start());
+    let (work, mut cluster) = (temp_dir(), standalone("").persistence("snapshot_only").start());
     let node = &cluster[0];
     node.query("DEBUG COMPRESSION FORCE");
     write(node, order, 0..100);

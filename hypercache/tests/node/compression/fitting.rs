@@ -70,8 +70,7 @@ fn a_restart_with_compression_off_loses_nothing() {
 }
 
 fn restore_when_full(policy: &str) {
-    let (work, [source, target]) =
-        (temp_dir(), [(); 2].map(|()| TestNode::configured(&limited(policy, LIMIT))));
+    let (work, [source, target]) = (temp_dir(), [(); 2].map(|()| configured(&limited(policy, LIMIT))));
     let numbers = fill(&source, order);
     wait_until("eviction has ended", || used(&source) <= LIMIT + WRITE_BYTES_MAX);
     cli(&source, work.path(), "backup all.hcb").success();
@@ -94,7 +93,7 @@ fn a_full_cache_is_restored_into_the_same_limit() {
 fn a_burst_is_compressed_before_keys_are_evicted_or_writes_are_refused() {
     let of_store = format!("stores: [{{name: default, max_memory: {LIMIT}, eviction: lru}}]");
     for yaml in [limited("none", LIMIT), limited("lru", LIMIT), of_store] {
-        let (node, share) = (TestNode::configured(&yaml), TWICE_THE_LIMIT / 4);
+        let (node, share) = (configured(&yaml), TWICE_THE_LIMIT / 4);
         std::thread::scope(|scope| {
             for (node, first) in (0..4).map(|writer| (&node, writer * share)) {
                 scope.spawn(move || write(node, order, first..first + share));
@@ -109,7 +108,7 @@ fn a_burst_is_compressed_before_keys_are_evicted_or_writes_are_refused() {
 #[test]
 fn repeated_reads_stay_within_the_limit() {
     for policy in ["none", "lru"] {
-        let node = TestNode::configured(&limited(policy, LIMIT));
+        let node = configured(&limited(policy, LIMIT));
         write(&node, order, 0..TWICE_THE_LIMIT);
         for _ in 0..4 {
             assert_eq!(read(&mut node.client(), order, 0..TWICE_THE_LIMIT), TWICE_THE_LIMIT);
@@ -120,7 +119,7 @@ fn repeated_reads_stay_within_the_limit() {
 
 #[test]
 fn turning_it_off_expands_only_what_fits() {
-    let node = TestNode::configured(&limited("lru", LIMIT));
+    let node = configured(&limited("lru", LIMIT));
     write(&node, order, 0..TWICE_THE_LIMIT);
     wait_for_compressed_keys(&node, TWICE_THE_LIMIT);
     assert_eq!(node.query("CONFIG SET value-compression no"), "OK");
@@ -139,7 +138,7 @@ fn turning_it_off_expands_only_what_fits() {
 #[test]
 fn hdel_and_rename_of_every_key_stay_within_the_limit() {
     for (policy, setting) in [("none", "auto"), ("lru", "auto"), ("none", "no"), ("lru", "no")] {
-        let node = TestNode::configured(&limited(policy, LIMIT));
+        let node = configured(&limited(policy, LIMIT));
         let mut client = node.client();
         let mut on_every_key = |command: fn(&str, &str) -> Vec<u8>, expected: &str| {
             let commands = (0..TWICE_THE_LIMIT).map(order).map(|(key, value)| command(&key, &value));

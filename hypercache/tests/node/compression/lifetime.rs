@@ -11,7 +11,7 @@ fn dictionaries(node: &TestNode) -> u64 {
 
 #[test]
 fn auto_starts_at_half_of_the_limit() {
-    let node = TestNode::configured(&limited("lru", LIMIT));
+    let node = configured(&limited("lru", LIMIT));
     write(&node, order, 0..250);
     // Once a later write to another store is compressed, the first store has had its turn.
     let mut other = node.client();
@@ -28,7 +28,7 @@ fn auto_starts_at_half_of_the_limit() {
 
 #[test]
 fn yes_compresses_each_kind_of_value_unless_it_is_hot_appended_or_random() {
-    let node = TestNode::configured(ALWAYS);
+    let node = configured(ALWAYS);
     let (mut client, value) = (node.client(), order(0).1);
     let mut random = StdRng::seed_from_u64(1);
     let noise: Vec<u8> = (0..1500).map(|_| random.random()).collect();
@@ -56,7 +56,7 @@ fn yes_compresses_each_kind_of_value_unless_it_is_hot_appended_or_random() {
 
 #[test]
 fn a_dictionary_follows_its_values_and_is_freed_with_them() {
-    let node = TestNode::configured(ALWAYS);
+    let node = configured(ALWAYS);
     let (mut first, mut second, mut named) = (node.client(), node.client(), node.client());
     expect(&mut named, &[("STORE CREATE named", "1"), ("SELECT 1", "OK")]);
     expect(&mut second, &[("SELECT 2", "OK")]);
@@ -82,7 +82,7 @@ fn a_dictionary_follows_its_values_and_is_freed_with_them() {
 
 #[test]
 fn dump_returns_the_same_bytes() {
-    let node = TestNode::start();
+    let node = configured("");
     let (mut client, value) = (node.client(), order(0).1);
     write(&node, order, 0..100);
     client.query(&format!("JSON.SET document $ {value}; HSET small a 1 b {} c -7", &value[..60]));
