@@ -175,7 +175,7 @@ impl Stores {
             Change::Remove => drop(left.remove(key, Departure::Deleted)),
             Change::Retime(ttl) => drop(left.set_deadline(key, ttl.map(|ttl| now + ttl), now)),
             Change::DropFields => drop(left.remove_due_fields(key, now, None)),
-            Change::Read => drop(left.read(key, now).map(Entry::hits)),
+            Change::Read => drop(left.read(key, now).map(|entry| entry.hits())),
             Change::Evict if self.by_session => drop(left.evict_session(now, &mut || now, &mut |_, _| {})),
             Change::Evict => {
                 let policy = Policy { order: Order::Random, expiring_only: false };
