@@ -6,6 +6,8 @@ from panels import durations, figures, graph, limit, log_lines, service_map, sta
 from promql import gauge, quantile, rate, select, total
 
 DURATION = "hypercache_client_latency_seconds"
+SERVED_READS = rate("hypercache_cluster_replica_reads_total", "node")
+FORWARDED_READS = "hypercache_cluster_forwarded_reads_total"
 PEER_EXECUTION = "hypercache_peer_command_execution_seconds"
 UPTIME = f"time() - {select('process_start_time_seconds')}"
 
@@ -263,15 +265,32 @@ BOARD = board(
         ),
         graph(
             "Forwarded and redirected commands",
-            "Per second: batches forwarded to other nodes, commands split across nodes, redirections such as MOVED, replica "
-            "reads after READONLY, and dropped Pub/Sub messages.",
+            "Per second: batches forwarded to other nodes, commands split across nodes, redirections such as MOVED, "
+            "and dropped Pub/Sub messages.",
             {
                 "forwarded to {{peer}}: {{outcome}}": rate("hypercache_cluster_forwarded_batches_total", "peer", "outcome"),
                 "split across nodes": rate("hypercache_cluster_split_commands_total"),
                 "{{reason}}": rate("hypercache_cluster_redirections_total", "reason"),
-                "replica reads": rate("hypercache_cluster_replica_reads_total"),
                 "Pub/Sub messages dropped": rate("hypercache_cluster_pubsub_dropped_messages_total"),
             },
+            unit="ops",
+            empty="Not clustered",
+        ),
+    ],
+    [
+        graph(
+            "Reads served by replicas",
+            "Of the reads whose keys another node leads, the share that this node answered itself.",
+            {"{{node}}": f"{SERVED_READS} / ({SERVED_READS} + {rate(FORWARDED_READS, 'node')})"},
+            unit="percentunit",
+            largest=1,
+            empty="Not clustered",
+        ),
+        graph(
+            "Forwarded reads by reason",
+            "Reads per second that a node sent to the leader. Reason order means that an earlier command of the pipeline was "
+            "forwarded, and no_lease includes the keys that the node has no in-sync replica of.",
+            {"{{reason}}": rate(FORWARDED_READS, "reason")},
             unit="ops",
             empty="Not clustered",
         ),

@@ -463,6 +463,7 @@ fn for_each_key(
     let slot = parse_slot(slot)?;
     if let Some(store) = node.registry.selected(session.selected()) {
         let now = session.now();
+        node.registry.streams().inspect(|streams| streams.check_clock());
         let live = |_, entry: Seen<'_>| entry.expired(now) || visit(entry.key());
         store.keyspace().visit_slots(slot..=slot, lock_timeout(session), live, || ()).map_err(|_| LOCKED)?;
     }

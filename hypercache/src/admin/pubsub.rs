@@ -273,7 +273,12 @@ fn confirm(word: &str, name: Option<&[u8]>, count: usize, reply: &mut ReplyWrite
 /// or script, this node relays the message and counts only its own receivers.
 fn publish(topic: Topic, cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (channel, payload) = (&args[1], &args[2]);
-    let receivers = if cx.session.in_transaction || cx.session.in_script {
+    let is_nested = cx.session.in_transaction || cx.session.in_script;
+    if let Some(streams) = cx.node.registry.streams().filter(|_| is_nested || cx.session.awaits_replicas()) {
+        // A subscriber must be able to read the writes that precede the message.
+        streams.suspend_replica_reads();
+    }
+    let receivers = if is_nested {
         cx.node.broker.announce(topic, channel, payload)
     } else if topic == Topic::Shard {
         cx.node.broker.publish_to_shard(channel, payload)

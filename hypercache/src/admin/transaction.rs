@@ -6,12 +6,14 @@ use crate::admin::Context;
 use crate::admin::Handler;
 use crate::admin::Outcome;
 use crate::client::Session;
+use crate::client::pending_commit::PendingCommit;
 use crate::client::transaction::Transaction;
 use crate::client::watch::WatchList;
 use crate::command::Call;
 use crate::command::Execution;
 use crate::command::Flow;
 use crate::command::ReplyError;
+use crate::command::context::Place;
 use crate::command::spec::Access;
 use crate::command::spec::Flags;
 use crate::command::spec::Group;
@@ -153,6 +155,14 @@ fn watch(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
     let (store, now) = (session.selected(), session.now());
     let watched = session.watched.get_or_insert_with(|| WatchList::new(Arc::clone(registry)));
     args.from(1).iter().try_for_each(|key| watched.add(store, key, now, listener))?;
+    if let Some((streams, store)) = registry.streams().zip(registry.selected(store)) {
+        // Earlier writes do not abort the transaction, so a read at a replica must not miss them.
+        let mut due = PendingCommit::default();
+        let sections =
+            args.from(1).iter().map(|key| registry.section(store, Place::within(store, key).shard));
+        sections.filter_map(|section| streams.unconfirmed(section)).for_each(|it| due.add_replicated(it));
+        session.await_commit(due);
+    }
     note(session);
     reply.ok();
     Ok(Flow::Continue)

@@ -138,6 +138,8 @@ pub struct Session {
     pub redirected: bool,
     /// The client has sent `READONLY`, so this node may serve its reads from a replica.
     pub reads_replicas: bool,
+    /// It has read from a replica, and the leader may not have counted that access yet.
+    pub has_unreported_reads: bool,
     /// `routing::Outbox`, while the current batch has commands to forward.
     pub outbox: Slot,
     /// `routing::RemoteSession`, while it watches keys on another node.
@@ -217,6 +219,7 @@ impl Session {
             link: 0,
             redirected: false,
             reads_replicas: false,
+            has_unreported_reads: false,
             outbox: Slot::EMPTY,
             remote: Slot::EMPTY,
             arrival: None,
@@ -405,6 +408,12 @@ impl Session {
     /// The last WAL record that its replies have waited for or will wait for, or 0 for none.
     pub fn last_logged(&self) -> Sequence {
         self.last_logged
+    }
+
+    /// Whether its replies wait for writes that the replicas have not acknowledged.
+    #[inline]
+    pub fn awaits_replicas(&self) -> bool {
+        !self.due.replicated.is_empty()
     }
 
     pub fn take_pending_commit(&mut self) -> Option<PendingCommit> {

@@ -22,6 +22,7 @@ pub struct Settings {
     max_queue_delay: Duration,
     active_expire: AtomicBool,
     housekeeping: AtomicBool,
+    replica_reads: AtomicBool,
 }
 
 impl Settings {
@@ -40,7 +41,18 @@ impl Settings {
             max_queue_delay: network.max_queue_delay,
             active_expire: true.into(),
             housekeeping: true.into(),
+            replica_reads: config::Cluster::default().replica_reads.into(),
         }
+    }
+
+    /// Whether this node serves reads from its in-sync replicas.
+    #[inline]
+    pub fn replica_reads(&self) -> bool {
+        self.replica_reads.load(Relaxed)
+    }
+
+    pub fn set_replica_reads(&self, on: bool) {
+        self.replica_reads.store(on, Relaxed);
     }
 
     /// Whether expired keys are removed in the background.

@@ -19,6 +19,7 @@ mod pending_writes;
 mod primary;
 mod queues;
 mod recorded;
+mod replica;
 mod session;
 mod shards;
 mod stores;

@@ -13,12 +13,15 @@ use crate::command::context::Locks;
 use crate::command::context::Place;
 use crate::command::error;
 use crate::command::spec::Flags;
+use crate::command::spec::Keys;
 use crate::command::spec::Run;
 use crate::engine::Engine;
+use crate::engine::replica_read::ReadKind;
 use crate::engine::transaction;
 use crate::keyspace::key::HashedKey;
 use crate::keyspace::shard::Shard;
 use crate::store::Store;
+use crate::store::streams::Read;
 use crate::store::streams::Streams;
 use crate::telemetry::catalogue;
 
@@ -55,6 +58,9 @@ impl Engine {
         // A freeze waits for the locks of a transaction or script that is pinned, so that may finish.
         if self.registry.has_frozen_store() && caller.pinned.is_empty() && reaches_frozen_store(call, store) {
             return Err(error::NOT_LED);
+        }
+        if call.command.spec.keys == Keys::None {
+            streams.check_clock();
         }
         let writes = call.command.spec.flags.has(Flags::WRITE);
         let check = |store: &Store, shard: usize| {
@@ -106,6 +112,14 @@ impl Engine {
         });
         if answers {
             catalogue::CLUSTER_REPLICA_READS.of(&[]).increment(1);
+            let is_access = ReadKind::of(call.command) == ReadKind::Access && !caller.client.no_touch();
+            for bytes in call.keys() {
+                let place = Place::within(store, bytes);
+                let key = HashedKey { bytes, hash: place.hash };
+                let is_found = locks.shard(place).is_some_and(|shard| shard.get(key).is_some());
+                let partition = self.registry.section(store, place.shard).partition;
+                streams.note_replica_read(partition, store, bytes, Read { is_found, is_access });
+            }
         }
         answers
     }

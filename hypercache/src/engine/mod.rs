@@ -15,6 +15,7 @@ mod queues;
 mod released_paths;
 pub mod replay;
 mod replica_eviction;
+pub mod replica_read;
 pub mod reserve;
 mod shadow;
 mod traffic;
@@ -50,6 +51,7 @@ use crate::command::spec::Flags;
 use crate::command::spec::Keys;
 use crate::command::spec::Run;
 use crate::engine::blocking::Waiters;
+use crate::engine::replica_read::ReplicaRead;
 use crate::profiler::Profiler;
 use crate::pubsub::Notifier;
 use crate::resp::Args;
@@ -58,6 +60,7 @@ use crate::store::Registry;
 use crate::store::Store;
 use crate::store::events::Listener;
 use crate::store::eviction::Evictor;
+use crate::store::streams::ForwardReason;
 use crate::telemetry::ExpiryMode;
 use crate::telemetry::Telemetry;
 use crate::telemetry::operation;
@@ -71,6 +74,16 @@ pub trait Executor: Send + Sync {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError>;
+
+    /// Like `execute`, for a read whose keys another node leads. Only `Dispatch` serves it.
+    fn read_replica(
+        &self,
+        _call: &Call<'_>,
+        _session: &mut Session,
+        _reply: &mut ReplyWriter,
+    ) -> ReplicaRead {
+        Err(ForwardReason::Disabled)
+    }
 
     /// Reports that a parked request has ended, with its execution time and reply size. Only `Observed` acts on it.
     fn completed(

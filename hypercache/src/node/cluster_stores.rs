@@ -86,6 +86,12 @@ fn apply(
     mut previous: Option<&ClusterMetadata>,
 ) -> Result<(), Failure> {
     let registry = &state.registry;
+    let is_replaced = |store: &Store| {
+        !metadata.stores.contains_key(&store.index())
+            || metadata.number_of(store.index()) != store.shared_as()
+    };
+    let replication = state.durability.replication().filter(|_| registry.all().any(is_replaced));
+    let _paused = replication.map(|replication| replication.pause_replica_reads());
     if !metadata.map.migrated.is_empty() {
         switches::apply(state, metadata)?;
     }

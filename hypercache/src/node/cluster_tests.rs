@@ -91,6 +91,9 @@ impl Peers for Transport {
         let replication = self.network.replications.lock().get(&to).cloned();
         let answer = match (request.kind, replication) {
             (Kind::Replicate | Kind::Copy, Some(replication)) => replication.respond(from, request),
+            (Kind::ReadLease | Kind::Accesses, Some(replication)) => {
+                crate::replication::read_lease::ReadLeaseHandler(replication).respond(from, request)
+            }
             _ => handler.respond(from, request),
         };
         Box::pin(async move {

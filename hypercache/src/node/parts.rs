@@ -105,6 +105,8 @@ impl Parts {
         let redis_replication = RedisReplication::new(&config, dependencies.clone());
         let local = &redis_replication.local;
         let bulk_jobs = bulk_jobs(&config, (&dependencies, local), &clients, &authenticator, &pause);
+        let settings = Arc::new(Settings::new(&config.network));
+        settings.set_replica_reads(config.cluster.replica_reads);
         let state = Arc::new(NodeState {
             bulk_jobs,
             diagnosis: diagnosis(&dependencies, &clients, &profiler, (&config, &accounting)),
@@ -117,7 +119,7 @@ impl Parts {
             notifier,
             registry,
             clients,
-            settings: Arc::new(Settings::new(&config.network)),
+            settings,
             pause,
             tls,
             authenticator,

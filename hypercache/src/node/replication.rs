@@ -23,6 +23,7 @@ use crate::replication::Replication;
 use crate::replication::isr::MetadataClient;
 use crate::replication::isr::ProposalOutcome;
 use crate::replication::memory::MemoryHandler;
+use crate::replication::read_lease::ReadLeaseHandler;
 
 /// How long a metadata change may take.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -46,11 +47,15 @@ impl Membership {
         })?;
         state.registry.set_streams(Arc::clone(&replication) as _);
         state.durability.set_replication(Arc::clone(&replication));
+        state.router.as_ref().inspect(|router| router.set_replication(&replication));
         if let Some(cluster) = &self.cluster {
             self.view.reports().open();
             cluster.answer(Kind::Memory, Arc::new(MemoryHandler(Arc::clone(&replication))));
             for kind in [Kind::Replicate, Kind::Copy] {
                 cluster.answer(kind, Arc::new(Arc::clone(&replication)));
+            }
+            for kind in [Kind::ReadLease, Kind::Accesses] {
+                cluster.answer(kind, Arc::new(ReadLeaseHandler(Arc::clone(&replication))));
             }
             let source = backup::Source {
                 registry: Arc::clone(&state.registry),

@@ -13,6 +13,7 @@ use crate::pubsub::tracking::Tracking;
 use crate::store::Registry;
 use crate::store::events::Cause;
 use crate::store::events::Channel;
+use crate::store::events::EventClass;
 use crate::store::events::Listener;
 use crate::store::events::Notice;
 use crate::store::events::Notices;
@@ -38,6 +39,10 @@ impl Notifier {
     /// Sends the notifications and invalidations for a command of client `by` (0 for none). Changes that are to be
     /// broadcast by prefix when the command ends are added to `changes`.
     pub fn notify(&self, notices: Notices, by: u64, changes: &mut Vec<Change>) {
+        if let Some(streams) = self.registry.streams().filter(|_| reveals_write(&notices)) {
+            // Messages leave before the write is confirmed, and their receivers must be able to read it.
+            streams.suspend_replica_reads();
+        }
         for notice in notices.keys {
             if let Some((_, event)) = notice.event {
                 self.publish(&notice, event);
@@ -73,6 +78,17 @@ impl Notifier {
             });
         }
     }
+}
+
+/// A replica does not serve an expired key, so only other changes count.
+fn reveals_write(notices: &Notices) -> bool {
+    let is_write = |notice: &Notice| match (notice.modified, notice.event) {
+        (Some(cause), _) => cause != Cause::Expiry,
+        (None, event) => {
+            event.is_some_and(|(class, _)| !matches!(class, EventClass::Expired | EventClass::KeyMiss))
+        }
+    };
+    notices.emptied || notices.keys.iter().any(is_write)
 }
 
 impl Listener for Notifier {

@@ -119,6 +119,7 @@ impl<'e, E: Iterator<Item = &'e [u8]>> Upcoming<E> {
 
 /// The state of one thread that applies entries.
 pub struct Apply<'a> {
+    replication: &'a Replication,
     registry: &'a Registry,
     positions: &'a Positions,
     /// Frees large values, because the leader's replies wait for this thread.
@@ -138,6 +139,7 @@ impl<'a> Apply<'a> {
         let Dependencies { registry, disposal, telemetry, .. } = &replication.deps;
         let reply = ReplyWriter::new(Protocol::Resp3);
         Self {
+            replication,
             registry,
             positions: replication.positions(),
             disposal,
@@ -204,13 +206,13 @@ impl<'a> Apply<'a> {
         at: (Partition, Position),
         epoch: u64,
     ) -> Result<bool, ApplyError> {
-        let mut places = Places::new();
+        let (mut places, mut names_all_keys) = (Places::new(), true);
         for step in steps {
             let command = step.command;
             let refused = |reason| ReplayError::Refused { command: command.name.clone(), reason };
             match Reach::of(self.registry, command, step.args, step.store).map_err(refused)? {
                 Reach::Keys(keys) => places.extend(keys),
-                Reach::Store | Reach::Anywhere => {}
+                Reach::Store | Reach::Anywhere => names_all_keys = false,
             }
         }
         // A store that has just left its index gives no places, although the entry has keys.
@@ -231,6 +233,12 @@ impl<'a> Apply<'a> {
         };
         if self.registry.epoch() != epoch || steps.iter().any(is_swapped) {
             return Ok(false);
+        }
+        if let Some(reads) = self.replication.stream(at.0).map(|stream| &stream.reads) {
+            places.iter().for_each(|place| reads.note_write(place.hash, at.1.index));
+            if !names_all_keys {
+                reads.note_write_to_all(at.1.index);
+            }
         }
         for step in steps {
             locks = self.step(step, locks)?;
@@ -262,6 +270,7 @@ impl<'a> Apply<'a> {
                 self.compare(with.store, args, with.now)?;
                 continue;
             }
+            self.replication.stream(at.0).inspect(|stream| stream.reads.note_write_to_all(at.1.index));
             let number = args.get(2).and_then(number::decimal).and_then(|number| u16::try_from(number).ok());
             self.disposal.discard(self.empty_store(
                 with.store,

@@ -1,5 +1,7 @@
 //! Submits a leader's writes to the replication streams and the WAL in one order, and keeps each partition's mark.
 
+use std::sync::Arc;
+
 use smallvec::SmallVec;
 
 use crate::cluster::recovery::Integrity;
@@ -20,15 +22,27 @@ impl Replication {
         }
         entries.sort_unstable_by_key(|entry| entry.partition);
         let mut slots = SmallVec::<[_; 1]>::new();
-        for entry in entries {
+        let write = (entries.len() > 1).then(|| Arc::new(()));
+        for entry in &*entries {
             let Some(stream) = self.stream(entry.partition) else { continue };
             let Some(mut slot) = self.positions.lock(entry.partition) else { continue };
-            let Some(position) = stream.push(&entry.record, entry.shards.iter().copied()) else { continue };
+            let Some(position) =
+                stream.push_part(&entry.record, entry.shards.iter().copied(), write.as_ref())
+            else {
+                continue;
+            };
             match &mut wal {
                 Some(wal) => slot.add_to(wal.record, position, entry.is_unlogged),
                 None => slot.skip(self.registry(), position, entry.is_unlogged),
             }
             slots.push(slot);
+        }
+        if write.is_some() {
+            drop(write);
+            entries
+                .iter()
+                .filter_map(|entry| self.stream(entry.partition))
+                .for_each(Stream::release_spanning);
         }
         wal.map(WalRecord::append)
     }

@@ -18,6 +18,7 @@ const QUESTION: u8 = 2;
 const COPY_BEGINS: u8 = 3;
 const COPY_GOES_ON: u8 = 4;
 const COPY_ENDS: u8 = 5;
+const CONFIRMED: u8 = 6;
 const COPY_PART: u8 = 50;
 
 /// The most entries to allocate for before they have been read.
@@ -35,6 +36,14 @@ pub struct Portion {
     pub generation: u32,
     /// Empty if the leader only queries the replica's position.
     pub run: Run,
+}
+
+/// The last entry of a partition that its leader has confirmed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Confirmed {
+    pub partition: Partition,
+    pub generation: u32,
+    pub index: u64,
 }
 
 /// A new leader's request for the entries that it lacks.
@@ -78,6 +87,8 @@ pub struct Mark {
 pub enum Message {
     /// Apply these entries.
     Entries(Vec<Portion>),
+    /// Like `Entries`, with news for the holders of read leases. Needs `features::REPLICA_READS`.
+    Confirmed(Vec<Confirmed>, Vec<Portion>),
     /// Return the entries that the new leader lacks.
     Question(Question),
     /// Start a full sync, which replaces the replica's data.
@@ -109,6 +120,16 @@ impl Message {
                 bytes.put_u8(ENTRIES);
                 portions.iter().for_each(|portion| put_portion(&mut bytes, portion));
             }
+            Self::Confirmed(confirmed, portions) => {
+                bytes.put_u8(CONFIRMED);
+                bytes.put_u32_le(u32::try_from(confirmed.len()).unwrap_or(u32::MAX));
+                for Confirmed { partition, generation, index } in confirmed {
+                    put_partition(&mut bytes, *partition);
+                    bytes.put_u32_le(*generation);
+                    bytes.put_u64_le(*index);
+                }
+                portions.iter().for_each(|portion| put_portion(&mut bytes, portion));
+            }
             Self::Question(Question { partition, generation, last }) => {
                 bytes.put_u8(QUESTION);
                 put_partition(&mut bytes, *partition);
@@ -133,12 +154,14 @@ impl Message {
     /// Decodes a message without copying its entries.
     pub fn read(mut bytes: Bytes) -> Result<Self, MalformedMessage> {
         let message = match byte(&mut bytes)? {
-            ENTRIES => {
-                let mut portions = Vec::new();
-                while !bytes.is_empty() {
-                    portions.push(take_portion(&mut bytes)?);
+            ENTRIES => Self::Entries(take_portions(&mut bytes)?),
+            CONFIRMED => {
+                let mut confirmed = Vec::new();
+                for _ in 0..number_32(&mut bytes)? {
+                    let (partition, generation) = (take_partition(&mut bytes)?, number_32(&mut bytes)?);
+                    confirmed.push(Confirmed { partition, generation, index: number_64(&mut bytes)? });
                 }
-                Self::Entries(portions)
+                Self::Confirmed(confirmed, take_portions(&mut bytes)?)
             }
             QUESTION => Self::Question(Question {
                 partition: take_partition(&mut bytes)?,
@@ -280,6 +303,14 @@ fn take_position(bytes: &mut Bytes) -> Result<Position, MalformedMessage> {
     Ok(Position { era: number_64(bytes)?, index: number_64(bytes)? })
 }
 
+fn take_portions(bytes: &mut Bytes) -> Result<Vec<Portion>, MalformedMessage> {
+    let mut portions = Vec::new();
+    while !bytes.is_empty() {
+        portions.push(take_portion(bytes)?);
+    }
+    Ok(portions)
+}
+
 fn take_portion(bytes: &mut Bytes) -> Result<Portion, MalformedMessage> {
     Ok(Portion { partition: take_partition(bytes)?, generation: number_32(bytes)?, run: take_run(bytes)? })
 }
@@ -330,17 +361,23 @@ mod tests {
     }
 
     fn message() -> impl Strategy<Value = Message> {
-        let portion = (partition(), any::<u32>(), run()).prop_map(|(partition, generation, run)| Portion {
-            partition,
-            generation,
-            run,
-        });
+        let portions = || {
+            let portion = (partition(), any::<u32>(), run());
+            prop::collection::vec(
+                portion.prop_map(|(partition, generation, run)| Portion { partition, generation, run }),
+                0..4,
+            )
+        };
+        let confirmed = (partition(), any::<u32>(), any::<u64>())
+            .prop_map(|(partition, generation, index)| Confirmed { partition, generation, index });
         let mark = || {
             (partition(), any::<u32>(), any::<u64>(), position())
                 .prop_map(|(partition, generation, copy, last)| Mark { partition, generation, copy, last })
         };
         prop_oneof![
-            prop::collection::vec(portion, 0..4).prop_map(Message::Entries),
+            portions().prop_map(Message::Entries),
+            (prop::collection::vec(confirmed, 0..3), portions())
+                .prop_map(|(confirmed, portions)| Message::Confirmed(confirmed, portions)),
             (partition(), any::<u32>(), position())
                 .prop_map(|(partition, generation, last)| Question { partition, generation, last })
                 .prop_map(Message::Question),

@@ -8,7 +8,7 @@
 //! `roles` follows the map, `isr` proposes changes to the in-sync set, and `life_cycle` derives each replica's state.
 //! For a replica that is out of sync, the `spooler` keeps the writes on disk and `catch_up` sends them; `full_sync`
 //! rebuilds one that cannot resume. `verify` detects replicas that have diverged. `leaderless` reports this node's
-//! positions while a partition has no leader.
+//! positions while a partition has no leader. `read_lease` lets in-sync replicas serve reads.
 
 pub mod apply;
 pub mod backlog;
@@ -24,6 +24,7 @@ mod local_storage;
 pub mod memory;
 pub mod message;
 pub mod positions;
+pub mod read_lease;
 mod receiver;
 mod roles;
 mod sender;
@@ -89,7 +90,9 @@ use crate::store::Store;
 use crate::store::recorder::Sequence;
 use crate::store::streams;
 use crate::store::streams::Awaited;
+use crate::store::streams::ForwardReason;
 use crate::store::streams::Partition;
+use crate::store::streams::Read;
 use crate::store::streams::Section;
 use crate::store::streams::Streams;
 use crate::store::streams::WalRecord;
@@ -145,6 +148,7 @@ pub struct Replication {
     streams: [OnceLock<Box<[Stream]>>; PlacementGroup::COUNT],
     positions: Arc<Positions>,
     memory: Arc<memory::Memory>,
+    read_leases: read_lease::ReadLeases,
     /// The last WAL record that an acknowledgement required to be synced.
     awaited_sync: AtomicU64,
     set_aside: Mutex<Option<leaderless::SetAside>>,
@@ -196,6 +200,7 @@ impl Replication {
                 deps.registry.partitions(),
             )),
             memory: Arc::default(),
+            read_leases: read_lease::ReadLeases::default(),
             awaited_sync: AtomicU64::new(0),
             set_aside: Mutex::default(),
             spool_space: Arc::new(SpoolSpace::new(deps.data_dir.clone(), deps.spool_bytes_max)),
@@ -248,6 +253,7 @@ impl Replication {
         if !self.has_begun.swap(true, Release) {
             let (view, replication) = (Arc::clone(&self.deps.view), Arc::downgrade(self));
             self.make_streams(&view.map().clone());
+            self.start_replica_reads();
             self.handle.spawn(leaderless::run(Arc::downgrade(self)));
             self.handle.spawn(async move {
                 let mut version = 0;
@@ -415,6 +421,7 @@ impl Replication {
         // While a partition moves it has one replica more than it needs.
         let is_short = roles::id(stream.partition).is_short(wanted.in_sync.len());
         stream.set_followers(&followers, is_short);
+        self.review_read_leases(stream);
         if followers.iter().any(|(_, is_required, _)| !is_required) {
             self.wake_spooler();
         }
@@ -462,6 +469,22 @@ impl Streams for Replication {
                 .get(roles::id(partition))
                 .is_some_and(|known| me.is_some_and(|me| known.is_current(me)))
             && self.stream(partition).is_some_and(|stream| stream.state().copy.is_none())
+    }
+
+    fn read_time(&self, partition: Partition, hash: u64, now: Instant) -> Result<UnixMillis, ForwardReason> {
+        self.time_of_read(partition, hash, now)
+    }
+
+    fn note_replica_read(&self, partition: Partition, store: &Store, key: &[u8], read: Read) {
+        self.queue_read(partition, store, key, read);
+    }
+
+    fn suspend_replica_reads(&self) {
+        self.suspend_read_leases();
+    }
+
+    fn check_clock(&self) {
+        self.suspend_after_clock_step();
     }
 
     fn accepts_level(&self, level: features::Level) -> bool {

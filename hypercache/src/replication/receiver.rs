@@ -23,6 +23,7 @@ use crate::replication::apply::Upcoming;
 use crate::replication::backlog;
 use crate::replication::backlog::Position;
 use crate::replication::message;
+use crate::replication::message::Confirmed;
 use crate::replication::message::Message;
 use crate::replication::message::Portion;
 use crate::replication::message::Question;
@@ -107,7 +108,12 @@ impl<'a> Receiver<'a> {
 
     fn answer(&mut self, message: &Message) -> Vec<u8> {
         match message {
-            Message::Entries(portions) => {
+            Message::Entries(portions) | Message::Confirmed(_, portions) => {
+                if let Message::Confirmed(confirmed, _) = message {
+                    for &Confirmed { partition, generation, index } in confirmed {
+                        self.replication.stream(partition).inspect(|it| it.reads.confirm(generation, index));
+                    }
+                }
                 // Each partition has few entries in a message, so prefetching spans partitions.
                 let entries = portions.iter().flat_map(|portion| &portion.run.entries);
                 let mut upcoming = Upcoming::new(entries.map(|entry| &entry[..]));
@@ -141,6 +147,7 @@ impl<'a> Receiver<'a> {
                 return ReplicaState::IsAt(NOWHERE);
             }
             let last = state.backlog.last();
+            stream.reads.track_from(last.index);
             if last != run.after {
                 return ReplicaState::IsAt(last);
             }

@@ -159,7 +159,7 @@ impl RoleManager {
             Role::Alone(known) if known == generation && is_alone => return,
             Role::Leads(known) if known == generation => {
                 replication.set_followers(stream, wanted, &self.pending);
-                if is_alone {
+                if is_alone && stream.leased_generation().is_none() {
                     // `set_followers` has released the replies that waited for replicas.
                     replication.lead_alone(stream, generation);
                     self.role = Role::Alone(generation);
@@ -172,7 +172,9 @@ impl RoleManager {
             }
             _ => {
                 self.step_down(replication).await;
-                self.prepare(replication, (wanted, map), me).await;
+                let leases = replication.end_inherited_leases(self.partition, map);
+                tokio::join!(self.prepare(replication, (wanted, map), me), leases);
+                stream.reads.stop_tracking();
                 replication.log_election(stream, wanted, me);
             }
         }
@@ -286,6 +288,7 @@ impl RoleManager {
                 map.get(id(partition)).filter(|wanted| wanted.leader.is_some() && !holds(wanted, me));
             if !stream.is_sealed() && wanted.is_some_and(|wanted| replication.protect(stream, wanted)) {
                 stream.set_staged(&mut turn, None);
+                stream.reads.stop_tracking();
                 Apply::new(&replication).empty(partition);
                 let mut state = stream.state();
                 state.backlog.begin_at(Position::default());

@@ -26,6 +26,7 @@ use crate::replication::catch_up;
 use crate::replication::full_sync;
 use crate::replication::full_sync::Retry;
 use crate::replication::message;
+use crate::replication::message::Confirmed;
 use crate::replication::message::Message;
 use crate::replication::message::Portion;
 use crate::replication::message::ReplicaState;
@@ -115,6 +116,8 @@ type Pending<T> = FuturesUnordered<Pin<Box<dyn Future<Output = T> + Send>>>;
 struct ReplicaSender {
     to: NodeId,
     cursors: HashMap<Partition, Cursor>,
+    /// The last `Confirmed` that was sent for each partition. If it is lost, the next lease has the news.
+    confirmed: HashMap<Partition, u64>,
     messages: Pending<Sent>,
     transfers: Pending<Transferred>,
     /// The map version at which the replica last reported an unexpected position. It may have restarted with less
@@ -127,8 +130,15 @@ struct ReplicaSender {
 /// Runs until the node stops.
 pub async fn run(replication: Weak<Replication>, to: NodeId, signal: Arc<SenderSignal>) {
     let (messages, transfers) = (FuturesUnordered::new(), FuturesUnordered::new());
-    let mut sender =
-        ReplicaSender { to, cursors: HashMap::new(), messages, transfers, lost_at: 0, trace: None };
+    let mut sender = ReplicaSender {
+        to,
+        cursors: HashMap::new(),
+        confirmed: HashMap::new(),
+        messages,
+        transfers,
+        lost_at: 0,
+        trace: None,
+    };
     let mut interval = tokio::time::interval(POLL_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -190,7 +200,7 @@ impl ReplicaSender {
             return false;
         }
         let entries: usize = portions.iter().map(|portion| portion.run.entries.len()).sum();
-        let body = Bytes::from(Message::Entries(portions).write());
+        let body = Bytes::from(self.message(replication, portions).write());
         replication.sent.entries.increment(entries as u64);
         replication.sent.add_bytes(body.len() as u64);
         let sending = self.trace.take().map(|trace| trace.scope(|| operation::REPLICATION_SEND.start()));
@@ -207,6 +217,25 @@ impl ReplicaSender {
             Sent { about, seen, answer }
         }));
         true
+    }
+
+    /// Adds what has been confirmed since the last message, for the partitions that have read leases.
+    fn message(&mut self, replication: &Replication, portions: Vec<Portion>) -> Message {
+        let news = |stream: &Stream| {
+            let (partition, generation, index) =
+                (stream.partition, stream.leased_generation()?, stream.confirmed());
+            (self.confirmed.insert(partition, index) != Some(index)).then_some(Confirmed {
+                partition,
+                generation,
+                index,
+            })
+        };
+        let confirmed: Vec<_> = replication.open_streams().filter_map(news).collect();
+        if confirmed.is_empty() {
+            Message::Entries(portions)
+        } else {
+            Message::Confirmed(confirmed, portions)
+        }
     }
 
     /// The entries or the position query to send for a partition now.
@@ -303,6 +332,7 @@ impl ReplicaSender {
                 None => cursor.advance(Stage::Paused(now + PAUSES[1])),
             }
         }
+        replication.release_spanning_writes();
     }
 
     /// Starts the next transfer, unless one is running for this node. Catching up comes before full syncs.

@@ -4,14 +4,17 @@
 //! writes that it reveals. Leadership starts and ends in steps, so that no command runs while the stream would reject
 //! its entry.
 
+mod readers;
 mod retention;
 
+pub use readers::ReadLease;
 pub use retention::Retention;
 
 use std::collections::BTreeMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU32;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Acquire;
 use std::sync::atomic::Ordering::Relaxed;
@@ -28,6 +31,7 @@ use tokio::sync::Notify;
 use crate::cluster::NodeId;
 use crate::replication::backlog::Backlog;
 use crate::replication::backlog::Position;
+use crate::replication::read_lease::ReplicaReads;
 use crate::replication::signal::SenderSignal;
 use crate::replication::spool::Spool;
 use crate::replication::staged_image::StagedImage;
@@ -149,6 +153,11 @@ pub struct State {
     /// The last entry when this node began to lead. Replies may reveal the entries up to it however small the in-sync
     /// set is: each was either acknowledged before, or is confirmed by the in-sync replicas.
     pub inherited: u64,
+    /// No entry is confirmed that one of these nodes lacks.
+    read_leases: BTreeMap<NodeId, ReadLease>,
+    spanning: VecDeque<readers::Spanning>,
+    /// The last `Spanning` entry whose share was released. A new lease holder must have it.
+    spanned: u64,
     terms: VecDeque<(u64, u64)>,
     pub limits: BacklogLimits,
     /// The free space for the next short entries.
@@ -184,6 +193,12 @@ pub struct Stream {
     pub turn: Mutex<Option<StagedImage>>,
     /// The leader's entries on disk. Its lock is held during disk writes.
     pub spool: Mutex<Spool>,
+    /// What this node needs to serve reads while it does not lead.
+    pub reads: ReplicaReads,
+    /// The generation of `State::read_leases`, or 0 if there are none.
+    leased_generation: AtomicU32,
+    /// The first `Spanning` entry waits only for other streams.
+    awaits_others: AtomicBool,
     /// Whether commands may run.
     leads: AtomicBool,
     /// Whether entries are accepted.
@@ -211,6 +226,9 @@ impl Stream {
             partition,
             turn: Mutex::default(),
             spool: Mutex::default(),
+            reads: ReplicaReads::new(shards),
+            leased_generation: AtomicU32::new(0),
+            awaits_others: AtomicBool::new(false),
             leads: AtomicBool::new(leads),
             is_open: AtomicBool::new(false),
             term: AtomicU64::new(0),
@@ -277,6 +295,9 @@ impl Stream {
         state.backlog.begin_era(era);
         state.followers.clear();
         state.traced.clear();
+        state.read_leases.clear();
+        state.spanned = 0;
+        self.leased_generation.store(0, Release);
         state.retention = None;
         let last = state.backlog.last().index;
         state.inherited = last;
@@ -298,6 +319,8 @@ impl Stream {
                 state.terms.pop_front();
             }
             state.followers.clear();
+            state.spanning.clear();
+            self.awaits_others.store(false, Relaxed);
             state.retention = None;
         }
         drop(state);
@@ -308,6 +331,16 @@ impl Stream {
     ///
     /// The entry is sent at the next `flush`, so that all the writes of an I/O thread's round share one message.
     pub fn push(&self, record: &[u8], shards: impl IntoIterator<Item = u32>) -> Option<Position> {
+        self.push_part(record, shards, None)
+    }
+
+    /// Like `push`. If the entry is one of a write's entries in several partitions, they all get the same `write`.
+    pub fn push_part(
+        &self,
+        record: &[u8],
+        shards: impl IntoIterator<Item = u32>,
+        write: Option<&Arc<()>>,
+    ) -> Option<Position> {
         let long = copy_if_long(record);
         let mut state = self.state.lock();
         if !self.is_open() {
@@ -315,6 +348,9 @@ impl Stream {
         }
         let entry = long.unwrap_or_else(|| copy_into(&mut state.chunk, record));
         let index = state.backlog.push(entry);
+        if let Some(write) = write {
+            self.note_spanning(&mut state, index, write);
+        }
         if let Some(trace) = TraceContext::current() {
             state.traced.truncate(TRACED_MAX - 1);
             state.traced.push_front((index, trace));
@@ -427,10 +463,12 @@ impl Stream {
     pub fn is_settled(&self) -> bool {
         let state = self.state.lock();
         let last = state.backlog.last().index;
-        state
-            .followers
-            .values()
-            .all(|follower| follower.required && !follower.is_lost && follower.has >= last)
+        !state.has_stray_reader()
+            && state.spanning.is_empty()
+            && state
+                .followers
+                .values()
+                .all(|follower| follower.required && !follower.is_lost && follower.has >= last)
     }
 
     /// Lowers a replica's position. After a restart it may have less than it had acknowledged.
@@ -502,7 +540,7 @@ impl Stream {
     /// Recomputes the last entry that all required replicas have. Returns whether it has advanced; the caller
     /// then wakes the waiting replies.
     fn advance(&self, state: &mut State) -> bool {
-        let last = state.backlog.last().index;
+        let last = state.backlog.last().index.min(self.readable(state));
         let required = state.followers.values().filter(|follower| follower.is_awaited());
         let mut reached = required.map(|follower| follower.has).fold(last.min(state.ceiling()), u64::min);
         if self.is_short() {
@@ -565,6 +603,7 @@ impl Stream {
     /// Discards the history after the data has diverged from it. `era` must be new, so that no other node shares the
     /// position.
     pub fn forget(&self, era: u64) {
+        self.reads.stop_tracking();
         let mut state = self.state.lock();
         let index = state.backlog.last().index + 1;
         state.backlog.begin_at(Position { era, index });

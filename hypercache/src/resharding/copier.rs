@@ -103,8 +103,12 @@ impl Copier {
         loop {
             let metadata = Arc::clone(&metadata_updates.borrow_and_update());
             let (copier, snapshot) = (self.clone(), Arc::clone(&metadata));
-            let collected =
-                tokio::task::spawn_blocking(move || (job.collect(&copier, &snapshot, id), job)).await;
+            let collected = tokio::task::spawn_blocking(move || {
+                // A replica that has not heard of the switch would serve the old keys.
+                copier.registry.streams().inspect(|streams| streams.suspend_replica_reads());
+                (job.collect(&copier, &snapshot, id), job)
+            })
+            .await;
             // The panic hook has logged the panic. Starting again could invalidate a report in flight.
             let Ok((steps, returned)) = collected else {
                 let reason = "the copy panicked; see the log of the source leader".to_owned();

@@ -16,6 +16,7 @@ mod reachability;
 mod redirect;
 pub mod relay;
 pub mod replica_fsyncs;
+mod replica_reads;
 pub mod routed;
 mod scan;
 pub mod scripts;
@@ -56,6 +57,7 @@ use crate::routing::plan::Planner;
 use crate::routing::reachability::Reachability;
 use crate::routing::relay::Relay;
 use crate::routing::replica_fsyncs::Confirmations;
+use crate::routing::replica_reads::ReplicaReads;
 use crate::routing::scripts::ScriptSources;
 use crate::routing::tracking::TrackingClients;
 use crate::store::Registry;
@@ -81,6 +83,7 @@ pub struct Router {
     scripts: ScriptSources,
     busy: BusyNodes,
     monitors: RemoteMonitors,
+    replica_reads: OnceLock<ReplicaReads>,
     /// Has one more reference for each client that is blocked on another node.
     blocked: Arc<()>,
 }
@@ -104,6 +107,7 @@ impl Router {
             scripts: ScriptSources::default(),
             busy: BusyNodes::default(),
             monitors: RemoteMonitors::default(),
+            replica_reads: OnceLock::new(),
             blocked: Arc::default(),
         }
     }

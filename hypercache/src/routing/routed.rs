@@ -29,6 +29,7 @@ use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
 use crate::engine::Executor;
 use crate::engine::leadership::suits_replicas;
+use crate::engine::replica_read::ReadKind;
 use crate::engine::transaction;
 use crate::resp::OwnedArgs;
 use crate::resp::ReplyWriter;
@@ -153,9 +154,33 @@ impl<E: Executor> Routed<E> {
                 }
                 done => return done,
             },
-            Plan::Ask(parts, join) => (parts, join),
+            Plan::Ask(parts, join) => return self.ask(router, (map, parts, join), call, session, reply),
         };
         self.forward(router, (map, parts, join), call, session, reply)
+    }
+
+    /// Forwards a command, unless it is a read that this node's replica can serve.
+    fn ask(
+        &self,
+        router: &Arc<Router>,
+        plan: (Guard<Arc<ClusterMap>>, Vec<Part>, Join),
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        let kind = ReadKind::of(call.command);
+        if kind == ReadKind::Other {
+            return self.forward(router, plan, call, session, reply);
+        }
+        let reason = match router.serve_read(&self.inner, (call, kind), session, reply) {
+            Ok(outcome) => return outcome,
+            Err(reason) => reason,
+        };
+        let forwarded = self.forward(router, plan, call, session, reply)?;
+        if forwarded.flow != Flow::Hold {
+            router.count_forwarded_read(reason);
+        }
+        Ok(forwarded)
     }
 
     /// Runs this node's parts of a command, and forwards the others.

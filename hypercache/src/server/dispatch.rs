@@ -30,6 +30,7 @@ use crate::config::DebugCommand;
 use crate::engine::Engine;
 use crate::engine::Executor;
 use crate::engine::observed::Recorder;
+use crate::engine::replica_read::ReplicaRead;
 use crate::engine::transaction;
 use crate::engine::transaction::aborted;
 use crate::recovery::loading::LOADING;
@@ -37,6 +38,7 @@ use crate::resp::ReplyWriter;
 use crate::security::acl::log::Scene;
 use crate::server::read_only;
 use crate::server::scripting::Job;
+use crate::store::streams::ForwardReason;
 
 #[derive(Clone)]
 pub struct Dispatch {
@@ -133,6 +135,21 @@ impl Executor for Dispatch {
             tracking.set_caching(false);
         }
         outcome
+    }
+
+    #[inline]
+    fn read_replica(&self, call: &Call<'_>, session: &mut Session, reply: &mut ReplyWriter) -> ReplicaRead {
+        if !self.node.settings.replica_reads() {
+            return Err(ForwardReason::Disabled);
+        }
+        let outcome = self.engine.run_on_replica(call, session, reply)?;
+        session.called = true;
+        if !call.command.has_one_key(call.args) {
+            // This node may lead some of the keys.
+            self.note_read(session);
+        }
+        self.show(call, session.store, || session.origin());
+        Ok(outcome)
     }
 }
 

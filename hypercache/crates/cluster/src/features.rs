@@ -45,8 +45,11 @@ pub const PRIMARY_DIALECTS: Level = 6;
 /// Adds the store setting `value_compression`. Leaders may then hold more data than fits uncompressed.
 pub const VALUE_COMPRESSION: Level = hypercache_data::keyspace::compression::FEATURE_LEVEL;
 
+/// Adds read leases, under which in-sync replicas serve reads.
+pub const REPLICA_READS: Level = 8;
+
 /// The highest level that this build supports.
-pub const SUPPORTED: Level = 7;
+pub const SUPPORTED: Level = 8;
 
 const _: () =
     assert!(hypercache_data::value::view::has_all_types(SUPPORTED), "a data type needs a higher `SUPPORTED`");

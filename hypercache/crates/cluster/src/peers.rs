@@ -61,10 +61,14 @@ pub enum Kind {
     Backup = 18,
     /// Keys for a shadow store, or a node's memory usage. Needs `features::PLACEMENT_GROUPS`.
     Migrate = 19,
+    /// A request for read leases, or a revocation. Needs `features::REPLICA_READS`.
+    ReadLease = 20,
+    /// The keys that clients have read from a replica. Needs `features::REPLICA_READS`.
+    Accesses = 21,
 }
 
 impl Kind {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 16] = [
         Self::Meta,
         Self::Forward,
         Self::Publish,
@@ -79,6 +83,8 @@ impl Kind {
         Self::Migrate,
         Self::Survey,
         Self::KeyHash,
+        Self::ReadLease,
+        Self::Accesses,
     ];
 
     pub fn from_number(number: u8) -> Option<Self> {
@@ -102,6 +108,8 @@ impl Kind {
             Self::Copy => "copy",
             Self::Backup => "backup",
             Self::Migrate => "migrate",
+            Self::ReadLease => "read_lease",
+            Self::Accesses => "accesses",
         }
     }
 
@@ -114,10 +122,11 @@ impl Kind {
             | Self::Follow
             | Self::Census
             | Self::Memory
+            | Self::ReadLease
             | Self::KeyHash => Lane::Control,
             Self::Forward | Self::Publish => Lane::Data,
             Self::Replicate => Lane::Replication,
-            Self::Copy | Self::Backup | Self::Migrate | Self::Survey => Lane::Bulk,
+            Self::Copy | Self::Backup | Self::Migrate | Self::Survey | Self::Accesses => Lane::Bulk,
         }
     }
 }

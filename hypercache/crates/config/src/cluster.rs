@@ -42,6 +42,8 @@ pub struct Cluster {
     /// Whether this node discards its keys of a partition when a new cluster forms and another founding node
     /// has a fuller replica.
     pub keep_fullest: bool,
+    /// Whether this node serves reads from its in-sync replicas.
+    pub replica_reads: bool,
     /// The node's failure domain, such as a rack or a data centre. Empty if unspecified.
     pub zone: String,
     /// The RESP listen address for cluster-aware clients.
@@ -101,6 +103,7 @@ impl Default for Cluster {
             seeds: Vec::new(),
             expect: 3,
             keep_fullest: false,
+            replica_reads: false,
             zone: String::new(),
             cluster_addr: local(8180),
             gossip_addr: local(7946),
@@ -123,6 +126,7 @@ pub(super) fn resolve(cluster: &mut Cluster, section: ClusterSection, findings: 
     set(&mut cluster.seeds, section.seeds.map(|Names(seeds)| seeds));
     set(&mut cluster.expect, section.expect);
     set(&mut cluster.keep_fullest, section.keep_fullest);
+    set(&mut cluster.replica_reads, section.replica_reads);
     set(&mut cluster.zone, section.zone);
     set(&mut cluster.cluster_addr, section.cluster_addr);
     set(&mut cluster.gossip_addr, section.gossip_addr);

@@ -46,6 +46,9 @@ const REDIS_DIR_VARIABLE: &str = "HYPERCACHE_REDIS_DIR";
 /// For tests: a node that has this variable starts as after `DEBUG COMPRESSION FORCE`.
 pub const FORCE_COMPRESSION_VARIABLE: &str = "HYPERCACHE_DEBUG_FORCE_COMPRESSION";
 
+/// For tests: `no-lease` or `uncommitted` makes a node serve wrong reads from its replicas.
+pub const REPLICA_READ_FAULT_VARIABLE: &str = "HYPERCACHE_DEBUG_REPLICA_READ_FAULT";
+
 /// Each variable and the configuration key that it sets.
 pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_NODE_ID", "node.id"),
@@ -79,6 +82,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_CLUSTER_SEEDS", "cluster.seeds"),
     ("HYPERCACHE_CLUSTER_EXPECT", "cluster.expect"),
     ("HYPERCACHE_CLUSTER_KEEP_FULLEST", "cluster.keep_fullest"),
+    ("HYPERCACHE_CLUSTER_REPLICA_READS", "cluster.replica_reads"),
     ("HYPERCACHE_CLUSTER_ZONE", "cluster.zone"),
     ("HYPERCACHE_REPLICATION_FACTOR", "cluster.replication_factor"),
     ("HYPERCACHE_CLUSTER_SHARDED", "cluster.sharded"),
@@ -174,7 +178,9 @@ pub fn read(variables: impl Iterator<Item = (String, String)>) -> Environment {
 impl Environment {
     fn read_own(&mut self, variables: &BTreeMap<String, String>) {
         for (name, value) in variables.iter().filter(|(name, _)| name.starts_with(PREFIX)) {
-            if is_service_link(name, value) || name == FORCE_COMPRESSION_VARIABLE {
+            if is_service_link(name, value)
+                || [FORCE_COMPRESSION_VARIABLE, REPLICA_READ_FAULT_VARIABLE].contains(&name.as_str())
+            {
                 continue;
             }
             let place = Place::Variable(name.clone());

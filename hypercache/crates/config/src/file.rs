@@ -164,6 +164,7 @@ section! {
         seeds: Names,
         expect: usize,
         keep_fullest: bool,
+        replica_reads: bool,
         zone: String,
         cluster_addr: SocketAddr,
         gossip_addr: SocketAddr,

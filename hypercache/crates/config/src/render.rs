@@ -150,6 +150,7 @@ impl Config {
         page.key(2, "seeds", serde_json::Value::from(cluster.seeds.clone()));
         page.key(2, "expect", cluster.expect);
         page.key(2, "keep_fullest", cluster.keep_fullest);
+        page.key(2, "replica_reads", cluster.replica_reads);
         page.key(2, "zone", quoted(&cluster.zone));
         page.key(2, "cluster_addr", quoted(&cluster.cluster_addr.to_string()));
         page.key(2, "gossip_addr", quoted(&cluster.gossip_addr.to_string()));

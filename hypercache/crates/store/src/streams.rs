@@ -5,6 +5,7 @@
 
 use std::fmt::Debug;
 use std::ops::Range;
+use std::time::Instant;
 
 use hypercache_config::PlacementGroup;
 use hypercache_data::keyspace::Census;
@@ -76,6 +77,64 @@ impl WalRecord<'_> {
     }
 }
 
+/// A replica serves no key that has less than this many milliseconds left. That covers `CLOCK_STEP_MAX`, and clock rates
+/// that differ by 5 % during a read lease.
+pub const EXPIRY_MARGIN: u64 = 50;
+/// The largest step forward of a leader's wall clock, in milliseconds, that leaves its read leases valid.
+pub const CLOCK_STEP_MAX: u64 = 20;
+
+/// Why a node forwards a read instead of serving it from its replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ForwardReason {
+    Disabled,
+    /// The node has no read lease on the partition.
+    NoLease,
+    /// The key's last write is not known to be confirmed.
+    Uncommitted,
+    /// The key is about to expire, or has fields with a TTL.
+    Expiry,
+    /// The key was removed recently.
+    Removed,
+    /// An earlier command of the pipeline is still in progress.
+    Order,
+    /// The command, the connection or the store needs the leader.
+    Command,
+}
+
+impl ForwardReason {
+    /// In the order of their values.
+    pub const ALL: [Self; 7] = [
+        Self::Disabled,
+        Self::NoLease,
+        Self::Uncommitted,
+        Self::Expiry,
+        Self::Removed,
+        Self::Order,
+        Self::Command,
+    ];
+
+    /// Its metric label.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Disabled => "disabled",
+            Self::NoLease => "no_lease",
+            Self::Uncommitted => "uncommitted",
+            Self::Expiry => "expiry",
+            Self::Removed => "removed",
+            Self::Order => "order",
+            Self::Command => "command",
+        }
+    }
+}
+
+/// A lookup of a key at a replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Read {
+    pub is_found: bool,
+    /// Whether it counts for eviction.
+    pub is_access: bool,
+}
+
 /// Sends changes to the replicas.
 pub trait Streams: Debug + Send + Sync {
     /// Whether this node leads a partition. The answer is stable while the caller holds one of the partition's shard
@@ -85,6 +144,29 @@ pub trait Streams: Debug + Send + Sync {
     /// Whether this node has a replica of the partition that is stale by at most one lease (`cluster::lease`). The
     /// answer is stable while the caller holds one of the partition's shard locks.
     fn has_local_replica(&self, partition: Partition) -> bool;
+
+    /// The leader's wall clock, if a read of the key with this hash is linearizable on this node at `now`. The answer is
+    /// reliable if the caller has held the key's shard lock since before `now`.
+    fn read_time(
+        &self,
+        _partition: Partition,
+        _hash: u64,
+        _now: Instant,
+    ) -> Result<UnixMillis, ForwardReason> {
+        Err(ForwardReason::NoLease)
+    }
+
+    /// Reports a read to the key's leader, unless that is this node.
+    fn note_replica_read(&self, _partition: Partition, _store: &Store, _key: &[u8], _read: Read) {}
+
+    /// Makes the replicas of this node's partitions forward their reads for some seconds. Call it before a client can learn
+    /// of an unconfirmed write in another way than by a reply. If replicas serve reads, it blocks for one round trip, or
+    /// until a silent replica's lease has ended. The caller may hold shard locks.
+    fn suspend_replica_reads(&self) {}
+
+    /// Calls `suspend_replica_reads` if the wall clock has jumped ahead of what the replicas assume. Call it before a command
+    /// hides expired keys without deleting them.
+    fn check_clock(&self) {}
 
     /// Whether a partition that this node leads has replicas.
     fn has_replicas(&self, partition: Partition) -> bool;

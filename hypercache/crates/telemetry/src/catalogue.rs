@@ -189,7 +189,10 @@ catalogue! {
 
     CounterDef CLUSTER_REPLICA_READS [] Facade
     "hypercache_cluster_replica_reads_total" was "hypercache_cluster_copy_reads_total";
-    "Reads served from a local replica to clients that sent READONLY."
+    "Reads that this node served from its own replica instead of forwarding them."
+
+    CounterDef CLUSTER_FORWARDED_READS ["reason"] Facade "hypercache_cluster_forwarded_reads_total";
+    "Reads that this node forwarded to a leader; reason is disabled, no_lease, uncommitted, expiry, removed, order or command."
 
     CounterDef CLUSTER_MESSAGES_DROPPED [] Facade
     "hypercache_cluster_pubsub_dropped_messages_total" was "hypercache_cluster_messages_dropped_total";

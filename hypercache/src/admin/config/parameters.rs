@@ -242,6 +242,14 @@ pub const PARAMETERS: &[Parameter] = &[
     ),
     settable("replica-read-only", |_| "yes".to_owned(), replica_read_only),
     settable(
+        "replica-reads",
+        |node| if node.settings.replica_reads() { "yes" } else { "no" }.to_owned(),
+        |node, value| {
+            let on = yes_or_no(value)? == "yes";
+            Ok(Box::new(move || node.settings.set_replica_reads(on)))
+        },
+    ),
+    settable(
         "requirepass",
         |node| {
             if node.authenticator.users().default_user().account.has_passwords() {

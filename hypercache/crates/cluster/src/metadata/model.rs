@@ -2,9 +2,11 @@
 //! late map updates and late proposals, and applies changes with the real `ClusterMetadata`.
 //!
 //! It runs below `features::RECOVERY`, where a restart removes a node from the in-sync set; `restarts` covers the later
-//! rules.
+//! rules. `reads` adds read leases.
 //!
 //! The breadth-first search is hand-written, because it is short and each state contains a real `ClusterMetadata`.
+
+mod reads;
 
 use std::collections::HashSet;
 use std::fmt::Debug;
@@ -12,6 +14,8 @@ use std::fmt::Debug;
 use hypercache_config::PlacementGroup;
 use xxhash_rust::xxh3::xxh3_64;
 
+use self::reads::ReadStep;
+use self::reads::Reads;
 use super::*;
 use crate::map::Endpoint;
 use crate::map::Endpoints;
@@ -19,6 +23,9 @@ use crate::map::PartitionId;
 
 /// A set of nodes, or of writes, as bits.
 type Bits = u8;
+
+const LOST: &str = "an acknowledged write is missing";
+const STALE: &str = "a replica serves a stale read";
 
 /// An injected bug, to show that the search finds it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +41,12 @@ enum Flaw {
     EarlyDown,
     /// A node uses a lease with an older map than the one under which it was granted.
     OldMap,
+    /// The leader does not wait for a read lease to end.
+    NoReadLease,
+    /// A replica returns a write that is not confirmed.
+    UncommittedRead,
+    /// A new leader ignores the read leases of earlier ones.
+    InheritedLease,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -59,6 +72,7 @@ struct Node {
     /// For each replica: its known writes, its process, and this node's map version when it first contacted that
     /// process.
     known: [(Bits, u8, u64); 3],
+    reads: Reads,
 }
 
 #[derive(Debug, Clone)]
@@ -75,6 +89,8 @@ struct State {
     failures: u8,
     /// Whether the last replica was lost.
     is_lost: bool,
+    /// See `Model::has_reads`.
+    has_reads: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -93,6 +109,7 @@ enum Step {
     AskInSync(usize, Bits),
     AskHandOver(usize, usize),
     Decide(usize),
+    Replica(ReadStep),
 }
 
 struct Model {
@@ -101,6 +118,10 @@ struct Model {
     begins_alone: bool,
     failures: u8,
     flaw: Flaw,
+    /// Whether replicas serve reads.
+    has_reads: bool,
+    /// Whether one replica may lose its assignment.
+    may_unassign: bool,
 }
 
 fn id(node: usize) -> NodeId {
@@ -138,7 +159,7 @@ impl State {
         let (version, touched) = (self.metadata.map.version, self.metadata.touched[&self.at.group][0]);
         let now = self.partition();
         let mut text = Vec::with_capacity(128);
-        text.extend([now.leader.map_or(9, |leader| leader.0 as u8), bits(&now.in_sync)]);
+        text.extend([now.leader.map_or(9, |leader| leader.0 as u8), bits(&now.in_sync), bits(&now.replicas)]);
         let mut generations = vec![now.generation];
         for (at, node) in self.nodes.iter().enumerate() {
             let (known, partition) = &node.map;
@@ -148,6 +169,9 @@ impl State {
             text.extend(flags.map(u8::from));
             text.extend([*known == version, *known >= touched].map(u8::from));
             text.extend([of_own, node.process, node.log, node.needs]);
+            let Reads { is_leased, confirmed, holders, inherited } = node.reads;
+            let may_ask = self.has_reads && partition.in_sync.contains(&id(at));
+            text.extend([u8::from(is_leased), confirmed, holders, inherited, u8::from(may_ask)]);
             let talks = node.known.iter();
             text.extend(talks.flat_map(|(log, process, seen)| [*log, *process, u8::from(*seen >= touched)]));
             text.push(u8::from(self.metadata.map.is_live(id(at))));
@@ -198,6 +222,7 @@ impl Model {
             acknowledged: 0,
             failures: 0,
             is_lost: false,
+            has_reads: self.has_reads,
         };
         let form = Change::Form {
             members: (0..self.nodes).map(member).collect(),
@@ -232,6 +257,7 @@ impl Model {
             steps.extend(sets().map(|set| AskInSync(node, set)));
         }
         steps.extend((0..state.asked.len()).map(Step::Decide));
+        steps.extend(self.read_steps().into_iter().map(Step::Replica));
         steps
     }
 
@@ -257,7 +283,7 @@ impl Model {
                 let (_, partition) = &node(at).map;
                 let is_new = node(at).led_generation < partition.generation
                     && node(at).seen_generation <= partition.generation;
-                node(at).is_up && partition.leader == Some(id(at)) && is_new
+                node(at).is_up && partition.leader == Some(id(at)) && is_new && self.may_start_leading(state)
             }
             Step::Write(at) => state.serves(at) && state.written == 0,
             Step::Replicate(from, to) => {
@@ -271,21 +297,7 @@ impl Model {
                     && node(to).seen_generation <= node(from).led_generation
             }
             Step::Acknowledge(at) => state.leads(at) && self.confirmed(state, at) & !state.acknowledged != 0,
-            Step::AskInSync(at, set) => {
-                let (_, partition) = &node(at).map;
-                let now = bits(&partition.in_sync);
-                let is_up_to_date = |other: usize| other == at || node(at).known[other].0 == node(at).log;
-                let are_up_to_date =
-                    (0..self.nodes).all(|other| (set & !now) >> other & 1 == 0 || is_up_to_date(other));
-                // Removing a replica that is up means that it is unreachable, which counts as a failure.
-                let may_fail = now & !set == 0 || state.failures < self.failures;
-                may_fail
-                    && state.leads(at)
-                    && state.asked.is_empty()
-                    && set >> at & 1 == 1
-                    && set != now
-                    && are_up_to_date
-            }
+            Step::AskInSync(at, set) => self.may_propose(state, at, set),
             Step::AskHandOver(at, to) => {
                 at != to
                     && state.serves(at)
@@ -293,14 +305,33 @@ impl Model {
                     && node(at).map.1.in_sync.contains(&id(to))
             }
             Step::Decide(_) => true,
+            Step::Replica(step) => self.can_take_read_step(state, step),
         };
         can.then(|| self.taken(state.clone(), step))
+    }
+
+    /// Whether a node may propose this in-sync set.
+    fn may_propose(&self, state: &State, at: usize, set: Bits) -> bool {
+        let node = &state.nodes[at];
+        let now = bits(&node.map.1.in_sync);
+        let is_up_to_date = |other: usize| other == at || node.known[other].0 == node.log;
+        let are_up_to_date =
+            (0..self.nodes).all(|other| (set & !now) >> other & 1 == 0 || is_up_to_date(other));
+        // Removing a replica that is up means that it is unreachable, which counts as a failure.
+        let may_fail = now & !set == 0 || state.failures < self.failures;
+        may_fail
+            && state.leads(at)
+            && state.asked.is_empty()
+            && set >> at & 1 == 1
+            && set != now
+            && are_up_to_date
     }
 
     /// Writes that a leader may acknowledge.
     fn confirmed(&self, state: &State, at: usize) -> Bits {
         let leader = &state.nodes[at];
-        let others = (0..self.nodes).filter(|other| *other != at && leader.needs >> other & 1 == 1);
+        let awaited = leader.needs | leader.reads.holders;
+        let others = (0..self.nodes).filter(|other| *other != at && awaited >> other & 1 == 1);
         others.fold(leader.log, |confirmed, other| confirmed & leader.known[other].0)
     }
 
@@ -324,6 +355,7 @@ impl Model {
             Step::Grant(at) => state.nodes[at].has_lease = true,
             Step::EndLease(at) => {
                 state.nodes[at].has_lease = false;
+                state.nodes[at].reads.end();
                 state.failures += 1;
             }
             Step::Down(set) => {
@@ -351,6 +383,8 @@ impl Model {
                 let node = &mut state.nodes[at];
                 (node.led_generation, node.seen_generation) = (node.map.1.generation, node.map.1.generation);
                 (node.known, node.needs) = (Default::default(), bits(&node.map.1.in_sync));
+                node.reads =
+                    Reads { inherited: if self.has_reads { node.log } else { 0 }, ..Reads::default() };
             }
             Step::Write(at) => {
                 state.nodes[at].log |= 1 << state.written;
@@ -363,6 +397,10 @@ impl Model {
                 let (_, known, seen) = leader.known[to];
                 let has_begun = seen != 0 && known == process;
                 leader.known[to] = (log, process, if has_begun { seen } else { leader.map.0 });
+                if state.nodes[to].log & !log != 0 {
+                    // A full sync.
+                    state.nodes[to].reads.end();
+                }
                 (state.nodes[to].log, state.nodes[to].seen_generation) = (log, led_generation);
             }
             Step::Acknowledge(at) => state.acknowledged |= self.confirmed(&state, at),
@@ -387,6 +425,7 @@ impl Model {
                 let (_, change) = state.asked.remove(which);
                 state.apply(change);
             }
+            Step::Replica(step) => self.take_read_step(&mut state, step),
         }
         // Clear leader-only state on other nodes, so that it does not multiply the states.
         for (at, node) in state.nodes.iter_mut().enumerate() {
@@ -394,6 +433,7 @@ impl Model {
             node.seen_generation = node.seen_generation.max(partition.generation);
             if partition.leader != Some(id(at)) || node.led_generation != partition.generation {
                 (node.led_generation, node.holds, node.needs, node.known) = Default::default();
+                (node.reads.holders, node.reads.inherited) = (0, 0);
             }
         }
         state
@@ -406,18 +446,17 @@ impl Model {
             return Some("two nodes serve");
         }
         if state.is_lost {
-            let is_single = state.failures < 2 && !self.begins_alone;
+            let is_single = state.failures < 2 && !self.begins_alone && !self.may_unassign;
             return is_single.then_some("one failure lost the last replica");
         }
         let misses = |node: &usize| state.acknowledged & !state.nodes[*node].log != 0;
+        if (0..self.nodes).any(|node| self.serves_reads(state, node) && misses(&node)) {
+            return Some(STALE);
+        }
         // Any in-sync replica may lead next.
         let in_sync = (0..self.nodes)
             .filter(|node| state.nodes[*node].is_up && state.partition().in_sync.contains(&id(*node)));
-        serving
-            .into_iter()
-            .chain(in_sync)
-            .any(|node| misses(&node))
-            .then_some("an acknowledged write is missing")
+        serving.into_iter().chain(in_sync).any(|node| misses(&node)).then_some(LOST)
     }
 
     /// Returns the number of reachable states, or the steps to one that violates an invariant.
@@ -456,10 +495,14 @@ fn path(states: &[(State, usize, Option<Step>)]) -> Vec<Step> {
     steps
 }
 
+fn two_nodes(failures: u8, begins_alone: bool, flaw: Flaw) -> Model {
+    Model { nodes: 2, failures, begins_alone, flaw, has_reads: false, may_unassign: false }
+}
+
 #[test]
 fn no_order_of_events_loses_a_write_or_allows_two_leaders() {
     for begins_alone in [false, true] {
-        let found = Model { nodes: 2, failures: 1, begins_alone, flaw: Flaw::None }.search();
+        let found = two_nodes(1, begins_alone, Flaw::None).search();
         println!("begins alone: {begins_alone}: {found:?} states");
         assert!(found.is_ok_and(|states| states > 1000));
     }
@@ -469,14 +512,13 @@ fn no_order_of_events_loses_a_write_or_allows_two_leaders() {
 #[test]
 #[ignore = "there are many more states"]
 fn two_failures_lose_no_write_and_allow_no_second_leader() {
-    let found = Model { nodes: 2, failures: 2, begins_alone: false, flaw: Flaw::None }.search();
+    let found = two_nodes(2, false, Flaw::None).search();
     println!("{found:?} states");
     assert!(found.is_ok());
 }
 
 #[test]
 fn injected_bugs_are_found() {
-    const LOST: &str = "an acknowledged write is missing";
     for (flaw, begins_alone, expected) in [
         (Flaw::HastyShrink, false, LOST),
         (Flaw::BlindGrowth, true, LOST),
@@ -484,7 +526,7 @@ fn injected_bugs_are_found() {
         (Flaw::EarlyDown, false, "one failure lost the last replica"),
         (Flaw::OldMap, false, ""),
     ] {
-        let found = Model { nodes: 2, failures: 1, begins_alone, flaw }.search();
+        let found = two_nodes(1, begins_alone, flaw).search();
         println!("{flaw:?}: {found:?}");
         assert!(found.is_err_and(|fault| fault.starts_with(expected)), "{flaw:?}");
     }

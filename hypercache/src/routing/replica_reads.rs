@@ -1,0 +1,88 @@
+//! Decides whether a connection's read may be served by this node's replica, and counts the reads that are not.
+
+use std::sync::Arc;
+use std::sync::Weak;
+
+use metrics::Counter;
+
+use crate::client::Session;
+use crate::client::hold::Hold;
+use crate::command::Call;
+use crate::command::Execution;
+use crate::engine::Executor;
+use crate::engine::replica_read::ReadKind;
+use crate::engine::replica_read::ReplicaRead;
+use crate::replication::Replication;
+use crate::resp::ReplyWriter;
+use crate::routing::Router;
+use crate::routing::routed::held;
+use crate::store::streams::ForwardReason;
+use crate::telemetry::catalogue;
+
+#[derive(Debug)]
+pub(super) struct ReplicaReads {
+    replication: Weak<Replication>,
+    served: Counter,
+    /// In the order of `ForwardReason::ALL`.
+    forwarded: [Counter; ForwardReason::ALL.len()],
+}
+
+impl Router {
+    pub fn set_replication(&self, replication: &Arc<Replication>) {
+        self.replica_reads.get_or_init(|| ReplicaReads {
+            replication: Arc::downgrade(replication),
+            served: catalogue::CLUSTER_REPLICA_READS.of(&[]),
+            forwarded: ForwardReason::ALL
+                .map(|reason| catalogue::CLUSTER_FORWARDED_READS.of(&[reason.word()])),
+        });
+    }
+
+    /// Tries to serve a read whose keys another node leads.
+    #[inline]
+    pub(super) fn serve_read(
+        &self,
+        inner: &impl Executor,
+        (call, kind): (&Call<'_>, ReadKind),
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> ReplicaRead {
+        if kind == ReadKind::Statistics
+            && let Some(held) = self.await_report(session)
+        {
+            return Ok(Ok(held));
+        }
+        // The leader must see a tracked read, to invalidate it later.
+        if !matches!(kind, ReadKind::Access | ReadKind::Inspection)
+            || session.client.tracking.mode().is_some()
+            || self.check_leader_not_busy(call, session).is_err()
+        {
+            return Err(ForwardReason::Command);
+        }
+        // The earlier commands of the pipeline have not taken effect yet.
+        if session.outbox.is_some() || session.awaits_replicas() {
+            return Err(ForwardReason::Order);
+        }
+        let outcome = inner.read_replica(call, session, reply)?;
+        session.has_unreported_reads = true;
+        self.replica_reads.get().inspect(|reads| reads.served.increment(1));
+        Ok(outcome)
+    }
+
+    pub(super) fn count_forwarded_read(&self, reason: ForwardReason) {
+        self.replica_reads.get().inspect(|reads| reads.forwarded[reason as usize].increment(1));
+    }
+
+    /// Holds a command until the leaders have counted the connection's earlier reads.
+    #[cold]
+    fn await_report(&self, session: &mut Session) -> Option<Execution> {
+        if !session.has_unreported_reads || !session.may_wait() {
+            return None;
+        }
+        if session.outbox.is_none() {
+            session.has_unreported_reads = false;
+            let replication = self.replica_reads.get()?.replication.upgrade()?;
+            session.hold = Some(Box::new(Hold::until(async move { replication.report_reads().await })));
+        }
+        Some(held())
+    }
+}
