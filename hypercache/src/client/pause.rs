@@ -57,6 +57,12 @@ impl Drop for HeldClient<'_> {
 }
 
 impl Pause {
+    /// Whether a pause may be in effect.
+    #[inline]
+    pub fn is_active(&self) -> bool {
+        self.active.load(Relaxed)
+    }
+
     /// Pauses `held` for `duration`. An active pause is never weakened or shortened.
     pub fn begin(&self, held: Held, duration: Duration) {
         // A duration that overflows the clock becomes a century.
@@ -97,7 +103,7 @@ impl Pause {
 
     /// Whether a command must wait. `writes` is whether it may change data.
     pub fn holds(&self, writes: bool) -> bool {
-        self.active.load(Relaxed) && self.until(writes).is_some()
+        self.is_active() && self.until(writes).is_some()
     }
 
     /// The number of clients that wait in `released`.

@@ -267,6 +267,7 @@ impl Session {
         }
     }
 
+    #[inline(always)]
     pub fn caller(&self) -> Caller<'_> {
         let via = match (self.in_script, self.frontend) {
             (true, _) => Via::Script,

@@ -10,6 +10,7 @@ mod events;
 mod everything;
 mod features;
 mod filter;
+mod held;
 mod locating;
 mod locks;
 pub mod memory;
@@ -60,6 +61,8 @@ use crate::keyspace::key::HashedKey;
 use crate::keyspace::seen::Seen;
 use crate::keyspace::shard::Lookup;
 use crate::keyspace::shard::Shard;
+use crate::keyspace::shard::Stored;
+use crate::keyspace::table::Spot;
 use crate::resp::Args;
 use crate::store::Registry;
 use crate::store::Selected;
@@ -80,6 +83,9 @@ pub struct Stamp {
     /// The seed of its random numbers.
     pub seed: u64,
 }
+
+/// An existing key, the index of its lock, and its place in the shard.
+type Found<'k> = (HashedKey<'k>, usize, Spot);
 
 /// Everything that one data command can access.
 pub struct Context<'a> {
@@ -241,6 +247,11 @@ impl<'a> Context<'a> {
         &self.effects
     }
 
+    /// Adds what the engine has done for the command: eviction, and waiting for locks.
+    pub fn add_effects(&mut self, effects: Effects) {
+        self.effects.add(effects);
+    }
+
     /// Counts changes to the data.
     pub fn changed(&mut self, changes: usize) {
         self.effects.changes =
@@ -249,31 +260,33 @@ impl<'a> Context<'a> {
 
     /// Reads `key`, counts a hit or a miss, and records the access.
     pub fn read(&mut self, key: &[u8]) -> Option<Seen<'_>> {
-        let (hashed, at) = self.look_up(key)?;
-        self.read_at(hashed, at)
+        let found = self.look_up(key)?;
+        self.read_at(found)
     }
 
     #[inline(always)]
-    fn read_at(&mut self, hashed: HashedKey<'_>, at: usize) -> Option<Seen<'_>> {
+    fn read_at(&mut self, (hashed, at, spot): Found<'_>) -> Option<Seen<'_>> {
         let data = &mut self.locks[at].data;
-        if self.touches { data.read(hashed, self.stamp.now) } else { data.look(hashed) }
+        if self.touches { Some(data.read_at(hashed, spot, self.stamp.now)) } else { data.look(hashed) }
     }
 
     /// Like `read`, but does not record the access.
     pub fn inspect(&mut self, key: &[u8]) -> Option<Seen<'_>> {
-        let (hashed, at) = self.look_up(key)?;
+        let (hashed, at, _) = self.look_up(key)?;
         self.locks[at].data.look(hashed)
     }
 
     /// Like `inspect`, without the `keymiss` event.
     pub fn inspect_quietly(&mut self, key: &[u8]) -> Option<Seen<'_>> {
-        let (hashed, at) = self.find(key)?;
+        let (hashed, at, _) = self.find(key)?;
         self.locks[at].data.look(hashed)
     }
 
     /// Like `read`, for a string. Fails if the key holds another type.
+    #[inline(always)]
     pub fn read_string(&mut self, key: &[u8]) -> Result<Option<StrRef<'_>>, ReplyError> {
-        self.read(key).map(string).transpose()
+        let Some(entry) = self.read(key) else { return Ok(None) };
+        string(entry).map(Some)
     }
 
     /// Like `read_string`, for several keys that are needed together. A missing key reads as empty.
@@ -281,15 +294,14 @@ impl<'a> Context<'a> {
         let mut places = SmallVec::<[_; 4]>::new();
         for key in keys.iter() {
             let place = self.look_up(key);
-            if place.and_then(|(hashed, at)| self.read_at(hashed, at)).is_some_and(|entry| !entry.is_string())
-            {
+            if place.and_then(|found| self.read_at(found)).is_some_and(|entry| !entry.is_string()) {
                 return Err(error::WRONG_TYPE);
             }
             places.push(place);
         }
         let mut strings = SmallVec::new();
         for place in &places {
-            let entry = place.and_then(|(hashed, at)| self.locks[at].data.see(hashed));
+            let entry = place.and_then(|(hashed, at, _)| self.locks[at].data.see(hashed));
             strings.push(entry.map(string_bytes).transpose()?.unwrap_or_default());
         }
         Ok(strings)
@@ -337,8 +349,9 @@ impl<'a> Context<'a> {
             value = value.or_part_of(arrival);
         }
         match self.locks[at].data.set(hashed, value, deadline, now) {
-            Some(old) => self.discard_value(old),
-            None => self.note_new(store, key),
+            Stored::Replaced(None) => {}
+            Stored::Replaced(Some(old)) => self.discard_value(old),
+            Stored::Created => self.note_new(store, key),
         }
         self.sign(hashed, at);
         self.changed(1);
@@ -483,7 +496,7 @@ impl<'a> Context<'a> {
 
     /// Like `find`, and emits `keymiss` for a missing key.
     #[inline(always)]
-    fn look_up<'k>(&mut self, key: &'k [u8]) -> Option<(HashedKey<'k>, usize)> {
+    fn look_up<'k>(&mut self, key: &'k [u8]) -> Option<Found<'k>> {
         let found = self.find(key);
         if found.is_none() {
             self.note_miss(key);
@@ -491,34 +504,45 @@ impl<'a> Context<'a> {
         found
     }
 
-    /// Returns the hashed key and the index of its lock, or `None` if the key does not exist. Counts a hit or
-    /// a miss.
+    /// Returns `None` if the key does not exist. Counts a hit or a miss.
     #[inline(always)]
-    fn find<'k>(&mut self, key: &'k [u8]) -> Option<(HashedKey<'k>, usize)> {
+    fn find<'k>(&mut self, key: &'k [u8]) -> Option<Found<'k>> {
         let (hashed, at) = self.locate(self.store.index(), key);
-        let lapsed_before = self.lapsed();
-        let live = self.is_live(hashed, at);
-        self.locks[at].data.looked_up(hashed, live, self.stamp.now);
-        if !live {
-            self.count_miss(hashed, at, self.lapsed() != lapsed_before);
-            if self.touches {
-                self.locks[at].data.note_access(hashed.hash);
+        let (data, now) = (&mut self.locks[at].data, self.stamp.now);
+        let (spot, has_lapsed) = match data.probe(hashed, now) {
+            Lookup::Live(spot) => {
+                data.looked_up(hashed, true, now);
+                self.effects.hits += 1;
+                return Some((hashed, at, spot));
             }
+            Lookup::Absent if data.sessions().is_none() => (None, false),
+            lookup => self.find_lapsed(hashed, at, lookup),
+        };
+        let data = &mut self.locks[at].data;
+        data.looked_up(hashed, spot.is_some(), now);
+        let Some(spot) = spot else {
+            if self.touches {
+                data.note_access(hashed.hash);
+            }
+            self.count_miss(hashed, at, has_lapsed);
             return None;
-        }
+        };
         self.effects.hits += 1;
-        Some((hashed, at))
+        Some((hashed, at, spot))
     }
 
-    fn lapsed(&self) -> (u32, u32) {
-        (self.effects.expired, self.effects.expired_fields)
+    /// Like `remove_lapsed`. Returns the key's spot if it still exists, and whether anything was removed.
+    #[cold]
+    fn find_lapsed(&mut self, key: HashedKey<'_>, at: usize, lookup: Lookup) -> (Option<Spot>, bool) {
+        let before = (self.effects.expired, self.effects.expired_fields);
+        let spot = self.remove_lapsed(key, at, lookup).then(|| self.locks[at].data.spot_of(key)).flatten();
+        (spot, before != (self.effects.expired, self.effects.expired_fields))
     }
 
     /// Whether the key exists and has not expired. Removes it if it has expired.
-    #[inline]
     fn is_live(&mut self, key: HashedKey<'_>, at: usize) -> bool {
         match self.locks[at].data.probe(key, self.stamp.now) {
-            Lookup::Live { has_expired_fields: false } => true,
+            Lookup::Live(_) => true,
             lookup => self.remove_lapsed(key, at, lookup),
         }
     }
@@ -528,22 +552,20 @@ impl<'a> Context<'a> {
     #[inline(never)]
     fn remove_lapsed(&mut self, key: HashedKey<'_>, at: usize, lookup: Lookup) -> bool {
         let (now, store) = (self.stamp.now, self.locks[at].store());
-        let has_expired_fields = match lookup {
-            _ if self.leaves_expiry_to_primary() => return matches!(lookup, Lookup::Live { .. }),
+        match lookup {
+            Lookup::Live(_) => return true,
+            _ if self.leaves_expiry_to_primary() => return matches!(lookup, Lookup::FieldsExpired),
             Lookup::Absent => {
                 // The key may be about to join an expired session.
                 self.expire_session(key, at);
                 return false;
             }
-            Lookup::Expired => None,
-            Lookup::Live { has_expired_fields } => Some(has_expired_fields),
-        };
-        if let Some(has_expired_fields) = has_expired_fields {
-            if has_expired_fields {
+            Lookup::FieldsExpired => {
                 let removed = self.remove_due_fields(key, at);
                 self.effects.expired_fields += u32::try_from(removed).unwrap_or(u32::MAX);
+                return true;
             }
-            return true;
+            Lookup::Expired => {}
         }
         if self.expire_session(key, at) {
             return false;
@@ -583,7 +605,7 @@ impl<'a> Context<'a> {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn string(entry: Seen<'_>) -> Result<StrRef<'_>, ReplyError> {
     entry.value()?.as_str().ok_or(error::WRONG_TYPE)
 }

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use hashbrown::HashMap;
 
 use crate::command::spec::Keys;
+use crate::command::spec::Run;
 use crate::command::spec::Spec;
 use crate::command_list;
 use crate::resp::Args;
@@ -27,6 +28,8 @@ pub struct Command {
     /// Up to this argument count, including the name, the command accesses only its first argument as a key
     /// in the selected store. 0 if the count never guarantees that.
     arguments_of_one_key: usize,
+    /// The lowest argument count with which it can run, and by how many that may be exceeded.
+    arguments: (usize, usize),
 }
 
 impl std::fmt::Debug for Command {
@@ -36,6 +39,12 @@ impl std::fmt::Debug for Command {
 }
 
 impl Command {
+    /// Whether it can run with these arguments: it exists, their number is valid, and they name no unknown subcommand.
+    #[inline(always)]
+    pub fn accepts(&self, args: Args<'_>) -> bool {
+        args.len().wrapping_sub(self.arguments.0) <= self.arguments.1
+    }
+
     /// Whether it accesses only its first argument as a key in the selected store.
     #[inline]
     pub fn has_one_key(&self, args: Args<'_>) -> bool {
@@ -141,7 +150,13 @@ impl Table {
         assert!(twin.is_none(), "{name} stands in the table twice");
         let is_alone = spec.other_store.is_none() && spec.undeclared_keys.is_none();
         let arguments_of_one_key = if is_alone { spec.keys.arguments_of_one() } else { 0 };
-        self.commands.push(Command { id, name, container, spec, arguments_of_one_key });
+        let is_container = !spec.subcommands.is_empty();
+        let arguments = match usize::from(spec.arity.unsigned_abs()) {
+            _ if matches!(spec.run, Run::Unknown) || is_container && !spec.takes(1) => (usize::MAX, 0),
+            _ if is_container => (1, 0),
+            least => (least, if spec.arity < 0 { usize::MAX / 2 } else { 0 }),
+        };
+        self.commands.push(Command { id, name, container, spec, arguments_of_one_key, arguments });
     }
 
     /// The placeholder for unknown commands.
@@ -278,6 +293,15 @@ mod tests {
         let found = [place(&["GET", "a"]), place(&["EVAL", "return 1", "1", "a"]), place(&["PING"])];
         assert_eq!(found, [Some(1..=1), Some(3..=3), None]);
         assert_eq!([place(&["RENAME", "a", "b"]), place(&["MGET", "a", "b"])], [Some(1..=2), None]);
+    }
+
+    #[test]
+    fn accepts_agrees_with_the_arity() {
+        for (command, count) in table().commands.iter().flat_map(|it| (1..12).map(move |count| (it, count))) {
+            let is_runnable = command.id != 0 && (command.spec.subcommands.is_empty() || count == 1);
+            let accepts = command.accepts(OwnedArgs::new(vec!["1"; count]).view());
+            assert_eq!(accepts, is_runnable && command.spec.takes(count), "{command:?} with {count}");
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::hint::cold_path;
 
 use crate::client::Session;
 use crate::command::Call;
+use crate::command::Context;
 use crate::command::ReplyError;
 use crate::command::context::Effects;
 use crate::command::context::Garbage;
@@ -25,6 +26,43 @@ use crate::telemetry::nanoseconds;
 const RELOAD_SLACK_DIVISOR: u64 = 64;
 
 impl Engine {
+    /// As `evict_for`, and adds the effects to the command's context.
+    #[inline(always)]
+    pub(super) fn evict_before(
+        &self,
+        call: &Call<'_>,
+        session: &Session,
+        context: &mut Context<'_>,
+    ) -> Result<(), ReplyError> {
+        let (flags, store) = (call.command.spec.flags, context.store());
+        if !flags.has(Flags::WRITE) {
+            return Ok(());
+        }
+        if !flags.has(Flags::DENYOOM) {
+            self.registry.compress_excess(store);
+        } else if flags.has(Flags::RELOADS)
+            || self.registry.streams().is_some()
+            || !self.evictor.has_room(store, call.args.extent() as u64)
+        {
+            cold_path();
+            self.evict_into(call, session, context)?;
+        }
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn evict_into(
+        &self,
+        call: &Call<'_>,
+        session: &Session,
+        context: &mut Context<'_>,
+    ) -> Result<(), ReplyError> {
+        if let Some(effects) = self.evict_for(call, session)? {
+            context.add_effects(effects);
+        }
+        Ok(())
+    }
+
     /// Evicts keys if a command needs memory. Call it before taking any lock. Returns the effects of any eviction, or
     /// an out-of-memory error if too little can be evicted.
     #[inline(always)]

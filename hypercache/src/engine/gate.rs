@@ -9,11 +9,9 @@ use crate::resp::Args;
 use crate::resp::Protocol;
 
 /// Checks that the command exists and has a valid number of arguments.
-#[inline]
+#[inline(always)]
 pub fn shape(command: &Command, args: Args<'_>) -> Result<(), ReplyError> {
-    let spec = command.spec;
-    let is_one = !matches!(spec.run, Run::Unknown) && (spec.subcommands.is_empty() || args.len() < 2);
-    if is_one && spec.takes(args.len()) { Ok(()) } else { Err(shape_error(command, args)) }
+    if command.accepts(args) { Ok(()) } else { Err(shape_error(command, args)) }
 }
 
 #[cold]

@@ -57,6 +57,7 @@ use crate::pubsub::Notifier;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::store::Registry;
+use crate::store::Selected;
 use crate::store::Store;
 use crate::store::events::Listener;
 use crate::store::eviction::Evictor;
@@ -159,7 +160,7 @@ impl Reach {
 /// The key of a data command that touches one and nothing else.
 #[inline]
 fn only_key<'a>(command: &Command, args: Args<'a>) -> Option<&'a [u8]> {
-    args.get(1).filter(|_| command.has_one_key(args))
+    if command.has_one_key(args) { args.get(1) } else { None }
 }
 
 /// Broadcast invalidations are batched up to this many keys, because a transaction or script can change any number.
@@ -216,25 +217,38 @@ impl Engine {
         !writes || self.waiters.is_empty()
     }
 
-    /// Locks the shards that a data command touches. The caller must hold no locks.
+    /// Tries to lock the shards of a command with one or two keys without waiting. Returns whether the command can run
+    /// under those locks.
     #[inline(always)]
-    fn lock_for<'a>(
+    fn try_lock(&self, call: &Call<'_>, selected: Selected, context: &mut Context<'_>) -> bool {
+        let has_them = match only_key(call.command, call.args) {
+            Some(key) => context.try_lock_only(key),
+            None => self.only_pair(call).is_some_and(|keys| context.try_lock_pair(keys)),
+        };
+        has_them
+            && self.serves_no_waiters(call.command.spec.flags.has(Flags::WRITE))
+            && context.locks().are_current(&self.registry)
+            && context.store().selected() == selected
+    }
+
+    /// Locks the shards that any data command touches, and checks that it can run under those locks.
+    #[inline(never)]
+    fn lock_and_admit<'a>(
         &'a self,
         call: &Call<'_>,
-        (session, store): (&Session, &'a Store),
-        locks: &mut Locks<'a>,
+        session: &Session,
+        context: &mut Context<'a>,
     ) -> Result<(), ReplyError> {
-        let writes = call.command.spec.flags.has(Flags::WRITE);
-        let has_them = match only_key(call.command, call.args) {
-            Some(key) => locks.try_only(store, key),
-            None => self.only_pair(call).is_some_and(|keys| locks.try_pair(store, keys)),
-        };
-        if has_them && self.serves_no_waiters(writes) && locks.are_current(&self.registry) {
-            return Ok(());
-        }
+        let locks = context.locks();
         // Release the locks before blocking on others, to avoid a deadlock.
         *locks = Locks::default();
-        *locks = self.wait_for_locks(call, session, writes)?;
+        *locks = self.wait_for_locks(call, session, call.command.spec.flags.has(Flags::WRITE))?;
+        let lock_wait_ns = self.note_lock_wait(locks);
+        self.admit(call, &session.caller(), locks)?;
+        if lock_wait_ns > 0 {
+            context.add_effects(Effects { lock_wait_ns, ..Effects::default() });
+        }
+        know_keys(context, call, Hashes::default());
         Ok(())
     }
 
@@ -245,7 +259,6 @@ impl Engine {
         call.command.pair_of_keys(call.args).filter(|_| stays())
     }
 
-    #[inline(never)]
     fn wait_for_locks(
         &self,
         call: &Call<'_>,
@@ -303,11 +316,12 @@ impl Engine {
         let hashes = self.take_hashes(locks);
         let store = self.admit(call, caller, locks)?;
         let mut context = Context::with_locks(stamp, &self.registry, store, std::mem::take(locks));
-        prepare_context(&mut context, (call, hashes), caller, blocking_mode);
-        let outcome = self.run(call, caller, &mut context, reply);
+        know_keys(&mut context, call, hashes);
+        prepare_context(&mut context, call.command, || *caller, blocking_mode);
+        let outcome = self.run(call, caller.client, &mut context, reply);
         let effects = *context.effects();
         *locks = context.into_locks();
-        outcome.map(|wait| (Execution { effects, ..Execution::default() }, wait))
+        outcome.map(|wait| (Execution { effects, ..Execution::default() }, wait.map(|wait| *wait)))
     }
 
     /// Ends one or more calls of `run_locked`: commits their writes, serves blocked clients and releases the locks.
@@ -356,9 +370,22 @@ impl Engine {
         if !locks.are_current(&self.registry) {
             self.check_reach(call, store, locks)?;
         }
+        self.admit_in_cluster((call, store), || *caller, locks)?;
+        Ok(store)
+    }
+
+    /// The part of `admit` that does nothing on a standalone node.
+    #[inline(always)]
+    fn admit_in_cluster<'c>(
+        &self,
+        (call, store): (&Call<'_>, &Store),
+        caller: impl FnOnce() -> Caller<'c>,
+        locks: &mut Locks<'_>,
+    ) -> Result<(), ReplyError> {
         if let Some(streams) = self.registry.streams() {
             // Replication costs far more than this branch, so the standalone path is the hot one.
             cold_path();
+            let caller = &caller();
             if let Err(error) = self.check_lead(streams, (call, store), caller, locks)
                 && !(error == error::NOT_LED
                     && self.can_serve_from_replica(streams, (call, store), caller, locks))
@@ -367,7 +394,7 @@ impl Engine {
             }
             self.reserve_across_partitions(call, store, locks)?;
         }
-        Ok(store)
+        Ok(())
     }
 
     /// Runs a command's handler under the context's locks, then records the write, sends notifications and updates the
@@ -376,10 +403,10 @@ impl Engine {
     fn run<'a>(
         &'a self,
         call: &Call<'_>,
-        caller: &Caller<'_>,
+        client: &Client,
         context: &mut Context<'a>,
         reply: &mut ReplyWriter,
-    ) -> Result<Option<Wait>, ReplyError> {
+    ) -> Result<Option<Box<Wait>>, ReplyError> {
         let Run::Data(handler) = call.command.spec.run else {
             unreachable!("{}: only data commands reach the engine", call.command.name);
         };
@@ -388,9 +415,15 @@ impl Engine {
         reply.guard(!call.command.spec.flags.has(Flags::WRITE));
         context.apply_budget();
         let mut outcome = handler(context, call.args, reply);
-        let reply_bytes = reply.len().saturating_sub(mark);
-        traffic::observe(store, call, reply_bytes);
-        prefixes::observe(context, call, caller.client, reply_bytes);
+        let bytes = call.args.extent() + reply.len().saturating_sub(mark);
+        let (counts_key, counts_pattern) = choose_samples(bytes);
+        if counts_key {
+            traffic::note(store, call, bytes);
+        }
+        if counts_pattern {
+            prefixes::count(context, call, client, bytes as u64);
+        }
+        prefixes::look_for_stampede(context, call, client);
         if let Err(refusal) = reply.end_guard(mark) {
             cold_path();
             outcome = outcome.and(Err(refusal.into()));
@@ -399,12 +432,12 @@ impl Engine {
             self.record(context, (call, store), seed);
         }
         let wait = match context.take_aside() {
-            Some(aside) => self.handle_side_effects(*aside, (caller.client, store), context.locks()),
+            Some(aside) => self.handle_side_effects(*aside, (client, store), context.locks()),
             None => None,
         };
-        if caller.client.tracking.remembers() && call.command.spec.flags.has(Flags::READONLY) {
+        if call.command.spec.flags.has(Flags::READONLY) && client.tracking.remembers() {
             cold_path();
-            self.notifier.tracking().remember(caller.client, call.keys());
+            self.notifier.tracking().remember(client, call.keys());
         }
         self.count_effects(store, context.effects());
         outcome.map(|()| wait)
@@ -417,7 +450,7 @@ impl Engine {
         aside: Aside,
         (client, store): (&Client, &Store),
         locks: &mut Locks<'_>,
-    ) -> Option<Wait> {
+    ) -> Option<Box<Wait>> {
         if !aside.notices.is_empty() {
             self.notifier.notify(aside.notices, client.id, &mut locks.changes);
             if locks.changes.len() >= CHANGES_MAX {
@@ -430,7 +463,7 @@ impl Engine {
             let meters = self.telemetry.meters();
             meters.expiry_lags(store.index() as u16, lags.counts(), lags.sum_ms());
         }
-        aside.wait
+        aside.wait.map(Box::new)
     }
 
     #[inline(always)]
@@ -463,26 +496,41 @@ impl Engine {
     }
 }
 
-/// Sets the caller, the key hashes and the blocking mode in a command's context.
+/// Whether a command that has moved these bytes is counted for the hot keys, and for its key pattern.
+// Within a large function, the compiler does not inline the accesses to the thread-locals.
+#[inline(never)]
+fn choose_samples(bytes: usize) -> (bool, bool) {
+    (traffic::is_due(bytes), prefixes::is_due(bytes))
+}
+
+/// Caches the locations of a command's keys in its context, if it has one or two.
 #[inline(always)]
-fn prepare_context(
-    context: &mut Context<'_>,
-    (call, hashes): (&Call<'_>, Hashes),
-    caller: &Caller<'_>,
-    blocking_mode: BlockingMode,
-) {
-    let command = call.command;
-    if let Some(key) = only_key(command, call.args) {
+fn know_keys(context: &mut Context<'_>, call: &Call<'_>, hashes: Hashes) {
+    if let Some(key) = only_key(call.command, call.args) {
         context.know(key, hashes[0]);
-    } else if let Some(keys) = command.pair_of_keys(call.args) {
+    } else if let Some(keys) = call.command.pair_of_keys(call.args) {
         context.know_pair(keys, hashes);
     }
-    context.require_selected(caller.store);
+}
+
+/// Sets the caller and the blocking mode in a command's context. `caller` is a function, so that a read does not
+/// gather the fields that only a write needs.
+#[inline(always)]
+fn prepare_context<'c>(
+    context: &mut Context<'_>,
+    command: &Command,
+    caller: impl Fn() -> Caller<'c>,
+    blocking_mode: BlockingMode,
+) {
+    let Caller { client, store, unrestricted, .. } = caller();
+    context.require_selected(store);
     // Updating the access time is the whole purpose of `TOUCH`.
-    if caller.client.no_touch() && command.name != "TOUCH" {
+    if client.no_touch() && command.name != "TOUCH" {
+        cold_path();
         context.skip_access_stats();
     }
     if command.spec.flags.has(Flags::WRITE) {
+        let caller = caller();
         context.on_behalf_of(caller.author());
         if caller.is_primary {
             cold_path();
@@ -492,7 +540,7 @@ fn prepare_context(
             cold_path();
             context.keep_in(arrival);
         }
-    } else if caller.unrestricted {
+    } else if unrestricted {
         context.show_authors();
     }
     match blocking_mode {
@@ -514,20 +562,31 @@ impl Executor for Engine {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
-        let eviction_effects = self.evict_for(call, session)?;
-        let Some(store) = self.registry.selected(session.selected()) else { return Err(error::NO_STORE) };
+        let selected = session.selected();
+        let Some(store) = self.registry.selected(selected) else {
+            cold_path();
+            return Err(error::NO_STORE);
+        };
         let mut context = Context::unlocked(session.stamp(), &self.registry, store);
-        self.lock_for(call, (session, store), context.locks())?;
-        let lock_wait_ns = self.note_lock_wait(context.locks());
-        let blocking_mode = if session.may_wait() { BlockingMode::MayWait } else { BlockingMode::Immediate };
-        let caller = session.caller();
-        let hashes = self.take_hashes(context.locks());
-        self.admit(call, &caller, context.locks())?;
+        self.evict_before(call, session, &mut context)?;
+        if self.try_lock(call, selected, &mut context) {
+            self.admit_in_cluster((call, store), || session.caller(), context.locks())?;
+        } else {
+            cold_path();
+            self.lock_and_admit(call, session, &mut context)?;
+        }
         self.reserve_request(call, store, context.locks())?;
         let flushing = empties_stores(call.command).then(|| operation::STORE_FLUSH.start());
         context.begin();
-        prepare_context(&mut context, (call, hashes), &caller, blocking_mode);
-        let outcome = self.run(call, &caller, &mut context, reply);
+        let blocking_mode = if session.may_wait() { BlockingMode::MayWait } else { BlockingMode::Immediate };
+        prepare_context(
+            &mut context,
+            call.command,
+            #[inline(always)]
+            || session.caller(),
+            blocking_mode,
+        );
+        let outcome = self.run(call, &session.client, &mut context, reply);
         if let Some(flushing) = flushing {
             cold_path();
             flushing.finish(&outcome, |error| error.prefix);
@@ -538,14 +597,9 @@ impl Executor for Engine {
         self.serve_blocked(context.locks(), session);
         if let Some(wait) = outcome? {
             cold_path();
-            return Ok(self.block_on_keys(call, session, wait, context.locks()));
+            return Ok(self.block_on_keys(call, session, *wait, context.locks()));
         }
-        let mut effects = *context.effects();
-        if let Some(eviction_effects) = eviction_effects {
-            cold_path();
-            effects.add(eviction_effects);
-        }
-        effects.lock_wait_ns += lock_wait_ns;
+        let effects = *context.effects();
         Ok(Execution { effects, ..Execution::default() })
     }
 }

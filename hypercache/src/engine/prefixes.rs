@@ -16,13 +16,15 @@ thread_local! {
     static ACCESSES: Sampler = const { Sampler::new() };
 }
 
+/// Whether a command that has moved these bytes is sampled. If so, `count` must follow.
+#[inline(always)]
+pub(super) fn is_due(bytes: usize) -> bool {
+    ACCESSES.with(|sampler| sampler.is_due(bytes as u64))
+}
+
 /// Call it after the handler, while the locks are held.
 #[inline(always)]
-pub(super) fn observe(context: &Context<'_>, call: &Call<'_>, client: &Client, reply_bytes: usize) {
-    let bytes = (call.args.extent() + reply_bytes) as u64;
-    if ACCESSES.with(|sampler| sampler.is_due(bytes)) {
-        count(context, call, client, bytes);
-    }
+pub(super) fn look_for_stampede(context: &Context<'_>, call: &Call<'_>, client: &Client) {
     if context.effects().departed[Departure::Expired as usize] > 0 {
         note_expired(context, call, client);
     }
@@ -30,7 +32,7 @@ pub(super) fn observe(context: &Context<'_>, call: &Call<'_>, client: &Client, r
 
 #[cold]
 #[inline(never)]
-fn count(context: &Context<'_>, call: &Call<'_>, client: &Client, bytes: u64) {
+pub(super) fn count(context: &Context<'_>, call: &Call<'_>, client: &Client, bytes: u64) {
     let (budget, now) = (context.registry().prefix_settings().samples(), context.now());
     let Some(weight) = ACCESSES.with(|sampler| sampler.weigh(bytes, budget, now)) else { return };
     let writer = Writer { name: client.name_number(), host: client.address.ip() };

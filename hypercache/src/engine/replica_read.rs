@@ -20,6 +20,7 @@ use crate::command::spec::Run;
 use crate::command::table::table;
 use crate::engine::BlockingMode;
 use crate::engine::Engine;
+use crate::engine::know_keys;
 use crate::engine::prepare_context;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::key::HashedKey;
@@ -139,11 +140,12 @@ impl Engine {
             time = time.min(leader_time);
             found.push((key, is_found));
         }
-        let (lock_wait_ns, caller) = (self.note_lock_wait(context.locks()), session.caller());
+        let lock_wait_ns = self.note_lock_wait(context.locks());
         let hashes = [0, 1].map(|at| places.get(at).and_then(|place| NonZeroU64::new(place.hash)));
         context.begin_at(time);
-        prepare_context(&mut context, (call, hashes), &caller, BlockingMode::Immediate);
-        let outcome = self.run(call, &caller, &mut context, reply);
+        know_keys(&mut context, call, hashes);
+        prepare_context(&mut context, call.command, || session.caller(), BlockingMode::Immediate);
+        let outcome = self.run(call, &session.client, &mut context, reply);
         let mut effects = *context.effects();
         debug_assert_eq!(effects.changes, 0, "{} has changed a replica", call.command.name);
         if places.len() > 1 || streams.leads(partition(&first)) {

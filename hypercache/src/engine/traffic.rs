@@ -17,35 +17,27 @@ thread_local! {
     static LEFT: Cell<u64> = const { Cell::new(1) };
 }
 
-/// Counts a command if it is large or sampled.
+/// Whether to count a command that has moved these bytes, because it is large or sampled. If so, `note` must follow.
 #[inline(always)]
-pub(super) fn observe(store: &Store, call: &Call<'_>, reply_bytes: usize) {
-    if call.args.extent() + reply_bytes >= LARGE_BYTES || is_due() {
-        note(store, call, reply_bytes);
-    }
+pub(super) fn is_due(bytes: usize) -> bool {
+    bytes >= LARGE_BYTES
+        || LEFT.with(|left| {
+            left.update(|left| left - 1);
+            left.get() == 0
+        })
 }
 
-/// Whether to sample this command. The interval is random, so that no periodic access pattern can hide a key.
-#[inline(always)]
-fn is_due() -> bool {
-    let left = LEFT.get() - 1;
-    if left > 0 {
-        LEFT.set(left);
-        return false;
-    }
-    draw_interval();
-    true
-}
-
-#[cold]
-#[inline(never)]
+/// The interval is random, so that no periodic access pattern can hide a key.
 fn draw_interval() {
-    LEFT.set(rand::rng().random_range(1..2 * INTERVAL));
+    if LEFT.get() == 0 {
+        LEFT.set(rand::rng().random_range(1..2 * INTERVAL));
+    }
 }
 
 /// Attributes a command's accesses and bytes to one of its keys, chosen at random.
 #[cold]
-fn note(store: &Store, call: &Call<'_>, reply_bytes: usize) {
+pub(super) fn note(store: &Store, call: &Call<'_>, bytes: usize) {
+    draw_interval();
     let positions = || call.command.spec.keys.positions(call.args);
     let count = positions().count();
     if count == 0 {
@@ -53,7 +45,6 @@ fn note(store: &Store, call: &Call<'_>, reply_bytes: usize) {
     }
     let chosen = if count == 1 { 0 } else { rand::rng().random_range(0..count) };
     if let Some(key) = positions().nth(chosen).and_then(|at| call.args.get(at)) {
-        let bytes = call.args.extent() + reply_bytes;
         let weight = if bytes >= LARGE_BYTES { 1 } else { INTERVAL };
         store.traffic().add(key, weight * count as u64, weight * bytes as u64);
     }
@@ -73,7 +64,7 @@ mod tests {
 
     #[test]
     fn one_command_per_interval_is_sampled_on_average() {
-        let due = (0..640_000).filter(|_| is_due()).count();
+        let due = (0..640_000).filter(|_| is_due(0)).inspect(|_| draw_interval()).count();
         assert!((9_000..11_000).contains(&due), "{due}");
     }
 
@@ -85,7 +76,7 @@ mod tests {
         let note = |line: &str| {
             let args = OwnedArgs::new(line.split(' '));
             let command = table().resolve(args.view());
-            note(store, &Call { command, args: args.view(), received: Instant::now(), position: 0 }, 100);
+            note(store, &Call { command, args: args.view(), received: Instant::now(), position: 0 }, 106);
         };
         note("PING");
         note("MGET a b c");

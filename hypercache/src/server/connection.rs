@@ -39,7 +39,7 @@ use crate::command::Command;
 use crate::command::Execution;
 use crate::command::Flow;
 use crate::command::ReplyError;
-use crate::command::context::ahead::Lookahead;
+use crate::command::context::ahead;
 use crate::command::spec::NodeCommand;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
@@ -332,21 +332,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.resume_backlog(arrived);
         }
         let (mut commands, mut last) = (0, self.session.client.last_command());
-        let mut lookahead = Lookahead::default();
+        let shared = &*self.shared;
+        let executor = &*shared.executor;
         // A client that exceeds its output limit must run no more of its batch.
         let hard = self.session.client.output_limit().hard_bytes;
         let reply_limit = if hard == 0 { REPLY_BYTES_MAX } else { hard.min(REPLY_BYTES_MAX as u64) as usize };
         let progress = loop {
-            let limits = self.shared.settings.request_limits(self.session.user.is_some());
-            match self.parser.advance(input, &limits) {
-                Ok(true) => {}
-                Ok(false) => break Progress::Read,
-                Err(error) => break self.violated(&error, reply),
+            if !self.parser.advance_ahead() {
+                match parse((&mut self.parser, &mut self.recent), input, shared, &self.session) {
+                    Ok(true) => {}
+                    Ok(false) => break Progress::Read,
+                    Err(error) => break self.violated(&error, reply),
+                }
             }
             let args = self.parser.args(input);
             let command = self.recent.resolve(args);
-            if let Some(writes) = self.may_be_held(command)
-                && self.shared.pause.holds(writes)
+            if shared.pause.is_active()
+                && let Some(writes) = self.may_be_held(command)
+                && shared.pause.holds(writes)
             {
                 cold_path();
                 self.parser.rewind();
@@ -356,17 +359,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 cold_path();
                 self.session.client.note_query_bytes(self.parser.buffered_bytes(input));
             }
-            lookahead.step(command, (&self.parser, input), &self.shared.registry, self.session.store);
             let call = Call { command, args, received: arrived, position: commands };
             commands += 1;
             last = command.id;
-            let flow = if let Some(refusal) = self.buffers.overload.refusal(command) {
+            let flow = if let Some(refusal) = buffers.overload.refusal(command) {
                 cold_path();
                 self.session.fail_transaction();
-                self.shared.executor.refused(&call, &mut self.session, &refusal);
+                executor.refused(&call, &mut self.session, &refusal);
                 conclude(Err(refusal), &mut self.session, reply.len(), reply)
             } else {
-                answer(&*self.shared.executor, &call, &mut self.session, reply)
+                answer(executor, &call, &mut self.session, reply)
             };
             match flow {
                 Flow::Continue | Flow::Later => {}
@@ -392,6 +394,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Returns none if `CLIENT PAUSE` does not apply to a command, and otherwise whether it may change data. It does
     /// not apply to queueing for `EXEC`.
+    #[cold]
     fn may_be_held(&self, command: &Command) -> Option<bool> {
         if self.session.transaction.is_some() && !transaction::runs_immediately(command) {
             return None;
@@ -466,6 +469,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 }
 
+/// Parses the next request. In a pipeline it also parses those that follow, and prefetches their keys.
+#[inline(never)]
+fn parse(
+    (parser, recent): (&mut Parser, &mut Recent),
+    input: &[u8],
+    shared: &Shared,
+    session: &Session,
+) -> Result<bool, ProtocolError> {
+    let limits = shared.settings.request_limits(session.user.is_some());
+    let is_complete = parser.advance(input, &limits)?;
+    if is_complete && parser.unread(input) > 0 {
+        let command = recent.resolve(parser.args(input));
+        ahead::parse_and_prefetch(command, (parser, input, &limits), &shared.registry, session.store);
+    }
+    Ok(is_complete)
+}
+
 /// Accounts for the unsent replies, and waits until the client is disconnected.
 async fn wait_while_blocked(shared: &Shared, client: &Client, unsent: usize) -> CloseReason {
     client.note_unsent(unsent);
@@ -515,9 +535,10 @@ fn conclude(
         }
     };
     if session.reply_mode != ReplyMode::On {
+        cold_path();
         reply.truncate(mark);
+        session.reply_mode = session.reply_mode.next();
     }
-    session.reply_mode = session.reply_mode.next();
     append_messages(session, reply);
     flow
 }

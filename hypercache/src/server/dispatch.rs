@@ -38,6 +38,7 @@ use crate::resp::ReplyWriter;
 use crate::security::acl::log::Scene;
 use crate::server::read_only;
 use crate::server::scripting::Job;
+use crate::store::script_gate::Overdue;
 use crate::store::streams::ForwardReason;
 
 #[derive(Clone)]
@@ -61,6 +62,7 @@ impl Dispatch {
 }
 
 impl Executor for Dispatch {
+    #[inline(always)]
     fn execute(
         &self,
         call: &Call<'_>,
@@ -75,26 +77,10 @@ impl Executor for Dispatch {
         if let Some(overdue) = self.engine.registry().script_gate().overdue()
             && !call.command.spec.flags.has(Flags::ALLOW_BUSY)
         {
-            cold_path();
-            let busy = ReplyError::busy(overdue);
-            if session.transaction.is_some()
-                && matches!(call.command.spec.run, Run::Session(SessionCommand::Exec))
-            {
-                session.end_transaction();
-                return Err(aborted(&busy));
-            }
-            session.fail_transaction();
-            return Err(busy);
+            return Err(refuse_while_busy(call, session, overdue));
         }
         if let Err(refusal) = self.admit_now(call, session) {
-            cold_path();
-            admin::source_sentinel::note_refusal(session, &self.node);
-            if matches!(call.command.spec.run, Run::Session(SessionCommand::Exec)) {
-                session.end_transaction();
-                return Err(aborted(&refusal));
-            }
-            session.fail_transaction();
-            return Err(refusal);
+            return Err(self.refuse(call, session, refusal));
         }
         if session.transaction.is_some() && !transaction::runs_immediately(call.command) {
             cold_path();
@@ -104,31 +90,27 @@ impl Executor for Dispatch {
         }
         session.called = true;
         let store = session.store;
-        let outcome = match call.command.spec.run {
-            Run::Data(_) if admin::top_keys::applies(call, session, &self.node) => {
-                admin::top_keys::run(call, session, &self.node, reply)
-            }
-            Run::Data(_) => {
-                let outcome = self.engine.execute(call, session, reply);
-                self.note_read(session);
-                outcome
-            }
-            Run::Session(SessionCommand::Exec) => self.exec(call, session, reply),
-            Run::Script(command) => self.script(command, call, session, reply),
-            _ => self.answer(call, session, reply),
+        let is_data = matches!(call.command.spec.run, Run::Data(_))
+            && !admin::top_keys::applies(call, session, &self.node);
+        let outcome = if is_data {
+            self.engine.execute(call, session, reply)
+        } else {
+            self.run_other(call, session, reply)
         };
+        if is_data {
+            self.note_read(session);
+        }
         if outcome.as_ref().is_err_and(|error| *error == error::OUT_OF_MEMORY) {
             cold_path();
             session.called = false;
-        } else if self.node.profiler.monitors.any() && !self.is_shown_by_sender(call, session) {
-            self.show(call, store, || session.origin());
+        } else if self.node.profiler.monitors.any() {
+            self.show_unless_sender_has(call, store, session);
         }
         // `CLIENT CACHING` applies to one command or transaction. A parked command has not run yet.
-        let waits = outcome.as_ref().is_ok_and(|execution| execution.flow == Flow::Wait);
         let tracking = &session.client.tracking;
         if tracking.caching()
             && session.transaction.is_none()
-            && !waits
+            && !matches!(outcome, Ok(Execution { flow: Flow::Wait, .. }))
             && !call.command.name.starts_with("CLIENT|")
         {
             cold_path();
@@ -153,19 +135,81 @@ impl Executor for Dispatch {
     }
 }
 
+/// The error for a request that arrives while a script is overdue. It fails an open transaction.
+#[cold]
+fn refuse_while_busy(call: &Call<'_>, session: &mut Session, overdue: Overdue) -> ReplyError {
+    let busy = ReplyError::busy(overdue);
+    if session.transaction.is_some() && matches!(call.command.spec.run, Run::Session(SessionCommand::Exec)) {
+        session.end_transaction();
+        return aborted(&busy);
+    }
+    session.fail_transaction();
+    busy
+}
+
 impl Dispatch {
+    /// Runs a command that the engine does not.
+    #[inline(never)]
+    fn run_other(
+        &self,
+        call: &Call<'_>,
+        session: &mut Session,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        match call.command.spec.run {
+            Run::Data(_) => admin::top_keys::run(call, session, &self.node, reply),
+            Run::Session(SessionCommand::Exec) => self.exec(call, session, reply),
+            Run::Script(command) => self.script(command, call, session, reply),
+            _ => self.answer(call, session, reply),
+        }
+    }
+
+    /// The error for a request that `admit_now` has rejected. It fails an open transaction.
+    #[cold]
+    fn refuse(&self, call: &Call<'_>, session: &mut Session, refusal: ReplyError) -> ReplyError {
+        admin::source_sentinel::note_refusal(session, &self.node);
+        if matches!(call.command.spec.run, Run::Session(SessionCommand::Exec)) {
+            session.end_transaction();
+            return aborted(&refusal);
+        }
+        session.fail_transaction();
+        refusal
+    }
+
+    #[cold]
+    fn show_unless_sender_has(&self, call: &Call<'_>, store: usize, session: &Session) {
+        if !self.is_shown_by_sender(call, session) {
+            self.show(call, store, || session.origin());
+        }
+    }
+
     /// Checks that the data is loaded and writable, as far as the request requires.
+    #[inline(always)]
     fn admit_now(&self, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
         let durability = &self.node.durability;
         if durability.loading.is_active() && !call.command.spec.flags.has(Flags::LOADING) {
+            cold_path();
             return Err(LOADING);
         }
-        match (call.command.spec.run, &session.transaction) {
-            (Run::Session(SessionCommand::Exec), Some(transaction)) if !transaction.has_failed => {
+        match &session.transaction {
+            Some(transaction) => self.admit_in_transaction(transaction, call, session),
+            None => self.admit(call, session),
+        }
+    }
+
+    #[cold]
+    fn admit_in_transaction(
+        &self,
+        transaction: &Transaction,
+        call: &Call<'_>,
+        session: &Session,
+    ) -> Result<(), ReplyError> {
+        match call.command.spec.run {
+            Run::Session(SessionCommand::Exec) if !transaction.has_failed => {
                 self.admit_all(transaction, call, session)
             }
             // `EXEC` checks the queued commands again, on the node that runs them.
-            (_, Some(_)) if self.may_have_missed_cut_over() => Ok(()),
+            _ if self.may_have_missed_cut_over() => Ok(()),
             _ => self.admit(call, session),
         }
     }
@@ -196,6 +240,7 @@ impl Dispatch {
     }
 
     /// Rejects a write if it could not be persisted. As in Redis, `PING` also fails then.
+    #[inline(always)]
     pub(super) fn admit(&self, call: &Call<'_>, session: &Session) -> Result<(), ReplyError> {
         let (spec, durability, registry) = (call.command.spec, &self.node.durability, self.engine.registry());
         read_only::admit(registry, call, session)?;
@@ -206,10 +251,14 @@ impl Dispatch {
         if pings || spec.keys == Keys::None || spec.other_store.is_some() {
             return durability.admit_to_any(registry);
         }
-        registry.selected(session.selected()).map_or(Ok(()), |store| durability.admit_to(store))
+        match registry.selected(session.selected()) {
+            Some(store) => durability.admit_to(store),
+            None => Ok(()),
+        }
     }
 
     /// Makes a reply wait for the writes that it may have read, if the store's durability policy requires that.
+    #[inline(always)]
     pub(super) fn note_read(&self, session: &mut Session) {
         if self.node.durability.log().is_some()
             && let Some(store) = self.engine.registry().selected(session.selected())

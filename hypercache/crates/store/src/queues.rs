@@ -44,6 +44,8 @@ pub struct Tracker(OnceLock<Box<[Mutex<Stripe>]>>);
 #[derive(Debug, Default)]
 #[repr(align(64))]
 struct Stripe {
+    /// A part of each record's hash. Most keys have no record, which a few vector instructions then show.
+    tags: [u16; RECORDS],
     /// The hash of each record.
     hashes: Vec<u64>,
     records: Vec<Activity>,
@@ -93,6 +95,7 @@ impl Tracker {
             let stripe = &mut *stripe.lock();
             for at in (0..stripe.records.len()).rev() {
                 if !keep(stripe.hashes[at], &stripe.records[at]) {
+                    stripe.tags[at] = stripe.tags[stripe.hashes.len() - 1];
                     stripe.hashes.swap_remove(at);
                     stripe.records.swap_remove(at);
                 }
@@ -108,10 +111,14 @@ impl Tracker {
     }
 }
 
+fn tag_of(hash: u64) -> u16 {
+    (hash >> 16) as u16
+}
+
 impl Stripe {
     fn find(&self, hash: u64) -> Option<usize> {
-        // Most keys have no record, and `contains` is vectorized.
-        self.hashes.contains(&hash).then(|| self.hashes.iter().position(|known| *known == hash))?
+        let is_possible = self.tags.iter().fold(false, |found, tag| found | (*tag == tag_of(hash)));
+        is_possible.then(|| self.hashes.iter().position(|known| *known == hash))?
     }
 
     /// Creates a record and returns its index.
@@ -126,6 +133,7 @@ impl Stripe {
     #[cold]
     fn insert(&mut self, key: HashedKey<'_>, event: Event<'_>, now: UnixMillis) -> Option<usize> {
         if self.records.len() < RECORDS {
+            self.tags[self.hashes.len()] = tag_of(key.hash);
             self.hashes.push(key.hash);
             self.records.push(Activity::new(key.bytes, event.name_of(key.bytes), now));
             return Some(self.records.len() - 1);
@@ -141,6 +149,7 @@ impl Stripe {
         // The new key has been active twice.
         let (_, at) = ranks.min().filter(|(rank, _)| *rank < interest + 2)?;
         (self.hashes[at], self.records[at]) = (key.hash, Activity::new(key.bytes, name, now));
+        self.tags[at] = tag_of(key.hash);
         self.records[at].active_seconds = 1;
         Some(at)
     }
@@ -149,7 +158,7 @@ impl Stripe {
         if self.sightings.is_empty() {
             self.sightings = vec![Sighting::default(); SIGHTINGS];
         }
-        let (tag, second) = ((hash >> 16) as u16, (now / 1000) as u8);
+        let (tag, second) = (tag_of(hash), (now / 1000) as u8);
         let seen = &mut self.sightings[hash as usize / STRIPES % SIGHTINGS];
         let age = second.wrapping_sub(seen.second);
         if seen.count == 0 || seen.tag != tag {

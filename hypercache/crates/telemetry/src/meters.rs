@@ -210,7 +210,8 @@ impl Meters {
         self.stores.lock().last(usize::from(store))
     }
 
-    #[inline(always)]
+    // Inlined into another crate, the access to the thread-local becomes a call with a closure in memory.
+    #[inline(never)]
     pub fn command(&self, sample: CommandSample) {
         let (store, command) = (self.store_index(sample.store), self.command_index(sample.command));
         self.with(
@@ -270,7 +271,7 @@ impl Meters {
     }
 
     /// Counts the hits of reads, and their misses of keys that were never seen.
-    #[inline]
+    #[inline(never)]
     pub fn lookups(&self, store: u16, hits: u32, never_seen: u32) {
         let store = self.store_index(store);
         self.with(move |shard| shard.store(store).lookups(hits, never_seen));
@@ -283,7 +284,7 @@ impl Meters {
     }
 
     /// Counts changes to data.
-    #[inline]
+    #[inline(never)]
     pub fn changed(&self, store: u16, changes: u32) {
         let store = self.store_index(store);
         self.with(move |shard| shard.store(store).changed(changes));

@@ -5,14 +5,14 @@ use smallvec::SmallVec;
 use crate::command::Command;
 use crate::command::context::locks::Lock;
 use crate::command::context::locks::Place;
+use crate::keyspace::Keyspace;
 use crate::keyspace::table::ahead;
 use crate::keyspace::table::ahead::Ahead;
+pub use crate::keyspace::table::ahead::TOGETHER;
 use crate::resp::request::KeysAhead;
+use crate::resp::request::Limits;
 use crate::resp::request::Parser;
 use crate::store::Registry;
-
-/// The number of keys that are prefetched together.
-pub const TOGETHER: usize = 16;
 
 /// Prefetches the entries at these places, which must be sorted like the locks.
 pub(super) fn prefetch_keys(held: &[Lock<'_>], places: &[Place]) {
@@ -25,7 +25,66 @@ pub(super) fn prefetch_keys(held: &[Lock<'_>], places: &[Place]) {
     ahead::prefetch_keys(&mut keys);
 }
 
-/// Prefetches the entries for a pipeline's requests, `TOGETHER` at a time.
+/// Parses the requests that follow the one that `parser` has just returned, and prefetches the entries of all of them.
+/// Assumes that they have their keys at the same argument positions as `command`.
+#[inline(never)]
+pub fn parse_and_prefetch(
+    command: &Command,
+    (parser, input, limits): (&mut Parser, &[u8], &Limits),
+    registry: &Registry,
+    store: usize,
+) {
+    if let Some(places) = command.places_of_few_keys(parser.args(input))
+        && parser.parse_ahead(input, limits, TOGETHER - 1)
+        && let Some(store) = registry.get(store)
+    {
+        for place in places {
+            let mut expected = Expected::new(store.keyspace());
+            parser.visit_ahead(
+                input,
+                #[inline(always)]
+                |args| {
+                    if let Some(key) = args.get(place) {
+                        expected.add_key(key);
+                    }
+                },
+            );
+            expected.prefetch();
+        }
+    }
+}
+
+/// The hashes of up to `TOGETHER` keys that are about to be looked up.
+struct Expected<'a> {
+    keyspace: &'a Keyspace,
+    hashes: [u64; TOGETHER],
+    count: usize,
+}
+
+impl<'a> Expected<'a> {
+    fn new(keyspace: &'a Keyspace) -> Self {
+        Self { keyspace, hashes: [0; TOGETHER], count: 0 }
+    }
+
+    #[inline(always)]
+    fn add_key(&mut self, key: &[u8]) {
+        let hash = self.keyspace.hashed(key).hash;
+        self.keyspace.prefetch(self.keyspace.shard_of(hash));
+        self.add(hash);
+    }
+
+    #[inline(always)]
+    fn add(&mut self, hash: u64) {
+        self.hashes[self.count] = hash;
+        self.count += 1;
+    }
+
+    fn prefetch(&self) {
+        self.keyspace.prefetch_entries(&self.hashes[..self.count]);
+    }
+}
+
+/// Prefetches the entries for a pipeline's requests, `TOGETHER` at a time, without advancing the parser.
 #[derive(Debug, Default)]
 pub struct Lookahead {
     /// The number of upcoming requests that have already been prefetched.
@@ -63,27 +122,17 @@ impl Lookahead {
 #[inline(never)]
 fn expect_keys(registry: &Registry, store: usize, keys: KeysAhead<'_>) {
     let Some(store) = registry.get(store) else { return };
-    let (mut places, mut count) = ([Place::default(); TOGETHER], 0);
-    for key in keys.take(TOGETHER).flatten() {
-        places[count] = Place::within(store, key);
-        count += 1;
-    }
-    expect(registry, &places[..count]);
+    let mut expected = Expected::new(store.keyspace());
+    keys.take(TOGETHER).flatten().for_each(|key| expected.add_key(key));
+    expected.prefetch();
 }
 
 /// Prefetches the entries at the first `TOGETHER` places. Skips shards that another thread has locked.
 pub fn expect(registry: &Registry, places: &[Place]) {
-    let mut held = [const { None }; TOGETHER];
-    for (held, place) in held.iter_mut().zip(places) {
-        *held = registry.get(place.store).and_then(|store| store.keyspace().try_peek(place.shard));
+    for places in places[..places.len().min(TOGETHER)].chunk_by(|one, next| one.store == next.store) {
+        let Some(store) = registry.get(places[0].store) else { continue };
+        let mut expected = Expected::new(store.keyspace());
+        places.iter().for_each(|place| expected.add(place.hash));
+        expected.prefetch();
     }
-    let mut keys: SmallVec<[Ahead<'_>; TOGETHER]> = SmallVec::new();
-    for (own, place) in held.iter().zip(places) {
-        // If several keys share a shard, the first one holds the lock.
-        let same = |other: &Place| (other.store, other.shard) == (place.store, place.shard);
-        if let Some(shard) = own.as_ref().or_else(|| held[places.iter().position(same)?].as_ref()) {
-            keys.push(shard.ahead(place.hash));
-        }
-    }
-    ahead::prefetch_keys(&mut keys);
 }

@@ -60,9 +60,8 @@ impl Context<'_> {
 
     /// Like `read`, without the `keymiss` event.
     pub fn read_quietly(&mut self, key: &[u8]) -> Option<Seen<'_>> {
-        let (hashed, at) = self.find(key)?;
-        let data = &mut self.locks[at].data;
-        if self.touches { data.read(hashed, self.stamp.now) } else { data.look(hashed) }
+        let found = self.find(key)?;
+        self.read_at(found)
     }
 
     /// Emits `keymiss`.

@@ -4,6 +4,7 @@ use std::num::NonZeroU64;
 
 use crate::command::Context;
 use crate::command::context::Hashes;
+use crate::command::context::held::Held;
 use crate::keyspace::key::HashedKey;
 
 /// The cached locations of the command's keys in the selected store.
@@ -36,6 +37,21 @@ impl Argument {
 }
 
 impl Context<'_> {
+    /// Tries to lock the shard of the command's only key without waiting, and caches the key's hash. Returns whether it
+    /// succeeded.
+    #[inline(always)]
+    pub fn try_lock_only(&mut self, key: &[u8]) -> bool {
+        let Some(hash) = self.locks.try_only(self.store, key) else { return false };
+        self.known = Known::Only(Argument::new(key, hash));
+        true
+    }
+
+    /// Like `try_lock_only`, for two keys. After a failure, one of the shards may be locked.
+    #[inline(never)]
+    pub fn try_lock_pair(&mut self, keys: [&[u8]; 2]) -> bool {
+        self.locks.try_pair(self.store, keys).map(|hashes| self.know_pair(keys, hashes)).is_some()
+    }
+
     /// Caches the hash of the command's only key in the selected store. `key` must be one of the arguments.
     #[inline]
     pub fn know(&mut self, key: &[u8], hash: Option<NonZeroU64>) {
@@ -65,7 +81,9 @@ impl Context<'_> {
     pub(super) fn locate<'k>(&self, store: usize, key: &'k [u8]) -> (HashedKey<'k>, usize) {
         match &self.known {
             Known::Only(known)
-                if known.is(key) && store == self.store.index() && self.locks.held.len() == 1 =>
+                if known.is(key)
+                    && store == self.store.index()
+                    && matches!(self.locks.held, Held::One(_)) =>
             {
                 debug_assert_eq!(self.search_locks(store, key, Some(known.hash)).1, 0);
                 (HashedKey { bytes: key, hash: known.hash }, 0)

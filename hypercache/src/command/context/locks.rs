@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 
 use crate::command::ReplyError;
 use crate::command::context::ahead;
+use crate::command::context::held::Held;
 use crate::command::context::pending_writes::PendingWrites;
 use crate::command::context::recorded;
 use crate::keyspace::LockedShard;
@@ -26,7 +27,7 @@ pub struct Locks<'a> {
     /// The writes made under these locks. The first field, so that they are submitted before the locks are
     /// released.
     pub writes: PendingWrites<'a>,
-    pub(super) held: SmallVec<[Lock<'a>; 1]>,
+    pub(super) held: Held<'a>,
     /// Whether the locks cover all stores that existed when they were taken.
     pub(super) whole: bool,
     /// The registry's epoch when the needed shards were determined.
@@ -175,31 +176,32 @@ impl<'a> Locks<'a> {
         Ok(Self { held, waited_ns, epoch, ..Self::default() })
     }
 
-    /// Tries to lock the shard of a command's only key without waiting, and returns whether it succeeded. No
-    /// lock may be held yet.
+    /// Tries to lock the shard of a command's only key without waiting, and returns the key's hash if it succeeded.
+    /// No lock may be held yet.
     #[inline(always)]
-    pub fn try_only(&mut self, store: &'a Store, key: &[u8]) -> bool {
+    pub(super) fn try_only(&mut self, store: &'a Store, key: &[u8]) -> Option<u64> {
         debug_assert!(self.is_empty(), "locks are taken in order");
-        let Place { shard, hash, .. } = Place::within(store, key);
-        let Some(data) = store.keyspace().try_lock_for(shard, Duration::ZERO) else { return false };
-        self.held.push(Lock::new(store.index(), shard, data));
-        self.hashes[0] = NonZeroU64::new(hash);
-        true
+        let keyspace = store.keyspace();
+        let hash = keyspace.hashed(key).hash;
+        let shard = keyspace.shard_of(hash);
+        keyspace.prefetch(shard);
+        let data = keyspace.try_lock_for(shard, Duration::ZERO)?;
+        self.held = Held::One(Lock::new(store.index(), shard, data));
+        Some(hash)
     }
 
     /// Like `try_only`, for two keys. After a failure, one of the shards may be locked.
-    pub fn try_pair(&mut self, store: &'a Store, keys: [&[u8]; 2]) -> bool {
+    pub(super) fn try_pair(&mut self, store: &'a Store, keys: [&[u8]; 2]) -> Option<Hashes> {
         debug_assert!(self.is_empty(), "locks are taken in order");
         let places = keys.map(|key| Place::within(store, key));
         let [one, other] = places.map(|place| place.shard);
         let shards = &[one.min(other), one.max(other)][usize::from(one == other)..];
-        self.held = SmallVec::with_capacity(shards.len());
+        self.held = Held::with_capacity(shards.len());
         for &shard in shards {
-            let Some(data) = store.keyspace().try_lock_for(shard, Duration::ZERO) else { return false };
+            let data = store.keyspace().try_lock_for(shard, Duration::ZERO)?;
             self.held.push(Lock::new(store.index(), shard, data));
         }
-        self.hashes = places.map(|place| NonZeroU64::new(place.hash));
-        true
+        Some(places.map(|place| NonZeroU64::new(place.hash)))
     }
 
     /// The shard of a place, if it is locked.
@@ -217,7 +219,7 @@ impl<'a> Locks<'a> {
     /// Takes the keys that changed while clients were blocked on them.
     pub fn take_changed(&mut self) -> Vec<Place> {
         let mut changed = Vec::new();
-        for lock in &mut self.held {
+        for lock in &mut *self.held {
             let (store, shard) = (lock.store(), lock.shard());
             let hashes = lock.data.waits().take_changed();
             changed.extend(hashes.into_iter().map(|hash| Place { store, shard, hash }));
@@ -258,7 +260,7 @@ impl<'a> Locks<'a> {
     /// Returns the effective time of a command that arrives at `now`, and records it in the locked shards.
     #[inline(always)]
     pub(super) fn settle(&mut self, registry: &Registry, now: UnixMillis) -> UnixMillis {
-        if let [only] = self.held.as_mut_slice()
+        if let Held::One(only) = &mut self.held
             && !self.whole
         {
             let now = only.data.time(now);
@@ -291,7 +293,7 @@ impl<'a> Locks<'a> {
 
     /// The index of the locked shard, if there is exactly one and it belongs to `store`.
     pub fn only_shard_of(&self, store: &Store) -> Option<usize> {
-        match self.held.as_slice() {
+        match &*self.held {
             [only] if only.store() == store.index() => Some(only.shard()),
             _ => None,
         }
@@ -432,11 +434,11 @@ fn shards_of(
 fn lock_in_order<'a>(
     registry: &'a Registry,
     wanted: impl Iterator<Item = (usize, usize)> + Clone,
-) -> Result<(SmallVec<[Lock<'a>; 1]>, u64), ReplyError> {
+) -> Result<(Held<'a>, u64), ReplyError> {
     let gate = registry.script_gate();
     let mut waited = Duration::ZERO;
     'again: loop {
-        let mut held = SmallVec::with_capacity(wanted.size_hint().0);
+        let mut held = Held::with_capacity(wanted.size_hint().0);
         for (store, shard) in wanted.clone() {
             let Some(found) = registry.get(store) else { continue };
             match gate.lock_timed(found.keyspace(), shard, !held.is_empty(), &mut waited) {
@@ -456,13 +458,27 @@ fn lock_in_order<'a>(
 impl<'a> Index<usize> for Locks<'a> {
     type Output = Lock<'a>;
 
+    #[inline(always)]
     fn index(&self, at: usize) -> &Lock<'a> {
-        &self.held[at]
+        match &self.held {
+            Held::One(only) => {
+                debug_assert_eq!(at, 0);
+                only
+            }
+            held => &held[at],
+        }
     }
 }
 
 impl<'a> IndexMut<usize> for Locks<'a> {
+    #[inline(always)]
     fn index_mut(&mut self, at: usize) -> &mut Lock<'a> {
-        &mut self.held[at]
+        match &mut self.held {
+            Held::One(only) => {
+                debug_assert_eq!(at, 0);
+                only
+            }
+            held => &mut held[at],
+        }
     }
 }

@@ -125,6 +125,7 @@ fn access(args: Args<'_>) -> Access {
 }
 
 /// Writes a string, or null.
+#[inline(always)]
 pub(super) fn write_string(reply: &mut ReplyWriter, string: Option<StrRef<'_>>) {
     match string {
         Some(string) => reply.string(string),

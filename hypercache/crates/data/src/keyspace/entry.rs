@@ -67,7 +67,7 @@ impl Entry {
         self.0.prefetch_own();
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn key(&self) -> &[u8] {
         self.0.key()
     }
@@ -85,7 +85,7 @@ impl Entry {
     }
 
     /// Whether the key, or every field of its value, has expired at `now`.
-    #[inline]
+    #[inline(always)]
     pub fn expired(&self, now: UnixMillis) -> bool {
         self.deadline().is_some_and(|deadline| deadline <= now)
             || self.0.hash().is_some_and(|hash| hash.lapsed(now))
@@ -144,7 +144,7 @@ impl Entry {
     #[inline(always)]
     pub(super) fn measure(&self) -> (u8, u8, usize) {
         if self.0.is_whole()
-            && let value @ ValueRef::Str(string) = self.value()
+            && let Some(value @ ValueRef::Str(string)) = self.plain()
         {
             return (value.type_index() as u8, key_stats::bin_of_string(string), self.0.bytes());
         }
@@ -202,6 +202,7 @@ impl Entry {
     }
 
     /// Overwrites the value and the deadline, and resets the access metadata.
+    #[inline(always)]
     pub(super) fn rewrite(&mut self, value: Given<'_>, deadline: Option<UnixMillis>, now: UnixMillis) {
         value.with_content(|content| self.0.put(normalized(deadline), content));
         let now = ticks(now);
@@ -294,7 +295,8 @@ fn normalized(deadline: Option<UnixMillis>) -> Option<UnixMillis> {
 /// A time in ticks since the Unix epoch.
 #[inline]
 pub(super) fn unix_ticks(now: UnixMillis) -> u64 {
-    now / 1000 * u64::from(TICKS_PER_SECOND) + now % 1000 * u64::from(TICKS_PER_SECOND) / 1000
+    // Both factors are divided by 8, so that the product does not overflow.
+    now.wrapping_mul(u64::from(TICKS_PER_SECOND) / 8) / (1000 / 8)
 }
 
 /// A time in ticks, truncated to 32 bits. Only differences are meaningful.

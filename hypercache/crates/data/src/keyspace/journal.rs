@@ -205,6 +205,7 @@ impl Journal {
     }
 
     /// Records that an entry was created or overwritten.
+    #[inline(always)]
     pub fn written(
         &mut self,
         hash: u64,

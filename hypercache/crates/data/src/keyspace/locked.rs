@@ -15,6 +15,7 @@ use crate::keyspace::seen::Seen;
 use crate::keyspace::shard::Lookup;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::shard::compressing::Compressing;
+use crate::keyspace::table::Spot;
 
 /// How far a shard's size may drift before it updates the total. Most writes are smaller than this, and all
 /// threads contend for the total's cache line.
@@ -44,14 +45,14 @@ impl<'a> LockedShard<'a> {
     }
 
     /// As `Shard::probe`.
-    #[inline]
+    #[inline(always)]
     pub fn probe(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Lookup {
         self.is_changed |= self.shard.reads_change_stats();
         self.shard.probe(key, now)
     }
 
     /// As `Shard::looked_up`.
-    #[inline]
+    #[inline(always)]
     pub fn looked_up(&mut self, key: HashedKey<'_>, found: bool, now: UnixMillis) {
         self.shard.looked_up(key, found, now);
     }
@@ -60,10 +61,17 @@ impl<'a> LockedShard<'a> {
     #[inline]
     pub fn read(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Option<Seen<'_>> {
         self.is_changed |= self.shard.reads_change_stats();
-        if self.is_compressed(key) {
+        let spot = self.shard.spot_of(key)?;
+        Some(self.read_at(key, spot, now))
+    }
+
+    /// Like `read`, for a key that `probe` has just found at `spot`.
+    #[inline(always)]
+    pub fn read_at(&mut self, key: HashedKey<'_>, spot: Spot, now: UnixMillis) -> Seen<'_> {
+        if self.shard.compressing.is_some() && self.shard.see_at(spot).is_compressed() {
             self.prepare_read(key, Some(now));
         }
-        self.shard.read(key, now)
+        self.shard.read_at(key, spot, now)
     }
 
     /// As `Shard::see`, and frees the copies that earlier lookups have decompressed.

@@ -35,7 +35,6 @@ pub mod watch;
 pub use locked::LockedShard;
 pub use partitions::ShardLocked;
 
-use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
@@ -57,6 +56,7 @@ use crate::keyspace::seen::Seen;
 use crate::keyspace::setup::Setup;
 use crate::keyspace::shard::Shard;
 use crate::keyspace::table::Position;
+use crate::keyspace::table::ahead;
 use crate::prefetch::prefetch;
 
 /// A sharded map of keys.
@@ -260,7 +260,8 @@ impl Keyspace {
     /// The shard that a hash belongs to.
     #[inline]
     pub fn shard_of(&self, hash: u64) -> usize {
-        if self.shard_bits == 0 { 0 } else { (hash >> (64 - self.shard_bits)) as usize }
+        // One shift would overflow with a single shard.
+        (hash >> 1 >> (63 - self.shard_bits)) as usize
     }
 
     /// Locks one shard.
@@ -299,10 +300,23 @@ impl Keyspace {
         prefetch::<3>(&raw const self.shards[shard].shard);
     }
 
-    /// Tries to lock a shard for reading, without blocking.
-    #[inline]
-    pub fn try_peek(&self, shard: usize) -> Option<impl Deref<Target = Shard>> {
-        self.shards[shard].shard.try_lock()
+    /// Prefetches the entries of the first `ahead::TOGETHER` hashes. Skips shards that another thread has locked.
+    pub fn prefetch_entries(&self, hashes: &[u64]) {
+        let held: [_; ahead::TOGETHER] =
+            std::array::from_fn(|at| self.shards[self.shard_of(*hashes.get(at)?)].shard.try_lock());
+        let mut found = held.iter().zip(hashes).filter_map(|(own, hash)| {
+            // If several keys share a shard, the first one holds the lock.
+            let same = |other: &u64| self.shard_of(*other) == self.shard_of(*hash);
+            let shard = own.as_ref().or_else(|| held[hashes.iter().position(same)?].as_ref())?;
+            Some(shard.ahead(*hash))
+        });
+        let Some(first) = found.next() else { return };
+        let (mut keys, mut count) = ([first; ahead::TOGETHER], 1);
+        found.for_each(|key| {
+            keys[count] = key;
+            count += 1;
+        });
+        ahead::prefetch_keys(&mut keys[..count]);
     }
 
     /// The sizes as of each shard's last unlock. Takes no lock.

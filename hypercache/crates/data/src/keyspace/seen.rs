@@ -18,9 +18,12 @@ pub struct Seen<'a> {
 impl<'a> Seen<'a> {
     /// The value. The shard keeps a decompressed copy until its next lookup of a compressed value, or until it is
     /// unlocked. A loop over entries must therefore use `with_value`.
-    #[inline]
+    #[inline(always)]
     pub fn value(self) -> Result<ValueRef<'a>, Damaged> {
-        self.entry.plain().map_or_else(|| self.shard.open(self.entry), Ok)
+        match self.entry.plain() {
+            Some(value) => Ok(value),
+            None => self.shard.open(self.entry),
+        }
     }
 
     /// Calls `read` with the value, and keeps no decompressed copy.

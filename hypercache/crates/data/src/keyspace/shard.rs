@@ -34,12 +34,12 @@ use crate::keyspace::shard::compressing::Compressing;
 use crate::keyspace::shard::filtering::Filtering;
 use crate::keyspace::shard::noted::Noted;
 use crate::keyspace::table::Position;
+use crate::keyspace::table::Spot;
 use crate::keyspace::table::Table;
 use crate::keyspace::table::ahead::Ahead;
 use crate::keyspace::waits::Waits;
 use crate::keyspace::watch::Watches;
 use crate::value::Value;
-use crate::value::string::Str;
 use crate::value::string::StrRef;
 use crate::value::view::ValueRef;
 
@@ -98,17 +98,25 @@ pub enum Expiration {
 }
 
 /// The result of a key lookup.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy)]
 pub enum Lookup {
     /// There is no such key.
     Absent,
     /// The key or its session has expired.
     Expired,
-    /// The key exists.
-    Live {
-        /// At least one of its fields has expired.
-        has_expired_fields: bool,
-    },
+    /// The key exists, but at least one of its fields has expired.
+    FieldsExpired,
+    /// The key exists at this spot.
+    Live(Spot),
+}
+
+/// What `Shard::set` did.
+#[derive(Debug)]
+pub enum Stored {
+    /// The key is new.
+    Created,
+    /// The key existed. An old value with memory of its own is left for the caller to drop.
+    Replaced(Option<Value>),
 }
 
 /// The shard.
@@ -214,6 +222,7 @@ impl Shard {
     }
 
     /// Bytes of the table itself, of deadlines, of sessions, of the filter and of dictionaries.
+    #[inline(always)]
     pub fn overhead_bytes(&self) -> usize {
         self.table.overhead_bytes()
             + self.field_deadlines.bytes()
@@ -239,11 +248,28 @@ impl Shard {
     /// Returns the entry of `key` and records a read at `now`.
     #[inline]
     pub fn read(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Option<Seen<'_>> {
+        let spot = self.spot_of(key)?;
+        Some(self.read_at(key, spot, now))
+    }
+
+    /// The location of `key`, valid until the next insertion or removal.
+    pub fn spot_of(&self, key: HashedKey<'_>) -> Option<Spot> {
+        self.table.spot_of(key.hash, key.bytes)
+    }
+
+    /// Like `read`, for a key that was just found at `spot`.
+    #[inline(always)]
+    pub fn read_at(&mut self, key: HashedKey<'_>, spot: Spot, now: UnixMillis) -> Seen<'_> {
         self.touch_session(key.bytes, now);
         self.note_access(key.hash);
-        let spot = self.table.spot_of(key.hash, key.bytes)?;
         self.table.at_mut(spot).hit(now);
-        Some(Seen { entry: self.table.at(spot), shard: self })
+        self.see_at(spot)
+    }
+
+    /// The entry that was just found at `spot`.
+    #[inline(always)]
+    pub fn see_at(&self, spot: Spot) -> Seen<'_> {
+        Seen { entry: self.table.at(spot), shard: self }
     }
 
     /// Returns the entry of `key` and sets its access time to `now`.
@@ -253,29 +279,26 @@ impl Shard {
         Some(entry)
     }
 
-    /// Creates or overwrites `key`. Returns the old value for the caller to drop, or an empty string if that
-    /// was inline. In session mode `deadline` applies to the session, and `None` preserves the session's TTL.
+    /// Creates or overwrites `key`. In session mode `deadline` applies to the session, and `None` preserves the
+    /// session's TTL.
     pub fn set(
         &mut self,
         key: HashedKey<'_>,
         value: Given<'_>,
         deadline: Option<UnixMillis>,
         now: UnixMillis,
-    ) -> Option<Value> {
+    ) -> Stored {
         self.about_to_change(key.hash);
         let deadline = self.begin_session(key.bytes, deadline, now);
         let Some(entry) = self.table.find_mut(key.hash, key.bytes) else {
-            let mut entry = Entry::new(key.bytes, value, deadline, now);
-            self.arrived(key.hash, &mut entry, now);
-            self.journal.written(key.hash, entry.footprint(), deadline, true, now);
-            self.table.insert(key.hash, entry);
-            return None;
+            self.create(key, value, deadline, now);
+            return Stored::Created;
         };
         let before = Noted::of(entry);
         if let Some(usage) = &mut self.usage {
             usage.note(key.hash);
         }
-        let old = entry.take_own().unwrap_or_else(|| Str::Fixed(Box::default()).into());
+        let old = entry.take_own();
         entry.rewrite(value, deadline, now);
         if let Some(compressing) = &mut self.compressing {
             compressing.written(key.hash, entry, before.plain_bytes != 0);
@@ -283,7 +306,21 @@ impl Shard {
         let after = Noted::of(entry);
         self.note_change(key.hash, before, after);
         self.journal.written(key.hash, after.bytes, deadline, false, now);
-        Some(old)
+        Stored::Replaced(old)
+    }
+
+    #[inline(never)]
+    fn create(
+        &mut self,
+        key: HashedKey<'_>,
+        value: Given<'_>,
+        deadline: Option<UnixMillis>,
+        now: UnixMillis,
+    ) {
+        let mut entry = Entry::new(key.bytes, value, deadline, now);
+        self.arrived(key.hash, &mut entry, now);
+        self.journal.written(key.hash, entry.footprint(), deadline, true, now);
+        self.table.insert(key.hash, entry);
     }
 
     /// Applies `change` to the value of `key` in place. Returns `None`, without recording an access, if the

@@ -147,7 +147,7 @@ impl Table {
     /// The entry of `key`.
     #[inline]
     pub fn find(&self, hash: u64, key: &[u8]) -> Option<&Entry> {
-        self.spot_of(hash, key).map(|spot| self.at(spot))
+        self.locate(hash, key).map(|(_, entry)| entry)
     }
 
     /// The first entry with this hash that satisfies `wanted`.
@@ -164,6 +164,12 @@ impl Table {
     /// The location of `key`, valid until the next insertion or removal.
     #[inline(always)]
     pub fn spot_of(&self, hash: u64, key: &[u8]) -> Option<Spot> {
+        self.locate(hash, key).map(|(spot, _)| spot)
+    }
+
+    /// The location and the entry of `key`.
+    #[inline(always)]
+    pub fn locate(&self, hash: u64, key: &[u8]) -> Option<(Spot, &Entry)> {
         let last = self.last.get();
         if last.hash == hash {
             if last.slot == NOWHERE {
@@ -171,11 +177,13 @@ impl Table {
             }
             let segment = self.segments.get(last.segment);
             let entry = segment.and_then(|segment| segment.entries.get(last.slot));
-            if entry.is_some_and(|entry| same_bytes(entry.key(), key)) {
-                return Some(last);
+            if let Some(entry) = entry
+                && same_bytes(entry.key(), key)
+            {
+                return Some((last, entry));
             }
         }
-        self.search(hash, key)
+        self.search(hash, key).map(|spot| (spot, self.at(spot)))
     }
 
     /// Like `spot_of`, but searches the tags without using the cached location.
@@ -198,12 +206,12 @@ impl Table {
     }
 
     /// The entry at a spot.
-    #[inline]
+    #[inline(always)]
     pub fn at(&self, spot: Spot) -> &Entry {
         self.segments[spot.segment].entries.get(spot.slot).expect("no entry has come or gone since")
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn at_mut(&mut self, spot: Spot) -> &mut Entry {
         self.segments[spot.segment].entries.get_mut(spot.slot).expect("no entry has come or gone since")
     }

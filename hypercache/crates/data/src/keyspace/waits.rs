@@ -44,8 +44,16 @@ impl Waits {
     }
 
     /// Records a change to a key. Nearly free if no client is blocked.
+    #[inline(always)]
     pub fn note(&mut self, hash: u64) {
-        if !self.by_hash.is_empty() && self.by_hash.contains_key(&hash) && !self.changed.contains(&hash) {
+        if !self.by_hash.is_empty() {
+            self.note_if_awaited(hash);
+        }
+    }
+
+    #[inline(never)]
+    fn note_if_awaited(&mut self, hash: u64) {
+        if self.by_hash.contains_key(&hash) && !self.changed.contains(&hash) {
             self.changed.push(hash);
         }
     }

@@ -188,6 +188,7 @@ impl ReplyWriter {
     }
 
     /// A stored string value, as a bulk string.
+    #[inline]
     pub fn string(&mut self, string: StrRef<'_>) {
         match string {
             StrRef::Int(number) => self.bulk_integer(number),

@@ -15,6 +15,7 @@ use thiserror::Error;
 use crate::number::decimal;
 use crate::resp::args::Args;
 use crate::resp::args::Span;
+use crate::resp::request::ahead::Queue;
 
 pub use ahead::KeysAhead;
 pub use foreign::is_http_word;
@@ -92,6 +93,10 @@ pub struct Parser {
     remaining: Option<usize>,
     /// The arguments parsed so far, as offsets from `start` or into `inline`.
     spans: Vec<Span>,
+    /// The spans of the completed command. Those of the commands in `queue` follow.
+    current: Range<usize>,
+    /// The commands that `parse_ahead` has found.
+    queue: Queue,
     /// The arguments of an inline command, unquoted.
     inline: Vec<u8>,
     from_inline: bool,
@@ -122,25 +127,29 @@ impl Parser {
             }
             // Empty arrays and empty lines are skipped without a reply.
             if !self.spans.is_empty() {
+                self.current = 0..self.spans.len();
                 return Ok(true);
             }
         }
     }
 
     /// The arguments of the command that `advance` just parsed from `buffer`.
-    #[inline]
+    #[inline(always)]
     pub fn args<'a>(&'a self, buffer: &'a [u8]) -> Args<'a> {
         let data = if self.from_inline { &self.inline[..] } else { &buffer[self.start..] };
-        Args::new(data, &self.spans)
+        Args::new(data, &self.spans[self.current.clone()])
     }
 
     /// Marks the last parsed command as unread, so that the next `advance` returns it again.
+    #[inline]
     pub fn rewind(&mut self) {
         self.finished = None;
         self.position = 0;
         self.remaining = None;
         self.from_inline = false;
         self.spans.clear();
+        self.current = 0..0;
+        self.queue.clear();
     }
 
     /// Bytes at the front of the buffer that are no longer needed. The caller removes them.
@@ -177,10 +186,7 @@ impl Parser {
     fn release(&mut self) {
         if let Some(length) = self.finished.take() {
             self.start += length;
-            self.position = 0;
-            self.remaining = None;
-            self.from_inline = false;
-            self.spans.clear();
+            self.rewind();
             if self.spans.capacity() > SPANS_KEPT_MAX {
                 self.spans = Vec::new();
             }
@@ -282,14 +288,16 @@ fn long_length(data: &[u8], limits: &Limits) -> Result<Option<(usize, usize)>, P
 fn short_header(data: &[u8], mark: u8) -> Option<(usize, usize)> {
     // In a complete request more bytes always follow the header, so one bounds check is enough.
     let &[first, digit, next, last, _] = data.first_chunk()?;
-    let (tens, ones) = (digit.wrapping_sub(b'0'), next.wrapping_sub(b'0'));
-    if first != mark || tens > 9 {
-        return None;
+    // Subtracts the smallest valid header. The rotation moves the mark, which must match, above the digits.
+    let word = u32::from_le_bytes([first, digit, next, last]);
+    let excess = |smallest: [u8; 4]| word.wrapping_sub(u32::from_le_bytes(smallest)).rotate_right(8) as usize;
+    let number = excess([mark, b'0', b'\r', b'\n']);
+    if number <= 9 {
+        return Some((number, 4));
     }
-    if next == b'\r' {
-        return Some((tens.into(), 4));
-    }
-    (tens > 0 && ones <= 9 && last == b'\r').then(|| ((10 * tens + ones).into(), 5))
+    let digits = excess([mark, b'1', b'0', b'\r']);
+    let (tens, ones) = ((digits & 0xff) + 1, digits >> 8);
+    (tens <= 9 && ones <= 9).then_some((10 * tens + ones, 5))
 }
 
 /// Parses a header line that starts with `mark` and ends with CRLF. Returns its number (`None` if invalid)

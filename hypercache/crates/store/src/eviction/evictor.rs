@@ -106,14 +106,27 @@ impl Evictor {
         wanted: u64,
         now: UnixMillis,
     ) -> (Option<Freed>, Option<LimitReached>) {
-        let (own, all) = (store.limit_bytes(), self.registry.eviction_target_bytes());
-        let own_over = own != 0 && store.approximate_bytes(own) + wanted.max(Registry::ENTRY_BYTES_MIN) > own;
-        let all_over =
-            all != 0 && self.registry.approximate_bytes(all) + wanted.max(Registry::ENTRY_BYTES_MIN) > all;
-        if !own_over && !all_over {
-            return (None, self.registry.pressure_limit());
+        match self.exceeded_limits(store, wanted) {
+            (false, false) => (None, self.registry.pressure_limit()),
+            exceeded => self.evict_over_limit(store, exceeded, wanted, now),
         }
-        self.evict_over_limit(store, (own_over, all_over), wanted, now)
+    }
+
+    /// Whether `evict_for_write` would neither evict nor refuse.
+    #[inline(always)]
+    pub fn has_room(&self, store: &Store, wanted: u64) -> bool {
+        self.exceeded_limits(store, wanted) == (false, false) && self.registry.pressure_limit().is_none()
+    }
+
+    /// Whether a write would exceed the store's limit, and the node's.
+    #[inline(always)]
+    fn exceeded_limits(&self, store: &Store, wanted: u64) -> (bool, bool) {
+        let (own, all) = (store.limit_bytes(), self.registry.eviction_target_bytes());
+        let wanted = wanted.max(Registry::ENTRY_BYTES_MIN);
+        (
+            own != 0 && store.approximate_bytes(own) + wanted > own,
+            all != 0 && self.registry.approximate_bytes(all) + wanted > all,
+        )
     }
 
     #[cold]

@@ -8,18 +8,22 @@ use crate::keyspace::entry::Given;
 use crate::keyspace::entry::layout;
 use crate::keyspace::entry::layout::Content;
 use crate::value::Value;
+use crate::value::string::StrRef;
 use crate::value::view::TYPE_NAMES;
 use crate::value::view::ValueRef;
 
 impl Entry {
     #[inline]
     pub fn is_compressed(&self) -> bool {
-        self.0.compressed().is_some()
+        self.0.is_compressed()
     }
 
     /// The value, unless it is compressed.
-    #[inline]
+    #[inline(always)]
     pub fn plain(&self) -> Option<ValueRef<'_>> {
+        if let Some(text) = self.0.fixed_text() {
+            return Some(ValueRef::Str(StrRef::Fixed(text)));
+        }
         (!self.is_compressed()).then(|| self.value())
     }
 

@@ -35,6 +35,7 @@ impl Given<'_> {
     }
 
     /// Calls `take` with the value in its stored representation.
+    #[inline(always)]
     pub(super) fn with_content<R>(self, take: impl FnOnce(Content<'_>) -> R) -> R {
         match self {
             Self::Str(string) if is_short(string) => take(Content::Short(string)),

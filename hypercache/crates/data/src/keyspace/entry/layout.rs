@@ -191,7 +191,7 @@ impl Piece {
         self.header_mut().shape = self.shape().with_mark(mark);
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn key(&self) -> &[u8] {
         let Plan { shape, key_len, .. } = self.plan();
         // SAFETY: a key of this length was written there.
@@ -221,10 +221,21 @@ impl Piece {
         self.shape().kind() <= INTEGER
     }
 
+    /// The bytes of a string that was set in one write, which is the most common kind of value.
+    #[inline(always)]
+    pub(super) fn fixed_text(&self) -> Option<&[u8]> {
+        if self.shape().kind() == TEXT { Some(self.text()) } else { None }
+    }
+
+    #[inline(always)]
+    pub(super) fn is_compressed(&self) -> bool {
+        self.shape().kind() == COMPRESSED
+    }
+
     /// The text of a compressed value.
     #[inline]
     pub(super) fn compressed(&self) -> Option<&[u8]> {
-        (self.shape().kind() == COMPRESSED).then(|| self.text())
+        self.is_compressed().then(|| self.text())
     }
 
     /// The value if it is a hash: the only kind with parts that expire.
@@ -240,7 +251,22 @@ impl Piece {
     }
 
     /// Replaces the value and the deadline, dropping the old value. `content` must not point into this piece.
+    #[inline(always)]
     pub(super) fn put(&mut self, deadline: Option<u64>, content: Content<'_>) {
+        match content {
+            // The layout stays the same.
+            Content::Short(StrRef::Fixed(text))
+                if self.fixed_text().is_some_and(|old| old.len() == text.len())
+                    && self.shape().has_deadline() == deadline.is_some() =>
+            {
+                self.write_deadline(deadline);
+                self.write_content(Content::Short(StrRef::Fixed(text)));
+            }
+            content => self.reshape(deadline, content),
+        }
+    }
+
+    fn reshape(&mut self, deadline: Option<u64>, content: Content<'_>) {
         if !self.is_whole() && self.shape().kind() != VACANT {
             drop(self.take_own());
         }
@@ -367,7 +393,7 @@ impl Piece {
         (unsafe { if shape.is_apart() { *self.slot() } else { self.at(shape.key_at() + key_len) } }, text_len)
     }
 
-    #[inline]
+    #[inline(always)]
     fn text(&self) -> &[u8] {
         let (at, len) = self.text_place();
         // SAFETY: a text of this length was written there.

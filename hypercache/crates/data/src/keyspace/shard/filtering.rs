@@ -10,6 +10,7 @@ use crate::keyspace::key::HashedKey;
 use crate::keyspace::setup::Setup;
 use crate::keyspace::shard::Lookup;
 use crate::keyspace::shard::Shard;
+use crate::keyspace::table::Spot;
 use crate::keyspace::table::Table;
 
 /// The optional filter and its counters. On a flush or swap, the filter moves with the keys, while the
@@ -55,13 +56,13 @@ impl Filtering {
     }
 
     #[inline(always)]
-    fn find<'t>(&mut self, table: &'t Table, key: HashedKey<'_>) -> Option<&'t Entry> {
+    fn find<'t>(&mut self, table: &'t Table, key: HashedKey<'_>) -> Option<(Spot, &'t Entry)> {
         let answer = self.filter.as_ref().and_then(|filter| filter.answer(key.hash));
         if answer == Some(false) {
             self.tally.negatives += 1;
             return None;
         }
-        let found = table.find(key.hash, key.bytes);
+        let found = table.locate(key.hash, key.bytes);
         if answer.is_some() {
             if found.is_some() {
                 self.tally.true_positives += 1;
@@ -106,7 +107,7 @@ impl Shard {
     /// The entry of `key`, even if it has expired. Checks the filter first and counts the outcome. A negative
     /// answer skips the table.
     pub fn seek(&mut self, key: HashedKey<'_>) -> Option<&Entry> {
-        self.filtering.find(&self.table, key)
+        self.filtering.find(&self.table, key).map(|(_, entry)| entry)
     }
 
     /// The state of `key` at `now`, looked up as in `seek`.
@@ -114,8 +115,9 @@ impl Shard {
     pub fn probe(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Lookup {
         match self.filtering.find(&self.table, key) {
             None => Lookup::Absent,
-            Some(entry) if self.expired(entry, now) => Lookup::Expired,
-            Some(entry) => Lookup::Live { has_expired_fields: entry.part_expired(now) },
+            Some((_, entry)) if self.expired(entry, now) => Lookup::Expired,
+            Some((_, entry)) if entry.part_expired(now) => Lookup::FieldsExpired,
+            Some((spot, _)) => Lookup::Live(spot),
         }
     }
 

@@ -68,13 +68,14 @@ impl Noted {
 
 impl Shard {
     /// As `note`, for an entry that is in the table before and after.
-    #[inline]
+    #[inline(always)]
     pub(super) fn note_change(&mut self, hash: u64, before: Noted, after: Noted) {
         self.table.retime(hash, before.deadline, after.deadline);
         self.note(hash, before, after);
     }
 
     /// Updates sizes and field deadlines for a changed entry, and marks the key for blocked clients.
+    #[inline(always)]
     pub(super) fn note(&mut self, hash: u64, before: Noted, after: Noted) {
         self.waits.note(hash);
         if after.bytes > 0 {

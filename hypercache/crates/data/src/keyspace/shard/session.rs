@@ -48,7 +48,7 @@ impl Shard {
 
     /// Whether an entry, or all of its fields, has expired at `now`. Use this instead of `Entry::expired`,
     /// which ignores the session.
-    #[inline]
+    #[inline(always)]
     pub fn expired(&self, entry: &Entry, now: UnixMillis) -> bool {
         entry.expired(now) || self.session_over(entry.key(), now).is_some()
     }
@@ -93,7 +93,7 @@ impl Shard {
     }
 
     /// Resets the idle time and TTL of a key's session without accessing the key.
-    #[inline]
+    #[inline(always)]
     pub fn touch_session(&mut self, key: &[u8], now: UnixMillis) {
         if let Some(sessions) = &mut self.sessions {
             let session = sessions.of_key(key);

@@ -8,14 +8,20 @@ use crate::keyspace::history::History;
 use crate::keyspace::table::NOWHERE;
 use crate::keyspace::table::Spot;
 use crate::keyspace::table::Table;
+use crate::keyspace::table::slots::Slots;
 use crate::prefetch::prefetch;
+
+/// The number of keys that are prefetched together.
+pub const TOGETHER: usize = 16;
 
 /// The state of a prefetch for one key.
 #[derive(Debug, Clone, Copy)]
 pub struct Ahead<'a> {
     table: &'a Table,
     history: &'a History,
+    entries: &'a Slots,
     spot: Spot,
+    entry: Option<&'a Entry>,
 }
 
 impl Table {
@@ -23,40 +29,38 @@ impl Table {
     #[inline]
     pub fn ahead<'a>(&'a self, hash: u64, history: &'a History) -> Ahead<'a> {
         let segment = self.segment_of(hash);
-        prefetch::<2>(self.segments.as_ptr().wrapping_add(segment));
-        Ahead { table: self, history, spot: Spot { hash, segment, slot: 0 } }
-    }
-}
-
-impl Ahead<'_> {
-    fn entry(&self) -> Option<&Entry> {
-        self.table.segments[self.spot.segment].entries.get(self.spot.slot)
+        let found = &self.segments[segment];
+        prefetch::<2>(found);
+        Ahead {
+            table: self,
+            history,
+            entries: &found.entries,
+            spot: Spot { hash, segment, slot: NOWHERE },
+            entry: None,
+        }
     }
 }
 
 /// Prefetches for all keys in passes: tags, slots, entries, then values. Each pass is short enough that the
 /// CPU reaches the last key before the first load completes.
 pub fn prefetch_keys(keys: &mut [Ahead<'_>]) {
-    for Ahead { table, spot, .. } in &*keys {
-        table.segments[spot.segment].entries.prefetch_tags();
-    }
-    for Ahead { table, history, spot } in &mut *keys {
-        let first = |entry: &Entry| {
+    keys.iter().for_each(|key| key.entries.prefetch_tags());
+    for key in &mut *keys {
+        let entries = key.entries;
+        if let Some(slot) = entries.position(key.spot.hash, |_| true) {
+            let entry = entries.nth(slot);
             prefetch::<1>(entry);
-            true
-        };
-        let entries = &table.segments[spot.segment].entries;
-        spot.slot = entries.position(spot.hash, first).unwrap_or_else(|| {
+            (key.spot.slot, key.entry) = (slot, Some(entry));
+        } else {
             // A read will report why the key is missing, and a write will append it.
-            history.prefetch(spot.hash);
+            key.history.prefetch(key.spot.hash);
             entries.prefetch_end();
-            NOWHERE
-        });
+        }
     }
-    for key in &*keys {
-        // The actual lookup still compares the key.
+    // A table remembers one spot, which is that of the key that comes first. The actual lookup still compares the key.
+    for key in keys.iter().rev() {
         key.table.last.set(key.spot);
-        key.entry().into_iter().for_each(Entry::prefetch);
+        key.entry.into_iter().for_each(Entry::prefetch);
     }
-    keys.iter().filter_map(Ahead::entry).for_each(Entry::prefetch_value);
+    keys.iter().filter_map(|key| key.entry).for_each(Entry::prefetch_value);
 }

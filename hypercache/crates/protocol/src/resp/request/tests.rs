@@ -113,6 +113,46 @@ proptest! {
     }
 
     #[test]
+    fn parsing_ahead_changes_no_result(
+        commands in prop::collection::vec(prop::collection::vec(0..130_usize, 0..11), 1..12),
+        damage in prop::option::of((any::<prop::sample::Index>(), prop::sample::select(&b"*$019-\r\nx"[..]))),
+        (count, rewound) in (1..5_usize, 0..12_usize),
+    ) {
+        let limits = Limits { bulk_bytes: 128, arguments: 10, ..LIMITS };
+        let mut wire = Vec::new();
+        for lengths in &commands {
+            wire.extend(format!("*{}\r\n", lengths.len()).bytes());
+            lengths.iter().for_each(|&length| wire.extend(format!("${length}\r\n{}\r\n", "v".repeat(length)).bytes()));
+        }
+        if let Some((at, byte)) = damage {
+            *at.get_mut(&mut wire) = byte;
+        }
+        let (mut plain, mut eager) = (Parser::default(), Parser::default());
+        let mut announced = std::collections::VecDeque::new();
+        for step in 0.. {
+            let expected = plain.advance(&wire, &limits);
+            if !eager.advance_ahead() {
+                prop_assert_eq!(&eager.advance(&wire, &limits), &expected);
+                if expected != Ok(true) {
+                    break;
+                }
+                eager.parse_ahead(&wire, &limits, count);
+                eager.visit_ahead(&wire, |args| announced.push_back(args.to_owned()));
+            }
+            prop_assert_eq!(expected, Ok(true));
+            prop_assert_eq!(eager.args(&wire).to_owned(), plain.args(&wire).to_owned());
+            prop_assert_eq!(announced.pop_front(), Some(plain.args(&wire).to_owned()));
+            prop_assert_eq!(eager.unread(&wire), plain.unread(&wire));
+            if step == rewound {
+                plain.rewind();
+                eager.rewind();
+                announced.clear();
+            }
+        }
+        prop_assert_eq!(eager.take_consumed(), plain.take_consumed());
+    }
+
+    #[test]
     fn arbitrary_bytes_never_panic(input in prop::collection::vec(any::<u8>(), 0..200)) {
         let _outcome = all(&input, &LIMITS);
         prop_assert!(KeysAhead::new(&input, 1).count() <= input.len());

@@ -3,6 +3,7 @@ use crate::keyspace::entry::Given;
 use crate::keyspace::key::HashSeed;
 use crate::keyspace::key::HashedKey;
 use crate::keyspace::setup::Setup;
+use crate::keyspace::shard::Stored;
 use crate::value::string::Str;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -56,7 +57,8 @@ proptest! {
         for (step, (key, writes, deadline)) in steps.into_iter().enumerate() {
             let now = step as u64 * 1000;
             if writes || !model.contains_key(&key) {
-                let known = shard.set(hashed(&[key]), Given::Value(Str::Growing(vec![1]).into()), deadline, now).is_some();
+                let stored = shard.set(hashed(&[key]), Given::Value(Str::Growing(vec![1]).into()), deadline, now);
+                let known = matches!(stored, Stored::Replaced(_));
                 let accesses = model.get(&key).map_or(0, |known| known.accesses) + u32::from(known);
                 model.insert(key, Known { used: now, deadline, accesses, written: now, reads: 0 });
             } else {
