@@ -84,7 +84,7 @@ impl SnapshotThread {
                 {
                     // Errors are logged where they occur, and panics by the hook. The work is retried.
                     drop(catch_unwind(AssertUnwindSafe(|| storage.take_due_snapshots(unix_millis()))));
-                    state.durability.set_snapshots_failing(storage.fails());
+                    state.durability.set_snapshots_failing(storage.fails_on_disk());
                 }
             };
             if let Some(storage) = state.durability.storage() {

@@ -18,6 +18,7 @@ use crate::clock::unix_millis;
 use crate::command::ReplyError;
 use crate::command::context::Locks;
 use crate::keyspace::Keyspace;
+use crate::keyspace::capture::DAMAGED;
 use crate::persistence::log::LogFailure;
 use crate::persistence::manifest::SnapshotFile;
 use crate::persistence::snapshot;
@@ -504,6 +505,11 @@ impl Storage {
     /// Whether the last round of snapshots failed.
     pub fn fails(&self) -> bool {
         self.last_round().is_some_and(|round| round.error.is_some())
+    }
+
+    /// As `fails`, unless a damaged value is the reason. Only a write can repair that, so it must not stop writes.
+    pub fn fails_on_disk(&self) -> bool {
+        self.last_round().and_then(|round| round.error).is_some_and(|error| !error.contains(DAMAGED))
     }
 
     pub fn last_round(&self) -> Option<Round> {

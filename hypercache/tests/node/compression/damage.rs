@@ -27,14 +27,13 @@ fn commands_fail_until_the_key_is_deleted_or_overwritten() {
     let commands = "GET s; GETRANGE s 0 1; GETEX s EX 100; GETDEL s; GETSET s new; SET s new GET; APPEND s more; \
         SETRANGE s 0 x; INCR s; SETBIT s 0 1; BITCOUNT s; BITOP OR to s intact; LCS s intact; PFADD s a; DUMP s; \
         COPY s to; SORT l BY nosort GET *->a; HGET h a; HGETALL h; HSET h b 2; HDEL h a; HINCRBY h a 1; HSCAN h 0; \
-        HEXPIRE h 100 FIELDS 1 a; JSON.GET j; JSON.SET j $.b 1; JSON.DEL j $.a; RENAME s to; MOVE s 1; \
-        EVAL return(redis.call('GET','s')) 1 s";
+        HEXPIRE h 100 FIELDS 1 a; JSON.GET j; JSON.MGET j $; JSON.SET j $.b 1; JSON.DEL j $.a; \
+        RENAME s to; MOVE s 1; MGET intact s; EVAL return(redis.call('GET','s')) 1 s";
     expect(&mut node.client(), &[("SELECT 1", "OK")]);
     let replies = commands.split(';').map(|command| (command, client.text(command)));
     let others: Vec<_> =
         replies.filter(|(_, reply)| !reply.contains("compressed value is damaged")).collect();
     assert!(others.is_empty(), "{others:?}");
-    assert!(client.text("MGET intact s").contains("damaged"));
     assert_eq!(node.get("/api/cache/s").status, 500);
     wait_until("the damage is logged", || {
         node.events().iter().any(|event| event == "compression-value-damaged")

@@ -6,6 +6,7 @@ use crate::command::Outcome;
 use crate::command::ReplyError;
 use crate::command::context::EventClass;
 use crate::command::context::memory::Memory;
+use crate::command::error;
 use crate::command::families::json::errors;
 use crate::resp::Args;
 use crate::value::json;
@@ -38,13 +39,17 @@ pub fn reserve_values<'a>(
 
 /// The document of a key, for a read command.
 pub fn read<'c>(cx: &'c mut Context<'_>, key: &[u8]) -> Result<Option<&'c Json>, ReplyError> {
-    cx.read_collection(key).map_err(|_| errors::WRONG_KEY_TYPE)
+    cx.read_collection(key).map_err(reworded)
 }
 
 /// The document of a key, for a write command. Fails until all nodes support JSON.
 pub fn for_write<'c>(cx: &'c mut Context<'_>, key: &[u8]) -> Result<Option<&'c Json>, ReplyError> {
     cx.require_redis_8()?;
-    cx.peek_collection(key).map_err(|_| errors::WRONG_KEY_TYPE)
+    cx.peek_collection(key).map_err(reworded)
+}
+
+fn reworded(reason: ReplyError) -> ReplyError {
+    if reason == error::WRONG_TYPE { errors::WRONG_KEY_TYPE } else { reason }
 }
 
 /// A command's budget for evaluating paths. It is sized for `document`, if there is one.

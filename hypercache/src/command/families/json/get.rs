@@ -100,7 +100,11 @@ pub fn mget(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     let mut results = Vec::with_capacity(last - 1);
     let mut bytes = 0;
     for key in args.first(last).from(1).iter() {
-        let Ok(Some(document)) = document::read(cx, key) else {
+        let found = match document::read(cx, key) {
+            Err(reason) if reason == errors::WRONG_KEY_TYPE => None,
+            found => found?,
+        };
+        let Some(document) = found else {
             results.push(None);
             continue;
         };
