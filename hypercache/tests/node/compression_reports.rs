@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use hypercache_test_support::Cluster;
+use hypercache_test_support::STABLE_LEADERS;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::text;
 use hypercache_test_support::wait_for;
@@ -78,13 +79,12 @@ fn every_report_has_the_same_saving() {
 
     let (info, metrics, stats) = (info(&node), Metrics::of(&node), node.get("/stats").json());
     let saved = info["saved_bytes"];
-    assert!(saved > 50_000.0 && info["ratio"] > 2.0 && info["compress_cpu_seconds"] > 0.0, "{info:?}");
+    assert!(saved > 50_000.0 && info["ratio"] > 2.0, "{info:?}");
     assert_eq!(saved, info["uncompressed_bytes"] - info["bytes"] - info["dictionary_bytes"]);
     assert_eq!(number(&stats["memory"][STATS]["saved_bytes"]), saved);
     assert_eq!(number(&stats["stores"][0][STATS]["saved_bytes"]), saved);
     assert_eq!(metrics.sum("store_compression_saved_bytes", &["default"]), saved);
     assert_eq!(metrics.sum("store_compression_keys", &["compressed"]), 50.0);
-    assert!(metrics.sum("store_compression_cpu_seconds_total", &["compress"]) > 0.0);
     let mut client = node.client();
     for (command, field) in [("STORE INFO 0", "saved-bytes"), ("MEMORY STATS", "compression.saved.bytes")] {
         let reply = words(&client.run(command));
@@ -149,7 +149,13 @@ mod slow {
         assert_eq!(event(&node, "compression-started")["hypercache.store"], "default");
         let trained = event(&node, "compression-trained");
         assert!(number(&trained["hypercache.compression.ratio"]) > 2.0, "{trained}");
-        assert!(Metrics::of(&node).sum("operation_duration_seconds_count", &["compression.train"]) >= 1.0);
+        node.query("MGET page:0 page:1 page:2");
+        let (info, metrics) = (info(&node), Metrics::of(&node));
+        assert!(metrics.sum("operation_duration_seconds_count", &["compression.train"]) >= 1.0);
+        for operation in ["compress", "decompress", "train"] {
+            assert!(info[&format!("{operation}_cpu_seconds")] > 0.0, "{info:?}");
+            assert!(metrics.sum("store_compression_cpu_seconds_total", &[operation]) > 0.0, "{operation}");
+        }
         node.query("STORE ALTER 0 VALUECOMPRESSION no");
         event(&node, "compression-stopped");
     }
@@ -160,7 +166,8 @@ mod cluster {
 
     #[test]
     fn patterns_count_each_key_once_and_stores_count_replicas() {
-        let cluster = Cluster::builder().factor(3).env("HYPERCACHE_DEBUG_FORCE_COMPRESSION", "1").start();
+        let cluster = Cluster::builder().factor(3).sharded(false).yaml(STABLE_LEADERS);
+        let cluster = cluster.env("HYPERCACHE_DEBUG_FORCE_COMPRESSION", "1").start();
         write_pages(cluster.any(), 0..60);
         wait_until("every node has compressed its replicas", || {
             cluster.running().all(|it| info(it)["keys"] == 60.0)
