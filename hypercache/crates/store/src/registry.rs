@@ -76,6 +76,8 @@ pub struct Registry {
     capacity: Capacity,
     eviction: eviction::Settings,
     pub(super) is_compression_forced: AtomicBool,
+    /// Compressed data was loaded at startup, and no write has needed memory since.
+    pub(super) is_as_loaded: AtomicBool,
     recorder: OnceLock<Arc<dyn Recorder>>,
     streams: OnceLock<Arc<dyn Streams>>,
     /// A store whose cluster-wide id is below this, and which is not here, has been dropped.
@@ -129,6 +131,7 @@ impl Registry {
             capacity: Capacity::default(),
             eviction: eviction::Settings::default(),
             is_compression_forced: AtomicBool::new(false),
+            is_as_loaded: AtomicBool::new(false),
             recorder: OnceLock::new(),
             streams: OnceLock::new(),
             followed: AtomicU64::new(0),

@@ -5,7 +5,8 @@ use hypercache_test_support::temp_dir;
 
 use super::*;
 
-/// Restarts a node whose keys are among `written`. All of them must return, within the limit.
+/// Restarts a node whose keys are among `written`. All of them must return. A new dictionary may take them beyond
+/// the limit by 1/64.
 #[track_caller]
 fn restart(cluster: &mut Cluster, mode: &str, written: &[(Kind, Range<u64>)]) {
     wait_until("eviction has ended", || used(&cluster[0]) <= LIMIT + WRITE_BYTES_MAX);
@@ -19,10 +20,9 @@ fn restart(cluster: &mut Cluster, mode: &str, written: &[(Kind, Range<u64>)]) {
     cluster.start(0);
     let node = &cluster[0];
     node.wait_until_ready();
-    assert_fits(node);
     let found = written.iter().map(|(kind, numbers)| read(&mut node.client(), *kind, numbers.clone()));
-    assert_eq!(found.sum::<u64>(), before);
-    assert_fits(node);
+    assert_eq!((found.sum::<u64>(), info(node, "evicted_keys")), (before, 0));
+    assert!(used(node) <= LIMIT + LIMIT / 64, "{}", node.query("INFO memory"));
 }
 
 fn restart_when_full(mode: &str, policy: &str) {

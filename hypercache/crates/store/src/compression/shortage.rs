@@ -27,6 +27,8 @@ const LOADING: Duration = Duration::from_secs(10);
 /// Loaded data is compressed despite the setting if it exceeds a limit by this fraction, which is more than a replica
 /// does in normal operation.
 const RESCUE_DIVISOR: u64 = 16;
+/// After a restart, data may exceed a limit by this fraction until a write needs memory.
+const LOADED_DIVISOR: u64 = 64;
 
 /// The outcome of compressing for a number of bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -223,6 +225,22 @@ impl Registry {
         for store in self.all() {
             while self.fit(store, true) == Relief::Later {}
         }
+        self.is_as_loaded.store(self.compression_stats().keys > 0, Relaxed);
+    }
+
+    /// Whether the background thread leaves `over` bytes beyond a limit for the next writes to evict. Data that filled
+    /// the limit before a restart can need slightly more with its new dictionary, even at the dense level.
+    pub(crate) fn tolerates_loaded(&self, over: u64, limit: u64) -> bool {
+        if over > limit / LOADED_DIVISOR {
+            self.end_tolerance();
+        }
+        self.is_as_loaded.load(Relaxed)
+    }
+
+    pub(crate) fn end_tolerance(&self) {
+        if self.is_as_loaded.load(Relaxed) {
+            self.is_as_loaded.store(false, Relaxed);
+        }
     }
 
     #[inline]
@@ -264,7 +282,7 @@ impl Registry {
             self.compression_mode(other).is_none_or(|mode| mode == ValueCompression::No)
                 || other.compression.shortage.exhausted.is_within(EVICTING)
         };
-        (is_loading || store.keyspace().compression().goal() == Goal::Expand)
+        (is_loading || store.keyspace().compression().goal() != Goal::Keep)
             && (bytes > limit || self.all().all(is_spent))
     }
 }

@@ -186,6 +186,20 @@ fn no_compresses_only_loaded_data_that_is_far_over_the_limit() {
 }
 
 #[test]
+fn a_small_excess_of_loaded_data_is_evicted_only_after_a_write() {
+    let fixture = Fixture::new(ValueCompression::Auto, Eviction::Lru);
+    let evict = || fixture.evictor.relieve(fixture.now, Duration::from_secs(60)).0.keys;
+    (0..2 * FULL).for_each(|number| fixture.set(number));
+    fixture.registry.set_limit_bytes(1);
+    fixture.registry.compress_all_loaded();
+    fixture.registry.set_limit_bytes(fixture.used() - fixture.used() / 100);
+    assert_eq!(evict(), 0);
+    assert_eq!(fixture.write(0..1), 0);
+    evict();
+    assert!((fixture.store().census().keys as u64) < 2 * FULL);
+}
+
+#[test]
 fn nothing_is_compressed_until_every_node_supports_it() {
     let (mut fixture, cluster) =
         (Fixture::new(ValueCompression::Yes, Eviction::None), Arc::new(Upgrading::default()));

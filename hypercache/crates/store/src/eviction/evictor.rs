@@ -137,6 +137,7 @@ impl Evictor {
         wanted: u64,
         now: UnixMillis,
     ) -> (Option<Freed>, Option<LimitReached>) {
+        self.registry.end_tolerance();
         let mut freed = Freed::default();
         let began = Instant::now();
         let mut reached = None;
@@ -189,6 +190,7 @@ impl Evictor {
                 break End::Enough;
             }
             match self.compress(scope, over.min(COMPRESSION_STEP_BYTES), now) {
+                (Relief::Exhausted, 0) if self.registry.tolerates_loaded(over, limit) => break End::Enough,
                 (Relief::Exhausted, 0) => {}
                 (_, 1..) if Instant::now() < until => continue,
                 _ => break End::Later,
