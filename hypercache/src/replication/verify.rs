@@ -83,7 +83,9 @@ impl Verifier {
         let Some(shard) = keyspace.try_lock_for(at, Duration::ZERO) else { return };
         let (now, mut args) = (shard.time(unix_millis()), OwnedArgs::new([KEY_DIGESTS]));
         let next = shard.scan(self.from.max(keyspace.first_position(at)), KEYS, |entry| {
-            if !entry.expired(now) && entry.plain_footprint() <= ENTRY_BYTES_MAX {
+            // A damaged value would make intact replicas differ, and then fail their full syncs.
+            let is_intact = || entry.with_value(|_| ()).is_ok();
+            if !entry.expired(now) && entry.plain_footprint() <= ENTRY_BYTES_MAX && is_intact() {
                 args.push(entry.key());
                 args.push(&digest_of(entry, store, now).to_le_bytes());
             }

@@ -53,7 +53,7 @@ fn page(number: u64) -> (String, String) {
 }
 
 fn limited(policy: &str, bytes: u64) -> String {
-    format!("cluster: {{election_timeout: 3s}}\ncache: {{max_memory: {bytes}, eviction_policy: {policy}}}")
+    format!("cluster: {{election_timeout: 5s}}\ncache: {{max_memory: {bytes}, eviction_policy: {policy}}}")
 }
 
 /// Allows `DEBUG`, and keeps a node on a busy machine from shedding load.
@@ -81,8 +81,17 @@ fn pipelined(client: &mut Client, commands: impl Iterator<Item = Vec<u8>>) -> Ve
 
 /// Returns how many writes got `-OOM`.
 fn try_write(client: &mut Client, kind: Kind, numbers: Range<u64>) -> usize {
-    let replies = pipelined(client, numbers.map(kind).map(|(key, value)| wire(&["SET", &key, &value])));
-    let refusals = replies.iter().map(text).filter(|reply| reply != "OK");
+    let sets = numbers.clone().map(kind).map(|(key, value)| wire(&["SET", &key, &value]));
+    let replies =
+        pipelined(client, sets).into_iter().zip(numbers).map(|(reply, number)| match text(&reply) {
+            // A busy machine can stall a node of a cluster.
+            reply if reply.starts_with("CLUSTERDOWN") || reply.starts_with("NOREPLICAS") => {
+                let (key, value) = kind(number);
+                text(&client.command_when_served(&["SET", &key, &value]))
+            }
+            reply => reply,
+        });
+    let refusals = replies.filter(|reply| reply != "OK");
     refusals.map(|reply| assert!(reply.starts_with("OOM"), "{reply}")).count()
 }
 

@@ -92,6 +92,10 @@ fn a_full_sync_waits_for_the_repair_of_a_damaged_value() {
     assert_eq!(cluster[leader].query("DEBUG COMPRESSION DAMAGE order:7"), "OK");
     cluster.start(replica);
     damage::wait_for_failure(&cluster[leader], "repl");
+    // The leader compares its keys with the other replica, which must stay in sync for the repair.
+    wait_until("the full sync has been repeated", || {
+        cluster[leader].events().iter().filter(|event| *event == "replication-copy-failed").count() >= 3
+    });
     assert_eq!(cluster[leader].client().text_when_served(&format!("SET order:7 {}", order(7).1)), "OK");
     cluster[replica].wait_until_ready();
     cluster.wait_until_in_sync();
