@@ -44,8 +44,8 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
   flames        a CPU flame graph of one command (default: GET), written to flames.svg. 10 s;
                 requires perf and inferno (cargo install inferno)
   cluster       throughput, latency and failover against Redis Cluster. 5 min; requires redis-server
-  replicated    an unsharded store at replication factor 2 against a Valkey primary with one replica,
-                with and without WAIT, and the CPU use of three idle nodes. 4 min; requires
+  replicated    an unsharded store at its leader and at a replica, against a Valkey primary with
+                as many replicas, and the CPU use of three idle nodes. 6 min; requires
                 valkey-server and valkey-benchmark 9
   resync        the time until a restarted replica of 1 GB is in sync again under load, against a
                 Valkey replica. 10 min; requires valkey-server

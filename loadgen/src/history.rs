@@ -56,18 +56,27 @@ pub async fn run(args: &HistoryArgs, mut interrupted: watch::Receiver<bool>) -> 
         timeout: args.timeout,
         began: Instant::now(),
     });
+    let pin = |target: &String| {
+        Arc::new(Common { targets: vec![target.clone()], options: common.options.clone(), ..*common })
+    };
+    let pinned: Vec<_> = args.target.iter().map(pin).collect();
     let keys = keys(args, began_unix_ms);
     let (end, over) = watch::channel(false);
     let mut workers = JoinSet::new();
     // Start at 1, because `INCR` treats a missing key as 0.
     let next = Arc::new(AtomicI64::new(1));
     for (index, (key, kind)) in keys.iter().enumerate() {
-        for client in 0..usize::from(args.clients) {
+        // A client that also writes soon leaves a server that is cut off, and would miss its stale reads.
+        let is_watched = *kind == KeyKind::Register && index < usize::from(args.watched);
+        let readers = if is_watched { &pinned[..] } else { &[] };
+        let writers = std::iter::repeat_n((&common, false), args.clients.into());
+        for (client, (common, only_reads)) in writers.chain(readers.iter().map(|it| (it, true))).enumerate() {
             let seed = args.seed.wrapping_add((index * usize::from(args.clients) + client) as u64);
             let rng = SmallRng::seed_from_u64(seed);
             let (key, next) = (key.clone(), Arc::clone(&next));
-            let worker = Worker { key, kind: *kind, pause: args.pause, rng, next };
-            let task = worker.work(Caller::new(Arc::clone(&common), index + client), over.clone());
+            let pause = if only_reads { args.pause / 4 } else { args.pause };
+            let worker = Worker { key, kind: *kind, only_reads, pause, rng, next };
+            let task = worker.work(Caller::new(Arc::clone(common), index + client), over.clone());
             workers.spawn(async move { (index, task.await) });
         }
     }

@@ -1,15 +1,19 @@
 #!/usr/bin/env python3
-"""Compares an unsharded store at replication factor 2 with a Valkey primary and one replica.
+"""Compares an unsharded store on three nodes with a Valkey primary that has as many replicas.
 
-The three nodes write a WAL and both Valkey servers an AOF, all synced once per second.
-valkey-benchmark sends every load. The two sides of a case run one after the other, and a ratio
-compares runs of the same round. CPU time is the sum over all processes of a side.
+At replication factor 3, "another node" is an in-sync replica. At factor 2, it has no replica.
+The nodes write a WAL and the Valkey servers an AOF, all synced once per second. valkey-benchmark
+sends GET and SET, and loadgen sends 90 % GET with 10 % SET on Zipf keys.
+
+The two sides of a case run one after the other, and a ratio compares runs of the same round. CPU
+time is the sum over all processes of a side. "Local reads" is the share that a replica served.
 """
 
 import argparse
 import contextlib
 import csv
 import dataclasses
+import json
 import pathlib
 import shlex
 import shutil
@@ -18,6 +22,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.request
 from collections.abc import Callable, Iterator
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
@@ -33,10 +38,11 @@ KEYS = 100_000
 KEY_FORMAT = b"key:%012d"
 KEY = "key:__rand_int__"
 COMMANDS = {"GET": ("GET", KEY), "SET": ("SET", KEY, race.VALUE)}
+ZIPF = "90 % GET, Zipf"
+ZIPF_KEYS = (f"--keys={KEYS}", "--key-pattern=zipf:#", "--key-dist=zipf:0.99", f"--value-size={len(race.VALUE)}")
 CONNECTIONS = 50
 # Like Server's Valkey, the nodes compress nothing and rewrite no file during a run.
 PERSISTENCE = {"mode": "aof_only", "fsync": "periodic", "rewrite_percentage": 0, "snapshot_interval": "30d"}
-STORE = {"replication_factor": 2, "sharded": False}
 # In percent of one core.
 IDLE_TARGET = 2.0
 
@@ -51,50 +57,85 @@ class Endpoint:
     address: str
     cpu_seconds: Callable[[], float]
     waits: bool = False
+    metrics_url: str = ""
 
     def connect(self) -> Connection:
         return Connection(self.address)
+
+    def reads(self) -> tuple[float, float]:
+        """The reads that the node has served from its replicas, and those that it has forwarded."""
+        if not self.metrics_url:
+            return 0, 0
+        with urllib.request.urlopen(self.metrics_url, timeout=10) as page:
+            lines = page.read().decode().splitlines()
+        names = ("hypercache_cluster_replica_reads_total", "hypercache_cluster_forwarded_reads_total")
+        served, forwarded = (sum(float(line.split()[-1]) for line in lines if line.startswith(name)) for name in names)
+        return served, forwarded
+
+
+@dataclasses.dataclass(frozen=True)
+class Load:
+    command: str
+    pipeline: int
+    connections: int = CONNECTIONS
 
 
 @dataclasses.dataclass(frozen=True)
 class Case:
     """A load at two endpoints, and the throughput that `subject` should reach relative to `base`."""
 
-    command: str
-    pipeline: int
+    load: Load
     subject: str
     base: str
-    target: float
+    target: float | None
 
 
-CASES = (
-    Case("GET", 1, LEADER, VALKEY, 1.0),
-    Case("GET", 16, LEADER, VALKEY, 1.0),
-    Case("SET", 1, LEADER, VALKEY_WAIT, 1.2),
-    Case("SET", 16, LEADER, VALKEY_WAIT, 1.2),
-    Case("SET", 16, LEADER, VALKEY, 0.8),
-    Case("GET", 16, OTHER_NODE, LEADER, 0.7),
-    Case("SET", 16, OTHER_NODE, LEADER, 0.7),
-)
+def against_valkey(load: Load, at_leader: float | None, elsewhere: float | None) -> tuple[Case, Case]:
+    return Case(load, LEADER, VALKEY, at_leader), Case(load, OTHER_NODE, VALKEY, elsewhere)
 
-# One value per round, by command, pipeline depth, endpoint and measure.
-Samples = dict[tuple[str, int, str, str], list[float]]
+
+# By replication factor.
+CASES = {
+    2: (
+        Case(Load("GET", 1), LEADER, VALKEY, 1.0),
+        Case(Load("GET", 16), LEADER, VALKEY, 1.0),
+        Case(Load("SET", 1), LEADER, VALKEY_WAIT, 1.2),
+        Case(Load("SET", 16), LEADER, VALKEY_WAIT, 1.2),
+        Case(Load("SET", 16), LEADER, VALKEY, 0.8),
+        Case(Load("GET", 16), OTHER_NODE, LEADER, 0.7),
+        Case(Load("SET", 16), OTHER_NODE, LEADER, 0.7),
+    ),
+    3: (
+        *against_valkey(Load("GET", 1), 1.0, 1.0),
+        *against_valkey(Load("GET", 16), 1.0, 1.0),
+        *against_valkey(Load("GET", 1, connections=1), 0.95, 0.95),
+        *against_valkey(Load("SET", 1), 0.9, 0.7),
+        *against_valkey(Load("SET", 16), 0.9, 0.7),
+        *against_valkey(Load(ZIPF, 1), None, None),
+        *against_valkey(Load(ZIPF, 16), None, None),
+    ),
+}
+
+# One value per round, by load, endpoint and measure.
+Samples = dict[tuple[Load, str, str], list[float]]
 
 
 @contextlib.contextmanager
-def valkey_pair(command: str, directory: pathlib.Path) -> Iterator[list[Endpoint]]:
-    """Starts a primary and its replica, and waits until the replica is online."""
+def valkey_group(command: str, directory: pathlib.Path, factor: int) -> Iterator[list[Endpoint]]:
+    """Starts a primary and its replicas, and waits until those are online."""
+    replicas = [f"slave{number}" for number in range(factor - 1)]
     program = [*shlex.split(command), "--repl-diskless-sync-delay", "0"]
-    servers = {role: Server(VALKEY, program, directory / role, mode="aof_only") for role in ("primary", "replica")}
+    servers = {role: Server(VALKEY, program, directory / role, mode="aof_only") for role in ("primary", *replicas)}
     with race.ready(servers):
         primary = servers["primary"]
-        with servers["replica"].connect() as connection:
-            connection.ask("REPLICAOF", "127.0.0.1", str(primary.port))
+        for replica in replicas:
+            with servers[replica].connect() as connection:
+                connection.ask("REPLICAOF", "127.0.0.1", str(primary.port))
         deadline = time.monotonic() + 60
         with primary.connect() as connection:
-            while "state=online" not in connection.info("replication").get("slave0", ""):
+            while any("state=online" not in connection.info("replication").get(name, "") for name in replicas):
                 if time.monotonic() > deadline:
-                    raise TimeoutError("Valkey's replica is not online after 60 s")
+                    raise TimeoutError("Valkey's replicas are not online after 60 s")
                 time.sleep(0.05)
 
         def cpu_seconds() -> float:
@@ -103,25 +144,40 @@ def valkey_pair(command: str, directory: pathlib.Path) -> Iterator[list[Endpoint
         yield [Endpoint(name, primary.address, cpu_seconds, name == VALKEY_WAIT) for name in (VALKEY, VALKEY_WAIT)]
 
 
-def cluster_endpoints(cluster: Cluster) -> list[Endpoint]:
-    """The store's leader, and the node that has no replica of the store."""
+def cluster_endpoints(cluster: Cluster, factor: int) -> list[Endpoint]:
+    """The store's leader, and another node: one without a replica of the store, if there is one."""
     state = cluster.nodes[0].door.ask("/api/cluster")
-    (partition,) = (found for found in state["partitions"] if found["replication_factor"] == 2)
+    (partition,) = (found for found in state["partitions"] if found["replication_factor"] == factor)
     (leader,) = (node for node in cluster.nodes if node.name == partition["leader"])
-    (other,) = (node for node in cluster.nodes if node.name not in partition["in_sync"])
-    nodes = {LEADER: leader, OTHER_NODE: other}
-    return [Endpoint(name, node.resp, cluster.processor_seconds) for name, node in nodes.items()]
+    other = min((node for node in cluster.nodes if node is not leader), key=lambda node: node.name in partition["in_sync"])
+    return [
+        Endpoint(LEADER, leader.resp, cluster.processor_seconds),
+        Endpoint(OTHER_NODE, other.resp, cluster.processor_seconds, metrics_url=f"{other.door}/metrics"),
+    ]
 
 
-def send(program: str, endpoint: Endpoint, command: str, pipeline: int, requests: int) -> float:
+def generate(program: str, endpoint: Endpoint, load: Load, requests: int, preload: bool = False) -> float:
+    """Sends so many commands of the Zipf load and returns their rate per second."""
+    shape = [f"--connections={load.connections}", f"--pipeline={load.pipeline}", f"--requests={requests}", "--threads=1"]
+    mix = ["--mix=get=90,set=10", "--rate=max", f"--preload={str(preload).lower()}", "--max-errors=0"]
+    with tempfile.NamedTemporaryFile(suffix=".json") as report:
+        arguments = [program, f"--target={endpoint.address}", *ZIPF_KEYS, *shape, *mix, "--quiet", f"--json={report.name}"]
+        subprocess.run(arguments, check=True, timeout=600)
+        return float(json.loads(pathlib.Path(report.name).read_text())["total"]["rate_reached"])
+
+
+def send(chosen: argparse.Namespace, endpoint: Endpoint, load: Load, requests: int) -> float:
     """Sends so many commands and returns their rate per second. WAIT counts towards neither."""
+    if load.command == ZIPF:
+        return generate(chosen.loadgen, endpoint, load, requests)
+    command, pipeline = load.command, load.pipeline
     batch = pipeline + endpoint.waits
     words = [str(pipeline), *COMMANDS[command], ";", "WAIT", "1", "0"] if endpoint.waits else COMMANDS[command]
     host, port = endpoint.address.rsplit(":", 1)
     # For a sequence of commands, -P counts sequences, and -n counts commands.
     depth = 1 if endpoint.waits else pipeline
-    shape = ["-c", CONNECTIONS, "-r", KEYS, "-P", depth, "-n", max(1, requests // pipeline) * batch]
-    arguments = [program, "--csv", "-h", host, "-p", port, *map(str, shape), "--", *words]
+    shape = ["-c", load.connections, "-r", KEYS, "-P", depth, "-n", max(1, requests // pipeline) * batch]
+    arguments = [chosen.benchmark, "--csv", "-h", host, "-p", port, *map(str, shape), "--", *words]
     done = subprocess.run(arguments, capture_output=True, text=True, check=False, timeout=600)
     rows = [row for row in csv.reader(done.stdout.splitlines()) if len(row) > 6 and row[0] != "test"]
     if done.returncode or not rows:
@@ -129,28 +185,31 @@ def send(program: str, endpoint: Endpoint, command: str, pipeline: int, requests
     return float(rows[-1][1]) * pipeline / batch
 
 
-def measure(chosen: argparse.Namespace, endpoint: Endpoint, command: str, pipeline: int) -> dict[str, float]:
-    """Commands per second, and microseconds of CPU time per command."""
-    requests = chosen.requests if pipeline > 1 else chosen.requests // 8
-    send(chosen.benchmark, endpoint, command, pipeline, requests // 10)
+def measure(chosen: argparse.Namespace, endpoint: Endpoint, load: Load) -> dict[str, float]:
+    """Commands per second, microseconds of CPU time per command, and the share of local reads at a replica."""
+    requests = chosen.requests // (1 if load.pipeline > 1 else 8 if load.connections > 1 else 24)
+    reads_before = endpoint.reads()
+    send(chosen, endpoint, load, requests // 10)
     before = endpoint.cpu_seconds()
-    rate = send(chosen.benchmark, endpoint, command, pipeline, requests)
-    return {"throughput": rate, "cpu": 1e6 * (endpoint.cpu_seconds() - before) / requests}
+    rate = send(chosen, endpoint, load, requests)
+    figures = {"throughput": rate, "cpu": 1e6 * (endpoint.cpu_seconds() - before) / requests}
+    served, forwarded = (after - before for after, before in zip(endpoint.reads(), reads_before, strict=True))
+    return figures | ({"local": served / (served + forwarded)} if served + forwarded else {})
 
 
 def run(chosen: argparse.Namespace, endpoints: dict[str, Endpoint]) -> Samples:
-    loads: dict[tuple[str, int], dict[str, None]] = {}
-    for case in CASES:
-        loads.setdefault((case.command, case.pipeline), {}).update(dict.fromkeys((case.subject, case.base)))
+    loads: dict[Load, dict[str, None]] = {}
+    for case in CASES[chosen.factor]:
+        loads.setdefault(case.load, {}).update(dict.fromkeys((case.subject, case.base)))
     samples: Samples = {}
     for number in range(chosen.rounds):
-        for (command, pipeline), names in loads.items():
+        for load, names in loads.items():
             for name in race.in_turn(names, number):
-                figures = measure(chosen, endpoints[name], command, pipeline)
+                figures = measure(chosen, endpoints[name], load)
                 for key, value in figures.items():
-                    samples.setdefault((command, pipeline, name, key), []).append(value)
+                    samples.setdefault((load, name, key), []).append(value)
                 shown = f"{figures['throughput']:,.0f} ops/s, {figures['cpu']:.2f} µs"
-                print(f"{command} -P {pipeline} at {name}: {shown}", file=sys.stderr, flush=True)
+                print(f"{load.command} -P {load.pipeline} -c {load.connections} at {name}: {shown}", file=sys.stderr, flush=True)
     return samples
 
 
@@ -164,27 +223,32 @@ def idle_percentages(cluster: Cluster, seconds: int) -> list[float]:
     return percentages
 
 
-def table(samples: Samples) -> str:
-    columns = ("Command", "Pipeline depth", "At", "Relative to", "Throughput", "Target", "ops/s", "CPU time", "CPU µs")
-    rows = [list(columns), ["---"] * len(columns)]
-    for case in CASES:
+def table(samples: Samples, factor: int) -> str:
+    columns = ["Command", "Pipeline depth", "Connections", "At", "Relative to", "Throughput", "Target", "ops/s"]
+    columns += ["CPU time", "CPU µs", "Local reads"]
+    rows = [columns, ["---"] * len(columns)]
+    for case in CASES[factor]:
         cells = {}
         for key, style in (("throughput", ",.0f"), ("cpu", ".2f")):
-            sides = [samples[case.command, case.pipeline, name, key] for name in (case.subject, case.base)]
+            sides = [samples[case.load, name, key] for name in (case.subject, case.base)]
             ratios = [subject / base for subject, base in zip(*sides, strict=True)]
             medians = " / ".join(format(statistics.median(side), style) for side in sides)
             cells[key] = (statistics.median(ratios), race.spread(ratios), medians)
         ratio, throughput, rates = cells["throughput"]
-        target = f"{case.target}: {'met' if ratio >= case.target else 'missed'}"
-        load = [case.command, str(case.pipeline), case.subject, case.base]
-        rows.append([*load, throughput, target, rates, *cells["cpu"][1:]])
+        target = f"{case.target}: {'met' if ratio >= case.target else 'missed'}" if case.target else "–"
+        load = [*map(str, dataclasses.astuple(case.load)), case.subject, case.base]
+        shares = samples.get((case.load, case.subject, "local"))
+        local = f"{100 * statistics.median(shares):.1f} %" if shares else "–"
+        rows.append([*load, throughput, target, rates, *cells["cpu"][1:], local])
     return "\n".join(f"| {' | '.join(row)} |" for row in rows)
 
 
 def parse_options() -> argparse.Namespace:
     options = race.options(__doc__, valkey=True)
+    options.add_argument("--factor", type=int, choices=sorted(CASES), default=3, help="the replication factor")
+    options.add_argument("--loadgen", metavar="PROGRAM", help="optimised build of loadgen (default: next to the node)")
     options.add_argument("--benchmark", metavar="PROGRAM", help="valkey-benchmark 9 (default: next to valkey-server)")
-    options.add_argument("--rounds", type=int, default=15)
+    options.add_argument("--rounds", type=int, default=7)
     options.add_argument("--requests", type=int, default=400_000, help="per run; one eighth of this without pipelining")
     options.add_argument("--idle", type=int, default=15, metavar="SECONDS", help="how long to measure the idle nodes")
     chosen: argparse.Namespace = options.parse_args()
@@ -196,6 +260,9 @@ def parse_options() -> argparse.Namespace:
     chosen.benchmark = chosen.benchmark or str(pathlib.Path(str(server)).resolve().with_name("valkey-benchmark"))
     if not shutil.which(chosen.benchmark):
         options.error(f"{chosen.benchmark} is not installed; set its path with --benchmark")
+    chosen.loadgen = chosen.loadgen or str(pathlib.Path(chosen.node).with_name("loadgen"))
+    if chosen.factor == 3 and not shutil.which(chosen.loadgen):
+        options.error(f"{chosen.loadgen} does not exist; set its path with --loadgen")
     return chosen
 
 
@@ -203,24 +270,29 @@ def main() -> None:
     chosen = parse_options()
     with contextlib.ExitStack() as stack:
         directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hypercache-bench.")))
-        cluster = stack.enter_context(Cluster(chosen.node, directory, Loopback(3), PERSISTENCE, STORE))
-        valkey = stack.enter_context(valkey_pair(chosen.valkey, directory))
+        store = {"replication_factor": chosen.factor, "sharded": False}
+        cluster = stack.enter_context(Cluster(chosen.node, directory, Loopback(3), PERSISTENCE, store))
+        valkey = stack.enter_context(valkey_group(chosen.valkey, directory, chosen.factor))
         cluster.wait_until_whole()
-        nodes = cluster_endpoints(cluster)
+        nodes = cluster_endpoints(cluster, chosen.factor)
         for endpoint in (valkey[0], nodes[0]):
             fill(endpoint, KEYS, KEY_FORMAT)
+            if any(case.load.command == ZIPF for case in CASES[chosen.factor]):
+                generate(chosen.loadgen, endpoint, Load(ZIPF, 16), 1000, preload=True)
         samples = run(chosen, {endpoint.name: endpoint for endpoint in (*valkey, *nodes)})
-        if cluster_endpoints(cluster) != nodes:
+        if cluster_endpoints(cluster, chosen.factor) != nodes:
             raise RuntimeError("the leader changed during the run, so the figures are not valid")
         # The last writes are synced, and their memory is released, before the nodes count as idle.
         time.sleep(2)
         idle = idle_percentages(cluster, chosen.idle)
-    print(f"{race.machine()}; {chosen.rounds} rounds; ratios: {race.SPREAD}\n\n{table(samples)}")
+    print(f"{race.machine()}; {chosen.rounds} rounds; ratios: {race.SPREAD}\n\n{table(samples, chosen.factor)}")
     verdict = "met" if statistics.mean(idle) <= IDLE_TARGET else "missed"
     print(f"\nThree idle nodes: mean {statistics.mean(idle):.2f} % of a core, per second {race.spread(idle)}")
     print(f"Target {IDLE_TARGET} %: {verdict}")
-    fields = ("command", "pipeline", "endpoint", "measure")
-    rows = [{**dict(zip(fields, key, strict=True)), "samples": values} for key, values in samples.items()]
+    rows = [
+        {**dataclasses.asdict(load), "endpoint": name, "measure": key, "samples": values}
+        for (load, name, key), values in samples.items()
+    ]
     race.write(chosen, [*rows, {"measure": "idle cpu percent", "samples": idle}])
 
 

@@ -129,6 +129,9 @@ each_suite() {
   $1 generator-long 3 alone 60m 'release root git python3 redis-7.0' \
     'The fault generator with 300 more seeds' \
     'scripts/fault-generator.sh --seeds 21-320'
+  $1 planted-faults 3 alone 15m 'release root git python3 ip mkfs.ext4 redis-7.0' \
+    'The linearizability check and the fault generator find planted bugs in replica reads' \
+    'scripts/planted-faults.sh'
   $1 generator-compose 3 alone 120m 'release root git python3 redis-7.0' \
     'The fault generator at the sizes of the compose file' \
     'scripts/fault-generator.sh --size compose --cases frozen-replica,restart-when-full,restore-during-snapshot

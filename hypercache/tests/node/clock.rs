@@ -2,11 +2,13 @@
 
 use std::path::Path;
 use std::path::PathBuf;
+use std::process::Command;
 
 use hypercache_test_support::TestNode;
 use hypercache_test_support::text;
 use hypercache_test_support::tool;
 use hypercache_test_support::wire;
+use tempfile::TempDir;
 
 use crate::telemetry_support::value_of;
 
@@ -43,21 +45,42 @@ fn shim(directory: &Path) -> PathBuf {
     library
 }
 
+/// A node's wall clock, which a test can set.
+pub struct Clock {
+    directory: TempDir,
+    library: PathBuf,
+}
+
+impl Clock {
+    pub fn new() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let clock = Self { library: shim(directory.path()), directory };
+        clock.set(0);
+        clock
+    }
+
+    /// Makes a process use this clock.
+    pub fn attach(&self, command: &mut Command) {
+        command.env("LD_PRELOAD", &self.library).env("CLOCK_AHEAD", self.directory.path().join("ahead"));
+    }
+
+    /// Puts it so many seconds ahead of the real time.
+    pub fn set(&self, seconds: i64) {
+        let new = self.directory.path().join("new");
+        std::fs::write(&new, seconds.to_string()).unwrap();
+        std::fs::rename(&new, self.directory.path().join("ahead")).unwrap();
+    }
+}
+
 #[test]
 #[cfg(target_os = "linux")]
 fn a_clock_jump_affects_only_ttls() {
-    let directory = tempfile::tempdir().unwrap();
-    let (library, ahead) = (shim(directory.path()), directory.path().join("ahead"));
-    let set = |seconds: i64| {
-        let new = directory.path().join("new");
-        std::fs::write(&new, seconds.to_string()).unwrap();
-        std::fs::rename(&new, &ahead).unwrap();
-    };
-    set(0);
+    let (directory, clock) = (tempfile::tempdir().unwrap(), Clock::new());
+    let set = |seconds| clock.set(seconds);
     let node = TestNode::start_with(|command| {
         std::fs::write(directory.path().join("node.yaml"), "network: { idle_timeout: 1h }\n").unwrap();
         command.arg("--config").arg(directory.path().join("node.yaml"));
-        command.env("LD_PRELOAD", &library).env("CLOCK_AHEAD", &ahead);
+        clock.attach(command);
     });
     let (mut client, mut idle) = (node.client(), node.client());
     assert_eq!(idle.text("PING"), "PONG");

@@ -17,6 +17,8 @@ mod reachability;
 mod recovery;
 mod redis_rs;
 #[cfg(target_os = "linux")]
+mod replica_reads;
+#[cfg(target_os = "linux")]
 mod reservations;
 #[cfg(target_os = "linux")]
 mod routine;

@@ -33,6 +33,9 @@ pub struct HistoryArgs {
     /// Number of clients per key, spread over the servers
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=16))]
     pub clients: u16,
+    /// Number of registers that also have a reader on each server, which thinks a quarter as long and never moves
+    #[arg(long, value_name = "N", default_value_t = 8)]
+    pub watched: u16,
     /// Mean think time between a reply and the client's next request
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, default_value = "60ms")]
     pub pause: Duration,

@@ -71,6 +71,7 @@ impl OperationLog {
 pub struct Worker {
     pub key: String,
     pub kind: KeyKind,
+    pub only_reads: bool,
     /// The mean think time.
     pub pause: Duration,
     pub rng: SmallRng,
@@ -96,7 +97,7 @@ impl Worker {
                     }
                 }
                 KeyKind::Register | KeyKind::Counter => {
-                    let action = self.draw(seen);
+                    let action = if self.only_reads { Action::Get } else { self.draw(seen) };
                     if let Some(operation) = run(&mut caller, &self.key, action).await {
                         if let Outcome::Answered { response: Response::Value(Some(value)), .. } =
                             operation.outcome

@@ -50,6 +50,7 @@
 //! | `BINARY` | The server to test, absolute or relative to the repository. Default: the one that Cargo built. |
 //! | `REDIS_SERVER`, `REDIS8_SERVER`, `VALKEY_SERVER` | The paths of those servers |
 //! | `HYPERCACHE_DEBUG_FORCE_COMPRESSION` | Passed on to the nodes, which then compress every value |
+//! | `HYPERCACHE_DEBUG_REPLICA_READ_FAULT` | Passed on to the nodes, which then serve wrong reads from their replicas |
 //! | `EMITTED_TELEMETRY_DIR` | A directory in which nodes record the events and metrics that they emitted |
 
 #![expect(clippy::unwrap_used, reason = "a failure in the harness fails the test that called it")]
@@ -86,6 +87,7 @@ pub use crate::process::Outcome;
 pub use crate::process::Process;
 pub use crate::process::in_own_process;
 pub use crate::program::FORCE_COMPRESSION;
+pub use crate::program::REPLICA_READ_FAULT;
 pub use crate::program::hypercache;
 pub use crate::program::program;
 pub use crate::program::tool;

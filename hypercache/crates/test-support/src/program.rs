@@ -25,9 +25,12 @@ pub fn program() -> PathBuf {
 /// Makes a node compress every value as soon as it is written.
 pub const FORCE_COMPRESSION: &str = "HYPERCACHE_DEBUG_FORCE_COMPRESSION";
 
+/// Plants a bug in a node's replica reads: `no-lease` or `uncommitted`.
+pub const REPLICA_READ_FAULT: &str = "HYPERCACHE_DEBUG_REPLICA_READ_FAULT";
+
 /// The part of the tests' environment that the nodes inherit.
 pub fn inherited_variables() -> impl Iterator<Item = (OsString, OsString)> {
-    env::vars_os().filter(|(name, _)| name == FORCE_COMPRESSION)
+    env::vars_os().filter(|(name, _)| name == FORCE_COMPRESSION || name == REPLICA_READ_FAULT)
 }
 
 /// The server with this working directory, and only the inherited variables.

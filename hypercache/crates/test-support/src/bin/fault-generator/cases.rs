@@ -59,6 +59,7 @@ pub const CASES: &[Case] = &[
         "unsharded,factor=3,persistence=aof_only,fsync=always,fill=10",
         "fsync-stall:leader@0+1000",
     ),
+    case("isolated-replica", "unsharded,factor=3,eviction=none,fill=10,burst=0", "isolate:replica@500+2000"),
     case("one-way-cut", "unsharded,factor=3,fill=10,orders=1", "cut-link:replica@0+1000"),
     case(
         "slow-backup",

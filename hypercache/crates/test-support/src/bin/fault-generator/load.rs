@@ -22,6 +22,8 @@ use crate::ledger::Outcome;
 use crate::ledger::Span;
 use crate::ledger::Write;
 use crate::operations::Trait;
+use crate::reads;
+use crate::reads::Register;
 use crate::run::Run;
 use crate::shape::MB;
 
@@ -39,6 +41,7 @@ pub struct Load {
     pub progress: Mutex<BTreeMap<(usize, &'static str), Progress>>,
     /// When each node was last told to stop, and when it was ready again.
     pub downtimes: Mutex<Vec<(usize, Span)>>,
+    pub register: Register,
     burst_bytes: AtomicU64,
     pauses: AtomicUsize,
     /// Writers hold this during each write.
@@ -114,6 +117,7 @@ pub fn start<'scope>(run: &'scope Run<'_>, scope: &'scope Scope<'scope, '_>) {
         scope.spawn(move || run.guard(|| write_lanes(run, node, store)));
     }
     scope.spawn(|| run.guard(|| write_strings(run)));
+    reads::start(run, scope);
 }
 
 fn write_lanes(run: &Run<'_>, node: usize, store: &'static str) {

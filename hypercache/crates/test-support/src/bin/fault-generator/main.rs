@@ -14,6 +14,7 @@ mod nodes;
 mod operations;
 mod options;
 mod random;
+mod reads;
 mod run;
 mod scenario;
 mod shape;

@@ -1,0 +1,300 @@
+//! Reads that replicas serve under read leases.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::SeqCst;
+use std::thread;
+use std::time::Duration;
+
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::ClusterBuilder;
+use hypercache_test_support::REPLICA_READ_FAULT;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
+
+use crate::clock::Clock;
+use crate::telemetry_support::value_of;
+
+fn builder() -> ClusterBuilder {
+    Cluster::builder().factor(3).sharded(false).yaml("cluster: {election_timeout: 2s, replica_reads: true}")
+}
+
+/// The leader of the default store, and its replicas.
+fn roles(cluster: &Cluster) -> [usize; 3] {
+    cluster.wait_until_settled();
+    let leader = cluster.leader_of("default", 0);
+    [leader, (leader + 1) % 3, (leader + 2) % 3]
+}
+
+fn served(node: &TestNode) -> f64 {
+    value_of(&node.metrics(), "hypercache_cluster_replica_reads_total")
+}
+
+fn forwarded(node: &TestNode, reason: &str) -> f64 {
+    value_of(&node.metrics(), &format!("hypercache_cluster_forwarded_reads_total{{reason=\"{reason}\"}}"))
+}
+
+/// Repeats a read until the node has served it itself, and returns that reply.
+fn read_locally(node: &TestNode, command: &str) -> String {
+    let (mut client, mut reply) = (node.client(), String::new());
+    wait_until(&format!("the replica serves {command}"), || {
+        let before = served(node);
+        // The first read asks for a lease, which a slow scrape may have outlasted.
+        client.query(command);
+        reply = client.query(command);
+        served(node) == before + 2.0
+    });
+    reply
+}
+
+fn pipeline(client: &mut Client, commands: &[String]) -> Vec<String> {
+    let encode = |command: &String| wire(&command.split(' ').collect::<Vec<_>>());
+    client.send(commands.iter().flat_map(encode).collect::<Vec<_>>());
+    commands.iter().map(|_| text(&client.reply())).collect()
+}
+
+/// The number after a field in a reply that has one element per line.
+fn field(reply: &str, name: &str) -> f64 {
+    let value = reply.lines().skip_while(|line| *line != name).nth(1);
+    value.unwrap_or_else(|| panic!("{name} is not in {reply}")).parse().unwrap()
+}
+
+#[test]
+fn a_replica_answers_like_its_leader() {
+    let cluster = builder().start();
+    let [leader, replica, other] = roles(&cluster).map(|node| &cluster[node]);
+    let members: String = (0..600).map(|number| format!(" m{number} {number}")).collect();
+    for write in ["SET s text EX 1000", "RPUSH l a b", "ZADD z 1 a 2 b", "XADD x 1-1 f v", "JSON.SET j $ [1]"]
+    {
+        leader.query(write);
+    }
+    for write in ["HSET h", "SADD t"] {
+        leader.query(&format!("{write}{members}"));
+    }
+    let reads = "GET s,MGET s none,EXISTS s l,EXPIRETIME s,LRANGE l 0 -1,ZRANGE z 0 -1,XRANGE x - +,JSON.GET j,HGETALL h,\
+                 SMEMBERS t,SINTER t t,GET l,GET none";
+    for read in reads.split(',') {
+        assert_eq!(read_locally(replica, read), leader.query(read), "{read}");
+    }
+    let before = (served(replica), forwarded(replica, "command"));
+    for read in ["HSCAN h 0", "OBJECT IDLETIME s", "TOUCH s", "CLIENT TRACKING ON; GET s"] {
+        replica.query(read);
+    }
+    assert_eq!((served(replica), forwarded(replica, "command")), (before.0, before.1 + 4.0));
+
+    // A read sees the writes before it, through any node and within a pipeline.
+    let mut clients = [leader, replica, other].map(TestNode::client);
+    for number in 0..150 {
+        let value = number.to_string();
+        assert_eq!(clients[number % 3].text(&format!("SET n {value}")), "OK");
+        clients.iter_mut().for_each(|client| assert_eq!(client.text("GET n"), value));
+        let replies = pipeline(&mut clients[1], &["GET n", "INCR n", "GET n"].map(String::from));
+        assert_eq!(replies, [number, number + 1, number + 1].map(|it| it.to_string()));
+    }
+    assert_eq!(read_locally(replica, "GET n"), "150");
+    assert_eq!(leader.query("SELECT 1; SET n swapped; SWAPDB 0 1"), "OK");
+    assert_eq!(replica.query("GET n"), "swapped");
+    assert_eq!(read_locally(replica, "GET n"), "swapped");
+    assert_eq!(other.query("FLUSHALL"), "OK");
+    assert_eq!(replica.query("EXISTS n"), "0");
+
+    assert_eq!(leader.query("CONFIG SET replica-reads no"), "OK");
+    let before = served(replica);
+    assert_eq!(replica.query("GET never"), "");
+    assert_eq!((served(replica), forwarded(replica, "disabled")), (before, 1.0));
+}
+
+#[test]
+fn a_subscriber_reads_the_write_that_it_was_told_about() {
+    let cluster = builder().faults().start();
+    let [leader, replica, other] = roles(&cluster);
+    assert_eq!(cluster[leader].query("SET key old"), "OK");
+    let mut subscriber = cluster[other].client();
+    subscriber.run("SUBSCRIBE changes");
+    assert_eq!(read_locally(&cluster[replica], "GET key"), "old");
+    let (mut writer, mut reader) = (cluster[leader].client(), cluster[replica].client());
+    cluster.cut(leader, replica);
+    let transaction = ["MULTI", "SET key new", "PUBLISH changes key", "EXEC"];
+    transaction.iter().for_each(|command| writer.send(wire(&command.split(' ').collect::<Vec<_>>())));
+    subscriber.reply();
+    reader.set_timeout(Duration::from_millis(100));
+    reader.send(wire(&["GET", "key"]));
+    assert!(reader.read_reply().is_err(), "the replica has answered without its leader");
+    cluster.heal();
+    assert_eq!(cluster[replica].client().text_when_served("GET key"), "new");
+}
+
+#[test]
+fn a_write_to_several_partitions_appears_at_once() {
+    let cluster = builder().sharded(true).start();
+    cluster.wait_until_settled();
+    let mut writer = cluster[0].client();
+    // `MSETNX` needs one leader for all its keys.
+    let (tag, mut keys) = (cluster.tag_led_by(0), Vec::new());
+    wait_until("six keys have one leader", || {
+        let key = format!("key{}", writer.text("INCR candidates"));
+        if writer.text(&format!("MSETNX {tag}{key} 0 {key} 0")) == "1" {
+            keys.push(key);
+        }
+        keys.len() == 6
+    });
+    let (read, is_done, floor) =
+        (format!("MGET {}", keys.join(" ")), AtomicBool::new(false), AtomicU64::new(0));
+    read_locally(&cluster[1], &read);
+    let check = |node: usize| {
+        let mut client = cluster[node].client();
+        for key in keys.iter().cycle().take_while(|_| !is_done.load(SeqCst)) {
+            let values = client.query(&read);
+            assert!(values.lines().all(|value| Some(value) == values.lines().next()), "{values}");
+            let least = floor.load(SeqCst);
+            let value = client.text(&format!("GET {key}")).parse().unwrap();
+            assert!(value >= least, "{key} is {value} after a client has seen {least}");
+            floor.fetch_max(value, SeqCst);
+        }
+    };
+    thread::scope(|scope| {
+        for node in 0..3 {
+            scope.spawn(move || check(node));
+        }
+        for number in 1..=200 {
+            writer.text(&keys.iter().fold("MSET".to_owned(), |line, key| format!("{line} {key} {number}")));
+        }
+        is_done.store(true, SeqCst);
+    });
+    assert_eq!(read_locally(&cluster[2], &read), ["200"; 6].join("\n"));
+}
+
+#[test]
+fn reads_at_a_replica_count_at_the_leader() {
+    let cluster = builder().start();
+    let [leader, replica, _] = roles(&cluster).map(|node| &cluster[node]);
+    let value = "v".repeat(1000);
+    for policy in ["lru", "lfu"] {
+        leader.query(&format!("STORE CREATE {policy} MAXMEMORY 1mb EVICTION {policy} VALUECOMPRESSION no"));
+        cluster.wait_until_settled();
+        let first = cluster.leader_of(policy, 0);
+        let (leader, replica) = (&cluster[first], &cluster[(first + 1) % 3]);
+        let (mut writer, mut reader) = (leader.client(), replica.client());
+        let hot: Vec<_> = (0..10).map(|key| format!("STRLEN hot:{key}")).collect();
+        [&mut writer, &mut reader]
+            .into_iter()
+            .for_each(|client| _ = client.text(&format!("SELECT {policy}")));
+        (0..10).for_each(|key| assert_eq!(writer.text_when_served(&format!("SET hot:{key} {value}")), "OK"));
+        for round in 0..30 {
+            wait_until("the replica serves the hot keys", || {
+                let before = served(replica);
+                assert_eq!(pipeline(&mut reader, &hot), ["1000"; 10], "{policy}, round {round}");
+                served(replica) == before + 10.0
+            });
+            // This waits until the leader has counted the connection's reads.
+            reader.text("OBJECT ENCODING none");
+            pipeline(
+                &mut writer,
+                &(0..100).map(|key| format!("SET cold:{round}:{key} {value}")).collect::<Vec<_>>(),
+            );
+            // The access clock ticks 16 times per second.
+            thread::sleep(Duration::from_millis(30));
+        }
+        assert!(writer.text("DBSIZE").parse::<u32>().unwrap() < 1100);
+    }
+    assert_eq!(leader.query("SET page:1 v"), "OK");
+    read_locally(replica, "GET page:1");
+    let hits =
+        || cluster.running().map(|node| field(&node.query("INFO stats").replace(':', "\n"), "keyspace_hits"));
+    let before = (hits().collect::<Vec<_>>(), served(replica));
+    pipeline(&mut replica.client(), &vec!["GET page:1".to_owned(); 2000]);
+    assert!(served(replica) > before.1);
+    assert_eq!(hits().sum::<f64>() - before.0.iter().sum::<f64>(), 2000.0);
+    wait_until("the leader's curve has the reads", || field(&leader.query("MRC"), "lookups") >= 2000.0);
+    assert!(leader.query("HOTKEYS TOP").contains("page:1"));
+}
+
+#[test]
+fn expiry_follows_the_leaders_clock() {
+    let mut cluster = builder()
+        .yaml(
+            "{cluster: {election_timeout: 2s, replica_reads: true}, security: {enable_debug_command: local}}",
+        )
+        .build();
+    let clocks = [(); 3].map(|()| Clock::new());
+    (0..3).for_each(|node| cluster.start_with(node, |command| clocks[node].attach(command)));
+    let [leader, slow, fast] = roles(&cluster);
+    clocks[slow].set(-3600);
+    clocks[fast].set(3600);
+    let mut client = cluster[leader].client();
+    assert_eq!(client.query("DEBUG SET-ACTIVE-EXPIRE 0; SET long v EX 1000; SET jumps v EX 500"), "OK");
+    for node in [slow, fast] {
+        let ttl: u32 = read_locally(&cluster[node], "TTL long").parse().unwrap();
+        assert!((900..=1000).contains(&ttl), "{ttl}");
+    }
+    assert_eq!(client.query("SET short v PX 300; HSET hash a 1 b 2"), "2");
+    client.query("HPEXPIRE hash 300 FIELDS 1 a");
+    let mut reader = cluster[slow].client();
+    wait_until("the leader hides the key and the field", || {
+        reader.query("MGET short long");
+        client.query("KEYS short").is_empty() && client.query("HEXISTS hash a") == "0"
+    });
+    assert_eq!((reader.query("GET short"), reader.query("HGETALL hash")), (String::new(), "b\n2".to_owned()));
+
+    assert_eq!(read_locally(&cluster[slow], "GET jumps"), "v");
+    clocks[leader].set(600);
+    assert_eq!((client.query("KEYS jumps"), reader.query("GET jumps")), (String::new(), String::new()));
+}
+
+/// Cuts a replica off during a write. Returns whether it served the old value after the other replica had served the new
+/// one, and whether it did so after the write was acknowledged.
+fn stale_reads(cluster: &Cluster) -> [bool; 2] {
+    let [leader, cut, other] = roles(cluster);
+    let mut writer = cluster[leader].client();
+    assert_eq!(writer.text_when_served("SET key old"), "OK");
+    [other, cut].into_iter().for_each(|node| assert_eq!(read_locally(&cluster[node], "GET key"), "old"));
+    let (mut first, mut late) = (cluster[other].client(), [(); 2].map(|()| cluster[cut].client()));
+    let mut is_old = |at: usize| {
+        late[at].set_timeout(Duration::from_millis(300));
+        late[at].send(wire(&["GET", "key"]));
+        late[at].read_reply().is_ok_and(|reply| text(&reply) == "old")
+    };
+    cluster.cut(leader, cut);
+    cluster.cut(cut, leader);
+    writer.send(wire(&["SET", "key", "new"]));
+    while first.text("GET key") == "old" {}
+    let after_read = is_old(0);
+    let after_write = text(&writer.reply()) == "OK" && is_old(1);
+    cluster.heal();
+    [after_read, after_write]
+}
+
+#[test]
+fn a_replica_that_is_cut_off_serves_no_stale_read() {
+    assert_eq!(stale_reads(&builder().faults().start()), [false, false]);
+}
+
+#[test]
+fn planted_bugs_cause_stale_reads() {
+    for (fault, symptom) in [("uncommitted", 0), ("no-lease", 1)] {
+        let cluster = builder().faults().env(REPLICA_READ_FAULT, fault).start();
+        // On a busy machine, the lease may end before the read.
+        assert!((0..10).any(|_| stale_reads(&cluster)[symptom]), "{fault}");
+    }
+}
+
+#[test]
+fn a_paused_replica_serves_no_stale_read() {
+    let cluster = builder().start();
+    let [leader, replica, _] = roles(&cluster);
+    assert_eq!(cluster[leader].query("SET key old"), "OK");
+    let mut reader = cluster[replica].client();
+    assert_eq!(
+        (reader.text("PING"), read_locally(&cluster[replica], "GET key")),
+        ("PONG".into(), "old".into())
+    );
+    cluster[replica].freeze();
+    assert_eq!(cluster[leader].client().text_when_served("SET key new"), "OK");
+    reader.send(wire(&["GET", "key"]));
+    cluster[replica].resume();
+    assert_eq!(text(&reader.reply()), "new");
+    assert_eq!(read_locally(&cluster[replica], "GET key"), "new");
+}
