@@ -9,6 +9,8 @@ use crate::client::Session;
 use crate::client::hold::Hold;
 use crate::command::Call;
 use crate::command::Execution;
+use crate::command::spec::Flags;
+use crate::config::PlacementGroup;
 use crate::engine::Executor;
 use crate::engine::replica_read::ReadKind;
 use crate::engine::replica_read::ReplicaRead;
@@ -17,6 +19,7 @@ use crate::resp::ReplyWriter;
 use crate::routing::Router;
 use crate::routing::routed::held;
 use crate::store::streams::ForwardReason;
+use crate::store::streams::Partition;
 use crate::telemetry::catalogue;
 
 #[derive(Debug)]
@@ -37,15 +40,28 @@ impl Router {
         });
     }
 
-    /// Tries to serve a read whose keys another node leads.
+    /// Whether a command is a read of an unsharded store that this node does not lead, and is not redirected.
     #[inline]
+    pub(super) fn reads_from_unsharded_replica(&self, call: &Call<'_>, session: &Session) -> bool {
+        let follows = |group: PlacementGroup| {
+            !group.is_sharded()
+                && self.registry.streams().is_some_and(|it| !it.leads(Partition { group, number: 0 }))
+        };
+        call.command.spec.flags.has(Flags::READONLY)
+            && self.registry.get(session.store).is_some_and(|store| follows(store.group()))
+            && (!session.redirected || session.reads_replicas)
+            && ReadKind::of(call.command) != ReadKind::Other
+    }
+
+    /// Tries to serve a read whose keys another node leads.
     pub(super) fn serve_read(
         &self,
         inner: &impl Executor,
-        (call, kind): (&Call<'_>, ReadKind),
+        call: &Call<'_>,
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> ReplicaRead {
+        let kind = ReadKind::of(call.command);
         if kind == ReadKind::Statistics
             && let Some(held) = self.await_report(session)
         {

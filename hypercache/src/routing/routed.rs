@@ -56,7 +56,11 @@ use crate::routing::unsharded::common_group;
 use crate::routing::waits::is_wait;
 use crate::store::Registry;
 use crate::store::Selected;
+use crate::store::streams::ForwardReason;
 use crate::telemetry::catalogue;
+
+/// The parts of a command, and the map that they were planned with.
+type Planned = (Guard<Arc<ClusterMap>>, Vec<Part>, Join);
 
 /// What happens when the wait of a session ends; the type in `Waiting::router`.
 enum AfterWait {
@@ -119,6 +123,14 @@ impl<E: Executor> Routed<E> {
         if let Run::Session(command) = call.command.spec.run {
             return self.about_session(router, command, call, session, reply);
         }
+        // Such a read needs no plan to know that another node leads its keys.
+        let mut refusal = None;
+        if router.reads_from_unsharded_replica(call, session) {
+            match router.serve_read(&self.inner, call, session, reply) {
+                Ok(outcome) => return outcome,
+                Err(reason) => refusal = Some(reason),
+            }
+        }
         let map = match session.outbox.get::<Outbox>() {
             Some(outbox) => {
                 reply.expect_copies(memory::COPIES);
@@ -154,25 +166,26 @@ impl<E: Executor> Routed<E> {
                 }
                 done => return done,
             },
-            Plan::Ask(parts, join) => return self.ask(router, (map, parts, join), call, session, reply),
+            Plan::Ask(parts, join) => {
+                return self.ask(router, ((map, parts, join), refusal), call, session, reply);
+            }
         };
         self.forward(router, (map, parts, join), call, session, reply)
     }
 
-    /// Forwards a command, unless it is a read that this node's replica can serve.
+    /// Forwards a command, unless it is a read that this node's replica can serve. `refusal` is the result of an earlier attempt.
     fn ask(
         &self,
         router: &Arc<Router>,
-        plan: (Guard<Arc<ClusterMap>>, Vec<Part>, Join),
+        (plan, refusal): (Planned, Option<ForwardReason>),
         call: &Call<'_>,
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
-        let kind = ReadKind::of(call.command);
-        if kind == ReadKind::Other {
+        if ReadKind::of(call.command) == ReadKind::Other {
             return self.forward(router, plan, call, session, reply);
         }
-        let reason = match router.serve_read(&self.inner, (call, kind), session, reply) {
+        let reason = match refusal.map_or_else(|| router.serve_read(&self.inner, call, session, reply), Err) {
             Ok(outcome) => return outcome,
             Err(reason) => reason,
         };
@@ -187,7 +200,7 @@ impl<E: Executor> Routed<E> {
     fn forward(
         &self,
         router: &Arc<Router>,
-        (map, mut parts, join): (Guard<Arc<ClusterMap>>, Vec<Part>, Join),
+        (map, mut parts, join): Planned,
         call: &Call<'_>,
         session: &mut Session,
         reply: &mut ReplyWriter,
