@@ -223,7 +223,11 @@ impl Registry {
     /// As `compress_loaded`, until everything fits or nothing is left to compress. No shard may stay locked.
     pub fn compress_all_loaded(&self) {
         for store in self.all() {
-            while self.fit(store, true) == Relief::Later {}
+            // Compressing by the excess is not enough if it adds a dictionary.
+            let mut before = usize::MAX;
+            while self.fit(store, true) == Relief::Later || store.census().total_bytes() < before {
+                before = store.census().total_bytes();
+            }
         }
         self.is_as_loaded.store(self.compression_stats().keys > 0, Relaxed);
     }
