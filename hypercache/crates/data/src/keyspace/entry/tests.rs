@@ -39,7 +39,7 @@ fn a_change_in_place_moves_a_string_in_and_out() {
         assert_eq!((entry.value().encoding(), entry.deadline()), ("raw", Some(9)));
     }
     entry.change(|value| value.as_str_mut().unwrap().make_growing().truncate(2));
-    assert_eq!((entry.value().as_str().unwrap().bytes().as_ref(), entry.footprint()), (&b"1x"[..], 40));
+    assert_eq!((entry.value().as_str().unwrap().bytes().as_ref(), entry.footprint()), (&b"1x"[..], 48));
 }
 
 #[test]

@@ -64,8 +64,8 @@ fn every_kind_round_trips() {
             let taken = piece.take_own();
             assert_eq!(taken.is_some(), boxed);
             if let Some(taken) = taken {
-                assert_eq!(taken, value);
-                check(&piece, deadline, key, &Str::Int(0).into());
+                assert_eq!((taken, piece.value()), (value.clone(), ValueRef::Str(StrRef::Int(0))));
+                assert_eq!((piece.key(), piece.deadline()), (key, deadline));
             } else {
                 check(&piece, deadline, key, &value);
             }
