@@ -17,6 +17,8 @@ use crate::telemetry::nanoseconds;
 
 /// How long the thread sleeps unless it is woken. This also bounds the delay of eviction reports.
 const PAUSE: Duration = Duration::from_millis(100);
+/// The same while no limit is near.
+const IDLE_PAUSE: Duration = Duration::from_millis(500);
 /// Eviction works in slices with a break after each, so that commands can run.
 const WORK: Duration = Duration::from_micros(200);
 const BREAK: Duration = Duration::from_micros(100);
@@ -41,7 +43,7 @@ impl EvictionThread {
                     // A plain sleep, because every write wakes the thread and would end the break.
                     std::thread::sleep(BREAK);
                 } else {
-                    stores.eviction().wait(PAUSE);
+                    stores.eviction().wait(if is_near_a_limit(&stores) { PAUSE } else { IDLE_PAUSE });
                 }
                 let freed;
                 (freed, more) = evictor.relieve(unix_millis(), WORK);
@@ -66,4 +68,10 @@ impl EvictionThread {
         // The panic hook has already logged any panic.
         drop(self.thread.join());
     }
+}
+
+/// Whether a store has a limit of its own, or the node has used half of its limit.
+fn is_near_a_limit(registry: &Registry) -> bool {
+    (1..=2 * registry.used_bytes()).contains(&registry.eviction_target_bytes())
+        || registry.all().any(|store| store.limit_bytes() != 0)
 }

@@ -31,6 +31,7 @@ use openraft::ChangeMembers;
 use openraft::Config;
 use openraft::EmptyNode;
 use openraft::Instant as _;
+use openraft::ServerState;
 use openraft::SnapshotPolicy;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::ClientWriteError;
@@ -144,18 +145,37 @@ struct Running {
 
 impl Running {
     /// Publishes the metadata once it is current, and waits until Raft ends. Returns the reason if it failed.
-    async fn ended(&self) -> Option<String> {
+    async fn ended(&self, heartbeat: Duration) -> Option<String> {
         if self.raft.wait_for_recovery(None).await.is_ok() {
             self.machine.publish();
         }
-        // This channel closes when Raft ends. Unlike the full metrics, it does not change on every tick.
-        let mut server = self.raft.server_metrics();
-        while server.changed().await.is_ok() {}
+        self.pause_ticks(heartbeat).await;
         let metrics = self.raft.metrics().borrow_watched().clone();
         match metrics.running_state {
             Err(openraft::errors::Fatal::Stopped) => None,
             Err(fatal) => Some(fatal.to_string()),
             Ok(()) => Some("unknown".to_owned()),
+        }
+    }
+
+    /// Until Raft ends, stops its timer while this node is a follower and may not stand for election anyway. The timer
+    /// fires five times per heartbeat, which is much of an idle node's work.
+    async fn pause_ticks(&self, heartbeat: Duration) {
+        // This channel closes when Raft ends. Unlike the full metrics, it does not change on every tick.
+        let mut server = self.raft.server_metrics();
+        loop {
+            let state = server.borrow_watched().state;
+            let (now, end) = (Instant::now(), self.transport.vote_guard.end());
+            let is_guarded = now < end && matches!(state, ServerState::Follower | ServerState::Learner);
+            self.raft.runtime_config().tick(!is_guarded);
+            let changed = tokio::select! {
+                biased;
+                changed = server.changed() => changed.is_ok(),
+                () = tokio::time::sleep_until(if is_guarded { end } else { now + heartbeat }), if state != ServerState::Leader => true,
+            };
+            if !changed {
+                return;
+            }
         }
     }
 
@@ -403,7 +423,7 @@ impl RaftGroup {
             let running = self.running.load_full();
             let later = tokio::select! {
                 biased;
-                failure = running.ended() => {
+                failure = running.ended(self.setup.config.heartbeat) => {
                     let Some(reason) = failure else { return };
                     ConsensusFailed { message: &reason }.emit();
                     None

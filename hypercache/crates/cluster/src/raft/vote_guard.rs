@@ -61,6 +61,11 @@ impl VoteGuard {
         Instant::now() < self.state.lock().until
     }
 
+    /// When the guard ends, unless it is extended.
+    pub fn end(&self) -> Instant {
+        self.state.lock().until
+    }
+
     /// The longest time for which an earlier leader may still rely on being the only one.
     pub fn longest(&self) -> Duration {
         self.state.lock().longest.max(self.own)
