@@ -172,6 +172,7 @@ impl State {
             let Reads { is_leased, confirmed, holders, inherited } = node.reads;
             let may_ask = self.has_reads && partition.in_sync.contains(&id(at));
             text.extend([u8::from(is_leased), confirmed, holders, inherited, u8::from(may_ask)]);
+            text.extend(node.known.map(|(.., seen)| u8::from(self.has_reads && seen != 0)));
             let talks = node.known.iter();
             text.extend(talks.flat_map(|(log, process, seen)| [*log, *process, u8::from(*seen >= touched)]));
             text.push(u8::from(self.metadata.map.is_live(id(at))));
@@ -289,7 +290,9 @@ impl Model {
             Step::Replicate(from, to) => {
                 let has_changed = node(from).known[to].0 != node(from).log
                     || node(from).known[to].1 != node(to).process
-                    || node(to).log != node(from).log;
+                    || node(to).log != node(from).log
+                    // A read lease needs the replica's position, even before the first write.
+                    || self.has_reads && node(from).known[to].2 == 0;
                 from != to
                     && state.leads(from)
                     && node(to).is_up

@@ -120,11 +120,15 @@ fn with_reads(nodes: usize, failures: u8, flaw: Flaw) -> Model {
     Model { nodes, failures, flaw, begins_alone: false, has_reads: true, may_unassign: false }
 }
 
-#[test]
-fn no_order_of_events_lets_a_replica_serve_a_stale_read() {
-    let found = with_reads(2, 1, Flaw::None).search();
-    println!("{found:?} states");
-    assert!(found.is_ok_and(|states| states > 1000));
+mod slow {
+    use super::*;
+
+    #[test]
+    fn no_order_of_events_lets_a_replica_serve_a_stale_read() {
+        let found = with_reads(2, 1, Flaw::None).search();
+        println!("{found:?} states");
+        assert!(found.is_ok_and(|states| states > 1000));
+    }
 }
 
 /// Takes minutes and some gigabytes.
