@@ -31,7 +31,7 @@ const DEBUG: &[Spec] = &[
     node("COMPRESSION", -3, &Handler::new(compression)).with(Flags::NO_MULTI).doc(
         "8.8.0",
         "Makes this node compress every value as soon as it is written, or damages a compressed value on this node.",
-        "FORCE | DAMAGE key",
+        "<FORCE | DAMAGE key>",
         "O(N) where N is the size of all data",
     ),
     debug::DIGEST,

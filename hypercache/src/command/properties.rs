@@ -399,7 +399,8 @@ proptest! {
             bench.table(&[("SET a foobar", "+OK"), ("HSET b 1 1 foobar 1.5", ":2"), ("JSON.SET c $ [1,{}]", "+OK")]);
             bench.listen();
         }
-        prop_assert!(benches[1].run_line("DEBUG OBJECT b").contains("compressed:1"));
+        let are_compressed = benches.each_mut().map(|bench| bench.run_line("DEBUG OBJECT b").contains("compressed:1"));
+        prop_assert_eq!(are_compressed, [false, true]);
         for (words, passed) in stream {
             let [raw, compressed] = benches.each_mut().map(|bench| {
                 bench.advance(passed);
