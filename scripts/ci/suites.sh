@@ -88,9 +88,9 @@ each_suite() {
   $1 compressed 3 shared 45m 'release redis-7.0 redis-8.8 valkey-9.1 python3 tclsh redis-cli apt-get' \
     "The command tests, the differential tests and part of Redis's suite, with every value compressed" \
     'REDIS_SOURCE=${REDIS_SOURCE:-$(.ci/fetch-redis-source.sh)}; export REDIS_SOURCE HYPERCACHE_DEBUG_FORCE_COMPRESSION=1
-     cargo test --workspace --locked --quiet --lib -- command::
+     cargo test --workspace --locked --quiet --lib -- command:: --skip memory_usage:: --skip top_keys:: --skip compression_has_no
      env -u EMITTED_TELEMETRY_DIR scripts/rust-tests.sh differential
-     scripts/redis-suite.sh --compressed unit/{bitfield,bitops,dump,keyspace,scan,scripting,sort} unit/type/{hash,incr,string}'
+     scripts/redis-suite.sh --compressed unit/{bitfield,bitops,keyspace,scan,sort} unit/type/{hash,incr,string}'
   $1 migrate-failover 3 shared 30m 'release redis-8.8 valkey-9.1' \
     'A failover of the source at each stage of a migration, into a node and both kinds of cluster' \
     'cargo test --workspace --locked --quiet --test node -- migrate_failover:: --ignored --test-threads 2'

@@ -12,6 +12,7 @@ use crate::telemetry::meters::ERROR_TYPES;
 /// How server-side failures with the code `ERR` begin.
 const SERVER_TEXTS: &[&str] = &[
     "the node that owns the key did not respond",
+    "the compressed value is damaged",
     "the write may be lost",
     "what was changed may be lost",
     "the forwarded request could not be executed",

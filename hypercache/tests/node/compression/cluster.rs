@@ -29,6 +29,11 @@ fn assert_all_hold(cluster: &Cluster, numbers: &Range<u64>, count: u64) {
     }
 }
 
+#[track_caller]
+fn wait_for_full_sync(replica: &TestNode) {
+    wait_until("a full sync has ended", || replica.events().iter().any(|it| it == "replication-copy-taken"));
+}
+
 fn resync_and_fail_over_when_full(policy: &str) {
     let mut cluster = start(policy, [LIMIT; 3]);
     let leader = cluster.leader_of("default", 0);
@@ -42,6 +47,7 @@ fn resync_and_fail_over_when_full(policy: &str) {
     cluster.wipe(replica);
     cluster.start(replica);
     cluster[replica].wait_until_ready();
+    wait_for_full_sync(&cluster[replica]);
     cluster.wait_until_in_sync();
     assert_all_hold(&cluster, &numbers, count);
 
@@ -80,24 +86,22 @@ fn a_replica_with_the_smallest_limit_compresses_before_its_leader_evicts_or_refu
     }
 }
 
+/// One replica differs and needs a full sync. The other must stay in sync, or the repair would be refused.
 #[test]
 fn a_full_sync_waits_for_the_repair_of_a_damaged_value() {
-    let mut cluster = start("none", [LIMIT; 3]);
+    let cluster = start("none", [LIMIT; 3]);
     let leader = cluster.leader_of("default", 0);
-    let replica = (leader + 1) % 3;
-    cluster[leader].query("DEBUG COMPRESSION FORCE");
-    write(&cluster[leader], order, 0..100);
-    cluster.kill(replica);
-    cluster.wipe(replica);
-    assert_eq!(cluster[leader].query("DEBUG COMPRESSION DAMAGE order:7"), "OK");
-    cluster.start(replica);
-    damage::wait_for_failure(&cluster[leader], "repl");
-    // The leader compares its keys with the other replica, which must stay in sync for the repair.
-    wait_until("the full sync has been repeated", || {
-        cluster[leader].events().iter().filter(|event| *event == "replication-copy-failed").count() >= 3
-    });
-    assert_eq!(cluster[leader].client().text_when_served(&format!("SET order:7 {}", order(7).1)), "OK");
-    cluster[replica].wait_until_ready();
+    let (leader, replica) = (&cluster[leader], &cluster[(leader + 1) % 3]);
+    cluster.running().for_each(|node| assert_eq!(node.query("DEBUG COMPRESSION FORCE"), "OK"));
+    write(leader, order, 0..400);
+    for (node, numbers) in [(leader, 0..200), (replica, 200..400)] {
+        wait_for_compressed_keys(node, 400);
+        let commands = numbers.map(|number| wire(&["DEBUG", "COMPRESSION", "DAMAGE", &order(number).0]));
+        assert!(pipelined(&mut node.client(), commands).iter().all(|reply| text(reply) == "OK"));
+    }
+    damage::wait_for_failure(leader, "replication-copy-failed");
+    write(leader, order, 0..200);
+    wait_for_full_sync(replica);
     cluster.wait_until_in_sync();
-    assert_all_hold(&cluster, &(0..100), 100);
+    assert_all_hold(&cluster, &(0..400), 400);
 }

@@ -34,7 +34,7 @@ fn commands_fail_until_the_key_is_deleted_or_overwritten() {
     let others: Vec<_> =
         replies.filter(|(_, reply)| !reply.contains("compressed value is damaged")).collect();
     assert!(others.is_empty(), "{others:?}");
-    assert_eq!(node.get("/api/cache/s").status, 500);
+    assert_eq!(node.get("/api/cache/s").status, 503);
     wait_until("the damage is logged", || {
         node.events().iter().any(|event| event == "compression-value-damaged")
     });
