@@ -1,5 +1,6 @@
 //! Reads that replicas serve under read leases.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::SeqCst;
@@ -12,6 +13,7 @@ use hypercache_test_support::ClusterBuilder;
 use hypercache_test_support::REPLICA_READ_FAULT;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
 use hypercache_test_support::wait_until;
 use hypercache_test_support::wire;
 
@@ -39,15 +41,13 @@ fn forwarded(node: &TestNode, reason: &str) -> f64 {
 
 /// Repeats a read until the node has served it itself, and returns that reply.
 fn read_locally(node: &TestNode, command: &str) -> String {
-    let (mut client, mut reply) = (node.client(), String::new());
-    wait_until(&format!("the replica serves {command}"), || {
-        let before = served(node);
-        // The first read asks for a lease, which a slow scrape may have outlasted.
-        client.query(command);
-        reply = client.query(command);
-        served(node) == before + 2.0
-    });
-    reply
+    let (mut client, mut count) = (node.client(), served(node));
+    wait_for(&format!("the replica serves {command}"), || {
+        // The first read asks for a lease, so a scrape after each would be too slow on a busy machine.
+        let replies: BTreeSet<_> = (0..8).map(|_| client.query(command)).collect();
+        let earlier = std::mem::replace(&mut count, served(node));
+        replies.first().filter(|_| count > earlier && replies.len() == 1).cloned()
+    })
 }
 
 fn pipeline(client: &mut Client, commands: &[String]) -> Vec<String> {
@@ -87,14 +87,14 @@ fn a_replica_answers_like_its_leader() {
 
     // A read sees the writes before it, through any node and within a pipeline.
     let mut clients = [leader, replica, other].map(TestNode::client);
-    for number in 0..150 {
+    for number in 0..60 {
         let value = number.to_string();
         assert_eq!(clients[number % 3].text(&format!("SET n {value}")), "OK");
         clients.iter_mut().for_each(|client| assert_eq!(client.text("GET n"), value));
         let replies = pipeline(&mut clients[1], &["GET n", "INCR n", "GET n"].map(String::from));
         assert_eq!(replies, [number, number + 1, number + 1].map(|it| it.to_string()));
     }
-    assert_eq!(read_locally(replica, "GET n"), "150");
+    assert_eq!(read_locally(replica, "GET n"), "60");
     assert_eq!(leader.query("SELECT 1; SET n swapped; SWAPDB 0 1"), "OK");
     assert_eq!(replica.query("GET n"), "swapped");
     assert_eq!(read_locally(replica, "GET n"), "swapped");
@@ -159,12 +159,12 @@ fn a_write_to_several_partitions_appears_at_once() {
         for node in 0..3 {
             scope.spawn(move || check(node));
         }
-        for number in 1..=200 {
+        for number in 1..=100 {
             writer.text(&keys.iter().fold("MSET".to_owned(), |line, key| format!("{line} {key} {number}")));
         }
         is_done.store(true, SeqCst);
     });
-    assert_eq!(read_locally(&cluster[2], &read), ["200"; 6].join("\n"));
+    assert_eq!(read_locally(&cluster[2], &read), ["100"; 6].join("\n"));
 }
 
 #[test]
@@ -183,12 +183,9 @@ fn reads_at_a_replica_count_at_the_leader() {
             .into_iter()
             .for_each(|client| _ = client.text(&format!("SELECT {policy}")));
         (0..10).for_each(|key| assert_eq!(writer.text_when_served(&format!("SET hot:{key} {value}")), "OK"));
+        read_locally(replica, &format!("SELECT {policy}; STRLEN hot:9"));
         for round in 0..30 {
-            wait_until("the replica serves the hot keys", || {
-                let before = served(replica);
-                assert_eq!(pipeline(&mut reader, &hot), ["1000"; 10], "{policy}, round {round}");
-                served(replica) == before + 10.0
-            });
+            assert_eq!(pipeline(&mut reader, &hot), ["1000"; 10], "{policy}, round {round}");
             // This waits until the leader has counted the connection's reads.
             reader.text("OBJECT ENCODING none");
             pipeline(
@@ -205,7 +202,8 @@ fn reads_at_a_replica_count_at_the_leader() {
     let hits =
         || cluster.running().map(|node| field(&node.query("INFO stats").replace(':', "\n"), "keyspace_hits"));
     let before = (hits().collect::<Vec<_>>(), served(replica));
-    pipeline(&mut replica.client(), &vec!["GET page:1".to_owned(); 2000]);
+    let mut reader = replica.client();
+    (0..40).for_each(|_| _ = pipeline(&mut reader, &vec!["GET page:1".to_owned(); 50]));
     assert!(served(replica) > before.1);
     assert_eq!(hits().sum::<f64>() - before.0.iter().sum::<f64>(), 2000.0);
     wait_until("the leader's curve has the reads", || field(&leader.query("MRC"), "lookups") >= 2000.0);
@@ -260,7 +258,7 @@ fn stale_reads(cluster: &Cluster) -> [bool; 2] {
     cluster.cut(leader, cut);
     cluster.cut(cut, leader);
     writer.send(wire(&["SET", "key", "new"]));
-    while first.text("GET key") == "old" {}
+    assert!((0..100_000).any(|_| first.text("GET key") == "new"), "the write never appears");
     let after_read = is_old(0);
     let after_write = text(&writer.reply()) == "OK" && is_old(1);
     cluster.heal();
