@@ -22,6 +22,7 @@ use crate::engine::BlockingMode;
 use crate::engine::Engine;
 use crate::engine::know_keys;
 use crate::engine::prepare_context;
+use crate::keyspace::compression::Damaged;
 use crate::keyspace::entry::UnixMillis;
 use crate::keyspace::key::HashedKey;
 use crate::resp::ReplyWriter;
@@ -145,7 +146,13 @@ impl Engine {
         context.begin_at(time);
         know_keys(&mut context, call, hashes);
         prepare_context(&mut context, call.command, || session.caller(), BlockingMode::Immediate);
+        let mark = reply.len();
         let outcome = self.run(call, &session.client, &mut context, reply);
+        if outcome.as_ref().is_err_and(|error| *error == ReplyError::from(Damaged)) {
+            // Each node compresses on its own, so the leader's value is probably intact.
+            reply.truncate(mark);
+            return Err(ForwardReason::Command);
+        }
         let mut effects = *context.effects();
         debug_assert_eq!(effects.changes, 0, "{} has changed a replica", call.command.name);
         if places.len() > 1 || streams.leads(partition(&first)) {

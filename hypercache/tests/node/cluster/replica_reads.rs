@@ -245,7 +245,16 @@ fn expiry_follows_the_leaders_clock() {
 /// Cuts a replica off during a write. Returns whether it served the old value after the other replica had served the new
 /// one, and whether it did so after the write was acknowledged.
 fn stale_reads(cluster: &Cluster) -> [bool; 2] {
-    let [leader, cut, other] = roles(cluster);
+    let [leader, mut cut, mut other] = roles(cluster);
+    if cluster[cut].status()["nodes"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .any(|it| it["leads"] == true && it["name"] == Cluster::name(cut))
+    {
+        // A cut from the Raft leader would cause a failover.
+        (cut, other) = (other, cut);
+    }
     let mut writer = cluster[leader].client();
     assert_eq!(writer.text_when_served("SET key old"), "OK");
     [other, cut].into_iter().for_each(|node| assert_eq!(read_locally(&cluster[node], "GET key"), "old"));
