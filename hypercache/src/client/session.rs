@@ -431,6 +431,11 @@ impl Session {
         }
     }
 
+    /// The number of commands in the last batch.
+    pub fn batch_size(&self) -> u32 {
+        self.batch_size
+    }
+
     /// Lets the trace context last for another batch, because the pipeline goes on.
     pub fn extend_trace(&mut self) {
         self.trace_state = TraceState::Waiting;

@@ -49,6 +49,7 @@ pub use wait::Wait;
 
 use crate::command::ReplyError;
 use crate::command::context::events::overwrite::Order;
+use crate::command::context::held::Held;
 use crate::command::context::locating::Known;
 use crate::command::error;
 use crate::keyspace::compression::Damaged;
@@ -87,7 +88,7 @@ pub struct Stamp {
 /// An existing key, the index of its lock, and its place in the shard.
 type Found<'k> = (HashedKey<'k>, usize, Spot);
 
-/// Everything that one data command can access.
+/// Everything that one data command can access. `try_empty` must check every field that needs to be dropped.
 pub struct Context<'a> {
     stamp: Stamp,
     registry: &'a Registry,
@@ -177,6 +178,22 @@ impl<'a> Context<'a> {
             self.locks.held.iter().for_each(|lock| lock.data.publish_sizes());
         }
         self.locks
+    }
+
+    /// Releases the command's only lock, if the context owns nothing else. Returns whether it did. The context may then
+    /// be forgotten, which saves several nested calls of destructors.
+    #[inline(always)]
+    pub fn try_empty(&mut self) -> bool {
+        let Self { locks: Locks { writes, held, changes, .. }, recorded, aside, .. } = self;
+        let owns_more =
+            !writes.is_nothing() || changes.capacity() > 0 || recorded.instead.is_some() || aside.is_some();
+        if owns_more || !matches!(held, Held::One(_)) {
+            return false;
+        }
+        if let Held::One(lock) = std::mem::take(held) {
+            drop(lock);
+        }
+        true
     }
 
     /// The command's locks, for the code that commits its changes.
@@ -283,7 +300,7 @@ impl<'a> Context<'a> {
     }
 
     /// Like `read`, for a string. Fails if the key holds another type.
-    #[inline(always)]
+    #[inline]
     pub fn read_string(&mut self, key: &[u8]) -> Result<Option<StrRef<'_>>, ReplyError> {
         let Some(entry) = self.read(key) else { return Ok(None) };
         string(entry).map(Some)
@@ -330,6 +347,7 @@ impl<'a> Context<'a> {
     }
 
     /// Sets the value of a locked `key` in any store, with exactly this deadline. Counts one change.
+    #[inline(always)]
     pub fn put<'v>(
         &mut self,
         store: usize,

@@ -480,19 +480,17 @@ impl Engine {
         if effects.changes > 0 {
             meters.changed(store.index() as u16, effects.changes);
         }
-        if effects.expired > 0 {
-            cold_path();
-            meters.expired(store.index() as u16, ExpiryMode::Lazy, effects.expired.into());
+        if effects.expired | effects.expired_fields | effects.expired_sessions != 0 {
+            self.count_expired(store.index() as u16, effects);
         }
-        if effects.expired_fields > 0 {
-            cold_path();
-            meters.expired_fields(store.index() as u16, ExpiryMode::Lazy, effects.expired_fields.into());
-        }
-        if effects.expired_sessions > 0 {
-            cold_path();
-            let sessions = effects.expired_sessions.into();
-            meters.expired_sessions(store.index() as u16, ExpiryMode::Lazy, sessions);
-        }
+    }
+
+    #[cold]
+    fn count_expired(&self, store: u16, effects: &Effects) {
+        let meters = self.telemetry.meters();
+        meters.expired(store, ExpiryMode::Lazy, effects.expired.into());
+        meters.expired_fields(store, ExpiryMode::Lazy, effects.expired_fields.into());
+        meters.expired_sessions(store, ExpiryMode::Lazy, effects.expired_sessions.into());
     }
 }
 
@@ -600,6 +598,9 @@ impl Executor for Engine {
             return Ok(self.block_on_keys(call, session, *wait, context.locks()));
         }
         let effects = *context.effects();
+        if context.try_empty() {
+            std::mem::forget(context);
+        }
         Ok(Execution { effects, ..Execution::default() })
     }
 }

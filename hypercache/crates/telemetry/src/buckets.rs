@@ -70,7 +70,7 @@ const fn padded() -> [u64; LATENCY_BUCKETS] {
 /// branchless comparison decides.
 #[inline]
 pub fn latency_bucket(ns: u64) -> usize {
-    let bits = (u64::BITS - ns.leading_zeros()) as usize;
+    let bits = (ns | 1).ilog2() as usize + 1;
     let bucket = usize::from(START[bits]);
     bucket + usize::from(ns > PADDED_NS[bucket])
 }

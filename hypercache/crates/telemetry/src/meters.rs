@@ -17,6 +17,7 @@ pub use totals::Series;
 pub use totals::StoreTotals;
 pub use totals::Totals;
 
+use std::cell::OnceCell;
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::Weak;
@@ -133,8 +134,10 @@ struct Shards {
 }
 
 thread_local! {
-    /// This thread's shards: one, unless a process holds several nodes.
-    static LOCAL: RefCell<Vec<Local>> = const { RefCell::new(Vec::new()) };
+    /// This thread's shard for the first node that it has served.
+    static FIRST: OnceCell<Local> = const { OnceCell::new() };
+    /// Its other shards, if the process holds several nodes.
+    static OTHERS: RefCell<Vec<Local>> = const { RefCell::new(Vec::new()) };
 }
 
 struct Local {
@@ -210,10 +213,18 @@ impl Meters {
         self.stores.lock().last(usize::from(store))
     }
 
-    // Inlined into another crate, the access to the thread-local becomes a call with a closure in memory.
-    #[inline(never)]
+    #[inline(always)]
     pub fn command(&self, sample: CommandSample) {
-        let (store, command) = (self.store_index(sample.store), self.command_index(sample.command));
+        let CommandSample { command, store, failed, service_ns, execution_ns } = sample;
+        self.count_command(command, store, failed, service_ns, execution_ns);
+    }
+
+    /// Takes the fields of a sample in registers. Inlined into another crate, it would reach the thread-local through a
+    /// call.
+    #[inline(never)]
+    fn count_command(&self, command: u16, store: u16, failed: bool, service_ns: u64, execution_ns: u64) {
+        let sample = CommandSample { command, store, failed, service_ns, execution_ns };
+        let (store, command) = (self.store_index(store), self.command_index(command));
         self.with(
             #[inline(always)]
             move |shard| shard.store(store).command(command, sample),
@@ -271,7 +282,7 @@ impl Meters {
     }
 
     /// Counts the hits of reads, and their misses of keys that were never seen.
-    #[inline(never)]
+    #[inline(always)]
     pub fn lookups(&self, store: u16, hits: u32, never_seen: u32) {
         let store = self.store_index(store);
         self.with(move |shard| shard.store(store).lookups(hits, never_seen));
@@ -284,7 +295,7 @@ impl Meters {
     }
 
     /// Counts changes to data.
-    #[inline(never)]
+    #[inline(always)]
     pub fn changed(&self, store: u16, changes: u32) {
         let store = self.store_index(store);
         self.with(move |shard| shard.store(store).changed(changes));
@@ -380,9 +391,9 @@ impl Meters {
     /// Runs `write` on this thread's shard.
     #[inline(always)]
     fn with(&self, write: impl Fn(&Shard)) {
-        let written = LOCAL.try_with(
+        let written = FIRST.try_with(
             #[inline(always)]
-            |locals| match locals.borrow().first() {
+            |first| match first.get() {
                 Some(local) if local.id == self.id => {
                     write(&local.shard);
                     true
@@ -391,52 +402,44 @@ impl Meters {
             },
         );
         if written != Ok(true) {
-            self.with_another(write);
+            let (shard, _borrowed) = self.another_shard();
+            write(&shard);
         }
     }
 
-    /// The slow path of `with`: the thread has no shard yet, is exiting, or serves several nodes.
+    /// The slow path of `with`: the thread has no shard yet, is exiting, or serves several nodes. An exiting thread only
+    /// borrows a shard, until the second result is dropped.
     #[cold]
     #[inline(never)]
-    fn with_another(&self, write: impl FnOnce(&Shard)) {
+    fn another_shard(&self) -> (Arc<Shard>, Option<Local>) {
         let own = |local: &Local| (local.id == self.id).then(|| Arc::clone(&local.shard));
-        match LOCAL.try_with(|locals| locals.borrow().iter().find_map(own)) {
-            Ok(shard) => write(&shard.unwrap_or_else(|| self.adopt())),
-            Err(_) => self.write_while_thread_ends(write),
-        }
-    }
-
-    /// Assigns a shard to this thread.
-    #[cold]
-    fn adopt(&self) -> Arc<Shard> {
-        let shard = {
-            let mut shards = self.shards.lock();
-            shards.free.pop().unwrap_or_else(|| {
-                let shard = Arc::new(Shard::new(self.commands.len(), SCRIPTS + 1));
-                shards.all.push(shard.clone());
-                shard
+        let first = FIRST.try_with(|first| own(first.get_or_init(|| self.adopt())));
+        let other = || {
+            OTHERS.try_with(|others| {
+                let mut others = others.borrow_mut();
+                if !others.iter().any(|local| local.id == self.id) {
+                    others.retain(|local| local.owner.strong_count() > 0);
+                    others.push(self.adopt());
+                }
+                others.iter().find_map(own)
             })
         };
-        let local = Local { id: self.id, shard: shard.clone(), owner: self.this.clone() };
-        LOCAL.with(|locals| {
-            let mut locals = locals.borrow_mut();
-            locals.retain(|local| local.owner.strong_count() > 0);
-            locals.push(local);
-        });
-        shard
+        if let Some(shard) = first.ok().flatten().or_else(|| other().ok().flatten()) {
+            return (shard, None);
+        }
+        let borrowed = self.adopt();
+        (Arc::clone(&borrowed.shard), Some(borrowed))
     }
 
-    /// For destructors that run after the thread-locals are gone: borrows a free shard under the lock.
-    #[cold]
-    fn write_while_thread_ends(&self, write: impl FnOnce(&Shard)) {
+    /// Takes a free shard, or creates one.
+    fn adopt(&self) -> Local {
         let mut shards = self.shards.lock();
         let shard = shards.free.pop().unwrap_or_else(|| {
             let shard = Arc::new(Shard::new(self.commands.len(), SCRIPTS + 1));
             shards.all.push(shard.clone());
             shard
         });
-        write(&shard);
-        shards.free.push(shard);
+        Local { id: self.id, shard, owner: self.this.clone() }
     }
 }
 

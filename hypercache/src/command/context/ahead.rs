@@ -5,7 +5,6 @@ use smallvec::SmallVec;
 use crate::command::Command;
 use crate::command::context::locks::Lock;
 use crate::command::context::locks::Place;
-use crate::keyspace::Keyspace;
 use crate::keyspace::table::ahead;
 use crate::keyspace::table::ahead::Ahead;
 pub use crate::keyspace::table::ahead::TOGETHER;
@@ -39,48 +38,19 @@ pub fn parse_and_prefetch(
         && let Some(store) = registry.get(store)
     {
         for place in places {
-            let mut expected = Expected::new(store.keyspace());
+            let (mut keys, mut count) = ([&[][..]; TOGETHER], 0);
             parser.visit_ahead(
                 input,
                 #[inline(always)]
                 |args| {
                     if let Some(key) = args.get(place) {
-                        expected.add_key(key);
+                        keys[count] = key;
+                        count += 1;
                     }
                 },
             );
-            expected.prefetch();
+            store.keyspace().prefetch_keys(&keys[..count]);
         }
-    }
-}
-
-/// The hashes of up to `TOGETHER` keys that are about to be looked up.
-struct Expected<'a> {
-    keyspace: &'a Keyspace,
-    hashes: [u64; TOGETHER],
-    count: usize,
-}
-
-impl<'a> Expected<'a> {
-    fn new(keyspace: &'a Keyspace) -> Self {
-        Self { keyspace, hashes: [0; TOGETHER], count: 0 }
-    }
-
-    #[inline(always)]
-    fn add_key(&mut self, key: &[u8]) {
-        let hash = self.keyspace.hashed(key).hash;
-        self.keyspace.prefetch(self.keyspace.shard_of(hash));
-        self.add(hash);
-    }
-
-    #[inline(always)]
-    fn add(&mut self, hash: u64) {
-        self.hashes[self.count] = hash;
-        self.count += 1;
-    }
-
-    fn prefetch(&self) {
-        self.keyspace.prefetch_entries(&self.hashes[..self.count]);
     }
 }
 
@@ -122,17 +92,15 @@ impl Lookahead {
 #[inline(never)]
 fn expect_keys(registry: &Registry, store: usize, keys: KeysAhead<'_>) {
     let Some(store) = registry.get(store) else { return };
-    let mut expected = Expected::new(store.keyspace());
-    keys.take(TOGETHER).flatten().for_each(|key| expected.add_key(key));
-    expected.prefetch();
+    let keys: SmallVec<[&[u8]; TOGETHER]> = keys.take(TOGETHER).flatten().collect();
+    store.keyspace().prefetch_keys(&keys);
 }
 
 /// Prefetches the entries at the first `TOGETHER` places. Skips shards that another thread has locked.
 pub fn expect(registry: &Registry, places: &[Place]) {
     for places in places[..places.len().min(TOGETHER)].chunk_by(|one, next| one.store == next.store) {
         let Some(store) = registry.get(places[0].store) else { continue };
-        let mut expected = Expected::new(store.keyspace());
-        places.iter().for_each(|place| expected.add(place.hash));
-        expected.prefetch();
+        let hashes: [u64; TOGETHER] = std::array::from_fn(|at| places.get(at).map_or(0, |place| place.hash));
+        store.keyspace().prefetch_entries(&hashes[..places.len()]);
     }
 }

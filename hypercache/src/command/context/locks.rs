@@ -21,7 +21,7 @@ use crate::store::Registry;
 use crate::store::Store;
 use crate::store::script_gate::Denied;
 
-/// A set of shard locks, sorted by store and shard.
+/// A set of shard locks, sorted by store and shard. `Context::try_empty` must check every field that needs to be dropped.
 #[derive(Default)]
 pub struct Locks<'a> {
     /// The writes made under these locks. The first field, so that they are submitted before the locks are
@@ -186,7 +186,8 @@ impl<'a> Locks<'a> {
         let shard = keyspace.shard_of(hash);
         keyspace.prefetch(shard);
         let data = keyspace.try_lock_for(shard, Duration::ZERO)?;
-        self.held = Held::One(Lock::new(store.index(), shard, data));
+        // The old list is empty, and an assignment would call its destructor.
+        std::mem::forget(std::mem::replace(&mut self.held, Held::One(Lock::new(store.index(), shard, data))));
         Some(hash)
     }
 

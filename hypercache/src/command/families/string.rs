@@ -140,7 +140,14 @@ fn write_old(cx: &mut Context<'_>, key: &[u8], reply: &mut ReplyWriter) -> Outco
 }
 
 fn get(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    write_string(reply, cx.read_string(&args[1])?);
+    let Some(entry) = cx.read(&args[1]) else {
+        reply.null();
+        return Ok(());
+    };
+    match entry.fixed_text() {
+        Some(text) => reply.bulk(text),
+        None => reply.string(entry.value()?.as_str().ok_or(error::WRONG_TYPE)?),
+    }
     Ok(())
 }
 

@@ -25,6 +25,9 @@ use crate::server::connection::oversized::READ_BYTES_MAX;
 
 /// This much of a long pipeline is read and run before yielding to the thread's other connections.
 const CHUNK_BYTES: usize = 16 * 1024;
+/// A connection whose last batch had this many commands runs its input without waiting for the round. Its commands
+/// already run back to back and are prefetched together.
+const DEEP_PIPELINE: u32 = 8;
 /// An argument of this size is large: the buffer grows for it alone, by this much at first.
 const LARGE_ARGUMENT_BYTES: usize = 64 * 1024;
 /// A client that announces a large argument but sends nothing must not get much memory. The buffer only doubles until
@@ -66,7 +69,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             return Poll::Ready(Progress::End(EndReason::Client));
         }
         buffers.round.note_arrival();
-        if buffers.round.holds(input.len()) {
+        if self.session.batch_size() < DEEP_PIPELINE && buffers.round.holds(input.len()) {
             self.pending = buffers.round.buffer();
             self.pending.extend_from_slice(input);
             // Only for a single request, because a pipeline does its own prefetching.

@@ -78,6 +78,12 @@ impl Entry {
         self.0.value()
     }
 
+    /// The bytes of the value, if it is a string that was set in one write and is stored as it is.
+    #[inline(always)]
+    pub fn fixed_text(&self) -> Option<&[u8]> {
+        self.0.fixed_text()
+    }
+
     /// The expiration time, if any.
     #[inline]
     pub fn deadline(&self) -> Option<UnixMillis> {
@@ -134,7 +140,7 @@ impl Entry {
     }
 
     /// Bytes allocated for the entry, key and value, excluding table overhead.
-    #[inline]
+    #[inline(always)]
     pub fn footprint(&self) -> usize {
         self.0.bytes() + if self.0.is_whole() { 0 } else { self.own_bytes() }
     }

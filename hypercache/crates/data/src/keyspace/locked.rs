@@ -147,6 +147,7 @@ impl DerefMut for LockedShard<'_> {
 }
 
 impl Drop for LockedShard<'_> {
+    #[inline]
     fn drop(&mut self) {
         if self.shard.compressing.is_some() {
             self.settle_compression();

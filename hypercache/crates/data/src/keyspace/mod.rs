@@ -300,6 +300,16 @@ impl Keyspace {
         prefetch::<3>(&raw const self.shards[shard].shard);
     }
 
+    /// Like `prefetch_entries`, for keys that are not hashed yet.
+    pub fn prefetch_keys(&self, keys: &[&[u8]]) {
+        let (hasher, mut hashes) = (self.hasher(), [0; ahead::TOGETHER]);
+        for (hash, key) in hashes.iter_mut().zip(keys) {
+            *hash = hasher.hash(key);
+            self.prefetch(self.shard_of(*hash));
+        }
+        self.prefetch_entries(&hashes[..keys.len().min(ahead::TOGETHER)]);
+    }
+
     /// Prefetches the entries of the first `ahead::TOGETHER` hashes. Skips shards that another thread has locked.
     pub fn prefetch_entries(&self, hashes: &[u64]) {
         let held: [_; ahead::TOGETHER] =

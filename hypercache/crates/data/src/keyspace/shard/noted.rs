@@ -37,6 +37,10 @@ impl Noted {
 
     #[inline(always)]
     pub(super) fn of(entry: &Entry) -> Self {
+        if let Some(text) = entry.fixed_text() {
+            let (bin, bytes) = (bin_of_length(text.len()), entry.footprint());
+            return Self { bin, bytes, deadline: entry.deadline(), ..Self::NOTHING };
+        }
         if entry.is_compressed() {
             return Self::of_compressed(entry);
         }
