@@ -42,6 +42,10 @@ const LENGTH: Duration = Duration::from_millis(400);
 /// How long a leader honours a lease. The holder's clock may be 5 % slower.
 const HONOURED: Duration = Duration::from_millis(420);
 
+/// A grant is refused if a lock takes longer. It runs on the thread that serves Raft, and the lock may be held by a
+/// background thread that gets no CPU.
+pub(super) const LOCK_TIMEOUT: Duration = Duration::from_millis(2);
+
 #[derive(Debug, Serialize, Deserialize)]
 enum Message {
     /// The answer is `Grants`.

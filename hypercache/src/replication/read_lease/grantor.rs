@@ -10,6 +10,7 @@ use futures_util::future::join_all;
 use super::Ask;
 use super::Grants;
 use super::HONOURED;
+use super::LOCK_TIMEOUT;
 use super::Message;
 use crate::clock::unix_millis;
 use crate::cluster::ClusterMap;
@@ -62,8 +63,10 @@ fn is_down(map: &ClusterMap, node: NodeId, lease: &ReadLease) -> bool {
 
 impl Replication {
     pub(super) fn grant_read_leases(&self, to: NodeId, ask: &Ask) -> Grants {
-        let (mut granting, registry) = (self.read_leases.granting.lock(), self.registry());
-        let (now, time) = (Instant::now(), unix_millis());
+        let Some(mut granting) = self.read_leases.granting.try_lock_for(LOCK_TIMEOUT) else {
+            return Grants::default();
+        };
+        let (now, time, registry) = (Instant::now(), unix_millis(), self.registry());
         let is_refused = granting.pauses > 0
             || granting.suspended_until.is_some_and(|until| now < until)
             || !self.view().may_serve_at(now)

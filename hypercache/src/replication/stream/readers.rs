@@ -14,6 +14,7 @@ use super::State;
 use super::Stream;
 use crate::cluster::NodeId;
 use crate::replication::read_lease::Grant;
+use crate::replication::read_lease::LOCK_TIMEOUT;
 
 /// A replica that has made no progress for this long gets no lease, so its last one ends before it leaves the in-sync set.
 const LATE: Duration = Duration::from_millis(200);
@@ -48,7 +49,7 @@ impl State {
 impl Stream {
     /// Grants or renews a lease, if replies wait for the replica and it keeps up.
     pub fn grant_read_lease(&self, node: NodeId, generation: u32, lease: ReadLease) -> Option<Grant> {
-        let mut state = self.state.lock();
+        let mut state = self.state.try_lock_for(LOCK_TIMEOUT)?;
         let follower = state.followers.get(&node).filter(|it| it.required && !it.is_lost && it.seen > 0)?;
         let is_late = follower.has < self.last() && follower.since.elapsed() >= LATE;
         if is_late || !self.leads() || state.generation != generation {
