@@ -103,7 +103,7 @@ impl Default for Cluster {
             seeds: Vec::new(),
             expect: 3,
             keep_fullest: false,
-            replica_reads: false,
+            replica_reads: true,
             zone: String::new(),
             cluster_addr: local(8180),
             gossip_addr: local(7946),

@@ -21,7 +21,7 @@ use crate::clock::Clock;
 use crate::telemetry_support::value_of;
 
 fn builder() -> ClusterBuilder {
-    Cluster::builder().factor(3).sharded(false).yaml("cluster: {election_timeout: 2s, replica_reads: true}")
+    Cluster::builder().factor(3).sharded(false).yaml("cluster: {election_timeout: 2s}")
 }
 
 /// The leader of the default store, and its replicas.
@@ -212,11 +212,8 @@ fn reads_at_a_replica_count_at_the_leader() {
 
 #[test]
 fn expiry_follows_the_leaders_clock() {
-    let mut cluster = builder()
-        .yaml(
-            "{cluster: {election_timeout: 2s, replica_reads: true}, security: {enable_debug_command: local}}",
-        )
-        .build();
+    let mut cluster =
+        builder().yaml("{cluster: {election_timeout: 2s}, security: {enable_debug_command: local}}").build();
     let clocks = [(); 3].map(|()| Clock::new());
     (0..3).for_each(|node| cluster.start_with(node, |command| clocks[node].attach(command)));
     let [leader, slow, fast] = roles(&cluster);
