@@ -117,7 +117,8 @@ def started(names: Iterable[str], chosen: argparse.Namespace) -> Iterator[dict[s
 
 def usage(server: Server) -> dict[str, int]:
     with server.connect() as client:
-        return {"resident": server.memory(), "used": int(client.info("memory")["used_memory"])}
+        # The kernel can reclaim pages of the program's file meanwhile, which would look like a saving.
+        return {"resident": server.memory("RssAnon"), "used": int(client.info("memory")["used_memory"])}
 
 
 def settle(servers: Sequence[Server], rest: float) -> dict[Server, dict[str, int]]:
