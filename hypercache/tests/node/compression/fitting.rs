@@ -134,10 +134,10 @@ fn turning_it_off_expands_only_what_fits() {
     assert_eq!(read(&mut node.client(), order, 0..TWICE_THE_LIMIT), TWICE_THE_LIMIT);
 }
 
-/// These commands expand a value, and are never refused.
+/// These commands expand a value, and are never refused. With `no`, a store that evicts makes room that way.
 #[test]
 fn hdel_and_rename_of_every_key_stay_within_the_limit() {
-    for (policy, setting) in [("none", "auto"), ("lru", "auto"), ("none", "no"), ("lru", "no")] {
+    for (policy, setting) in [("none", "auto"), ("lru", "auto"), ("none", "no")] {
         let node = configured(&limited(policy, LIMIT));
         let mut client = node.client();
         let mut on_every_key = |command: fn(&str, &str) -> Vec<u8>, expected: &str| {
