@@ -141,8 +141,7 @@ impl Parts {
         });
         state.configure();
         probe::attach(&state);
-        let replication = membership.map(|membership| membership.replication(&state)).transpose();
-        let replication = replication.map_err(NodeError::Thread)?;
+        let replication = membership.map(|it| it.replication(&state)).transpose().map_err(NodeError::Thread)?;
         let (executor, handler) = executors(&state).map_err(NodeError::Thread)?;
         let http = Arc::new(http_state(&state, &executor, &stopping));
         let shared = Arc::new(Shared::of(&state, executor, stopping));

@@ -77,7 +77,7 @@ pub fn run(data: &[u8]) {
     for store in registry.all() {
         store.keyspace().scan(0, usize::MAX, |seen| {
             assert!(!seen.expired(NOW) && !seen.part_expired(NOW), "{seen:?}");
-            assert!(seen.value().unwrap().as_list().is_none(), "a placeholder remains: {seen:?}");
+            assert!(seen.type_name() != "list", "a placeholder remains: {seen:?}");
             keys += 1;
         });
     }
