@@ -86,8 +86,7 @@ impl Parts {
         broker.set_subscriptions_max(config.network.max_subscriptions);
         let clients = Arc::<Clients>::default();
         let authenticator = authenticator(&config, &registry).map_err(NodeError::Users)?;
-        let notifier = Notifier::new(Arc::clone(&registry), Arc::clone(&broker), Arc::clone(&clients));
-        let notifier = Arc::new(notifier);
+        let notifier = Arc::new(Notifier::new(registry.clone(), broker.clone(), clients.clone()));
         let durability = Arc::<Durability>::default();
         let accounting =
             accounting(&registry, &clients, &notifier, &broker, &durability, &telemetry, &scripting);
@@ -141,7 +140,8 @@ impl Parts {
         });
         state.configure();
         probe::attach(&state);
-        let replication = membership.map(|it| it.replication(&state)).transpose().map_err(NodeError::Thread)?;
+        let replication = membership.map(|membership| membership.replication(&state)).transpose();
+        let replication = replication.map_err(NodeError::Thread)?;
         let (executor, handler) = executors(&state).map_err(NodeError::Thread)?;
         let http = Arc::new(http_state(&state, &executor, &stopping));
         let shared = Arc::new(Shared::of(&state, executor, stopping));
