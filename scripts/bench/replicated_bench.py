@@ -149,7 +149,8 @@ def cluster_endpoints(cluster: Cluster, factor: int) -> list[Endpoint]:
     state = cluster.nodes[0].door.ask("/api/cluster")
     (partition,) = (found for found in state["partitions"] if found["replication_factor"] == factor)
     (leader,) = (node for node in cluster.nodes if node.name == partition["leader"])
-    other = min((node for node in cluster.nodes if node is not leader), key=lambda node: node.name in partition["in_sync"])
+    others = (node for node in cluster.nodes if node is not leader)
+    other = min(others, key=lambda node: node.name in partition["in_sync"])
     return [
         Endpoint(LEADER, leader.resp, cluster.processor_seconds),
         Endpoint(OTHER_NODE, other.resp, cluster.processor_seconds, metrics_url=f"{other.door}/metrics"),
@@ -158,10 +159,11 @@ def cluster_endpoints(cluster: Cluster, factor: int) -> list[Endpoint]:
 
 def generate(program: str, endpoint: Endpoint, load: Load, requests: int, preload: bool = False) -> float:
     """Sends so many commands of the Zipf load and returns their rate per second."""
-    shape = [f"--connections={load.connections}", f"--pipeline={load.pipeline}", f"--requests={requests}", "--threads=1"]
+    shape = [f"--connections={load.connections}", f"--pipeline={load.pipeline}", f"--requests={requests}"]
     mix = ["--mix=get=90,set=10", "--rate=max", f"--preload={str(preload).lower()}", "--max-errors=0"]
     with tempfile.NamedTemporaryFile(suffix=".json") as report:
-        arguments = [program, f"--target={endpoint.address}", *ZIPF_KEYS, *shape, *mix, "--quiet", f"--json={report.name}"]
+        output = ["--quiet", f"--json={report.name}"]
+        arguments = [program, f"--target={endpoint.address}", "--threads=1", *ZIPF_KEYS, *shape, *mix, *output]
         subprocess.run(arguments, check=True, timeout=600)
         return float(json.loads(pathlib.Path(report.name).read_text())["total"]["rate_reached"])
 
@@ -209,7 +211,8 @@ def run(chosen: argparse.Namespace, endpoints: dict[str, Endpoint]) -> Samples:
                 for key, value in figures.items():
                     samples.setdefault((load, name, key), []).append(value)
                 shown = f"{figures['throughput']:,.0f} ops/s, {figures['cpu']:.2f} µs"
-                print(f"{load.command} -P {load.pipeline} -c {load.connections} at {name}: {shown}", file=sys.stderr, flush=True)
+                label = f"{load.command} -P {load.pipeline} -c {load.connections}"
+                print(f"{label} at {name}: {shown}", file=sys.stderr, flush=True)
     return samples
 
 

@@ -154,3 +154,44 @@ fn replies_wait_for_the_throttle_and_for_a_replica_that_is_joining() {
     stream.confirm(NodeId(1), 1, 4, 0);
     assert_eq!(stream.confirmed(), 4);
 }
+
+/// An open stream whose only replica, node 1, holds a read lease.
+fn with_reader() -> (Stream, ReadLease) {
+    let (stream, signal) = open();
+    let until = Instant::now() + std::time::Duration::from_secs(3600);
+    let lease = ReadLease { until, version: 1, is_revoking: false };
+    stream.set_followers(&[(NodeId(1), true, signal)], false);
+    assert_eq!(stream.grant_read_lease(NodeId(1), 1, lease), None, "its position is unknown");
+    stream.confirm(NodeId(1), 1, 0, 1);
+    assert_eq!(stream.grant_read_lease(NodeId(1), 2, lease), None, "another generation");
+    assert!(stream.grant_read_lease(NodeId(1), 1, lease).is_some());
+    (stream, lease)
+}
+
+#[test]
+fn a_write_waits_for_a_removed_replica_until_its_read_lease_has_ended() {
+    let (stream, lease) = with_reader();
+    stream.set_followers(&[], false);
+    stream.push(b"a", [0]);
+    assert_eq!((stream.confirmed(), stream.is_settled()), (0, false));
+    assert_eq!(stream.grant_read_lease(NodeId(1), 1, lease), None);
+    let [(node, lease)] = stream.review_read_leases()[..] else { panic!("the lease is not revoked") };
+    assert!(stream.review_read_leases().is_empty() && stream.confirmed() == 0);
+    stream.end_read_lease(node, lease);
+    assert_eq!((stream.confirmed(), stream.leased_generation()), (1, None));
+}
+
+#[test]
+fn a_write_to_two_partitions_is_confirmed_in_neither_until_all_readers_have_it() {
+    let ((one, _), (other, _), write) = (with_reader(), with_reader(), Arc::new(()));
+    for stream in [&one, &other] {
+        stream.push(b"before", [0]);
+        stream.push_part(b"both", [0], Some(&write));
+    }
+    drop(write);
+    one.confirm(NodeId(1), 1, 2, 1);
+    assert_eq!(one.confirmed(), 1);
+    other.confirm(NodeId(1), 1, 2, 1);
+    one.release_spanning();
+    assert_eq!((one.confirmed(), other.confirmed()), (2, 2));
+}

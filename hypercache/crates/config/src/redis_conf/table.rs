@@ -84,6 +84,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("maxmemory-samples", Parameter(Kind::Integer(1, 64))),
     ("maxmemory-eviction-tenacity", Parameter(Kind::Integer(0, 100))),
     ("value-compression", Key("cache.value_compression")),
+    ("replica-reads", Key("cluster.replica_reads")),
     ("notify-keyspace-events", Key("cache.keyspace_events")),
     ("busy-reply-threshold lua-time-limit", Duration("scripts.busy_after", "ms")),
     ("hz", Parameter(Kind::Integer(0, i32::MAX as i64))),
