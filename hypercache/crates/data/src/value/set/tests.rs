@@ -55,7 +55,7 @@ fn integers_are_sorted_and_narrow() {
     let set = set(&["300", "-5", "7", "70000", "-70000", "5000000000"], &Limits::DEFAULT);
     let members: Vec<_> = set.iter().collect();
     assert_eq!(members, [-70000, -5, 7, 300, 70000, 5_000_000_000].map(Member::Int));
-    assert_eq!((size_of::<Set>(), set.heap_bytes()), (16, 64));
+    assert_eq!((size_of::<Set>(), set.heap_bytes()), (16, 56));
     assert!(!set.contains(Member::Bytes(b"007")));
 }
 
