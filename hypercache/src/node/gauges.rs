@@ -31,11 +31,14 @@ pub fn set_at_each_scrape(state: &Arc<NodeState>, http: &Arc<HttpState>) {
             set(&state, &http);
         }
     }));
-    let registry = Arc::downgrade(&state.registry);
+    // The export at shutdown follows the end of the node, and repeats the last figures.
+    let (registry, last) = (Arc::downgrade(&state.registry), parking_lot::Mutex::new(Vec::new()));
     state.telemetry.collect_on_scrape(Box::new(move |page| {
+        let mut stores = last.lock();
         if let Some(registry) = registry.upgrade() {
-            compression::write(&registry, page);
+            *stores = compression::read(&registry);
         }
+        compression::write(&stores, page);
     }));
 }
 

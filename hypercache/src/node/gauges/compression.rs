@@ -5,8 +5,12 @@ use crate::store::compression::Stats;
 use crate::telemetry::Collector;
 use crate::telemetry::catalogue;
 
-pub(super) fn write(registry: &Registry, page: &mut Collector<'_>) {
-    let stores: Vec<_> = registry.all().map(|store| (store.name(), store.compression_stats())).collect();
+/// The figures of each store, by name.
+pub(super) fn read(registry: &Registry) -> Vec<(String, Stats)> {
+    registry.all().map(|store| (store.name(), store.compression_stats())).collect()
+}
+
+pub(super) fn write(stores: &[(String, Stats)], page: &mut Collector<'_>) {
     let each = || stores.iter().map(|(name, stats)| (name.as_str(), stats));
     let of = |figure: fn(&Stats) -> u64| each().map(move |(store, stats)| ([store], figure(stats) as f64));
     page.metric(catalogue::COMPRESSION_ACTIVE.info(), of(|it| it.is_active.into()));
