@@ -18,14 +18,14 @@ fn start(policy: &str, limits: [u64; 3]) -> Cluster {
     cluster
 }
 
-/// Every running node has `count` of the keys, within the limit.
+/// Every running node has `count` of the keys, within the limit and its tolerance for another dictionary.
 #[track_caller]
 fn assert_all_hold(cluster: &Cluster, numbers: &Range<u64>, count: u64) {
     for node in cluster.running() {
         let mut client = node.client();
         assert_eq!(client.text("READONLY"), "OK");
         assert_eq!(read(&mut client, order, numbers.clone()), count);
-        assert!(used(node) <= LIMIT + WRITE_BYTES_MAX, "{}", node.query("INFO memory"));
+        assert!(used(node) <= LIMIT + LIMIT / 64, "{}", node.query("INFO memory"));
     }
 }
 

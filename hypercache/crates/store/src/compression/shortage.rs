@@ -27,7 +27,7 @@ const LOADING: Duration = Duration::from_secs(10);
 /// Loaded data is compressed despite the setting if it exceeds a limit by this fraction, which is more than a replica
 /// does in normal operation.
 const RESCUE_DIVISOR: u64 = 16;
-/// After a restart, data may exceed a limit by this fraction until a write needs memory.
+/// After a restart or a failover, data may exceed a limit by this fraction until a write needs memory.
 const LOADED_DIVISOR: u64 = 64;
 
 /// The outcome of compressing for a number of bytes.
@@ -233,7 +233,7 @@ impl Registry {
     }
 
     /// Whether the background thread leaves `over` bytes beyond a limit for the next writes to evict. Data that filled
-    /// the limit before a restart can need slightly more with its new dictionary, even at the dense level.
+    /// the limit before can need slightly more with this node's dictionary, even at the dense level.
     pub(crate) fn tolerates_loaded(&self, over: u64, limit: u64) -> bool {
         if over > limit / LOADED_DIVISOR {
             self.end_tolerance();
@@ -277,7 +277,12 @@ impl Registry {
             store.note_loading();
         }
         let now = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
-        self.compress_stores(std::iter::once(store), excess, now).0
+        let relief = self.compress_stores(std::iter::once(store), excess, now).0;
+        // A replica can become the leader at any time.
+        if is_loading && !self.is_as_loaded.load(Relaxed) && store.keyspace().compression_figures().keys > 0 {
+            self.is_as_loaded.store(true, Relaxed);
+        }
+        relief
     }
 
     /// Whether a store may compress despite its setting. For the node's limit, the other stores come first.

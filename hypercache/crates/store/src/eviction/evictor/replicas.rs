@@ -40,6 +40,7 @@ impl Evictor {
         let (registry, capacity) = (&*self.registry, self.registry.capacity());
         let layout = capacity.layout()?;
         let (mut sizes, mut credit) = (layout.sizes(registry), u64::MAX);
+        registry.end_tolerance();
         if layout.unreported_bytes(&sizes) > capacity.report_step() {
             registry.note_memory_change();
         }
@@ -103,6 +104,9 @@ impl Evictor {
         for holder in &layout.holders {
             while let excess @ 1.. = holder.own_excess(&layout.load(holder, &sizes), 0) {
                 let end = match self.compress(Scope::All, excess.min(COMPRESSION_STEP_BYTES), now) {
+                    (Relief::Exhausted, 0) if self.registry.tolerates_loaded(excess, holder.capacity) => {
+                        End::Nothing
+                    }
                     (Relief::Exhausted, 0) => {
                         let target = excess.min(BATCH_BYTES);
                         self.free_on((&layout, holder, store), target, STEPS_PER_CLOCK_CHECK, now, freed)
