@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::admin::NodeState;
+use crate::allocator;
 use crate::clock::unix_millis;
 use crate::config::environment::FORCE_COMPRESSION_VARIABLE;
 use crate::node::NodeError;
@@ -15,6 +16,7 @@ pub fn start(state: &NodeState) -> Result<StoppableThread, NodeError> {
     }
     let compressor = Compressor::new(Arc::clone(&state.registry));
     StoppableThread::start_in_background("compression", move |stop| {
+        allocator::disable_thread_cache();
         while stop.sleep(compressor.run_round(unix_millis)) {}
     })
 }

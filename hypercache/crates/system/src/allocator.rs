@@ -111,6 +111,12 @@ fn decay_immediately() -> bool {
     accepted
 }
 
+/// Makes the calling thread free memory directly. Its cache would keep blocks from all over the heap, and so their pages.
+pub fn disable_thread_cache() {
+    // Without jemalloc there is no such cache.
+    Access::write("thread.tcache.enabled\0".name(), false).unwrap_or_default();
+}
+
 /// The number of unused resident pages, or 0 if it is unavailable.
 fn dirty_pages() -> usize {
     epoch::advance().and_then(|_| Access::read(DIRTY_PAGES.name())).unwrap_or(0)
