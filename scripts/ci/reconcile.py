@@ -138,7 +138,8 @@ class Reconciliation:
             healthy.equal("stores", healthy.panel_counts("performance", "Throughput by store", "store"), {store: sent})
             if store == "default":
                 for_peers = healthy.panel_counts("cluster", "Commands executed for other nodes")
-                healthy.equal("work for other nodes", for_peers, {self.leader: sent} if self.clustered else {})
+                forwarded = sent - healthy.increase("hypercache_cluster_replica_reads_total")
+                healthy.equal("work for other nodes", for_peers, {self.leader: forwarded} if self.clustered else {})
             for cause, stall, phases in stalls:
                 stalled = self.measure(f"{name}, stalled {cause}", partial(stalled_writes, clients, stall), phases)
                 stalled.check_counts({}, 0)

@@ -73,6 +73,14 @@ class Workload:
             )
         )
 
+    def increase(self, counter: str) -> int:
+        """How much a counter has grown on all nodes together."""
+
+        def total(times: dict[str, float]) -> float:
+            return sum(self.prometheus.value(f'sum({counter}{{node="{node}"}})', at) or 0 for node, at in times.items())
+
+        return round(total(self.scrapes_after) - total(self.scrapes_before))
+
     def slo_count(self, rule: str, slo: str) -> int | None:
         expression = self.prometheus.rule(f"cluster:hypercache_slo_{rule}:rate5m", slo=slo)
         count = 0.0
