@@ -1,0 +1,1 @@
+//! Where backups are stored: a directory or an S3-compatible bucket.
