@@ -86,7 +86,7 @@ fn main() -> ExitCode {
             })
         }
         Invocation::Run(flags) => match Config::load(&flags, environment::of_process()) {
-            Ok(loaded) => run(loaded),
+            Ok(loaded) => run(loaded, flags.redis.is_some()),
             Err(errors) => failed(&errors.to_string()),
         },
     }
@@ -133,7 +133,7 @@ fn transfer(
     ExitCode::SUCCESS
 }
 
-fn run(loaded: Loaded) -> ExitCode {
+fn run(loaded: Loaded, as_redis: bool) -> ExitCode {
     let Loaded { mut config, mut warnings, source } = loaded;
     os::prepare_process(config.node.disable_thp);
     warnings.extend(fall_back_to_stdout(&mut config));
@@ -155,12 +155,17 @@ fn run(loaded: Loaded) -> ExitCode {
         Source::File(file) => Some(file),
         Source::Defaults => None,
     };
-    let code = runtime.block_on(serve(config, file, telemetry));
+    let code = runtime.block_on(serve(config, file, telemetry, as_redis));
     guard.shutdown(FLUSH_TIME);
     code
 }
 
-async fn serve(config: Config, config_file: Option<std::path::PathBuf>, telemetry: Telemetry) -> ExitCode {
+async fn serve(
+    config: Config,
+    config_file: Option<std::path::PathBuf>,
+    telemetry: Telemetry,
+    as_redis: bool,
+) -> ExitCode {
     let (id, unix_socket) = (config.node.id.clone(), config.network.unix_socket.clone());
     let signals = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
     let (Ok(mut interrupt), Ok(mut terminate)) = signals else {
@@ -187,6 +192,10 @@ async fn serve(config: Config, config_file: Option<std::path::PathBuf>, telemetr
     };
     if let Some(path) = unix_socket {
         eprintln!("listening on the Unix socket {}", path.display());
+    }
+    if as_redis {
+        // Testcontainers and start scripts wait for this line of Redis's log.
+        eprintln!("* Ready to accept connections");
     }
     eprintln!("hypercache {VERSION} {id}: RESP on {}, HTTP on {}", node.resp_address(), node.http_address());
     let reason = loop {

@@ -81,6 +81,7 @@ fn the_flags_of_redis_server_start_a_node() {
         stdout.contains("node ready") && !format!("{stdout}{stderr}").contains("hunter2"),
         "{stdout}{stderr}"
     );
+    assert!(stderr.contains("* Ready to accept connections\n"), "{stderr}");
     let _node = start();
     assert_eq!(run("AUTH hunter2; GET k"), "v");
 }
