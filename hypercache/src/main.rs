@@ -64,6 +64,13 @@ fn main() -> ExitCode {
             cli::completions(shell);
             ExitCode::SUCCESS
         }
+        Invocation::RedisVersion => {
+            let (redis, bits) = (Config::default().node.redis_version, usize::BITS);
+            println!(
+                "Redis server v={redis} sha={COMMIT}:0 malloc=jemalloc bits={bits} build=hypercache-{VERSION}"
+            );
+            ExitCode::SUCCESS
+        }
         Invocation::CheckConfig { file, print } => cli::check_config(&file, print, acl::configured::check),
         Invocation::CheckRedisConfig(flags) => cli::check_redis_config(&flags, acl::configured::check),
         Invocation::Healthcheck { url, tls, timeout } => cli::healthcheck(url.as_deref(), &tls, timeout),
@@ -197,7 +204,9 @@ async fn serve(
         // Testcontainers and start scripts wait for this line of Redis's log.
         eprintln!("* Ready to accept connections");
     }
-    eprintln!("hypercache {VERSION} {id}: RESP on {}, HTTP on {}", node.resp_address(), node.http_address());
+    let [resp, http] = [node.resp_address(), node.http_address()]
+        .map(|address| if address.port() == 0 { "no TCP port".to_owned() } else { address.to_string() });
+    eprintln!("hypercache {VERSION} {id}: RESP on {resp}, HTTP on {http}");
     let reason = loop {
         tokio::select! {
             _ = interrupt.recv() => break "SIGINT",

@@ -72,6 +72,7 @@ use crate::replication::Replication;
 use crate::routing::ForwardHandler;
 use crate::script::Scripting;
 use crate::server::Listener;
+use crate::server::listener::Port;
 use crate::server::worker::Worker;
 use crate::telemetry::Event;
 use crate::telemetry::NodeIdentity;
@@ -129,7 +130,7 @@ pub struct Node {
     stopping: watch::Sender<bool>,
     shutdown_requested: mpsc::Receiver<&'static str>,
     resp: JoinHandle<Vec<Worker>>,
-    http: JoinHandle<()>,
+    http: Option<JoinHandle<()>>,
     housekeeping: JoinHandle<()>,
     sweeper: StoppableThread,
     memory_watch: StoppableThread,
@@ -190,7 +191,7 @@ struct Opened {
     stopping: watch::Sender<bool>,
     shutdown_requested: mpsc::Receiver<&'static str>,
     resp: JoinHandle<Vec<Worker>>,
-    http: JoinHandle<()>,
+    http: Option<JoinHandle<()>>,
     data_dir: Option<DataDir>,
 }
 
@@ -219,7 +220,7 @@ impl Opened {
         founding::check_standalone(&config, manifest.as_ref())?;
         // Reusing the hash seed keeps `SCAN` cursors valid across a restart.
         let seed = HashSeed(manifest.as_ref().map_or_else(rand::random, |manifest| manifest.hash_seed));
-        let listeners::Sockets { resp, http, unix } = listeners::bind(&mut config.network)?;
+        let listeners::Sockets { resp, http, sentinel, unix } = listeners::bind(&mut config.network)?;
         let (resp_address, http_address) = (config.network.resp_addr, config.network.http_addr);
         let (stopping, stopping_seen) = watch::channel(false);
         let (stop, shutdown_requested) = mpsc::channel(1);
@@ -235,12 +236,15 @@ impl Opened {
         memory_budget::limit(parts.state.registry.pressure().limit().bytes);
         memory_watch::log_limit(&parts.state);
         let network = &parts.state.config.network;
-        let listener = Listener::new(resp.first, network, Arc::clone(&parts.shared))
+        let listener = Listener::new(network, Arc::clone(&parts.shared))
             .map_err(NodeError::Thread)?
-            .with_sockets(resp.others)
-            .with_cluster_port(listeners::cluster_port(cluster_port, network))
+            .with_sockets(Port::Ordinary, resp)
+            .with_sockets(Port::Sentinel, sentinel)
+            .with_sockets(Port::Cluster, listeners::cluster_port(cluster_port, network))
             .with_unix_socket(unix);
-        let http_server = HttpServer::new(http.first, Arc::clone(&parts.http)).with_sockets(http.others);
+        let mut http = http.into_iter();
+        let http_server =
+            http.next().map(|first| HttpServer::new(first, Arc::clone(&parts.http)).with_sockets(http));
         if persistence::must_load(&parts.state, manifest.as_ref()) {
             // This must precede the first client: the data is not loaded, and writes would not be persisted yet.
             parts.state.durability.loading.begin(unix_millis() / 1000, 0);
@@ -254,7 +258,7 @@ impl Opened {
             stopping,
             shutdown_requested,
             resp: tokio::spawn(listener.serve()),
-            http: tokio::spawn(http_server.serve(network.shutdown_timeout)),
+            http: http_server.map(|server| tokio::spawn(server.serve(network.shutdown_timeout))),
             data_dir,
             manifest,
             parts,
@@ -375,7 +379,9 @@ impl Node {
         let joined = tokio::task::spawn_blocking(move || workers.into_iter().for_each(Worker::join));
         // The panic hook has already logged any panic, and the shutdown continues.
         drop(joined.await);
-        drop(self.http.await);
+        if let Some(http) = self.http {
+            drop(http.await);
+        }
         // In-flight commands, local or forwarded, may need the cluster to finish.
         if let Some(handler) = &self.handler {
             handler.close(FORWARDED_DRAIN_TIMEOUT).await;

@@ -21,7 +21,6 @@ use crate::command::spec::Group;
 use crate::command::spec::Run;
 use crate::command::spec::Secrets;
 use crate::command::spec::Spec;
-use crate::command::table::table;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 use crate::security::acl::Denial;
@@ -219,7 +218,7 @@ fn set_user(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
     .emit();
     revocation::fail_blocked(&changed.after, &node.clients, &node.registry);
     let victims = changed.before.map_or_else(Vec::new, |before| {
-        revocation::subscribers(name, &before.account, &changed.after.account, &node.broker)
+        revocation::subscribers(name, &before.account, &changed.after.account, node.brokers())
     });
     let own = victims.iter().any(|client| client.id == session.client.id);
     victims
@@ -286,7 +285,7 @@ fn dry_run(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Out
     let user = node.authenticator.users().find(&args[2]);
     let user = user.ok_or_else(|| ReplyError::text(format!("User '{}' not found", shown(2))))?;
     let inner = args.from(3);
-    let command = table().resolve(inner);
+    let command = node.names_for(session).resolve(inner);
     let is_unknown_subcommand = !command.spec.subcommands.is_empty() && inner.len() > 1;
     if is_unknown_subcommand || matches!(command.spec.run, Run::Unknown) {
         return Err(ReplyError::text(format!("Command '{}' not found", shown(3))));

@@ -317,13 +317,32 @@ fn reset(cx: &mut Context<'_>, _: Args<'_>, _: &mut ReplyWriter) -> Outcome {
 
 fn shards(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let topology = Topology::of(cx.node)?;
-    write_shards(&topology.map, &topology.ranges(), reply);
+    write_shards(&topology.map, &topology.ranges(), zones(cx.node, topology.me), reply);
     Ok(Flow::Continue)
 }
 
 fn slots(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    write_slots(&Topology::of(cx.node)?.ranges(), reply);
+    let topology = Topology::of(cx.node)?;
+    write_slots(&topology.ranges(), zones(cx.node, topology.me), reply);
     Ok(Flow::Continue)
+}
+
+/// Returns the availability zone that each member reports, if it has one.
+fn zones(node: &NodeState, me: NodeId) -> impl Fn(&Member) -> Option<String> {
+    let (own, live_nodes) = (node.settings.zone(), node.cluster.as_ref().map(|cluster| cluster.live_nodes()));
+    move |member| {
+        let reported = || live_nodes.as_ref()?.get(&member.id)?.reported_zone.as_ref();
+        let zone = if member.id == me { &own } else { reported().unwrap_or(&member.zone) };
+        (!zone.is_empty()).then(|| zone.clone())
+    }
+}
+
+/// Writes the zone as the last entry of a map, as Valkey does.
+fn write_zone(zone: Option<String>, reply: &mut ReplyWriter) {
+    if let Some(zone) = zone {
+        reply.bulk("availability-zone");
+        reply.bulk(zone);
+    }
 }
 
 /// The node ID that clients see: 40 hexadecimal digits. It is never all zeros, which would mean no node.
@@ -352,7 +371,7 @@ fn slot_ranges<'a>(partitions: &[Partition], map: &'a ClusterMap) -> Vec<SlotRan
     ranges
 }
 
-fn write_slots(ranges: &[SlotRange<'_>], reply: &mut ReplyWriter) {
+fn write_slots(ranges: &[SlotRange<'_>], zones: impl Fn(&Member) -> Option<String>, reply: &mut ReplyWriter) {
     reply.array(ranges.len());
     for SlotRange { slots, leader } in ranges {
         reply.array(3);
@@ -362,12 +381,18 @@ fn write_slots(ranges: &[SlotRange<'_>], reply: &mut ReplyWriter) {
         reply.bulk(&leader.endpoints.cluster.host);
         reply.integer(leader.endpoints.cluster.port.into());
         reply.bulk(id(leader.id));
-        // No additional networking metadata.
-        reply.map(0);
+        let zone = zones(leader);
+        reply.map(usize::from(zone.is_some()));
+        write_zone(zone, reply);
     }
 }
 
-fn write_shards(map: &ClusterMap, ranges: &[SlotRange<'_>], reply: &mut ReplyWriter) {
+fn write_shards(
+    map: &ClusterMap,
+    ranges: &[SlotRange<'_>],
+    zones: impl Fn(&Member) -> Option<String>,
+    reply: &mut ReplyWriter,
+) {
     reply.array(map.members.len());
     for member in map.members.values() {
         let own: Vec<&SlotRange<'_>> = ranges.iter().filter(|range| range.leader.id == member.id).collect();
@@ -380,7 +405,8 @@ fn write_shards(map: &ClusterMap, ranges: &[SlotRange<'_>], reply: &mut ReplyWri
         }
         reply.bulk("nodes");
         reply.array(1);
-        reply.map(7);
+        let zone = zones(member);
+        reply.map(7 + usize::from(zone.is_some()));
         let endpoint = &member.endpoints.cluster;
         let health = if member.standing == MemberStatus::Down { "fail" } else { "online" };
         for (name, value) in [
@@ -397,6 +423,7 @@ fn write_shards(map: &ClusterMap, ranges: &[SlotRange<'_>], reply: &mut ReplyWri
         reply.integer(endpoint.port.into());
         reply.bulk("replication-offset");
         reply.integer(0);
+        write_zone(zone, reply);
     }
 }
 

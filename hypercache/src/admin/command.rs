@@ -12,6 +12,7 @@ use crate::admin::Outcome;
 use crate::admin::module;
 use crate::command::Command;
 use crate::command::Flow;
+use crate::command::Names;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
 use crate::command::error;
@@ -92,13 +93,14 @@ const WRONG_ARGUMENTS: ReplyError = ReplyError::err("Invalid arguments specified
 
 /// `COMMAND`: the same as `COMMAND INFO` for all commands.
 fn all(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    reply.array(table().top_level().count());
-    table().top_level().for_each(|command| describe(cx, command, reply));
+    let names = cx.node.names_for(cx.session);
+    reply.array(names.enabled().count());
+    names.enabled().for_each(|command| describe(cx, command, reply));
     Ok(Flow::Continue)
 }
 
-fn count(_: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    reply.count(table().top_level().count());
+fn count(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    reply.count(cx.node.names_for(cx.session).enabled().count());
     Ok(Flow::Continue)
 }
 
@@ -109,7 +111,7 @@ fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
     }
     reply.array(names.len());
     for name in names.iter() {
-        match table().find(name) {
+        match cx.node.names_for(cx.session).find(name) {
             Some(command) => describe(cx, command, reply),
             None => reply.null(),
         }
@@ -118,12 +120,13 @@ fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcom
 }
 
 /// `COMMAND DOCS`. Unknown names are omitted.
-fn docs(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+fn docs(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let names = args.from(2);
+    let known = cx.node.names_for(cx.session);
     let found: Vec<&Command> = if names.is_empty() {
-        table().top_level().collect()
+        known.enabled().collect()
     } else {
-        names.iter().filter_map(|name| table().find(name)).collect()
+        names.iter().filter_map(|name| known.find(name)).collect()
     };
     docs::write(&found, reply);
     Ok(Flow::Continue)
@@ -160,9 +163,9 @@ fn words(words: impl Iterator<Item = impl AsRef<str>>, reply: &mut ReplyWriter) 
 }
 
 /// The keys of the command that follows in `args`.
-fn keys_of<'a>(args: Args<'a>) -> Result<(&'static Command, Vec<&'a [u8]>), ReplyError> {
+fn keys_of<'a>(names: &Names, args: Args<'a>) -> Result<(&'static Command, Vec<&'a [u8]>), ReplyError> {
     let inner = args.from(2);
-    let command = table().resolve(inner);
+    let command = names.resolve(inner);
     let spec = command.spec;
     // A container that resolves to itself despite further arguments was given an unknown subcommand.
     let is_unknown_subcommand = !spec.subcommands.is_empty() && inner.len() > 1;
@@ -181,15 +184,15 @@ fn keys_of<'a>(args: Args<'a>) -> Result<(&'static Command, Vec<&'a [u8]>), Repl
     if keys.len() < fewest && !may_have_none { Err(WRONG_ARGUMENTS) } else { Ok((command, keys)) }
 }
 
-fn get_keys(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (_, keys) = keys_of(args)?;
+fn get_keys(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (_, keys) = keys_of(cx.node.names_for(cx.session), args)?;
     reply.array(keys.len());
     keys.into_iter().for_each(|key| reply.bulk(key));
     Ok(Flow::Continue)
 }
 
-fn get_keys_and_flags(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let (command, keys) = keys_of(args)?;
+fn get_keys_and_flags(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    let (command, keys) = keys_of(cx.node.names_for(cx.session), args)?;
     reply.array(keys.len());
     for (index, key) in keys.into_iter().enumerate() {
         reply.array(2);
@@ -199,7 +202,7 @@ fn get_keys_and_flags(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWrit
     Ok(Flow::Continue)
 }
 
-fn list(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+fn list(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let mut cursor = Cursor::at(args, 2);
     let mut wanted: Box<dyn Fn(&Command) -> bool> = Box::new(|_| true);
     if cursor.word("FILTERBY") {
@@ -220,7 +223,8 @@ fn list(_: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome
         };
     }
     cursor.end()?;
-    let every = table().top_level().flat_map(|command| once(command).chain(table().subcommands_of(command)));
+    let enabled = cx.node.names_for(cx.session).enabled();
+    let every = enabled.flat_map(|command| once(command).chain(table().subcommands_of(command)));
     let names: Vec<String> = every.filter(|command| wanted(command)).map(Command::lower_name).collect();
     reply.array(names.len());
     names.iter().for_each(|name| reply.bulk(name));

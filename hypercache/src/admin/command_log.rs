@@ -156,9 +156,18 @@ pub(super) fn run(
     reply: &mut ReplyWriter,
 ) -> Outcome {
     let query = (LogQuery { kind, action }, &cx.node.profiler);
+    let names = cx.node.names.clone();
     survey::run(cx, query, node, reply, move |logs, reply| {
         match action {
-            Action::Get(count) => write(merge(logs, count), reply),
+            Action::Get(count) => {
+                let mut entries = merge(logs, count);
+                for name in entries.iter_mut().filter_map(|entry| entry.args.first_mut()) {
+                    if let Some(new) = names.new_name(name) {
+                        *name = new.as_bytes().into();
+                    }
+                }
+                write(entries, reply);
+            }
             Action::Len => {
                 reply.count(logs.missing.len() + logs.replies.iter().map(|(_, log)| log.len).sum::<usize>())
             }

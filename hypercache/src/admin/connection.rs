@@ -171,7 +171,8 @@ fn hello(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outco
 }
 
 fn greet(session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
-    reply.map(7);
+    let zone = node.settings.zone();
+    reply.map(7 + usize::from(!zone.is_empty()) - usize::from(session.on_sentinel_port));
     reply.bulk("server");
     reply.bulk("redis");
     reply.bulk("version");
@@ -181,11 +182,20 @@ fn greet(session: &Session, node: &NodeState, reply: &mut ReplyWriter) {
     reply.bulk("id");
     reply.integer(i64::try_from(session.client.id).unwrap_or(i64::MAX));
     reply.bulk("mode");
-    reply.bulk(if session.redirected { "cluster" } else { "standalone" });
-    reply.bulk("role");
-    reply.bulk(if node.registry.following().is_active() { "replica" } else { "master" });
-    reply.bulk("modules");
-    module::write_list(reply);
+    reply.bulk(session.mode());
+    if session.on_sentinel_port {
+        reply.bulk("modules");
+        reply.array(0);
+    } else {
+        reply.bulk("role");
+        reply.bulk(if node.registry.following().is_active() { "replica" } else { "master" });
+        reply.bulk("modules");
+        module::write_list(reply);
+    }
+    if !zone.is_empty() {
+        reply.bulk("availability_zone");
+        reply.bulk(zone);
+    }
 }
 
 fn ping(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {

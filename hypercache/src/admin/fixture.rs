@@ -14,6 +14,7 @@ use crate::admin::Statistics;
 use crate::admin::config::IgnoredValues;
 use crate::admin::config::shared::SharedSettings;
 use crate::admin::io_threads::IoThreads;
+use crate::admin::sentinel::port::SentinelPort;
 use crate::bulk_jobs::BulkJobs;
 use crate::client::Client;
 use crate::client::Clients;
@@ -24,6 +25,7 @@ use crate::client::session::Frontend;
 use crate::client::settings::Settings;
 use crate::command::Call;
 use crate::command::Flow;
+use crate::command::Names;
 use crate::command::table::table;
 use crate::config;
 use crate::config::Config;
@@ -81,6 +83,7 @@ fn replication_dependencies(
     telemetry: &Telemetry,
 ) -> redis_replication::Dependencies {
     redis_replication::Dependencies {
+        names: Names::default(),
         registry: Arc::clone(registry),
         durability: Arc::clone(durability),
         waiters: Arc::default(),
@@ -171,6 +174,8 @@ impl Fixture {
             cluster: None,
             accounting: Arc::new(accounting),
             config_file: None,
+            names: Names::default(),
+            sentinel_port: SentinelPort::new(&Names::default(), &config),
             run_id: "0123456789".repeat(4),
             started: Instant::now(),
             started_unix: 1_700_000_000,

@@ -155,8 +155,17 @@ const SECTIONS: [Section; 15] = [
     section("Stores", true, node::stores),
 ];
 
+/// The sections on the Sentinel port.
+const SENTINEL_SECTIONS: [Section; 5] = [
+    section("Server", true, node::server),
+    section("Clients", true, node::clients),
+    section("Stats", true, measurements::stats),
+    section("CPU", true, measurements::cpu),
+    section("Sentinel", true, node::sentinel),
+];
+
 /// `INFO`. Returns the named sections, or the default ones. Names are case-insensitive, and unknown names are ignored.
-/// A node reports cluster mode only on the cluster port, and looks standalone to all other clients.
+/// A node reports cluster mode only on the cluster port, and looks standalone on the ordinary port.
 fn info(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     if source_sentinel::withholds_info(cx.session, cx.node) {
         reply.null();
@@ -201,7 +210,7 @@ fn render(session: &Session, node: &NodeState, args: Args<'_>) -> Draft {
         Facts { node, session, in_cluster: session.redirected, counts: LazyCell::new(Box::new(counts)) };
     let mut page = Page { text: String::with_capacity(PAGE_BYTES) };
     let mut gaps = Vec::new();
-    for section in &SECTIONS {
+    for section in if session.on_sentinel_port { &SENTINEL_SECTIONS[..] } else { &SECTIONS[..] } {
         if all || (default && section.default) || asked(section.title) {
             page.section(section.title);
             match section.content {

@@ -224,7 +224,8 @@ fn words(topic: Topic) -> (&'static str, &'static str) {
 /// limit.
 fn subscribe(topic: Topic, cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (client, client_id) = (cx.session.client.address, cx.session.client.id);
-    let (subscriptions, names) = (Subscriptions::of(cx.session, &cx.node.broker), args.from(1));
+    let broker = cx.node.broker_for(cx.session);
+    let (subscriptions, names) = (Subscriptions::of(cx.session, broker), args.from(1));
     if !subscriptions.can_add(names.len()) {
         LimitReached { client, client_id, reason: "subscriptions" }.emit();
         return Err(TOO_MANY);
@@ -240,7 +241,8 @@ fn subscribe(topic: Topic, cx: &mut Context<'_>, args: Args<'_>, reply: &mut Rep
 /// delivered before the confirmation.
 fn unsubscribe(topic: Topic, cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
     let (client, alone) = (Arc::clone(&cx.session.client), !cx.session.in_transaction);
-    let subscriptions = Subscriptions::of(cx.session, &cx.node.broker);
+    let broker = cx.node.broker_for(cx.session);
+    let subscriptions = Subscriptions::of(cx.session, broker);
     let named: Vec<Box<[u8]>> = match args.len() {
         1 => subscriptions.names(topic),
         _ => args.from(1).iter().map(Into::into).collect(),

@@ -3,6 +3,7 @@
 //! The replies come from the cluster map. Sentinel plays no part in a failover; `node::sentinel` publishes its outcome.
 
 mod entries;
+pub mod port;
 pub mod topology;
 
 use std::sync::Arc;
@@ -184,7 +185,7 @@ fn replicas(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Ou
 }
 
 fn sentinels(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    let topology = Topology::for_client(cx.node, &cx.session.client);
+    let topology = Topology::for_client(cx.node, cx.session);
     find(cx, &topology, &args[2])?;
     reply.array(topology.others().count());
     topology.others().for_each(|other| entries::sentinel(&topology, other, reply));
@@ -212,7 +213,7 @@ fn my_id(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome 
 
 /// A forced failover would not last: a leader hands its partition back to the replica that the hash ring prefers.
 fn failover(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {
-    find(cx, &Topology::for_client(cx.node, &cx.session.client), &args[2])?;
+    find(cx, &Topology::for_client(cx.node, cx.session), &args[2])?;
     Err(if cx.node.router.is_some() { NO_FAILOVER } else { NO_REPLICA })
 }
 
@@ -236,7 +237,7 @@ fn find(cx: &Context<'_>, topology: &Topology, name: &[u8]) -> Result<Master, Re
 ///
 /// Every node loses its lease during a Raft election. Data commands wait for the election to end, and so do these.
 fn topology_or_hold(cx: &mut Context<'_>) -> Option<Topology> {
-    let topology = Topology::for_client(cx.node, &cx.session.client);
+    let topology = Topology::for_client(cx.node, cx.session);
     let may_hold = cx.session.may_wait() && !cx.session.in_transaction && cx.session.outbox.is_none();
     match &cx.node.router {
         Some(router) if !topology.is_current && may_hold && router.view().had_lease_within(FAILOVER_WAIT) => {

@@ -6,6 +6,7 @@ use crate::admin::Context;
 use crate::admin::Handler;
 use crate::admin::Outcome;
 use crate::admin::role;
+use crate::admin::sentinel;
 use crate::command::Flow;
 use crate::command::ReplyError;
 use crate::command::args::Cursor;
@@ -53,7 +54,11 @@ fn time(_: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
 }
 
 fn role(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
-    role::write(cx.node, reply);
+    if cx.session.on_sentinel_port {
+        sentinel::port::write_role(cx, reply);
+    } else {
+        role::write(cx.node, reply);
+    }
     Ok(Flow::Continue)
 }
 

@@ -12,6 +12,7 @@ use crate::admin::Statistics;
 use crate::admin::config::IgnoredValues;
 use crate::admin::config::shared::SharedSettings;
 use crate::admin::io_threads::IoThreads;
+use crate::admin::sentinel::port::SentinelPort;
 use crate::admin::statistics::Counts;
 use crate::background::Courtesy;
 use crate::bulk_jobs::BulkJobs;
@@ -21,6 +22,7 @@ use crate::client::Session;
 use crate::client::pause::Pause;
 use crate::client::settings::Settings;
 use crate::cluster::Cluster;
+use crate::command::Names;
 use crate::config::Config;
 use crate::diagnosis::Diagnoser;
 use crate::durability::Durability;
@@ -72,6 +74,9 @@ pub struct NodeState {
     pub authenticator: Arc<Authenticator>,
     pub telemetry: Telemetry,
     pub broker: Arc<Broker>,
+    /// The names by which clients know the commands.
+    pub names: Names,
+    pub sentinel_port: SentinelPort,
     /// The clients that are blocked on keys.
     pub waiters: Arc<Waiters>,
     /// Sends keyspace notifications and tracking invalidations.
@@ -171,6 +176,21 @@ impl NodeState {
         let owned = Arc::clone(storage);
         let persist = move |payload: &[u8]| owned.save_functions(payload).map_err(|error| error.to_string());
         self.scripting.persist_functions_with(Box::new(persist)).map_err(|error| to_error(error.to_string()))
+    }
+
+    /// The commands that a session's port serves.
+    pub fn names_for(&self, session: &Session) -> &Names {
+        if session.on_sentinel_port { &self.sentinel_port.names } else { &self.names }
+    }
+
+    /// The broker of a session's port.
+    pub fn broker_for(&self, session: &Session) -> &Arc<Broker> {
+        if session.on_sentinel_port { &self.sentinel_port.broker } else { &self.broker }
+    }
+
+    /// The brokers of all ports.
+    pub fn brokers(&self) -> [&Broker; 2] {
+        [&self.broker, &self.sentinel_port.broker]
     }
 
     /// The stores whose keys and figures the user of a session may see.

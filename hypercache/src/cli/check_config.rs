@@ -64,11 +64,10 @@ fn load(flags: &Overrides, file: &Path, check_users: CheckUsers) -> Option<Confi
 
 fn summary(config: &Config) -> String {
     let stores: Vec<&str> = config.stores.iter().map(|store| store.name.as_str()).collect();
+    let [(_, resp), (_, http), _] = config.network.listeners();
     format!(
-        "node {}, RESP {}, HTTP {}, {} {}: {}",
+        "node {}, RESP {resp}, HTTP {http}, {} {}: {}",
         config.node.id,
-        config.network.resp_addrs(),
-        config.network.http_addrs(),
         stores.len(),
         if stores.len() == 1 { "store" } else { "stores" },
         stores.join(", ")

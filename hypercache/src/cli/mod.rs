@@ -76,6 +76,8 @@ pub enum Invocation {
     },
     /// Check the arguments of `redis-server`.
     CheckRedisConfig(Overrides),
+    /// Print the version in the format of `redis-server --version`.
+    RedisVersion,
     Healthcheck {
         /// Defaults to the configured HTTP address.
         url: Option<String>,
@@ -113,6 +115,11 @@ fn parse_from(line: &[OsString]) -> Result<Invocation, clap::Error> {
     let Some((redis, own)) = found.filter(|(_, own)| !asks_for_help(own)) else {
         return CommandLine::try_parse_from(line).map(Invocation::from);
     };
+    if own == ["--version"]
+        && (as_server || arguments.first().is_some_and(|first| redis_server::is_server(first)))
+    {
+        return Ok(Invocation::RedisVersion);
+    }
     let own = CommandLine::try_parse_from(std::iter::once("hypercache".into()).chain(own))?;
     if own.command.is_some() {
         let message = "a command cannot follow the arguments of redis-server";
@@ -275,6 +282,9 @@ struct NodeFlags {
     /// Addresses for HTTP, separated by commas [default: 127.0.0.1:9080]
     #[arg(long, value_name = "HOST:PORT,...")]
     http_addr: Option<String>,
+    /// Addresses at which the node acts only as a Redis Sentinel, such as 0.0.0.0:26379 [default: off]
+    #[arg(long, value_name = "HOST:PORT,...")]
+    sentinel_addr: Option<String>,
     /// Unix socket for Redis clients [default: none]
     #[arg(long, value_name = "PATH")]
     unix_socket: Option<String>,
@@ -427,6 +437,7 @@ impl NodeFlags {
             ("--node-id", "node.id", self.node_id),
             ("--resp-addr", "network.resp_addr", self.resp_addr),
             ("--http-addr", "network.http_addr", self.http_addr),
+            ("--sentinel-addr", "network.sentinel_addr", self.sentinel_addr),
             ("--unix-socket", "network.unix_socket", self.unix_socket),
             ("--unix-socket-permissions", "network.unix_socket_permissions", self.unix_socket_permissions),
             ("--data-dir", "node.data_dir", self.data_dir),
@@ -528,7 +539,7 @@ mod tests {
             .filter(|flag| *flag != "config")
             .map(|flag| format!("--{flag}"))
             .collect();
-        assert_eq!(flags.len(), 50);
+        assert_eq!(flags.len(), 51);
         for flag in flags {
             let Ok(Invocation::Run(overrides)) = parse(&[&flag, "\u{1}"]) else { panic!("{flag}") };
             match Config::load(&overrides, std::iter::empty()) {

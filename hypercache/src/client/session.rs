@@ -136,6 +136,8 @@ pub struct Session {
     pub link: u32,
     /// The client uses the cluster port, so it gets redirects instead of having its commands forwarded.
     pub redirected: bool,
+    /// The client uses the Sentinel port, which serves no data.
+    pub on_sentinel_port: bool,
     /// The client has sent `READONLY`, so this node may serve its reads from a replica.
     pub reads_replicas: bool,
     /// It has read from a replica, and the leader may not have counted that access yet.
@@ -218,6 +220,7 @@ impl Session {
             sentinel: Slot::EMPTY,
             link: 0,
             redirected: false,
+            on_sentinel_port: false,
             reads_replicas: false,
             has_unreported_reads: false,
             outbox: Slot::EMPTY,
@@ -291,6 +294,15 @@ impl Session {
 
     pub fn trace(&self) -> Option<&TraceContext> {
         self.trace.as_ref()
+    }
+
+    /// The server mode that `INFO` and `HELLO` report to it.
+    pub fn mode(&self) -> &'static str {
+        match () {
+            () if self.on_sentinel_port => "sentinel",
+            () if self.redirected => "cluster",
+            () => "standalone",
+        }
     }
 
     /// Whether its commands may block. An HTTP request must be answered immediately.

@@ -6,6 +6,8 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use crate::config;
 use crate::resp::request::Limits;
 
@@ -23,6 +25,7 @@ pub struct Settings {
     active_expire: AtomicBool,
     housekeeping: AtomicBool,
     replica_reads: AtomicBool,
+    zone: Mutex<String>,
 }
 
 impl Settings {
@@ -42,6 +45,7 @@ impl Settings {
             active_expire: true.into(),
             housekeeping: true.into(),
             replica_reads: config::Cluster::default().replica_reads.into(),
+            zone: Mutex::default(),
         }
     }
 
@@ -53,6 +57,15 @@ impl Settings {
 
     pub fn set_replica_reads(&self, on: bool) {
         self.replica_reads.store(on, Relaxed);
+    }
+
+    /// The availability zone that the node reports. Empty if it has none.
+    pub fn zone(&self) -> String {
+        self.zone.lock().clone()
+    }
+
+    pub fn set_zone(&self, zone: String) {
+        *self.zone.lock() = zone;
     }
 
     /// Whether expired keys are removed in the background.

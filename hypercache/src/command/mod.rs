@@ -14,6 +14,7 @@ pub mod docs;
 pub mod error;
 pub mod families;
 pub mod key_usage;
+pub mod names;
 pub mod propagate;
 #[cfg(test)]
 pub(crate) mod properties;
@@ -32,6 +33,7 @@ pub use call::Execution;
 pub use call::Flow;
 pub use context::Context;
 pub use error::ReplyError;
+pub use names::Names;
 pub use spec::Spec;
 pub use table::Command;
 

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use hashbrown::HashMap;
 
+use crate::command::Names;
 use crate::command::spec::Keys;
 use crate::command::spec::Run;
 use crate::command::spec::Spec;
@@ -98,9 +99,15 @@ pub struct Recent {
     name: [u8; 15],
     length: u8,
     command: Option<&'static Command>,
+    names: Names,
 }
 
 impl Recent {
+    /// A cache in front of `names`.
+    pub fn of(names: Names) -> Self {
+        Self { names, ..Self::default() }
+    }
+
     /// Like `Table::resolve`.
     #[inline(always)]
     pub fn resolve(&mut self, args: Args<'_>) -> &'static Command {
@@ -113,7 +120,7 @@ impl Recent {
     }
 
     fn look_up(&mut self, args: Args<'_>) -> &'static Command {
-        let command = table().resolve(args);
+        let command = self.names.resolve(args);
         let name = args.get(0).unwrap_or_default();
         // For a container, the name alone does not identify the command.
         if command.container.is_none()
@@ -173,9 +180,13 @@ impl Table {
         if command.spec.subcommands.is_empty() {
             return command;
         }
-        let full =
-            args.get(1).and_then(|subcommand| self.named(&[command.name.as_bytes(), b"|", subcommand]));
-        full.unwrap_or(command)
+        self.resolve_subcommand(command, args.get(1))
+    }
+
+    /// The subcommand of `command` with this name, or else `command`.
+    pub fn resolve_subcommand<'a>(&'a self, command: &'a Command, name: Option<&[u8]>) -> &'a Command {
+        let name = name.filter(|_| !command.spec.subcommands.is_empty());
+        name.and_then(|name| self.named(&[command.name.as_bytes(), b"|", name])).unwrap_or(command)
     }
 
     /// Finds a command by its full name, such as `get` or `client|list`, ignoring case.

@@ -16,7 +16,6 @@ use serde_json::value::RawValue;
 use crate::command::Command;
 use crate::command::spec::Flags;
 use crate::command::spec::Run;
-use crate::command::table::table;
 use crate::http::batch::ITEMS_MAX;
 use crate::http::body;
 use crate::http::body::JsonBody;
@@ -90,7 +89,7 @@ async fn one(
     runner: &mut Runner<'_>,
     args: &OwnedArgs,
 ) -> Result<Value, Problem> {
-    let command = table().resolve(args.view());
+    let command = context.state.names.resolve(args.view());
     if !runs_over_http(command) {
         let detail = format!("{} is not available over HTTP; use the RESP port", command.name);
         return Err(Problem::new(StatusCode::FORBIDDEN, "NOT_OVER_HTTP", detail));
@@ -98,7 +97,7 @@ async fn one(
     if context.state.cluster.is_some() && command.name == "HOTKEYS|TOP" {
         return Ok(hot_keys::top(context, store, args).await?.0);
     }
-    runner.run(args.view().iter()).await.map(typed)
+    runner.run_given(args).await.map(typed)
 }
 
 /// Whether a command is allowed over HTTP. Unknown commands pass, so that they are rejected and counted as unknown.
@@ -193,6 +192,7 @@ fn map(pairs: Vec<(Frame, Frame)>) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::command::table::table;
 
     #[test]
     fn replies_become_json_by_type() {

@@ -74,6 +74,7 @@ use crate::client::Clients;
 use crate::client::pause::Pause;
 use crate::client::settings::Settings;
 use crate::cluster::Cluster;
+use crate::command::Names;
 use crate::config::RedisVersion;
 use crate::diagnosis::Diagnoser;
 use crate::durability::Durability;
@@ -92,6 +93,8 @@ pub struct HttpState {
     /// The Redis version that the node reports.
     pub redis_version: RedisVersion,
     pub executor: Arc<dyn Executor>,
+    /// The names by which clients know the commands.
+    pub names: Names,
     pub registry: Arc<Registry>,
     /// The RESP clients. HTTP connections get their IDs here too.
     pub clients: Arc<Clients>,

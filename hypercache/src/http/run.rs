@@ -37,6 +37,10 @@ use crate::telemetry::Sent;
 use crate::telemetry::TraceContext;
 use crate::telemetry::nanoseconds;
 
+/// Routes need permission for these commands without doing their work, so renaming them leaves metrics and cluster
+/// administration available.
+const PERMISSION_ONLY: [&str; 2] = ["INFO", "SHUTDOWN"];
+
 /// The client and the trace of a request.
 #[derive(Debug, Clone)]
 pub struct Caller {
@@ -93,12 +97,31 @@ impl<'a> Runner<'a> {
     pub fn permit(&self, command: &str) -> Result<(), Problem> {
         let args = OwnedArgs::new(command.split(' '));
         let command = table().resolve(args.view());
+        if !PERMISSION_ONLY.contains(&&*command.name) {
+            self.require(command)?;
+        }
         let call = Call { command, args: args.view(), received: self.received, position: 0 };
         let checked = self.state.authenticator.check(&call, &self.session, Scene::TopLevel);
         checked.map_err(|(denied, user)| denied.reply(&user, command).into())
     }
 
-    /// Runs one command. Waits first if `CLIENT PAUSE` applies to it.
+    /// Refuses a route that stands for a renamed or disabled command.
+    pub fn require_named(&self, command: &str) -> Result<(), Problem> {
+        if self.state.names.is_default() {
+            return Ok(());
+        }
+        table().find(command.as_bytes()).map_or(Ok(()), |command| self.require(command))
+    }
+
+    fn require(&self, command: &Command) -> Result<(), Problem> {
+        if !self.state.names.hides(command) {
+            return Ok(());
+        }
+        let detail = format!("{} is renamed or disabled on this node", command.name);
+        Err(Problem::new(StatusCode::FORBIDDEN, "NOT_OVER_HTTP", detail))
+    }
+
+    /// Runs one command of a route, unless it is renamed or disabled.
     pub async fn run<I, B>(&mut self, parts: I) -> Result<Frame, Problem>
     where
         I: IntoIterator<Item = B>,
@@ -106,6 +129,26 @@ impl<'a> Runner<'a> {
     {
         let args = OwnedArgs::new(parts);
         let command = table().resolve(args.view());
+        self.require(command)?;
+        self.run_resolved(command, &args).await
+    }
+
+    /// Runs a command that the client has named.
+    pub async fn run_given(&mut self, args: &OwnedArgs) -> Result<Frame, Problem> {
+        self.run_resolved(self.state.names.resolve(args.view()), args).await
+    }
+
+    /// Runs a command for a backup or a restore, even if it is renamed or disabled.
+    pub async fn run_internal<B: AsRef<[u8]>>(
+        &mut self,
+        parts: impl IntoIterator<Item = B>,
+    ) -> Result<Frame, Problem> {
+        let args = OwnedArgs::new(parts);
+        self.run_resolved(table().resolve(args.view()), &args).await
+    }
+
+    /// Waits first if `CLIENT PAUSE` applies to the command.
+    async fn run_resolved(&mut self, command: &'static Command, args: &OwnedArgs) -> Result<Frame, Problem> {
         if let Some(writes) = pause::concerns(command.spec)
             && self.state.pause.holds(writes)
         {
@@ -114,12 +157,12 @@ impl<'a> Runner<'a> {
         let mut reply = ReplyWriter::new(Protocol::Resp3);
         reply.limit(self.reply_bytes_left);
         self.memory.prepare(command, &mut reply)?;
-        let mut outcome = self.execute(command, &args, &mut reply);
+        let mut outcome = self.execute(command, args, &mut reply);
         while let (Ok(Flow::Hold), Some(hold)) = (&outcome, &mut self.session.hold) {
             let began = Instant::now();
             hold.released().await;
             self.session.defer().waited.hold_ns += nanoseconds(began.elapsed());
-            outcome = self.execute(command, &args, &mut reply);
+            outcome = self.execute(command, args, &mut reply);
         }
         let mut outcome = outcome.map(|_| ());
         if let Some(outbox) = self.session.outbox.take::<Outbox>() {

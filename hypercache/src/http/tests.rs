@@ -34,6 +34,7 @@ use tower::ServiceExt;
 
 use super::*;
 use crate::bulk_jobs::BulkJobs;
+use crate::command::Names;
 use crate::command::table::table;
 use crate::config::Config;
 use crate::config::RedisVersion;
@@ -118,6 +119,7 @@ impl Fixture {
             bulk_jobs: BulkJobs::fixture(&registry, &telemetry),
             diagnosis: Diagnoser::fixture((&registry, &Arc::default()), &profiler, &telemetry),
             tls: Arc::default(),
+            names: Names::default(),
             node: "node-1".to_owned(),
             redis_version: RedisVersion::IMPLEMENTED,
             executor: executor.unwrap_or_else(|| {

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 
 use crate::command::spec::Flags;
 use crate::command::spec::Run;
-use crate::command::table::table;
+use crate::http::HttpState;
 use crate::http::batch::ITEMS_MAX;
 use crate::http::body::JsonBody;
 use crate::http::command::REPLY_BYTES_MAX;
@@ -75,11 +75,10 @@ pub async fn run(
             "a transaction must have 1 to {ITEMS_MAX} commands, and at most as many conditions and watched keys"
         )));
     }
-    let arguments_max = context.state.settings.request_limits(true).arguments;
     let watch = watch.iter().map(|key| argument(key)).collect::<Result<Vec<_>, _>>()?;
-    let reads = conditions.iter().map(|condition| data_command(&condition.command, arguments_max, false));
+    let reads = conditions.iter().map(|condition| data_command(&condition.command, &context.state, false));
     let reads = reads.collect::<Result<Vec<_>, _>>()?;
-    let commands = commands.iter().map(|parts| data_command(parts, arguments_max, true));
+    let commands = commands.iter().map(|parts| data_command(parts, &context.state, true));
     let commands = commands.collect::<Result<Vec<_>, _>>()?;
 
     let mut runner = context.runner(context.store(query.store.as_deref())?);
@@ -88,14 +87,14 @@ pub async fn run(
         runner.run([b"WATCH".to_vec()].into_iter().chain(watch)).await?;
     }
     for (number, (read, condition)) in reads.iter().zip(&conditions).enumerate() {
-        if !is_same(&typed(runner.run(read.view().iter()).await?), &condition.result) {
+        if !is_same(&typed(runner.run_given(read).await?), &condition.result) {
             let detail = format!("condition {number} has another result; no command was run");
             return Err(Problem::new(StatusCode::PRECONDITION_FAILED, "PRECONDITION_FAILED", detail));
         }
     }
     runner.run(["MULTI"]).await?;
     for args in &commands {
-        runner.run(args.view().iter()).await?;
+        runner.run_given(args).await?;
     }
     match runner.run(["EXEC"]).await? {
         Frame::Array(replies) => {
@@ -109,13 +108,9 @@ pub async fn run(
     }
 }
 
-fn data_command(
-    parts: &[Box<RawValue>],
-    arguments_max: usize,
-    may_write: bool,
-) -> Result<OwnedArgs, Problem> {
-    let args = arguments(parts, arguments_max)?;
-    let command = table().resolve(args.view());
+fn data_command(parts: &[Box<RawValue>], state: &HttpState, may_write: bool) -> Result<OwnedArgs, Problem> {
+    let args = arguments(parts, state.settings.request_limits(true).arguments)?;
+    let command = state.names.resolve(args.view());
     // An unknown command passes, so that it is rejected and counted as unknown.
     if !matches!(command.spec.run, Run::Data(_) | Run::Container | Run::Unknown) {
         let detail = format!("{} is not available in a transaction over HTTP", command.name);

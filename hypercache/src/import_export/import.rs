@@ -199,7 +199,8 @@ fn read(
 }
 
 fn run(state: &NodeState, replayer: &mut Replayer<'_>, command: &Command) -> Result<(), TransferError> {
-    let args = command.args.view();
+    let restored = state.names.restore(command.args.view());
+    let args = restored.as_ref().unwrap_or(&command.args).view();
     let entry = table().resolve(args);
     match entry.spec.run {
         Run::Script(change) if change.changes_libraries() => {

@@ -43,10 +43,17 @@ pub fn join(config: &mut Config, data_dir: &Path, tls: &Arc<Tls>) -> Result<Opti
     ListenerBound { protocol: "rpc", address: config.cluster.rpc_addr }.emit();
     ListenerBound { protocol: "gossip", address: config.cluster.gossip_addr }.emit();
     let (endpoints, gossip_endpoint) = advertised_endpoints(config);
+    let mut announced = config.cluster.clone();
+    announced.announce.sentinel_port =
+        match (&config.network.sentinel_addrs, announced.announce.sentinel_port) {
+            (None, _) => 0,
+            (Some(bound), 0) => bound.first.port(),
+            (Some(_), port) => port,
+        };
     let setup = Setup {
         common: FoundingConfig::of(config),
         can_persist: config.persistence.enabled,
-        config: config.cluster.clone(),
+        config: announced,
         name: config.node.id.clone(),
         version: VERSION,
         commit: build_info::commit(),

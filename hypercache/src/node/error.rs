@@ -30,7 +30,7 @@ pub enum NodeError {
     },
     #[error("cannot listen on the Unix socket {path}: {error}; choose another path with --unix-socket")]
     UnixSocket { path: PathBuf, error: io::Error },
-    /// The ACL file is invalid or unreadable.
+    /// The users or the renamed commands are invalid, or the ACL file is unreadable.
     #[error("{0}")]
     Users(String),
     #[error("cannot create the Lua interpreter: {0}")]

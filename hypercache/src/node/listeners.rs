@@ -10,6 +10,7 @@ use rustix::io::Errno;
 use tokio::net::TcpListener;
 
 use crate::config::Addresses;
+use crate::config::Listen;
 use crate::config::Network;
 use crate::node::NodeError;
 use crate::server::listener;
@@ -18,39 +19,47 @@ use crate::telemetry::Event;
 use crate::telemetry::events::config::ConfigWarned;
 use crate::telemetry::events::lifecycle::ListenerBound;
 
-/// The sockets of one protocol.
-pub struct Port {
-    /// The socket of the first configured address.
-    pub first: TcpListener,
-    pub others: Vec<TcpListener>,
-}
-
-/// The client sockets of a node, except those of the cluster port.
+/// The client sockets of a node, except those of the cluster port. A listener that is off has none.
 pub struct Sockets {
-    pub resp: Port,
-    pub http: Port,
+    pub resp: Vec<TcpListener>,
+    pub http: Vec<TcpListener>,
+    pub sentinel: Vec<TcpListener>,
     /// RESP over a Unix socket.
     pub unix: Option<UnixSocket>,
 }
 
 /// Binds every address of `network`, and updates it to the addresses that were bound.
 pub fn bind(network: &mut Network) -> Result<Sockets, NodeError> {
-    let (mut resp, bound) = bind_all(network.resp_addrs(), network.tcp_backlog, ("RESP", "--resp-addr"))?;
-    (network.resp_addr, network.extra_resp_addrs) = (bound.first, bound.extra);
-    let (mut http, bound) = bind_all(network.http_addrs(), network.tcp_backlog, ("HTTP", "--http-addr"))?;
-    (network.http_addr, network.extra_http_addrs) = (bound.first, bound.extra);
+    let ([(_, Listen(resp_addrs)), (_, Listen(http_addrs)), (_, Listen(sentinel_addrs))], backlog) =
+        (network.listeners(), network.tcp_backlog);
+    let (mut resp, mut http, mut sentinel) = (Vec::new(), Vec::new(), Vec::new());
+    if let Some(wanted) = resp_addrs {
+        let bound = bind_all(wanted, backlog, ("RESP", "--resp-addr"), &mut resp)?;
+        (network.resp_addr, network.extra_resp_addrs) = (bound.first, bound.extra);
+    }
+    if let Some(wanted) = http_addrs {
+        let bound = bind_all(wanted, backlog, ("HTTP", "--http-addr"), &mut http)?;
+        (network.http_addr, network.extra_http_addrs) = (bound.first, bound.extra);
+    }
+    if let Some(wanted) = sentinel_addrs {
+        network.sentinel_addrs =
+            Some(bind_all(wanted, backlog, ("Sentinel", "--sentinel-addr"), &mut sentinel)?);
+    }
     // After all configured addresses, so that none of them loses its port to these.
-    resp.others.extend(ipv6_loopback(&network.resp_addrs(), network));
-    http.others.extend(ipv6_loopback(&network.http_addrs(), network));
+    for (sockets, (_, Listen(bound))) in
+        [&mut resp, &mut http, &mut sentinel].into_iter().zip(network.listeners())
+    {
+        sockets.extend(bound.iter().flat_map(|bound| ipv6_loopback(bound, network)));
+    }
     let unix = network.unix_socket.as_ref().map(|path| {
         UnixSocket::bind(path, network.unix_socket_permissions, network.tcp_backlog)
             .map_err(|error| NodeError::UnixSocket { path: path.clone(), error })
     });
     let unix = unix.transpose()?;
-    for (protocol, port) in [("resp", &resp), ("http", &http)] {
-        report(protocol, std::iter::once(&port.first).chain(&port.others));
+    for (protocol, sockets) in [("resp", &resp), ("http", &http), ("sentinel", &sentinel)] {
+        report(protocol, sockets.iter());
     }
-    Ok(Sockets { resp, http, unix })
+    Ok(Sockets { resp, http, sentinel, unix })
 }
 
 /// The socket of the cluster port, if there is one, and its counterpart on `::1`.
@@ -68,12 +77,13 @@ fn report<'a>(protocol: &str, sockets: impl Iterator<Item = &'a TcpListener>) {
     }
 }
 
-/// Binds the addresses of one protocol. Returns the sockets and their addresses.
+/// Binds the addresses of one protocol. Appends the sockets to `sockets`, and returns their addresses.
 fn bind_all(
     wanted: Addresses,
     backlog: u32,
     (protocol, flag): (&'static str, &'static str),
-) -> Result<(Port, Addresses), NodeError> {
+    sockets: &mut Vec<TcpListener>,
+) -> Result<Addresses, NodeError> {
     let open = |address: SocketAddr, as_given: SocketAddr| {
         let only_v6 = wanted.iter().any(|other| other.is_ipv4() && other.port() == as_given.port());
         let socket = listener::bind_with(address, backlog, only_v6)?;
@@ -81,7 +91,8 @@ fn bind_all(
     };
     let failed = |address, error| NodeError::Bind { protocol, address, flag, error };
     let (address, first) = open(wanted.first, wanted.first).map_err(|error| failed(wanted.first, error))?;
-    let (mut port, mut bound) = (Port { first, others: Vec::new() }, Addresses::new(address, &[]));
+    sockets.push(first);
+    let mut bound = Addresses::new(address, &[]);
     for mut extra in wanted.extra.iter().copied() {
         let as_given = extra.address;
         if as_given.port() == 0 {
@@ -89,14 +100,14 @@ fn bind_all(
         }
         match open(extra.address, as_given) {
             Ok((_, socket)) => {
-                port.others.push(socket);
+                sockets.push(socket);
                 bound.extra.push(extra);
             }
             Err(error) if extra.optional && is_unavailable(&error) => {}
             Err(error) => return Err(failed(extra.address, error)),
         }
     }
-    Ok((port, bound))
+    Ok(bound)
 }
 
 /// Binds `::1` for each port that `localhost` reaches over IPv4 only.

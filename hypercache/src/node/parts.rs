@@ -15,12 +15,14 @@ use crate::admin::client;
 use crate::admin::config::IgnoredValues;
 use crate::admin::config::shared::SharedSettings;
 use crate::admin::io_threads::IoThreads;
+use crate::admin::sentinel::port::SentinelPort;
 use crate::bulk_jobs;
 use crate::bulk_jobs::BulkJobs;
 use crate::client::Clients;
 use crate::client::pause::Pause;
 use crate::client::settings::Settings;
 use crate::clock::unix_millis;
+use crate::command::Names;
 use crate::config::Config;
 use crate::diagnosis::Diagnoser;
 use crate::diagnosis::Sources;
@@ -40,6 +42,7 @@ use crate::node::membership;
 use crate::node::probe;
 use crate::node::surveys;
 use crate::profiler::Profiler;
+use crate::profiler::monitors::Monitors;
 use crate::pubsub::Broker;
 use crate::pubsub::Notifier;
 use crate::redis_replication;
@@ -52,6 +55,8 @@ use crate::script::Scripting;
 use crate::security::Authenticator;
 use crate::security::Guarded;
 use crate::security::acl::configured;
+use crate::security::renamed;
+use crate::security::renamed::Renamed;
 use crate::server::Dispatch;
 use crate::server::Shared;
 use crate::server::databases::Databases;
@@ -80,9 +85,7 @@ impl Parts {
     ) -> Result<Self, NodeError> {
         let registry = Arc::new(registry(&config, seed, membership));
         let broker = Arc::<Broker>::default();
-        let scripting = Scripting::new(Arc::clone(&registry), 0, config.node.redis_version)
-            .map_err(|error| NodeError::Scripts(error.to_string()))?;
-        let scripting = Arc::new(scripting);
+        let scripting = scripting(&config, &registry)?;
         broker.set_subscriptions_max(config.network.max_subscriptions);
         let clients = Arc::<Clients>::default();
         let authenticator = authenticator(&config, &registry).map_err(NodeError::Users)?;
@@ -91,7 +94,9 @@ impl Parts {
         let accounting =
             accounting(&registry, &clients, &notifier, &broker, &durability, &telemetry, &scripting);
         let router = membership.map(|membership| membership.router(&registry));
+        let names = renamed::names(&config).map_err(NodeError::Users)?;
         let dependencies = redis_replication::Dependencies {
+            names: names.clone(),
             registry: Arc::clone(&registry),
             durability: Arc::clone(&durability),
             waiters: Arc::default(),
@@ -99,13 +104,11 @@ impl Parts {
             telemetry: telemetry.clone(),
             cluster: membership.and_then(|membership| membership.cluster.clone()),
         };
-        let profiler = Arc::new(Profiler::new(config.telemetry.slow_command));
+        let profiler = profiler(&config, &names);
         let (authenticator, pause) = (Arc::new(authenticator), Arc::<Pause>::default());
         let redis_replication = RedisReplication::new(&config, dependencies.clone());
         let local = &redis_replication.local;
         let bulk_jobs = bulk_jobs(&config, (&dependencies, local), &clients, &authenticator, &pause);
-        let settings = Arc::new(Settings::new(&config.network));
-        settings.set_replica_reads(config.cluster.replica_reads);
         let state = Arc::new(NodeState {
             bulk_jobs,
             diagnosis: diagnosis(&dependencies, &clients, &profiler, (&config, &accounting)),
@@ -118,7 +121,9 @@ impl Parts {
             notifier,
             registry,
             clients,
-            settings,
+            settings: settings(&config),
+            sentinel_port: SentinelPort::new(&names, &config),
+            names,
             pause,
             tls,
             authenticator,
@@ -156,6 +161,25 @@ fn registry(config: &Config, seed: HashSeed, membership: Option<&Membership>) ->
     Registry::in_partitions(&config.stores, &config.cache, seed, partitions.unwrap_or(1))
         .with_wal_partitions(partitions.unwrap_or(config.cluster.partitions))
         .with_process_limit(config.node.memory_limit.resolve())
+}
+
+fn scripting(config: &Config, registry: &Arc<Registry>) -> Result<Arc<Scripting>, NodeError> {
+    let scripting = Scripting::new(Arc::clone(registry), 0, config.node.redis_version);
+    scripting.map(Arc::new).map_err(|error| NodeError::Scripts(error.to_string()))
+}
+
+fn settings(config: &Config) -> Arc<Settings> {
+    let settings = Settings::new(&config.network);
+    settings.set_replica_reads(config.cluster.replica_reads);
+    settings.set_zone(config.cluster.zone.clone());
+    Arc::new(settings)
+}
+
+fn profiler(config: &Config, names: &Names) -> Arc<Profiler> {
+    Arc::new(Profiler {
+        monitors: Monitors::new(names.clone()),
+        ..Profiler::new(config.telemetry.slow_command)
+    })
 }
 
 fn diagnosis(
@@ -220,6 +244,7 @@ fn http_state(
         node: state.config.node.id.clone(),
         redis_version: state.config.node.redis_version,
         executor: Arc::clone(executor),
+        names: state.names.clone(),
         registry: Arc::clone(&state.registry),
         clients: Arc::clone(&state.clients),
         authenticator: Arc::clone(&state.authenticator),
@@ -267,7 +292,10 @@ fn executors(state: &Arc<NodeState>) -> io::Result<Executors> {
     let routed = Routed::new(dispatch.clone(), state.router.clone());
     let guarded = Guarded::new(Databases::new(routed, &dispatch), Arc::clone(&state.authenticator));
     let observed = Observed::new(guarded, state.telemetry.clone(), Arc::clone(&state.profiler));
-    Ok((Arc::new(observed), handler))
+    if state.names.is_default() {
+        return Ok((Arc::new(observed), handler));
+    }
+    Ok((Arc::new(Renamed(Box::new(observed))), handler))
 }
 
 /// Builds the dispatcher and starts its script threads.

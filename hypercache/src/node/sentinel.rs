@@ -41,7 +41,9 @@ pub async fn run(state: Arc<NodeState>, view: Arc<View>) {
         if topology.is_current {
             for (channel, message) in update(&mut known, topology.masters(&state, state.registry.named())) {
                 // Not relayed: every node publishes the same events to its own subscribers.
-                state.broker.publish(channel.as_bytes(), message.as_bytes());
+                for broker in state.brokers() {
+                    broker.publish(channel.as_bytes(), message.as_bytes());
+                }
             }
         }
         lease = match lease {

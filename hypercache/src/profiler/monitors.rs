@@ -15,6 +15,8 @@ use parking_lot::RwLock;
 use crate::client::Client;
 use crate::client::session::Origin;
 use crate::command::Command;
+use crate::command::Names;
+use crate::command::names::with_name;
 use crate::command::spec::Flags;
 use crate::command::spec::Run;
 use crate::resp::Args;
@@ -38,9 +40,15 @@ pub struct Monitors {
     is_mirrored: AtomicBool,
     mirror: OnceLock<Mirror>,
     clients: RwLock<HashMap<u64, Arc<Client>>>,
+    names: Names,
 }
 
 impl Monitors {
+    /// The lines show a renamed command under its name in `names`.
+    pub fn new(names: Names) -> Self {
+        Self { names, ..Self::default() }
+    }
+
     /// Whether a client monitors, here or on another node.
     #[inline]
     pub fn any(&self) -> bool {
@@ -86,7 +94,8 @@ impl Monitors {
             return;
         }
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let line = line(now, command, args, store, origin);
+        let renamed = self.names.new_name(&args[0]).map(|name| with_name(name.as_bytes(), args));
+        let line = line(now, command, renamed.as_ref().map_or(args, |renamed| renamed.view()), store, origin);
         self.deliver(line.as_bytes());
         if let Some(Mirror(send)) = self.mirror.get().filter(|_| self.is_mirrored.load(Relaxed)) {
             send(command, store, origin, line.as_bytes());

@@ -10,6 +10,7 @@ pub mod primary;
 use std::sync::Arc;
 
 use crate::cluster::Cluster;
+use crate::command::Names;
 use crate::config::Config;
 use crate::durability::Durability;
 use crate::engine::blocking::Waiters;
@@ -23,6 +24,8 @@ use crate::telemetry::Telemetry;
 /// The parts of the node that replication works with.
 #[derive(Clone)]
 pub struct Dependencies {
+    /// The renamed commands, which a primary may share.
+    pub names: Names,
     /// The stores.
     pub registry: Arc<Registry>,
     /// Commits writes.

@@ -353,6 +353,11 @@ impl Planner<'_> {
 /// Adds how to avoid it to a `CROSSSLOT` error on a store, or to an `EXECABORT` that it has caused.
 pub fn with_cross_slot_advice(error: ReplyError, store: Option<&Store>) -> ReplyError {
     let Some(store) = store.filter(|_| error.text.ends_with(&*CROSS_SLOT.text)) else { return error };
+    with_advice(error, store)
+}
+
+/// Adds how to keep the keys of a request together.
+pub fn with_advice(error: ReplyError, store: &Store) -> ReplyError {
     let (text, name) = (error.text, store.name());
     let text = format!("{text}; give the keys the same {{hash tag}}, or run STORE ALTER {name} SHARDED NO");
     ReplyError { prefix: error.prefix, text: text.into() }

@@ -47,6 +47,7 @@ use crate::routing::plan::Join;
 use crate::routing::plan::Owners;
 use crate::routing::plan::Part;
 use crate::routing::plan::Plan;
+use crate::routing::plan::with_advice;
 use crate::routing::plan::with_cross_slot_advice;
 use crate::routing::relay::RELAY;
 use crate::routing::store_wide::is_store_wide;
@@ -419,7 +420,9 @@ impl Router {
             Owners::NoKeys => Ok(()),
             Owners::One(owner) if owner.is_some() && owner == planner.me => Ok(()),
             Owners::One(None) => Err(NOT_LED),
-            Owners::One(_) | Owners::Several => Err(NOT_LOCAL),
+            Owners::One(_) | Owners::Several => {
+                Err(self.registry.get(store).map_or(NOT_LOCAL, |store| with_advice(NOT_LOCAL, store)))
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Access control lists, with the rules of Redis 7.2 and the database rules of Valkey 9.1.
 
-mod absent;
+pub(super) mod absent;
 pub mod access;
 pub mod account;
 pub mod categories;

@@ -114,6 +114,8 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let ConnectionState { session, assignment, parser, pending, closing } = *state;
+    let names = if session.on_sentinel_port { &shared.sentinel_names } else { &shared.names };
+    let recent = Recent::of(names.clone());
     let mut connection = Connection {
         stream,
         session,
@@ -132,7 +134,7 @@ where
         yields: false,
         sent: Sent::default(),
         filled: false,
-        recent: Recent::default(),
+        recent,
         closing,
     };
     connection.expect_waits();

@@ -43,11 +43,20 @@ configuration, HYPERCACHE_REQUIREPASS_FILE or --requirepass-file, or with 'CONFI
 2) Disable protected mode with 'CONFIG SET protected-mode no' from the loopback interface, or with '--protected-mode no' at the \
 next start, however MAKE SURE the node is not publicly accessible from internet if you do so.\r\n";
 
+/// How the node presents itself to a socket's clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Port {
+    /// As a standalone server.
+    Ordinary,
+    /// As a node of a Redis Cluster.
+    Cluster,
+    /// As a Redis Sentinel.
+    Sentinel,
+}
+
 /// A listening socket.
 enum Source {
-    Tcp(TcpListener),
-    /// The cluster port.
-    Cluster(TcpListener),
+    Tcp(TcpListener, Port),
     Unix(UnixSocket),
 }
 
@@ -56,23 +65,21 @@ struct Accepted {
     stream: TcpStream,
     /// The peer. A client of the Unix socket is local, and has the address 127.0.0.1:0.
     address: SocketAddr,
-    /// Whether it uses the cluster port.
-    redirected: bool,
+    port: Port,
     is_unix: bool,
 }
 
 impl Source {
     fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<io::Result<Accepted>> {
-        let redirected = matches!(self, Self::Cluster(_));
         match self {
-            Self::Tcp(socket) | Self::Cluster(socket) => socket.poll_accept(cx).map(|accepted| {
+            Self::Tcp(socket, port) => socket.poll_accept(cx).map(|accepted| {
                 let (stream, address) = accepted?;
-                Ok(Accepted { stream: stream.into_std()?, address, redirected, is_unix: false })
+                Ok(Accepted { stream: stream.into_std()?, address, port: *port, is_unix: false })
             }),
             Self::Unix(socket) => socket.poll_accept(cx).map_ok(|stream| Accepted {
                 stream,
                 address: (Ipv4Addr::LOCALHOST, 0).into(),
-                redirected,
+                port: Port::Ordinary,
                 is_unix: true,
             }),
         }
@@ -81,7 +88,7 @@ impl Source {
 
 /// The listening sockets and their I/O threads.
 pub struct Listener {
-    /// Never empty.
+    /// Must not be empty when `serve` runs.
     sockets: Vec<Source>,
     workers: Vec<Worker>,
     /// Whether connections are rebalanced between threads.
@@ -92,30 +99,17 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Starts the I/O threads for a bound socket. Connections are accepted only by `serve`.
-    pub fn new(socket: TcpListener, network: &config::Network, shared: Arc<Shared>) -> io::Result<Self> {
+    /// Starts the I/O threads. Connections are accepted only by `serve`.
+    pub fn new(network: &config::Network, shared: Arc<Shared>) -> io::Result<Self> {
         let workers = Worker::start_all(network.io_threads, &shared, network.shutdown_timeout)?;
         let adapts = network.adaptive_io_threads && workers.len() > 1;
-        Ok(Self {
-            sockets: vec![Source::Tcp(socket)],
-            workers,
-            adapts,
-            drain: network.shutdown_timeout,
-            shared,
-        })
+        Ok(Self { sockets: Vec::new(), workers, adapts, drain: network.shutdown_timeout, shared })
     }
 
     /// Also serves these sockets.
     #[must_use]
-    pub fn with_sockets(mut self, sockets: impl IntoIterator<Item = TcpListener>) -> Self {
-        self.sockets.extend(sockets.into_iter().map(Source::Tcp));
-        self
-    }
-
-    /// Also serves these sockets as the cluster port.
-    #[must_use]
-    pub fn with_cluster_port(mut self, sockets: impl IntoIterator<Item = TcpListener>) -> Self {
-        self.sockets.extend(sockets.into_iter().map(Source::Cluster));
+    pub fn with_sockets(mut self, port: Port, sockets: impl IntoIterator<Item = TcpListener>) -> Self {
+        self.sockets.extend(sockets.into_iter().map(|socket| Source::Tcp(socket, port)));
         self
     }
 
@@ -170,7 +164,7 @@ impl Listener {
     }
 
     fn admit(&mut self, accepted: Accepted, assignment: Assignment) {
-        let Accepted { stream, address, redirected, is_unix } = accepted;
+        let Accepted { stream, address, port, is_unix } = accepted;
         let limit = self.shared.settings.max_connections();
         let local = if is_unix { address } else { stream.local_addr().unwrap_or(address) };
         let refused = |reason| {
@@ -197,7 +191,7 @@ impl Listener {
                 registration.client().unix_socket.get_or_init(|| socket.path().to_string_lossy().into());
             }
         }
-        let admission = Admission { registration, redirected, assignment };
+        let admission = Admission { registration, port, assignment };
         let arrival =
             if is_unix { Arrival::Unix(stream, admission) } else { Arrival::Accepted(stream, admission) };
         // If the thread has exited, this drops the registration.

@@ -31,6 +31,7 @@ use crate::admin::NodeState;
 use crate::client::Clients;
 use crate::client::pause::Pause;
 use crate::client::settings::Settings;
+use crate::command::Names;
 use crate::durability::Durability;
 use crate::engine::Executor;
 use crate::security::Authenticator;
@@ -41,6 +42,9 @@ use crate::tls::Tls;
 
 pub struct Shared {
     pub executor: Arc<dyn Executor>,
+    pub names: Names,
+    /// The commands of the Sentinel port.
+    pub sentinel_names: Names,
     pub registry: Arc<Registry>,
     pub clients: Arc<Clients>,
     pub assignments: Arc<Assignments>,
@@ -58,6 +62,8 @@ impl Shared {
     pub fn of(state: &NodeState, executor: Arc<dyn Executor>, stopping: watch::Receiver<bool>) -> Self {
         Self {
             executor,
+            names: state.names.clone(),
+            sentinel_names: state.sentinel_port.names.clone(),
             registry: Arc::clone(&state.registry),
             clients: Arc::clone(&state.clients),
             assignments: Arc::new(Assignments::new(Arc::clone(&state.io_threads))),

@@ -25,6 +25,7 @@ use crate::resp::ReplyWriter;
 use crate::server::Listener;
 use crate::server::Shared;
 use crate::server::assignments::Assignments;
+use crate::server::listener::Port;
 use crate::server::listener::bind;
 use crate::server::worker::Worker;
 use crate::tls;
@@ -82,7 +83,9 @@ impl Server {
         };
         let socket = bind(([127, 0, 0, 1], 0).into(), 64).unwrap();
         let address = socket.local_addr().unwrap();
-        let serving = tokio::spawn(Listener::new(socket, &network, Arc::new(shared)).unwrap().serve());
+        let serving = tokio::spawn(
+            Listener::new(&network, Arc::new(shared)).unwrap().with_sockets(Port::Ordinary, [socket]).serve(),
+        );
         Self { fixture, assignments, authority, address, stop, serving }
     }
 

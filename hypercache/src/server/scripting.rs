@@ -36,10 +36,10 @@ use crate::command::context::Places;
 use crate::command::context::memory::ELEMENT_BYTES;
 use crate::command::error;
 use crate::command::families::database::unused_databases;
+use crate::command::names::with_own_name;
 use crate::command::spec::Flags;
 use crate::command::spec::Run;
 use crate::command::spec::ScriptCommand;
-use crate::command::table::table;
 use crate::engine::Reach;
 use crate::engine::reserve::WriteSize;
 use crate::engine::transaction;
@@ -356,8 +356,10 @@ impl Stage for ScriptHost<'_, '_, '_> {
 
 impl Host for ScriptHost<'_, '_, '_> {
     fn call(&mut self, args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), Fault> {
-        let command = table().resolve(args);
-        let inner = Call { command, args, ..self.call };
+        let names = &self.dispatch.node.names;
+        let command = names.resolve(args);
+        let own = if names.is_default() { None } else { with_own_name(command, args) };
+        let inner = Call { command, args: own.as_ref().map_or(args, |own| own.view()), ..self.call };
         let began = Stopwatch::start();
         if let Err(refusal) = self.check(&inner) {
             let error = ReplyError::text(refusal.clone());
@@ -400,7 +402,7 @@ impl Host for ScriptHost<'_, '_, '_> {
     }
 
     fn may_run(&mut self, args: Args<'_>) -> Option<bool> {
-        let command = table().resolve(args);
+        let command = self.dispatch.node.names.resolve(args);
         let known = !matches!(command.spec.run, Run::Unknown | Run::Container);
         known.then(|| {
             let user = self.dispatch.node.authenticator.users().of(self.session.user.as_ref());

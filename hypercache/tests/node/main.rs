@@ -51,6 +51,7 @@ mod redis_conf;
 mod redis_replication;
 mod redis_rs;
 mod released;
+mod renamed_commands;
 mod repair;
 #[cfg(target_os = "linux")]
 mod reservations;
@@ -71,5 +72,6 @@ mod transactions;
 mod version;
 mod why;
 mod with_tools;
+mod zones;
 
 use hypercache::tls::fixture as certificates;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::path::PathBuf;
@@ -12,11 +13,14 @@ use hypercache_test_support::Client;
 use hypercache_test_support::FREE_PORTS;
 use hypercache_test_support::Outcome;
 use hypercache_test_support::Port;
+use hypercache_test_support::Process;
 use hypercache_test_support::REDIS_7;
 use hypercache_test_support::Redis;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::hypercache;
 use hypercache_test_support::temp_dir;
+use hypercache_test_support::wait_until;
+use rustix::process::Signal;
 use tempfile::TempDir;
 
 const RDB: &[u8] = include_bytes!("../golden/redis-6.0.rdb");
@@ -102,6 +106,41 @@ fn the_image_runs_the_command_of_a_redis_container() {
     let node = start(hypercache(elsewhere.path()).arg0("/usr/local/bin/redis-server").args(FREE_PORTS));
     assert_eq!(node.query("GET k"), "v", "snapshots are on by default");
     assert_eq!(fs::read_dir(elsewhere.path()).unwrap().count(), 0);
+}
+
+#[test]
+fn port_0_serves_only_the_unix_socket() {
+    let directory = temp_dir();
+    let path = directory.path().join("s");
+    let arguments = ["--port", "0", "--unixsocket", "s", "--unixsocketperm", "770"];
+    // The second start finds the socket file of a killed process.
+    for signal in [Signal::KILL, Signal::TERM] {
+        let process = Process::spawn(hypercache(directory.path()).args(arguments));
+        wait_until("the node is ready", || {
+            process.stderr().contains("RESP on no TCP port, HTTP on no TCP port")
+        });
+        wait_until("the log is written", || process.stdout().contains("node-ready"));
+        let mut client = Client::connect_unix(&path);
+        assert_eq!(client.query("SET k v; CONFIG GET port"), "port\n0");
+        assert_eq!(client.query("CONFIG GET unixsocketperm"), "unixsocketperm\n770");
+        assert!(client.query("INFO server").contains("\ntcp_port:0\r"));
+        assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o770);
+        assert!(!process.stdout().contains("listener-bound"));
+        process.signal(signal);
+        assert_eq!(process.wait_for_exit().success(), signal == Signal::TERM);
+        assert_eq!(path.exists(), signal == Signal::KILL);
+    }
+    let errors = refusal(hypercache(directory.path()).args(["--port", "0"]));
+    assert!(errors.contains("Configured to not listen anywhere, exiting."), "{errors}");
+}
+
+#[test]
+fn redis_server_prints_its_version_as_redis_does() {
+    let version = Outcome::of(hypercache(temp_dir().path()).arg0("redis-server").arg("-v")).success();
+    assert!(
+        version.starts_with("Redis server v=8.8.0 sha=") && version.contains(" build=hypercache-"),
+        "{version}"
+    );
 }
 
 #[test]

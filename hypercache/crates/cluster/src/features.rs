@@ -103,6 +103,8 @@ mod tests {
                 feature_level: *level,
                 version: None,
                 commit: None,
+                sentinel_port: None,
+                reported_zone: None,
             };
             (member.id, announcement)
         };

@@ -67,6 +67,12 @@ pub struct Announcement {
     pub version: Option<String>,
     /// The commit of its build. Releases before 0.3.0 announce none.
     pub commit: Option<String>,
+    /// Its advertised Sentinel port, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sentinel_port: Option<u16>,
+    /// The zone that it reports to clients instead of `zone`, which alone places replicas.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reported_zone: Option<String>,
 }
 
 /// The live nodes by ID, including this one.

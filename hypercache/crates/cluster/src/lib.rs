@@ -173,6 +173,8 @@ struct Shared {
     /// it.
     endpoints: Endpoints,
     gossip: OnceLock<Arc<Gossip>>,
+    /// See `Announcement::reported_zone`. It may be set before gossip starts.
+    reported_zone: watch::Sender<Option<String>>,
     is_ready: Arc<AtomicBool>,
     /// Set once the data is loaded: whether all of it survived the restart.
     returned: watch::Sender<Option<bool>>,
@@ -310,6 +312,16 @@ impl Cluster {
         };
         let (me, join_promise) = (self.me(), self.shared.identity.join_promise());
         Status { me, join_promise, fault, view, metadata, live_nodes: self.shared.live_nodes() }
+    }
+
+    /// The announcements of the live nodes, including this one.
+    pub fn live_nodes(&self) -> Arc<LiveNodes> {
+        self.shared.live_nodes()
+    }
+
+    /// Announces the zone that this node reports to clients. It does not affect the placement of replicas.
+    pub fn report_zone(&self, zone: String) {
+        self.shared.reported_zone.send_replace(Some(zone));
     }
 
     /// The outcome counters of requests to other nodes.
@@ -453,6 +465,7 @@ impl Shared {
             view,
             endpoints: endpoints.clone(),
             gossip: OnceLock::new(),
+            reported_zone: watch::Sender::new(None),
             is_ready: Arc::default(),
             returned: watch::Sender::new(None),
             lease: Arc::new(lease),
@@ -472,6 +485,8 @@ impl Shared {
             feature_level: features::SUPPORTED,
             version: Some(setup.version.to_owned()),
             commit: Some(setup.commit.to_owned()),
+            sentinel_port: Some(config.announce.sentinel_port).filter(|port| *port != 0),
+            reported_zone: None,
         };
         let gossip = gossip::Setup {
             socket: network.datagrams,
@@ -521,6 +536,7 @@ impl Shared {
             Err(reason) => return GossipFailed { message: &reason }.emit(),
         };
         self.gossip.get_or_init(|| Arc::clone(&gossip));
+        tokio::spawn(tasks::announce_zone(self.reported_zone.subscribe(), Arc::clone(&gossip)));
         let controller = Controller {
             identity: Arc::clone(&self.identity),
             common,

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 
 use crate::Cluster;
 use crate::Shared;
+use crate::gossip::Gossip;
 use crate::metadata::ClusterMetadata;
 use crate::wire::Wire;
 
@@ -34,6 +35,17 @@ impl Shared {
     pub(super) async fn await_stores(&self) {
         drop(self.returned.subscribe().wait_for(Option::is_some).await);
         drop(self.is_lease_held.subscribe().wait_for(|is_held| !is_held).await);
+    }
+}
+
+/// Keeps the reported zone in this node's announcement current.
+pub(super) async fn announce_zone(mut zone: watch::Receiver<Option<String>>, gossip: Arc<Gossip>) {
+    loop {
+        let now = zone.borrow_and_update().clone();
+        gossip.announce(|own| own.reported_zone.clone_from(&now)).await;
+        if zone.changed().await.is_err() {
+            return;
+        }
     }
 }
 

@@ -16,6 +16,9 @@ const HOST_BYTES_MAX: usize = 253;
 
 const EXPECTED: &str = "expected HOST:PORT, such as 127.0.0.1:8080, localhost:8080 or \"[::1]:8080\"";
 
+/// The value that disables a listener.
+pub(crate) const OFF: &str = "off";
+
 /// An additional address of a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ListenAddress {
@@ -84,6 +87,30 @@ impl Read for Addresses {
         }
         let Names(items) = Names::read(node, path, reader)?;
         Self::parse(&items).map_err(|message| reader.refuse(node, path, message)).ok()
+    }
+}
+
+/// The addresses of a listener, or none if it is disabled.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Listen(pub Option<Addresses>);
+
+impl fmt::Display for Listen {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Some(addresses) => write!(f, "{addresses}"),
+            None => f.write_str(OFF),
+        }
+    }
+}
+
+impl Read for Listen {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        match &node.value {
+            Value::Text(text) | Value::Untyped(text) if text.trim().eq_ignore_ascii_case(OFF) => {
+                Some(Self(None))
+            }
+            _ => Addresses::read(node, path, reader).map(|addresses| Self(Some(addresses))),
+        }
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::PersistenceMode;
 use super::address::Addresses;
+use super::address::Listen;
 use super::file::CacheSection;
 use super::file::File;
 use super::file::PersistenceSection;
@@ -23,10 +24,13 @@ pub fn fold(file: &mut File, reader: &mut Reader) {
         port(network.http_port, &mut network.http_addr, ["network.http_port", "network.http_addr"], reader);
         if network.gossip_port.is_some() {
             let cluster = file.cluster.get_or_insert_default();
-            let mut gossip = cluster.gossip_addr.map(|address| Addresses::new(address, &[]));
+            let mut gossip = cluster.gossip_addr.map(|address| Listen(Some(Addresses::new(address, &[]))));
             port(network.gossip_port, &mut gossip, ["network.gossip_port", "cluster.gossip_addr"], reader);
-            cluster.gossip_addr = gossip.map(|gossip| gossip.first);
+            cluster.gossip_addr = gossip.and_then(|Listen(gossip)| Some(gossip?.first));
         }
+    }
+    if let Some(given) = file.node.as_mut().and_then(|node| node.zone.take()) {
+        zone(given, &mut file.cluster.get_or_insert_default().zone, reader);
     }
     if let Some(cache) = &mut file.cache {
         cleanup_interval(cache, reader);
@@ -36,17 +40,35 @@ pub fn fold(file: &mut File, reader: &mut Reader) {
     }
 }
 
-fn port(port: Option<u16>, addresses: &mut Option<Addresses>, [alias, key]: [&str; 2], reader: &mut Reader) {
+fn port(port: Option<u16>, addresses: &mut Option<Listen>, [alias, key]: [&str; 2], reader: &mut Reader) {
     let Some(port) = port else { return };
     match addresses {
-        Some(given) if given.iter().any(|address| address.port() != port) => {
+        Some(given)
+            if given.0.as_ref().is_none_or(|all| all.iter().any(|address| address.port() != port)) =>
+        {
             reader.conflict((alias, &port.to_string()), (key, &given.to_string()));
         }
         Some(_) => {}
         None => {
-            *addresses = Some(Addresses::new(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), &[]));
+            *addresses =
+                Some(Listen(Some(Addresses::new(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), &[]))));
             if let Some(place) = reader.places.get(alias).cloned() {
                 reader.places.insert(key.to_owned(), place);
+            }
+        }
+    }
+}
+
+fn zone(given: String, zone: &mut Option<String>, reader: &mut Reader) {
+    match zone {
+        _ if given.is_empty() => {}
+        Some(other) if !other.is_empty() && *other != given => {
+            reader.conflict(("node.zone", &given), ("cluster.zone", other));
+        }
+        _ => {
+            *zone = Some(given);
+            if let Some(place) = reader.places.get("node.zone").cloned() {
+                reader.places.insert("cluster.zone".to_owned(), place);
             }
         }
     }

@@ -29,6 +29,10 @@ const SECRET_BYTES_MIN: usize = 16;
 /// The error message for a replication factor above 1 on a standalone node.
 pub const ALONE: &str = "is more than 1, but this node is standalone (cluster.enabled is false)";
 
+const SHARDED_BY_DEFAULT: &str = "is not set, so stores are sharded by default. The keys of a script or a transaction \
+    then need the same {hash tag}, which breaks most job queues. To give each store one leader, set it to false before \
+    the cluster forms, or run STORE ALTER default SHARDED NO afterwards. To keep sharding, set it to true";
+
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cluster {
     /// Whether the node is clustered. If false, the other settings have no effect.
@@ -82,6 +86,7 @@ pub struct Announce {
     pub http_port: u16,
     /// The RESP port for cluster-aware clients.
     pub cluster_port: u16,
+    pub sentinel_port: u16,
     pub gossip_port: u16,
     /// The port for RPCs from other nodes.
     pub rpc_port: u16,
@@ -135,6 +140,9 @@ pub(super) fn resolve(cluster: &mut Cluster, section: ClusterSection, findings: 
     set(&mut cluster.partitions, section.partitions);
     set(&mut cluster.replication_factor, section.replication_factor.map(|ReplicationFactor(copies)| copies));
     set(&mut cluster.sharded, section.sharded);
+    if cluster.enabled && section.sharded.is_none() {
+        findings.warn("cluster.sharded", SHARDED_BY_DEFAULT);
+    }
     set_time(&mut cluster.heartbeat, section.heartbeat);
     set_time(&mut cluster.election_timeout, section.election_timeout);
     set(&mut cluster.spool_max_size, section.spool_max_size.map(|Size(bytes)| bytes));
@@ -147,6 +155,7 @@ fn announce(announce: &mut Announce, section: AnnounceSection) {
     set(&mut announce.resp_port, section.resp_port);
     set(&mut announce.http_port, section.http_port);
     set(&mut announce.cluster_port, section.cluster_port);
+    set(&mut announce.sentinel_port, section.sentinel_port);
     set(&mut announce.gossip_port, section.gossip_port);
     set(&mut announce.rpc_port, section.rpc_port);
 }
@@ -235,9 +244,17 @@ fn partitions(config: &Config, findings: &mut Findings) {
 
 fn check_ports(config: &Config, findings: &mut Findings) {
     let (network, cluster) = (&config.network, &config.cluster);
-    let mut taken: Vec<_> =
-        network.resp_addrs().iter().map(|address| ("network.resp_addr", address)).collect();
-    taken.extend(network.http_addrs().iter().map(|address| ("network.http_addr", address)));
+    for (key, is_off) in
+        [("network.resp_addr", network.is_resp_off), ("network.http_addr", network.is_http_off)]
+    {
+        if is_off {
+            findings.fault(key, "is off, but a cluster member must advertise this port");
+        }
+    }
+    let mut taken = Vec::new();
+    for (key, addresses) in network.open_listeners() {
+        taken.extend(addresses.iter().map(|address| (key, address)));
+    }
     for (key, address) in
         [("cluster.cluster_addr", cluster.cluster_addr), ("cluster.rpc_addr", cluster.rpc_addr)]
     {

@@ -21,12 +21,13 @@ use super::REPLICATION_FACTORS;
 use super::RecoverTo;
 use super::Recovery;
 use super::RedisVersion;
+use super::Rename;
 use super::RequireTls;
 use super::Secret;
 use super::TracingMode;
 use super::User;
 use super::ValueCompression;
-use super::address::Addresses;
+use super::address::Listen;
 use super::address::Permissions;
 use super::parameters::Parameters;
 use super::read::Names;
@@ -66,13 +67,15 @@ section! {
         memory_limit: MemoryLimit,
         disable_thp: bool,
         redis_version: RedisVersion,
+        zone: String,
     }
 }
 
 section! {
     NetworkSection {
-        resp_addr: Addresses,
-        http_addr: Addresses,
+        resp_addr: Listen,
+        http_addr: Listen,
+        sentinel_addr: Listen,
         resp_port: u16,
         http_port: u16,
         gossip_port: u16,
@@ -188,6 +191,7 @@ section! {
         resp_port: u16,
         http_port: u16,
         cluster_port: u16,
+        sentinel_port: u16,
         gossip_port: u16,
         rpc_port: u16,
     }
@@ -235,6 +239,7 @@ section! {
         requirepass_file: PathBuf,
         users_file: PathBuf,
         users: Vec<User>,
+        renamed_commands: Vec<Rename>,
         protected_mode: bool,
         allowed_hosts: Names,
         max_auth_failures: u32,

@@ -21,6 +21,7 @@ mod read;
 pub mod redis_conf;
 mod redis_syntax;
 mod redis_version;
+mod rename;
 mod render;
 mod replicaof;
 mod resolve;
@@ -40,6 +41,7 @@ mod words;
 mod yaml;
 
 pub use address::Addresses;
+pub use address::Listen;
 pub use address::ListenAddress;
 pub use cluster::ALONE;
 pub use cluster::Announce;
@@ -68,6 +70,7 @@ pub use placement_group::PlacementGroup;
 pub use placement_group::REPLICATION_FACTORS;
 pub use redis_conf::values::key_patterns;
 pub use redis_version::RedisVersion;
+pub use rename::Rename;
 pub use replicaof::ReplicaOf;
 pub use replicaof::ServerAddress;
 pub use role::Role;
@@ -148,6 +151,12 @@ pub struct Network {
     pub extra_resp_addrs: Vec<ListenAddress>,
     pub http_addr: SocketAddr,
     pub extra_http_addrs: Vec<ListenAddress>,
+    /// Whether `resp_addr` is `off`. Its port is then 0.
+    pub is_resp_off: bool,
+    /// Whether `http_addr` is `off`. Its port is then 0.
+    pub is_http_off: bool,
+    /// The addresses at which the node acts only as a Redis Sentinel.
+    pub sentinel_addrs: Option<Addresses>,
     /// Whether a client port on 127.0.0.1 or 0.0.0.0 is also served on `::1`, where the machine has IPv6.
     pub ipv6_loopback: bool,
     /// Path of a Unix socket on which RESP is served.
@@ -194,6 +203,20 @@ impl Network {
 
     pub fn http_addrs(&self) -> Addresses {
         Addresses::new(self.http_addr, &self.extra_http_addrs)
+    }
+
+    /// The RESP, HTTP and Sentinel listeners, each with its key.
+    pub fn listeners(&self) -> [(&'static str, Listen); 3] {
+        [
+            ("network.resp_addr", Listen((!self.is_resp_off).then(|| self.resp_addrs()))),
+            ("network.http_addr", Listen((!self.is_http_off).then(|| self.http_addrs()))),
+            ("network.sentinel_addr", Listen(self.sentinel_addrs.clone())),
+        ]
+    }
+
+    /// The listeners that are not `off`.
+    fn open_listeners(&self) -> impl Iterator<Item = (&'static str, Addresses)> {
+        self.listeners().into_iter().filter_map(|(key, Listen(addresses))| Some((key, addresses?)))
     }
 }
 
@@ -465,6 +488,9 @@ impl Default for Config {
                 http_addr: SocketAddr::from(([127, 0, 0, 1], 9080)),
                 extra_resp_addrs: Vec::new(),
                 extra_http_addrs: Vec::new(),
+                is_resp_off: false,
+                is_http_off: false,
+                sentinel_addrs: None,
                 ipv6_loopback: true,
                 unix_socket: None,
                 unix_socket_permissions: 0o700,

@@ -177,7 +177,8 @@ fn load_redis(
         given = put_over(layer, given, &mut reader);
     }
     given.cache.get_or_insert_default().parameters = Some(Parameters(redis.parameters));
-    given.security.get_or_insert_default().users = Some(redis.users);
+    let security = given.security.get_or_insert_default();
+    (security.users, security.renamed_commands) = (Some(redis.users), Some(redis.renames));
     let (config, warnings) = finish(given, reader, warnings)?;
     Ok(Loaded { config, warnings, source: arguments.file.clone().map_or(Source::Defaults, Source::File) })
 }

@@ -5,6 +5,7 @@
 
 mod include;
 mod listeners;
+mod modules;
 mod replicaof;
 mod storage;
 pub(crate) mod table;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::Config;
 use super::Persistence;
+use super::Rename;
 use super::User;
 use super::units::HumanDuration;
 use super::units::Size;
@@ -32,6 +33,11 @@ impl Config {
                 .push_str("  # The passwords of these users are not shown; `resetpass` stands for each.\n");
         }
         page.key(2, "users", serde_json::Value::from_iter(users.iter().map(User::without_passwords)));
+        let renames = &self.security.renamed_commands;
+        if renames.iter().any(|rename| !rename.to.0.is_empty()) {
+            page.text.push_str("  # The new names of these commands are not shown; `''` stands for each.\n");
+        }
+        page.key(2, "renamed_commands", serde_json::Value::from(Rename::without_new_names(renames)));
         page.key(2, "protected_mode", self.security.protected_mode);
         page.key(2, "allowed_hosts", serde_json::Value::from(self.security.allowed_hosts.clone()));
         page.key(2, "max_auth_failures", self.security.max_auth_failures);
@@ -59,8 +65,9 @@ impl Config {
         page.key(2, "redis_version", quoted(&self.node.redis_version.to_string()));
         let network = &self.network;
         page.section(0, "network");
-        page.key(2, "resp_addr", quoted(&network.resp_addrs().to_string()));
-        page.key(2, "http_addr", quoted(&network.http_addrs().to_string()));
+        for (key, addresses) in network.listeners() {
+            page.key(2, key.trim_start_matches("network."), quoted(&addresses.to_string()));
+        }
         page.key(2, "ipv6_loopback", network.ipv6_loopback);
         page.key(2, "unix_socket", file(network.unix_socket.as_deref()));
         page.key(2, "unix_socket_permissions", format!("\"{:o}\"", network.unix_socket_permissions));
@@ -162,6 +169,7 @@ impl Config {
         page.key(4, "resp_port", announce.resp_port);
         page.key(4, "http_port", announce.http_port);
         page.key(4, "cluster_port", announce.cluster_port);
+        page.key(4, "sentinel_port", announce.sentinel_port);
         page.key(4, "gossip_port", announce.gossip_port);
         page.key(4, "rpc_port", announce.rpc_port);
         page.key(2, "partitions", cluster.partitions);

@@ -1,5 +1,7 @@
 //! Builds the complete configuration from the parsed settings and the defaults.
 
+use std::net::Ipv4Addr;
+use std::net::SocketAddr;
 use std::path::Path;
 
 use super::Config;
@@ -11,6 +13,7 @@ use super::PersistenceMode;
 use super::Secret;
 use super::Store;
 use super::address::Addresses;
+use super::address::Listen;
 use super::address::Permissions;
 use super::cluster;
 use super::file::CacheSection;
@@ -71,6 +74,7 @@ pub fn resolve(file: File, findings: &mut Findings) -> Config {
     set_time(&mut config.security.auth_timeout, security.auth_timeout);
     config.security.users_file = security.users_file.clone().filter(|path| !path.as_os_str().is_empty());
     set(&mut config.security.users, security.users.take());
+    set(&mut config.security.renamed_commands, security.renamed_commands.take());
     tls::resolve(&mut config.security.tls, security.tls.take().unwrap_or_default());
     config.security.requirepass = password(security, findings);
     telemetry(&mut config, file.telemetry.unwrap_or_default(), findings);
@@ -83,12 +87,17 @@ fn set_bytes(slot: &mut usize, given: Option<Size>) {
 
 fn network(config: &mut Config, section: NetworkSection) {
     let network = &mut config.network;
-    if let Some(Addresses { first, extra }) = section.resp_addr {
-        (network.resp_addr, network.extra_resp_addrs) = (first, extra);
+    let listener = |Listen(addresses)| match addresses {
+        Some(Addresses { first, extra }) => (first, extra, false),
+        None => (SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), Vec::new(), true),
+    };
+    if let Some(given) = section.resp_addr {
+        (network.resp_addr, network.extra_resp_addrs, network.is_resp_off) = listener(given);
     }
-    if let Some(Addresses { first, extra }) = section.http_addr {
-        (network.http_addr, network.extra_http_addrs) = (first, extra);
+    if let Some(given) = section.http_addr {
+        (network.http_addr, network.extra_http_addrs, network.is_http_off) = listener(given);
     }
+    network.sentinel_addrs = section.sentinel_addr.and_then(|Listen(addresses)| addresses);
     set(&mut network.ipv6_loopback, section.ipv6_loopback);
     network.unix_socket = section.unix_socket.filter(|path| !path.as_os_str().is_empty());
     set(&mut network.unix_socket_permissions, section.unix_socket_permissions.map(|Permissions(mode)| mode));

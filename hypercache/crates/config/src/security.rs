@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::DebugCommand;
+use crate::Rename;
 use crate::Secret;
 use crate::Tls;
 use crate::User;
@@ -17,6 +18,8 @@ pub struct Security {
     pub users_file: Option<PathBuf>,
     /// Users created at startup. Mutually exclusive with `users_file`.
     pub users: Vec<User>,
+    /// Commands that clients know by another name, or not at all. The entries apply in order.
+    pub renamed_commands: Vec<Rename>,
     /// Whether remote clients are rejected while no password is set.
     pub protected_mode: bool,
     /// Additional host names by which a browser may reach the HTTP port of a node that has no password.
@@ -36,6 +39,7 @@ impl Default for Security {
             requirepass: None,
             users_file: None,
             users: Vec::new(),
+            renamed_commands: Vec::new(),
             protected_mode: true,
             allowed_hosts: Vec::new(),
             max_auth_failures: 30,

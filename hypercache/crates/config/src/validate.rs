@@ -348,9 +348,7 @@ fn network(config: &Config, findings: &mut Findings) {
 
 fn listeners(network: &Network, findings: &mut Findings) {
     let mut taken: Vec<(&str, SocketAddr)> = Vec::new();
-    for (key, addresses) in
-        [("network.resp_addr", network.resp_addrs()), ("network.http_addr", network.http_addrs())]
-    {
+    for (key, addresses) in network.open_listeners() {
         for address in addresses.iter() {
             // One listener may have both wildcards, `0.0.0.0` and `::`; each then serves its own family.
             let competes = |(owner, other): &&(&str, SocketAddr)| {
@@ -362,6 +360,14 @@ fn listeners(network: &Network, findings: &mut Findings) {
             }
             taken.push((key, address));
         }
+    }
+    if network.is_resp_off && network.unix_socket.is_none() {
+        findings.fault(
+            "network.resp_addr",
+            "Configured to not listen anywhere, exiting. Set a port or a Unix socket",
+        );
+    } else if network.is_resp_off && network.sentinel_addrs.is_some() {
+        findings.fault("network.sentinel_addr", "needs a TCP port to report, but network.resp_addr is off");
     }
     let length = network.unix_socket.as_ref().map_or(0, |path| path.as_os_str().len());
     if length > SOCKET_PATH_BYTES_MAX {
@@ -501,9 +507,8 @@ fn security(config: &Config, findings: &mut Findings) {
         return;
     }
     let network = &config.network;
-    for (key, addresses) in
-        [("network.resp_addr", network.resp_addrs()), ("network.http_addr", network.http_addrs())]
-    {
+    // The Sentinel port serves no keys.
+    for (key, addresses) in network.open_listeners().filter(|(key, _)| *key != "network.sentinel_addr") {
         let Some(address) = addresses.iter().find(|address| !address.ip().is_loopback()) else { continue };
         let message = if config.security.protected_mode {
             format!(

@@ -16,7 +16,7 @@ use crate::security::authenticator::Denied;
 use crate::store::Registry;
 
 /// The user's clients that are subscribed to a channel or pattern that the new rules forbid.
-pub fn subscribers(name: &str, before: &Account, after: &Account, broker: &Broker) -> Vec<Arc<Client>> {
+pub fn subscribers(name: &str, before: &Account, after: &Account, brokers: [&Broker; 2]) -> Vec<Arc<Client>> {
     if after.selectors().iter().any(|selector| selector.channels().is_none()) {
         return Vec::new();
     }
@@ -29,7 +29,7 @@ pub fn subscribers(name: &str, before: &Account, after: &Account, broker: &Broke
         return Vec::new();
     }
     let mut found: Vec<Arc<Client>> = Vec::new();
-    for topic in TOPICS {
+    for (broker, topic) in brokers.into_iter().flat_map(|broker| TOPICS.map(|topic| (broker, topic))) {
         broker.each(topic, |channel, client| {
             if client.user().as_deref() == Some(name)
                 && !channel_is_among(&allowed, channel, topic == Topic::Pattern)

@@ -147,15 +147,10 @@ pub const PARAMETERS: &[Parameter] = &[
             Ok(Box::new(move || node.authenticator.log().set_entries_max(entries)))
         },
     ),
+    settable("availability-zone", |node| node.settings.zone(), set_zone),
     fixed("bind", |node| {
-        let hosts = node
-            .config
-            .network
-            .resp_addrs()
-            .iter()
-            .map(|address| address.ip().to_string())
-            .collect::<Vec<_>>();
-        hosts.join(" ")
+        let (addresses, is_off) = (node.config.network.resp_addrs(), node.config.network.is_resp_off);
+        Vec::from_iter(addresses.iter().filter(|_| !is_off).map(|address| address.ip().to_string())).join(" ")
     }),
     settable("busy-reply-threshold", script_time, set_script_time),
     settable(
@@ -320,6 +315,18 @@ pub const PARAMETERS: &[Parameter] = &[
 
 fn script_time(node: &NodeState) -> String {
     node.scripting.running().threshold_ms().to_string()
+}
+
+fn set_zone<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, String> {
+    // It is a line of `INFO`, and part of the gossip announcement, whose size is limited.
+    if value.len() > 255 || value.contains(char::is_control) {
+        return Err("argument must have at most 255 bytes and no control characters".to_owned());
+    }
+    let zone = value.to_owned();
+    Ok(Box::new(move || {
+        node.cluster.iter().for_each(|cluster| cluster.report_zone(zone.clone()));
+        node.settings.set_zone(zone);
+    }))
 }
 
 fn set_script_time<'a>(node: &'a NodeState, value: &str) -> Result<Apply<'a>, String> {

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use crate::admin::info::Facts;
 use crate::admin::info::Page;
 use crate::admin::module::BUILT_IN;
+use crate::admin::sentinel::topology::Topology;
 use crate::build_info;
 use crate::engine::version::VERSION;
 use crate::keyspace::filter::stats::FilterStats;
@@ -27,14 +28,19 @@ pub fn server(facts: &Facts<'_>, page: &mut Page) {
     page.line("hypercache_version", VERSION);
     page.line("hypercache_commit", build_info::commit());
     page.line("node_id", &node.config.node.id);
-    page.line("redis_mode", if facts.in_cluster { "cluster" } else { "standalone" });
+    page.line("redis_mode", facts.session.mode());
     page.line("os", &*OPERATING_SYSTEM);
     page.line("arch_bits", usize::BITS);
     page.line("multiplexing_api", os::MULTIPLEXING_API);
     page.line("process_id", std::process::id());
     page.line("process_supervised", "no");
     page.line("run_id", &node.run_id);
-    page.line("tcp_port", node.config.network.resp_addr.port());
+    let port = if facts.session.on_sentinel_port {
+        facts.session.client.local_address
+    } else {
+        node.config.network.resp_addr
+    };
+    page.line("tcp_port", port.port());
     page.line("http_port", node.config.network.http_addr.port());
     page.line("server_time_usec", now.as_micros());
     page.line("uptime_in_seconds", up);
@@ -46,6 +52,7 @@ pub fn server(facts: &Facts<'_>, page: &mut Page) {
     page.line("io_threads_active", u8::from(node.io_threads.active() > 1));
     page.line("executable", &*EXECUTABLE);
     page.line("config_file", shown(node.config_file.clone()));
+    page.line("availability_zone", node.settings.zone());
 }
 
 fn shown(path: Option<std::path::PathBuf>) -> String {
@@ -85,6 +92,31 @@ pub fn modules(_: &Facts<'_>, page: &mut Page) {
 
 pub fn cluster(facts: &Facts<'_>, page: &mut Page) {
     page.line("cluster_enabled", u8::from(facts.in_cluster));
+}
+
+pub fn sentinel(facts: &Facts<'_>, page: &mut Page) {
+    let topology = Topology::for_client(facts.node, facts.session);
+    let masters = topology.masters(facts.node, facts.node.visible_stores(facts.session));
+    page.line("sentinel_masters", masters.len());
+    page.line("sentinel_tilt", 0);
+    page.line("sentinel_tilt_since_seconds", -1);
+    page.line("sentinel_running_scripts", 0);
+    page.line("sentinel_scripts_queue_length", 0);
+    page.line("sentinel_simulate_failure_flags", 0);
+    let sentinels = 1 + topology.others().count();
+    for (index, master) in masters.iter().enumerate() {
+        let (status, address) = master
+            .leader
+            .as_ref()
+            .map_or(("odown", "?:0".to_owned()), |leader| ("ok", leader.address.to_string()));
+        let (name, replicas) = (&master.name, master.replicas.len());
+        page.line(
+            &format!("master{index}"),
+            format_args!(
+                "name={name},status={status},address={address},slaves={replicas},sentinels={sentinels}"
+            ),
+        );
+    }
 }
 
 pub fn stores(facts: &Facts<'_>, page: &mut Page) {

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use crate::admin::NodeState;
 use crate::admin::cluster;
-use crate::client::Client;
+use crate::client::Session;
 use crate::cluster::ClusterMap;
 use crate::cluster::NodeId;
 use crate::cluster::map::Endpoint;
@@ -64,6 +64,8 @@ pub struct Topology {
     map: Option<Arc<ClusterMap>>,
     me: Option<NodeId>,
     instances: Vec<Instance>,
+    /// For a client of the Sentinel port: the live nodes that have one, at that port.
+    sentinels: Option<Vec<Instance>>,
     /// Whether the node holds a lease. Without one, its map may name a leader that has been replaced.
     pub is_current: bool,
     /// The number of Raft voters that a failover needs.
@@ -89,6 +91,7 @@ impl Topology {
         Some(Self {
             me: view.me(),
             instances: instances.collect(),
+            sentinels: None,
             is_current: has_lease && map.has_formed(),
             quorum: voters / 2 + 1,
             down_after: node.config.cluster.election_timeout,
@@ -97,23 +100,37 @@ impl Topology {
     }
 
     /// The topology to report to a client. A standalone node is its own master and its only Sentinel.
-    pub fn for_client(node: &NodeState, client: &Client) -> Self {
-        Self::of_cluster(node).unwrap_or_else(|| {
-            let (id, address) = (node.run_id.clone(), standalone_address(node, client));
+    pub fn for_client(node: &NodeState, session: &Session) -> Self {
+        let mut topology = Self::of_cluster(node).unwrap_or_else(|| {
+            let (id, address) = (node.run_id.clone(), standalone_address(node, session));
             Self {
                 map: None,
                 me: Some(NodeId(0)),
                 instances: vec![Instance { node: NodeId(0), standing: MemberStatus::Up, id, address }],
+                sentinels: None,
                 is_current: true,
                 quorum: 1,
                 down_after: node.config.cluster.election_timeout,
             }
-        })
+        });
+        if let Some(cluster) = node.cluster.as_ref().filter(|_| session.on_sentinel_port) {
+            let live_nodes = cluster.live_nodes();
+            let at_sentinel_port = |instance: &Instance| {
+                let port = live_nodes.get(&instance.node)?.sentinel_port?;
+                Some(Instance { address: Endpoint { port, ..instance.address.clone() }, ..instance.clone() })
+            };
+            topology.sentinels = Some(topology.instances.iter().filter_map(at_sentinel_port).collect());
+        }
+        topology
     }
 
-    /// Every node but this one.
+    /// The other Sentinels.
     pub fn others(&self) -> impl Iterator<Item = &Instance> {
-        self.instances.iter().filter(|instance| Some(instance.node) != self.me)
+        self.sentinels
+            .as_ref()
+            .unwrap_or(&self.instances)
+            .iter()
+            .filter(|instance| Some(instance.node) != self.me)
     }
 
     /// The master of the numbered databases, followed by those of `stores`.
@@ -168,14 +185,20 @@ fn entry_node(instances: &[Instance], seed: u64) -> Option<&Instance> {
 }
 
 /// The configured `cluster.announce` address, or else the one that the client has connected to.
-fn standalone_address(node: &NodeState, client: &Client) -> Endpoint {
+fn standalone_address(node: &NodeState, session: &Session) -> Endpoint {
     let (announce, listener) = (&node.config.cluster.announce, node.config.network.resp_addr);
-    let reached = match client.unix_socket.get() {
-        None => client.local_address,
-        Some(_) if listener.ip().is_unspecified() => {
+    let local = session.client.local_address;
+    let reached = match session.client.unix_socket.get() {
+        None if !session.on_sentinel_port => local,
+        None if listener.ip().is_unspecified()
+            && (local.ip().to_canonical().is_ipv4() || listener.is_ipv6()) =>
+        {
+            SocketAddr::new(local.ip(), listener.port())
+        }
+        _ if listener.ip().is_unspecified() => {
             SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), listener.port())
         }
-        Some(_) => listener,
+        _ => listener,
     };
     let host = [&announce.client_host, &announce.host].into_iter().find(|host| !host.is_empty());
     Endpoint {

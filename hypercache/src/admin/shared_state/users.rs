@@ -195,7 +195,7 @@ pub fn apply(node: &NodeState, wanted: &Definitions, recreated: impl Fn(&str) ->
             after.identity.name(),
             &before.account,
             &after.account,
-            &node.broker,
+            node.brokers(),
         ));
     }
     closing.sort_by_key(|client| client.id);

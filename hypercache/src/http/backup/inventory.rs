@@ -50,17 +50,19 @@ pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response,
             info.settings.insert("replication_factor".to_owned(), "1".to_owned());
             info.settings.remove("sharded");
         }
-        let counted = context.runner(store).run(["DBSIZE"]).await.map_err(|problem| match problem.code {
-            "CLUSTERDOWN" => {
-                unavailable(format!("a partition of store {} has no leader: {}", info.name, problem.detail))
-            }
-            _ => problem,
-        });
+        let counted =
+            context.runner(store).run_internal(["DBSIZE"]).await.map_err(|problem| match problem.code {
+                "CLUSTERDOWN" => unavailable(format!(
+                    "a partition of store {} has no leader: {}",
+                    info.name, problem.detail
+                )),
+                _ => problem,
+            });
         let Frame::Integer(count) = counted? else { return Err(unavailable("cannot count the keys")) };
         keys.insert(index, count.unsigned_abs());
         stores.push(info);
     }
-    let dumped = context.runner(context.store(None)?).run(["FUNCTION", "DUMP"]).await?;
+    let dumped = context.runner(context.store(None)?).run_internal(["FUNCTION", "DUMP"]).await?;
     let Frame::Bulk(payload) = dumped else { return Err(unavailable("cannot dump the function libraries")) };
     let functions = Functions::of_payload(&payload);
     let mut inventory = Inventory {

@@ -194,7 +194,7 @@ async fn run<B: AsRef<[u8]>>(
     context: &RequestContext,
     command: impl IntoIterator<Item = B>,
 ) -> Result<Frame, Problem> {
-    context.runner(context.store(None)?).run(command).await
+    context.runner(context.store(None)?).run_internal(command).await
 }
 
 #[derive(Debug, Default, Deserialize, IntoParams)]

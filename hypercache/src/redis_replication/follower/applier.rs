@@ -200,6 +200,8 @@ impl<'a> Applier<'a> {
 
     /// Applies a command of the stream.
     pub(super) fn apply(&mut self, args: Args<'_>) -> Result<(), Problem> {
+        let restored = self.link.follower.node.names.restore(args);
+        let args = restored.as_ref().map_or(args, OwnedArgs::view);
         let is = |name: &str| args[0].eq_ignore_ascii_case(name.as_bytes());
         match &mut self.transaction {
             None if is("MULTI") => self.transaction = Some(Vec::new()),

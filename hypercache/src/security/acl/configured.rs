@@ -8,6 +8,7 @@ use crate::security::acl::Fault;
 use crate::security::acl::account::RuleError;
 use crate::security::acl::file;
 use crate::security::acl::selector::has_blanks;
+use crate::security::renamed;
 
 /// Whether new users are allowed all channels (`acl-pubsub-default`).
 pub fn all_channels(config: &Config) -> bool {
@@ -36,7 +37,7 @@ pub fn accounts(config: &Config) -> Result<Vec<(String, Account)>, String> {
     Ok(accounts)
 }
 
-/// Checks `security.users` and the ACL file.
+/// Checks `security.users`, `security.renamed_commands` and the ACL file.
 ///
 /// # Errors
 /// A node would not start with them.
@@ -44,6 +45,7 @@ pub fn check(config: &Config) -> Result<(), String> {
     if let Some(path) = &config.security.users_file {
         file::load(path, all_channels(config)).map_err(|error| format!("security.users_file: {error}"))?;
     }
+    renamed::names(config)?;
     accounts(config).map(drop)
 }
 

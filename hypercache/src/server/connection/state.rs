@@ -10,6 +10,7 @@ use crate::resp::request::Parser;
 use crate::server::Shared;
 use crate::server::assignments::Assignment;
 use crate::server::connection::end_reason::EndReason;
+use crate::server::listener::Port;
 use crate::telemetry::Event;
 use crate::telemetry::Telemetry;
 use crate::telemetry::events::connection::ClientDisconnected;
@@ -20,8 +21,7 @@ use crate::telemetry::nanoseconds;
 /// An accepted client.
 pub(in crate::server) struct Admission {
     pub registration: Registration,
-    /// Whether it uses the cluster port.
-    pub redirected: bool,
+    pub port: Port,
     pub assignment: Assignment,
 }
 
@@ -37,15 +37,12 @@ pub(in crate::server) struct ConnectionState {
 
 impl ConnectionState {
     /// Logs the new connection. The state is boxed, because a task reserves space for everything that is passed to it.
-    pub fn begin(
-        Admission { registration, redirected, assignment }: Admission,
-        shared: &Shared,
-    ) -> Box<Self> {
+    pub fn begin(Admission { registration, port, assignment }: Admission, shared: &Shared) -> Box<Self> {
         let client = Arc::clone(registration.client());
         ConnectionOpened { protocol: "resp", client: client.address, client_id: client.id }.emit();
         let mut session =
             Session::new(client, Frontend::Resp, shared.authenticator.anonymous(), rand::random());
-        session.redirected = redirected;
+        (session.redirected, session.on_sentinel_port) = (port == Port::Cluster, port == Port::Sentinel);
         let closing =
             Closing { registration, telemetry: shared.telemetry.clone(), end_reason: EndReason::Error };
         Box::new(Self { session, assignment, parser: Parser::default(), pending: Vec::new(), closing })

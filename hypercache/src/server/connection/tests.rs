@@ -23,11 +23,12 @@ use crate::persistence::disk::faulty::Fault;
 use crate::persistence::disk::faulty::FaultyDisk;
 use crate::persistence::log::Handling;
 use crate::persistence::log::LogOptions;
+use crate::server::listener::Port;
 
 /// A connection on the first thread.
 fn begin(registration: Registration, shared: &Shared) -> Box<ConnectionState> {
     ConnectionState::begin(
-        Admission { registration, redirected: false, assignment: shared.assignments.assign(0) },
+        Admission { registration, port: Port::Ordinary, assignment: shared.assignments.assign(0) },
         shared,
     )
 }

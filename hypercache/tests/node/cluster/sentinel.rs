@@ -1,5 +1,7 @@
 //! The Sentinel protocol. `tests/clients/sentinel` runs real client libraries.
 
+mod port;
+
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 

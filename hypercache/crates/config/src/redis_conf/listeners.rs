@@ -1,6 +1,7 @@
 //! The directives about addresses, TLS and client buffers.
 
 use crate::Config;
+use crate::address::OFF;
 use crate::notice::Place;
 use crate::redis_conf::Translation;
 use crate::redis_conf::translation::default_place;
@@ -11,21 +12,18 @@ use crate::redis_conf::values::integer;
 
 const DEFAULT_PORT: &str = "6379";
 const DEFAULT_BIND: &str = "* -::*";
-const NO_TCP: &str =
-    "a node always listens on a TCP port; use `bind 127.0.0.1` and a password to restrict it";
 const TLS_FILES: [(&str, &str); 3] = [
     ("tls-cert-file", "security.tls.cert_file"),
     ("tls-key-file", "security.tls.key_file"),
     ("tls-ca-cert-file", "security.tls.ca_cert_file"),
 ];
 
-/// `bind ADDRESS...`.
+/// `bind ADDRESS...`. `bind ""` disables TCP.
 pub fn bind(translation: &mut Translation, place: &Place, values: &[String]) -> Result<(), String> {
-    let hosts = list(values);
-    if hosts.is_empty() {
-        return Err(unsupported(NO_TCP));
+    if values.is_empty() {
+        return Err("has no value".to_owned());
     }
-    translation.deferred.insert("bind", (place.clone(), hosts.join(" ")));
+    translation.deferred.insert("bind", (place.clone(), list(values).join(" ")));
     Ok(())
 }
 
@@ -73,7 +71,7 @@ pub fn output_limits(translation: &mut Translation, place: &Place, values: &[Str
 /// Combines the deferred directives.
 pub fn resolve(translation: &mut Translation) {
     let given_port = translation.take("port");
-    let bind = translation.take("bind");
+    let bind = translation.deferred.remove("bind");
     let place = bind.as_ref().or(given_port.as_ref()).map_or_else(default_place, |(place, _)| place.clone());
     let (port_place, port) = given_port.unwrap_or_else(|| (default_place(), DEFAULT_PORT.to_owned()));
     let mut ports = Vec::from_iter(Some(port).filter(|port| port != "0"));
@@ -86,10 +84,12 @@ pub fn resolve(translation: &mut Translation) {
             translation.ignored.insert(name);
         }
     }
-    if ports.is_empty() {
-        translation.fail(Some(&port_place), "port", unsupported(NO_TCP));
+    let hosts = bind.as_ref().map_or(DEFAULT_BIND, |(_, hosts)| hosts);
+    if ports.is_empty() || hosts.is_empty() {
+        translation.set(if ports.is_empty() { &port_place } else { &place }, "network.resp_addr", OFF);
+        // HTTP would let every local user bypass the permissions of the Unix socket.
+        translation.set_default("network.http_addr", OFF);
     } else {
-        let hosts = bind.as_ref().map_or(DEFAULT_BIND, |(_, hosts)| hosts);
         translation.set(&place, "network.resp_addr", addresses(hosts, &ports));
     }
     // `bind` lists every address.

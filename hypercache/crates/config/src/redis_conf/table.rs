@@ -4,6 +4,7 @@ use crate::notice::Place;
 use crate::redis_conf::Translation;
 use crate::redis_conf::include;
 use crate::redis_conf::listeners;
+use crate::redis_conf::modules;
 use crate::redis_conf::replicaof;
 use crate::redis_conf::storage;
 use crate::redis_conf::translation;
@@ -63,9 +64,11 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("client-output-buffer-limit", Special(listeners::output_limits)),
     ("maxmemory-clients", Key("network.max_client_memory")),
     ("tracking-table-max-keys", Key("network.tracking_max_keys")),
+    ("availability-zone", Parameter(Kind::Text)),
     // Security.
     ("requirepass", Deferred(Kind::Text)),
     ("user", Special(translation::user)),
+    ("rename-command", Special(translation::rename_command)),
     ("aclfile", Deferred(Kind::Text)),
     ("acl-pubsub-default", Parameter(Kind::Word(&["allchannels", "resetchannels"]))),
     ("acllog-max-len", Parameter(COUNT)),
@@ -78,7 +81,8 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("tls-auth-clients", Deferred(Kind::Word(&["yes", "no", "optional"]))),
     ("tls-protocols", Special(listeners::tls_protocols)),
     // Data.
-    ("databases", Key("cache.databases")),
+    ("databases", Special(storage::databases)),
+    ("loadmodule", Special(modules::load)),
     ("maxmemory", Key("cache.max_memory")),
     ("maxmemory-policy", Key("cache.eviction_policy")),
     ("maxmemory-samples", Parameter(Kind::Integer(1, 64))),
@@ -161,13 +165,6 @@ const DIRECTIVES: &[(&str, Action)] = &[
         ),
     ),
     ("sentinel", Refused("a cluster serves Sentinel clients itself; see docs/sentinel.md")),
-    ("loadmodule", Refused("modules cannot be loaded")),
-    (
-        "rename-command",
-        Refused(
-            "deny the command with an ACL rule, such as `user default on >PASSWORD ~* &* +@all -flushall`",
-        ),
-    ),
     ("aof-load-truncated", Only(&["yes"], "an incomplete last record is always discarded")),
     (
         "shutdown-on-sigint shutdown-on-sigterm",
@@ -188,7 +185,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
          crash-memcheck-enabled hide-user-data-from-log oom-score-adj jemalloc-bg-thread \
          server-cpulist server_cpulist bio-cpulist bio_cpulist aof-rewrite-cpulist aof_rewrite_cpulist \
          bgsave-cpulist bgsave_cpulist shutdown-timeout watchdog-period use-exit-on-panic enable-debug-assert \
-         debug-context req-res-logfile availability-zone extended-redis-compatibility",
+         debug-context req-res-logfile extended-redis-compatibility",
         Ignored,
     ),
     ("disable-thp", Key("node.disable_thp")),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use crate::Rename;
 use crate::Secret;
 use crate::User;
 use crate::environment::Setting;
@@ -29,6 +30,8 @@ pub struct Translation {
     pub parameters: BTreeMap<String, String>,
     /// `security.users`.
     pub users: Vec<User>,
+    /// `security.renamed_commands`.
+    pub renames: Vec<Rename>,
     pub faults: Vec<Notice>,
     pub warnings: Vec<Notice>,
     /// The directory that Redis would be in now.
@@ -213,5 +216,15 @@ pub(super) fn user(translation: &mut Translation, _: &Place, values: &[String]) 
         return Err(format!("{name:?} is already defined"));
     }
     translation.users.push(User { name: name.clone(), rules: rules.iter().cloned().map(Secret).collect() });
+    Ok(())
+}
+
+/// `rename-command NAME NEW-NAME`.
+pub(super) fn rename_command(
+    translation: &mut Translation,
+    _: &Place,
+    values: &[String],
+) -> Result<(), String> {
+    translation.renames.push(Rename::of_words(values)?);
     Ok(())
 }

@@ -63,7 +63,7 @@ fn invalid_cluster_settings_are_rejected() {
 
 #[test]
 fn an_exposed_cluster_port_without_a_secret_is_a_warning() {
-    let open = taking_part("  gossip_addr: 10.0.0.1:7946\n");
+    let open = taking_part("  sharded: true\n  gossip_addr: 10.0.0.1:7946\n");
     let warnings = File::new(&open).load().unwrap().warnings;
     assert_eq!(warnings.len(), 1);
     let warning = warnings[0].to_string();
@@ -74,6 +74,44 @@ fn an_exposed_cluster_port_without_a_secret_is_a_warning() {
     assert!(File::new(&format!("{open}  secret: 0123456789abcdef\n")).load().unwrap().warnings.is_empty());
     // A standalone node does not open these listeners.
     assert!(File::new(&open.replace("true", "false")).load().unwrap().warnings.is_empty());
+}
+
+#[test]
+fn a_member_without_cluster_sharded_is_warned_and_stays_sharded() {
+    let loaded = File::new(&taking_part("")).load().unwrap();
+    let [warning] = &loaded.warnings[..] else { panic!("{:?}", loaded.warnings) };
+    assert!(warning.key == "cluster.sharded" && warning.message.contains("job queues"), "{warning}");
+    assert!(loaded.config.stores[0].sharded);
+    for value in ["true", "false"] {
+        assert_eq!(File::new(&taking_part(&format!("  sharded: {value}\n"))).load().unwrap().warnings, []);
+    }
+}
+
+#[test]
+fn the_zone_has_two_spellings() {
+    assert_eq!(File::new("node: {zone: a}\ncluster: {zone: ''}").load().unwrap().config.cluster.zone, "a");
+    refused(
+        "node: {zone: a}\ncluster: {zone: b}",
+        "x.yaml:1: node.zone: is a, which conflicts with cluster.zone (b)",
+    );
+    let loaded = Config::load(&Overrides::default(), environment(&[("HYPERCACHE_ZONE", "eu-1a")]));
+    assert_eq!(loaded.unwrap().config.cluster.zone, "eu-1a");
+}
+
+#[test]
+fn the_listeners_of_a_member_are_checked() {
+    for (network, expected) in [
+        ("{resp_addr: 'off', unix_socket: s}", "network.resp_addr: is off, but a cluster member"),
+        ("{http_addr: 'off'}", "network.http_addr: is off, but a cluster member"),
+        (
+            "{sentinel_addr: '127.0.0.1:8080'}",
+            "network.sentinel_addr: 127.0.0.1:8080 is taken by network.resp_addr",
+        ),
+        ("{sentinel_addr: '127.0.0.1:8180'}", "is taken by network.sentinel_addr"),
+    ] {
+        let found = faults(&format!("network: {network}\n{}", taking_part("")));
+        assert!(found.len() == 1 && found[0].contains(expected), "{found:?}");
+    }
 }
 
 #[test]

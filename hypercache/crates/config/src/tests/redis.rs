@@ -140,7 +140,10 @@ fn errors_name_the_file_the_line_and_the_directive() {
         ("port\u{a0}1", "port: contains a no-break space"),
         ("timeout 5m", "timeout: \"5m\" is not valid"),
         ("maxmemory lots", "cache.max_memory: \"lots\" is not"),
-        ("databases 65", "cache.databases: is 65, must be 1 to 64"),
+        ("databases 0", "cache.databases: is 0, must be 1 to 64"),
+        ("rename-command KEYS", "rename-command: takes two values"),
+        ("port 0", "network.resp_addr: Configured to not listen anywhere, exiting."),
+        ("bind \"\"", "network.resp_addr: Configured to not listen anywhere, exiting."),
         ("save 60", "save: expected pairs"),
         ("appendonly maybe", "appendonly: \"maybe\" is not valid: expected yes or no"),
         ("dbfilename a/b", "dbfilename: \"a/b\" is not valid"),
@@ -161,19 +164,57 @@ fn unsupported_security_and_durability_directives_are_rejected() {
     for line in [
         "min-replicas-to-write 1",
         "cluster-enabled yes",
-        "rename-command FLUSHALL \"\"",
         "loadmodule a.so",
         "tls-protocols TLSv1.3",
         "tls-ciphers HIGH",
         "aof-load-truncated no",
-        "port 0",
-        "bind \"\"",
     ] {
         let name = line.split(' ').next().unwrap();
         assert!(errors(line).starts_with(&format!("redis.conf:1: {name}: not supported: ")), "{line}");
     }
     let overridden = "replicaof a 1\nreplicaof NO ONE\ncluster-enabled no\nmin-replicas-to-write 0";
     assert!(!config(overridden).cluster.enabled);
+}
+
+#[test]
+fn a_node_with_only_a_unix_socket_opens_no_tcp_port() {
+    for text in ["port 0\nunixsocket s", "bind ''\nunixsocket s"] {
+        let config = config(text);
+        assert!(
+            config.network.listeners().iter().all(|(_, Listen(addresses))| addresses.is_none()),
+            "{text}"
+        );
+        assert_eq!(File::new(&config.to_yaml()).load().unwrap().config.network, config.network);
+    }
+    let flags = Overrides::default().with("--http-addr", "network.http_addr", "127.0.0.1:1");
+    let network = Directory::with(&[]).load_with(b"port 0\nunixsocket s", flags, &[]).unwrap().config.network;
+    assert!(network.is_resp_off && !network.is_http_off);
+}
+
+#[test]
+fn renames_keep_their_order_and_print_as_disabled_commands() {
+    let config =
+        config("rename-command CONFIG hunter2\nrename-command KEYS \"\"\nrename-command HUNTER2 hunter3");
+    let pairs = |config: &Config| {
+        Vec::from_iter(config.security.renamed_commands.iter().map(|it| format!("{}>{}", it.from.0, it.to.0)))
+    };
+    assert_eq!(pairs(&config), ["CONFIG>hunter2", "KEYS>", "HUNTER2>hunter3"]);
+    assert!(!format!("{config:?}{}", config.to_yaml()).to_lowercase().contains("hunter"));
+    assert_eq!(pairs(&File::new(&config.to_yaml()).load().unwrap().config), ["CONFIG>", "KEYS>"]);
+}
+
+#[test]
+fn bundled_modules_and_many_databases_start_with_warnings() {
+    let text = "bind 127.0.0.1\nloadmodule /m/rejson.so\nloadmodule redisbloom.so\nloadmodule /m/redisearch.so A 1\n\
+                loadmodule /m/libvalkey_bloom.so\ndatabases 256";
+    let loaded = Directory::with(&[]).load(text).unwrap();
+    assert_eq!(loaded.config.cache.databases, 64);
+    let found = Vec::from_iter(loaded.warnings.iter().map(|warning| warning.message.as_str()));
+    let expected = [
+        "redisearch is not loaded, so FT.* are unknown commands",
+        "is 256, but a node has at most 64; SELECT fails for the others",
+    ];
+    assert_eq!(found, expected);
 }
 
 #[test]
@@ -201,7 +242,7 @@ fn secrets_are_never_shown() {
         "requirepas hunter2",
         "requirepass \"hunter2\\xff\"",
         "tls-key-file-pass hunter2",
-        "rename-command CONFIG hunter2",
+        "rename-command CONFIG hunter2 b",
     ] {
         assert!(!errors(line).contains("hunter2"), "{line}");
     }

@@ -1,0 +1,48 @@
+//! `loadmodule`, for the modules that the official Redis and Valkey images bundle.
+
+use std::path::Path;
+
+use crate::notice::Place;
+use crate::redis_conf::Translation;
+use crate::redis_conf::translation::unsupported;
+
+/// The file name of each module, without `lib` and the extension, and the commands of it that a node lacks.
+const BUNDLED: [(&str, Option<&str>); 7] = [
+    ("rejson", None),
+    ("json", None),
+    ("redisbloom", None),
+    ("valkey_bloom", None),
+    ("redisearch", Some("FT.*")),
+    ("search", Some("FT.*")),
+    ("redistimeseries", Some("TS.*")),
+];
+
+/// `loadmodule PATH ARGUMENT...`. The file is not read, so it need not exist.
+pub fn load(translation: &mut Translation, place: &Place, values: &[String]) -> Result<(), String> {
+    let (path, arguments) = values.split_first().ok_or("has no value")?;
+    let stem = Path::new(path).file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
+    let stem = stem.strip_prefix("lib").unwrap_or(stem);
+    match BUNDLED.iter().find(|(name, _)| name.eq_ignore_ascii_case(stem)) {
+        None => {
+            return Err(unsupported(
+                "modules cannot be loaded; JSON and the probabilistic types are built in",
+            ));
+        }
+        Some((name, Some(commands))) => {
+            translation.warn(
+                place,
+                "loadmodule",
+                format!("{name} is not loaded, so {commands} are unknown commands"),
+            );
+        }
+        Some((name, None)) if !arguments.is_empty() => {
+            translation.warn(
+                place,
+                "loadmodule",
+                format!("{name} is built in, and its arguments have no effect"),
+            );
+        }
+        Some((_, None)) => {}
+    }
+    Ok(())
+}

@@ -1,0 +1,43 @@
+//! `security.renamed_commands`: Redis's `rename-command`. The server checks the names.
+
+use crate::Secret;
+use crate::read::Read;
+use crate::read::Reader;
+use crate::redis_syntax;
+use crate::yaml::Node;
+
+/// Gives a command another name, or disables it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Rename {
+    /// The command's name after all earlier renames.
+    pub from: Secret,
+    /// The new name. An empty one disables the command.
+    pub to: Secret,
+}
+
+impl Rename {
+    pub(crate) fn of_words(words: &[String]) -> Result<Self, &'static str> {
+        let [from, to] = words else {
+            return Err("takes two values: a command, and its new name or \"\" to disable it");
+        };
+        Ok(Self { from: Secret(from.clone()), to: Secret(to.clone()) })
+    }
+
+    /// Entries that disable each renamed command, so that they reveal no new name and admit no old one.
+    pub(crate) fn without_new_names(all: &[Self]) -> Vec<String> {
+        let is_original = |(index, rename): &(usize, &Self)| {
+            !all[..*index].iter().any(|earlier| earlier.to.0.eq_ignore_ascii_case(&rename.from.0))
+        };
+        let originals = all.iter().enumerate().filter(is_original);
+        originals.map(|(_, rename)| format!("{} ''", redis_syntax::quote(&rename.from.0))).collect()
+    }
+}
+
+impl Read for Rename {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        let line = String::read(node, path, reader)?;
+        let words = redis_syntax::split(line.as_bytes()).and_then(redis_syntax::to_text);
+        let rename = words.and_then(|words| Self::of_words(&words));
+        rename.map_err(|message| reader.refuse(node, path, message)).ok()
+    }
+}
