@@ -160,6 +160,7 @@ pub struct Accounting {
     telemetry: Telemetry,
     scripts: Source,
     history: OnceLock<Source>,
+    uploads: OnceLock<Source>,
     program: OnceLock<u64>,
     recent: Mutex<Option<Arc<Reading>>>,
 }
@@ -185,6 +186,7 @@ impl Accounting {
             telemetry,
             scripts,
             history: OnceLock::new(),
+            uploads: OnceLock::new(),
             program,
             recent: Mutex::default(),
         }
@@ -193,6 +195,11 @@ impl Accounting {
     /// Adds the history, which belongs to a higher layer, to `Area::Telemetry`.
     pub fn count_history(&self, bytes: impl Fn() -> u64 + Send + Sync + 'static) {
         self.history.get_or_init(|| Box::new(bytes));
+    }
+
+    /// Adds the upload buffers of scheduled backups to `Area::Captures`.
+    pub fn count_uploads(&self, bytes: impl Fn() -> u64 + Send + Sync + 'static) {
+        self.uploads.get_or_init(|| Box::new(bytes));
     }
 
     /// Assigns the currently unexplained bytes to `Area::Program`. Only the first call has an effect.
@@ -247,7 +254,9 @@ impl Accounting {
                 self.durability.replication().map_or(0, |replication| replication.buffers().bytes() as u64)
             }
             Area::WalBuffers => self.durability.log().map_or(0, |wal| wal.buffer_bytes()),
-            Area::Captures => self.registry.bulk().retained_bytes(),
+            Area::Captures => {
+                self.registry.bulk().retained_bytes() + self.uploads.get().map_or(0, |bytes| bytes())
+            }
             Area::Telemetry => {
                 self.telemetry.held_bytes() as u64 + self.history.get().map_or(0, |bytes| bytes())
             }

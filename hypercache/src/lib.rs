@@ -38,6 +38,7 @@ pub use hypercache_data::keyspace;
 use hypercache_data::prefetch;
 pub use hypercache_data::rdb;
 pub use hypercache_data::value;
+use hypercache_destination as destination;
 pub use hypercache_persistence as persistence;
 pub use hypercache_protocol::budget;
 pub use hypercache_protocol::resp;

@@ -1,5 +1,6 @@
 //! The composition root: builds the parts bottom-up, starts them, and stops them in reverse order.
 
+mod backups;
 mod cluster;
 mod cluster_stores;
 #[cfg(test)]
@@ -44,6 +45,7 @@ use tokio::task::JoinHandle;
 
 use crate::admin::NodeState;
 use crate::admin::certificates;
+use crate::backup::scheduler::SchedulerThread;
 use crate::bulk_jobs::BulkJobs;
 use crate::client::Clients;
 use crate::clock::unix_millis;
@@ -140,6 +142,7 @@ pub struct Node {
     compression: StoppableThread,
     diagnosis: StoppableThread,
     history: HistoryThreads,
+    backups: SchedulerThread,
     storage: SnapshotThread,
     follower: Supervisor,
     bulk_jobs: Arc<BulkJobs>,
@@ -311,6 +314,7 @@ impl Opened {
             compression: compression::start(&state)?,
             diagnosis: monitor::start(Arc::clone(&state.diagnosis))?,
             history: HistoryThreads::start(&state.diagnosis)?,
+            backups: backups::start(&state)?,
             storage: SnapshotThread::start(&state)?,
             follower: Supervisor::start(&state.redis_replication.follower, Handle::current())
                 .map_err(NodeError::Thread)?,
@@ -366,6 +370,7 @@ impl Node {
         let running = operation::NODE_STOP.start();
         // A stopping node would take its own shutdown for a fault.
         let history = self.history.stop();
+        let backups = self.backups.stop();
         drop(tokio::task::spawn_blocking(move || self.bulk_jobs.stop()).await);
         drop(tokio::task::spawn_blocking(move || self.follower.stop()).await);
         if let Some(replication) = self.replication.as_ref().filter(|_| self.cluster.is_some()) {
@@ -407,6 +412,7 @@ impl Node {
         // Storage stops last, when nothing writes any more.
         self.storage.stop(positions.unwrap_or_default());
         history.await;
+        backups.await;
         running.succeed();
         NodeStopped { duration_ns: nanoseconds(began.elapsed()), connections_cut: self.clients.len() }.emit();
     }

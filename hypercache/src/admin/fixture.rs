@@ -164,6 +164,7 @@ impl Fixture {
         let dependencies = replication_dependencies(&registry, &durability, &telemetry);
         let profiler = Arc::new(Profiler::new(config.telemetry.slow_command));
         let node = Arc::new(NodeState {
+            backups: Arc::default(),
             bulk_jobs: BulkJobs::fixture(&registry, &telemetry),
             diagnosis: Diagnoser::fixture((&registry, &clients), &profiler, &telemetry),
             waiters: Arc::clone(&dependencies.waiters),

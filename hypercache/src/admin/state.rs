@@ -15,6 +15,7 @@ use crate::admin::io_threads::IoThreads;
 use crate::admin::sentinel::port::SentinelPort;
 use crate::admin::statistics::Counts;
 use crate::background::Courtesy;
+use crate::backup::scheduler;
 use crate::bulk_jobs::BulkJobs;
 use crate::client::Client;
 use crate::client::Clients;
@@ -92,6 +93,8 @@ pub struct NodeState {
     pub router: Option<Arc<Router>>,
     pub redis_replication: RedisReplication,
     pub bulk_jobs: Arc<BulkJobs>,
+    /// The state of scheduled backups.
+    pub backups: Arc<scheduler::Status>,
     pub statistics: Statistics,
     pub accounting: Arc<Accounting>,
     pub profiler: Arc<Profiler>,

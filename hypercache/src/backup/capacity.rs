@@ -1,13 +1,34 @@
-//! Collects the placement of a cluster's partitions and the memory of its nodes.
+//! Describes the stores, the placement of a cluster's partitions and the memory of its nodes.
 
 use std::sync::Arc;
 
 use crate::backup::rpc;
+use crate::clock::unix_millis;
 use crate::cluster::Cluster;
+use crate::engine::version::VERSION;
+use crate::persistence::backup::Catalog;
+use crate::persistence::backup::StoreInfo;
+use crate::persistence::backup::catalog::Functions;
 use crate::persistence::backup::inventory::Capacity;
 use crate::store::Registry;
 use crate::survey;
 use crate::survey::Query as _;
+
+/// The catalog of an archive that begins now.
+pub fn catalog(registry: &Registry, is_clustered: bool, functions: Functions) -> Catalog {
+    let mut stores = Vec::new();
+    for index in registry.indexes() {
+        let Some(store) = registry.get(index).filter(|store| !store.is_shadow()) else { continue };
+        let mut info = StoreInfo::of(store.shared_as(), index, &store.rules());
+        if !is_clustered {
+            // The data directory may come from a cluster.
+            info.settings.insert("replication_factor".to_owned(), "1".to_owned());
+            info.settings.remove("sharded");
+        }
+        stores.push(info);
+    }
+    Catalog { time: unix_millis(), version: VERSION.to_owned(), stores, functions }
+}
 
 /// Asks every member that is up.
 ///

@@ -7,9 +7,13 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use tokio::sync::mpsc;
+use tokio::sync::oneshot;
 
+use crate::background;
+use crate::background::Courtesy;
 use crate::backup::ImageError;
 use crate::backup::Pages;
+use crate::backup::Priority;
 use crate::backup::Source;
 use crate::backup::outbox::Outbox;
 use crate::backup::outbox::Sender;
@@ -45,29 +49,40 @@ const BUFFER_BYTES_MIN: u64 = 64 << 20;
 
 impl Source {
     /// Begins to capture a partition. On a standalone node, the only partition has all keys.
-    pub fn capture(&self, partition: Partition) -> Pages {
+    pub fn capture(&self, partition: Partition, priority: Priority) -> Pages {
         let (sender, pages) = mpsc::channel(1);
         let source = self.clone();
         tokio::spawn(async move {
-            let result = source.send_pages(partition, &sender).await.map(|()| Bytes::new());
+            let result = source.send_pages(partition, priority, &sender).await.map(|()| Bytes::new());
             // The reader may be gone.
             drop(sender.send_timeout(result, STALL_TIMEOUT).await);
         });
         pages
     }
 
-    async fn send_pages(&self, partition: Partition, sender: &Sender) -> Result<(), ImageError> {
+    async fn send_pages(
+        &self,
+        partition: Partition,
+        priority: Priority,
+        sender: &Sender,
+    ) -> Result<(), ImageError> {
         // The caller repeats the request, which keeps its place among the waiting work.
         let claim = self.registry.bulk().try_claim(Work::Backup, self.scope_of(partition));
         let (source, claim) = (self.clone(), claim.ok_or(ImageError::Busy)?);
         let begun = tokio::task::spawn_blocking(move || source.begin(partition, claim, || {})).await;
-        let (capture, due) = begun.map_err(ImageError::failed)??;
+        let (mut capture, due) = begun.map_err(ImageError::failed)??;
         // Like a reply, the image must not contain a write that a failover could undo.
         let committed = tokio::time::timeout(STALL_TIMEOUT, self.durability.committed(&due)).await;
         committed.map_err(ImageError::failed)?.map_err(ImageError::failed)?;
         let mut outbox = Outbox::new(sender.clone(), self.registry.bulk().clone(), self.data_dir.clone());
+        capture.courtesy = (priority == Priority::Background).then(Courtesy::begin);
         let send = move || capture.send_to(&mut outbox).and_then(|()| outbox.finish());
-        tokio::task::spawn_blocking(send).await.map_err(ImageError::failed)?
+        if priority == Priority::Normal {
+            return tokio::task::spawn_blocking(send).await.map_err(ImageError::failed)?;
+        }
+        let (report, result) = oneshot::channel();
+        background::spawn("backup-capture", move || drop(report.send(send()))).map_err(ImageError::failed)?;
+        result.await.map_err(ImageError::failed)?
     }
 
     /// The keys that a capture of this partition has to claim.
@@ -155,6 +170,8 @@ pub(super) struct Capture {
     current: usize,
     encoder: Encoder,
     buffer_limit: u64,
+    /// Only at background priority.
+    courtesy: Option<Courtesy>,
 }
 
 impl Capture {
@@ -168,6 +185,7 @@ impl Capture {
             shards: Vec::new(),
             current: 0,
             encoder: Encoder::default(),
+            courtesy: None,
         }
     }
 
@@ -200,7 +218,11 @@ impl Capture {
                 self.current += 1;
             }
             let Some(shard) = self.shards.get(self.current) else { return Ok(None) };
-            if self.step(shard.place) {
+            let place = shard.place;
+            if let Some(courtesy) = &mut self.courtesy {
+                courtesy.step();
+            }
+            if self.step(place) {
                 progressed = Instant::now();
             } else if progressed.elapsed() > STALL_TIMEOUT {
                 return Err(ImageError::failed("timed out waiting for a shard"));

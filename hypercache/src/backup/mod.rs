@@ -1,27 +1,40 @@
-//! Serves point-in-time images of partitions to `hypercache backup`.
+//! Online backups: point-in-time images of partitions, the archives that are made of them, and the schedule.
 //!
 //! The node that the operator has connected to asks each partition's leader for its image (`rpc`) and passes the bytes
 //! on, so the operator needs to reach only one node.
 
 mod capacity;
 mod capture;
+pub mod download;
 mod key_reader;
+pub mod listing;
 mod outbox;
+pub mod retention;
+pub mod retry;
 pub mod rpc;
+pub mod scheduler;
+pub mod upload;
 
 pub use capacity::capacity;
+pub use capacity::catalog;
 pub use key_reader::KeyReader;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::Deserialize;
+use serde::Serialize;
 use thiserror::Error;
 use tokio::sync::mpsc;
 
+use crate::cluster::Cluster;
 use crate::cluster::View;
+use crate::cluster::map::PartitionId;
+use crate::config::PlacementGroup;
 use crate::durability::Durability;
 use crate::store::Registry;
+use crate::store::streams::Partition;
 
 /// Why a partition's image is unavailable or incomplete. A later attempt may succeed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -39,9 +52,27 @@ impl ImageError {
     }
 }
 
+/// Why no node can be asked for a partition's image.
+#[derive(Debug, Clone, Copy, Error)]
+pub enum OpenError {
+    #[error("no partition {0}")]
+    Unknown(PartitionId),
+    #[error("the partition has no leader")]
+    NoLeader,
+}
+
 /// The frames of an image (`persistence::backup::frame`), cut into pages. An empty page follows the last one. Dropping
 /// the receiver ends the capture.
 pub type Pages = mpsc::Receiver<Result<Bytes, ImageError>>;
+
+/// How a capture competes with clients for the CPU.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Priority {
+    /// An operator waits for it.
+    #[default]
+    Normal,
+    Background,
+}
 
 /// The data of this node.
 #[derive(Clone)]
@@ -53,4 +84,27 @@ pub struct Source {
     pub view: Option<Arc<View>>,
     /// Where an image waits for a slow reader.
     pub data_dir: PathBuf,
+}
+
+impl Source {
+    /// Begins to read a partition from its leader.
+    pub fn open(
+        &self,
+        cluster: Option<&Cluster>,
+        id: PartitionId,
+        priority: Priority,
+    ) -> Result<Pages, OpenError> {
+        let partition = Partition { group: id.group, number: id.number };
+        let Some(cluster) = cluster else {
+            let is_only_partition = (id.group, id.number) == (PlacementGroup::sharded(1), 0);
+            return is_only_partition
+                .then(|| self.capture(partition, priority))
+                .ok_or(OpenError::Unknown(id));
+        };
+        match cluster.view().map().get(id).ok_or(OpenError::Unknown(id))?.leader {
+            None => Err(OpenError::NoLeader),
+            Some(leader) if leader == cluster.me() => Ok(self.capture(partition, priority)),
+            Some(leader) => Ok(rpc::fetch(cluster.peers(), leader, partition, priority)),
+        }
+    }
 }

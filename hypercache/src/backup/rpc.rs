@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 
 use crate::backup::ImageError;
 use crate::backup::Pages;
+use crate::backup::Priority;
 use crate::backup::Source;
 use crate::backup::capture::STALL_TIMEOUT;
 use crate::cluster::NodeId;
@@ -45,6 +46,9 @@ enum Call {
         #[serde(rename = "factor")]
         group: PlacementGroup,
         number: u16,
+        /// Older builds ignore it.
+        #[serde(default)]
+        priority: Priority,
     },
     /// Returns the next page.
     Next { id: u64 },
@@ -64,11 +68,11 @@ async fn call(peers: &dyn Peers, node: NodeId, call: Call) -> Result<Bytes, Imag
 }
 
 /// Streams the image of a partition from its leader.
-pub fn fetch(peers: Arc<dyn Peers>, leader: NodeId, partition: Partition) -> Pages {
+pub fn fetch(peers: Arc<dyn Peers>, leader: NodeId, partition: Partition, priority: Priority) -> Pages {
     let (sender, pages) = mpsc::channel(1);
     tokio::spawn(async move {
         let id = rand::random();
-        let mut next = Call::Open { id, group: partition.group, number: partition.number };
+        let mut next = Call::Open { id, group: partition.group, number: partition.number, priority };
         loop {
             let page = call(&*peers, leader, next).await;
             let is_last = !page.as_ref().is_ok_and(|page| !page.is_empty());
@@ -128,7 +132,9 @@ impl Responder {
     async fn serve(self, body: Bytes) -> Result<Bytes, ImageError> {
         self.captures.lock().retain(|_, (_, used)| used.elapsed() < 2 * STALL_TIMEOUT);
         let (id, mut pages) = match serde_json::from_slice(&body).map_err(ImageError::failed)? {
-            Call::Open { id, group, number } => (id, self.source.capture(Partition { group, number })),
+            Call::Open { id, group, number, priority } => {
+                (id, self.source.capture(Partition { group, number }, priority))
+            }
             Call::Next { id } => {
                 let open = self.captures.lock().remove(&id);
                 (id, open.ok_or_else(|| ImageError::failed("the capture has timed out"))?.0)

@@ -23,6 +23,7 @@ use clap::Subcommand;
 use crate::cli::log::verify;
 
 pub(super) use restore::open_backup;
+pub(super) use scratch::Scratch;
 
 type Result<T = (), E = Box<dyn std::error::Error>> = std::result::Result<T, E>;
 

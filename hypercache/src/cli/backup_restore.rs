@@ -1,15 +1,16 @@
 //! The commands that move data into and out of a running cluster or standalone node, over its HTTP port.
 
 pub(super) mod args;
-mod backup;
 mod client;
 mod compression;
 mod export;
+mod location;
 mod merge;
 pub(super) mod plan;
 mod restore;
 pub(super) mod survey;
 
+pub use location::Archive;
 pub use merge::Merge;
 pub use merge::Selection;
 
@@ -20,8 +21,9 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::backup::download::Origin as _;
+use crate::backup::download::download;
 use crate::cli::ProgressDisplay;
-use crate::cli::archive::open_backup;
 use crate::cli::backup_restore::client::Client;
 use crate::cli::backup_restore::survey::Survey;
 use crate::cli::http::AuthFlags;
@@ -79,7 +81,7 @@ pub enum Origin {
     /// A running node and its cluster.
     Node(Node),
     /// An archive.
-    Archive(PathBuf),
+    Archive(Archive),
 }
 
 /// What to do.
@@ -87,10 +89,12 @@ pub enum Origin {
 pub enum Task {
     /// Write an archive.
     Backup(PathBuf, Node),
+    /// List the archives in a directory or under a prefix.
+    List(PathBuf),
     /// Verify an archive.
-    Verify(PathBuf),
+    Verify(Archive),
     /// Restore an archive.
-    Restore(PathBuf, Node, Options),
+    Restore(Archive, Node, Options),
     /// Import a Redis data file.
     Import(PathBuf, Node, Options),
     /// Write an RDB file.
@@ -123,12 +127,13 @@ pub fn backup_restore(task: &Task, replay: Replay) -> ExitCode {
 fn run(task: &Task, replay: Replay) -> Result<String, String> {
     match task {
         Task::Backup(path, node) => Ok(format!("backed up {} to {}", back_up(path, node)?, path.display())),
-        Task::Verify(path) => {
-            let survey = Survey::of(&mut open_backup(path)?.0, None)?;
-            Ok(format!("{} is intact: {}", path.display(), survey.summary()))
+        Task::List(path) => location::list(path),
+        Task::Verify(archive) => {
+            let (location, mut archive, _scratch) = archive.open()?;
+            Ok(format!("{location} is intact: {}", Survey::of(&mut archive, None)?.summary()))
         }
-        Task::Restore(path, node, options) => {
-            let ((mut archive, _scratch), mut client) = (open_backup(path)?, Client::new(node)?);
+        Task::Restore(archive, node, options) => {
+            let ((_, mut archive, _scratch), mut client) = (archive.open()?, Client::new(node)?);
             let survey = Survey::of(&mut archive, Some(&client.inventory()?))?;
             load(&mut client, &mut archive, survey, options)
         }
@@ -149,12 +154,14 @@ fn run(task: &Task, replay: Replay) -> Result<String, String> {
                 survey => load(&mut client, &mut file, survey?, options),
             }
         }
-        Task::Export { to, origin: Origin::Archive(path), format, allow_partial } => {
-            export::export(&mut ArchiveFile::open(path)?, to, *format, *allow_partial)
+        Task::Export { to, origin: Origin::Archive(archive), format, allow_partial } => {
+            let (_, mut archive, _scratch) = archive.open()?;
+            export::export(&mut archive, to, *format, *allow_partial)
         }
         Task::Export { to, origin: Origin::Node(node), format, allow_partial } => {
-            let archive = OutputFile::create(to).map_err(about(to))?;
-            backup::download(&mut Client::new(node)?, &archive)?;
+            let (mut archive, mut client) = (OutputFile::create(to).map_err(about(to))?, Client::new(node)?);
+            let layout = client.layout()?;
+            download(&mut client, layout, &mut archive)?;
             export::export(&mut ArchiveFile::open(archive.path())?, to, *format, *allow_partial)
         }
     }
@@ -162,10 +169,8 @@ fn run(task: &Task, replay: Replay) -> Result<String, String> {
 
 /// Writes an archive and returns a summary of it.
 pub(super) fn back_up(path: &Path, node: &Node) -> Result<String, String> {
-    let output = OutputFile::create(path).map_err(about(path))?;
-    let summary = backup::download(&mut Client::new(node)?, &output)?;
-    output.commit().map_err(about(path))?;
-    Ok(summary)
+    let totals = location::write(path, &mut Client::new(node)?)?;
+    Ok(summary(totals.keys, totals.stores, totals.libraries))
 }
 
 fn load(

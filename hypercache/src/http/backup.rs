@@ -18,7 +18,9 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use crate::backup::ImageError;
+use crate::backup::OpenError;
 use crate::backup::Pages;
+use crate::backup::Priority;
 use crate::backup::Source;
 use crate::backup::rpc;
 use crate::cluster::features::Support;
@@ -34,7 +36,6 @@ use crate::http::openapi::errors::Unavailable;
 use crate::http::problem::Problem;
 use crate::http::run::Caller;
 use crate::recovery::loading::LOADING;
-use crate::store::streams::Partition;
 use crate::telemetry::Event;
 use crate::telemetry::Operation;
 use crate::telemetry::events::persistence::BackupFailed;
@@ -68,7 +69,11 @@ pub async fn partition(context: Context<PartitionQuery>, headers: HeaderMap) -> 
     admit(&context, &headers, "backup")?;
     let PartitionQuery { group, number } = context.query()?;
     let (id, caller) = (PartitionId { group, number }, context.caller().clone());
-    let mut pages = open(&context.state, id)?;
+    let pages = source(&context.state).open(context.state.cluster.as_deref(), id, Priority::Normal);
+    let mut pages = pages.map_err(|error| match error {
+        OpenError::Unknown(_) => Problem::new(StatusCode::NOT_FOUND, "NO_SUCH_PARTITION", error.to_string()),
+        OpenError::NoLeader => unavailable(error.to_string()),
+    })?;
     let mut running = Some(BACKUP_PARTITION.start());
     let first = next_page(&mut pages, &caller, &mut running).await.map_err(|error| match error {
         ImageError::Busy => Problem::new(StatusCode::CONFLICT, "RUNNING", error.to_string()),
@@ -83,21 +88,6 @@ pub async fn partition(context: Context<PartitionQuery>, headers: HeaderMap) -> 
     });
     let body = Body::from_stream(stream::iter([Ok(first)]).chain(rest));
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response())
-}
-
-fn open(state: &HttpState, id: PartitionId) -> Result<Pages, Problem> {
-    let partition = Partition { group: id.group, number: id.number };
-    let unknown = || Problem::new(StatusCode::NOT_FOUND, "NO_SUCH_PARTITION", format!("no partition {id}"));
-    let Some(cluster) = &state.cluster else {
-        return ((id.group, id.number) == (PlacementGroup::sharded(1), 0))
-            .then(|| source(state).capture(partition))
-            .ok_or_else(unknown);
-    };
-    match cluster.view().map().get(id).ok_or_else(unknown)?.leader {
-        None => Err(unavailable("the partition has no leader")),
-        Some(leader) if leader == cluster.me() => Ok(source(state).capture(partition)),
-        Some(leader) => Ok(rpc::fetch(cluster.peers(), leader, partition)),
-    }
 }
 
 /// Receives a page. The last page or a failure ends the operation.

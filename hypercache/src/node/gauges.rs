@@ -1,5 +1,6 @@
 //! Sets the gauges of the node's state at each scrape: stores, connections and limits.
 
+mod backup;
 mod cluster;
 mod compression;
 pub mod persistence;
@@ -69,6 +70,7 @@ fn set(state: &NodeState, http: &HttpState) {
     catalogue::MEMORY_LIMIT.of(&[]).set(state.registry.limit_bytes() as f64);
     memory(state);
     persistence::set(state);
+    backup::set(state);
     redis_replication::set(state);
     cluster::set(state);
     zeros::create(state);

@@ -16,6 +16,7 @@ use crate::admin::config::IgnoredValues;
 use crate::admin::config::shared::SharedSettings;
 use crate::admin::io_threads::IoThreads;
 use crate::admin::sentinel::port::SentinelPort;
+use crate::backup::scheduler;
 use crate::bulk_jobs;
 use crate::bulk_jobs::BulkJobs;
 use crate::client::Clients;
@@ -111,6 +112,7 @@ impl Parts {
         let bulk_jobs = bulk_jobs(&config, (&dependencies, local), &clients, &authenticator, &pause);
         let state = Arc::new(NodeState {
             bulk_jobs,
+            backups: scheduler::Status::new(dependencies.cluster.clone()),
             diagnosis: diagnosis(&dependencies, &clients, &profiler, (&config, &accounting)),
             io_threads: Arc::new(IoThreads::new(config.network.io_threads)),
             accounting,

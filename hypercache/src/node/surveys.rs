@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::admin::NodeState;
 use crate::admin::command_log::LogQuery;
 use crate::admin::hot_keys::tracking;
+use crate::backup::scheduler;
 use crate::cluster::peers::Kind;
 use crate::command::families::top_keys::TopKeys;
 use crate::http;
@@ -18,6 +19,7 @@ pub fn start(state: &NodeState, http: &Arc<HttpState>) {
     let Some(cluster) = &state.cluster else { return };
     let responder = Responder::default()
         .with::<StatusQuery>(&state.redis_replication.follower)
+        .with::<scheduler::StateQuery>(&state.backups)
         .with::<TopKeys>(&state.registry)
         .with::<LogQuery>(&state.profiler)
         .with::<tracking::Control>(&state.profiler)

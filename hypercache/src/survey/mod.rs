@@ -32,6 +32,9 @@ pub const TIMEOUT: Duration = Duration::from_secs(2);
 /// The reason why a node that does not know a query is missing.
 pub const OLDER_VERSION: &str = "runs an older version";
 
+/// The reason why a member that is marked down is missing.
+pub const DOWN: &str = "down";
+
 /// A request that each node answers from its own state. Queries and replies travel as JSON.
 pub trait Query: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Identifies the query between nodes. A node that does not know the name is reported as missing.
@@ -100,7 +103,7 @@ impl Scope {
         for member in status.metadata.map.members.values().filter(|member| member.id != status.me) {
             let announced = status.live_nodes.get(&member.id).map(|node| node.feature_level);
             let target = if member.standing == MemberStatus::Down {
-                Target::Unavailable("down")
+                Target::Unavailable(DOWN)
             } else if announced.unwrap_or(status.metadata.feature_level) >= CLUSTER_TELEMETRY {
                 Target::Peer(cluster.peers(), member.id)
             } else {

@@ -14,6 +14,7 @@ const CRATES: &[(&str, &str)] = &[
     ("crates/protocol", ""),
     ("crates/config", "system"),
     ("crates/tls", "config"),
+    ("crates/destination", "config"),
     ("crates/telemetry", "system protocol config tls"),
     ("crates/data", "protocol"),
     ("crates/store", "system config telemetry data"),
@@ -47,7 +48,7 @@ const MODULES: &[(&str, &str)] = &[
     ("recovery", "COMMON allocator persistence cluster engine replication"),
     ("durability", "COMMON persistence client engine replication recovery"),
     ("accounting", "COMMON allocator client pubsub durability"),
-    ("backup", "COMMON persistence cluster client survey durability"),
+    ("backup", "COMMON background destination persistence cluster script client survey engine durability"),
     ("resharding", "COMMON rdb persistence cluster client survey engine durability"),
     ("routing", "COMMON cluster client pubsub profiler engine replication recovery durability"),
     ("security", "COMMON client engine recovery"),
@@ -77,7 +78,10 @@ const MODULES: &[(&str, &str)] = &[
         "COMMON tls persistence cluster client profiler engine recovery durability accounting backup routing security \
          survey diagnosis bulk_jobs",
     ),
-    ("cli", "build_info command config human tls persistence cluster keyspace rdb resp resp_client value"),
+    (
+        "cli",
+        "build_info command config human tls destination persistence cluster keyspace rdb resp resp_client value backup",
+    ),
     (
         "node",
         "COMMON allocator background tls rdb persistence cluster script client pubsub profiler engine replication \

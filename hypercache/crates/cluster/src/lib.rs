@@ -292,6 +292,11 @@ impl Cluster {
         self.shared.followed.send_replace(version);
     }
 
+    /// The metadata version that the local stores match.
+    pub fn stores_applied(&self) -> u64 {
+        *self.shared.followed.borrow()
+    }
+
     pub fn status(&self) -> Status {
         let (view, metadata) =
             (self.shared.raft_group.view(), Arc::clone(&self.shared.raft_group.metadata_updates().borrow()));

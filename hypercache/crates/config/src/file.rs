@@ -29,6 +29,7 @@ use super::User;
 use super::ValueCompression;
 use super::address::Listen;
 use super::address::Permissions;
+use super::backup::BackupSection;
 use super::parameters::Parameters;
 use super::read::Names;
 use super::read::Read;
@@ -55,6 +56,7 @@ section! {
         stores: Stores,
         cluster: ClusterSection,
         replicaof: ReplicaOfSection,
+        backup: BackupSection,
         security: SecuritySection,
         telemetry: TelemetrySection,
     }

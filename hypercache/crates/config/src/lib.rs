@@ -5,6 +5,7 @@
 
 mod address;
 mod aliases;
+pub mod backup;
 mod cluster;
 pub mod database;
 mod empty_primary;
@@ -112,6 +113,7 @@ pub struct Config {
     pub cluster: Cluster,
     /// The Redis primary to follow.
     pub replicaof: ReplicaOf,
+    pub backup: backup::Backup,
     pub security: Security,
     pub telemetry: Telemetry,
 }
@@ -533,6 +535,7 @@ impl Default for Config {
             stores: vec![Store::named("default".to_owned())],
             cluster: Cluster::default(),
             replicaof: ReplicaOf::default(),
+            backup: backup::Backup::default(),
             security: Security::default(),
             telemetry: Telemetry::default(),
         }

@@ -247,6 +247,11 @@ fn put_over(settings: &[Setting], mut given: File, reader: &mut Reader) -> File 
         replicaof.password = None;
         replicaof.password_file = None;
     }
+    if let Some(higher) = layer.backup.as_ref().and_then(|backup| backup.s3.as_ref())
+        && let Some(lower) = given.backup.as_mut().and_then(|backup| backup.s3.as_mut())
+    {
+        lower.yield_to(higher);
+    }
     layer.over(given)
 }
 

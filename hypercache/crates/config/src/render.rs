@@ -8,6 +8,7 @@ use super::Config;
 use super::Persistence;
 use super::Rename;
 use super::User;
+use super::backup::S3;
 use super::units::HumanDuration;
 use super::units::Size;
 use super::words::Word;
@@ -21,6 +22,7 @@ impl Config {
         self.render_stores(&mut page);
         self.render_cluster(&mut page);
         self.render_replicaof(&mut page);
+        self.render_backup(&mut page);
         page.section(0, "security");
         match self.security.requirepass {
             Some(_) => page.text.push_str("  # requirepass: set, but not shown\n"),
@@ -147,6 +149,28 @@ impl Config {
         page.key(2, "announce_ip", quoted(&replicaof.announce_ip));
         page.key(2, "announce_port", replicaof.announce_port);
         page.key(2, "empty_primary", replicaof.empty_primary.word());
+    }
+
+    fn render_backup(&self, page: &mut Page) {
+        let (backup, s3) = (&self.backup, &self.backup.s3);
+        page.section(0, "backup");
+        page.key(2, "schedule", optional(backup.schedule.as_ref()));
+        page.key(2, "destination", optional(backup.destination.as_ref()));
+        page.key(2, "keep", backup.keep);
+        page.key(2, "name", optional(backup.name.as_ref()));
+        page.section(2, "s3");
+        page.key(4, "endpoint", optional(s3.endpoint.as_ref()));
+        page.key(4, "region", optional(s3.region.as_ref()));
+        page.key(4, "path_style", s3.path_style);
+        page.key(4, "ca_cert_file", file(s3.ca_cert_file.as_deref()));
+        page.key(4, "timeout", time(s3.timeout));
+        for (key, source) in S3::SECRET_KEYS.iter().zip(&s3.secrets) {
+            match source.inline {
+                Some(_) => page.key(4, &format!("# {key}"), "set, but not shown"),
+                None => page.key(4, key, quoted("")),
+            }
+            page.key(4, &format!("{key}_file"), file(source.file.as_deref()));
+        }
     }
 
     fn render_cluster(&self, page: &mut Page) {
@@ -284,6 +308,11 @@ impl Page {
 
 fn time(duration: Duration) -> HumanDuration {
     HumanDuration(duration)
+}
+
+/// Formats a value as a YAML string; `None` becomes an empty one.
+fn optional(value: Option<&impl ToString>) -> String {
+    quoted(&value.map(ToString::to_string).unwrap_or_default())
 }
 
 /// Formats a path as a YAML scalar; `None` becomes an empty string.

@@ -15,6 +15,7 @@ use super::Store;
 use super::address::Addresses;
 use super::address::Listen;
 use super::address::Permissions;
+use super::backup;
 use super::cluster;
 use super::file::CacheSection;
 use super::file::CuckooFilter;
@@ -66,6 +67,7 @@ pub fn resolve(file: File, findings: &mut Findings) -> Config {
     ignore_replication_when_standalone(&mut config, replicated, findings);
     apply_persistence_switch(&mut config, findings);
     config.replicaof = replicaof::resolve(file.replicaof.unwrap_or_default(), findings);
+    config.backup = backup::resolve(file.backup.unwrap_or_default(), findings);
     let mut security = file.security.unwrap_or_default();
     set(&mut config.security.enable_debug_command, security.enable_debug_command);
     set(&mut config.security.protected_mode, security.protected_mode);

@@ -53,7 +53,7 @@ pub(super) fn secret(
 }
 
 /// The only non-blank line of the file at `path`. Spaces on that line are part of the secret.
-fn secret_of_file(path: &Path, what: &str) -> Result<Secret, String> {
+pub(super) fn secret_of_file(path: &Path, what: &str) -> Result<Secret, String> {
     let shown = path.display();
     let text = super::text::read(path, 4096).map_err(|problem| format!("{shown} {problem}"))?;
     let mut lines = text.split(['\r', '\n']).filter(|line| !line.trim().is_empty());

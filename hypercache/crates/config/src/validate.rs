@@ -133,6 +133,7 @@ pub fn bounded(config: &Config) -> Vec<(&'static str, u64, Bound)> {
     all.extend(node_persistence(config));
     all.extend(of_cluster(config));
     all.extend(of_cache(config));
+    all.extend(of_backup(config));
     all.extend(client_timeouts(config));
     all.extend([
         ("network.max_connections", network.max_connections as u64, count(1, 1_000_000)),
@@ -228,6 +229,13 @@ fn of_cache(config: &Config) -> [(&'static str, u64, Bound); 5] {
         ("cache.expiry_interval", nanoseconds(cache.expiry_interval), time(SWEEP_INTERVAL_MIN, MINUTE)),
         ("cache.max_memory", cache.max_memory, MEMORY),
         ("cache.default_ttl", nanoseconds(cache.default_ttl), TTL),
+    ]
+}
+
+fn of_backup(config: &Config) -> [(&'static str, u64, Bound); 2] {
+    [
+        ("backup.keep", config.backup.keep as u64, count(1, 1000)),
+        ("backup.s3.timeout", nanoseconds(config.backup.s3.timeout), time(100 * MILLISECOND, 60 * MINUTE)),
     ]
 }
 

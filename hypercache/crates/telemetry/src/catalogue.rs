@@ -371,6 +371,30 @@ catalogue! {
     GaugeDef SNAPSHOT_SIZE ["store"] Facade "hypercache_snapshot_size_bytes";
     "Size of a store's last snapshot on disk."
 
+    CounterDef BACKUPS ["outcome"] Facade "hypercache_backups_total";
+    "Scheduled backups that this node has attempted; outcome is ok, error or interrupted."
+
+    GaugeDef BACKUP_AGE [] Facade "hypercache_backup_age_seconds";
+    "Time since the last verified backup began on any node, or since backups were scheduled if there is none; absent without a schedule."
+
+    GaugeDef BACKUP_AGE_LIMIT [] Facade "hypercache_backup_age_limit_seconds";
+    "The age at which two scheduled times have passed without a verified backup."
+
+    GaugeDef BACKUP_LAST_SUCCESS [] Facade "hypercache_backup_last_success_timestamp_seconds";
+    "Unix time at which the last verified backup began, or 0 if there is none."
+
+    GaugeDef BACKUP_KEYS [] Facade "hypercache_backup_keys";
+    "Keys in the last verified backup."
+
+    GaugeDef BACKUP_SIZE [] Facade "hypercache_backup_size_bytes";
+    "Size of the last verified backup's archive."
+
+    GaugeDef BACKUP_FAILURES [] Facade "hypercache_backup_consecutive_failures";
+    "Scheduled backups that have failed on this node since one succeeded on any node."
+
+    GaugeDef BACKUP_RUNNING [] Facade "hypercache_backup_running";
+    "1 while this node runs a scheduled backup, otherwise 0."
+
     GaugeDef LOADED [] Facade "hypercache_loaded_ratio";
     "Progress of loading persisted data at startup; 1 when loading is complete."
 

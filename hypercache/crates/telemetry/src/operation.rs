@@ -113,6 +113,9 @@ operations! {
     BACKUP_PARTITION "backup.partition" 0 None;
     "Streaming one partition to a backup."
 
+    BACKUP_SCHEDULED "backup.scheduled" 0 None;
+    "A scheduled backup: writing and verifying its archive, and deleting older ones."
+
     RESTORE_PREPARE "restore.prepare" 0 None;
     "Preparing the stores for a restore."
 

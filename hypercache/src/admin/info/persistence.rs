@@ -96,6 +96,24 @@ pub fn persistence(facts: &Facts<'_>, page: &mut Page) {
     page.line("module_fork_last_cow_size", 0);
     attempts(facts, page);
     bulk_work(facts, page);
+    scheduled_backups(facts, page);
+}
+
+fn scheduled_backups(facts: &Facts<'_>, page: &mut Page) {
+    let report = facts.node.backups.report();
+    page.line("backup_enabled", u8::from(report.is_some()));
+    let Some(report) = report else { return };
+    page.line("backup_in_progress", u8::from(report.is_running));
+    page.line("backup_next_time", report.next_time);
+    page.line("backup_age_seconds", report.age);
+    page.line("backup_last_archive", report.last.as_ref().map(|last| last.archive()).unwrap_or_default());
+    let last = report.last.unwrap_or_default();
+    page.line("backup_last_success_time", last.time);
+    page.line("backup_last_keys", last.keys);
+    page.line("backup_last_bytes", last.bytes);
+    page.line("backup_last_status", status(report.failures == 0));
+    page.line("backup_last_error", report.error.unwrap_or_default().replace(char::is_control, " "));
+    page.line("backup_consecutive_failures", report.failures);
 }
 
 fn bulk_work(facts: &Facts<'_>, page: &mut Page) {

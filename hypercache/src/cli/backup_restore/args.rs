@@ -7,6 +7,7 @@ use clap::Args;
 use crate::cli::Invocation;
 use crate::cli::NodeFlags;
 use crate::cli::backup_restore::Access;
+use crate::cli::backup_restore::Archive;
 use crate::cli::backup_restore::Merge;
 use crate::cli::backup_restore::Node;
 use crate::cli::backup_restore::Options;
@@ -18,15 +19,21 @@ use crate::rdb::Format;
 pub(in crate::cli) const BACKUP_HELP: &str = "Examples:
   hypercache backup monday.hcb
   hypercache backup monday.hcb --url https://node-2:9080 --password-file password.txt
+  hypercache backup s3://backups/cache/monday.hcb
+  hypercache backup --list s3://backups/cache
 
 The archive has every store, key and function library of the whole cluster, including every write
 that was acknowledged before the backup began. Only one node has to be reachable. An existing file
-is replaced only when the new archive is complete.";
+is replaced only when the new archive is complete.
+
+For an s3:// URL, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and, unless the bucket is
+in Amazon S3, AWS_ENDPOINT_URL. The backup.s3 settings of the HYPERCACHE_CONFIG file apply too.";
 
 pub(in crate::cli) const RESTORE_HELP: &str = "Examples:
   hypercache restore monday.hcb --verify-only
   hypercache restore monday.hcb --url http://node-1:9080
   hypercache restore monday.hcb --merge --store default --match 'user:*'
+  hypercache restore s3://backups/cache --latest
 
 The target can be a standalone node or a cluster of any size. Nothing is changed unless the archive
 is intact, the target has no keys and the data fits its memory limits. If a restore is interrupted,
@@ -73,16 +80,19 @@ fn format(text: &str) -> Result<Format, String> {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Backup {
-    /// The archive to write
+    /// The archive to write: a path or an s3:// URL
     #[arg(value_name = "FILE")]
     file: PathBuf,
+    /// List the archives in FILE, which is a directory or s3://bucket/prefix, without connecting to a node
+    #[arg(long, conflicts_with = "url")]
+    list: bool,
     #[command(flatten)]
     node: Node,
 }
 
 impl From<Backup> for Invocation {
-    fn from(Backup { file, node }: Backup) -> Self {
-        Self::BackupRestore(Task::Backup(file, node))
+    fn from(Backup { file, list, node }: Backup) -> Self {
+        Self::BackupRestore(if list { Task::List(file) } else { Task::Backup(file, node) })
     }
 }
 
@@ -110,9 +120,12 @@ impl From<MergeFlags> for Option<Merge> {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Restore {
-    /// An archive written by `hypercache backup` or `hypercache archive create`
+    /// An archive of a scheduled backup, `hypercache backup` or `hypercache archive create`: a path or an s3:// URL
     #[arg(value_name = "FILE")]
     file: PathBuf,
+    /// Use the newest verified scheduled backup in FILE, which is a directory or s3://bucket/prefix
+    #[arg(long)]
+    latest: bool,
     /// Delete all keys of the target first, and replace function libraries of the same name
     #[arg(long)]
     replace: bool,
@@ -129,7 +142,8 @@ pub(in crate::cli) struct Restore {
 }
 
 impl From<Restore> for Invocation {
-    fn from(Restore { file, replace, merge, dry_run, verify_only, node }: Restore) -> Self {
+    fn from(Restore { file, latest, replace, merge, dry_run, verify_only, node }: Restore) -> Self {
+        let file = Archive { path: file, latest };
         let options = Options { replace, merge: merge.into(), dry_run, allow_partial: false };
         Self::BackupRestore(if verify_only { Task::Verify(file) } else { Task::Restore(file, node, options) })
     }
@@ -185,7 +199,7 @@ pub(in crate::cli) struct Export {
     /// Export a running cluster or node, through the node at this HTTP URL
     #[arg(long, value_name = "URL", conflicts_with_all = ["NodeFlags", "archive"])]
     url: Option<String>,
-    /// Export this archive of `hypercache backup`
+    /// Export this archive of `hypercache backup`: a path or an s3:// URL
     #[arg(long, value_name = "FILE", conflicts_with = "NodeFlags")]
     archive: Option<PathBuf>,
     /// Succeed even if some keys, such as Bloom filters, cannot be exported
@@ -200,7 +214,7 @@ pub(in crate::cli) struct Export {
 impl From<Export> for Invocation {
     fn from(Export { file, server, url, archive, allow_partial, access, node }: Export) -> Self {
         let origin = match archive {
-            Some(archive) => Origin::Archive(archive),
+            Some(path) => Origin::Archive(Archive { path, latest: false }),
             None if url.is_some() => Origin::Node(Node { url, access }),
             None => return Self::Export { to: file, server, allow_partial, flags: node.overrides() },
         };

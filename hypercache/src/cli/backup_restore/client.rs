@@ -1,34 +1,25 @@
 //! Requests to a node's admin API, retried during a failover.
 
-use std::io::Read as _;
+use std::io::Read;
 use std::time::Duration;
-use std::time::Instant;
 
 use bytes::Bytes;
 use serde_json::Value;
 
-use crate::cli::backoff::Backoff;
+use crate::backup::download::Layout;
+use crate::backup::download::Origin;
+pub use crate::backup::retry::Failure;
+use crate::backup::retry::Retrying;
 use crate::cli::backup_restore::Node;
+use crate::cli::backup_restore::location::check_signals;
 use crate::cli::http;
 use crate::cli::http::Endpoint;
 use crate::cli::http::Response;
+use crate::cluster::map::PartitionId;
 use crate::persistence::backup::inventory::Inventory;
 
-/// How long to wait for a snapshot, which can take minutes on a busy node.
-const BUSY_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The most that is read of an error response.
 const PROBLEM_BYTES_MAX: u64 = 64 << 10;
-
-/// Why a request failed.
-#[derive(Debug)]
-pub enum Failure {
-    /// Another attempt would fail too.
-    Permanent(String),
-    /// The cluster or the network may recover.
-    Transient(String),
-    /// A snapshot, full sync or backup must finish first.
-    Busy(String),
-}
 
 /// A connection to one node.
 pub struct Client {
@@ -67,36 +58,6 @@ impl Client {
         })
     }
 
-    /// Repeats an idempotent operation until it succeeds or `--wait` has passed since its first failure.
-    pub fn retry<T>(
-        &mut self,
-        context: &str,
-        mut attempt: impl FnMut(&mut Self) -> Result<T, Failure>,
-    ) -> Result<T, String> {
-        let (mut failing_since, mut busy_since, mut reported) = (None, None, String::new());
-        let mut backoff = Backoff::for_retries();
-        loop {
-            let (message, since, limit) = match attempt(self) {
-                Ok(value) => return Ok(value),
-                Err(Failure::Permanent(message)) => return Err(format!("{context}: {message}")),
-                Err(Failure::Transient(message)) => {
-                    self.http.disconnect();
-                    (message, &mut failing_since, self.wait)
-                }
-                Err(Failure::Busy(message)) => (message, &mut busy_since, self.wait.max(BUSY_TIMEOUT)),
-            };
-            if since.get_or_insert_with(Instant::now).elapsed() >= limit {
-                return Err(format!("{context}: {message}"));
-            }
-            if reported != message {
-                eprintln!("retrying: {context}: {message}");
-                reported = message;
-            }
-            self.retries += 1;
-            backoff.sleep();
-        }
-    }
-
     /// Sends a request and returns the body of a successful response.
     pub fn send(&mut self, method: &str, path: &str, body: Bytes) -> Result<Response<'_>, Failure> {
         let url = self.http.url().to_owned();
@@ -106,6 +67,36 @@ impl Client {
         })?;
         self.has_responded = true;
         if response.status.is_success() { Ok(response) } else { Err(refusal(response)) }
+    }
+}
+
+impl Retrying for Client {
+    fn patience(&self) -> Duration {
+        self.wait
+    }
+
+    fn report_retry(&self, reason: &str) {
+        eprintln!("retrying: {reason}");
+    }
+
+    fn pause(&mut self, time: Duration, is_busy: bool) -> Result<(), String> {
+        if !is_busy {
+            self.http.disconnect();
+        }
+        self.retries += 1;
+        std::thread::sleep(time);
+        check_signals()
+    }
+}
+
+impl Origin for Client {
+    fn layout(&mut self) -> Result<Layout, String> {
+        self.inventory()
+            .map(|inventory| Layout::new(inventory.catalog, &inventory.replicas, &inventory.nodes))
+    }
+
+    fn image(&mut self, PartitionId { group, number }: PartitionId) -> Result<impl Read, Failure> {
+        self.send("GET", &format!("/api/admin/partition?group={}&number={number}", group.id()), Bytes::new())
     }
 }
 

@@ -8,6 +8,7 @@ pub use selection::Selection;
 
 use std::fmt;
 
+use crate::backup::retry::Retrying as _;
 use crate::cli::backup_restore::client::Client;
 use crate::cli::backup_restore::client::Failure;
 use crate::cli::backup_restore::merge::forecast::Forecast;

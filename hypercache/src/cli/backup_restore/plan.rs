@@ -51,19 +51,25 @@ impl Plan {
         let check =
             |usage: &BTreeMap<usize, Usage>| plan.check_memory(usage, target, |_, _| 0, slack, |data| data);
         if check(&survey.usage).is_err() {
-            check(&plan.compressed_usage(survey))?;
+            let allows = |store: &Store| store.value_compression != ValueCompression::No;
+            check(&plan.compressed_usage(survey, allows)).map_err(|reason| {
+                let advice =
+                    "; it may fit with value compression, which is off on the target (value-compression no)";
+                let would_fit = check(&plan.compressed_usage(survey, |_| true)).is_ok();
+                if would_fit { reason + advice } else { reason }
+            })?;
             plan.warnings.push("the data fits only if the target compresses its values".to_owned());
         }
         Ok(plan)
     }
 
     /// The size of each store, after compression if its destination allows that.
-    fn compressed_usage(&self, survey: &Survey) -> BTreeMap<usize, Usage> {
+    fn compressed_usage(&self, survey: &Survey, allows: impl Fn(&Store) -> bool) -> BTreeMap<usize, Usage> {
         let mut usage = survey.usage.clone();
         for (source, usage) in &mut usage {
             let store = self.destinations.get(source).map(|index| self.store(*index));
             if let Some(candidates) = survey.candidates.get(source)
-                && store.is_some_and(|store| store.value_compression != ValueCompression::No)
+                && store.is_some_and(&allows)
             {
                 candidates.subtract_saving(usage);
             }

@@ -120,6 +120,16 @@ const RULES: &[Rule] = &[
         ..ERROR
     },
     Rule {
+        events: &["scheduled-backup-failed"],
+        kind: "backup-failing",
+        // Longer than the longest delay between two attempts.
+        seconds: 900,
+        ended_by: Some("scheduled-backup-finished"),
+        shows_message: true,
+        action: "Check backup.destination, its free space and the credentials. The node repeats the backup by itself.",
+        ..ERROR
+    },
+    Rule {
         events: &["panic-caught"],
         seconds: 600,
         action: "Report a bug, with the line from the node's log.",

@@ -12,7 +12,6 @@ use crate::backup::rpc;
 use crate::clock::unix_millis;
 use crate::cluster::features;
 use crate::config::PlacementGroup;
-use crate::engine::version::VERSION;
 use crate::http::backup::admit;
 use crate::http::backup::restore::BODY_BYTES_MAX;
 use crate::http::backup::unavailable;
@@ -21,8 +20,6 @@ use crate::http::context::NoQuery;
 use crate::http::openapi::errors::Conflict;
 use crate::http::openapi::errors::Unavailable;
 use crate::http::problem::Problem;
-use crate::persistence::backup::Catalog;
-use crate::persistence::backup::StoreInfo;
 use crate::persistence::backup::catalog::Functions;
 use crate::persistence::backup::inventory::Inventory;
 use crate::resp::frame::Frame;
@@ -41,15 +38,10 @@ pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response,
     admit(&context, &headers, "backup")?;
     let NoQuery {} = context.query()?;
     let state = &context.state;
-    let (mut stores, mut keys) = (Vec::new(), BTreeMap::new());
-    for index in state.registry.indexes() {
-        let Some(store) = state.registry.get(index).filter(|store| !store.is_shadow()) else { continue };
-        let mut info = StoreInfo::of(store.shared_as(), index, &store.rules());
-        if state.cluster.is_none() {
-            // The data directory may come from a cluster.
-            info.settings.insert("replication_factor".to_owned(), "1".to_owned());
-            info.settings.remove("sharded");
-        }
+    let mut catalog = backup::catalog(&state.registry, state.cluster.is_some(), Functions::of_libraries([]));
+    let mut keys = BTreeMap::new();
+    for info in &catalog.stores {
+        let store = state.registry.get(info.index).ok_or_else(|| unavailable("a store was dropped"))?;
         let counted =
             context.runner(store).run_internal(["DBSIZE"]).await.map_err(|problem| match problem.code {
                 "CLUSTERDOWN" => unavailable(format!(
@@ -59,14 +51,13 @@ pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response,
                 _ => problem,
             });
         let Frame::Integer(count) = counted? else { return Err(unavailable("cannot count the keys")) };
-        keys.insert(index, count.unsigned_abs());
-        stores.push(info);
+        keys.insert(info.index, count.unsigned_abs());
     }
     let dumped = context.runner(context.store(None)?).run_internal(["FUNCTION", "DUMP"]).await?;
     let Frame::Bulk(payload) = dumped else { return Err(unavailable("cannot dump the function libraries")) };
-    let functions = Functions::of_payload(&payload);
+    (catalog.functions, catalog.time) = (Functions::of_payload(&payload), unix_millis());
     let mut inventory = Inventory {
-        catalog: Catalog { time: unix_millis(), version: VERSION.to_owned(), stores, functions },
+        catalog,
         keys,
         replicas: BTreeMap::from([(PlacementGroup::sharded(1), vec![vec![state.node.clone()]])]),
         nodes: BTreeMap::from([(

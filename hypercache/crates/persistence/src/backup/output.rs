@@ -1,11 +1,28 @@
-//! A file that gets its final name only when it is complete.
+//! Where an archive is written, and a file that gets its final name only when it is complete.
 
 use std::fs;
 use std::fs::File;
 use std::io;
+use std::io::Seek as _;
+use std::io::SeekFrom;
+use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::path::PathBuf;
+
+/// Receives the bytes of an archive.
+pub trait Output {
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()>;
+
+    /// Marks the position to which `rewind` returns.
+    fn checkpoint(&mut self) -> io::Result<()>;
+
+    /// Discards what was appended after the checkpoint.
+    fn rewind(&mut self) -> io::Result<()>;
+
+    /// Discards everything.
+    fn clear(&mut self) -> io::Result<()>;
+}
 
 /// A temporary file next to its destination. It is deleted if it is dropped before `commit`.
 #[derive(Debug)]
@@ -13,6 +30,7 @@ pub struct OutputFile {
     file: File,
     temporary: PathBuf,
     destination: PathBuf,
+    checkpoint: u64,
 }
 
 impl OutputFile {
@@ -26,7 +44,7 @@ impl OutputFile {
         let mut temporary = destination.clone().into_os_string();
         temporary.push(format!(".{:08x}.partial", rand::random::<u32>()));
         let file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
-        Ok(Self { file, temporary: temporary.into(), destination })
+        Ok(Self { file, temporary: temporary.into(), destination, checkpoint: 0 })
     }
 
     pub fn file(&self) -> &File {
@@ -43,6 +61,26 @@ impl OutputFile {
         self.file.sync_all()?;
         fs::rename(&self.temporary, &self.destination)?;
         self.destination.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+    }
+}
+
+impl Output for OutputFile {
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_all(bytes)
+    }
+
+    fn checkpoint(&mut self) -> io::Result<()> {
+        self.file.stream_position().map(|position| self.checkpoint = position)
+    }
+
+    fn rewind(&mut self) -> io::Result<()> {
+        self.file.set_len(self.checkpoint)?;
+        self.file.seek(SeekFrom::Start(self.checkpoint)).map(drop)
+    }
+
+    fn clear(&mut self) -> io::Result<()> {
+        self.checkpoint = 0;
+        self.rewind()
     }
 }
 

@@ -1,11 +1,11 @@
 //! Reads and verifies an archive.
 
 use std::fs::File;
+use std::io;
 use std::io::BufReader;
 use std::io::Read;
 use std::io::Seek as _;
 use std::path::Path;
-use std::path::PathBuf;
 
 use hypercache_data::rdb;
 
@@ -23,10 +23,10 @@ pub const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
 pub const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
 
 /// An open archive.
-#[derive(Debug)]
 pub struct ArchiveFile {
-    path: PathBuf,
-    file: File,
+    name: String,
+    /// Returns a reader at the first byte.
+    rewind: Box<dyn Fn() -> io::Result<Box<dyn Read>>>,
 }
 
 enum ScanError {
@@ -49,12 +49,23 @@ impl ArchiveFile {
     /// Opens a file. `scan` verifies it.
     pub fn open(path: &Path) -> Result<Self, String> {
         let file = File::open(path).map_err(|error| format!("{}: {error}", path.display()))?;
-        Ok(Self { path: path.to_owned(), file })
+        let rewind = move || -> io::Result<Box<dyn Read>> {
+            let mut file = file.try_clone()?;
+            file.rewind()?;
+            Ok(Box::new(file))
+        };
+        Ok(Self { name: path.display().to_string(), rewind: Box::new(rewind) })
+    }
+
+    /// An archive that is not a file. Each scan reads a clone of `stream`.
+    pub fn of_stream(name: String, stream: impl Read + Clone + 'static) -> Self {
+        let rewind = move || -> io::Result<Box<dyn Read>> { Ok(Box::new(stream.clone())) };
+        Self { name, rewind: Box::new(rewind) }
     }
 
     fn read(&mut self, visit: Visit<'_>) -> Result<Contents, ScanError> {
-        self.file.rewind().map_err(FrameError::Io)?;
-        let (mut source, mut decoder) = (BufReader::new(&self.file), Decoder::default());
+        let (mut source, mut decoder) =
+            (BufReader::new((self.rewind)().map_err(FrameError::Io)?), Decoder::default());
         check_header(&mut source)?;
         let catalog: Catalog = match decoder.read(&mut source)? {
             (Kind::Catalog, json) => serde_json::from_slice(json).map_err(corrupt)?,
@@ -72,9 +83,7 @@ impl ArchiveFile {
             let index = store.ok_or_else(|| corrupt("keys belong to an unknown store"))?.index;
             block.for_each(|key| visit(index, key).map_err(ScanError::Visitor))?;
         }
-        if source.read(&mut [0]).map_err(FrameError::Io)? != 0 {
-            return Err(corrupt("bytes follow the end of the archive"));
-        }
+        check_end(&mut source)?;
         let libraries = catalog.functions.libraries().map_err(ScanError::File)?;
         Ok(Contents { stores: catalog.stores, libraries, ..Contents::default() })
     }
@@ -83,9 +92,33 @@ impl ArchiveFile {
 impl Dataset for ArchiveFile {
     fn scan(&mut self, visit: Visit<'_>) -> Result<Contents, String> {
         self.read(visit).map_err(|error| match error {
-            ScanError::File(reason) => format!("{}: {reason}", self.path.display()),
+            ScanError::File(reason) => format!("{}: {reason}", self.name),
             ScanError::Visitor(reason) => reason,
         })
+    }
+}
+
+/// Checks that an archive is complete and unchanged. It decodes no value, so it needs almost no memory.
+pub fn verify_checksums(source: impl Read) -> Result<(), String> {
+    let (mut source, mut decoder) = (BufReader::with_capacity(64 << 10, source), Decoder::default());
+    let mut verify = || -> Result<(), ScanError> {
+        check_header(&mut source)?;
+        loop {
+            let frame = decoder.open(&mut source)?;
+            let kind = frame.kind;
+            frame.finish()?;
+            if kind == Kind::End {
+                return check_end(&mut source);
+            }
+        }
+    };
+    verify().map_err(|(ScanError::File(reason) | ScanError::Visitor(reason))| reason)
+}
+
+fn check_end(source: &mut impl Read) -> Result<(), ScanError> {
+    match source.read(&mut [0]).map_err(FrameError::Io)? {
+        0 => Ok(()),
+        _ => Err(corrupt("bytes follow the end of the archive")),
     }
 }
 

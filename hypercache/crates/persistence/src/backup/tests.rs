@@ -22,15 +22,15 @@ fn write(path: &Path) {
         stores: vec![StoreInfo::of(70, 3, &config::Store::named("pages".to_owned()))],
         functions: Functions::of_libraries(&[b"code".to_vec()]),
     };
-    let output = OutputFile::create(path).unwrap();
-    let mut writer = ArchiveWriter::new(output.file(), &catalog).unwrap();
+    let mut output = OutputFile::create(path).unwrap();
+    let mut writer = ArchiveWriter::new(&mut output, &catalog).unwrap();
     let block = |entries: &[Vec<u8>]| KeyBlock::encode(70, 1000, &entries.concat()).unwrap();
     writer.keys(&block(&[entry("first", 2000), entry("expired", 1000)])).unwrap();
-    let checkpoint = writer.checkpoint();
+    writer.checkpoint().unwrap();
     for _ in 0..5 {
         writer.keys(&block(&[entry("discarded", 2000)])).unwrap();
     }
-    writer.rewind(checkpoint);
+    writer.rewind().unwrap();
     writer.keys(&block(&[entry("second", 3000)])).unwrap();
     writer.finish().unwrap();
     assert!(!path.exists(), "the name appears only when the archive is complete");

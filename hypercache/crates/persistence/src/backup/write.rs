@@ -1,38 +1,39 @@
 //! Writes an archive.
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt as _;
 
 use hypercache_data::rdb::Sink;
 
 use crate::backup::Catalog;
+use crate::backup::Output;
 use crate::backup::frame;
 use crate::backup::frame::Encoder;
 use crate::backup::frame::Kind;
 
 /// A position in an archive that is being written.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Checkpoint {
+struct Position {
     offset: u64,
     encoder: Encoder,
 }
 
-/// Appends frames to a file.
-#[derive(Debug)]
+/// Appends frames to an output.
 pub struct ArchiveWriter<'a> {
-    file: &'a File,
-    position: Checkpoint,
+    output: &'a mut dyn Output,
+    position: Position,
+    checkpoint: Position,
 }
 
 impl<'a> ArchiveWriter<'a> {
-    /// Begins an archive at the start of the file.
-    pub fn new(file: &'a File, catalog: &Catalog) -> io::Result<Self> {
+    /// Begins an archive. Anything that the output already has is discarded.
+    pub fn new(output: &'a mut dyn Output, catalog: &Catalog) -> io::Result<Self> {
         let header = [&frame::MAGIC[..], &frame::VERSION.to_le_bytes()].concat();
-        file.write_all_at(&header, 0)?;
-        let position = Checkpoint { offset: header.len() as u64, encoder: Encoder::default() };
-        let mut writer = Self { file, position };
+        output.clear()?;
+        output.append(&header)?;
+        let position = Position { offset: header.len() as u64, encoder: Encoder::default() };
+        let mut writer = Self { output, position, checkpoint: position };
         writer.append(Kind::Catalog, &serde_json::to_vec(catalog)?)?;
+        writer.checkpoint()?;
         Ok(writer)
     }
 
@@ -41,20 +42,21 @@ impl<'a> ArchiveWriter<'a> {
         self.append(Kind::Keys, payload)
     }
 
-    /// The current position.
-    pub fn checkpoint(&self) -> Checkpoint {
-        self.position
+    /// Marks the position to which `rewind` returns.
+    pub fn checkpoint(&mut self) -> io::Result<()> {
+        self.checkpoint = self.position;
+        self.output.checkpoint()
     }
 
-    /// Discards the frames after a checkpoint.
-    pub fn rewind(&mut self, checkpoint: Checkpoint) {
-        self.position = checkpoint;
+    /// Discards the frames after the checkpoint.
+    pub fn rewind(&mut self) -> io::Result<()> {
+        self.position = self.checkpoint;
+        self.output.rewind()
     }
 
     /// Ends the archive and returns its size in bytes.
     pub fn finish(mut self) -> io::Result<u64> {
         self.append(Kind::End, &[])?;
-        self.file.set_len(self.position.offset)?;
         Ok(self.position.offset)
     }
 
@@ -68,9 +70,8 @@ impl<'a> ArchiveWriter<'a> {
         header: (Kind, u64),
         payload: impl FnOnce(Sink<'_>) -> io::Result<()>,
     ) -> io::Result<()> {
-        let Checkpoint { offset, encoder } = &mut self.position;
-        let mut sink =
-            |piece: &[u8]| self.file.write_all_at(piece, *offset).map(|()| *offset += piece.len() as u64);
+        let Position { offset, encoder } = &mut self.position;
+        let mut sink = |piece: &[u8]| self.output.append(piece).map(|()| *offset += piece.len() as u64);
         encoder.stream(header, &mut sink, payload)
     }
 }

@@ -1,5 +1,6 @@
 //! Declares every event, in one file per subject.
 
+pub mod backup;
 pub mod bulk;
 pub mod cluster;
 pub mod compression;
@@ -26,6 +27,7 @@ use crate::operation;
 /// Every event of the program.
 pub fn catalogue() -> impl Iterator<Item = &'static EventInfo> {
     [
+        backup::CATALOGUE,
         bulk::CATALOGUE,
         cluster::CATALOGUE,
         compression::CATALOGUE,

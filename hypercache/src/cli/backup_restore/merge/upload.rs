@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 
+use crate::backup::retry::Retrying as _;
 use crate::cli::ProgressDisplay;
 use crate::cli::backup_restore::client::Client;
 use crate::cli::backup_restore::client::Failure;

@@ -1,0 +1,187 @@
+//! A blocking client for one S3 bucket.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use bytes::Bytes;
+use hypercache_config::backup::S3;
+use hypercache_config::backup::S3Access;
+use object_store::Certificate;
+use object_store::ClientOptions;
+use object_store::ObjectStoreExt as _;
+use object_store::RetryConfig;
+use object_store::StaticCredentialProvider;
+use object_store::aws::AmazonS3;
+use object_store::aws::AmazonS3Builder;
+use object_store::aws::AwsCredential;
+use object_store::list::PaginatedListOptions;
+use object_store::list::PaginatedListStore as _;
+use object_store::multipart::MultipartStore as _;
+use object_store::path::Path;
+use tokio::runtime::Runtime;
+
+use crate::Entry;
+use crate::Interrupt;
+use crate::absent_as_none;
+use crate::error;
+
+/// How often a request in progress polls its `Interrupt`.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// With the library's backoff, the retries of a request that fails immediately take a few seconds.
+const RETRIES_MAX: usize = 5;
+/// How long the request that removes an upload's parts may go on after an interruption.
+const ABORT_GRACE: Duration = Duration::from_millis(500);
+
+#[derive(Clone)]
+pub struct Bucket(Arc<Client>);
+
+struct Client {
+    name: String,
+    store: AmazonS3,
+    access: S3Access,
+    interrupt: Interrupt,
+    /// Always set until the drop.
+    runtime: Option<Runtime>,
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        // A DNS query may still be running.
+        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
+    }
+}
+
+impl Bucket {
+    /// Reads the credentials. Sends no request.
+    pub fn open(name: &str, settings: &S3, interrupt: Interrupt) -> io::Result<Self> {
+        let access = settings.access(|name| std::env::var(name).ok()).map_err(io::Error::other)?;
+        let store = build(name, &access)?;
+        let runtime = Some(tokio::runtime::Builder::new_current_thread().enable_all().build()?);
+        Ok(Self(Arc::new(Client { name: name.to_owned(), store, access, interrupt, runtime })))
+    }
+
+    pub(crate) fn list(&self, prefix: &str, start: &str) -> io::Result<Vec<Entry>> {
+        let (mut entries, mut page_token, start) = (Vec::new(), None, format!("{prefix}{start}"));
+        loop {
+            let options =
+                PaginatedListOptions { delimiter: Some("/".into()), page_token, ..Default::default() };
+            let start = Some(start.as_str()).filter(|start| !start.is_empty());
+            let page = self.run("list", prefix, self.store().list_paginated(start, options))?;
+            entries.extend(page.result.objects.iter().filter_map(|object| {
+                let name = object.location.as_ref().strip_prefix(prefix)?;
+                Some(Entry { name: name.to_owned(), bytes: object.size })
+            }));
+            page_token = page.page_token.filter(|token| !token.is_empty());
+            if page_token.is_none() {
+                return Ok(entries);
+            }
+        }
+    }
+
+    pub(crate) fn put(&self, key: &str, bytes: Bytes) -> io::Result<()> {
+        self.run("write", key, self.store().put(&path(key)?, bytes.into())).map(drop)
+    }
+
+    pub(crate) fn delete(&self, key: &str) -> io::Result<()> {
+        self.run("delete", key, self.store().delete(&path(key)?))
+    }
+
+    /// Removes the parts of a multipart upload, if it still exists.
+    pub fn abort(&self, key: &str, upload_id: &str) -> io::Result<()> {
+        let (path, id) = (path(key)?, upload_id.to_owned());
+        let aborted = self.run_with_grace(
+            "abort the upload of",
+            key,
+            ABORT_GRACE,
+            self.store().abort_multipart(&path, &id),
+        );
+        absent_as_none(aborted).map(drop)
+    }
+
+    pub(crate) fn store(&self) -> &AmazonS3 {
+        &self.0.store
+    }
+
+    /// Waits for a request that does `action` to `key`.
+    pub(crate) fn run<T>(
+        &self,
+        action: &str,
+        key: &str,
+        request: impl Future<Output = object_store::Result<T>>,
+    ) -> io::Result<T> {
+        (self.0.interrupt)().map_err(io::Error::other)?;
+        self.run_with_grace(action, key, Duration::ZERO, request)
+    }
+
+    fn run_with_grace<T>(
+        &self,
+        action: &str,
+        key: &str,
+        grace: Duration,
+        request: impl Future<Output = object_store::Result<T>>,
+    ) -> io::Result<T> {
+        let (Client { name, access, interrupt, runtime, .. }, began) = (&*self.0, Instant::now());
+        let mut request = std::pin::pin!(request);
+        let result = runtime.as_ref().expect("only the drop takes the runtime").block_on(async {
+            loop {
+                match tokio::time::timeout(POLL_INTERVAL, &mut request).await {
+                    Ok(result) => return io::Result::Ok(result),
+                    Err(_) if began.elapsed() < grace => {}
+                    Err(_) => interrupt().map_err(io::Error::other)?,
+                }
+            }
+        })?;
+        result.map_err(|cause| error::describe(&format!("cannot {action} s3://{name}/{key}"), &cause, access))
+    }
+}
+
+pub(crate) fn path(key: &str) -> io::Result<Path> {
+    Path::parse(key).map_err(io::Error::other)
+}
+
+fn build(bucket: &str, access: &S3Access) -> io::Result<AmazonS3> {
+    let credential = AwsCredential {
+        key_id: access.credentials.access_key_id.0.clone(),
+        secret_key: access.credentials.secret_access_key.0.clone(),
+        token: access.credentials.session_token.clone().map(|token| token.0),
+    };
+    // A request that has timed out is repeated once.
+    let retry =
+        RetryConfig { max_retries: RETRIES_MAX, retry_timeout: access.timeout * 3 / 2, ..Default::default() };
+    // With an explicit provider, the library creates none that queries a metadata service.
+    let mut builder = AmazonS3Builder::new()
+        .with_credentials(Arc::new(StaticCredentialProvider::new(credential)))
+        .with_bucket_name(bucket)
+        .with_region(&access.region)
+        .with_virtual_hosted_style_request(!access.path_style)
+        .with_client_options(client_options(access)?)
+        .with_retry(retry)
+        // Not every compatible server has `DeleteObjects`.
+        .with_disable_bulk_delete(true);
+    if let Some(endpoint) = &access.endpoint {
+        let host_prefix = if access.path_style { "://".to_owned() } else { format!("://{bucket}.") };
+        builder = builder.with_endpoint(endpoint.replacen("://", &host_prefix, 1));
+    }
+    builder.build().map_err(|cause| error::describe("cannot set up the S3 client", &cause, access))
+}
+
+fn client_options(access: &S3Access) -> io::Result<ClientOptions> {
+    let is_plain = access.endpoint.as_ref().is_some_and(|url| url.starts_with("http://"));
+    // Loading the system's certificates fails in an image that has none.
+    let mut options = ClientOptions::new()
+        .with_timeout(access.timeout)
+        .with_allow_http(is_plain)
+        .with_no_system_certificates(is_plain || access.ca_cert_file.is_some());
+    if let Some(file) = access.ca_cert_file.as_ref().filter(|_| !is_plain) {
+        let invalid =
+            |reason: &dyn std::fmt::Display| io::Error::other(format!("{}: {reason}", file.display()));
+        let pem = std::fs::read(file).map_err(|error| invalid(&error))?;
+        let certificates = Certificate::from_pem_bundle(&pem).ok().filter(|found| !found.is_empty());
+        for certificate in certificates.ok_or_else(|| invalid(&"expected certificates in PEM format"))? {
+            options = options.with_root_certificate(certificate);
+        }
+    }
+    Ok(options)
+}

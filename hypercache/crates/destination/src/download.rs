@@ -1,0 +1,63 @@
+//! Reads an object in ranges, so that a slow reader holds no request open and a failed request is repeated alone.
+
+use std::io;
+use std::io::Read;
+
+use bytes::Bytes;
+use object_store::GetOptions;
+use object_store::GetRange;
+use object_store::ObjectMeta;
+use object_store::ObjectStore as _;
+
+use crate::Bucket;
+use crate::bucket::path;
+
+const RANGE_BYTES: u64 = 4 << 20;
+
+/// A reader of one version of an object. A clone continues from the same position.
+#[derive(Clone)]
+pub struct Download {
+    bucket: Bucket,
+    key: String,
+    meta: ObjectMeta,
+    /// Where `chunk` ends.
+    position: u64,
+    chunk: Bytes,
+}
+
+impl Bucket {
+    /// Fails with `NotFound` if there is no such object.
+    pub fn download(&self, key: &str) -> io::Result<Download> {
+        // Unlike `HEAD`, `GET` explains a failure. Dropping the response ends it.
+        let meta = self.run("read", key, self.store().get_opts(&path(key)?, GetOptions::default()))?.meta;
+        Ok(Download { bucket: self.clone(), key: key.to_owned(), meta, position: 0, chunk: Bytes::new() })
+    }
+}
+
+impl Download {
+    fn fetch(&mut self) -> io::Result<()> {
+        let range = self.position..self.meta.size.min(self.position + RANGE_BYTES);
+        let options = GetOptions { range: Some(GetRange::Bounded(range.clone())), ..Default::default() };
+        let (meta, bytes) = self.bucket.run("read", &self.key, async {
+            let response = self.bucket.store().get_opts(&self.meta.location, options).await?;
+            Ok((response.meta.clone(), response.bytes().await?))
+        })?;
+        if (meta.size, &meta.e_tag) != (self.meta.size, &self.meta.e_tag) {
+            return Err(io::Error::other("the object was replaced while it was read"));
+        }
+        (self.position, self.chunk) = (range.end, bytes);
+        Ok(())
+    }
+}
+
+impl Read for Download {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.chunk.is_empty() && self.position < self.meta.size {
+            self.chunk = Bytes::new();
+            self.fetch()?;
+        }
+        let piece = self.chunk.split_to(buffer.len().min(self.chunk.len()));
+        buffer[..piece.len()].copy_from_slice(&piece);
+        Ok(piece.len())
+    }
+}

@@ -1,0 +1,44 @@
+//! Events about scheduled backups. The node that runs a backup logs them.
+
+use crate::catalogue;
+use crate::event::events;
+
+events! {
+    INFO Node ["database"] ["start"] success "scheduled_backup.started" "scheduled backup started"
+    ScheduledBackupStarted<'a> {
+        /// A path or an `s3://` URL.
+        archive: &'a str as "file.path",
+    };
+
+    /// The archive has been read back, and retention has been applied.
+    INFO Node ["database"] ["end"] success "scheduled_backup.finished" "scheduled backup finished"
+    ScheduledBackupFinished<'a> {
+        archive: &'a str as "file.path",
+        keys: u64 as "hypercache.keys",
+        bytes: u64 as "hypercache.bytes",
+        /// The older archives that were deleted.
+        deleted: u64 as "hypercache.backup.deleted",
+        /// The archives that stay beyond `backup.keep`, because newer ones have less than half as many keys.
+        held: u64 as "hypercache.backup.held",
+        duration_ns: u64 as "event.duration",
+    } => |_e| catalogue::BACKUPS.of(&["ok"]).increment(1);
+
+    ERROR Node ["database"] ["error"] failure "scheduled_backup.failed" "scheduled backup failed"
+    ScheduledBackupFailed<'a> {
+        destination: &'a str as "file.path",
+        message: &'a str as "error.message",
+    } => |_e| catalogue::BACKUPS.of(&["error"]).increment(1);
+
+    /// The node is stopping or has lost its lease. The backup is still due.
+    INFO Node ["database"] ["end"] unknown "scheduled_backup.interrupted" "scheduled backup interrupted"
+    ScheduledBackupInterrupted<'a> {
+        reason: &'a str as "event.reason",
+    } => |_e| catalogue::BACKUPS.of(&["interrupted"]).increment(1);
+
+    /// An old archive or the remains of an interrupted backup cannot be deleted. The next backup tries again.
+    WARN Node ["database"] ["error"] failure "scheduled_backup.cleanup_failed" "cannot delete old backup files"
+    ScheduledBackupCleanupFailed<'a> {
+        destination: &'a str as "file.path",
+        message: &'a str as "error.message",
+    };
+}

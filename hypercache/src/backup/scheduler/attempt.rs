@@ -1,0 +1,180 @@
+//! One scheduled backup: it writes the archive, reads it back, writes the receipt, and only then deletes older archives.
+
+use std::io;
+use std::io::Read;
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use crate::background::Courtesy;
+use crate::backup::download::Origin as _;
+use crate::backup::download::download;
+use crate::backup::listing;
+use crate::backup::listing::Listing;
+use crate::backup::listing::Receipt;
+use crate::backup::retention;
+use crate::backup::scheduler::Scheduler;
+use crate::backup::scheduler::local::LocalOrigin;
+use crate::backup::scheduler::output::LimitedOutput;
+use crate::backup::scheduler::unix_seconds;
+use crate::config::backup::Location;
+use crate::destination::Destination;
+use crate::destination::Interrupt;
+use crate::persistence::backup::verify_checksums;
+use crate::telemetry::Event;
+use crate::telemetry::events::backup::ScheduledBackupCleanupFailed;
+use crate::telemetry::events::backup::ScheduledBackupFinished;
+use crate::telemetry::events::backup::ScheduledBackupInterrupted;
+use crate::telemetry::events::backup::ScheduledBackupStarted;
+use crate::telemetry::nanoseconds;
+use crate::telemetry::operation::BACKUP_SCHEDULED;
+
+pub(super) struct Attempt<'a> {
+    scheduler: &'a mut Scheduler,
+    interrupt: Interrupt,
+}
+
+impl<'a> Attempt<'a> {
+    /// Runs the backup, unless the destination already has it. It ends early if the node stops, or loses the lease that it
+    /// had at the time `since`.
+    pub fn run(scheduler: &'a mut Scheduler, since: Instant) {
+        let (status, view) = (Arc::clone(&scheduler.node.status), scheduler.node.source.view.clone());
+        let interrupt: Interrupt = Arc::new(move || {
+            status.sleep(Duration::ZERO)?;
+            let has_lease = view
+                .as_ref()
+                .is_none_or(|view| view.may_serve_at(Instant::now()) && view.may_serve_at(since));
+            if has_lease { Ok(()) } else { Err("the node has lost its lease".to_owned()) }
+        });
+        let mut attempt = Self { scheduler, interrupt };
+        match attempt.inspect() {
+            Ok(_) if !attempt.scheduler.is_due() => {}
+            Ok((destination, listing, next)) => attempt.back_up(&destination, &listing, next),
+            Err(message) => attempt.give_up(&message),
+        }
+    }
+
+    /// Lists the destination. Also returns the receipt of the next archive, without its totals.
+    fn inspect(&mut self) -> Result<(Destination, Listing, Receipt), String> {
+        let scheduler = &mut *self.scheduler;
+        let (owner, source) = scheduler.names()?;
+        let destination =
+            Destination::open(&scheduler.location, &scheduler.config.s3, Arc::clone(&self.interrupt));
+        let destination = destination.map_err(|error| error.to_string())?;
+        let listing = Listing::read(&destination, Some(&owner)).map_err(|error| error.to_string())?;
+        // The last archive may be in a directory that only another node can read.
+        let is_elsewhere = |last: &Receipt| {
+            matches!(scheduler.location, Location::Path(_)) && last.node != scheduler.node_name
+        };
+        let elsewhere = scheduler.record.last.clone().filter(is_elsewhere);
+        let mut receipts: Vec<_> = listing.receipts().chain(&elsewhere).collect();
+        receipts.sort_by_key(|receipt| std::cmp::Reverse(receipt.time));
+        for receipt in &receipts {
+            scheduler.learn(receipt, true);
+        }
+        let sequence = receipts.iter().map(|receipt| receipt.sequence).max().unwrap_or(0).saturating_add(1);
+        let next =
+            Receipt { owner, source, sequence, node: scheduler.node_name.clone(), ..Receipt::default() };
+        Ok((destination, listing, next))
+    }
+
+    fn back_up(&mut self, destination: &Destination, listing: &Listing, next: Receipt) {
+        self.scheduler.node.status.update(|state| state.is_running = true);
+        let (operation, began) = (BACKUP_SCHEDULED.start(), Instant::now());
+        let _trace = operation.attach();
+        // First, because it frees space.
+        self.report_cleanup(listing.tidy(destination));
+        let mut receipt = Receipt { time: unix_seconds(), ..next };
+        // An archive that is not ours to delete must not be overwritten either.
+        while listing.archives.contains_key(&receipt.archive()) {
+            receipt.time += 1;
+        }
+        let name = receipt.archive();
+        let archive = &self.scheduler.location.join(&name).to_string();
+        ScheduledBackupStarted { archive }.emit();
+        if let Err(message) = self.write(destination, &mut receipt) {
+            if (self.interrupt)().is_ok() {
+                operation.fail("backup_failed", &message);
+            }
+            self.give_up(&message);
+            // If this fails too, the marker stays, and the next backup repeats it.
+            drop(listing::discard(destination, &name));
+            return;
+        }
+        self.scheduler.learn(&receipt, true);
+        let (keys, bytes, keep) = (receipt.keys, receipt.bytes, self.scheduler.config.keep);
+        let receipts: Vec<_> = listing.receipts().cloned().chain([receipt]).collect();
+        let expired = retention::expired(&receipts, keep);
+        let mut deleted = 0;
+        let cleaned = destination.delete(&listing::marker_name(&name)).and_then(|()| {
+            expired.iter().try_for_each(|receipt| receipt.delete(destination).map(|()| deleted += 1))
+        });
+        self.report_cleanup(cleaned);
+        let held = (receipts.len() - expired.len()).saturating_sub(keep) as u64;
+        ScheduledBackupFinished {
+            archive,
+            keys,
+            bytes,
+            deleted,
+            held,
+            duration_ns: nanoseconds(began.elapsed()),
+        }
+        .emit();
+        operation.succeed();
+    }
+
+    /// Writes and verifies the archive, then completes and writes its receipt.
+    fn write(&self, destination: &Destination, receipt: &mut Receipt) -> Result<(), String> {
+        let (name, interrupt) = (receipt.archive(), &self.interrupt);
+        let mut origin = LocalOrigin { scheduler: &*self.scheduler, interrupt };
+        let layout = origin.layout()?;
+        let output = LimitedOutput::create(&self.scheduler.node, destination, &name, layout.used_bytes);
+        let mut output = output.map_err(|error| format!("cannot create the archive: {error}"))?;
+        let totals = download(&mut origin, layout, &mut output)?;
+        let verify = |stored: &mut dyn Read| {
+            let mut reader = ReadBack { stored, interrupt, courtesy: Courtesy::begin(), bytes: 0 };
+            let reason = match verify_checksums(&mut reader) {
+                Ok(()) if reader.bytes == totals.bytes => return Ok(()),
+                Ok(()) => format!("it has {} bytes instead of {}", reader.bytes, totals.bytes),
+                Err(reason) => reason,
+            };
+            Err(io::Error::other(format!("reading it back failed: {reason}")))
+        };
+        output
+            .commit(destination, &name, verify)
+            .map_err(|error| format!("cannot store the archive: {error}"))?;
+        interrupt()?;
+        (receipt.keys, receipt.bytes) = (totals.keys, totals.bytes);
+        receipt.write(destination).map_err(|error| format!("cannot write the receipt: {error}"))
+    }
+
+    fn give_up(&mut self, message: &str) {
+        match (self.interrupt)() {
+            Ok(()) => self.scheduler.fail_and_back_off(message),
+            Err(reason) => ScheduledBackupInterrupted { reason: &reason }.emit(),
+        }
+    }
+
+    fn report_cleanup(&self, result: io::Result<()>) {
+        if let (Err(error), Ok(())) = (result, (self.interrupt)()) {
+            let destination = &self.scheduler.location.to_string();
+            ScheduledBackupCleanupFailed { destination, message: &error.to_string() }.emit();
+        }
+    }
+}
+
+/// Counts the stored bytes, and lets an interruption end the verification.
+struct ReadBack<'a> {
+    stored: &'a mut dyn Read,
+    interrupt: &'a Interrupt,
+    courtesy: Courtesy,
+    bytes: u64,
+}
+
+impl Read for ReadBack<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        (self.interrupt)().map_err(io::Error::other)?;
+        self.courtesy.step();
+        self.stored.read(buffer).inspect(|count| self.bytes += *count as u64)
+    }
+}

@@ -1,0 +1,133 @@
+//! The scheduler's state, which other threads and other nodes read.
+
+use std::sync::Arc;
+use std::sync::OnceLock;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use parking_lot::Condvar;
+use parking_lot::Mutex;
+use serde::Deserialize;
+use serde::Serialize;
+
+use crate::backup::listing::Receipt;
+use crate::backup::scheduler::CLOCK_SKEW;
+use crate::backup::scheduler::record::Record;
+use crate::backup::scheduler::unix_seconds;
+use crate::cluster::Cluster;
+use crate::config::backup::Schedule;
+use crate::survey::Query;
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct State {
+    /// False without a schedule, before the data is loaded, and during the shutdown.
+    pub(super) is_active: bool,
+    pub(super) destination: String,
+    /// The newest verified archive that this node knows of.
+    pub(super) last: Option<Receipt>,
+    /// The time of the newest archive that a running node has written or listed.
+    pub(super) confirmed: Option<u64>,
+    /// This node's failures since any node last succeeded, and the reason for the last one.
+    pub(super) failures: u32,
+    #[serde(skip)]
+    pub(super) error: Option<String>,
+    /// While it is set, no other node starts a backup.
+    pub(super) has_claim: bool,
+    pub(super) is_running: bool,
+    /// Only in a reply: the version of the cluster map, read before the rest.
+    pub(super) map_version: u64,
+}
+
+/// For `INFO` and the metrics. Times are Unix seconds.
+#[derive(Debug, Clone)]
+pub struct Report {
+    pub last: Option<Receipt>,
+    /// The seconds since the last verified backup began, or since backups were scheduled if there is none.
+    pub age: u64,
+    /// The age at which two scheduled times have passed without a backup.
+    pub age_limit: u64,
+    pub next_time: u64,
+    pub failures: u32,
+    pub error: Option<String>,
+    pub is_running: bool,
+}
+
+#[derive(Default)]
+pub struct Status {
+    cluster: Option<Arc<Cluster>>,
+    /// The schedule, and since when it has applied.
+    schedule: OnceLock<(Schedule, u64)>,
+    state: Mutex<State>,
+    stopped: Condvar,
+    pub(super) buffered_bytes: AtomicU64,
+}
+
+impl Status {
+    pub fn new(cluster: Option<Arc<Cluster>>) -> Arc<Self> {
+        Arc::new(Self { cluster, ..Self::default() })
+    }
+
+    /// The memory of the parts that wait to be uploaded.
+    pub fn buffered_bytes(&self) -> u64 {
+        self.buffered_bytes.load(Relaxed)
+    }
+
+    /// None if no scheduler has started.
+    pub fn report(&self) -> Option<Report> {
+        let (schedule, since) = self.schedule.get()?;
+        let (now, state) = (unix_seconds(), self.state.lock().clone());
+        let last = state.last.filter(|last| last.time <= now + CLOCK_SKEW);
+        let start = last.as_ref().map_or(*since, |last| last.time);
+        Some(Report {
+            last,
+            age: now.saturating_sub(start),
+            age_limit: schedule.after(schedule.after(start)).saturating_sub(start),
+            next_time: schedule.after(now),
+            failures: state.failures,
+            error: state.error,
+            is_running: state.is_running,
+        })
+    }
+
+    pub(super) fn begin(&self, schedule: &Schedule, record: &Record) {
+        let (destination, last) = (record.destination.clone(), record.last.clone());
+        *self.state.lock() = State { is_active: true, destination, last, ..State::default() };
+        self.schedule.get_or_init(|| (schedule.clone(), record.since));
+    }
+
+    pub(super) fn update<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        change(&mut self.state.lock())
+    }
+
+    pub(super) fn stop(&self) {
+        self.state.lock().is_active = false;
+        self.stopped.notify_all();
+    }
+
+    /// Fails as soon as the node stops.
+    pub(super) fn sleep(&self, time: Duration) -> Result<(), String> {
+        let mut state = self.state.lock();
+        if !time.is_zero() {
+            self.stopped.wait_while_for(&mut state, |state| state.is_active, time);
+        }
+        if state.is_active { Ok(()) } else { Err("the node is stopping".to_owned()) }
+    }
+}
+
+/// Asks a node for its scheduler's state.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct StateQuery;
+
+impl Query for StateQuery {
+    const NAME: &'static str = "backup-schedule";
+    const BLOCKS: bool = false;
+    type Source = Status;
+    type Reply = State;
+
+    fn answer(&self, status: &Status) -> Result<State, String> {
+        let map_version = status.cluster.as_ref().map_or(0, |cluster| cluster.status().metadata.map.version);
+        Ok(State { map_version, ..status.state.lock().clone() })
+    }
+}
