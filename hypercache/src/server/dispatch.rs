@@ -15,6 +15,7 @@ use crate::client::session::Origin;
 use crate::client::timing::Stopwatch;
 use crate::client::transaction::Transaction;
 use crate::client::watch::WatchList;
+use crate::cluster::Cluster;
 use crate::command::Call;
 use crate::command::Execution;
 use crate::command::Flow;
@@ -204,20 +205,24 @@ impl Dispatch {
         call: &Call<'_>,
         session: &Session,
     ) -> Result<(), ReplyError> {
-        match call.command.spec.run {
-            Run::Session(SessionCommand::Exec) if !transaction.has_failed => {
-                self.admit_all(transaction, call, session)
-            }
-            // `EXEC` checks the queued commands again, on the node that runs them.
-            _ if self.may_have_missed_cut_over() => Ok(()),
-            _ => self.admit(call, session),
+        if matches!(call.command.spec.run, Run::Session(SessionCommand::Exec)) && !transaction.has_failed {
+            return self.admit_all(transaction, call, session);
         }
+        // `EXEC` checks the queued commands again, on the node that runs them.
+        self.admit(call, session).or_else(|refusal| {
+            let is_for_following = refusal == error::READ_ONLY || refusal == read_only::LOADING;
+            if is_for_following && self.may_have_missed_cut_over() { Ok(()) } else { Err(refusal) }
+        })
     }
 
-    /// `REPLICAOF NO ONE` does not wait for a node without a lease, such as one that has just restarted.
+    /// `REPLICAOF NO ONE` does not wait for a node without a lease, such as one that has just restarted. With its next
+    /// lease the node has that metadata, but may not have applied it yet.
     fn may_have_missed_cut_over(&self) -> bool {
-        self.engine.registry().following().is_active()
-            && self.node.cluster.as_ref().is_some_and(|cluster| !cluster.view().may_serve_at(Instant::now()))
+        let is_behind = |cluster: &Cluster| {
+            !cluster.view().may_serve_at(Instant::now())
+                || self.node.redis_replication.follower.has_ended_in(cluster)
+        };
+        self.node.cluster.as_deref().is_some_and(is_behind)
     }
 
     #[inline(never)]

@@ -8,7 +8,7 @@ use crate::command::spec::Flags;
 use crate::command::spec::Run;
 use crate::store::Registry;
 
-const LOADING: ReplyError =
+pub(super) const LOADING: ReplyError =
     ReplyError::new("LOADING", "the full sync from the primary is not complete; see INFO replication");
 
 /// Lets only the current link write, also after a cut-over, and lets no client read an incomplete data set.
