@@ -12,6 +12,7 @@
 
 pub mod apply;
 pub mod backlog;
+mod broadcast;
 mod catch_up;
 mod commit;
 pub mod fsync_query;

@@ -26,11 +26,11 @@ use bytes::BytesMut;
 use parking_lot::Mutex;
 use parking_lot::MutexGuard;
 use smallvec::SmallVec;
-use tokio::sync::Notify;
 
 use crate::cluster::NodeId;
 use crate::replication::backlog::Backlog;
 use crate::replication::backlog::Position;
+use crate::replication::broadcast::Broadcast;
 use crate::replication::read_lease::ReplicaReads;
 use crate::replication::signal::SenderSignal;
 use crate::replication::spool::Spool;
@@ -216,7 +216,7 @@ pub struct Stream {
     /// The last entry that changed each shard.
     changed: Box<[AtomicU64]>,
     state: Mutex<State>,
-    advanced: Notify,
+    advanced: Broadcast,
 }
 
 impl Stream {
@@ -239,7 +239,7 @@ impl Stream {
             seen: AtomicU64::new(0),
             changed: std::iter::repeat_with(AtomicU64::default).take(shards).collect(),
             state: Mutex::default(),
-            advanced: Notify::new(),
+            advanced: Broadcast::default(),
         }
     }
 
@@ -641,9 +641,8 @@ impl Stream {
         }
         self.flush(index);
         loop {
-            let mut advanced = std::pin::pin!(self.advanced.notified());
             // Subscribe before checking, so that no notification is missed.
-            advanced.as_mut().enable();
+            let advanced = self.advanced.notified();
             if let Some(result) = self.is_confirmed(term, index) {
                 return result;
             }

@@ -70,8 +70,8 @@ fn is_woken(signal: &SenderSignal) -> bool {
     signal.woken().now_or_never().is_some()
 }
 
-#[test]
-fn entries_wait_for_a_flush_and_only_an_idle_sender_is_woken() {
+#[tokio::test]
+async fn entries_wait_for_a_flush_and_only_an_idle_sender_is_woken() {
     let (stream, signal) = open();
     stream.set_followers(&[(NodeId(1), true, Arc::clone(&signal))], false);
     assert!(is_woken(&signal));
