@@ -14,13 +14,13 @@ use crate::command::Execution;
 use crate::command::ReplyError;
 use crate::command::context::Locks;
 use crate::command::context::Place;
-use crate::command::context::Places;
 use crate::command::spec::Flags;
 use crate::command::spec::Run;
 use crate::command::table::table;
 use crate::engine::BlockingMode;
 use crate::engine::Engine;
 use crate::engine::know_keys;
+use crate::engine::only_key;
 use crate::engine::prepare_context;
 use crate::keyspace::compression::Damaged;
 use crate::keyspace::entry::UnixMillis;
@@ -75,6 +75,13 @@ impl ReadKind {
     }
 }
 
+/// A key of the command.
+struct Key<'a> {
+    bytes: &'a [u8],
+    place: Place,
+    is_found: bool,
+}
+
 /// Checks that a locked key can be read now. Returns its leader's time, and whether it exists.
 #[inline]
 fn check_key(
@@ -116,33 +123,33 @@ impl Engine {
         {
             return Err(ForwardReason::Command);
         }
-        let mut places = Places::new();
-        if call.command.has_one_key(call.args) {
-            places.extend(call.args.get(1).map(|key| Place::within(store, key)));
-        } else {
-            call.keys().for_each(|key| places.push(Place::within(store, key)));
+        let mut keys = SmallVec::<[_; 2]>::new();
+        let mut add = |bytes| keys.push(Key { bytes, place: Place::within(store, bytes), is_found: false });
+        match only_key(call.command, call.args) {
+            Some(key) => add(key),
+            None => call.keys().for_each(add),
         }
-        let first = *places.first().ok_or(ForwardReason::Command)?;
+        let keys = &mut keys[..];
+        let first = keys.first().ok_or(ForwardReason::Command)?.place;
         let partition = |place: &Place| registry.section(store, place.shard).partition;
         // Without a lease, the shards may be locked for a long time by a full sync.
         streams.read_time(partition(&first), first.hash, call.received)?;
         let mut context = Context::unlocked(session.stamp(), registry, store);
-        let locked = match places[..] {
-            [only] => Locks::of_place(registry, only),
-            _ => Locks::of_places(registry, places.clone()),
+        let locked = match keys {
+            [_] => Locks::of_place(registry, first),
+            _ => Locks::of_places(registry, keys.iter().map(|key| key.place).collect()),
         };
         *context.locks() = locked.map_err(|_| ForwardReason::Command)?;
         if registry.epoch() != epoch || store.is_frozen() {
             return Err(ForwardReason::NoLease);
         }
-        let (now, mut time, mut found) = (Instant::now(), UnixMillis::MAX, SmallVec::<[_; 4]>::new());
-        for (key, place) in call.keys().zip(&places) {
-            let (leader_time, is_found) = check_key(streams, &context, (key, *place), now)?;
-            time = time.min(leader_time);
-            found.push((key, is_found));
+        let (now, mut time) = (Instant::now(), UnixMillis::MAX);
+        for key in &mut *keys {
+            let (leader_time, is_found) = check_key(streams, &context, (key.bytes, key.place), now)?;
+            (time, key.is_found) = (time.min(leader_time), is_found);
         }
         let lock_wait_ns = self.note_lock_wait(context.locks());
-        let hashes = [0, 1].map(|at| places.get(at).and_then(|place| NonZeroU64::new(place.hash)));
+        let hashes = [0, 1].map(|at| keys.get(at).and_then(|key| NonZeroU64::new(key.place.hash)));
         context.begin_at(time);
         know_keys(&mut context, call, hashes);
         prepare_context(&mut context, call.command, || session.caller(), BlockingMode::Immediate);
@@ -155,14 +162,14 @@ impl Engine {
         }
         let mut effects = *context.effects();
         debug_assert_eq!(effects.changes, 0, "{} has changed a replica", call.command.name);
-        if places.len() > 1 || streams.leads(partition(&first)) {
+        if keys.len() > 1 || streams.leads(partition(&first)) {
             // The reply may reveal unconfirmed writes to the keys that this node leads.
             self.commit(context.locks(), session);
         }
         drop(context);
         let is_access = ReadKind::of(call.command) == ReadKind::Access && !session.client.no_touch();
-        for ((key, is_found), place) in found.into_iter().zip(&places) {
-            streams.note_replica_read(partition(place), store, key, Read { is_found, is_access });
+        for &Key { bytes, place, is_found } in &*keys {
+            streams.note_replica_read(partition(&place), store, bytes, Read { is_found, is_access });
         }
         effects.lock_wait_ns += lock_wait_ns;
         Ok(outcome.map(|_| Execution { effects, ..Execution::default() }))

@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::Buf;
 use bytes::BufMut;
 use futures_util::future::join_all;
+use smallvec::SmallVec;
 use tokio::sync::Notify;
 
 use crate::clock::unix_millis;
@@ -22,6 +23,7 @@ use crate::cluster::peers::Kind;
 use crate::cluster::peers::Request;
 use crate::keyspace::key::HashedKey;
 use crate::keyspace::shard::Shard;
+use crate::keyspace::table::ahead::TOGETHER;
 use crate::replication::Replication;
 use crate::replication::roles::id;
 use crate::store::Store;
@@ -129,23 +131,26 @@ impl Replication {
 
     /// Counts the reads of a report as if this node had served them. Returns none if it is malformed.
     pub(super) fn count_accesses(&self, mut report: &[u8]) -> Option<()> {
-        let now = unix_millis();
+        let (now, mut reads) = (unix_millis(), Vec::new());
         while !report.is_empty() {
             let (store, flags) = (report.try_get_u64_le().ok()?, report.try_get_u8().ok()?);
             let length = report.try_get_u32_le().ok()? as usize;
             let (key, rest) = report.split_at_checked(length)?;
             report = rest;
-            let Some(keyspace) = self.registry().shared(store).map(Store::keyspace) else { continue };
-            let key = keyspace.hashed(key);
-            let Some(mut locked) = keyspace.try_lock_for(keyspace.shard_of(key.hash), LOCK_TIMEOUT) else {
-                break;
-            };
-            count(
-                &mut locked,
-                key,
-                Read { is_found: flags & FOUND != 0, is_access: flags & ACCESS != 0 },
-                now,
-            );
+            reads.push((store, key, Read { is_found: flags & FOUND != 0, is_access: flags & ACCESS != 0 }));
+        }
+        for reads in reads.chunk_by(|one, next| one.0 == next.0).flat_map(|reads| reads.chunks(TOGETHER)) {
+            let Some(keyspace) = self.registry().shared(reads[0].0).map(Store::keyspace) else { continue };
+            let keys: SmallVec<[&[u8]; TOGETHER]> = reads.iter().map(|(_, key, _)| *key).collect();
+            keyspace.prefetch_keys(&keys);
+            for (_, key, read) in reads {
+                let key = keyspace.hashed(key);
+                let Some(mut locked) = keyspace.try_lock_for(keyspace.shard_of(key.hash), LOCK_TIMEOUT)
+                else {
+                    return Some(());
+                };
+                count(&mut locked, key, *read, now);
+            }
         }
         Some(())
     }
