@@ -7,10 +7,12 @@ use std::time::Instant;
 use crate::admin::NodeState;
 use crate::allocator;
 use crate::allocator::sparse::Sparse;
+use crate::keyspace::Keyspace;
 use crate::keyspace::relocation::Extent;
 use crate::keyspace::shard::relocating::Relocated;
 use crate::node::NodeError;
 use crate::node::stoppable::StoppableThread;
+use crate::store::Store;
 use crate::store::defragmentation::defragment;
 use crate::store::pressure::Level;
 use crate::telemetry::Event;
@@ -22,6 +24,10 @@ use crate::telemetry::operation;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Less fragmentation than this is not worth a full pass, unless memory is short.
 const IDLE_BYTES_MIN: u64 = 16 << 20;
+/// Compression frees most values, and leaves their pages half empty. Once it has caught up, a full pass runs for this many
+/// bytes, and the allocated bytes divided by `COMPRESSED_IDLE_DIVISOR`.
+const COMPRESSED_IDLE_BYTES_MIN: u64 = 2 << 20;
+const COMPRESSED_IDLE_DIVISOR: u64 = 16;
 /// The lists of a hash table grow together from one size class to the next, and leave half-empty pages behind. A pass
 /// over only the tables is cheap. It runs when fragmentation has grown by both this many bytes and the allocated bytes
 /// divided by `TABLES_IDLE_DIVISOR`.
@@ -41,14 +47,35 @@ pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
         let mut unreclaimed = Unreclaimed::default();
         while stop.sleep(INTERVAL) {
             let pressure = state.registry.pressure();
-            let short_of = (pressure.level() >= Level::Elevated).then(|| pressure.limit().bytes);
-            if let Some(extent) = unreclaimed.next_pass(Heap::now(), short_of) {
+            let keyspaces = || state.registry.all().map(Store::keyspace);
+            let occasion = if pressure.level() >= Level::Elevated {
+                Occasion::Pressure { limit: pressure.limit().bytes }
+            } else if keyspaces().any(|it| it.compression_figures().keys > 0)
+                && !keyspaces().any(Keyspace::has_queued_values)
+            {
+                Occasion::Compressed
+            } else {
+                Occasion::Usual
+            };
+            if let Some(extent) = unreclaimed.next_pass(Heap::now(), occasion) {
                 let should_continue = || !stop.is_requested();
                 let relocated = run_once(&state, extent, &mut sparse, &should_continue);
                 unreclaimed.note(extent, relocated, Heap::now());
             }
         }
     })
+}
+
+/// Determines how much fragmentation is worth a full pass.
+#[derive(Clone, Copy)]
+enum Occasion {
+    Usual,
+    /// Values are compressed, and none waits for it.
+    Compressed,
+    /// The process is near its memory limit.
+    Pressure {
+        limit: u64,
+    },
 }
 
 /// Allocator statistics, in bytes.
@@ -75,11 +102,14 @@ struct Unreclaimed {
 }
 
 impl Unreclaimed {
-    /// The pass that is worth running now, if any. `short_of` is the process's memory limit if there is memory
-    /// pressure.
-    fn next_pass(&mut self, Heap { allocated, idle }: Heap, short_of: Option<u64>) -> Option<Extent> {
+    /// The pass that is worth running now, if any.
+    fn next_pass(&mut self, Heap { allocated, idle }: Heap, occasion: Occasion) -> Option<Extent> {
         (self.by_everything, self.by_tables) = (self.by_everything.min(idle), self.by_tables.min(idle));
-        let much = short_of.map_or(IDLE_BYTES_MIN.max(allocated / 4), |limit| limit / 50);
+        let much = match occasion {
+            Occasion::Usual => IDLE_BYTES_MIN.max(allocated / 4),
+            Occasion::Compressed => COMPRESSED_IDLE_BYTES_MIN.max(allocated / COMPRESSED_IDLE_DIVISOR),
+            Occasion::Pressure { limit } => limit / 50,
+        };
         if idle >= much && idle > self.by_everything + self.by_everything / 4 {
             return Some(Extent::Everything);
         }
@@ -132,20 +162,23 @@ mod tests {
     fn table_passes_start_before_full_passes_and_unproductive_ones_are_not_repeated() {
         let heap = |idle_mb: u64| Heap { allocated: 512 << 20, idle: idle_mb << 20 };
         let mut unreclaimed = Unreclaimed::default();
-        assert_eq!(unreclaimed.next_pass(heap(3), None), None);
-        assert_eq!(unreclaimed.next_pass(heap(30), None), Some(Extent::Tables));
-        assert_eq!(unreclaimed.next_pass(heap(30), Some(1 << 30)), Some(Extent::Everything));
+        assert_eq!(unreclaimed.next_pass(heap(3), Occasion::Usual), None);
+        assert_eq!(unreclaimed.next_pass(heap(30), Occasion::Usual), Some(Extent::Tables));
+        assert_eq!(unreclaimed.next_pass(heap(30), Occasion::Compressed), Some(Extent::Tables));
+        assert_eq!(unreclaimed.next_pass(heap(32), Occasion::Compressed), Some(Extent::Everything));
+        let pressure = Occasion::Pressure { limit: 1 << 30 };
+        assert_eq!(unreclaimed.next_pass(heap(30), pressure), Some(Extent::Everything));
         let (much, little) =
             (Relocated { keys: 9, kept: 9, bytes: 1 << 20 }, Relocated { keys: 1, kept: 99, bytes: 1 << 19 });
         unreclaimed.note(Extent::Tables, much, heap(20));
-        assert_eq!(unreclaimed.next_pass(heap(20), None), Some(Extent::Tables));
+        assert_eq!(unreclaimed.next_pass(heap(20), Occasion::Usual), Some(Extent::Tables));
         unreclaimed.note(Extent::Tables, little, heap(20));
-        assert_eq!(unreclaimed.next_pass(heap(23), None), None);
-        assert_eq!(unreclaimed.next_pass(heap(24), None), Some(Extent::Tables));
-        assert_eq!(unreclaimed.next_pass(heap(200), None), Some(Extent::Everything));
+        assert_eq!(unreclaimed.next_pass(heap(23), Occasion::Usual), None);
+        assert_eq!(unreclaimed.next_pass(heap(24), Occasion::Usual), Some(Extent::Tables));
+        assert_eq!(unreclaimed.next_pass(heap(200), Occasion::Usual), Some(Extent::Everything));
         unreclaimed.note(Extent::Everything, much, heap(200));
-        assert_eq!(unreclaimed.next_pass(heap(200), None), Some(Extent::Everything));
+        assert_eq!(unreclaimed.next_pass(heap(200), Occasion::Usual), Some(Extent::Everything));
         unreclaimed.note(Extent::Everything, little, heap(200));
-        assert_eq!(unreclaimed.next_pass(heap(200), None), None);
+        assert_eq!(unreclaimed.next_pass(heap(200), Occasion::Usual), None);
     }
 }
