@@ -12,6 +12,8 @@ use crate::redis_conf::values::integer;
 
 const DEFAULT_PORT: &str = "6379";
 const DEFAULT_BIND: &str = "* -::*";
+/// The limit of `network.max_query_buffer`.
+const INPUT_BYTES_MAX: u64 = 3 << 30;
 const TLS_FILES: [(&str, &str); 3] = [
     ("tls-cert-file", "security.tls.cert_file"),
     ("tls-key-file", "security.tls.key_file"),
@@ -148,8 +150,11 @@ fn tls(translation: &mut Translation, place: &Place, has_plaintext_port: bool) {
 /// Redis allows a query buffer that is smaller than the longest argument, and the buffer is then the limit.
 fn input_limits(translation: &mut Translation) {
     let defaults = Config::default().network;
-    let (bulk, buffer) =
-        (translation.take("proto-max-bulk-len"), translation.take("client-query-buffer-limit"));
+    let [bulk, buffer] = ["proto-max-bulk-len", "client-query-buffer-limit"].map(|name| {
+        let (place, bytes) = translation.take(name)?;
+        let bytes = translation.capped(&place, name, &bytes, INPUT_BYTES_MAX);
+        Some((place, bytes))
+    });
     let bytes = |given: &Option<(Place, String)>, default: usize| {
         given.as_ref().and_then(|(_, bytes)| bytes.parse().ok()).unwrap_or(default)
     };

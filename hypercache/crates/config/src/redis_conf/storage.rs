@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::path::PathBuf;
 
-use crate::STORES_MAX;
 use crate::notice::Place;
 use crate::redis_conf::Translation;
 use crate::redis_conf::translation::default_place;
@@ -17,19 +16,6 @@ const DATA_DIRECTORY: &str = "hypercache-data";
 const DEFAULT_SAVE_SECONDS: i64 = 60;
 /// The limit of `persistence.snapshot_interval`.
 const SAVE_SECONDS_MAX: i64 = 30 * 86_400;
-
-/// `databases COUNT`. Many configurations ask for far more databases than they use.
-pub fn databases(translation: &mut Translation, place: &Place, values: &[String]) -> Result<(), String> {
-    let count = single(values)?;
-    if count.parse::<usize>().is_ok_and(|count| count > STORES_MAX) {
-        let message = format!("is {count}, but a node has at most {STORES_MAX}; SELECT fails for the others");
-        translation.warn(place, "databases", message);
-        translation.set(place, "cache.databases", STORES_MAX.to_string());
-    } else {
-        translation.set(place, "cache.databases", count);
-    }
-    Ok(())
-}
 
 /// `dir PATH`. Redis changes to it immediately, which affects a later `include` or `dir`.
 pub fn dir(translation: &mut Translation, place: &Place, values: &[String]) -> Result<(), String> {

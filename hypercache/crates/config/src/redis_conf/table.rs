@@ -1,5 +1,6 @@
 //! Every directive of Redis 7.0 to 8.8 and Valkey 9.1, and what it means here.
 
+use crate::STORES_MAX;
 use crate::notice::Place;
 use crate::redis_conf::Translation;
 use crate::redis_conf::include;
@@ -18,6 +19,8 @@ pub type Handler = fn(&mut Translation, &Place, &[String]) -> Result<(), String>
 pub enum Action {
     /// Sets this key, which checks the value.
     Key(&'static str),
+    /// Sets this key to a count. Redis accepts higher counts than this limit, which then applies with a warning.
+    Capped(&'static str, u64),
     /// Sets this key to an integer followed by this unit.
     Duration(&'static str, &'static str),
     /// Sets the entry of the same name in `cache.parameters`.
@@ -54,10 +57,10 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("port", Deferred(PORT)),
     ("unixsocket", Deferred(Kind::Text)),
     ("unixsocketperm", Deferred(Kind::Text)),
-    ("tcp-backlog", Key("network.tcp_backlog")),
+    ("tcp-backlog", Capped("network.tcp_backlog", 65_535)),
     ("tcp-keepalive", Duration("network.tcp_keepalive", "s")),
     ("timeout", Duration("network.idle_timeout", "s")),
-    ("maxclients", Key("network.max_connections")),
+    ("maxclients", Capped("network.max_connections", 1_000_000)),
     ("io-threads", Key("network.io_threads")),
     ("proto-max-bulk-len", Deferred(Kind::Memory)),
     ("client-query-buffer-limit", Deferred(Kind::Memory)),
@@ -81,7 +84,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("tls-auth-clients", Deferred(Kind::Word(&["yes", "no", "optional"]))),
     ("tls-protocols", Special(listeners::tls_protocols)),
     // Data.
-    ("databases", Special(storage::databases)),
+    ("databases", Capped("cache.databases", STORES_MAX as u64)),
     ("loadmodule", Special(modules::load)),
     ("maxmemory", Key("cache.max_memory")),
     ("maxmemory-policy", Key("cache.eviction_policy")),
@@ -123,7 +126,10 @@ const DIRECTIVES: &[(&str, Action)] = &[
         "slowlog-log-slower-than commandlog-execution-slower-than",
         Threshold("telemetry.slow_command", "us", (1, 60_000_000)),
     ),
-    ("slowlog-max-len commandlog-slow-execution-max-len", Key("telemetry.command_logs.slow_entries")),
+    (
+        "slowlog-max-len commandlog-slow-execution-max-len",
+        Capped("telemetry.command_logs.slow_entries", 1_000_000),
+    ),
     ("commandlog-request-larger-than", Threshold("telemetry.command_logs.large_request", "", SIZES)),
     ("commandlog-reply-larger-than", Threshold("telemetry.command_logs.large_reply", "", SIZES)),
     ("commandlog-large-request-max-len", Key("telemetry.command_logs.large_request_entries")),

@@ -72,6 +72,10 @@ impl Translation {
         let Directive { name, canonical, action } = directive;
         match action {
             Action::Key(key) => self.set(place, key, single(values)?),
+            Action::Capped(key, most) => {
+                let count = self.capped(place, name, single(values)?, most);
+                self.set(place, key, count);
+            }
             Action::Duration(key, unit) => {
                 self.set(place, key, format!("{}{unit}", integer(single(values)?, 0, i64::MAX)?));
             }
@@ -115,6 +119,15 @@ impl Translation {
             }
         }
         Ok(())
+    }
+
+    /// Lowers a number that exceeds `most`, with a warning.
+    pub(super) fn capped(&mut self, place: &Place, name: &str, value: &str, most: u64) -> String {
+        if !value.parse::<u64>().is_ok_and(|number| number > most) {
+            return value.to_owned();
+        }
+        self.warn(place, name, format!("is {value}, but a node's limit is {most}, which applies instead"));
+        most.to_string()
     }
 
     /// Resolves the password and the users, and reports the ignored directives.

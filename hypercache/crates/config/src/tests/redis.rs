@@ -204,15 +204,17 @@ fn renames_keep_their_order_and_print_as_disabled_commands() {
 }
 
 #[test]
-fn bundled_modules_and_many_databases_start_with_warnings() {
+fn bundled_modules_and_excessive_limits_start_with_warnings() {
     let text = "bind 127.0.0.1\nloadmodule /m/rejson.so\nloadmodule redisbloom.so\nloadmodule /m/redisearch.so A 1\n\
-                loadmodule /m/libvalkey_bloom.so\ndatabases 256";
+                loadmodule /m/libvalkey_bloom.so\ndatabases 256\ntcp-backlog 65536\nclient-query-buffer-limit 4gb";
     let loaded = Directory::with(&[]).load(text).unwrap();
     assert_eq!(loaded.config.cache.databases, 64);
     let found = Vec::from_iter(loaded.warnings.iter().map(|warning| warning.message.as_str()));
     let expected = [
         "redisearch is not loaded, so FT.* are unknown commands",
-        "is 256, but a node has at most 64; SELECT fails for the others",
+        "is 256, but a node's limit is 64, which applies instead",
+        "is 65536, but a node's limit is 65535, which applies instead",
+        "is 4294967296, but a node's limit is 3221225472, which applies instead",
     ];
     assert_eq!(found, expected);
 }
