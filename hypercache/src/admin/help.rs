@@ -14,7 +14,9 @@ pub(super) fn help(cx: &mut Context<'_>, args: Args<'_>, reply: &mut ReplyWriter
     let container = container.ok_or_else(|| ReplyError::unknown_command(args))?;
     let subcommands: Vec<_> = table().subcommands_of(container).collect();
     reply.array(1 + 2 * subcommands.len());
-    reply.simple(&format!("{} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", container.name));
+    let name =
+        cx.node.names.new_name(container.name.as_bytes()).unwrap_or(&container.name).to_ascii_uppercase();
+    reply.simple(&format!("{name} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"));
     for subcommand in subcommands {
         let spec = subcommand.spec;
         reply.simple(format!("{} {}", spec.name, spec.syntax).trim_end());

@@ -52,6 +52,16 @@ fn with_own<T>(call: &Call<'_>, run: impl FnOnce(&Call<'_>) -> T) -> T {
     run(&Call { args: own.as_ref().map_or(call.args, |own| own.view()), ..*call })
 }
 
+/// Makes an error's `Try NAME HELP.` use the name that the client has sent. The logs have the original one.
+fn with_help_hint(error: ReplyError, call: &Call<'_>) -> ReplyError {
+    let own = call.command.container.unwrap_or(call.command.spec).name;
+    let Some(start) = error.text.strip_suffix(" HELP.").and_then(|text| text.strip_suffix(own)) else {
+        return error;
+    };
+    let sent = String::from_utf8_lossy(&call.args[0]).to_ascii_uppercase();
+    ReplyError { prefix: error.prefix, text: format!("{start}{sent} HELP.").into() }
+}
+
 impl Executor for Renamed {
     fn execute(
         &self,
@@ -60,6 +70,7 @@ impl Executor for Renamed {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         with_own(call, |call| self.0.execute(call, session, reply))
+            .map_err(|error| with_help_hint(error, call))
     }
 
     fn refused(&self, call: &Call<'_>, session: &mut Session, refusal: &ReplyError) {

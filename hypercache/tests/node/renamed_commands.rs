@@ -86,6 +86,12 @@ fn check_replies(connect: impl Fn() -> Client) {
         let reply = client.query(line);
         assert!(reply.starts_with(expected), "{line}: {reply}");
     }
+    let name = CONFIG.to_uppercase();
+    assert_eq!(
+        client.text(&format!("{CONFIG} what")),
+        format!("ERR unknown subcommand 'what'. Try {name} HELP.")
+    );
+    assert!(client.query(&format!("{CONFIG} HELP")).starts_with(&format!("{name} <subcommand>")));
     let statistics = client.query("INFO commandstats");
     assert!(
         statistics.contains("cmdstat_set:") && statistics.contains("cmdstat_config|set:"),
