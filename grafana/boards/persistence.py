@@ -16,6 +16,7 @@ KEYS, IN_SNAPSHOT = select("hypercache_store_keys", 'kind="all"'), select("hyper
 IN_A_ROW = gauge("hypercache_wal_consecutive_failures", "node", of="max")
 LAST_SYNC = gauge("hypercache_wal_last_success_timestamp_seconds", "node", of="max")
 CHANGED = select("hypercache_snapshot_changes") + " > 0"
+HAS_BACKUP = select("hypercache_backup_last_success_timestamp_seconds") + " > 0"
 FAILURES = [
     f"sum(increase({select(name)}[$__range]))" for name in ("hypercache_wal_failures_total", "hypercache_snapshot_failures_total")
 ]
@@ -197,6 +198,40 @@ BOARD = board(
             },
         ),
     ],
+    "Scheduled backups",
+    [
+        graph(
+            "Backup age",
+            "Time since the last verified backup began. At the limit, two scheduled times have passed without one. "
+            "Empty without backup.schedule.",
+            {
+                "age": gauge("hypercache_backup_age_seconds", of="min"),
+                "age limit": gauge("hypercache_backup_age_limit_seconds", of="max"),
+            },
+            unit="s",
+            overrides=[limit()],
+        ),
+        graph(
+            "Backup attempts",
+            "One node runs each backup. The node log has the cause of a failure.",
+            {
+                "{{node}} {{outcome}}": more("hypercache_backups_total", "node", "outcome"),
+                "{{node}} running": gauge("hypercache_backup_running", "node"),
+                "{{node}} consecutive failures": gauge("hypercache_backup_consecutive_failures", "node"),
+            },
+            links=[LOG_OF_NODE],
+        ),
+        graph(
+            "Last backup",
+            "Size and keys of the last verified archive. Archives with less than half as many keys do not displace older ones.",
+            {
+                "size": f"max({select('hypercache_backup_size_bytes')} and {HAS_BACKUP})",
+                "last keys": f"max({select('hypercache_backup_keys')} and {HAS_BACKUP})",
+            },
+            unit="bytes",
+            overrides=[beside("/ keys$/", "short")],
+        ),
+    ],
     "Recovery and events",
     [
         graph(
@@ -221,8 +256,8 @@ BOARD = board(
         ),
         log_lines(
             "Persistence events",
-            "WAL, snapshot and recovery events from the node log.",
-            "event.action:(log-* OR snapshot-* OR recovery-*) AND service.node.name:/${node:regex}/",
+            "WAL, snapshot, backup and recovery events from the node log.",
+            "event.action:(log-* OR snapshot-* OR scheduled-backup-* OR recovery-*) AND service.node.name:/${node:regex}/",
             links=[to("logs")],
         ),
     ],

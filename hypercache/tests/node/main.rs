@@ -55,6 +55,7 @@ mod renamed_commands;
 mod repair;
 #[cfg(target_os = "linux")]
 mod reservations;
+mod scheduled_backups;
 mod scripts;
 mod security;
 mod sessions;

@@ -1,7 +1,5 @@
 //! Estimates how much memory value compression saves on the target of a restore.
 
-use std::ops::Range;
-
 use crate::cli::backup_restore::survey::KeySize;
 use crate::cli::backup_restore::survey::Usage;
 use crate::persistence::backup::Key;
@@ -9,9 +7,6 @@ use crate::rdb::payload;
 
 /// The memory of a key, besides its name, that compression cannot save.
 const FIXED_BYTES: u64 = 24;
-/// The memory of the values that a node compresses.
-const STRING_BYTES: Range<u64> = 32..640 << 10;
-const COLLECTION_BYTES: Range<u64> = 32..64 << 10;
 
 const BLOCK_BYTES: u64 = 64 << 10;
 const BLOCKS_MAX: usize = 32;
@@ -43,13 +38,10 @@ struct Block {
 impl Candidates {
     /// Ignores a key that the target would not compress.
     pub fn add(&mut self, key: &Key<'_>) {
-        let (value, bytes) = (key.value, key.bytes.saturating_sub(key.name.len() as u64 + FIXED_BYTES));
-        let is_collection = value.as_hash().is_some() || value.as_json().is_some();
-        let is_candidate = (value.as_str().is_some() && STRING_BYTES.contains(&bytes))
-            || (is_collection && value.earliest_part().is_none() && COLLECTION_BYTES.contains(&bytes));
-        if is_candidate {
+        let bytes = key.bytes.saturating_sub(key.name.len() as u64 + FIXED_BYTES);
+        if key.is_compressible && bytes > 0 {
             self.usage.add(KeySize { bytes, ..KeySize::of(key) });
-            self.sample(bytes, || payload::uncompressed(value));
+            self.sample(bytes, || payload::uncompressed(key.value));
         }
     }
 

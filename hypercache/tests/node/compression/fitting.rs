@@ -162,3 +162,13 @@ fn hdel_and_rename_of_every_key_stay_within_the_limit() {
         assert_eq!(node.query("HGET old:order:7 items"), order(7).1);
     }
 }
+
+#[test]
+fn a_restore_that_would_fit_with_compression_names_the_setting() {
+    let (work, [source, target]) = (temp_dir(), [(); 2].map(|()| configured(&limited("none", LIMIT))));
+    write(&source, order, 0..TWICE_THE_LIMIT);
+    cli(&source, work.path(), "backup all.hcb").success();
+    assert_eq!(target.query("CONFIG SET value-compression no"), "OK");
+    let error = cli(&target, work.path(), "restore all.hcb").failure();
+    assert!(error.contains("does not fit") && error.contains("value-compression no"), "{error}");
+}

@@ -20,6 +20,8 @@ pub struct Key<'a> {
     pub frequency: Option<u8>,
     /// The memory that it needs, without its share of the hash table.
     pub bytes: u64,
+    /// Whether a node may compress its value.
+    pub is_compressible: bool,
 }
 
 impl<'a> Key<'a> {
@@ -33,6 +35,7 @@ impl<'a> Key<'a> {
             idle: Some(entry.idle_seconds(now)),
             frequency: None,
             bytes: entry.footprint() as u64,
+            is_compressible: entry.is_compressible(),
         }
     }
 

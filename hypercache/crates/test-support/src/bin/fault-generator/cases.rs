@@ -66,6 +66,11 @@ pub const CASES: &[Case] = &[
         "standalone,persistence=snapshot_only,fill=90,memory=24,burst=0",
         "slow-backup@0+3000",
     ),
+    case(
+        "scheduled-backups",
+        "sharded,factor=3,persistence=aof+snapshot,eviction=lru,fill=100,burst=0",
+        "scheduled-backups@0+1000,kill:leader@300+2000,freeze:raft@1200+2000",
+    ),
     case("waitaof", "unsharded,factor=3,persistence=aof+snapshot,fsync=periodic,fill=10", "waitaof:leader@0"),
     case("transaction-when-full", "sharded,factor=3,partitions=1,eviction=lru,fill=100", "snapshot@0+1000"),
     case(

@@ -7,16 +7,20 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::process::Command;
 use std::process::ExitStatus;
+use std::sync::Arc;
 
 use hypercache_test_support::Cluster;
 use hypercache_test_support::Disk;
 use hypercache_test_support::FORCE_COMPRESSION;
 use hypercache_test_support::Outcome;
 use hypercache_test_support::program;
+use hypercache_test_support::temp_dir;
 use rustix::process::Pid;
 use rustix::process::Signal;
+use tempfile::TempDir;
 
 use crate::operations::Trait;
+use crate::operations::scheduled;
 use crate::scenario::Scenario;
 use crate::shape::MB;
 use crate::shape::Shape;
@@ -28,6 +32,8 @@ pub struct Nodes {
     shape: Shape,
     /// The nodes that were stopped for good.
     pub retired: BTreeSet<usize>,
+    /// The destination of scheduled backups, which all nodes share.
+    pub backups: Arc<TempDir>,
     /// The build of each node, and whether it knows `SPOOL_VARIABLE`.
     builds: Vec<(PathBuf, bool)>,
     stopping: Vec<Pid>,
@@ -74,10 +80,16 @@ impl Nodes {
         };
         let builder =
             if shape.compression == "forced" { builder.env(FORCE_COMPRESSION, "1") } else { builder };
+        let backups = temp_dir();
+        let builder = if scenario.has(Trait::SchedulesBackups) {
+            scheduled::configure(builder, backups.path())
+        } else {
+            builder
+        };
         let first = build(old.filter(|_| scenario.has(Trait::Upgrades)).unwrap_or(&program()));
         let (mut cluster, builds) = (builder.build(), vec![first; shape.nodes]);
         (0..shape.nodes).for_each(|node| cluster.limit_memory(node, shape.limit_mb * MB));
-        Self { cluster, shape, retired: BTreeSet::new(), builds, stopping: Vec::new() }
+        Self { cluster, shape, retired: BTreeSet::new(), backups, builds, stopping: Vec::new() }
     }
 
     /// Starts a new node of the build under test.

@@ -7,6 +7,7 @@ mod faults;
 mod membership;
 mod processes;
 mod redis;
+pub mod scheduled;
 
 use std::time::Duration;
 
@@ -59,6 +60,8 @@ pub enum Trait {
     NeedsCoreTypes,
     /// Turns compression off, so fewer keys fit.
     Expands,
+    /// The nodes start with a backup schedule.
+    SchedulesBackups,
 }
 
 /// Receives the node that the step's role selects, and the step's duration. Undoes its faults before it returns.
@@ -71,7 +74,7 @@ pub struct Operation {
     pub run: Action,
     /// Whether the operation is possible, and has a defined result, in a scenario.
     pub applies: fn(&Scenario) -> bool,
-    /// How often it is drawn, relative to the others.
+    /// How often it is drawn, relative to the others. With 0, it runs only if it is named.
     pub weight: usize,
     traits: &'static [Trait],
 }
@@ -184,6 +187,14 @@ pub const OPERATIONS: &[Operation] = &[
         .with(&[WorksOnRelease])
         .weight(5),
     Operation::new("backup", "Takes a backup, and later checks its content", Online, admin::backup).weight(3),
+    Operation::new(
+        "scheduled-backups",
+        "The nodes back up every second, throughout",
+        Online,
+        scheduled::backups,
+    )
+    .with(&[SchedulesBackups])
+    .weight(0),
     Operation::new("slow-backup", "Begins to download a partition, and stalls", Online, admin::slow_backup),
     Operation::new("restore", "Takes a backup and restores it with --replace", Online, admin::restore)
         // A full store may not fit its own limit again.

@@ -190,7 +190,7 @@ mod tests {
     #[test]
     fn every_operation_is_drawn_and_every_case_is_valid() {
         let drawn: Vec<_> = (0..1000).map(|seed| Scenario::draw(seed, false, "", "").unwrap()).collect();
-        for operation in OPERATIONS {
+        for operation in OPERATIONS.iter().filter(|operation| operation.weight > 0) {
             let mut names = drawn.iter().flat_map(Scenario::operations).map(|found| found.name);
             assert!(names.any(|name| name == operation.name), "{}", operation.name);
         }

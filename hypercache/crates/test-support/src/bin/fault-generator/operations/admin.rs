@@ -74,21 +74,24 @@ fn take_backup(run: &Run<'_>, node: usize, directory: &Path) -> Option<Span> {
 pub fn backup(run: &Run<'_>, node: usize, _: Duration) {
     let directory = temp_dir();
     let Some(span) = take_backup(run, node, directory.path()) else { return };
-    run.finally(move |run| {
-        let target = TestNode::start();
-        target.wait_until_ready();
-        if let Err(error) = cli_at(run, target.http, directory.path(), "restore all.hcb") {
-            return run.fail("backup-data", &error);
-        }
-        let mut history = History { copied: Some(span.start), ..*run.history.lock() };
-        match history.erasure {
-            Some(erasure) if erasure.span.start > span.end => history.erasure = None,
-            // The archive may have any part of the data.
-            Some(erasure) if erasure.span.end >= span.start => history.loss = Some(Duration::MAX),
-            _ => {}
-        }
-        checks::has_data(run, "backup-data", &history, || run.connect_to(target.resp));
-    });
+    run.finally(move |run| check_archive(run, directory.path(), "all.hcb", span));
+}
+
+/// Restores an archive that was written during `span` into a new node, and checks its data.
+pub fn check_archive(run: &Run<'_>, directory: &Path, name: &str, span: Span) {
+    let target = TestNode::start();
+    target.wait_until_ready();
+    if let Err(error) = cli_at(run, target.http, directory, &format!("restore {name}")) {
+        return run.fail("backup-data", &error);
+    }
+    let mut history = History { copied: Some(span.start), ..*run.history.lock() };
+    match history.erasure {
+        Some(erasure) if erasure.span.start > span.end => history.erasure = None,
+        // The archive may have any part of the data.
+        Some(erasure) if erasure.span.end >= span.start => history.loss = Some(Duration::MAX),
+        _ => {}
+    }
+    checks::has_data(run, "backup-data", &history, || run.connect_to(target.resp));
 }
 
 /// The download blocks, and keeps its capture open, once the partition exceeds the socket buffers.

@@ -1,0 +1,27 @@
+# Alerts on scheduled backups. A node without backup.schedule has none of these series.
+groups:
+  - name: hypercache-backups
+    rules:
+      - alert: BackupTooOld
+        # Every node reports the last backup of the whole cluster, but an isolated node reports a stale one.
+        expr: |
+          min by (cluster) (hypercache_backup_age_seconds)
+          unless on (cluster) hypercache_backup_age_seconds <= hypercache_backup_age_limit_seconds
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.cluster }} has had no verified backup for {{ $value | humanizeDuration }}"
+          description: "Two scheduled times have passed without a verified backup. Backups are failing, or take longer than their interval. INFO persistence has the last error."
+          runbook: docs/runbooks.md#backuptooold
+          dashboard: "http://localhost:3000/d/hc-persistence"
+
+      - alert: BackupFailing
+        # A success on any node resets the count of every node.
+        expr: sum by (cluster) (hypercache_backup_consecutive_failures) > 0 and on (cluster) min by (cluster) (hypercache_backup_consecutive_failures) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Scheduled backups of {{ $labels.cluster }} have failed {{ $value }} times in a row"
+          description: "No node can write a backup. The existing archives are kept. The node log has the cause (event.action:scheduled-backup-failed), often wrong credentials or a full destination."
+          runbook: docs/runbooks.md#backupfailing
+          dashboard: "http://localhost:3000/d/hc-persistence"
