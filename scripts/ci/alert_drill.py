@@ -335,7 +335,8 @@ def main():
         stack.callback(watch.end)
         cluster = together("healthy", "other", "gone")
         cluster["healthy"] |= certificate(folder, "healthy", 90)
-        starting = (Node(options.node, folder, name, "hypercache", max_memory="320MB", log_keys="plain", **own) for name, own in cluster.items())
+        common = {"max_memory": "320MB", "log_keys": "plain", "backup_schedule": "366d", "backup_destination": folder / "backups"}
+        starting = (Node(options.node, folder, name, "hypercache", **common, **own) for name, own in cluster.items())
         nodes = [stack.enter_context(node) for node in starting]
         for node in nodes:
             node.wait_until_ready()

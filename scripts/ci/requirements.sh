@@ -40,6 +40,7 @@ package_of() { # need
     cargo-deny) echo conda-forge cargo-deny=0.19 cargo-deny ;;
     node | npm) echo conda-forge nodejs=22 node npm npx ;;
     go) echo conda-forge go-nocgo=1.26 go ;;
+    weed) echo conda-forge seaweedfs=4.18 weed ;;
     actionlint) echo conda-forge actionlint actionlint ;;
     redis-7.0) echo debian redis-server ;;
     redis-cli) echo debian redis-tools ;;

@@ -94,6 +94,9 @@ each_suite() {
   $1 migrate-failover 3 shared 30m 'release redis-8.8 valkey-9.1' \
     'A failover of the source at each stage of a migration, into a node and both kinds of cluster' \
     'cargo test --workspace --locked --quiet --test node -- migrate_failover:: --ignored --test-threads 2'
+  $1 s3 3 shared 30m 'release weed' \
+    'Backups to SeaweedFS: the loss of all nodes, failovers and failing uploads' \
+    'cargo test --workspace --locked --quiet --test node -- transfer::s3:: --ignored --test-threads 2'
   $1 upgrade-first 3 shared 30m 'release git python3' \
     'A rolling upgrade from the first release' \
     'scripts/rolling-upgrade.sh --from a467455'

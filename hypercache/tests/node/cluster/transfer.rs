@@ -7,6 +7,7 @@ mod large;
 mod merge;
 mod offline;
 mod redis_8;
+mod s3;
 mod scheduled;
 
 use std::path::Path;
