@@ -7,11 +7,12 @@ usage() {
   cat <<'HELP'
 Usage: deploy-test.sh [--help]
 
-Validates the Kubernetes manifests against their schemas and starts nodes as the manifests specify.
+Validates the Kubernetes manifests and the rendered Helm chart against their schemas, checks the
+chart's configuration file, and starts nodes as the manifests specify.
 Then builds the Debian package and installs, checks and purges it in a private overlay of this
 machine's file system. Uses a debug build unless $BINARY names a binary.
 
-Requires root, cargo, python3 (with venv), ip, unshare, dpkg-deb and systemd-analyze.
+Requires root, cargo, python3 (with venv), helm, openssl, ip, unshare, dpkg-deb and systemd-analyze.
 HELP
 }
 
@@ -28,6 +29,22 @@ own_folder deploy
 
 install_python deploy/kubernetes/requirements.txt "$home/kubernetes"
 "$home/kubernetes/bin/kubernetes-validate" --strict deploy/kubernetes/{services,nodes,disruption}.yaml
+helm template cache deploy/helm/hypercache --values deploy/helm/test-values.yaml --output-dir "$folder" >"$folder/helm" 2>&1 ||
+  { cat "$folder/helm"; exit 1; }
+chart=$folder/hypercache/templates
+"$home/kubernetes/bin/kubernetes-validate" --strict "$chart"/{secret,configmap,services,nodes,disruption,zone-access}.yaml
+# The server must accept the chart's configuration, which names files in /run/secrets.
+sed '1,/^  config.yaml: |$/d' "$chart/configmap.yaml" >"$folder/config.yaml"
+scripts/certs.sh --folder "$folder/certs" tls >/dev/null
+# shellcheck disable=SC2016 # the inner shell expands it
+unshare --mount sh -euc '
+  mount -t tmpfs tmpfs /run
+  mkdir -p /run/secrets/hypercache
+  cp -r "$1/certs" /run/secrets/hypercache-tls
+  echo a-secret-for-this-test | tee /run/secrets/hypercache/password >/run/secrets/hypercache/cluster-secret
+  sed -i "s/^    cluster:$/&\n      announce: { host: pod }/" "$1/config.yaml"
+  "$2" check-config "$1/config.yaml"
+' - "$folder" "$node"
 "$home/kubernetes/bin/python" scripts/ci/kubernetes_test.py "$node" >"$folder/pods" || { cat "$folder/pods"; exit 1; }
 grep ' formed a cluster in ' "$folder/pods"
 

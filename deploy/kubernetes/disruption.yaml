@@ -1,10 +1,12 @@
-# With three nodes and a replication factor of 3, one node may be unavailable.
+# Generated from deploy/helm by scripts/kubernetes-manifests.sh. See docs/kubernetes.md.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: hypercache
-  labels: { app.kubernetes.io/name: hypercache }
+  labels:
+    app.kubernetes.io/name: hypercache
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: { app.kubernetes.io/name: hypercache }
+    matchLabels:
+      app.kubernetes.io/name: "hypercache"

@@ -1,18 +1,22 @@
+# Generated from deploy/helm by scripts/kubernetes-manifests.sh. See docs/kubernetes.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: hypercache
-  labels: { app.kubernetes.io/name: hypercache }
+  labels:
+    app.kubernetes.io/name: hypercache
 spec:
   serviceName: hypercache-nodes
   replicas: 3
   # Pods start in parallel because no node is ready until the cluster has formed, or without a quorum.
   podManagementPolicy: Parallel
   selector:
-    matchLabels: { app.kubernetes.io/name: hypercache }
+    matchLabels:
+      app.kubernetes.io/name: hypercache
   template:
     metadata:
-      labels: { app.kubernetes.io/name: hypercache }
+      labels:
+        app.kubernetes.io/name: hypercache
     spec:
       automountServiceAccountToken: false
       # The node does not use the variables that Kubernetes derives from services, such as
@@ -22,27 +26,46 @@ spec:
       # in-flight requests.
       terminationGracePeriodSeconds: 30
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
       topologySpreadConstraints:
         - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
+          topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
-            matchLabels: { app.kubernetes.io/name: hypercache }
+            matchLabels:
+              app.kubernetes.io/name: hypercache
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: hypercache
+              topologyKey: kubernetes.io/hostname
+            weight: 100
       containers:
         - name: hypercache
           image: hypercache
           env:
             - name: HYPERCACHE_NODE_ID
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - { name: HYPERCACHE_CONFIG, value: /etc/hypercache/config.yaml }
             - { name: HYPERCACHE_DATA_DIR, value: /var/lib/hypercache/data }
             - { name: HYPERCACHE_ANNOUNCE_HOST, value: $(HYPERCACHE_NODE_ID).hypercache-nodes }
+            # Sentinel and cluster clients connect to this name, also from other namespaces.
+            - name: HYPERCACHE_ANNOUNCE_CLIENT_HOST
+              value: $(HYPERCACHE_NODE_ID).hypercache-nodes.$(POD_NAMESPACE).svc
+            # Kubernetes 1.35 and later copy this label from the pod's node. Without it, the node has no zone.
+            - name: HYPERCACHE_CLUSTER_ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
           ports:
             - { name: resp, containerPort: 8080 }
             - { name: http, containerPort: 9080 }
@@ -60,12 +83,17 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
           resources:
-            requests: { cpu: "1", memory: 1536Mi }
-            limits: { memory: 1536Mi }
+            limits:
+              memory: 1536Mi
+            requests:
+              cpu: "1"
+              memory: 1536Mi
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/hypercache }
             - { name: config, mountPath: /etc/hypercache, readOnly: true }

@@ -39,8 +39,8 @@ def environment(spec, pod):
     for variable in spec["containers"][0]["env"]:
         value = variable.get("value")
         if value is None:
-            assert variable["valueFrom"] == {"fieldRef": {"fieldPath": "metadata.name"}}, variable
-            value = pod
+            fields = {"metadata.name": pod, "metadata.namespace": "cache", "metadata.labels['topology.kubernetes.io/zone']": f"zone-{pod[-1]}"}
+            value = fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
         for name, known in found.items():
             value = value.replace(f"$({name})", known)
         found[variable["name"]] = value
@@ -119,6 +119,8 @@ def check(pods):
     with Connection(f"{pods[0].host}:8080") as first, Connection(f"{pods[1].host}:8080") as second:
         for connection in (first, second):
             connection.ask("AUTH", SECRETS["password"])
+        assert first.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")[0].endswith(b".hypercache-nodes.cache.svc")
+        assert b"availability_zone:zone-1\r\n" in second.ask("INFO", "server")
         first.ask("SET", "greeting", "hello")
         assert second.ask("GET", "greeting") == b"hello"
         second.ask("MSETNX", *(word for number in range(20) for word in (f"key:{number}", "unsharded")))

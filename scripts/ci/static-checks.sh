@@ -56,6 +56,9 @@ fi
 if have promtool "dashboard tiles" && have python3 "dashboard tiles"; then
   python3 scripts/ci/dashboard_tiles_test.py
 fi
+if have helm "Helm chart" && have promtool "Helm chart" && have python3 "Helm chart"; then
+  scripts/ci/helm-test.sh
+fi
 if have amtool "Alertmanager configuration"; then
   amtool check-config prometheus/alertmanager.yml >/dev/null
 fi
