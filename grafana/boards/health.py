@@ -22,7 +22,9 @@ def findings(severity: str) -> str:
 
 def alerts(severity: str) -> str:
     """Leaves out the alerts that repeat a finding, and those of other programs that share the Prometheus server."""
-    return f'ALERTS{{alertstate="firing",severity="{severity}",alertname!~"Finding.*"}} and on (cluster) {UP}'
+    firing = f'alertstate="firing",severity="{severity}"'
+    without_targets = f'ALERTS{{{firing},alertname="AllNodesMissing"}}'
+    return f'ALERTS{{{firing},alertname!~"Finding.*"}} and on (cluster) {UP} or {without_targets}'
 
 
 def ranked(labels: str, warning: str, worse: str) -> str:

@@ -5,10 +5,10 @@ groups:
       # Kinds of finding that another alert already reports. Prometheus inhibits them, not Alertmanager: a finding
       # can outlast that alert by five minutes, and Alertmanager would page for it when the alert resolved.
       - record: cluster:hypercache_finding_covered:info
-        expr: group by (cluster) (last_over_time(ALERTS{alertname="NodeDown"}[6m]))
+        expr: group by (cluster) (last_over_time(ALERTS{alertname=~"NodeDown|NodeMissing"}[6m]))
         labels: { kind: node-missing }
       - record: cluster:hypercache_finding_covered:info
-        expr: group by (cluster) (last_over_time(ALERTS{alertname=~"NodeDown|NoLeader"}[6m]))
+        expr: group by (cluster) (last_over_time(ALERTS{alertname=~"NodeDown|NodeMissing|NoLeader"}[6m]))
         labels: { kind: redundancy-lost }
       - record: cluster:hypercache_finding_covered:info
         expr: group by (cluster) (last_over_time(ALERTS{alertname="NoLeader"}[6m]))

@@ -60,8 +60,8 @@ class Tiles(unittest.TestCase):
         def finding(severity, values="1x10"):
             return {series("hypercache_finding_active", kind="hot-key", severity=severity): values}
 
-        def alert(severity, state="firing", **labels):
-            return {series("ALERTS", alertname="X", alertstate=state, severity=severity, **labels): "1x10"}
+        def alert(severity, state="firing", name="X", **labels):
+            return {series("ALERTS", alertname=name, alertstate=state, severity=severity, **labels): "1x10"}
 
         self.expect({}, {query(tile): None})
         for text, inputs in [
@@ -74,6 +74,7 @@ class Tiles(unittest.TestCase):
             ("WARNING", healthy | alert("warning")),
             ("CRITICAL", healthy | finding("critical") | alert("warning")),
             ("CRITICAL", up | alert("page")),
+            ("CRITICAL", healthy | alert("page", name="AllNodesMissing", cluster="vanished")),
             ("NODE DOWN", healthy | {series("up", node="b"): "1x9 0"}),
             ("NODE DOWN", rules | {series("up"): "0x10"}),
         ]:
