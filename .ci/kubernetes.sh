@@ -1,9 +1,14 @@
 #!/usr/bin/env bash
 # Starts a Kubernetes of one node and runs scripts/kubernetes-drill.sh in it. Needs root on a Debian, and a Docker engine that has hypercache:local.
 # Network, processes and mounts are apart from the machine's own, and end with the script; files are in a folder that it removes. Arguments are the
-# drill's.
+# parts of the drill to run; the default is all. IMAGE names another image, and RELEASED_IMAGE the one from which the upgrade starts.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+image=${IMAGE:-hypercache:local}
+released_image=${RELEASED_IMAGE:-$image}
+# Not the default, so that nothing can rely on that.
+domain=drill.test
 
 fail() {
   echo "error: $*" >&2
@@ -14,9 +19,9 @@ fail() {
 prepare() {
   local packages=() command
   command -v micromamba >/dev/null 2>&1 || fail "micromamba is not installed"
-  docker image inspect hypercache:local >/dev/null 2>&1 || fail "Docker has no image hypercache:local"
+  docker image inspect "$image" "$released_image" >/dev/null || fail "Docker lacks an image"
   [ -x /usr/lib/cni/ptp ] || packages+=(containernetworking-plugins)
-  for command in containerd runc conntrack iptables openssl; do
+  for command in containerd runc conntrack iptables openssl curl; do
     command -v "$command" >/dev/null 2>&1 || packages+=("$command")
   done
   if [ ${#packages[@]} -gt 0 ]; then
@@ -28,13 +33,18 @@ prepare() {
   trap clean_up EXIT
   trap 'exit 130' INT TERM
   micromamba create --yes --quiet --prefix "$folder/programs" --override-channels --channel conda-forge \
-    kubernetes-{server,node,client}=1.34 etcd coredns >"$folder/micromamba.log" 2>&1 || { tail -n 5 "$folder/micromamba.log"; fail "the Kubernetes programs cannot be installed"; }
-  # What holds a pod's network. It only has to be there.
-  docker build --quiet --tag hypercache:pause - >/dev/null <<'IMAGE'
-FROM hypercache:local
+    kubernetes-{server,node,client}=1.34 kubernetes-helm etcd coredns >"$folder/micromamba.log" 2>&1 || { tail -n 5 "$folder/micromamba.log"; fail "the Kubernetes programs cannot be installed"; }
+  # One image holds each pod's network, and runs the chart's zone lookup with this machine's curl.
+  mkdir -p "$folder/pause/curl"
+  { command -v curl; ldd "$(command -v curl)" | grep -o '/[^ ]*'; } | xargs cp --dereference --target-directory "$folder/pause/curl"
+  printf '#!/bin/sh\nexec /opt/curl/ld-linux* --library-path /opt/curl /opt/curl/curl "$@"\n' | install /dev/stdin "$folder/pause/run-curl"
+  docker build --quiet --tag hypercache:pause --file - "$folder/pause" >/dev/null <<IMAGE
+FROM $image
+COPY curl /opt/curl
+COPY run-curl /usr/local/bin/curl
 ENTRYPOINT ["sleep", "infinity"]
 IMAGE
-  docker save --output "$folder/images.tar" hypercache:local hypercache:pause
+  docker save --output "$folder/images.tar" "$image" "$released_image" hypercache:pause
 }
 
 # shellcheck disable=SC2317 # the trap calls it
@@ -64,7 +74,7 @@ await() { # seconds, what, command ...
 
 # Within namespaces of its own.
 run_drill() {
-  local address=10.245.0.1
+  local address=10.245.0.1 part status=0
   export PATH=$folder/programs/bin:$PATH KUBECONFIG=$folder/kubeconfig
   # Some paths cannot be chosen.
   mount -t tmpfs tmpfs /run
@@ -78,17 +88,18 @@ run_drill() {
 
   start etcd etcd --data-dir "$folder/etcd"
   start apiserver kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir="$folder/certificates" --advertise-address="$address" \
-    --service-cluster-ip-range=10.96.0.0/16 --token-auth-file="$folder/tokens" --authorization-mode=AlwaysAllow \
+    --service-cluster-ip-range=10.96.0.0/16 --token-auth-file="$folder/tokens" --authorization-mode=RBAC \
     --service-account-issuer=https://kubernetes.default --service-account-key-file="$folder/key" --service-account-signing-key-file="$folder/key" \
-    --kubelet-preferred-address-types=InternalIP
+    --kubelet-preferred-address-types=InternalIP --feature-gates=PodTopologyLabelsAdmission=true
   start containerd containerd --config "$folder/containerd.toml"
   await 60 "containerd responds" ctr version
   ctr --namespace k8s.io images import "$folder/images.tar" >/dev/null
   await 60 "kube-apiserver is ready" kubectl get --raw /readyz
-  start controllers kube-controller-manager --kubeconfig="$KUBECONFIG" --service-account-private-key-file="$folder/key" --leader-elect=false
+  start controllers kube-controller-manager --kubeconfig="$KUBECONFIG" --service-account-private-key-file="$folder/key" --leader-elect=false \
+    --root-ca-file="$folder/certificates/apiserver.crt"
   start scheduler kube-scheduler --kubeconfig="$KUBECONFIG" --leader-elect=false
   start kubelet kubelet --config="$folder/kubelet.yaml" --kubeconfig="$KUBECONFIG" --root-dir="$folder/kubelet" --cert-dir="$folder/certificates" \
-    --hostname-override=node-1 --node-ip="$address"
+    --hostname-override=node-1 --node-ip="$address" --node-labels=topology.kubernetes.io/zone=zone-a
   # The limits of the connection table are the machine's.
   start proxy kube-proxy --kubeconfig="$KUBECONFIG" --hostname-override=node-1 --proxy-mode=iptables --cluster-cidr=10.244.0.0/16 \
     --conntrack-max-per-core=0 --conntrack-tcp-timeout-established=0 --conntrack-tcp-timeout-close-wait=0
@@ -96,7 +107,11 @@ run_drill() {
   kubectl apply --filename "$folder/volumes.yaml" >/dev/null
   await 60 "the node is ready" kubectl wait --for condition=Ready node/node-1 --timeout 1s
   echo "Kubernetes was ready after $SECONDS s"
-  scripts/kubernetes-drill.sh "$@"
+  [ $# -gt 0 ] || set -- operations upgrade chart
+  for part in "$@"; do
+    scripts/kubernetes-drill.sh --part "$part" --image "$image" --released-image "$released_image" --curl-image hypercache:pause || status=1
+  done
+  return "$status"
 }
 
 write_configuration() { # the node's address
@@ -136,16 +151,16 @@ failSwapOn: false
 enforceNodeAllocatable: []
 evictionHard: { memory.available: "0%", nodefs.available: "0%", imagefs.available: "0%" }
 clusterDNS: [$1]
-clusterDomain: cluster.local
+clusterDomain: $domain
 resolvConf: ""
 containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
 volumePluginDir: $folder/plugins
 FILE
   cat >"$folder/Corefile" <<FILE
-cluster.local {
+$domain {
   bind $1
   errors
-  kubernetes cluster.local {
+  kubernetes $domain {
     kubeconfig $folder/kubeconfig drill
     ttl 5
   }
@@ -158,7 +173,7 @@ cluster.local {
 }
 FILE
   local volume
-  for volume in 1 2 3 4; do
+  for volume in {1..12}; do
     install -d -m 0777 "$folder/volumes/$volume"
     cat <<FILE
 ---

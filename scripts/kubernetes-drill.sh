@@ -1,35 +1,50 @@
 #!/usr/bin/env bash
-# Runs the nodes of deploy/kubernetes in a Kubernetes, and does with them what operators do, while clients read and write.
+# Runs the plain manifests or the Helm chart in a Kubernetes cluster, and operates the nodes while clients read and write.
+# shellcheck disable=SC2034,SC2317 # the parts use these variables and functions
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
 usage() {
   cat <<'HELP'
-Usage: kubernetes-drill.sh [--image NAME] [--storage-class NAME] [--rate N] [--keep] [--help]
+Usage: kubernetes-drill.sh [--part NAME] [--image NAME] [--storage-class NAME] [--rate N] [--keep]
 
-Starts three nodes in a temporary namespace, performs a rolling restart, evicts and kills pods, and
-adds and removes a fourth node. Clients read and write through the service throughout. No request
-may fail during a planned operation, and no acknowledged write may be lost.
+Runs one part in temporary namespaces. Clients read and write through the service meanwhile. No
+request may fail during a planned operation, and no acknowledged write may be lost.
 
+  operations   starts deploy/kubernetes, performs a rolling restart, evicts and kills pods, and adds
+               and removes a fourth node
+  upgrade      applies deploy/kubernetes over the last release's manifests, then moves to the chart
+  chart        installs and upgrades three releases of the Helm chart: a cluster, a cluster with TLS
+               and no volumes, and a standalone node with scheduled backups
+
+  --part NAME            the part to run (default: operations)
   --image NAME           image that the Kubernetes nodes can pull (default: hypercache:local)
-  --storage-class NAME   storage class of the four 1 GiB volumes (default: the cluster's default)
+  --released-image NAME  image from which `upgrade` starts (default: that of --image)
+  --curl-image NAME      the zone.lookupImage of `chart` (default: the chart's)
+  --storage-class NAME   storage class of up to five 1 GiB volumes (default: the cluster's default)
   --rate N               client requests per second (default: 600)
-  --keep                 keep the namespace and print how to delete it
+  --keep                 keep the namespaces and print how to delete them
+  --help                 print this text
 
-Requires kubectl and a cluster with capacity for four pods of 0.1 CPU and 512 MiB each. Exits with
+Requires kubectl and a cluster with capacity for seven pods of 0.1 CPU and 512 MiB each. `upgrade`
+also requires git and helm. `chart` requires helm, openssl, permission to create a ClusterRole, and
+Kubernetes 1.35 or its feature PodTopologyLabelsAdmission, on nodes that have a zone. Exits with
 status 1 if any check fails.
 HELP
 }
 
-image=hypercache:local storage_class='' rate=600 keep=false
+part=operations image=hypercache:local released_image='' curl_image='' storage_class='' rate=600 keep=false
 while [ $# -gt 0 ]; do
   case $1 in
     --help | -h) usage; exit 0 ;;
     --keep) keep=true ;;
-    --image | --storage-class | --rate)
+    --part | --image | --released-image | --curl-image | --storage-class | --rate)
       [ $# -gt 1 ] || { echo "kubernetes-drill.sh: $1 requires a value (see --help)" >&2; exit 2; }
       case $1 in
+        --part) part=$2 ;;
         --image) image=$2 ;;
+        --released-image) released_image=$2 ;;
+        --curl-image) curl_image=$2 ;;
         --storage-class) storage_class=$2 ;;
         --rate) rate=$2 ;;
       esac
@@ -39,7 +54,15 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
-command -v kubectl >/dev/null 2>&1 || { echo "error: kubectl is not installed" >&2; exit 1; }
+case $part in
+  operations) programs=(kubectl) ;;
+  upgrade) programs=(kubectl helm git) ;;
+  chart) programs=(kubectl helm openssl) ;;
+  *) echo "kubernetes-drill.sh: unknown part $part (see --help)" >&2; exit 2 ;;
+esac
+for program in "${programs[@]}"; do
+  command -v "$program" >/dev/null 2>&1 || { echo "error: $program is not installed" >&2; exit 1; }
+done
 if ! answer=$(kubectl get --raw /readyz --request-timeout=10s 2>&1); then
   echo "error: kubectl cannot reach a cluster: ${answer##*$'\n'}" >&2
   exit 1
@@ -73,6 +96,7 @@ comes_true() { # command ...
 }
 
 kubectl create namespace "$namespace" >/dev/null
+kubectl label namespace "$namespace" pod-security.kubernetes.io/enforce=restricted >/dev/null
 folder=$(mktemp -d "${TMPDIR:-/tmp}/hypercache-drill.XXXXXX")
 # shellcheck disable=SC2317 # the trap calls it
 finish() {
@@ -84,15 +108,18 @@ finish() {
     k logs --selector app.kubernetes.io/name=hypercache --prefix --tail -1 |
       sed -nE 's/^\[pod.([^/]*)[^"]*"@timestamp":"([^"]*)","log.level":"(WARN|ERROR)","message":"([^"]*)"(.*"error.message":("[^"]*"))?.*/\2 \1 \3 \4 \6/p' |
       sort | tail -n 60 || true
+    # A node that rejects its configuration has no log yet, and neither has an init container.
+    k logs --selector app.kubernetes.io/name=hypercache --all-containers --ignore-errors --prefix --tail 10 | grep -v '"@timestamp"' || true
   fi
   [ -z "$load" ] || kill "$load" 2>/dev/null || true
   if $keep; then
-    echo "The namespace was kept. To delete it: kubectl delete namespace $namespace"
+    echo "The namespaces were kept. To delete them: kubectl delete --ignore-not-found namespace $namespace $namespace-client"
   else
     step "removing the namespace $namespace"
     # Else it waits as long as pods may take for an orderly end.
     k delete statefulsets,pods --all --grace-period 1 --timeout "${limit}s" >/dev/null || true
-    kubectl delete namespace "$namespace" --timeout "${limit}s" >/dev/null || code=1
+    [ "$part" != chart ] || kubectl delete --ignore-not-found clusterrole,clusterrolebinding "hypercache:$namespace:hypercache" >/dev/null || code=1
+    kubectl delete --ignore-not-found namespace "$namespace" "$namespace-client" --timeout "${limit}s" >/dev/null || code=1
   fi
   rm -rf "$folder"
   exit "$code"
@@ -101,12 +128,12 @@ trap finish EXIT
 trap 'exit 130' INT TERM
 
 # The manifests as they are, but for what a small cluster cannot give.
-cp -r "$root/deploy/kubernetes" "$folder/manifests"
 apply() {
   cat >"$folder/kustomization.yaml" <<OVERLAY
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [manifests]
+namespace: $namespace
 replicas: [{ name: hypercache, count: $replicas }]
 patches:
   - target: { kind: StatefulSet, name: hypercache }
@@ -121,10 +148,20 @@ OVERLAY
   k apply --kustomize "$folder" && k rollout status statefulset/hypercache --timeout "${limit}s"
 }
 
+# Installs or upgrades a release of the chart, with small pods and volumes.
+release() { # name, arguments of helm
+  local repository=${image%[:@]*} version=tag=${image##*:}
+  [[ $image != *@* ]] || repository=${image%@*} version=digest=${image#*@}
+  helm upgrade --install --namespace "$namespace" "$1" "$root/deploy/helm/hypercache" \
+    --set-string "image.repository=$repository,image.$version,persistence.storageClass=$storage_class" \
+    --set persistence.size=1Gi,resources.requests.cpu=100m,resources.limits.memory=512Mi "${@:2}" &&
+    k rollout status "statefulset/$1" --timeout "$((2 * limit))s"
+}
+
 # Whether all nodes that there should be are up, and each partition has all its copies, where they belong.
-is_whole() {
+is_whole() { # release
   local state
-  state=$(k exec hypercache-0 -- hypercache cluster status --json "${password[@]}") || { echo "$state"; return 1; }
+  state=$(k exec --container hypercache "$1-0" -- hypercache cluster status --json "${password[@]}") || { echo "$state"; return 1; }
   awk -v wanted="$replicas" '
     /^  "state": / && !/"ok"/ || /^  "misplaced": / && !/ 0,$/ { faults = faults $0 }
     /"alive": / { nodes++ }
@@ -140,7 +177,7 @@ is_whole() {
     }' <<<"$state"
 }
 # Ready pods matter too: a pod that is not ready has no endpoint in the service yet.
-is_whole_and_ready() { is_whole && k wait --for condition=Ready pod --selector app.kubernetes.io/name=hypercache --timeout 5s; }
+is_whole_and_ready() { is_whole hypercache && k wait --for condition=Ready pod --selector app.kubernetes.io/name=hypercache --timeout 5s; }
 becomes_whole() { comes_true is_whole_and_ready; }
 
 ask() { k exec client -- loadgen "$@"; }
@@ -200,124 +237,77 @@ under_load() { # pods that stop, or "any" where requests may fail; what, command
   sed -n '/^total \|^errors\|reads verified/s/^/      /p' "$folder/report"
 }
 
-step "three nodes in the namespace $namespace"
 random() { od -An -N 24 -t x1 /dev/urandom | tr -d ' \n'; }
-k create secret generic hypercache --from-literal=password="$(random)" --from-literal=cluster-secret="$(random)" >/dev/null
-succeeds "all pods are ready" apply
-[ "$failed" -eq 0 ] || exit 1
-# A pod is rejected until the controller has created the namespace's service account.
-comes_true k get serviceaccount default
-k apply --filename - >/dev/null <<CLIENT
+create_secret() {
+  k create secret generic hypercache --from-literal=password="$(random)" --from-literal=cluster-secret="$(random)" >/dev/null
+}
+run_client() { # namespace
+  # A pod is rejected until the controller has created the namespace's service account.
+  comes_true kubectl --namespace "$1" get serviceaccount default || return 1
+  kubectl --namespace "$1" create secret generic client --from-literal=password="$(password_of hypercache)" || return 1
+  kubectl --namespace "$1" apply --filename - <<CLIENT || return 1
 apiVersion: v1
 kind: Pod
 metadata: { name: client }
 spec:
   terminationGracePeriodSeconds: 1
   automountServiceAccountToken: false
+  securityContext: { runAsNonRoot: true, runAsUser: 10001, seccompProfile: { type: RuntimeDefault } }
   containers:
     - name: client
       image: "$image"
       command: [sleep, infinity]
+      securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
       env:
-        - { name: LOADGEN_PASSWORD, valueFrom: { secretKeyRef: { name: hypercache, key: password } } }
+        - { name: LOADGEN_PASSWORD, valueFrom: { secretKeyRef: { name: client, key: password } } }
 CLIENT
-succeeds "the client pod is ready" k wait --for condition=Ready pod/client --timeout "${limit}s"
-succeeds "the cluster is healthy" becomes_whole
-[ "$failed" -eq 0 ] || exit 1
-# The service's routes and DNS records appear some time after its pods are ready.
+  kubectl --namespace "$1" wait --for condition=Ready pod/client --timeout "${limit}s"
+}
+password_of() { k get secret "$1" --output 'go-template={{ .data.password | base64decode }}'; }
 accepts_connections() { k exec client -- timeout 3 bash -c "exec 3<>/dev/tcp/$1/8080"; }
-for host in hypercache hypercache-{0,1,2}.hypercache-nodes; do
-  succeeds "$host accepts connections" comes_true accepts_connections "$host"
-done
-succeeds "a sharded store is created" create_sharded_store
-succeeds "the cluster is healthy" becomes_whole
-for store in "${stores[@]}"; do
-  succeeds "the service accepts writes to the $store store" ask --target=hypercache:8080 --store="$store" "${kept[@]}" --mix=set=1
-done
-for node in hypercache-{0,1,2}; do
-  succeeds "$node serves all keys" all_are_there "$node"
-done
-stranger() { ! k exec client -- env -u LOADGEN_PASSWORD loadgen --target=hypercache:8080 --requests=1; }
-succeeds "a client without the password is rejected" stranger
-
-step "rolling restart after a configuration change"
-sed 's/max_memory: .*/max_memory: 900MB/' "$root/deploy/kubernetes/config.yaml" >"$folder/manifests/config.yaml"
-under_load 3 "all pods restarted" apply
-
-identity() { k get pod "$1" --output 'jsonpath={.metadata.uid}'; }
-# Between the old pod and the new one there is none, and `kubectl wait` fails on a pod that does not exist.
-is_another() {
-  local now
-  now=$(identity "$1") && [ -n "$now" ] && [ "$now" != "$2" ]
-}
-is_replaced() { # pod, identity of the one before
-  comes_true is_another "$@" && k wait --for condition=Ready "pod/$1" --timeout "${limit}s"
+# Starts a client beside the cluster, and ends the drill unless the cluster works.
+start_client() {
+  local host
+  [ "$failed" -eq 0 ] || exit 1
+  succeeds "the client pod is ready" run_client "$namespace"
+  succeeds "the cluster is healthy" becomes_whole
+  [ "$failed" -eq 0 ] || exit 1
+  # The service's routes and DNS records appear some time after its pods are ready.
+  for host in hypercache hypercache-{0,1,2}.hypercache-nodes; do
+    succeeds "$host accepts connections" comes_true accepts_connections "$host"
+  done
 }
 
-step "the disruption budget"
-evict() { # pod
-  k create --filename - --raw "/api/v1/namespaces/$namespace/pods/$1/eviction" <<EVICTION
-{ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": "$1", "namespace": "$namespace" } }
-EVICTION
-}
-evict_two() {
-  local told before
-  before=$(identity hypercache-1)
-  k wait --for 'jsonpath={.status.disruptionsAllowed}=1' poddisruptionbudget/hypercache --timeout "${limit}s" || return 1
-  evict hypercache-1 || return 1
-  if told=$(evict hypercache-2 2>&1) || [[ $told != *"disruption budget"* ]]; then
-    echo "the second pod: $told"
-    return 1
-  fi
-  is_replaced hypercache-1 "$before"
-}
-under_load 1 "only one pod can be evicted at a time" evict_two
-
-step "adding and removing a fourth node"
-replicas=4
-under_load 0 "the fourth node is ready" apply
-fewer() {
-  k exec hypercache-0 -- hypercache cluster leave hypercache-3 --wait "${limit}s" "${password[@]}" &&
-    apply && k wait --for delete pod/hypercache-3 --timeout "${limit}s" &&
-    comes_true k exec hypercache-0 -- hypercache cluster remove hypercache-3 "${password[@]}"
-}
-replicas=3
-under_load 1 "the fourth node is drained, stopped and removed" fewer
-
-step "the leader of the numbered databases is killed"
-leader=$(k exec hypercache-0 -- hypercache cluster status --json "${password[@]}" | awk -F '"' '
-  $2 == "name" { name = $4 }
-  $2 == "leader" { leader = $4 }
-  /^    }/ && name == "3/db" { print leader; name = "" }')
-[ -n "$leader" ] || { echo "FAIL  the partition 3/db has no leader"; exit 1; }
-restarts() { k get pod "$leader" --output 'jsonpath={.status.containerStatuses[0].restartCount}'; }
-has_restarted() { [ "$(restarts)" -gt "$1" ]; }
-killed() {
-  local before
-  before=$(restarts)
+# A client in another namespace.
+start_remote_client() { kubectl create namespace "$namespace-client" && run_client "$namespace-client"; }
+remote() { kubectl --namespace "$namespace-client" exec client -- "$@"; }
+# Prints the replies to inline commands, which it sends after the password, if there is one.
+send() { # host, port, password, command ...
+  local commands=(${3:+"AUTH $3"} "${@:4}" QUIT)
   # shellcheck disable=SC2016 # the shell in the pod expands it
-  k exec "$leader" -- bash -c 'for process in /proc/[0-9]*; do
-    [ "$(cat "$process/comm" 2>/dev/null)" != hypercache ] || kill -KILL "${process#/proc/}"
-  done'
-  comes_true has_restarted "$before" && k wait --for condition=Ready "pod/$leader" --timeout "${limit}s"
+  remote timeout 10 bash -c 'exec 3<>"/dev/tcp/$1/$2" && printf "%s\r\n" "${@:3}" >&3 && cat <&3' - "$1" "$2" "${commands[@]}" | tr -d '\r'
 }
-under_load any "the node restarted" killed
-
-step "a pod is force-deleted"
-deleted() {
-  local before
-  before=$(identity hypercache-2)
-  k delete pod hypercache-2 --force --grace-period 0
-  is_replaced hypercache-2 "$before"
+replies() { # a line of the replies, the arguments of send
+  local replies
+  replies=$(send "${@:2}" 2>&1)
+  grep --quiet --line-regexp --fixed-strings -- "$1" <<<"$replies" || { echo "expected $1 in: $replies"; return 1; }
 }
-under_load any "the pod was replaced" deleted
+writes_through_sentinel() { # release, port, password
+  local host port
+  # The reply is an array of two bulk strings.
+  read -r host port < <(send "$1.$namespace" "$2" "$3" 'SENTINEL GET-MASTER-ADDR-BY-NAME mymaster' |
+    awk '/^\*2$/ { at = NR } at && NR == at + 2 { host = $0 } at && NR == at + 4 { print host, $0 }')
+  replies "$host" "$host" "$port" "$3" "SET master $host" 'GET master'
+}
+# loadgen connects to each node that CLUSTER SLOTS names.
+reads_through_cluster_protocol() {
+  local report
+  report=$(remote loadgen --cluster --target="hypercache-0.hypercache-nodes.$namespace:8180" "${kept[@]}" --mix=get=1 2>&1)
+  [[ $report == *"hit ratio 100.00 %"* ]] || { echo "$report"; return 1; }
+}
 
-step "keys written at the start"
-for node in hypercache-{0,1,2}; do
-  # DNS may still have the address of a pod that was replaced.
-  succeeds "$node accepts connections" comes_true accepts_connections "$node.hypercache-nodes"
-  succeeds "$node serves all keys" all_are_there "$node"
-done
+# shellcheck disable=SC1090 # each part is checked by itself
+source "$root/scripts/ci/kubernetes/$part.sh"
 
-printf '\nKubernetes drill: %s passed, %s failed, %s s\n' "$passed" "$failed" "$SECONDS"
+printf '\nKubernetes drill (%s): %s passed, %s failed, %s s\n' "$part" "$passed" "$failed" "$SECONDS"
 [ "$failed" -eq 0 ]
