@@ -41,6 +41,7 @@ package_of() { # need
     node | npm) echo conda-forge nodejs=22 node npm npx ;;
     go) echo conda-forge go-nocgo=1.26 go ;;
     weed) echo conda-forge seaweedfs=4.18 weed ;;
+    helm) echo conda-forge kubernetes-helm=4 helm ;;
     actionlint) echo conda-forge actionlint actionlint ;;
     redis-7.0) echo debian redis-server ;;
     redis-cli) echo debian redis-tools ;;

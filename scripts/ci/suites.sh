@@ -41,8 +41,8 @@ each_suite() {
   $1 clients 2 shared 30m "release $runtimes sidekiq chromium redis-7.0 redis-cli curl openssl" \
     'Client libraries, applications and the console' \
     'scripts/compat.sh'
-  $1 lint 2 shared 20m 'git python3 venv node npm shellcheck cargo-deny bsdtar perl promtool-3 amtool compose actionlint redis-7.0' \
-    'Licences; scripts, workflows, dashboards, alert rules and compose files' \
+  $1 lint 2 shared 20m 'git python3 venv node npm shellcheck cargo-deny bsdtar perl promtool-3 amtool helm compose actionlint redis-7.0' \
+    'Licences; scripts, workflows, dashboards, alert rules, the Helm chart and compose files' \
     'nice scripts/ci/static-checks.sh'
   $1 upgrade 2 shared 30m 'release git python3' \
     'A rolling upgrade from the last release' \
@@ -75,8 +75,8 @@ each_suite() {
   $1 console 3 shared 20m 'release node npm chromium openssl' \
     'A past leak is found and repaired in the console, after a rolling restart' \
     'scripts/compat.sh console-drill'
-  $1 deploy 3 shared 20m 'release root python3 venv ip dpkg-deb systemd-analyze' \
-    'The Kubernetes manifests and the Debian package' \
+  $1 deploy 3 shared 20m 'release root python3 venv helm openssl ip dpkg-deb systemd-analyze' \
+    'The Kubernetes manifests, the Helm chart and the Debian package' \
     'scripts/deploy-test.sh'
   # shellcheck disable=SC2016 # the suite's shell expands it
   $1 redis-suite 3 shared 30m 'release python3 tclsh redis-cli apt-get' \
@@ -154,8 +154,8 @@ each_suite() {
   $1 memory 3 alone 20m 'release root python3' \
     'Full nodes in memory cgroups' \
     'scripts/memory-drill.sh --smoke --seed 1'
-  $1 kubernetes 3 alone 20m 'image root micromamba apt-get ip' \
-    'Restarts, evictions and scaling in a real Kubernetes' \
+  $1 kubernetes 3 alone 30m 'image root git micromamba apt-get ip' \
+    'Restarts, evictions, scaling, upgrades and the Helm chart in a real Kubernetes' \
     '.ci/kubernetes.sh'
   $1 demo 3 alone 15m 'release python3 venv prometheus' \
     'The dashboard load meets both SLOs' \
