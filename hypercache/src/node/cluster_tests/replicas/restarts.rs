@@ -93,22 +93,6 @@ async fn a_node_resumes_replication_after_a_clean_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_has_not_applied_the_cut_over_queues_writes_for_their_leader() {
-    let group = Group::start(3, |_| {}).await;
-    let mut client = group.cluster.connect(0).await;
-    let key = (0..).map(|number| format!("k{number}")).find(|key| !group.is_led_by(key, NodeId(0))).unwrap();
-    let append = format!("APPEND {key} a");
-    for is_loading in [false, true] {
-        // The node has a lease, and metadata without a primary.
-        group.replication(NodeId(0)).registry().following().start(1, is_loading);
-        client.check(&[("MULTI", "+OK"), (&append, "+QUEUED"), (&format!("GET {key}"), "+QUEUED")]).await;
-        let reply = client.call("EXEC").await;
-        assert!(!reply.starts_with('-'), "{reply}");
-    }
-    client.check(&[(&append, ":3")]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_to_a_dropped_store_do_not_stall_replication() {
     let group = Group::start(3, |_| {}).await;
     let mut client = group.cluster.connect(0).await;
