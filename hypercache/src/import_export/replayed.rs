@@ -8,7 +8,9 @@ use crate::admin::NodeState;
 use crate::clock::unix_millis;
 use crate::config::Config;
 use crate::config::MemoryLimit;
+use crate::config::Overrides;
 use crate::config::database;
+use crate::config::environment;
 use crate::import_export::Transfer;
 use crate::import_export::import::load;
 use crate::keyspace::key::HashSeed;
@@ -38,7 +40,9 @@ pub fn limit_memory() {
 
 /// Loads Redis data files into a temporary node that has no listeners and no data directory.
 pub fn replay_in_memory(from: &Path, progress: Progress<'_>) -> Result<Box<dyn Dataset>, String> {
-    let mut config = Config::default();
+    let renames = environment::of_process().filter(|(name, _)| name == environment::RENAMES_VARIABLE);
+    let mut config =
+        Config::load(&Overrides::default(), renames).map_err(|errors| errors.to_string())?.config;
     (config.telemetry.log.stdout, config.telemetry.log.files) = (false, false);
     let (telemetry, guard) = start_telemetry(&config).map_err(|error| error.to_string())?;
     let state =

@@ -21,6 +21,8 @@ use thiserror::Error;
 
 use crate::config::Config;
 use crate::config::PersistenceMode;
+use crate::config::Rename;
+use crate::config::environment::RENAMES_VARIABLE;
 use crate::node::persistence;
 use crate::persistence::DataDir;
 use crate::persistence::data_dir::DataDirError;
@@ -150,6 +152,8 @@ async fn stage(config: &Config, from: &Path, staging: &Path) -> io::Result<ExitS
     fs::write(&file, import_config(config, staging.join("data")).to_yaml())?;
     let mut command = Command::new(std::env::current_exe()?);
     command.env_clear().arg0("hypercache").arg("import").arg("--config").arg(file).arg("--").arg(from);
+    // The file must not contain the new names.
+    command.env(RENAMES_VARIABLE, Rename::to_variable(&config.security.renamed_commands));
     // Standard output is for log lines.
     let mut importer = Importer(command.stdin(Stdio::null()).stdout(io::stderr()).spawn()?);
     loop {

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use hypercache_test_support::Client;
 use hypercache_test_support::FREE_PORTS;
+use hypercache_test_support::Outcome;
 use hypercache_test_support::TestNode;
 use hypercache_test_support::hypercache;
 use hypercache_test_support::temp_dir;
@@ -179,6 +180,11 @@ fn import_bulk_jobs_backups_and_restores_use_disabled_commands() {
     wait_until(&format!("the job has deleted its key: {started}"), || node.query("EXISTS job") == "0");
     let archive = directory.path().join("backup").display().to_string();
     node.cli(&["backup", &archive]).success();
+    let other = TestNode::start();
+    let mut import = hypercache(directory.path());
+    import.args(["import", "appendonly.aof", "--url", &format!("http://{}", other.http)]);
+    Outcome::of(import.env("HYPERCACHE_RENAMED_COMMANDS", "SET hushset DEL ''")).success();
+    assert_eq!(other.query("GET a"), "1");
     let restored = TestNode::spawn(server(empty.path()).args(flags()));
     restored.cli(&["restore", &archive]).success();
     assert_eq!([restored.query("MGET a b gone job"), restored.query("LRANGE l 0 -1")], ["1\n2\n\n", "x\ny"]);

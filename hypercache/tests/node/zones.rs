@@ -8,7 +8,7 @@ fn check_replies(mut client: Client) {
     assert_eq!(client.query("CONFIG GET availability-zone"), "availability-zone\neu-1a");
     assert!(client.query("INFO server").contains("\r\navailability_zone:eu-1a\r\n"));
     assert!(client.query("HELLO").ends_with("\navailability_zone\neu-1a"));
-    assert!(client.query("CONFIG SET availability-zone b; HELLO 3").ends_with("\navailability_zone\nb"));
+    assert!(client.query("CONFIG SET availability-zone b; HELLO").ends_with("\navailability_zone\nb"));
     client.command(&["CONFIG", "SET", "availability-zone", ""]);
     assert!(client.query("INFO server").contains("\r\navailability_zone:\r\n"));
     assert!(!client.query("HELLO").contains("availability"));

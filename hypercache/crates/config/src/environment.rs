@@ -43,6 +43,9 @@ pub const CONFIG_VARIABLE: &str = "HYPERCACHE_CONFIG";
 /// The variable that names the directory in which `redis-server` would have been started.
 const REDIS_DIR_VARIABLE: &str = "HYPERCACHE_REDIS_DIR";
 
+/// The variable for `security.renamed_commands`.
+pub const RENAMES_VARIABLE: &str = "HYPERCACHE_RENAMED_COMMANDS";
+
 /// For tests: a node that has this variable starts as after `DEBUG COMPRESSION FORCE`.
 pub const FORCE_COMPRESSION_VARIABLE: &str = "HYPERCACHE_DEBUG_FORCE_COMPRESSION";
 
@@ -129,6 +132,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_REQUIREPASS", "security.requirepass"),
     ("HYPERCACHE_REQUIREPASS_FILE", "security.requirepass_file"),
     ("HYPERCACHE_USERS_FILE", "security.users_file"),
+    (RENAMES_VARIABLE, "security.renamed_commands"),
     ("HYPERCACHE_PROTECTED_MODE", "security.protected_mode"),
     ("HYPERCACHE_ALLOWED_HOSTS", "security.allowed_hosts"),
     ("HYPERCACHE_ENABLE_DEBUG_COMMAND", "security.enable_debug_command"),

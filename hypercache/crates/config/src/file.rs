@@ -21,7 +21,6 @@ use super::REPLICATION_FACTORS;
 use super::RecoverTo;
 use super::Recovery;
 use super::RedisVersion;
-use super::Rename;
 use super::RequireTls;
 use super::Secret;
 use super::TracingMode;
@@ -37,6 +36,7 @@ use super::read::Reader;
 use super::read::boolean;
 use super::read::join;
 use super::read::section;
+use super::rename::Renames;
 use super::units::HumanDuration;
 use super::units::Size;
 use super::units::SizeOrShare;
@@ -241,7 +241,7 @@ section! {
         requirepass_file: PathBuf,
         users_file: PathBuf,
         users: Vec<User>,
-        renamed_commands: Vec<Rename>,
+        renamed_commands: Renames,
         protected_mode: bool,
         allowed_hosts: Names,
         max_auth_failures: u32,

@@ -178,7 +178,8 @@ fn load_redis(
     }
     given.cache.get_or_insert_default().parameters = Some(Parameters(redis.parameters));
     let security = given.security.get_or_insert_default();
-    (security.users, security.renamed_commands) = (Some(redis.users), Some(redis.renames));
+    security.users = Some(redis.users);
+    security.renamed_commands.get_or_insert_default().0.extend(redis.renames);
     let (config, warnings) = finish(given, reader, warnings)?;
     Ok(Loaded { config, warnings, source: arguments.file.clone().map_or(Source::Defaults, Source::File) })
 }

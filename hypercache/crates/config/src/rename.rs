@@ -5,6 +5,7 @@ use crate::read::Read;
 use crate::read::Reader;
 use crate::redis_syntax;
 use crate::yaml::Node;
+use crate::yaml::Value;
 
 /// Gives a command another name, or disables it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,6 +24,12 @@ impl Rename {
         Ok(Self { from: Secret(from.clone()), to: Secret(to.clone()) })
     }
 
+    /// The entries as the value of `HYPERCACHE_RENAMED_COMMANDS`, including the new names.
+    pub fn to_variable(all: &[Self]) -> String {
+        let words = all.iter().flat_map(|rename| [&rename.from.0, &rename.to.0]);
+        Vec::from_iter(words.map(|word| redis_syntax::quote(word))).join(" ")
+    }
+
     /// Entries that disable each renamed command, so that they reveal no new name and admit no old one.
     pub(crate) fn without_new_names(all: &[Self]) -> Vec<String> {
         let is_original = |(index, rename): &(usize, &Self)| {
@@ -39,5 +46,21 @@ impl Read for Rename {
         let words = redis_syntax::split(line.as_bytes()).and_then(redis_syntax::to_text);
         let rename = words.and_then(|words| Self::of_words(&words));
         rename.map_err(|message| reader.refuse(node, path, message)).ok()
+    }
+}
+
+/// A list of entries, or all their words in one string, as in a variable.
+#[derive(Debug, Default)]
+pub struct Renames(pub Vec<Rename>);
+
+impl Read for Renames {
+    fn read(node: &Node, path: &str, reader: &mut Reader) -> Option<Self> {
+        let (Value::Text(text) | Value::Untyped(text)) = &node.value else {
+            return Vec::read(node, path, reader).map(Self);
+        };
+        let words = redis_syntax::split(text.as_bytes()).and_then(redis_syntax::to_text);
+        let renames =
+            words.and_then(|words| words.chunks(2).map(Rename::of_words).collect::<Result<Vec<_>, _>>());
+        renames.map(Self).map_err(|message| reader.refuse(node, path, message)).ok()
     }
 }

@@ -76,7 +76,7 @@ pub fn resolve(file: File, findings: &mut Findings) -> Config {
     set_time(&mut config.security.auth_timeout, security.auth_timeout);
     config.security.users_file = security.users_file.clone().filter(|path| !path.as_os_str().is_empty());
     set(&mut config.security.users, security.users.take());
-    set(&mut config.security.renamed_commands, security.renamed_commands.take());
+    set(&mut config.security.renamed_commands, security.renamed_commands.take().map(|renames| renames.0));
     tls::resolve(&mut config.security.tls, security.tls.take().unwrap_or_default());
     config.security.requirepass = password(security, findings);
     telemetry(&mut config, file.telemetry.unwrap_or_default(), findings);

@@ -124,8 +124,11 @@ fn stores_inherit_the_eviction_policy_and_ttl_unless_they_set_their_own() {
 fn the_replication_factor_takes_effect_only_in_a_cluster() {
     let file = File::new("stores: {a: {replication_factor: 3}, b: {replication_factor: 2}}");
     for (clustered, factors, warnings) in [("no", [1, 1, 1], 1), ("yes", [1, 3, 2], 0)] {
-        let found =
-            Config::load(&file.flags(), environment(&[("HYPERCACHE_CLUSTER_ENABLED", clustered)])).unwrap();
+        let found = Config::load(
+            &file.flags(),
+            environment(&[("HYPERCACHE_CLUSTER_ENABLED", clustered), ("HYPERCACHE_CLUSTER_SHARDED", "yes")]),
+        )
+        .unwrap();
         assert!(found.config.stores.iter().map(|store| store.replication_factor).eq(factors));
         assert_eq!(found.warnings.len(), warnings);
     }

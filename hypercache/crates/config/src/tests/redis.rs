@@ -199,6 +199,10 @@ fn renames_keep_their_order_and_print_as_disabled_commands() {
         Vec::from_iter(config.security.renamed_commands.iter().map(|it| format!("{}>{}", it.from.0, it.to.0)))
     };
     assert_eq!(pairs(&config), ["CONFIG>hunter2", "KEYS>", "HUNTER2>hunter3"]);
+    let variable = Rename::to_variable(&config.security.renamed_commands);
+    let loaded =
+        Config::load(&Overrides::default(), environment(&[("HYPERCACHE_RENAMED_COMMANDS", &variable)]));
+    assert_eq!(pairs(&loaded.unwrap().config), pairs(&config));
     assert!(!format!("{config:?}{}", config.to_yaml()).to_lowercase().contains("hunter"));
     assert_eq!(pairs(&File::new(&config.to_yaml()).load().unwrap().config), ["CONFIG>", "KEYS>"]);
 }
