@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hypercache_config::memory_limit::DATA_PERCENT;
+use hypercache_config::memory_limit::data_at;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::Serialize;
@@ -13,10 +15,6 @@ use crate::life_cycle::Condition;
 use crate::life_cycle::Phase;
 use crate::map::PartitionId;
 
-/// Data may take this share of a process's memory limit, less the overhead. It is where memory pressure stops evicting.
-const DATA_PERCENT: u64 = 80;
-/// The memory that a process needs besides its data. Capped at a quarter of its limit.
-const OVERHEAD_BYTES: u64 = 32 << 20;
 /// An assigned replica may exceed the process's capacity by this fraction, as writes can.
 const SLACK_DIVISOR: u64 = 32;
 
@@ -52,8 +50,7 @@ pub struct Limits {
 impl Limits {
     /// The data that brings the process to this share of its limit.
     pub fn data_at(&self, percent: u64) -> u64 {
-        let data = |limit: u64| (limit / 100 * percent).saturating_sub(OVERHEAD_BYTES.min(limit / 4));
-        self.process.map_or(u64::MAX, data)
+        self.process.map_or(u64::MAX, |limit| data_at(limit, percent))
     }
 
     /// The data that the process can hold now, whatever `max_memory` is.

@@ -19,6 +19,16 @@ use super::units::Size;
 
 /// The headroom for buffers between a derived `cache.max_memory` and the first memory pressure level.
 const OVERHEAD_BYTES: u64 = 64 << 20;
+/// The least memory that a process needs besides its data. Capped at a quarter of its limit.
+const OVERHEAD_BYTES_MIN: u64 = 32 << 20;
+/// Data may bring a process to this share of its limit. It is where memory pressure stops evicting.
+pub const DATA_PERCENT: u64 = 80;
+
+/// The data that brings a process to `percent` of its memory limit.
+#[inline]
+pub fn data_at(limit: u64, percent: u64) -> u64 {
+    (limit / 100 * percent).saturating_sub(OVERHEAD_BYTES_MIN.min(limit / 4))
+}
 
 /// `node.memory_limit`. `cache.max_memory` has the same syntax.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

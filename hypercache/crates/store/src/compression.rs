@@ -25,6 +25,8 @@ use std::time::Duration;
 use std::time::Instant;
 
 use hypercache_config::ValueCompression;
+use hypercache_config::memory_limit::DATA_PERCENT;
+use hypercache_config::memory_limit::data_at;
 use hypercache_data::keyspace::compression::Batch;
 use hypercache_data::keyspace::compression::FEATURE_LEVEL;
 use hypercache_data::keyspace::compression::Goal;
@@ -37,10 +39,6 @@ use crate::Store;
 
 /// The most changes that wait to be reported.
 const CHANGES_MAX: usize = 64;
-
-/// Without a lower limit, data may take this share of the process's memory, less `PROCESS_OVERHEAD_BYTES`.
-const PROCESS_PERCENT: u64 = 80;
-const PROCESS_OVERHEAD_BYTES: u64 = 32 << 20;
 
 /// The figures of a store, or the sum of several.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -263,7 +261,7 @@ impl Registry {
     fn data_limit_bytes(&self) -> u64 {
         let of_process = match self.pressure().limit().bytes {
             0 => u64::MAX,
-            limit => (limit / 100 * PROCESS_PERCENT).saturating_sub(PROCESS_OVERHEAD_BYTES.min(limit / 4)),
+            limit => data_at(limit, DATA_PERCENT),
         };
         or_unlimited(self.eviction_target_bytes()).min(of_process)
     }
