@@ -14,18 +14,8 @@ pub use schedule::Schedule;
 
 use crate::cluster::NAME_BYTES_MAX;
 use crate::cluster::is_name;
+use crate::file::BackupSection;
 use crate::notice::Findings;
-use crate::read::section;
-
-section! {
-    BackupSection {
-        schedule: String,
-        destination: String,
-        keep: usize,
-        name: String,
-        s3: s3::S3Section,
-    }
-}
 
 /// The settings of scheduled backups.
 #[derive(Debug, Clone, PartialEq)]
@@ -50,14 +40,7 @@ impl Default for Backup {
 
 pub(super) fn resolve(section: BackupSection, findings: &mut Findings) -> Backup {
     let (schedule, destination) = (given(section.schedule), given(section.destination));
-    match (&schedule, &destination) {
-        (Some(_), None) => findings.fault(
-            "backup.destination",
-            "is missing: backup.schedule needs a directory or s3://bucket/prefix",
-        ),
-        (None, Some(_)) => findings.warn("backup.destination", "has no effect without backup.schedule"),
-        _ => {}
-    }
+    let is_given = (schedule.is_some(), destination.is_some());
     let backup = Backup {
         schedule: schedule
             .and_then(|text| text.parse().map_err(|error| findings.fault("backup.schedule", error)).ok()),
@@ -68,6 +51,14 @@ pub(super) fn resolve(section: BackupSection, findings: &mut Findings) -> Backup
         name: given(section.name),
         s3: s3::resolve(section.s3.unwrap_or_default(), findings),
     };
+    match is_given {
+        (true, false) => findings.fault(
+            "backup.destination",
+            "is missing: backup.schedule needs a directory or s3://bucket/prefix",
+        ),
+        (false, true) => findings.warn("backup.destination", "has no effect without backup.schedule"),
+        _ => {}
+    }
     if let Some(name) = backup.name.as_ref().filter(|name| !is_name(name)) {
         let message = format!(
             "is {name:?}, must be 1 to {NAME_BYTES_MAX} letters, digits, `-`, `_` or `.`, starting with a letter or digit"

@@ -28,7 +28,6 @@ use super::User;
 use super::ValueCompression;
 use super::address::Listen;
 use super::address::Permissions;
-use super::backup::BackupSection;
 use super::parameters::Parameters;
 use super::read::Names;
 use super::read::Read;
@@ -59,6 +58,32 @@ section! {
         backup: BackupSection,
         security: SecuritySection,
         telemetry: TelemetrySection,
+    }
+}
+
+section! {
+    BackupSection {
+        schedule: String,
+        destination: String,
+        keep: usize,
+        name: String,
+        s3: S3Section,
+    }
+}
+
+section! {
+    S3Section {
+        endpoint: String,
+        region: String,
+        path_style: bool,
+        ca_cert_file: PathBuf,
+        timeout: HumanDuration,
+        access_key_id: Secret,
+        access_key_id_file: PathBuf,
+        secret_access_key: Secret,
+        secret_access_key_file: PathBuf,
+        session_token: Secret,
+        session_token_file: PathBuf,
     }
 }
 

@@ -28,9 +28,15 @@ pub struct Download {
 impl Bucket {
     /// Fails with `NotFound` if there is no such object.
     pub fn download(&self, key: &str) -> io::Result<Download> {
-        // Unlike `HEAD`, `GET` explains a failure. Dropping the response ends it.
-        let meta = self.run("read", key, self.store().get_opts(&path(key)?, GetOptions::default()))?.meta;
-        Ok(Download { bucket: self.clone(), key: key.to_owned(), meta, position: 0, chunk: Bytes::new() })
+        let path = path(key)?;
+        // Unlike `HEAD`, `GET` explains a failure. Dropping the response for a large object ends it.
+        let (meta, chunk) = self.run("read", key, async {
+            let response = self.store().get_opts(&path, GetOptions::default()).await?;
+            let meta = response.meta.clone();
+            let chunk = if meta.size <= RANGE_BYTES { response.bytes().await? } else { Bytes::new() };
+            Ok((meta, chunk))
+        })?;
+        Ok(Download { bucket: self.clone(), key: key.to_owned(), meta, position: chunk.len() as u64, chunk })
     }
 }
 

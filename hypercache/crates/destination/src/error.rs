@@ -37,6 +37,9 @@ fn explain(text: &str, endpoint: Option<&str>) -> String {
         (Some("NoSuchBucket"), _) => "; create the bucket",
         (Some("RequestTimeTooSkewed"), _) => "; check this machine's clock",
         (Some("AuthorizationHeaderMalformed"), _) => "; check the region",
+        (Some("AccessDenied"), _) => {
+            "; check the S3 credentials and their permissions, and that the bucket exists"
+        }
         (_, Some("401 Unauthorized" | "403 Forbidden")) => "; check the S3 credentials and their permissions",
         (None, None) if text.contains("certificate") => "; check backup.s3.ca_cert_file or AWS_CA_BUNDLE",
         _ => "",

@@ -94,7 +94,7 @@ impl<'a> LimitedOutput<'a> {
         match &self.target {
             Target::File(_, false) => Ok(()),
             Target::File(output, true) => {
-                let disk = rustix::fs::fstatvfs(output.file())?;
+                let disk = rustix::fs::statvfs(output.path())?;
                 let reserve = DISK_RESERVE_BYTES.min(disk.f_blocks * disk.f_frsize / 10);
                 if disk.f_bavail * disk.f_frsize >= reserve {
                     return Ok(());

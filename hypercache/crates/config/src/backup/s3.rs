@@ -5,29 +5,13 @@ use std::time::Duration;
 
 use crate::Secret;
 use crate::backup::given;
+use crate::file::S3Section;
 use crate::notice::Findings;
-use crate::read::section;
 use crate::secret::secret_of_file;
 use crate::units::HumanDuration;
 
 const ENDPOINT_EXPECTED: &str = "must be http://host[:port] or https://host[:port], without credentials";
 const REGION_EXPECTED: &str = "must be a region name, such as us-east-1";
-
-section! {
-    S3Section {
-        endpoint: String,
-        region: String,
-        path_style: bool,
-        ca_cert_file: PathBuf,
-        timeout: HumanDuration,
-        access_key_id: Secret,
-        access_key_id_file: PathBuf,
-        secret_access_key: Secret,
-        secret_access_key_file: PathBuf,
-        session_token: Secret,
-        session_token_file: PathBuf,
-    }
-}
 
 impl S3Section {
     /// Removes the secrets that a higher layer replaces, whether each is inline or in a file.

@@ -31,6 +31,11 @@ use crate::scheduled_backups::logged;
 use crate::scheduled_backups::schedule;
 use crate::scheduled_backups::wait_for_failure;
 
+/// Nodes that a busy machine makes neither fail over nor shed load.
+fn patient() -> ClusterBuilder {
+    Cluster::builder().yaml("{cluster: {election_timeout: 5s}, network: {max_queue_delay: 0}}")
+}
+
 /// 256 KB that do not compress.
 fn noise(seed: u64) -> Vec<u8> {
     let mut value = vec![0; 256 << 10];
@@ -80,7 +85,7 @@ fn lose_all_nodes(is_sharded: bool) {
     let server = Seaweed::start();
     let files = server.authority.sign(&["node-1", "node-2", "node-3"]);
     let paths = [server.authority.file(), files.cert, files.key].map(|path| path.display().to_string());
-    let builder = Cluster::builder().factor(2).sharded(is_sharded).persistence("aof+snapshot");
+    let builder = patient().factor(2).sharded(is_sharded).persistence("aof+snapshot");
     let builder = builder.flags(&["--tls-cluster", "true", "--tls-ca-cert-file", &paths[0]]);
     let builder = builder.flags(&["--tls-cert-file", &paths[1], "--tls-key-file", &paths[2]]);
     let mut cluster = with_schedule(builder, server.address(), "2s").start();
@@ -165,6 +170,10 @@ fn the_subcommands_take_urls_and_explain_failures() {
     stalled.signal(Signal::INT);
     assert!(!stalled.wait_for_exit().success());
     wait_until("no parts are left", || server.uploads() == 0);
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut impatient = server.command(&backup);
+    impatient.envs(variables(silent.local_addr().unwrap())).env("HYPERCACHE_BACKUP_S3_TIMEOUT", "200ms");
+    refused(&mut impatient, "timed out");
     assert_eq!(server.archives(), [("unknown".to_owned(), archive.clone())]);
     assert!(server.cli(&format!("restore {archive} --verify-only")).success().contains("44 keys"));
 }
@@ -174,9 +183,8 @@ fn the_subcommands_take_urls_and_explain_failures() {
 fn a_disturbed_backup_leaves_nothing_behind_and_deletes_nothing() {
     let server = Seaweed::start();
     let proxy = Proxy::start(server.address(), Fault::None);
-    let builder = with_schedule(Cluster::builder().standalone(), proxy.address, "1s").persistence("aof_only");
-    let mut nodes =
-        builder.env("HYPERCACHE_BACKUP_KEEP", "1").env("HYPERCACHE_BACKUP_S3_TIMEOUT", "3s").start();
+    let builder = with_schedule(patient().standalone(), proxy.address, "1s").persistence("aof_only");
+    let mut nodes = builder.env("HYPERCACHE_BACKUP_KEEP", "1").start();
     write_noise(&mut nodes[0].client(), 11);
     wait_for_new_backup(&mut nodes[0].client());
     let verified = || server.archives().into_iter().filter(|it| it.0 == "verified").collect::<Vec<_>>();
@@ -209,7 +217,7 @@ fn a_disturbed_backup_leaves_nothing_behind_and_deletes_nothing() {
 
 /// A cluster with data, whose first scheduled backup is stalled. Also returns the node that runs it.
 fn stalled_cluster(proxy: &Proxy) -> (Cluster, usize) {
-    let mut cluster = Cluster::builder().faults().factor(3).persistence("aof_only").start();
+    let mut cluster = patient().faults().factor(3).persistence("aof_only").start();
     write_noise(&mut cluster[0].client(), 11);
     cluster.stop_all();
     cluster.configure(|builder| with_schedule(builder, proxy.address, "366d"));
@@ -269,7 +277,7 @@ fn an_isolated_node_abandons_its_backup_and_does_not_compete_when_it_returns() {
 fn parts_are_replaced_when_a_partition_is_read_again() {
     let server = Seaweed::start();
     let proxy = Proxy::start(server.address(), Fault::Stall);
-    let mut cluster = Cluster::builder().factor(3).sharded(false).start();
+    let mut cluster = patient().factor(3).sharded(false).start();
     // More than the sockets between the leader and the subcommand can hold.
     write_noise(&mut cluster[0].client(), 40);
     let leader = cluster.leader_of("default", 0);
