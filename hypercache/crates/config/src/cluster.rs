@@ -11,6 +11,7 @@ use super::file::AnnounceSection;
 use super::file::ClusterSection;
 use super::file::ReplicationFactor;
 use super::notice::Findings;
+use super::notice::Notice;
 use super::read::Names;
 use super::read::set;
 use super::read::set_time;
@@ -141,7 +142,7 @@ pub(super) fn resolve(cluster: &mut Cluster, section: ClusterSection, findings: 
     set(&mut cluster.replication_factor, section.replication_factor.map(|ReplicationFactor(copies)| copies));
     set(&mut cluster.sharded, section.sharded);
     if cluster.enabled && section.sharded.is_none() {
-        findings.warn("cluster.sharded", SHARDED_BY_DEFAULT);
+        findings.warnings.push(Notice::new(None, "cluster.sharded", SHARDED_BY_DEFAULT));
     }
     set_time(&mut cluster.heartbeat, section.heartbeat);
     set_time(&mut cluster.election_timeout, section.election_timeout);

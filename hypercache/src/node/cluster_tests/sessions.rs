@@ -73,7 +73,9 @@ async fn scripts_run_where_their_keys_are_and_are_known_everywhere() {
     }
     other.check(&[(&format!("SCRIPT EXISTS {digest} {}", "0".repeat(40)), "*2 :1 :0")]).await;
     let refused = client.call(format!("EVAL return{{redis.call('get','{third}')}} 1 {remote}")).await;
-    assert!(refused.contains("Script attempted to access a non local key in a cluster node"), "{refused}");
+    let expected = "-ERR Script attempted to access a non local key in a cluster node; give the keys the same \
+                    {hash tag}, or run STORE ALTER default SHARDED NO";
+    assert!(refused.starts_with(expected), "{refused}");
     client.check(&[("SCRIPT FLUSH", "+OK"), (&format!("SCRIPT EXISTS {digest}"), "*1 :0")]).await;
     assert!(other.call(format!("EVALSHA {digest} 1 {remote} b")).await.starts_with("-NOSCRIPT"));
     other.check(&[(&format!("GET {remote}"), "$1 2")]).await;
