@@ -146,12 +146,9 @@ impl Fixture {
         let authenticator =
             Authenticator::new(config.security.requirepass.clone()).over(Arc::clone(&registry));
         let authenticator = Arc::new(authenticator.with_file(config.security.users_file.clone()).unwrap());
-        let (stop_sender, stop) = mpsc::channel(1);
-        let disposal = Disposal::start().expect("a thread can be started");
+        let ((stop_sender, stop), durability) = (mpsc::channel(1), Arc::<Durability>::default());
         let (broker, clients) = (Arc::<Broker>::default(), Arc::<Clients>::default());
-        let durability = Arc::<Durability>::default();
-        let notifier =
-            Arc::new(Notifier::new(Arc::clone(&registry), Arc::clone(&broker), Arc::clone(&clients)));
+        let notifier = Arc::new(Notifier::new(registry.clone(), broker.clone(), clients.clone()));
         let accounting = Accounting::new(
             Arc::clone(&registry),
             Arc::clone(&clients),
@@ -190,7 +187,7 @@ impl Fixture {
             durability,
             stop: stop_sender,
             broker,
-            disposal,
+            disposal: Disposal::start().expect("a thread can be started"),
             router: None,
             statistics: Statistics::default(),
             ignored_parameters: IgnoredValues::default(),
@@ -201,8 +198,8 @@ impl Fixture {
         node.configure();
         let executor = executor(&node);
         let registration = connect(&node, 1001);
-        let client = Arc::clone(registration.client());
-        let session = Session::new(client, Frontend::Resp, authenticator.anonymous(), 1);
+        let session =
+            Session::new(registration.client().clone(), Frontend::Resp, authenticator.anonymous(), 1);
         Self {
             node,
             flow: Flow::Continue,

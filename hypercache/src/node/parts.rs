@@ -85,10 +85,9 @@ impl Parts {
         membership: Option<&Membership>,
     ) -> Result<Self, NodeError> {
         let registry = Arc::new(registry(&config, seed, membership));
-        let broker = Arc::<Broker>::default();
+        let (broker, clients) = (Arc::<Broker>::default(), Arc::<Clients>::default());
         let scripting = scripting(&config, &registry)?;
         broker.set_subscriptions_max(config.network.max_subscriptions);
-        let clients = Arc::<Clients>::default();
         let authenticator = authenticator(&config, &registry).map_err(NodeError::Users)?;
         let notifier = Arc::new(Notifier::new(registry.clone(), broker.clone(), clients.clone()));
         let durability = Arc::<Durability>::default();
@@ -109,9 +108,8 @@ impl Parts {
         let (authenticator, pause) = (Arc::new(authenticator), Arc::<Pause>::default());
         let redis_replication = RedisReplication::new(&config, dependencies.clone());
         let local = &redis_replication.local;
-        let bulk_jobs = bulk_jobs(&config, (&dependencies, local), &clients, &authenticator, &pause);
         let state = Arc::new(NodeState {
-            bulk_jobs,
+            bulk_jobs: bulk_jobs(&config, (&dependencies, local), &clients, &authenticator, &pause),
             backups: scheduler::Status::new(dependencies.cluster.clone()),
             diagnosis: diagnosis(&dependencies, &clients, &profiler, (&config, &accounting)),
             io_threads: Arc::new(IoThreads::new(config.network.io_threads)),

@@ -84,7 +84,6 @@ pub use store_change::VALUE_COMPRESSION_KEY;
 pub use tls::Tls;
 pub use units::SizeOrShare;
 pub use user::User;
-pub use validate::STORES_MAX;
 pub use validate::check_store;
 pub use words::AuthClients;
 pub use words::DebugCommand;
@@ -95,6 +94,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+
+/// The maximum number of stores of a node.
+pub const STORES_MAX: usize = 64;
 
 /// The name of the store with index 0.
 const DEFAULT_STORE: &str = "default";

@@ -13,6 +13,7 @@ use super::Network;
 use super::OutputLimits;
 use super::Persistence;
 use super::PersistenceMode;
+use super::STORES_MAX;
 use super::SizeOrShare;
 use super::Store;
 use super::address::overlap;
@@ -27,7 +28,6 @@ use super::tls;
 use super::units::HumanDuration;
 use super::units::Size;
 
-pub const STORES_MAX: usize = 64;
 /// Shortest interval between sweeps for expired keys.
 pub(super) const SWEEP_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// The size of `sun_path` on Linux, less the terminating NUL.
