@@ -1,0 +1,160 @@
+# Services as they would be written for the official Redis or Valkey image. drop_in_test.py fills their volumes, and
+# creates the files in $FILES.
+x-service: &service
+  image: ${IMAGE}
+  pull_policy: never
+  network_mode: bridge
+  ports: ["127.0.0.1::6379"]
+x-check: &check { interval: 2s, timeout: 10s, retries: 60 }
+
+services:
+  no-command:
+    <<: *service
+    volumes: [no-command:/data]
+    healthcheck: { <<: *check, test: [CMD, redis-cli, ping] }
+  flags:
+    <<: *service
+    command: --appendonly yes --requirepass secret --maxmemory 100mb
+    volumes: [flags:/data]
+    healthcheck: { <<: *check, test: "redis-cli -a secret --no-auth-warning ping | grep PONG" }
+  valkey:
+    <<: *service
+    command: valkey-server --save 30 1 --loglevel warning
+    environment: { VALKEY_EXTRA_FLAGS: --appendonly yes --requirepass secret, VALKEYCLI_AUTH: secret }
+    volumes: [valkey:/data]
+    healthcheck: { <<: *check, test: "valkey-cli -u valkey://localhost ping | grep PONG" }
+  shell:
+    <<: *service
+    command: sh -c 'redis-server --requirepass "$$PASSWORD"'
+    environment: { PASSWORD: secret }
+    volumes: [shell:/data]
+  shell-secret:
+    <<: *service
+    init: true
+    command:
+      - /bin/sh
+      - -c
+      - |
+        echo "requirepass $$(cat /run/secrets/password)" >/tmp/redis.conf
+        redis-server /tmp/redis.conf --appendonly yes | cat
+        echo ended
+    secrets: [password]
+    volumes: [shell-secret:/data]
+  shell-input:
+    <<: *service
+    command: [bash, -c, 'exec redis-server - <<<"requirepass secret"']
+    volumes: [shell-input:/data]
+  shell-daemon:
+    <<: *service
+    command: sh -c 'redis-server --daemonize yes && touch /tmp/continued && sleep infinity'
+    volumes: [shell-daemon:/data]
+    healthcheck: { <<: *check, test: "test -e /tmp/continued" }
+  own-entrypoint:
+    <<: *service
+    entrypoint: redis-server --appendonly yes
+    volumes: [own-entrypoint:/data]
+  shell-entrypoint:
+    <<: *service
+    entrypoint: [/bin/sh, -c]
+    command: [redis-server --maxmemory 100mb]
+    volumes: [shell-entrypoint:/data]
+  config-file:
+    <<: *service
+    command: /etc/redis/redis.conf
+    volumes: [config-file:/var/lib/redis, "${FILES}/redis.conf:/etc/redis/redis.conf:ro"]
+  lost-and-found:
+    <<: *service
+    command: redis-server --appendonly yes
+    volumes: [lost-and-found:/data]
+  project-directory:
+    <<: *service
+    volumes: ["${FILES}/project-directory:/data"]
+  other-user:
+    <<: *service
+    user: "1000:1000"
+    volumes: ["${FILES}/other-user:/data"]
+  hardened:
+    <<: *service
+    command: redis-server --appendonly yes
+    user: redis
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: [no-new-privileges:true]
+    volumes: [hardened:/data]
+  few-capabilities:
+    <<: *service
+    command: sh -c 'valkey-server --save 30 1'
+    read_only: true
+    cap_drop: [ALL]
+    cap_add: [SETUID, SETGID, DAC_OVERRIDE]
+    volumes: [few-capabilities:/data]
+  no-capabilities:
+    <<: *service
+    cap_drop: [ALL]
+    volumes: [no-capabilities:/data]
+  skip-drop:
+    <<: *service
+    environment: { SKIP_DROP_PRIVS: "1" }
+    volumes: [skip-drop:/data]
+  skip-fix:
+    <<: *service
+    environment: { SKIP_FIX_PERMS: "1" }
+    volumes: [skip-fix:/data]
+  tls:
+    <<: *service
+    command: >-
+      sh -c 'redis-server --port 0 --tls-port 6379 --tls-auth-clients no
+      --tls-cert-file /tls/server.crt --tls-key-file /tls/server.key'
+    volumes: [tls:/data, "${FILES}/tls:/tls:ro"]
+    healthcheck: { <<: *check, test: "redis-cli --tls --cacert /tls/server.crt ping | grep PONG" }
+  socket:
+    <<: *service
+    command: redis-server --port 0 --unixsocket /run/redis/redis.sock --unixsocketperm 770
+    volumes: [socket:/data, "${FILES}/run:/run/redis"]
+    healthcheck: { <<: *check, test: [CMD, redis-cli, -s, /run/redis/redis.sock, ping] }
+  renamed:
+    <<: *service
+    command: [redis-server, --rename-command, FLUSHALL, "", --rename-command, ECHO, SAY]
+    volumes: [renamed:/data]
+  console:
+    <<: *service
+    environment: { HYPERCACHE_HTTP_ADDR: "0.0.0.0:9080" }
+    ports: ["127.0.0.1::6379", "127.0.0.1::9080"]
+    volumes: [console:/data]
+  first-of-two:
+    <<: *service
+    ports: ["127.0.0.1::6379", "127.0.0.1::6380"]
+    volumes: [first-of-two:/data]
+  second-of-two:
+    <<: *service
+    command: redis-server --port 6380
+    network_mode: service:first-of-two
+    ports: []
+    volumes: [second-of-two:/data]
+
+secrets:
+  password: { file: "${FILES}/password" }
+
+volumes:
+  no-command:
+  flags:
+  valkey:
+  shell:
+  shell-secret:
+  shell-input:
+  shell-daemon:
+  own-entrypoint:
+  shell-entrypoint:
+  config-file:
+  lost-and-found:
+  hardened:
+  few-capabilities:
+  no-capabilities:
+  skip-drop:
+  skip-fix:
+  tls:
+  socket:
+  renamed:
+  console:
+  first-of-two:
+  second-of-two:

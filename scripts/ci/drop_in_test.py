@@ -1,0 +1,402 @@
+#!/usr/bin/env python3
+"""Runs the services of drop-in-compose.yml in the image hypercache:redis, on files that Redis and Valkey wrote.
+
+Those servers run on the host, not in the official images. Their files are copied into each volume, with the owner and
+the modes that the service would have left. Requires root, a local Docker Engine, openssl and the three servers.
+"""
+
+import argparse
+import contextlib
+import dataclasses
+import functools
+import json
+import os
+import pathlib
+import random
+import shutil
+import socket
+import ssl
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+import urllib.request
+from collections.abc import Callable, Iterator
+from typing import Any
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+
+from resp_client import Connection, Refused
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+SERVERS = {
+    "redis-7.0": os.environ.get("REDIS_SERVER", "redis-server"),
+    "redis-8.8": os.environ.get("REDIS8_SERVER", "redis-server-8.8"),
+    "valkey-9.1": os.environ.get("VALKEY_SERVER", "valkey-server"),
+}
+DATABASES = ("0", "3")
+DAC_OVERRIDE = 2
+Keys = dict[tuple[str, bytes], Any]
+
+
+@dataclasses.dataclass(frozen=True)
+class Service:
+    """What a service's volume holds at first, and how its server must run."""
+
+    source: str = "redis-7.0"
+    aof: bool = False
+    owner: int = 999
+    mode: int = 0o755
+    # An entry in the volume that is not Redis's.
+    other: str = ""
+    has_password: bool = False
+    user: int = 999
+    capabilities: int = 0
+    # Whether the files in the volume must keep their owners.
+    keeps_owners: bool = False
+
+
+SERVICES = {
+    "no-command": Service("redis-8.8", keeps_owners=True),
+    "flags": Service(aof=True, has_password=True, keeps_owners=True),
+    "valkey": Service("valkey-9.1", aof=True, has_password=True, mode=0o1777),
+    "shell": Service(owner=0, has_password=True),
+    "shell-secret": Service("redis-8.8", aof=True, owner=0, has_password=True),
+    "shell-input": Service(owner=0, has_password=True),
+    "shell-daemon": Service(owner=0),
+    "own-entrypoint": Service(aof=True, owner=0),
+    "shell-entrypoint": Service(owner=0),
+    "config-file": Service(owner=1001, mode=0o700, has_password=True),
+    "lost-and-found": Service(aof=True, owner=0, mode=0o700, other="lost+found"),
+    "project-directory": Service(owner=1000, other="src"),
+    "other-user": Service("valkey-9.1", owner=1000, user=1000, keeps_owners=True),
+    "hardened": Service("redis-8.8", aof=True),
+    "few-capabilities": Service("valkey-9.1", owner=0, capabilities=DAC_OVERRIDE),
+    "no-capabilities": Service(owner=0, user=0),
+    "skip-drop": Service(owner=0, user=0, keeps_owners=True),
+    "skip-fix": Service(owner=1000, capabilities=DAC_OVERRIDE, keeps_owners=True),
+    "tls": Service(owner=0, capabilities=DAC_OVERRIDE),
+    "socket": Service(),
+    "renamed": Service(),
+    "console": Service(),
+    "first-of-two": Service(),
+    "second-of-two": Service(),
+}
+QUICK = ("no-command", "flags", "valkey", "shell", "socket", "renamed", "console")
+
+
+def run(*command: str | pathlib.Path, text: str = "", status: int = 0) -> str:
+    result = subprocess.run(command, input=text, capture_output=True, text=True, timeout=300)
+    assert result.returncode == status, f"{command}: status {result.returncode}\n{result.stdout}{result.stderr}"
+    return result.stdout
+
+
+def compose(*arguments: str) -> str:
+    return run("docker", "compose", "--file", ROOT / "scripts/ci/drop-in-compose.yml", *arguments)
+
+
+def eventually(attempt: Callable[[], Any]) -> Any:
+    deadline = time.monotonic() + 90
+    while True:
+        try:
+            return attempt()
+        except OSError:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.05)
+
+
+class Client(Connection):
+    """A connection to a port on the loopback interface, or to a Unix socket."""
+
+    def __init__(self, address: int | pathlib.Path, authority: pathlib.Path | None = None) -> None:
+        family = socket.AF_INET if isinstance(address, int) else socket.AF_UNIX
+        with contextlib.ExitStack() as on_error:
+            self.socket = on_error.enter_context(socket.socket(family))
+            self.socket.settimeout(60)
+            self.socket.connect(("127.0.0.1", address) if isinstance(address, int) else str(address))
+            if authority:
+                context = ssl.create_default_context(cafile=authority)
+                self.socket = context.wrap_socket(self.socket, server_hostname="localhost")
+            self.stream = on_error.enter_context(self.socket.makefile("rb"))
+            # Docker accepts connections before the server does, and Redis before it has loaded its data.
+            try:
+                self.ask("DBSIZE")
+            except Refused as error:
+                if "NOAUTH" not in str(error):
+                    raise ConnectionError(error) from error
+            on_error.pop_all()
+
+
+@contextlib.contextmanager
+def redis(source: str, directory: pathlib.Path, aof: bool, user: int = 0) -> Iterator[Client]:
+    """Runs a real server in `directory`, with the umask of the official images."""
+    path = directory / "redis.sock"
+    command = [SERVERS[source], "--port", "0", "--unixsocket", str(path), "--appendonly", "yes" if aof else "no"]
+    with subprocess.Popen(command, cwd=directory, stdout=subprocess.DEVNULL, umask=0o077, user=user) as process:
+        try:
+            with eventually(lambda: Client(path)) as client:
+                yield client
+        finally:
+            process.terminate()
+
+
+def write_keys(client: Client, seed: int) -> None:
+    generator = random.Random(seed)
+    for database in DATABASES:
+        commands = [[b"SELECT", database.encode()]]
+        for number in range(8):
+            name, value = b"%d:%d" % (seed, number), generator.randbytes(generator.randrange(1, 200))
+            members = [b"%d" % member for member in generator.sample(range(10**6), generator.choice((2, 600)))]
+            commands += [
+                [b"SET", b"string:" + name, value],
+                [b"SET", b"ttl:" + name, value, b"EX", b"%d" % (86400 + number)],
+                [b"RPUSH", b"list:" + name, value, *members],
+                [b"SADD", b"set:" + name, *members],
+                [b"HSET", b"hash:" + name, *members],
+                [b"ZADD", b"zset:" + name, *members],
+                [b"XADD", b"stream:" + name, b"*", b"field", value],
+            ]
+        client.ask_all([*commands, [b"DEL", b"string:0:%d" % seed]])
+
+
+def read_keys(client: Client) -> Keys:
+    """The type, the expiry time and the value of every key."""
+    readers = {
+        b"string": b"GET", b"list": b"LRANGE 0 -1", b"set": b"SMEMBERS", b"hash": b"HGETALL",
+        b"zset": b"ZRANGE 0 -1 WITHSCORES", b"stream": b"XRANGE - +",
+    }
+    found = {}
+    for database in (name.removeprefix("db") for name in client.info("keyspace")):
+        client.ask("SELECT", database)
+        keys = client.ask("KEYS", "*")
+        kinds = client.ask_all([[b"TYPE", key] for key in keys])
+        times = client.ask_all([[b"PEXPIRETIME", key] for key in keys])
+        reads = [readers[kind].split() for kind in kinds]
+        values = client.ask_all([[read[0], key, *read[1:]] for key, read in zip(keys, reads, strict=True)])
+        for key, kind, expiry, value in zip(keys, kinds, times, values, strict=True):
+            if kind == b"hash":
+                value = dict(zip(value[::2], value[1::2], strict=True))
+            found[database, key] = (kind, expiry, set(value) if kind == b"set" else value)
+    return found
+
+
+def contents(directory: pathlib.Path) -> dict[pathlib.Path, bytes]:
+    files = (path for path in directory.rglob("*") if path.is_file())
+    return {path.relative_to(directory): path.read_bytes() for path in files}
+
+
+class DropIn(unittest.TestCase):
+    """The tests run in the order of their names, on the same containers."""
+
+    image: str
+    names: tuple[str, ...]
+    files: pathlib.Path
+    containers: dict[str, Any]
+    expected: dict[str, Keys]
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.files = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="hypercache-drop-in-")))
+        cls.files.chmod(0o755)
+        project = f"hypercache-drop-in-{os.getpid()}"
+        os.environ.update(IMAGE=cls.image, FILES=str(cls.files), COMPOSE_PROJECT_NAME=project)
+        cls.create_files()
+        cls.addClassCleanup(compose, "down", "--volumes", "--timeout", "0")
+        compose("create", *cls.names)
+        cls.inspect()
+        cls.expected = {name: cls.fill_volume(name) for name in cls.names}
+        cls.start()
+
+    @classmethod
+    def create_files(cls) -> None:
+        for name in ("project-directory", "other-user", "tls", "run"):
+            (cls.files / name).mkdir()
+        os.chown(cls.files / "run", 999, 999)
+        (cls.files / "password").write_text("secret\n")
+        (cls.files / "redis.conf").write_text("requirepass secret\ndir /var/lib/redis\ndaemonize no\n")
+        run(
+            *"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost".split(),
+            *("-addext", "subjectAltName=DNS:localhost"),
+            *("-keyout", cls.files / "tls/server.key", "-out", cls.files / "tls/server.crt"),
+        )
+        for name in ("password", "redis.conf", "tls/server.key"):
+            (cls.files / name).chmod(0o600)
+
+    @classmethod
+    @functools.cache
+    def written_by(cls, source: str, aof: bool) -> tuple[pathlib.Path, Keys]:
+        directory = pathlib.Path(tempfile.mkdtemp(dir=cls.files))
+        with redis(source, directory, aof) as client:
+            write_keys(client, 0)
+            if aof:
+                client.ask("BGREWRITEAOF")
+                while client.info("persistence")["aof_rewrite_in_progress"] != "0":
+                    time.sleep(0.02)
+                # Redis also leaves an RDB file, which must not be loaded in place of the newer AOF.
+                client.ask("SAVE")
+                client.ask("CONFIG", "SET", "save", "")
+            write_keys(client, 1)
+            keys = read_keys(client)
+        assert len(keys) > 200
+        return directory, keys
+
+    @classmethod
+    def volume(cls, name: str) -> pathlib.Path:
+        target = "/var/lib/redis" if name == "config-file" else "/data"
+        return next(pathlib.Path(it["Source"]) for it in cls.containers[name]["Mounts"] if it["Destination"] == target)
+
+    @classmethod
+    def fill_volume(cls, name: str) -> Keys:
+        service, volume = SERVICES[name], cls.volume(name)
+        directory, keys = cls.written_by(service.source, service.aof)
+        shutil.copytree(directory, volume, dirs_exist_ok=True)
+        if service.other:
+            (volume / service.other).mkdir(0o700)
+        for path in (volume, *volume.rglob("*")):
+            os.chown(path, service.owner, service.owner)
+        volume.chmod(service.mode)
+        return keys
+
+    @classmethod
+    def inspect(cls) -> None:
+        found = json.loads(run("docker", "inspect", *compose("ps", "--all", "--quiet").split()))
+        cls.containers = {it["Config"]["Labels"]["com.docker.compose.service"]: it for it in found}
+
+    @classmethod
+    def start(cls) -> None:
+        try:
+            compose("up", "--wait", "--no-recreate", *cls.names)
+        except AssertionError:
+            cls.inspect()
+            states = {name: it["State"] for name, it in cls.containers.items()}
+            failed = [name for name, it in states.items() if not it["Running"] or "unhealthy" in str(it.get("Health"))]
+            print(compose("logs", "--tail", "10", *failed), file=sys.stderr)
+            raise
+        cls.inspect()
+
+    def port(self, name: str, port: int) -> int:
+        return int(self.containers[name]["NetworkSettings"]["Ports"][f"{port}/tcp"][0]["HostPort"])
+
+    def connect(self, name: str) -> Client:
+        address: int | pathlib.Path = self.files / "run/redis.sock"
+        if name != "socket":
+            address = self.port("first-of-two", 6380) if name == "second-of-two" else self.port(name, 6379)
+        client = eventually(lambda: Client(address, self.files / "tls/server.crt" if name == "tls" else None))
+        if SERVICES[name].has_password:
+            self.assertRaisesRegex(Refused, "NOAUTH", client.ask, "DBSIZE")
+            client.ask("AUTH", "secret")
+        return client
+
+    def assert_keys(self, client: Client, expected: Keys) -> None:
+        found = read_keys(client)
+        self.assertEqual([key for key in found | expected if found.get(key) != expected.get(key)][:10], [])
+
+    def test_1_every_key_is_imported(self) -> None:
+        for name in self.names:
+            with self.subTest(name), self.connect(name) as client:
+                self.assert_keys(client, self.expected[name])
+
+    def test_2_the_server_has_no_privileges_that_it_does_not_need(self) -> None:
+        for name in self.names:
+            with self.subTest(name):
+                processes = run("docker", "top", self.containers[name]["Id"], "-o", "pid,comm").splitlines()
+                (pid,) = (line.split()[0] for line in processes if line.endswith("-server"))
+                lines = pathlib.Path(f"/proc/{pid}/status").read_text().splitlines()
+                status = dict(line.split(":", 1) for line in lines)
+                self.assertEqual(status["Uid"].split(), [str(SERVICES[name].user)] * 4)
+                if name != "skip-drop":
+                    self.assertEqual(int(status["CapEff"], 16), SERVICES[name].capabilities)
+
+    def test_3_only_necessary_owners_change(self) -> None:
+        for name in self.names:
+            service, volume = SERVICES[name], self.volume(name)
+            unchanged = [volume / service.other] if service.other else []
+            if service.keeps_owners:
+                unchanged += [volume, *(path for path in volume.iterdir() if path.name != "hypercache-data")]
+            if name == "project-directory":
+                unchanged.append(volume)
+            self.assertEqual([path for path in unchanged if path.stat().st_uid != service.owner], [])
+        self.assertEqual({(self.files / name).stat().st_uid for name in ("redis.conf", "password")}, {0})
+
+    def test_4_logs_clients_and_health_checks(self) -> None:
+        container = self.containers["no-command"]["Id"]
+        self.assertIn("node ready", run("docker", "logs", container))
+        self.assertIn("* Ready to accept connections", compose("logs", "no-command"))
+        for client in ("redis-cli", "valkey-cli"):
+            self.assertEqual(run("docker", "exec", "--interactive", container, client, "-x", "ECHO", text="a"), "a\n")
+        run("docker", "exec", container, "hypercache", "healthcheck")
+        self.assertEqual(self.containers["no-command"]["State"]["Health"]["Status"], "healthy")
+        self.assertNotIn("Health", self.containers["shell"]["State"])
+
+    def test_4_other_commands_get_their_input_and_return_their_status(self) -> None:
+        docker = ("docker", "run", "--rm", "--interactive", "--network", "none", self.image)
+        self.assertEqual(run(*docker, "sh", "-c", "cat; id -u valkey; exit 7", text="a\n", status=7), "a\n999\n")
+        run(*docker, "--no-such-directive", "1", status=1)
+
+    def test_4_renamed_commands(self) -> None:
+        with self.connect("renamed") as client:
+            self.assertEqual(client.ask("SAY", "a"), b"a")
+            self.assertRaisesRegex(Refused, "unknown command", client.ask, "ECHO", "a")
+            self.assertRaisesRegex(Refused, "unknown command", client.ask, "FLUSHALL")
+
+    def test_4_the_console_and_the_metrics(self) -> None:
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        for path, expected in [("/", b"<html"), ("/metrics", b"hypercache_")]:
+            url = f"http://127.0.0.1:{self.port('console', 9080)}{path}"
+            with opener.open(urllib.request.Request(url, headers={"Accept": "text/html"}), timeout=60) as response:
+                self.assertIn(expected, response.read())
+
+    def test_5_a_stop_saves_every_key(self) -> None:
+        for name in self.names:
+            with self.connect(name) as client:
+                write_keys(client, 2)
+                written = read_keys(client)
+            self.assertGreater(len(written), len(self.expected[name]))
+            self.expected[name] = written
+        compose("stop", "--timeout", "60")
+        self.inspect()
+        # A shell that the signal ends has status 143.
+        statuses = {name: self.containers[name]["State"]["ExitCode"] for name in self.names}
+        self.assertEqual({name: it for name, it in statuses.items() if it not in (0, 143)}, {})
+        self.start()
+        self.test_1_every_key_is_imported()
+        self.test_2_the_server_has_no_privileges_that_it_does_not_need()
+
+    def test_6_the_files_of_redis_are_unchanged(self) -> None:
+        compose("stop", "--timeout", "60")
+        for name in self.names:
+            original = contents(self.written_by(SERVICES[name].source, SERVICES[name].aof)[0])
+            changed = [path for path, data in original.items() if (self.volume(name) / path).read_bytes() != data]
+            self.assertEqual(changed, [], name)
+
+    def test_7_the_manual_leads_back_to_redis(self) -> None:
+        page = (ROOT / "docs/redis-image.md").read_text()
+        script = page.split("docker compose run --rm redis sh -ec '")[1].split("'")[0]
+        for name in ("flags", "shell"):
+            with self.subTest(name):
+                compose("run", "--rm", "--no-TTY", name, "sh", "-ec", script)
+                # User 999 cannot reach Docker's directory.
+                copy = self.files / f"back-{name}"
+                run("cp", "--archive", self.volume(name), copy)
+                with redis("redis-7.0", copy, SERVICES[name].aof, user=999) as client:
+                    self.assert_keys(client, self.expected[name])
+
+
+def build() -> str:
+    """Has the build argument of build-image.sh, so that it reuses that Rust build."""
+    script = "source scripts/lib/build-commit.sh; export_build_commit; "
+    script += "docker build --quiet --build-arg BUILD_COMMIT --target redis --tag hypercache:redis ."
+    subprocess.run(["bash", "-ec", script], cwd=ROOT, check=True)
+    return "hypercache:redis"
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--quick", action="store_true", help="run only the most common services")
+    parser.add_argument("--image", help="test this image instead of building one")
+    options = parser.parse_args()
+    DropIn.image = options.image or build()
+    DropIn.names = QUICK if options.quick else tuple(SERVICES)
+    unittest.main(argv=sys.argv[:1], verbosity=2)
