@@ -86,6 +86,15 @@ RUN printf '%s\n' \
   '  SERVER_IS_DETACHED=1 "$0" "$@" <&0 &' \
   '  exit 0' \
   'fi' \
+  'drops_root=false' \
+  'if [[ $EUID == 0 && -z ${SKIP_DROP_PRIVS:-} ]]; then' \
+  '  if "${as_redis[@]}" true 2>/dev/null; then' \
+  '    drops_root=true' \
+  '  else' \
+  '    warn "the server runs as root, because the container cannot change users; set its user to 999:999"' \
+  '  fi' \
+  'fi' \
+  '[ -z "${HYPERCACHE_REDIS_DIR:-}" ] || cd "$HYPERCACHE_REDIS_DIR" || exit' \
   'config=() input=()' \
   'if [[ $# -gt 0 && $1 != -* ]]; then config=("$1"); shift; fi' \
   'if [ "${1:-}" = - ]; then' \
@@ -93,6 +102,29 @@ RUN printf '%s\n' \
   'elif [[ $# -gt 0 && ${!#} == - ]]; then' \
   '  input=(--include /dev/stdin); set -- "${@:1:$#-1}"' \
   'fi' \
+   # Sets "copy" to a nameless copy of standard input, which the server can read more than once.
+  'copy_input() {' \
+  '  local file descriptor' \
+  '  file=$(mktemp --tmpdir=/dev/shm) || exit' \
+  '  exec {descriptor}<"$file"' \
+  '  copy=/dev/fd/$descriptor' \
+  '  { rm "$file" && cat >"$copy" && chmod 0444 "$copy"; } || exit' \
+  '}' \
+  'if [[ -v config && -r $config && ! -d $config ]]; then' \
+  '  if [ ! -f "$config" ] || { "$drops_root" && ! "${as_redis[@]}" test -r "$config"; }; then' \
+  '    copy_input <"$config"' \
+  '    config=("$copy")' \
+  '  fi' \
+  'fi' \
+  'if [ -v input ]; then' \
+  '  copy_input' \
+  '  input=(--include "$copy")' \
+  'fi' \
+  'set -- "${input[@]}" "$@"' \
+   # The settings come from the parser of the server, which also reports any error when it starts.
+  'check=(hypercache check-config redis-server "${config[@]}" "${@:---protected-mode no}")' \
+  'settings=$("${check[@]}" 2>/dev/null)' \
+  'setting() { sed -n "s/^  $1: //p" <<<"$settings" | tr -d \"; }' \
    # Containers that share a network cannot all use port 9080. They also share this directory of sysfs,
    # so its lock decides between servers that start concurrently.
   'default_http_port_is_taken() {' \
@@ -104,42 +136,16 @@ RUN printf '%s\n' \
   'if [[ " $*" != *" --http-addr"* ]]; then' \
   '  if [ -n "${HYPERCACHE_HTTP_ADDR:-}" ]; then' \
   '    set -- --http-addr "$HYPERCACHE_HTTP_ADDR" "$@"' \
-  '  elif default_http_port_is_taken; then' \
+  '  elif [ "$(setting http_addr)" = 127.0.0.1:9080 ] && default_http_port_is_taken; then' \
   '    warn "port 9080 is in use, so HTTP gets a free port; set HYPERCACHE_HTTP_ADDR to choose one"' \
   '    set -- --http-addr 127.0.0.1:0 "$@"' \
   '  fi' \
   'fi' \
   'unset HYPERCACHE_HTTP_ADDR' \
-  'if [[ $EUID != 0 || -n ${SKIP_DROP_PRIVS:-} ]]; then' \
-  '  exec "$server" "${config[@]}" "${input[@]}" "$@"' \
-  'elif ! "${as_redis[@]}" true 2>/dev/null; then' \
-  '  warn "the server runs as root, because the container cannot change users; set its user to 999:999"' \
-  '  exec "$server" "${config[@]}" "${input[@]}" "$@"' \
-  'fi' \
-   # Sets "copy" to a nameless copy of standard input, which the server can read more than once.
-  'copy_input() {' \
-  '  local file descriptor' \
-  '  file=$(mktemp --tmpdir=/dev/shm) || exit' \
-  '  exec {descriptor}<"$file"' \
-  '  copy=/dev/fd/$descriptor' \
-  '  { rm "$file" && cat >"$copy" && chmod 0444 "$copy"; } || exit' \
-  '}' \
-  'if [[ -v config && -r $config && ! -d $config ]] && ! "${as_redis[@]}" test -f "$config" -a -r "$config"; then' \
-  '  copy_input <"$config"' \
-  '  config=("$copy")' \
-  'fi' \
-  'if [ -v input ]; then' \
-  '  copy_input' \
-  '  input=(--include "$copy")' \
-  'fi' \
-  'set -- "${config[@]}" "${input[@]}" "$@"' \
-   # The paths come from the parser of the server, which also reports any error when it starts.
-  'cd "${HYPERCACHE_REDIS_DIR:-.}" || exit' \
-  'check=(hypercache check-config redis-server "${@:---port 6379}")' \
-  'settings=$("${check[@]}" 2>/dev/null)' \
-  'setting() { sed -n "s/^  $1: //p" <<<"$settings" | tr -d \"; }' \
+  'set -- "${config[@]}" "$@"' \
+  '"$drops_root" || exec "$server" "$@"' \
   'data=$(setting data_dir) import=$(setting import_from) socket=$(setting unix_socket)' \
-  'directory=$(dirname -- "$data")' \
+  'directory=$(dirname -- "$data") backups=${HYPERCACHE_BACKUP_DESTINATION:-}' \
   'imported=(${import:+"$import"})' \
   '[[ $import != *.manifest ]] || imported=("$(dirname -- "$import")" "${import%.manifest}".*)' \
   'has_only_redis_files() {' \
@@ -158,6 +164,7 @@ RUN printf '%s\n' \
   '    "${as_redis[@]}" test -r "$file" || chown --no-dereference redis: "$file"' \
   '  done' \
   '  [ ! -S "$socket" ] || chown --no-dereference redis: "$socket"' \
+  '  [ ! -d "$backups" ] || find "$backups" -maxdepth 0 -empty -exec chown redis: {} +' \
   '}' \
   'if [[ -z ${SKIP_FIX_PERMS:-} && /$data == */hypercache-data ]]; then fix_owners 2>/dev/null; fi' \
    # Prints the first thing that the server could not use, if it ran under the command in the arguments.
@@ -165,6 +172,7 @@ RUN printf '%s\n' \
   '  local file name written=("$directory") read=("${imported[@]}")' \
   '  [ ! -e "$data" ] || written=("$data")' \
   '  [ -z "$socket" ] || written+=("$(dirname -- "$socket")")' \
+  '  [ ! -d "$backups" ] || written+=("$backups")' \
   '  for name in "${!HYPERCACHE_@}"; do' \
   '    if [[ $name == *_FILE && -n ${!name} ]]; then read+=("${!name}"); fi' \
   '  done' \

@@ -57,6 +57,10 @@ jobs:
             --label "org.opencontainers.image.revision=$BUILD_COMMIT" \
             --label "org.opencontainers.image.version=$VERSION" \
             --tag "hypercache:$VERSION" .
+      - name: Build the image that replaces Redis
+        run: |
+          docker build --build-arg PROFILE=dist --build-arg "BUILD_COMMIT=${BUILD_COMMIT:0:7}" --provenance=false \
+            --target redis --tag "hypercache:$VERSION-redis" .
       - name: Check that the image starts and reports its version
         run: |
           docker run --detach --pull never --name node "hypercache:$VERSION"
@@ -72,6 +76,7 @@ jobs:
           cp CHANGELOG.md LICENSE "$name/"
           tar --owner=0 --group=0 -czf "assets/$name.tar.gz" "$name"
           docker save "hypercache:$VERSION" | gzip >"assets/hypercache-$VERSION-image-$ARCH.tar.gz"
+          docker save "hypercache:$VERSION-redis" | gzip >"assets/hypercache-$VERSION-redis-image-$ARCH.tar.gz"
       - uses: actions/upload-artifact@v6
         with:
           name: assets-${{ matrix.arch }}

@@ -110,6 +110,8 @@ services:
   socket:
     <<: *service
     command: redis-server --port 0 --unixsocket /run/redis/redis.sock --unixsocketperm 770
+    network_mode: service:no-command
+    ports: []
     volumes: [socket:/data, "${FILES}/run:/run/redis"]
     healthcheck: { <<: *check, test: [CMD, redis-cli, -s, /run/redis/redis.sock, ping] }
   renamed:
@@ -121,6 +123,10 @@ services:
     environment: { HYPERCACHE_HTTP_ADDR: "0.0.0.0:9080" }
     ports: ["127.0.0.1::6379", "127.0.0.1::9080"]
     volumes: [console:/data]
+  backups:
+    <<: *service
+    environment: { HYPERCACHE_BACKUP_SCHEDULE: 6h, HYPERCACHE_BACKUP_DESTINATION: /backups }
+    volumes: [backups:/data, /backups]
   first-of-two:
     <<: *service
     ports: ["127.0.0.1::6379", "127.0.0.1::6380"]
@@ -156,5 +162,6 @@ volumes:
   socket:
   renamed:
   console:
+  backups:
   first-of-two:
   second-of-two:

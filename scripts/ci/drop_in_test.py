@@ -80,10 +80,10 @@ SERVICES = {
     "socket": Service(),
     "renamed": Service(),
     "console": Service(),
+    "backups": Service(),
     "first-of-two": Service(),
     "second-of-two": Service(),
 }
-QUICK = ("no-command", "flags", "valkey", "shell", "socket", "renamed", "console")
 
 
 def run(*command: str | pathlib.Path, text: str = "", status: int = 0) -> str:
@@ -120,13 +120,28 @@ class Client(Connection):
                 context = ssl.create_default_context(cafile=authority)
                 self.socket = context.wrap_socket(self.socket, server_hostname="localhost")
             self.stream = on_error.enter_context(self.socket.makefile("rb"))
-            # Docker accepts connections before the server does, and Redis before it has loaded its data.
-            try:
-                self.ask("DBSIZE")
-            except Refused as error:
-                if "NOAUTH" not in str(error):
-                    raise ConnectionError(error) from error
+            # Docker accepts connections before the server does.
+            self.ask("RESET")
             on_error.pop_all()
+
+    def ask(self, *words: str) -> Any:
+        return self.ask_all([[word.encode() for word in words]])[0]
+
+    def ask_all(self, commands: list[list[bytes]]) -> list[Any]:
+        """Sends a command again if the server did not run it, because it was loading or short of CPU time."""
+        replies: dict[int, Any] = {}
+        deadline = time.monotonic() + 90
+        while waiting := [index for index in range(len(commands)) if index not in replies]:
+            self.send(*(commands[index] for index in waiting))
+            for index in waiting:
+                try:
+                    replies[index] = self.reply()
+                except Refused as error:
+                    if not str(error).startswith(("-LOADING", "-BUSY")) or time.monotonic() > deadline:
+                        raise
+            if len(replies) < len(commands):
+                time.sleep(0.05)
+        return [replies[index] for index in range(len(commands))]
 
 
 @contextlib.contextmanager
@@ -145,7 +160,8 @@ def redis(source: str, directory: pathlib.Path, aof: bool, user: int = 0) -> Ite
 def write_keys(client: Client, seed: int) -> None:
     generator = random.Random(seed)
     for database in DATABASES:
-        commands = [[b"SELECT", database.encode()]]
+        client.ask("SELECT", database)
+        commands = []
         for number in range(8):
             name, value = b"%d:%d" % (seed, number), generator.randbytes(generator.randrange(1, 200))
             members = [b"%d" % member for member in generator.sample(range(10**6), generator.choice((2, 600)))]
@@ -168,6 +184,8 @@ def read_keys(client: Client) -> Keys:
         b"zset": b"ZRANGE 0 -1 WITHSCORES", b"stream": b"XRANGE - +",
     }
     found = {}
+    # INFO replies while the data is still loading.
+    client.ask("DBSIZE")
     for database in (name.removeprefix("db") for name in client.info("keyspace")):
         client.ask("SELECT", database)
         keys = client.ask("KEYS", "*")
@@ -187,8 +205,8 @@ def contents(directory: pathlib.Path) -> dict[pathlib.Path, bytes]:
     return {path.relative_to(directory): path.read_bytes() for path in files}
 
 
-class DropIn(unittest.TestCase):
-    """The tests run in the order of their names, on the same containers."""
+class Services(unittest.TestCase):
+    """A few services, which run concurrently. The tests run in the order of their names, on the same containers."""
 
     image: str
     names: tuple[str, ...]
@@ -291,7 +309,9 @@ class DropIn(unittest.TestCase):
 
     def assert_keys(self, client: Client, expected: Keys) -> None:
         found = read_keys(client)
-        self.assertEqual([key for key in found | expected if found.get(key) != expected.get(key)][:10], [])
+        self.assertEqual(found.keys(), expected.keys())
+        for key, value in expected.items():
+            self.assertEqual(found[key], value, key)
 
     def test_1_every_key_is_imported(self) -> None:
         for name in self.names:
@@ -320,34 +340,6 @@ class DropIn(unittest.TestCase):
             self.assertEqual([path for path in unchanged if path.stat().st_uid != service.owner], [])
         self.assertEqual({(self.files / name).stat().st_uid for name in ("redis.conf", "password")}, {0})
 
-    def test_4_logs_clients_and_health_checks(self) -> None:
-        container = self.containers["no-command"]["Id"]
-        self.assertIn("node ready", run("docker", "logs", container))
-        self.assertIn("* Ready to accept connections", compose("logs", "no-command"))
-        for client in ("redis-cli", "valkey-cli"):
-            self.assertEqual(run("docker", "exec", "--interactive", container, client, "-x", "ECHO", text="a"), "a\n")
-        run("docker", "exec", container, "hypercache", "healthcheck")
-        self.assertEqual(self.containers["no-command"]["State"]["Health"]["Status"], "healthy")
-        self.assertNotIn("Health", self.containers["shell"]["State"])
-
-    def test_4_other_commands_get_their_input_and_return_their_status(self) -> None:
-        docker = ("docker", "run", "--rm", "--interactive", "--network", "none", self.image)
-        self.assertEqual(run(*docker, "sh", "-c", "cat; id -u valkey; exit 7", text="a\n", status=7), "a\n999\n")
-        run(*docker, "--no-such-directive", "1", status=1)
-
-    def test_4_renamed_commands(self) -> None:
-        with self.connect("renamed") as client:
-            self.assertEqual(client.ask("SAY", "a"), b"a")
-            self.assertRaisesRegex(Refused, "unknown command", client.ask, "ECHO", "a")
-            self.assertRaisesRegex(Refused, "unknown command", client.ask, "FLUSHALL")
-
-    def test_4_the_console_and_the_metrics(self) -> None:
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        for path, expected in [("/", b"<html"), ("/metrics", b"hypercache_")]:
-            url = f"http://127.0.0.1:{self.port('console', 9080)}{path}"
-            with opener.open(urllib.request.Request(url, headers={"Accept": "text/html"}), timeout=60) as response:
-                self.assertIn(expected, response.read())
-
     def test_5_a_stop_saves_every_key(self) -> None:
         for name in self.names:
             with self.connect(name) as client:
@@ -371,6 +363,44 @@ class DropIn(unittest.TestCase):
             changed = [path for path, data in original.items() if (self.volume(name) / path).read_bytes() != data]
             self.assertEqual(changed, [], name)
 
+
+class CommonServices(Services):
+    names = ("no-command", "flags", "valkey", "shell", "socket", "renamed", "console")
+
+    def test_4_logs_clients_and_health_checks(self) -> None:
+        container = self.containers["no-command"]["Id"]
+        self.assertIn("node ready", run("docker", "logs", container))
+        self.assertIn("* Ready to accept connections", compose("logs", "no-command"))
+        for client in ("redis-cli", "valkey-cli"):
+            self.assertEqual(run("docker", "exec", "--interactive", container, client, "-x", "ECHO", text="a"), "a\n")
+        run("docker", "exec", container, "hypercache", "healthcheck")
+        self.assertEqual(self.containers["no-command"]["State"]["Health"]["Status"], "healthy")
+        self.assertNotIn("Health", self.containers["shell"]["State"])
+
+    def test_4_other_commands_get_their_input_and_return_their_status(self) -> None:
+        docker = ("docker", "run", "--rm", "--interactive", "--network", "none", self.image)
+        self.assertEqual(run(*docker, "sh", "-c", "cat; id -u valkey; exit 7", text="a\n", status=7), "a\n999\n")
+        run(*docker, "--no-such-directive", "1", status=1)
+
+    def test_4_a_server_with_only_a_socket_opens_no_port(self) -> None:
+        # It shares the network of another server, whose ports are 6379 and 9080.
+        table = run("docker", "exec", self.containers["socket"]["Id"], "cat", "/proc/net/tcp")
+        rows = [line.split() for line in table.splitlines()]
+        self.assertEqual({int(row[1][-4:], 16) for row in rows if row[3] == "0A"}, {6379, 9080})
+
+    def test_4_renamed_commands(self) -> None:
+        with self.connect("renamed") as client:
+            self.assertEqual(client.ask("SAY", "a"), b"a")
+            self.assertRaisesRegex(Refused, "unknown command", client.ask, "ECHO", "a")
+            self.assertRaisesRegex(Refused, "unknown command", client.ask, "FLUSHALL")
+
+    def test_4_the_console_and_the_metrics(self) -> None:
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        for path, expected in [("/", b"<html"), ("/metrics", b"hypercache_")]:
+            url = f"http://127.0.0.1:{self.port('console', 9080)}{path}"
+            with opener.open(urllib.request.Request(url, headers={"Accept": "text/html"}), timeout=60) as response:
+                self.assertIn(expected, response.read())
+
     def test_7_the_manual_leads_back_to_redis(self) -> None:
         page = (ROOT / "docs/redis-image.md").read_text()
         script = page.split("docker compose run --rm redis sh -ec '")[1].split("'")[0]
@@ -382,6 +412,18 @@ class DropIn(unittest.TestCase):
                 run("cp", "--archive", self.volume(name), copy)
                 with redis("redis-7.0", copy, SERVICES[name].aof, user=999) as client:
                     self.assert_keys(client, self.expected[name])
+
+
+class Shells(Services):
+    names = ("shell-secret", "shell-input", "shell-daemon", "own-entrypoint", "shell-entrypoint", "tls")
+
+
+class Volumes(Services):
+    names = ("config-file", "lost-and-found", "project-directory", "other-user", "skip-fix", "backups")
+
+
+class CapabilitiesAndNetworks(Services):
+    names = ("hardened", "few-capabilities", "no-capabilities", "skip-drop", "first-of-two", "second-of-two")
 
 
 def build() -> str:
@@ -397,6 +439,7 @@ if __name__ == "__main__":
     parser.add_argument("--quick", action="store_true", help="run only the most common services")
     parser.add_argument("--image", help="test this image instead of building one")
     options = parser.parse_args()
-    DropIn.image = options.image or build()
-    DropIn.names = QUICK if options.quick else tuple(SERVICES)
-    unittest.main(argv=sys.argv[:1], verbosity=2)
+    Services.image = options.image or build()
+    groups = [CommonServices] if options.quick else Services.__subclasses__()
+    assert options.quick or {name for group in groups for name in group.names} == set(SERVICES)
+    unittest.main(defaultTest=[group.__name__ for group in groups], argv=sys.argv[:1], verbosity=2)
