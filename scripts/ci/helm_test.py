@@ -119,6 +119,17 @@ class Chart(unittest.TestCase):
         names = ["mode", "replicationFactor", "memory", "size", "repository", "destination", "stores"]
         self.assertEqual([name for name in names if name not in message], [], message)
 
+    def test_a_null_is_the_same_as_an_empty_value(self):
+        def empty(values, prefix=""):
+            for key, value in values.items():
+                if value in ("", {}, []):
+                    yield f"{prefix}{key}=null"
+                elif isinstance(value, dict):
+                    yield from empty(value, f"{prefix}{key}.")
+
+        objects = render("--set", ",".join(empty(load((CHART / "values.yaml").read_text())[0])))
+        self.assertEqual(*([one for one in each if one["kind"] != "Secret"] for each in (objects, self.default)))
+
     def test_impossible_combinations_are_rejected(self):
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
             for (values, expected), message in zip(IMPOSSIBLE.items(), pool.map(error, IMPOSSIBLE), strict=True):

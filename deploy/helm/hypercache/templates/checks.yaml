@@ -32,9 +32,10 @@
 
 {{- with .Values.backup -}}
 {{- $keyFile := dig "s3" "access_key_id_file" "" ($config.backup | default dict) -}}
-{{- $toBucket := hasPrefix "s3://" .destination -}}
+{{- $destination := .destination | default "" -}}
+{{- $toBucket := hasPrefix "s3://" $destination -}}
 {{- $_ = set $errors "set both backup.schedule and backup.destination, or neither" (ne (empty .schedule) (empty .destination)) -}}
-{{- $_ = set $errors "set backup.existingClaim if, and only if, backup.destination is a directory" (eq (empty .existingClaim) (hasPrefix "/" .destination)) -}}
+{{- $_ = set $errors "set backup.existingClaim if, and only if, backup.destination is a directory" (eq (empty .existingClaim) (hasPrefix "/" $destination)) -}}
 {{- $_ = set $errors "an s3:// backup.destination needs backup.s3.existingSecret" (and $toBucket (not .s3.existingSecret) (not $keyFile)) -}}
 {{- end -}}
 

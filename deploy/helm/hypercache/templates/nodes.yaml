@@ -25,7 +25,7 @@ spec:
       labels:
         {{- include "hypercache.strings" (merge (dict) $selector (.Values.podLabels | default dict)) | nindent 8 }}
       {{- if not $plain }}
-      {{- $checksum := print (include "hypercache.config" .) .Values.auth.password | sha256sum }}
+      {{- $checksum := print (include "hypercache.config" .) (.Values.auth.password | default "") | sha256sum }}
       annotations:
         {{- include "hypercache.strings" (merge (dict "checksum/config" $checksum) (.Values.podAnnotations | default dict)) | nindent 8 }}
       {{- end }}

@@ -1,7 +1,7 @@
 {{- $installed := (lookup "v1" "Secret" .Release.Namespace (include "hypercache.fullname" .)).data | default dict -}}
 {{- $data := dict -}}
 {{- if and .Values.auth.enabled (not .Values.auth.existingSecret) -}}
-{{- $_ := set $data "password" (b64enc .Values.auth.password | default $installed.password | default (randAlphaNum 32 | b64enc)) -}}
+{{- $_ := set $data "password" (.Values.auth.password | default "" | b64enc | default $installed.password | default (randAlphaNum 32 | b64enc)) -}}
 {{- end -}}
 {{- if and (eq .Values.mode "cluster") (not .Values.cluster.existingSecret) -}}
 {{- $_ := set $data "cluster-secret" (get $installed "cluster-secret" | default (randAlphaNum 48 | b64enc)) -}}
