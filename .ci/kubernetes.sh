@@ -107,7 +107,7 @@ run_drill() {
   kubectl apply --filename "$folder/volumes.yaml" >/dev/null
   await 60 "the node is ready" kubectl wait --for condition=Ready node/node-1 --timeout 1s
   echo "Kubernetes was ready after $SECONDS s"
-  [ $# -gt 0 ] || set -- operations upgrade chart
+  [ $# -gt 0 ] || set -- operations upgrade chart tls
   for part in "$@"; do
     scripts/kubernetes-drill.sh --part "$part" --image "$image" --released-image "$released_image" --curl-image hypercache:pause || status=1
   done
@@ -149,6 +149,8 @@ cgroupDriver: cgroupfs
 failCgroupV1: false
 failSwapOn: false
 enforceNodeAllocatable: []
+# An image that is deleted from a nearly full disk cannot be pulled again.
+imageGCHighThresholdPercent: 100
 evictionHard: { memory.available: "0%", nodefs.available: "0%", imagefs.available: "0%" }
 clusterDNS: [$1]
 clusterDomain: $domain

@@ -14,8 +14,8 @@ request may fail during a planned operation, and no acknowledged write may be lo
   operations   starts deploy/kubernetes, performs a rolling restart, evicts and kills pods, and adds
                and removes a fourth node
   upgrade      applies deploy/kubernetes over the last release's manifests, then moves to the chart
-  chart        installs and upgrades three releases of the Helm chart: a cluster, a cluster with TLS
-               and no volumes, and a standalone node with scheduled backups
+  chart        installs and upgrades the Helm chart: a cluster, and a standalone node with backups
+  tls          installs and upgrades the Helm chart with mutual TLS, existing Secrets and no volumes
 
   --part NAME            the part to run (default: operations)
   --image NAME           image that the Kubernetes nodes can pull (default: hypercache:local)
@@ -26,10 +26,10 @@ request may fail during a planned operation, and no acknowledged write may be lo
   --keep                 keep the namespaces and print how to delete them
   --help                 print this text
 
-Requires kubectl and a cluster with capacity for seven pods of 0.1 CPU and 512 MiB each. `upgrade`
-also requires git and helm. `chart` requires helm, openssl, permission to create a ClusterRole, and
-Kubernetes 1.35 or its feature PodTopologyLabelsAdmission, on nodes that have a zone. Exits with
-status 1 if any check fails.
+Requires kubectl and a cluster with capacity for four pods of 0.1 CPU and 512 MiB each. All parts but
+`operations` require helm, `upgrade` requires git, and `tls` requires OpenSSL 3. `chart` creates a
+ClusterRole, and requires nodes with a zone, and Kubernetes 1.35 or the feature gate
+PodTopologyLabelsAdmission. Exits with status 1 if any check fails.
 HELP
 }
 
@@ -57,7 +57,8 @@ done
 case $part in
   operations) programs=(kubectl) ;;
   upgrade) programs=(kubectl helm git) ;;
-  chart) programs=(kubectl helm openssl) ;;
+  chart) programs=(kubectl helm) ;;
+  tls) programs=(kubectl helm openssl) ;;
   *) echo "kubernetes-drill.sh: unknown part $part (see --help)" >&2; exit 2 ;;
 esac
 for program in "${programs[@]}"; do
@@ -154,14 +155,14 @@ release() { # name, arguments of helm
   [[ $image != *@* ]] || repository=${image%@*} version=digest=${image#*@}
   helm upgrade --install --namespace "$namespace" "$1" "$root/deploy/helm/hypercache" \
     --set-string "image.repository=$repository,image.$version,persistence.storageClass=$storage_class" \
-    --set persistence.size=1Gi,resources.requests.cpu=100m,resources.limits.memory=512Mi "${@:2}" &&
+    --set persistence.size=1Gi,resources.requests.cpu=100m,resources.limits.memory=512Mi "${@:2}" >/dev/null &&
     k rollout status "statefulset/$1" --timeout "$((2 * limit))s"
 }
 
 # Whether all nodes that there should be are up, and each partition has all its copies, where they belong.
-is_whole() { # release
+is_whole() {
   local state
-  state=$(k exec --container hypercache "$1-0" -- hypercache cluster status --json "${password[@]}") || { echo "$state"; return 1; }
+  state=$(k exec --container hypercache hypercache-0 -- hypercache cluster status --json "${password[@]}") || { echo "$state"; return 1; }
   awk -v wanted="$replicas" '
     /^  "state": / && !/"ok"/ || /^  "misplaced": / && !/ 0,$/ { faults = faults $0 }
     /"alive": / { nodes++ }
@@ -177,7 +178,7 @@ is_whole() { # release
     }' <<<"$state"
 }
 # Ready pods matter too: a pod that is not ready has no endpoint in the service yet.
-is_whole_and_ready() { is_whole hypercache && k wait --for condition=Ready pod --selector app.kubernetes.io/name=hypercache --timeout 5s; }
+is_whole_and_ready() { is_whole && k wait --for condition=Ready pod --selector app.kubernetes.io/name=hypercache --timeout 5s; }
 becomes_whole() { comes_true is_whole_and_ready; }
 
 ask() { k exec client -- loadgen "$@"; }
@@ -233,6 +234,7 @@ under_load() { # pods that stop, or "any" where requests may fail; what, command
   wait "$load" || code=$?
   load=''
   succeeds "no acknowledged write was lost" [ "$code" -eq 0 ]
+  [ "$code" -eq 0 ] || { echo "      loadgen exited with status $code:"; tail -n 8 "$folder/report"; }
   [ "$stops" = any ] || succeeds "no client request failed" only_reconnected "$stops"
   sed -n '/^total \|^errors\|reads verified/s/^/      /p' "$folder/report"
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # the drill has the variables
-# Sourced by scripts/kubernetes-drill.sh: three releases of the Helm chart in one namespace.
+# Sourced by scripts/kubernetes-drill.sh: a cluster and a standalone node of the Helm chart, in one namespace.
 
 step "a cluster in the namespace $namespace"
 options=(--set "sentinel.enabled=true,cluster.sharded=true,zone.source=node,metrics.dashboards.enabled=true${curl_image:+,zone.lookupImage=$curl_image}")
@@ -32,31 +32,6 @@ succeeds "a cluster client in another namespace reads all keys" comes_true reads
 keeps_mode() { [[ $(release hypercache --set mode=standalone 2>&1) == *"cannot change"* ]]; }
 succeeds "an upgrade to a standalone node is refused" keeps_mode
 
-step "a second cluster, with mutual TLS, an existing Secret and no volumes"
-name=hypercache-tls
-hosts=("$name.$namespace.svc.$domain" "*.$name-nodes.$namespace.svc.$domain" "$name"-{0,1,2})
-certify() { # name, arguments of openssl
-  openssl req -x509 -config /dev/null -newkey rsa:2048 -nodes -days 1 -subj "/CN=$1" -keyout "$folder/$1.key" -out "$folder/$1.crt" "${@:2}" 2>/dev/null
-}
-certify ca -addext basicConstraints=critical,CA:TRUE
-certify tls -CA "$folder/ca.crt" -CAkey "$folder/ca.key" -addext "subjectAltName=$(IFS=,; echo "${hosts[*]/#/DNS:}")"
-k create secret generic mine --from-literal=redis-password="$(random)" --from-file="$folder"/{ca.crt,tls.crt,tls.key} >/dev/null
-options=(--set "clusterDomain=$domain,persistence.enabled=false,auth.existingSecret=mine,auth.existingSecretKey=redis-password"
-  --set "tls.enabled=true,tls.existingSecret=mine,tls.cluster=true")
-succeeds "all pods are ready" release "$name" "${options[@]}"
-succeeds "the cluster is healthy" comes_true is_whole "$name"
-verifies() { # host
-  local files=/run/secrets/hypercache-tls
-  k exec "$name-0" -- hypercache healthcheck --url "https://$1:9080/health/ready" --cacert $files/ca.crt --cert $files/tls.crt --key $files/tls.key
-}
-for host in "${hosts[0]}" "$name-1${hosts[1]#\*}"; do
-  succeeds "the certificate is valid for $host" comes_true verifies "$host"
-done
-succeeds "all pods restarted, and require client certificates" release "$name" "${options[@]}" --set tls.clientCertificates=required
-succeeds "the cluster is healthy" comes_true is_whole "$name"
-succeeds "the first cluster is unaffected" is_whole hypercache
-succeeds "the release is uninstalled" helm uninstall --namespace "$namespace" "$name"
-
 step "a standalone node with scheduled backups"
 name=hypercache-single
 k apply --filename - >/dev/null <<CLAIM
@@ -80,3 +55,4 @@ reinstall() {
 }
 succeeds "the release is uninstalled and installed again" reinstall
 succeeds "it has the same password and data" comes_true replies :1 "$name.$namespace" 8080 "$secret" 'EXISTS master'
+succeeds "the cluster beside it is healthy" becomes_whole

@@ -136,7 +136,7 @@ spec:
             httpGet: { path: /health/ready, port: http{{ if $https }}, scheme: HTTPS{{ end }} }
             {{- end }}
             periodSeconds: 2
-            timeoutSeconds: 2
+            timeoutSeconds: {{ if $needsCertificate }}5{{ else }}2{{ end }}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
