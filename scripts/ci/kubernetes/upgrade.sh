@@ -34,7 +34,7 @@ step "the chart takes over the volumes"
 is_refused() { [[ $(release other 2>&1) == *"would select this release's pods"* ]]; }
 succeeds "no release is installed beside the plain manifests" is_refused
 take_over() {
-  k delete --kustomize "$folder" --cascade foreground &&
+  k delete --kustomize "$folder" --cascade=foreground &&
     release hypercache --set auth.existingSecret=hypercache,cluster.existingSecret=hypercache,clusterDomain=
 }
 succeeds "all pods are ready" take_over
