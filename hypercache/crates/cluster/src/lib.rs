@@ -448,21 +448,16 @@ impl Shared {
             tls: setup.tls,
         };
         let wire = Wire::start(speaker, network.connector, network.listener);
-        let vote_guard = VoteGuard::new(Arc::clone(&identity), config.election_timeout);
-        let transport = RaftTransport::new(Arc::new(wire.clone()), Arc::clone(&identity), vote_guard);
-        let raft_group =
-            RaftGroup::start(raft::Setup { disk, directory, config: config.clone(), transport }).await?;
-        wire.answer(Kind::Meta, Arc::new(RaftHandler(Arc::clone(&raft_group))));
+        let raft_group = start_raft(&wire, &identity, &config, (disk, directory)).await?;
         let view = Arc::<View>::default();
         view.join(identity.node());
         view.end_lease();
-        let terms = Terms::of(&config);
-        let grantor = Arc::new(Grantor::new(identity.node(), Arc::clone(&raft_group), terms));
+        let (me, terms) = (identity.node(), Terms::of(&config));
+        let grantor = Arc::new(Grantor::new(me, Arc::clone(&raft_group), terms));
         wire.answer(Kind::Lease, Arc::clone(&grantor) as Arc<dyn Respond>);
-        let (peers, was_member) = (Arc::new(wire.clone()), raft_group.has_formed().await);
-        let (lease_group, lease_view) = (Arc::clone(&raft_group), Arc::clone(&view));
-        let lease =
-            Holder::new(identity.node(), setup.generation, was_member, terms, peers, lease_group, lease_view);
+        let (peers, group) = (Arc::new(wire.clone()), Arc::clone(&raft_group));
+        let was_member = raft_group.has_formed().await;
+        let lease = Holder::new(me, setup.generation, was_member, terms, peers, group, Arc::clone(&view));
         let shared = Arc::new(Self {
             identity: Arc::clone(&identity),
             founder: Arc::new(Founder::new(config.keep_fullest)),
@@ -558,6 +553,20 @@ impl Shared {
         tokio::spawn(tasks::abandon_down_nodes(self.raft_group.metadata_updates(), self.wire.clone()));
         tokio::spawn(controller.run());
     }
+}
+
+async fn start_raft(
+    wire: &Wire,
+    identity: &Arc<Identity>,
+    config: &config::Cluster,
+    (disk, directory): (Arc<dyn Disk>, PathBuf),
+) -> Result<Arc<RaftGroup>, ClusterError> {
+    let vote_guard = VoteGuard::new(Arc::clone(identity), config.election_timeout);
+    let transport = RaftTransport::new(Arc::new(wire.clone()), Arc::clone(identity), vote_guard);
+    let raft_group =
+        RaftGroup::start(raft::Setup { disk, directory, config: config.clone(), transport }).await?;
+    wire.answer(Kind::Meta, Arc::new(RaftHandler(Arc::clone(&raft_group))));
+    Ok(raft_group)
 }
 
 /// Proposes a change. The first store of a placement group needs that group's partitions before it.
