@@ -75,7 +75,7 @@ const SILENT: &str = "h2=off,hyper_util=off,tonic=off,tower=off,opentelemetry=of
                       opentelemetry_sdk=off,opentelemetry_otlp=off";
 
 /// Verbose libraries whose messages our own events summarize. The operator's filter can override these levels.
-const VERBOSE: &str = "openraft=error,chitchat=warn";
+const VERBOSE: &str = "openraft=error,chitchat=warn,object_store=warn";
 
 pub(super) type SetFilter = Box<dyn Fn(&str) -> Result<(), TelemetryError> + Send + Sync>;
 
