@@ -203,17 +203,8 @@ impl Scheduler {
             self.record.save();
         }
         if is_confirmed && is_newer(self.node.status.update(|state| state.confirmed)) {
-            let is_success = self.node.status.update(|state| {
-                // The first archive that a process learns of may be older than its failures.
-                let is_success =
-                    state.confirmed.is_some() || is_current(&self.schedule, receipt.time, unix_seconds());
-                state.confirmed = Some(receipt.time);
-                if is_success {
-                    (state.failures, state.error) = (0, None);
-                }
-                is_success
-            });
-            if is_success {
+            let is_current = is_current(&self.schedule, receipt.time, unix_seconds());
+            if self.node.status.update(|state| state.confirm(receipt.time, is_current)) {
                 (self.due_since, self.retry_at) = (None, Instant::now());
             }
         }
@@ -230,10 +221,7 @@ impl Scheduler {
     /// Returns the number of consecutive failures.
     fn fail(&self, message: &str) -> u32 {
         ScheduledBackupFailed { destination: &self.location.to_string(), message }.emit();
-        self.node.status.update(|state| {
-            (state.failures, state.error) = (state.failures.saturating_add(1), Some(message.to_owned()));
-            state.failures
-        })
+        self.node.status.update(|state| state.note_failure(message, unix_seconds()))
     }
 
     fn fail_and_back_off(&mut self, message: &str) {

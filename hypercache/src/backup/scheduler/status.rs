@@ -33,11 +33,35 @@ pub struct State {
     pub(super) failures: u32,
     #[serde(skip)]
     pub(super) error: Option<String>,
+    /// When the first of those failures happened.
+    #[serde(skip)]
+    pub(super) failing_since: Option<u64>,
     /// While it is set, no other node starts a backup.
     pub(super) has_claim: bool,
     pub(super) is_running: bool,
     /// Only in a reply: the version of the cluster map, read before the rest.
     pub(super) map_version: u64,
+}
+
+impl State {
+    /// Returns the number of consecutive failures.
+    pub(super) fn note_failure(&mut self, message: &str, now: u64) -> u32 {
+        self.failing_since.get_or_insert(now);
+        (self.failures, self.error) = (self.failures.saturating_add(1), Some(message.to_owned()));
+        self.failures
+    }
+
+    /// Records a newer archive that began at `time`. Returns whether that ends the failures.
+    pub(super) fn confirm(&mut self, time: u64, is_current: bool) -> bool {
+        // The first archive that a process learns of may be older than its failures.
+        let is_success = self.confirmed.replace(time).is_some()
+            || is_current
+            || self.failing_since.is_some_and(|since| since <= time);
+        if is_success {
+            (self.failures, self.error, self.failing_since) = (0, None, None);
+        }
+        is_success
+    }
 }
 
 /// For `INFO` and the metrics. Times are Unix seconds.
@@ -129,5 +153,22 @@ impl Query for StateQuery {
     fn answer(&self, status: &Status) -> Result<State, String> {
         let map_version = status.cluster.as_ref().map_or(0, |cluster| cluster.status().metadata.map.version);
         Ok(State { map_version, ..status.state.lock().clone() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_first_archive_ends_the_failures_unless_it_is_older_than_they_are() {
+        for (time, failures) in [(99, 2), (100, 0), (108, 0)] {
+            let mut state = State::default();
+            state.note_failure("refused", 100);
+            state.note_failure("refused", 105);
+            // The next scheduled time has passed meanwhile.
+            state.confirm(time, false);
+            assert_eq!((state.failures, state.error.is_some()), (failures, failures > 0), "{time}");
+        }
     }
 }
