@@ -21,6 +21,11 @@ impl Location {
     pub fn parse(text: &Path) -> Result<Self, String> {
         let url = text.to_str().and_then(|text| text.split_once("://"));
         let Some((scheme, rest)) = url.filter(|(scheme, _)| !scheme.contains('/')) else {
+            // A mistyped URL must not become a local directory.
+            let lower = text.to_string_lossy().to_ascii_lowercase();
+            if lower.starts_with("s3:") || lower.starts_with("s3//") {
+                return Err("expected s3://bucket/prefix; begin a path of this name with ./".to_owned());
+            }
             return Ok(Self::Path(text.to_owned()));
         };
         if !scheme.eq_ignore_ascii_case("s3") {
