@@ -80,7 +80,7 @@ const CONFIG: &[Spec] = &[
     ),
     Spec::node("REWRITE", 2, &Handler::new(rewrite)).with(Flags::ADMIN.and(Flags::NOSCRIPT)).doc(
         "2.8.0",
-        "Not supported: edit the YAML configuration file instead.",
+        "Not supported: edit the configuration file instead.",
         "",
         "O(1)",
     ),
@@ -111,7 +111,7 @@ const PASSWORD: &str = "requirepass";
 
 const NO_FILE: ReplyError = ReplyError::err("The server is running without a config file");
 const NO_REWRITE: ReplyError = ReplyError::err(
-    "CONFIG REWRITE is not supported: edit the YAML configuration file to make a change permanent",
+    "CONFIG REWRITE is not supported: edit the configuration file to make a change permanent",
 );
 
 /// A parameter name, resolved.

@@ -32,7 +32,8 @@ pub const ALONE: &str = "is more than 1, but this node is standalone (cluster.en
 
 const SHARDED_BY_DEFAULT: &str = "is not set, so stores are sharded by default. The keys of a script or a transaction \
     then need the same {hash tag}, which breaks most job queues. To give each store one leader, set it to false before \
-    the cluster forms, or run STORE ALTER default SHARDED NO afterwards. To keep sharding, set it to true";
+    the cluster forms, or run STORE ALTER default SHARDED NO afterwards. To keep sharding, set it to true. Either \
+    value ends this warning";
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cluster {
