@@ -103,9 +103,8 @@ use crate::stores::FoundingConfig;
 use crate::wire::Speaker;
 use crate::wire::Wire;
 
-/// The worker threads of the cluster's runtime. Data and disk writes do not pass through it, and a second worker would
-/// be woken for most timers.
-const THREADS: usize = 1;
+/// The worker threads of the cluster's runtime.
+const THREADS: usize = 2;
 
 /// How long a stopping node waits for its peers to learn which requests it has not started.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
