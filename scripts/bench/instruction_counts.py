@@ -50,7 +50,7 @@ COMMANDS = {
     "EVAL": ("EVAL", "return redis.call('GET', KEYS[1])", "1", "key:__rand_int__"),
 }
 # The instructions that each may take with 16 requests at once: a tenth more than in December 2026.
-MOST = {"GET": 2400, "SET": 3250, "INCR": 3600, "SADD": 4650, "HGET": 2900, "LPUSH": 5850, "ZADD": 6850, "EVAL": 19_000}
+MOST = {"GET": 2300, "SET": 3100, "INCR": 3600, "SADD": 4650, "HGET": 2850, "LPUSH": 5650, "ZADD": 6550, "EVAL": 19_000}
 # The counts are the mean of this many nodes. Depending on the hash seed, a compaction of the miss-ratio stack can fall into a
 # command's run, and then adds about 100 instructions per request.
 ROUNDS = 3
