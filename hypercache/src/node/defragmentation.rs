@@ -7,12 +7,10 @@ use std::time::Instant;
 use crate::admin::NodeState;
 use crate::allocator;
 use crate::allocator::sparse::Sparse;
-use crate::keyspace::Keyspace;
 use crate::keyspace::relocation::Extent;
 use crate::keyspace::shard::relocating::Relocated;
 use crate::node::NodeError;
 use crate::node::stoppable::StoppableThread;
-use crate::store::Store;
 use crate::store::defragmentation::defragment;
 use crate::store::pressure::Level;
 use crate::telemetry::Event;
@@ -45,14 +43,16 @@ pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
     StoppableThread::start_in_background("defragmentation", move |stop| {
         let Some(mut sparse) = Sparse::finder() else { return };
         let mut unreclaimed = Unreclaimed::default();
+        // The compressed keys, and the bytes written to stores that compress.
+        let mut compressed = (0, 0);
         while stop.sleep(INTERVAL) {
             let pressure = state.registry.pressure();
-            let keyspaces = || state.registry.all().map(Store::keyspace);
+            let figures = state.registry.all().map(|store| store.keyspace().compression_figures());
+            let now = figures.fold((0, 0), |sum, it| (sum.0 + it.keys, sum.1 + it.written_bytes));
+            let is_settled = std::mem::replace(&mut compressed, now) == now && now.0 > 0;
             let occasion = if pressure.level() >= Level::Elevated {
                 Occasion::Pressure { limit: pressure.limit().bytes }
-            } else if keyspaces().any(|it| it.compression_figures().keys > 0)
-                && !keyspaces().any(Keyspace::has_queued_values)
-            {
+            } else if is_settled {
                 Occasion::Compressed
             } else {
                 Occasion::Usual
@@ -70,7 +70,7 @@ pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
 #[derive(Clone, Copy)]
 enum Occasion {
     Usual,
-    /// Values are compressed, and none waits for it.
+    /// Values are compressed, and none has been written, compressed or expanded since the last check.
     Compressed,
     /// The process is near its memory limit.
     Pressure {
