@@ -111,7 +111,8 @@ mod cluster {
         let mut cluster = Cluster::builder().size(2).factor(2).flags(&["--log-level", "debug"]).start();
         let keys: Vec<String> = (0..100).map(|number| format!("key:{number}")).collect();
 
-        assert_eq!(cluster[0].client().text(&format!("EXISTS {}", keys.join(" "))), "0");
+        // A read is not split if the node's replicas serve it.
+        assert_eq!(cluster[0].client().text(&format!("DEL {}", keys.join(" "))), "0");
         wait_for_counter(&cluster[0], "hypercache_cluster_split_commands_total");
 
         let mut direct = Client::connect(listener(&cluster[0], "cluster").parse().unwrap());
