@@ -8,6 +8,9 @@ services:
     environment:
       HYPERCACHE_TLS_CERT_FILE: /certificates/node-1.crt
       HYPERCACHE_TLS_KEY_FILE: /certificates/node-1.key
+      # One backup runs at the start, which gives the backup panels their data.
+      HYPERCACHE_BACKUP_SCHEDULE: 366d
+      HYPERCACHE_BACKUP_DESTINATION: /tmp/backups
     ports: !override ["127.0.0.1::8080", "127.0.0.1::8180", "127.0.0.1::9080"]
   node-2:
     restart: "no"
