@@ -114,7 +114,8 @@ class Chart(unittest.TestCase):
 
     def test_invalid_values_are_rejected(self):
         values = "mode=sentinel cluster.replicationFactor=4 resources.limits.memory=512m persistence.size=10GB"
-        values += " image.repository=a:1 backup.destination=gs://a config.stores.pages.eviction=lru backup.schedule=daily"
+        values += " image.repository=a:1 backup.destination=gs://a config.stores.pages.eviction=lru"
+        values += " backup.schedule=daily"
         message = error(",".join(values.split()))
         names = ["mode", "replicationFactor", "memory", "size", "repository", "destination", "stores", "schedule"]
         self.assertEqual([name for name in names if name not in message], [], message)
