@@ -262,6 +262,7 @@ fn an_isolated_node_abandons_its_backup_and_does_not_compete_when_it_returns() {
     let server = Seaweed::start();
     let proxy = Proxy::start(server.address(), Fault::Stall);
     let (cluster, runner) = stalled_cluster(&proxy);
+    assert_eq!(server.uploads(), 1);
     cluster.isolate(&[runner]);
     wait_until("only another node runs it", || matches!(running(&cluster)[..], [other] if other != runner));
     wait_until("the first has logged why", || !logged(&cluster[runner], "interrupted").is_empty());

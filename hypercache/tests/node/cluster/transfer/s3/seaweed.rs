@@ -101,7 +101,13 @@ impl Seaweed {
     /// The number of multipart uploads that were neither completed nor aborted.
     pub fn uploads(&self) -> usize {
         let response = self.filer("GET", ".uploads/").send();
-        if response.status == 404 { 0 } else { response.json()["Entries"].as_array().map_or(0, Vec::len) }
+        if response.status == 404 {
+            return 0;
+        }
+        // A part that arrives after the abort recreates the directory without its key. S3 clients do not see that one.
+        let listing = response.json();
+        let entries = listing["Entries"].as_array().into_iter().flatten();
+        entries.filter(|entry| !entry["Extended"]["key"].is_null()).count()
     }
 
     /// A subcommand with access to this server.
