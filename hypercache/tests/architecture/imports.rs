@@ -17,6 +17,7 @@ const CRATES: &[(&str, &str)] = &[
     ("crates/destination", "config"),
     ("crates/telemetry", "system protocol config tls"),
     ("crates/data", "protocol"),
+    ("crates/search", "protocol data"),
     ("crates/store", "system config telemetry data"),
     ("crates/persistence", "system protocol config data"),
     ("crates/cluster", "config tls telemetry data persistence"),

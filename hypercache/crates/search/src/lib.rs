@@ -1,0 +1,1 @@
+//! Search indexes over hashes and JSON documents. The crate uses no clock, random source, file or socket.
