@@ -175,14 +175,15 @@ impl RangeCopy {
         }
         for shard in shards_of(registry, self.range).take(self.tracked) {
             // Before the freeze, new changes may never stop coming.
-            let mut quota = if is_frozen { usize::MAX } else { self.lock(store, shard)?.pending_changes() };
+            let mut quota =
+                if is_frozen { usize::MAX } else { self.lock(store, shard)?.pending_changes(self.tracker) };
             loop {
                 let mut data = self.lock(store, shard)?;
                 if !data.is_tracked_by(self.tracker) {
                     return Err(Stop::Flushed);
                 }
                 data.merge_frozen();
-                let count = data.pending_changes().min(quota).min(KEYS_PER_HOLD);
+                let count = data.pending_changes(self.tracker).min(quota).min(KEYS_PER_HOLD);
                 if count == 0 {
                     break;
                 }
@@ -191,7 +192,7 @@ impl RangeCopy {
                     if record.len() >= CHANGE_BYTES {
                         return Err(Stop::Paused);
                     }
-                    for key in data.take_change().unwrap_or_default() {
+                    for key in data.take_change(self.tracker).unwrap_or_default() {
                         self.large.forget(&key);
                         match data.see(store.keyspace().hashed(&key)) {
                             Some(entry) if self.large.take(&data, &entry) => {

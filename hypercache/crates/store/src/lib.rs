@@ -14,6 +14,7 @@ pub mod eviction;
 pub mod feed;
 pub mod filters;
 pub mod following;
+pub mod indexes;
 pub mod lifecycle;
 mod migration;
 pub mod names;
@@ -98,6 +99,8 @@ pub struct Store {
     stampedes: Stampedes,
     queues: Tracker,
     locks: Tracker,
+    indexes: ArcSwap<Vec<indexes::StoredIndex>>,
+    index_state: OnceLock<Box<dyn std::any::Any + Send + Sync>>,
 }
 
 /// A client's reference to a store. It becomes invalid when the store is dropped, even if the slot is reused.
@@ -143,6 +146,8 @@ impl Store {
             stampedes: Stampedes::default(),
             queues: Tracker::default(),
             locks: Tracker::default(),
+            indexes: ArcSwap::default(),
+            index_state: OnceLock::new(),
         }
     }
 

@@ -71,6 +71,7 @@ pub struct Registry {
     interests: Interests,
     /// Set by `CONFIG SET hz`.
     sweep_interval_ms: AtomicU64,
+    search_timeout_ms: AtomicU64,
     script_gate: ScriptGate,
     pressure: Pressure,
     capacity: Capacity,
@@ -126,6 +127,7 @@ impl Registry {
             limits: ArcSwap::default(),
             interests: Interests::default(),
             sweep_interval_ms: interval.max(1).into(),
+            search_timeout_ms: 5000.into(),
             script_gate: ScriptGate::default(),
             pressure: Pressure::default(),
             capacity: Capacity::default(),
@@ -473,6 +475,15 @@ impl Registry {
     /// The interval of the expiry sweep, at least 1 ms.
     pub fn sweep_interval(&self) -> Duration {
         Duration::from_millis(self.sweep_interval_ms.load(Relaxed))
+    }
+
+    /// How long a search without `TIMEOUT` may take. Zero means no limit.
+    pub fn search_timeout(&self) -> Duration {
+        Duration::from_millis(self.search_timeout_ms.load(Relaxed))
+    }
+
+    pub fn set_search_timeout(&self, timeout: Duration) {
+        self.search_timeout_ms.store(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX), Relaxed);
     }
 
     /// The value of `hz`, at least 1.

@@ -21,6 +21,12 @@ pub const LAG_BUCKETS: usize = LAG_SECONDS.len() + 1;
 /// The bounds for values that were counted in power-of-two buckets: 2^n - 1, up to 48 days if they are seconds.
 pub const POWERS: [f64; 23] = powers(1.0);
 
+/// The bounds for vector distances. They are dense where the cosine thresholds of semantic caches lie.
+pub const DISTANCES: [f64; 24] = [
+    0.001, 0.01, 0.025, 0.05, 0.075, 0.1, 0.125, 0.15, 0.175, 0.2, 0.25, 0.3, 0.35, 0.4, 0.5, 0.6, 0.8, 1.0,
+    1.5, 2.0, 4.0, 16.0, 256.0, 65536.0,
+];
+
 const fn powers(divisor: f64) -> [f64; 23] {
     let mut bounds = [0.0; 23];
     let mut power = 0;

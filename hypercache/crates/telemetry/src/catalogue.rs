@@ -5,6 +5,7 @@
 
 pub mod costs;
 mod listing;
+pub mod search;
 
 pub use listing::aliases;
 pub(super) use listing::deprecated_markdown;
@@ -24,7 +25,11 @@ use crate::definition::join;
 
 /// Every metric of the program, including deprecated aliases.
 pub static CATALOGUE: &[MetricInfo] =
-    &join::<{ DEFINED.len() + costs::DEFINED.len() }>(DEFINED, costs::DEFINED);
+    &join::<{ DEFINED.len() + costs::DEFINED.len() + search::DEFINED.len() }>(&[
+        DEFINED,
+        costs::DEFINED,
+        search::DEFINED,
+    ]);
 
 catalogue! {
     HistogramDef COMMAND_DURATION ["command", "store", "outcome"] Meters

@@ -175,11 +175,14 @@ macro_rules! catalogue {
 }
 pub(super) use catalogue;
 
-/// Concatenates two lists with a total of `N` metrics.
-pub(super) const fn join<const N: usize>(first: &[MetricInfo], second: &[MetricInfo]) -> [MetricInfo; N] {
-    let (mut all, mut at) = ([first[0]; N], 0);
+/// Concatenates lists with a total of `N` metrics.
+pub(super) const fn join<const N: usize>(lists: &[&[MetricInfo]]) -> [MetricInfo; N] {
+    let (mut all, mut at, mut list, mut start) = ([lists[0][0]; N], 0, 0, 0);
     while at < N {
-        all[at] = if at < first.len() { first[at] } else { second[at - first.len()] };
+        if at - start == lists[list].len() {
+            (list, start) = (list + 1, at);
+        }
+        all[at] = lists[list][at - start];
         at += 1;
     }
     all

@@ -70,6 +70,7 @@ pub use operation::Operation;
 pub use own::Reason;
 pub use page::Collector;
 pub use page::Format;
+pub use page::Histogram;
 pub use recent::RecentLines;
 pub use redaction::ShownKey;
 pub use waited::Waited;

@@ -7,6 +7,7 @@ mod commands;
 mod open_metrics;
 
 pub use collected::Collector;
+pub use collected::Histogram;
 
 use std::fmt::Display;
 use std::fmt::Write;

@@ -4,7 +4,7 @@ use crate::command::Command;
 use crate::command::table::table;
 
 /// All categories, in Redis's order. Those from `bloom` on belong to the modules of Redis 8.
-pub const CATEGORIES: [&str; 27] = [
+pub const CATEGORIES: [&str; 28] = [
     "keyspace",
     "read",
     "write",
@@ -32,6 +32,7 @@ pub const CATEGORIES: [&str; 27] = [
     "topk",
     "tdigest",
     "json",
+    "search",
 ];
 
 /// Finds a category by name, ignoring case.

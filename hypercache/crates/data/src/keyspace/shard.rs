@@ -2,7 +2,7 @@
 
 mod big_keys;
 mod capturing;
-mod changes;
+pub mod changes;
 pub(super) mod compressing;
 mod evict;
 pub mod filtering;
@@ -29,7 +29,7 @@ use crate::keyspace::miss_ratio::Touches;
 use crate::keyspace::seen::Seen;
 use crate::keyspace::sessions::Sessions;
 use crate::keyspace::setup::Setup;
-use crate::keyspace::shard::changes::Changes;
+use crate::keyspace::shard::changes::Tracker;
 use crate::keyspace::shard::compressing::Compressing;
 use crate::keyspace::shard::filtering::Filtering;
 use crate::keyspace::shard::noted::Noted;
@@ -145,8 +145,8 @@ pub struct Shard {
     entry_bytes: usize,
     /// The point-in-time capture in progress.
     capture: Option<Box<Capture>>,
-    /// The keys that a migration has to copy again.
-    changes: Option<Box<Changes>>,
+    /// The keys that a migration or a search index has to read again.
+    trackers: Vec<Tracker>,
     frozen: Vec<freezing::FrozenKey>,
     key_stats: KeyStats,
 }
@@ -171,7 +171,7 @@ impl Shard {
             entry_bytes: 0,
             clock: 0,
             capture: None,
-            changes: None,
+            trackers: Vec::new(),
             frozen: Vec::new(),
             key_stats: KeyStats::new(),
         }
@@ -221,7 +221,7 @@ impl Shard {
         self.entry_bytes
     }
 
-    /// Bytes of the table itself, of deadlines, of sessions, of the filter and of dictionaries.
+    /// Bytes of the table itself, of deadlines, of sessions, of the filter, of dictionaries and of search indexes.
     #[inline(always)]
     pub fn overhead_bytes(&self) -> usize {
         self.table.overhead_bytes()
@@ -230,6 +230,7 @@ impl Shard {
             + self.sessions.as_ref().map_or(0, |sessions| sessions.bytes())
             + self.filtering.heap_bytes()
             + self.compressing.as_ref().map_or(0, |state| state.dictionary_bytes())
+            + self.index_bytes()
     }
 
     /// Bytes of the removal history, the journal and the queues for compression. They do not count toward the memory limit, because
@@ -483,6 +484,9 @@ impl Shard {
         if let Some(compressing) = &mut self.compressing {
             compressing.written(hash, entry, false);
         }
+        if !self.trackers.is_empty() {
+            self.track_arrival(hash, entry);
+        }
         self.history.remove(hash);
         self.note(hash, Noted::NOTHING, Noted::of(entry));
         self.join_session(hash, entry.key());
@@ -492,6 +496,9 @@ impl Shard {
 
     /// Bookkeeping after an entry is removed from the table.
     fn departed(&mut self, hash: u64, entry: &Entry, why: Departure) {
+        if !self.trackers.is_empty() {
+            self.track_departure(hash, entry);
+        }
         self.history.insert(hash, why);
         if why != Departure::Evicted {
             self.touches.removed(hash);
@@ -560,6 +567,8 @@ impl Shard {
         std::mem::swap(self, other);
         self.key_stats.invalidate();
         other.key_stats.invalidate();
+        self.stop_tracking_indexes();
+        other.stop_tracking_indexes();
         // Time must not go backwards for either set of keys.
         let clock = self.clock.max(other.clock);
         (self.clock, other.clock) = (clock, clock);

@@ -16,6 +16,7 @@ pub mod redis_replication;
 pub mod replication;
 pub mod routing;
 pub mod script;
+pub mod search;
 pub mod security;
 pub mod store;
 pub mod telemetry;
@@ -43,6 +44,7 @@ pub fn catalogue() -> impl Iterator<Item = &'static EventInfo> {
         replication::CATALOGUE,
         routing::CATALOGUE,
         script::CATALOGUE,
+        search::CATALOGUE,
         security::CATALOGUE,
         store::CATALOGUE,
         telemetry::CATALOGUE,

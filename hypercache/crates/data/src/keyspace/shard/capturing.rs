@@ -79,7 +79,7 @@ impl Shard {
         if self.capture.is_some() {
             self.hand_over(hash);
         }
-        if self.changes.is_some() {
+        if !self.trackers.is_empty() {
             self.track(hash);
         }
     }

@@ -1,56 +1,153 @@
-//! Tracks which keys of a shard change while it is copied to another store.
+//! Tracks which keys of a shard change, for a copy to another store and for search indexes.
 //!
-//! The tracker stays with the keys: a swap moves it, and a flush ends it.
+//! A flush ends every tracker. A swap moves a copy's tracker with the keys, and ends those of indexes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use crate::keyspace::entry::Entry;
 use crate::keyspace::shard::Shard;
-use crate::keyspace::table::Table;
+
+/// What a pending key costs in addition to its length.
+const PENDING_KEY_BYTES: usize = 96;
 
 /// The keys that share a hash.
 type Keys = Vec<Box<[u8]>>;
 
-/// The changes that have not been taken yet.
+/// The keys that belong to a search index.
 #[derive(Debug)]
-pub(super) struct Changes {
+pub struct Indexed {
+    pub prefixes: Vec<Box<[u8]>>,
+    /// The position of their type in `TYPE_NAMES`.
+    pub type_index: usize,
+}
+
+impl Indexed {
+    /// Whether a key of the right type would belong to the index.
+    pub fn covers(&self, key: &[u8]) -> bool {
+        self.prefixes.iter().any(|prefix| key.starts_with(prefix))
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Tracker {
     id: u64,
-    /// Each changed hash, with the keys that had it before a change. A removed key is known only from here.
+    /// The changed keys that have not been taken yet, by hash.
     pending: BTreeMap<u64, Keys>,
+    index: Option<IndexShare>,
+}
+
+/// A shard's share of an index's memory. It changes as soon as a key comes or goes, before the index does, so that
+/// eviction stops in time.
+#[derive(Debug)]
+struct IndexShare {
+    keys: Arc<Indexed>,
+    bytes: usize,
+    document_bytes: usize,
+    pending_bytes: usize,
+}
+
+impl Tracker {
+    fn add(&mut self, hash: u64, key: &[u8]) {
+        if self.index.as_ref().is_some_and(|index| !index.keys.covers(key)) {
+            return;
+        }
+        let keys = self.pending.entry(hash).or_insert_with(|| Vec::with_capacity(1));
+        if !keys.iter().any(|known| **known == *key) {
+            keys.push(key.into());
+            self.index.iter_mut().for_each(|index| index.pending_bytes += PENDING_KEY_BYTES + key.len());
+        }
+    }
+
+    fn share_of(&mut self, entry: &Entry) -> Option<&mut IndexShare> {
+        self.index
+            .as_mut()
+            .filter(|it| it.keys.type_index == entry.type_index() && it.keys.covers(entry.key()))
+    }
 }
 
 impl Shard {
-    /// Starts tracking under this id, in place of any earlier tracker.
+    /// Starts tracking all keys under this id, in place of any earlier tracker of all keys.
     pub fn track_changes(&mut self, id: u64) {
-        self.changes = Some(Box::new(Changes { id, pending: BTreeMap::new() }));
+        self.trackers.retain(|tracker| tracker.index.is_some());
+        self.trackers.push(Tracker { id, pending: BTreeMap::new(), index: None });
+    }
+
+    /// Starts tracking the keys under the prefixes of an index.
+    pub fn track_index(&mut self, id: u64, keys: &Arc<Indexed>) {
+        let index = IndexShare { keys: Arc::clone(keys), bytes: 0, document_bytes: 0, pending_bytes: 0 };
+        self.stop_tracking(id);
+        self.trackers.push(Tracker { id, pending: BTreeMap::new(), index: Some(index) });
     }
 
     /// Whether the tracker with this id has seen every change since it started.
     pub fn is_tracked_by(&self, id: u64) -> bool {
-        self.changes.as_ref().is_some_and(|changes| changes.id == id)
+        self.trackers.iter().any(|tracker| tracker.id == id)
     }
 
     /// Ends the tracker with this id, if the shard has it.
     pub fn stop_tracking(&mut self, id: u64) {
-        self.changes.take_if(|changes| changes.id == id);
+        self.trackers.retain(|tracker| tracker.id != id);
     }
 
     /// The number of changes that `take_change` has left.
-    pub fn pending_changes(&self) -> usize {
-        self.changes.as_ref().map_or(0, |changes| changes.pending.len())
+    pub fn pending_changes(&self, id: u64) -> usize {
+        self.trackers.iter().find(|tracker| tracker.id == id).map_or(0, |tracker| tracker.pending.len())
     }
 
     /// Takes the next keys that were written or removed. Returns none if no change is pending.
-    pub fn take_change(&mut self) -> Option<Keys> {
-        let (hash, mut keys) = self.changes.as_mut()?.pending.pop_first()?;
-        add_keys(&self.table, hash, &mut keys);
+    pub fn take_change(&mut self, id: u64) -> Option<Keys> {
+        let tracker = self.trackers.iter_mut().find(|tracker| tracker.id == id)?;
+        let (_, keys) = tracker.pending.pop_first()?;
+        if let Some(index) = &mut tracker.index {
+            index.pending_bytes -= keys.iter().map(|key| PENDING_KEY_BYTES + key.len()).sum::<usize>();
+        }
         Some(keys)
+    }
+
+    /// Sets the memory that an index uses for this shard's `documents`.
+    pub fn charge_index(&mut self, id: u64, documents: usize, document_bytes: usize) {
+        let tracker = self.trackers.iter_mut().find(|tracker| tracker.id == id);
+        if let Some(index) = tracker.and_then(|tracker| tracker.index.as_mut()) {
+            (index.bytes, index.document_bytes) = (documents * document_bytes, document_bytes);
+        }
+    }
+
+    /// The memory of the indexes that counts as this shard's.
+    #[inline(always)]
+    pub(super) fn index_bytes(&self) -> usize {
+        if self.trackers.is_empty() { 0 } else { self.sum_index_bytes() }
+    }
+
+    #[cold]
+    fn sum_index_bytes(&self) -> usize {
+        self.trackers.iter().flat_map(|it| &it.index).map(|index| index.bytes + index.pending_bytes).sum()
     }
 
     /// Notes that an entry with this hash is about to change.
     #[cold]
     pub(super) fn track(&mut self, hash: u64) {
-        if let Some(changes) = &mut self.changes {
-            add_keys(&self.table, hash, changes.pending.entry(hash).or_default());
+        let trackers = &mut self.trackers;
+        self.table.visit_hash(hash, |entry| trackers.iter_mut().for_each(|it| it.add(hash, entry.key())));
+    }
+
+    #[cold]
+    pub(super) fn track_arrival(&mut self, hash: u64, entry: &Entry) {
+        for tracker in &mut self.trackers {
+            tracker.add(hash, entry.key());
+            if let Some(index) = tracker.share_of(entry) {
+                index.bytes += index.document_bytes;
+            }
+        }
+    }
+
+    #[cold]
+    pub(super) fn track_departure(&mut self, hash: u64, entry: &Entry) {
+        for tracker in &mut self.trackers {
+            tracker.add(hash, entry.key());
+            if let Some(index) = tracker.share_of(entry) {
+                index.bytes = index.bytes.saturating_sub(index.document_bytes);
+            }
         }
     }
 
@@ -60,12 +157,8 @@ impl Shard {
         let hashes = self.sessions.as_ref().map(|sessions| sessions.keys(session));
         hashes.into_iter().flatten().for_each(|hash| self.track(hash));
     }
-}
 
-fn add_keys(table: &Table, hash: u64, keys: &mut Keys) {
-    table.visit_hash(hash, |entry| {
-        if !keys.iter().any(|key| **key == *entry.key()) {
-            keys.push(entry.key().into());
-        }
-    });
+    pub(super) fn stop_tracking_indexes(&mut self) {
+        self.trackers.retain(|tracker| tracker.index.is_none());
+    }
 }

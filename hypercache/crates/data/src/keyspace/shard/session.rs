@@ -170,7 +170,7 @@ impl Shard {
         self.about_to_retime(session);
         let Some(sessions) = &mut self.sessions else { return };
         let ttl = |sessions: &Sessions| sessions.lifetime(session).map(|lifetime| lifetime.ttl);
-        let tracked = self.changes.is_some().then(|| ttl(sessions));
+        let tracked = (!self.trackers.is_empty()).then(|| ttl(sessions));
         sessions.set_deadline(session, deadline, now);
         if tracked.is_some_and(|before| before != ttl(sessions)) {
             self.track_session(session);
