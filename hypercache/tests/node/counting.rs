@@ -237,11 +237,7 @@ fn every_command_of_a_pipeline_waits_for_its_fsync() {
 
 #[test]
 fn counters_of_rules_and_panels_exist_from_the_start() {
-    // The backup metrics exist only with a schedule.
-    let node = TestNode::configured(
-        "persistence:\n  mode: aof+snapshot\n  fsync: always\nbackup:\n  schedule: 1d\n  destination: backups\n",
-    );
-    wait_until("the node has loaded", || node.client().text("EXISTS k") == "0");
+    let node = start_with_fsync();
     assert_eq!(node.client().text("STORE CREATE pages"), "1");
     let is_standalone =
         |name: &str| !["_cluster_", "_replication_", "_gossip_", "_rpc_"].iter().any(|it| name.contains(it));

@@ -13,7 +13,4 @@ pub(super) fn set(state: &NodeState) {
     catalogue::BACKUP_SIZE.of(&[]).set(last.bytes as f64);
     catalogue::BACKUP_FAILURES.of(&[]).set(f64::from(report.failures));
     catalogue::BACKUP_RUNNING.of(&[]).set(f64::from(u8::from(report.is_running)));
-    for outcome in ["ok", "error", "interrupted"] {
-        catalogue::BACKUPS.of(&[outcome]).increment(0);
-    }
 }

@@ -37,6 +37,9 @@ pub fn create(state: &NodeState) {
             catalogue::BULK_JOBS.of(&[action, ending]).increment(0);
         }
     }
+    for outcome in ["ok", "error", "interrupted"] {
+        catalogue::BACKUPS.of(&[outcome]).increment(0);
+    }
     catalogue::CONFIG_CHANGES.of(&[]).increment(0);
     drop(catalogue::EXPIRY_CYCLE_DURATION.of(&[]));
     drop(catalogue::EVICTION_DURATION.of(&[]));

@@ -55,8 +55,7 @@ fn a_command_is_counted_once_by_the_node_that_received_it() {
     let collector = Collector::start();
     let mut cluster = start(&collector);
     let [leader, entry, third] = by_role(&cluster);
-    // This cluster has no backup schedule.
-    assert_queried_series_exist(entry, "pages", |name| !name.contains("_backups_"));
+    assert_queried_series_exist(entry, "pages", |_| true);
     let [counted, _] = ["default", "pages"].map(|store| assert_counted_once(entry, &[leader, third], store));
 
     let infos = [entry, leader, third].map(|node| node.client().text("INFO commandstats"));
