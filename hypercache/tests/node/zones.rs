@@ -16,7 +16,9 @@ fn check_replies(mut client: Client) {
 
 #[test]
 fn the_zone_comes_from_a_variable_or_a_directive() {
-    check_replies(TestNode::start_with(|command| _ = command.env("HYPERCACHE_ZONE", "eu-1a")).client());
+    check_replies(
+        TestNode::start_with(|command| _ = command.env("HYPERCACHE_CLUSTER_ZONE", "eu-1a")).client(),
+    );
     let node = TestNode::start_with(|command| _ = command.args(["--availability-zone", "eu-1a"]));
     check_replies(node.client());
     for invalid in ["a\r\nrole:slave".to_owned(), "a".repeat(256)] {
@@ -47,7 +49,7 @@ mod cluster {
     #[test]
     fn slots_and_shards_show_the_zone_of_each_member_that_has_one() {
         let mut cluster = Cluster::builder().build();
-        cluster.start_with(0, |command| _ = command.env("HYPERCACHE_ZONE", "eu-1a"));
+        cluster.start_with(0, |command| _ = command.env("HYPERCACHE_CLUSTER_ZONE", "eu-1a"));
         cluster.start_nodes(&[1, 2]);
         cluster.wait_until_healthy();
         let zones = |line: &str| {

@@ -55,7 +55,7 @@
 
 {{- /* The keys of the configuration file that the chart sets, and the value to use instead. */ -}}
 {{- $owned := dict
-  "node.id" "fullnameOverride" "node.data_dir" "persistence" "node.zone" "zone" "cluster.zone" "zone"
+  "node.id" "fullnameOverride" "node.data_dir" "persistence" "cluster.zone" "zone"
   "network.resp_addr" "service.ports" "network.http_addr" "service.ports" "network.resp_port" "service.ports"
   "network.http_port" "service.ports" "network.gossip_port" "service.ports" "network.sentinel_addr" "sentinel.enabled"
   "cluster.cluster_addr" "service.ports" "cluster.gossip_addr" "service.ports" "cluster.rpc_addr" "service.ports"

@@ -29,9 +29,6 @@ pub fn fold(file: &mut File, reader: &mut Reader) {
             cluster.gossip_addr = gossip.and_then(|Listen(gossip)| Some(gossip?.first));
         }
     }
-    if let Some(given) = file.node.as_mut().and_then(|node| node.zone.take()) {
-        zone(given, &mut file.cluster.get_or_insert_default().zone, reader);
-    }
     if let Some(cache) = &mut file.cache {
         cleanup_interval(cache, reader);
     }
@@ -54,21 +51,6 @@ fn port(port: Option<u16>, addresses: &mut Option<Listen>, [alias, key]: [&str; 
                 Some(Listen(Some(Addresses::new(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), &[]))));
             if let Some(place) = reader.places.get(alias).cloned() {
                 reader.places.insert(key.to_owned(), place);
-            }
-        }
-    }
-}
-
-fn zone(given: String, zone: &mut Option<String>, reader: &mut Reader) {
-    match zone {
-        _ if given.is_empty() => {}
-        Some(other) if !other.is_empty() && *other != given => {
-            reader.conflict(("node.zone", &given), ("cluster.zone", other));
-        }
-        _ => {
-            *zone = Some(given);
-            if let Some(place) = reader.places.get("node.zone").cloned() {
-                reader.places.insert("cluster.zone".to_owned(), place);
             }
         }
     }

@@ -87,7 +87,6 @@ pub const VARIABLES: &[(&str, &str)] = &[
     ("HYPERCACHE_CLUSTER_EXPECT", "cluster.expect"),
     ("HYPERCACHE_CLUSTER_KEEP_FULLEST", "cluster.keep_fullest"),
     ("HYPERCACHE_CLUSTER_REPLICA_READS", "cluster.replica_reads"),
-    ("HYPERCACHE_ZONE", "cluster.zone"),
     ("HYPERCACHE_CLUSTER_ZONE", "cluster.zone"),
     ("HYPERCACHE_REPLICATION_FACTOR", "cluster.replication_factor"),
     ("HYPERCACHE_CLUSTER_SHARDED", "cluster.sharded"),

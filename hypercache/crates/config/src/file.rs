@@ -94,7 +94,6 @@ section! {
         memory_limit: MemoryLimit,
         disable_thp: bool,
         redis_version: RedisVersion,
-        zone: String,
     }
 }
 

@@ -88,17 +88,6 @@ fn a_member_without_cluster_sharded_is_warned_and_stays_sharded() {
 }
 
 #[test]
-fn the_zone_has_two_spellings() {
-    assert_eq!(File::new("node: {zone: a}\ncluster: {zone: ''}").load().unwrap().config.cluster.zone, "a");
-    refused(
-        "node: {zone: a}\ncluster: {zone: b}",
-        "x.yaml:1: node.zone: is a, which conflicts with cluster.zone (b)",
-    );
-    let loaded = Config::load(&Overrides::default(), environment(&[("HYPERCACHE_ZONE", "eu-1a")]));
-    assert_eq!(loaded.unwrap().config.cluster.zone, "eu-1a");
-}
-
-#[test]
 fn the_listeners_of_a_member_are_checked() {
     for (network, expected) in [
         ("{resp_addr: 'off', unix_socket: s}", "network.resp_addr: is off, but a cluster member"),
