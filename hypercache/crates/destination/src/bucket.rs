@@ -3,7 +3,6 @@
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use std::time::Instant;
 
 use bytes::Bytes;
 use hypercache_config::backup::S3;
@@ -26,9 +25,8 @@ use crate::Entry;
 use crate::Interrupt;
 use crate::absent_as_none;
 use crate::error;
+use crate::interruptible;
 
-/// How often a request in progress polls its `Interrupt`.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// With the library's backoff, the retries of a request that fails immediately take a few seconds.
 const RETRIES_MAX: usize = 5;
 /// How long the request that removes an upload's parts may go on after an interruption.
@@ -111,7 +109,6 @@ impl Bucket {
         key: &str,
         request: impl Future<Output = object_store::Result<T>>,
     ) -> io::Result<T> {
-        (self.0.interrupt)().map_err(io::Error::other)?;
         self.run_with_grace(action, key, Duration::ZERO, request)
     }
 
@@ -122,17 +119,9 @@ impl Bucket {
         grace: Duration,
         request: impl Future<Output = object_store::Result<T>>,
     ) -> io::Result<T> {
-        let (Client { name, access, interrupt, runtime, .. }, began) = (&*self.0, Instant::now());
-        let mut request = std::pin::pin!(request);
-        let result = runtime.as_ref().expect("only the drop takes the runtime").block_on(async {
-            loop {
-                match tokio::time::timeout(POLL_INTERVAL, &mut request).await {
-                    Ok(result) => return io::Result::Ok(result),
-                    Err(_) if began.elapsed() < grace => {}
-                    Err(_) => interrupt().map_err(io::Error::other)?,
-                }
-            }
-        })?;
+        let Client { name, access, interrupt, runtime, .. } = &*self.0;
+        let runtime = runtime.as_ref().expect("only the drop takes the runtime");
+        let result = runtime.block_on(interruptible(request, interrupt, grace)).map_err(io::Error::other)?;
         result.map_err(|cause| error::describe(&format!("cannot {action} s3://{name}/{key}"), &cause, access))
     }
 }

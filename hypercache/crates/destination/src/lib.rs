@@ -18,12 +18,31 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
 
 use hypercache_config::backup::Location;
 use hypercache_config::backup::S3;
 
 /// Polled while a request is in progress. An error abandons the request, and is its reason.
 pub type Interrupt = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
+
+/// Waits for `future`, and polls `interrupt` once `grace` has passed.
+pub async fn interruptible<F: Future>(
+    future: F,
+    interrupt: &Interrupt,
+    grace: Duration,
+) -> Result<F::Output, String> {
+    let (mut future, began) = (std::pin::pin!(future), Instant::now());
+    loop {
+        if began.elapsed() >= grace {
+            interrupt()?;
+        }
+        if let Ok(output) = tokio::time::timeout(Duration::from_millis(50), &mut future).await {
+            return Ok(output);
+        }
+    }
+}
 
 /// The most that `Destination::read` returns.
 const SMALL_BYTES_MAX: u64 = 64 << 10;

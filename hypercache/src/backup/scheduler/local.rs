@@ -21,10 +21,8 @@ use crate::backup::scheduler::Scheduler;
 use crate::cluster::map::PartitionId;
 use crate::config::PlacementGroup;
 use crate::destination::Interrupt;
+use crate::destination::interruptible;
 use crate::persistence::backup::catalog::Functions;
-
-/// How often a wait checks for an interruption.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Copy)]
 pub(super) struct LocalOrigin<'a> {
@@ -34,15 +32,7 @@ pub(super) struct LocalOrigin<'a> {
 
 impl LocalOrigin<'_> {
     fn wait<T>(&self, future: impl Future<Output = T>) -> Result<T, String> {
-        let mut future = std::pin::pin!(future);
-        self.scheduler.runtime.block_on(async {
-            loop {
-                (self.interrupt)()?;
-                if let Ok(result) = tokio::time::timeout(POLL_INTERVAL, &mut future).await {
-                    return Ok(result);
-                }
-            }
-        })
+        self.scheduler.runtime.block_on(interruptible(future, self.interrupt, Duration::ZERO))
     }
 
     fn read_layout(&self) -> Result<Layout, String> {
