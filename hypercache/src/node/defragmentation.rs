@@ -43,11 +43,12 @@ pub fn start(state: Arc<NodeState>) -> Result<StoppableThread, NodeError> {
     StoppableThread::start_in_background("defragmentation", move |stop| {
         let Some(mut sparse) = Sparse::finder() else { return };
         let mut unreclaimed = Unreclaimed::default();
-        // The compressed keys, and the bytes written to stores that compress.
+        // The compressed keys and the written bytes of the stores that compress.
         let mut compressed = (0, 0);
         while stop.sleep(INTERVAL) {
             let pressure = state.registry.pressure();
-            let figures = state.registry.all().map(|store| store.keyspace().compression_figures());
+            let active = state.registry.all().filter(|it| it.keyspace().compression().goal().compresses());
+            let figures = active.map(|store| store.keyspace().compression_figures());
             let now = figures.fold((0, 0), |sum, it| (sum.0 + it.keys, sum.1 + it.written_bytes));
             let is_settled = std::mem::replace(&mut compressed, now) == now && now.0 > 0;
             let occasion = if pressure.level() >= Level::Elevated {
