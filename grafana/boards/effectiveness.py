@@ -4,6 +4,7 @@ from board import board
 from links import logs, to
 from panels import beside, graph, heatmap, stat, steps
 from promql import buckets, gauge, or_else, quantile, rate, ratio, select, share
+from search import index_row, threshold_row
 
 LOOKUPS = "hypercache_store_lookups_total"
 MISSES = "hypercache_store_misses_total"
@@ -25,7 +26,7 @@ def by_store(parts, histogram):
 BOARD = board(
     "hc-effectiveness",
     "Cache Effectiveness",
-    "Hit ratio, causes of misses, eviction and expiry.",
+    "Hit ratio, causes of misses, eviction, expiry and search indexes.",
     [
         stat(
             "Hit ratio",
@@ -142,6 +143,8 @@ BOARD = board(
             empty="No session stores",
         ),
     ],
+    *threshold_row(),
+    *index_row(),
     "Cuckoo filters",
     [
         graph(

@@ -5,7 +5,7 @@ import re
 # The metrics that are told by store; all others are of the whole node.
 BY_STORE = re.compile(
     r"^hypercache_(client_latency_|peer_commands_|command_(duration|execution)_seconds|store_(?!changes)|filter_|evicted_|writes_refused_|snapshot_"
-    r"|expired_|expiry_lag_|prefix_|queue_)"
+    r"|expired_|expiry_lag_|prefix_|queue_|search_)"
 )
 
 

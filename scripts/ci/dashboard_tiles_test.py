@@ -146,6 +146,17 @@ class Tiles(unittest.TestCase):
         }
         self.expect(inputs, results)
 
+    def test_the_hit_ratio_of_a_threshold_combines_nodes_and_counts_queries_without_a_match(self):
+        inputs, name = {}, "hypercache_search_nearest_distance"
+        for node, store, near, farther, count in [("a", "s", 10, 30, 60), ("b", "s", 10, 10, 20), ("a", "t", 0, 0, 0)]:
+            labels = {"node": node, "store": store, "index": "answers"}
+            for bound, queries in [("0.1", near), ("0.2", farther), ("+Inf", count)]:
+                inputs[series(f"{name}_bucket", le=bound, **labels)] = f"0+{queries}x10"
+            inputs[series(f"{name}_count", **labels)] = f"0+{count}x10"
+        table = panel("cache-effectiveness", "Hit ratio by distance threshold")
+        results = {query(table, "≤ 0.1"): 0.25, query(table, "≤ 0.2"): 0.5, query(table, "≤ 0.1", store="t"): None}
+        self.expect(inputs, results)
+
 
 if __name__ == "__main__":
     unittest.main()
