@@ -289,6 +289,7 @@ pub fn refusal(refusal: Refusal) -> ReplyError {
             ReplyError { prefix: "MISCONF", text: format!("Errors writing to disk: {reason}").into() }
         }
         Refusal::Invalid(message) => ReplyError::text(message),
+        Refusal::Index(rejected) => ReplyError::text(rejected.to_string()),
     }
 }
 

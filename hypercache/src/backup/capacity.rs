@@ -20,6 +20,7 @@ pub fn catalog(registry: &Registry, is_clustered: bool, functions: Functions) ->
     for index in registry.indexes() {
         let Some(store) = registry.get(index).filter(|store| !store.is_shadow()) else { continue };
         let mut info = StoreInfo::of(store.shared_as(), index, &store.rules());
+        info.indexes = store.indexes().to_vec();
         if !is_clustered {
             // The data directory may come from a cluster.
             info.settings.insert("replication_factor".to_owned(), "1".to_owned());

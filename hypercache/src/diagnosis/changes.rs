@@ -133,6 +133,7 @@ fn translate(event: &ChangeEvent, store_name: impl Fn(&str) -> Option<String>) -
         _ => Some(store.to_owned()).filter(|store| !store.is_empty()),
     };
     let of_store = store.as_ref().map(|store| format!(" of the store {store}")).unwrap_or_default();
+    let index = shorten(event.field("hypercache.search.index"));
     let (kind, subject, detail) = match event.name {
         "keys.flushed" => (FLUSH, command, format!("{command}{of_store}")),
         "config.changed" => match event.field("hypercache.config.name") {
@@ -155,6 +156,9 @@ fn translate(event: &ChangeEvent, store_name: impl Fn(&str) -> Option<String>) -
         "store.created" => (STORE, "created", format!("the creation{of_store}")),
         "store.altered" => (STORE, "altered", format!("the change{of_store} to {new} (was {old})")),
         "store.dropped" => (STORE, "dropped", format!("the removal{of_store}")),
+        "search.index_created" => (STORE, "index", format!("the creation of the index {index}{of_store}")),
+        "search.index_dropped" if event.field("event.reason") == "flush" => return None,
+        "search.index_dropped" => (STORE, "index", format!("the removal of the index {index}{of_store}")),
         "server.changed" => (COMMAND, command, command.to_owned()),
         "restore.started" => (RESTORE, event.field("event.reason"), "the restore of a backup".to_owned()),
         "primary.link_started" => (REPLICAOF, primary, format!("REPLICAOF {primary}")),

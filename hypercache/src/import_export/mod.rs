@@ -33,6 +33,7 @@ use crate::engine::replay::ReplayError;
 use crate::import_export::stopped::StoppedNode;
 use crate::node::NodeError;
 use crate::persistence::backup::OutputFile;
+use crate::persistence::backup::catalog::index_not_exported;
 use crate::persistence::redis_files;
 use crate::rdb::Format;
 use crate::rdb::file::EntryRef;
@@ -139,6 +140,9 @@ fn write(node: &StoppedNode, target: impl io::Write, format: Format) -> io::Resu
         let (keyspace, census) = (store.keyspace(), store.census());
         let number = u32::try_from(store.index()).unwrap_or(u32::MAX);
         file.database(number, census.keys as u64, census.expiring as u64)?;
+        transfer
+            .warnings
+            .extend(store.indexes().iter().map(|index| index_not_exported(&store.name(), index)));
         let mut outcome = Ok(());
         keyspace.scan(0, usize::MAX, |seen| {
             if outcome.is_err() {

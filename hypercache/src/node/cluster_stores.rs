@@ -11,6 +11,7 @@ use std::time::Instant;
 use crate::admin::NodeState;
 use crate::admin::store::local;
 use crate::cluster::Cluster;
+use crate::cluster::features;
 use crate::cluster::metadata::ClusterMetadata;
 use crate::cluster::stores::Rules;
 use crate::config;
@@ -20,6 +21,7 @@ use crate::store::Store;
 use crate::telemetry::Event;
 use crate::telemetry::events::cluster::StoreFollowed;
 use crate::telemetry::events::cluster::StoreNotFollowed;
+use crate::telemetry::events::config::ConfigWarned;
 
 /// The time between two attempts at a change that failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -127,8 +129,30 @@ fn apply(
             StoreFollowed { store: &wanted.name, change: "altered" }.emit();
         }
     }
+    registry.all().for_each(|store| apply_indexes(state, store, metadata));
     registry.note_stores_applied(metadata.next_number());
     Ok(())
+}
+
+/// Gives a store the search indexes that `metadata` has for it.
+fn apply_indexes(state: &NodeState, store: &Store, metadata: &ClusterMetadata) {
+    let (present, wanted) = (store.indexes(), metadata.indexes_of(store.index()));
+    if **present == *wanted {
+        return;
+    }
+    let name = store.name();
+    for index in present.iter().filter(|_| metadata.feature_level < features::SEARCH) {
+        let message = format!(
+            "search index {} of store {name} is dropped, because the cluster does not support search yet",
+            index.label()
+        );
+        ConfigWarned { name: "stores", message: &message }.emit();
+    }
+    if let Err(refusal) = state.registry.change_indexes(store.selected(), |_| Ok(wanted.to_vec())) {
+        // The manifest has only a copy, so a failing disk need not hold up the node.
+        StoreNotFollowed { store: &name, message: &refusal.to_string() }.emit();
+        store.set_indexes(wanted.to_vec());
+    }
 }
 
 /// Creates the store that `metadata` has at `index`. A numbered database also gets what `CONFIG SET` has changed on

@@ -124,7 +124,9 @@ impl Dataset for Stores {
             }
         }
         let partitions = partitions.into_iter().filter(|(_, contents)| contents.keys > 0).collect();
-        Inventory { stores, partitions, keep_fullest: false }
+        let indexed = self.registry.all().filter(|store| store.has_indexes());
+        let search_indexes = indexed.map(|store| (store.index(), store.indexes().to_vec())).collect();
+        Inventory { stores, search_indexes, partitions, keep_fullest: false }
     }
 
     fn set_aside(&self) -> Result<PathBuf, String> {

@@ -53,6 +53,7 @@ use crate::replication::positions::Positions;
 use crate::store::Registry;
 use crate::store::Store;
 use crate::store::bulk::Work;
+use crate::store::indexes::StoredIndex;
 use crate::store::recorder::Recorder;
 use crate::store::recorder::Sequence;
 use crate::store::recorder::WalPolicy;
@@ -229,6 +230,10 @@ impl Recorder for Storage {
 
     fn adopt(&self, store: &Store, rules: &config::Store) -> Result<(), String> {
         self.adopt_store(store, rules).map_err(|error| error.to_string())
+    }
+
+    fn save_indexes(&self, store: &Store, indexes: &[StoredIndex]) -> Result<(), String> {
+        self.record_indexes(store, indexes).map_err(|error| error.to_string())
     }
 
     fn forget(&self, store: &Store) -> Result<(), String> {

@@ -395,7 +395,8 @@ impl OpenParams<'_> {
             }
             let Some(persisted) = manifest.store_entry_mut(store.disk_id()) else { continue };
             (persisted.rules, persisted.index) = (rules_of(&rules), Some(store.index()));
-            persisted.shared_as = store.assigned_cluster_id();
+            (persisted.shared_as, persisted.indexes) =
+                (store.assigned_cluster_id(), store.indexes().to_vec());
             if needs_snapshots {
                 (persisted.logged_since, persisted.was_empty) = (None, false);
                 persisted.snapshots.clear();

@@ -7,6 +7,7 @@ use crate::config::PersistenceMode;
 use crate::recovery::Storage;
 use crate::recovery::rules_of;
 use crate::store::Store;
+use crate::store::indexes::StoredIndex;
 
 impl Storage {
     /// Records a new store or new settings, before they take effect.
@@ -37,6 +38,7 @@ impl Storage {
             if let Some(persisted) = manifest.store_entry_mut(number) {
                 (persisted.rules, persisted.index) = (rules_of(rules), Some(store.index()));
                 persisted.shared_as = store.assigned_cluster_id();
+                persisted.indexes = store.indexes().to_vec();
                 if mode.logs() && persisted.logged_since.is_none() {
                     (persisted.logged_since, persisted.was_empty) = (Some(since), is_empty);
                 }
@@ -46,6 +48,17 @@ impl Storage {
         store.set_disk_id(number);
         self.log.set_policy(store.index() as u16, &rules.persistence);
         Ok(())
+    }
+
+    /// Records a store's search indexes, before they take effect.
+    pub(super) fn record_indexes(&self, store: &Store, indexes: &[StoredIndex]) -> io::Result<()> {
+        // Unlike its number, a store's name does not change in a concurrent `SWAPDB`.
+        let name = store.name();
+        self.change_manifest(|manifest| {
+            if let Some(persisted) = manifest.stores.iter_mut().find(|persisted| persisted.name == name) {
+                persisted.indexes = indexes.to_vec();
+            }
+        })
     }
 
     /// Removes a store from the manifest.
@@ -72,6 +85,7 @@ impl Storage {
                 (persisted.name, persisted.rules, persisted.index) =
                     (rules.name.clone(), rules_of(rules), Some(store.index()));
                 persisted.shared_as = Some(shadow.shared_as());
+                persisted.indexes = store.indexes().to_vec();
             }
         })?;
         store.set_disk_id(shadow.disk_id());
@@ -80,7 +94,7 @@ impl Storage {
         Ok(())
     }
 
-    /// Records that two stores have swapped their keys. Each keeps its name and its settings.
+    /// Records that two stores have swapped their keys. Each keeps its name, its settings and its search indexes.
     pub(super) fn exchange_stores(&self, left: &Store, right: &Store) -> io::Result<()> {
         let numbers = (left.disk_id(), right.disk_id());
         self.change_manifest(|manifest| {
@@ -90,6 +104,7 @@ impl Storage {
             if let Ok([left, right]) = manifest.stores.get_disjoint_mut([left, right]) {
                 std::mem::swap(&mut left.name, &mut right.name);
                 std::mem::swap(&mut left.rules, &mut right.rules);
+                std::mem::swap(&mut left.indexes, &mut right.indexes);
                 std::mem::swap(&mut left.index, &mut right.index);
                 (right.shared_as, left.shared_as) = shared_as;
             }

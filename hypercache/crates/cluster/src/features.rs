@@ -48,8 +48,11 @@ pub const VALUE_COMPRESSION: Level = hypercache_data::keyspace::compression::FEA
 /// Adds read leases, under which in-sync replicas serve reads.
 pub const REPLICA_READS: Level = 8;
 
+/// Adds search indexes.
+pub const SEARCH: Level = 9;
+
 /// The highest level that this build supports.
-pub const SUPPORTED: Level = 8;
+pub const SUPPORTED: Level = 9;
 
 const _: () =
     assert!(hypercache_data::value::view::has_all_types(SUPPORTED), "a data type needs a higher `SUPPORTED`");

@@ -22,6 +22,7 @@ use tokio::sync::watch;
 use crate::features::Level;
 use crate::map::PartitionId;
 use crate::stores::Rules;
+use crate::stores::SearchIndexes;
 
 /// The feature level that adds inventories, `Change::Found` and format 2 of the Raft files.
 pub const LEVEL: Level = 2;
@@ -45,6 +46,8 @@ pub struct Contents {
 pub struct Inventory {
     /// The stores that were created at run time, by index.
     pub stores: BTreeMap<usize, Rules>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub search_indexes: SearchIndexes,
     /// The partitions that have keys.
     pub partitions: Vec<(PartitionId, Contents)>,
     /// The node's `cluster.keep_fullest`.

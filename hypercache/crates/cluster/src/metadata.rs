@@ -29,6 +29,8 @@ use std::collections::VecDeque;
 
 use hypercache_config::PlacementGroup;
 use hypercache_config::STORES_MAX;
+use hypercache_config::index;
+use hypercache_config::index::StoredIndex;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -43,6 +45,7 @@ use crate::metadata::migration::Cancelled;
 use crate::metadata::migration::Migration;
 use crate::stores::FoundingConfig;
 use crate::stores::Rules;
+use crate::stores::SearchIndexes;
 
 /// The number of recent proposals remembered for deduplication.
 const RECENT_MAX: usize = 256;
@@ -57,6 +60,9 @@ pub struct ClusterMetadata {
     pub founded_on: FoundingConfig,
     /// The stores, by index.
     pub stores: BTreeMap<usize, Rules>,
+    /// Like the settings, they stay at their store's index through swaps and migrations.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub search_indexes: SearchIndexes,
     /// By index, the cluster-wide ID of each store created after founding. IDs are never reused.
     #[serde(default)]
     numbers: BTreeMap<usize, u64>,
@@ -138,10 +144,10 @@ impl ClusterMetadata {
         }
         match change {
             Change::Form { members, placements, common } => self.form(members, placements, common)?,
-            Change::Found { members, placements, common, stores, level } => {
+            Change::Found { members, placements, common, stores, search_indexes, level } => {
                 self.form(members, placements, common)?;
                 self.stores.extend(stores.clone());
-                self.feature_level = *level;
+                (self.search_indexes, self.feature_level) = (search_indexes.clone(), *level);
             }
             Change::Admit(member) => self.admit(member)?,
             Change::Stand { node, standing } => {
@@ -173,12 +179,10 @@ impl ClusterMetadata {
                 self.keep_in_sync(*partition, *generation, in_sync, *seen)?;
             }
             Change::HandOver { partition: id, generation, to } => self.hand_over(*id, *generation, *to)?,
-            Change::RaiseFeatureLevel { level, members } => {
-                if !self.map.members.keys().eq(members) {
-                    return Err(Refused::Superseded);
-                }
-                self.feature_level = self.feature_level.max(*level);
+            Change::RaiseFeatureLevel { members, .. } if !self.map.members.keys().eq(members) => {
+                return Err(Refused::Superseded);
             }
+            Change::RaiseFeatureLevel { level, .. } => self.feature_level = self.feature_level.max(*level),
             Change::CreateDatabase { index } => self.create_database(*index)?,
             Change::SwapDatabases { left, right } => self.swap_databases(*left, *right)?,
             Change::MakeStore(rules) => self.make_store(rules)?,
@@ -195,6 +199,7 @@ impl ClusterMetadata {
                 self.shared.apply((*kind, *revision), step, &self.map)?
             }
             Change::Configure(edit) => self.configure(edit)?,
+            Change::EditIndexes { store, edit } => self.edit_indexes(store, edit)?,
         }
         Ok(())
     }
@@ -275,7 +280,22 @@ impl ClusterMetadata {
         }
         self.stores.remove(&index);
         self.numbers.remove(&index);
+        self.search_indexes.remove(&index);
         Ok(())
+    }
+
+    fn edit_indexes(&mut self, store: &str, edit: &index::Edit) -> Result<(), Refused> {
+        let (store, _) = self.store_mut(store).ok_or(Refused::NoStore)?;
+        let total_bytes = self.search_indexes.values().flatten().map(StoredIndex::bytes).sum();
+        let indexes = edit.apply(self.indexes_of(store), total_bytes).map_err(Refused::Index)?;
+        self.search_indexes.insert(store, indexes);
+        self.search_indexes.retain(|_, indexes| !indexes.is_empty());
+        Ok(())
+    }
+
+    /// The search indexes of the store at an index.
+    pub fn indexes_of(&self, store: usize) -> &[StoredIndex] {
+        self.search_indexes.get(&store).map_or(&[], Vec::as_slice)
     }
 
     /// The cluster-wide ID of the store at an index. A store that has existed since founding has its index as its ID.
@@ -373,6 +393,27 @@ mod tests {
         }
         let full = metadata.apply(&Proposal { token: 5000, change: Change::MakeStore(rules("one-more")) });
         assert_eq!(full, Err(Refused::StoresFull));
+    }
+
+    #[test]
+    fn search_indexes_go_with_their_store_and_leave_no_trace() {
+        let (mut metadata, mut token) = (formed(), 0);
+        let mut run = |change| {
+            token += 1;
+            metadata.apply(&Proposal { token, change })?;
+            let has_field = serde_json::to_string(&metadata).unwrap().contains("search_indexes");
+            Ok::<_, Refused>((metadata.indexes_of(1).len(), has_field))
+        };
+        let edit = |edit| Change::EditIndexes { store: "a".to_owned(), edit };
+        let add = |id| edit(index::Edit::Add(StoredIndex { id, args: vec![b"name".into()] }));
+        assert_eq!(run(add(1)), Err(Refused::NoStore));
+        assert_eq!(run(Change::MakeStore(rules("a"))), Ok((0, false)));
+        assert_eq!(run(add(1)), Ok((1, true)));
+        assert_eq!(run(add(2)), Err(Refused::Index(index::Rejected::Exists)));
+        assert_eq!(run(edit(index::Edit::Remove(vec![1]))), Ok((0, false)));
+        assert_eq!(run(add(3)), Ok((1, true)));
+        assert_eq!(run(edit(index::Edit::Remove(vec![1]))), Err(Refused::Index(index::Rejected::Missing)));
+        assert_eq!(run(Change::DropStore { name: "a".to_owned() }), Ok((0, false)));
     }
 
     #[test]

@@ -6,11 +6,15 @@ use hypercache_config as config;
 use hypercache_config::OMITTED_RULES;
 use hypercache_config::PlacementGroup;
 use hypercache_config::StoreChange;
+use hypercache_config::index::StoredIndex;
 use serde::Deserialize;
 use serde::Serialize;
 
 /// The rule that only an unsharded store has.
 const SHARDED: &str = "sharded";
+
+/// The search indexes of the stores that have some, by store index.
+pub type SearchIndexes = BTreeMap<usize, Vec<StoredIndex>>;
 
 /// A store's name and its rules, as `config::Store::rules` writes them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use hypercache_config::index::StoredIndex;
 use serde::Deserialize;
 use serde::Serialize;
 use thiserror::Error;
@@ -22,6 +23,8 @@ use crate::log::Sequence;
 
 /// The format version that this build writes. It also reads version 1, which has no store indexes.
 const FORMAT: u32 = 2;
+/// The version of a manifest that has search indexes, which older builds must refuse.
+const FORMAT_WITH_INDEXES: u32 = 3;
 
 /// The file names of the two copies.
 const NAMES: [&str; 2] = [layout::MANIFEST, layout::MANIFEST_COPY];
@@ -62,6 +65,9 @@ pub struct StoreEntry {
     pub shared_as: Option<u64>,
     /// Its last settings, by name. They recreate a store that is not in the configuration file.
     pub rules: BTreeMap<String, String>,
+    /// Its search indexes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub indexes: Vec<StoredIndex>,
     /// The WAL has every change after this record. `None` if the store does not use the WAL.
     pub logged_since: Option<Sequence>,
     /// Whether the store was empty at `logged_since`, so that the WAL alone can rebuild it.
@@ -159,7 +165,10 @@ impl Manifest {
 
     /// Writes the manifest durably. After an error, either the old or the new manifest is intact.
     pub fn write(&self, disk: &dyn Disk, directory: &Path) -> io::Result<()> {
-        let mut text = serde_json::to_string_pretty(self).map_err(io::Error::other)?;
+        let has_indexes = self.stores.iter().any(|store| !store.indexes.is_empty());
+        let format = if has_indexes { FORMAT_WITH_INDEXES } else { self.format };
+        let mut text =
+            serde_json::to_string_pretty(&Self { format, ..self.clone() }).map_err(io::Error::other)?;
         text.push('\n');
         let checksum = xxh3_64(text.as_bytes());
         text.push_str(&format!("{checksum:016x}\n"));
@@ -189,6 +198,7 @@ impl Manifest {
             index: None,
             shared_as: None,
             rules,
+            indexes: Vec::new(),
             logged_since: None,
             was_empty: false,
             snapshots: Vec::new(),
@@ -238,7 +248,7 @@ fn read_copy(disk: &dyn Disk, path: &Path) -> Result<Option<Manifest>, ManifestE
         return Err(damaged("checksum mismatch"));
     }
     let Versioned { format } = serde_json::from_str(document).map_err(|error| damaged(&error.to_string()))?;
-    if format > FORMAT {
+    if format > FORMAT_WITH_INDEXES {
         return Err(ManifestError::Later { path: path.to_owned(), format });
     }
     let manifest: Manifest = serde_json::from_str(document).map_err(|error| damaged(&error.to_string()))?;
@@ -341,6 +351,21 @@ mod tests {
         std::fs::write(&copy, b"").unwrap();
         let error = Manifest::read(&RealDisk, directory.path()).unwrap_err();
         assert!(error.to_string().contains("restore the data directory from a backup"), "{error}");
+    }
+
+    #[test]
+    fn only_a_manifest_with_search_indexes_has_the_newer_format() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut written = manifest();
+        for (indexes, format) in [(vec![StoredIndex { id: 1, args: vec![b"a".into()] }], 3), (Vec::new(), 2)]
+        {
+            written.stores[0].indexes = indexes;
+            written.write(&RealDisk, directory.path()).unwrap();
+            let text = std::fs::read_to_string(directory.path().join(NAMES[0])).unwrap();
+            assert!(text.contains(&format!("\"format\": {format}")), "{text}");
+            assert_eq!(text.contains("indexes"), format == 3);
+            assert_eq!(Manifest::read(&RealDisk, directory.path()).unwrap(), Some((written.clone(), false)));
+        }
     }
 
     #[test]

@@ -100,6 +100,8 @@ pub struct Store {
     queues: Tracker,
     locks: Tracker,
     indexes: ArcSwap<Vec<indexes::StoredIndex>>,
+    /// See `claim_index_change`.
+    unclaimed_index_changes: parking_lot::Mutex<Vec<Vec<u8>>>,
     index_state: OnceLock<Box<dyn std::any::Any + Send + Sync>>,
 }
 
@@ -147,6 +149,7 @@ impl Store {
             queues: Tracker::default(),
             locks: Tracker::default(),
             indexes: ArcSwap::default(),
+            unclaimed_index_changes: parking_lot::Mutex::default(),
             index_state: OnceLock::new(),
         }
     }

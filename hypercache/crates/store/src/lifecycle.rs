@@ -42,6 +42,8 @@ pub enum Refusal {
     /// The settings fail validation.
     #[error("{0}")]
     Invalid(String),
+    #[error("{0}")]
+    Index(config::index::Rejected),
 }
 
 #[derive(Debug)]
@@ -148,6 +150,8 @@ impl Registry {
             held
         };
         if let Some(recorder) = self.recorder().filter(|_| *before != after) {
+            // A store that becomes persistent is recorded with its indexes.
+            let _editing = self.editing_indexes.lock();
             recorder.adopt(store, &after).map_err(Refusal::Disk)?;
         }
         store.set_rules(after);

@@ -11,6 +11,7 @@ use hypercache_config::Persistence;
 use hypercache_data::keyspace::entry::UnixMillis;
 
 use crate::Store;
+use crate::indexes::StoredIndex;
 
 /// A WAL record's sequence number. The first is 1, and 0 means none.
 pub type Sequence = u64;
@@ -51,6 +52,9 @@ pub trait Recorder: Debug + Send + Sync {
 
     /// Records on disk that a store is about to be created or altered.
     fn adopt(&self, store: &Store, rules: &config::Store) -> Result<(), String>;
+
+    /// Records on disk that a store is about to have these search indexes, if the store is persistent.
+    fn save_indexes(&self, store: &Store, indexes: &[StoredIndex]) -> Result<(), String>;
 
     /// Records on disk that a store is about to be dropped.
     fn forget(&self, store: &Store) -> Result<(), String>;

@@ -49,6 +49,8 @@ pub struct Registry {
     epoch: AtomicU64,
     /// Held while a store is created, altered or dropped.
     pub(super) changing: Mutex<()>,
+    /// Held while index definitions change or are persisted. No shard is locked under it.
+    pub(super) editing_indexes: Mutex<()>,
     /// Held while two stores exchange their numbers; see `shared`.
     pub(super) renumbering: Mutex<()>,
     /// One bit for each slot that a migration has restricted.
@@ -114,6 +116,7 @@ impl Registry {
             live: AtomicU64::new(0),
             epoch: AtomicU64::new(0),
             changing: Mutex::new(()),
+            editing_indexes: Mutex::new(()),
             renumbering: Mutex::new(()),
             restricted: AtomicU64::new(0),
             databases: cache.databases,
@@ -425,6 +428,9 @@ impl Registry {
 
     /// Marks a slot as vacant. All its shards are locked and empty.
     pub(super) fn empty(&self, slot: &Store) {
+        let _editing = self.editing_indexes.lock();
+        slot.indexes.store(Arc::default());
+        slot.unclaimed_index_changes.lock().clear();
         self.advance();
         self.live.fetch_and(!(1 << slot.index()), Release);
         slot.note_layout();

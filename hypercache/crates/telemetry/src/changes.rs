@@ -28,6 +28,8 @@ pub const CHANGE_EVENTS: &[&str] = &[
     "primary.link_started",
     "primary.released",
     "restore.started",
+    "search.index_created",
+    "search.index_dropped",
     "server.changed",
     "store.altered",
     "store.created",

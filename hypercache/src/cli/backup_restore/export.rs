@@ -8,6 +8,7 @@ use crate::cli::backup_restore::about;
 use crate::persistence::backup::ArchiveFile;
 use crate::persistence::backup::Dataset as _;
 use crate::persistence::backup::OutputFile;
+use crate::persistence::backup::catalog::index_not_exported;
 use crate::rdb::Format;
 use crate::rdb::file::EntryRef;
 use crate::rdb::file::FileWriter;
@@ -56,6 +57,12 @@ pub fn export(
     })?;
     for library in &contents.libraries {
         file.function(library).map_err(about(to))?;
+    }
+    for store in &contents.stores {
+        store
+            .indexes
+            .iter()
+            .for_each(|index| eprintln!("warning: {}", index_not_exported(&store.name, index)));
     }
     file.finish().map_err(about(to))?;
     output.commit().map_err(about(to))?;

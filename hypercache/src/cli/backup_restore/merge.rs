@@ -144,6 +144,10 @@ fn prepare(client: &mut Client, plan: &Plan, libraries: &[Vec<u8>]) -> Result<()
         let mut stores = plan.new_stores.clone();
         stores.retain(|new| !existing.iter().any(|store| store.index == new.index && store.name == new.name));
         let functions = (!libraries.is_empty()).then(|| Functions::of_libraries(libraries));
-        restore::send_preparation(client, &Preparation { replace: false, merge: true, stores, functions })
+        let indexes = plan.indexes.clone();
+        restore::send_preparation(
+            client,
+            &Preparation { replace: false, merge: true, stores, functions, indexes },
+        )
     })
 }

@@ -13,6 +13,7 @@ use crate::config::Store;
 use crate::config::VALUE_COMPRESSION_KEY;
 use crate::config::ValueCompression;
 use crate::config::database;
+use crate::config::index::StoredIndex;
 use crate::config::units::Size;
 use crate::persistence::backup::StoreInfo;
 use crate::persistence::backup::inventory::Inventory;
@@ -31,6 +32,8 @@ pub struct Plan {
     pub destinations: BTreeMap<usize, usize>,
     /// The stores to create.
     pub new_stores: Vec<StoreInfo>,
+    /// The search indexes to create, by the target's store index.
+    pub indexes: BTreeMap<usize, Vec<StoredIndex>>,
     /// Differences between the source and the target that the operator should know.
     pub warnings: Vec<String>,
     /// The target's stores after the restore, by index.

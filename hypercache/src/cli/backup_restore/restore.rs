@@ -134,6 +134,7 @@ fn prepare(
         merge: false,
         stores: plan.new_stores.clone(),
         functions: (!missing.is_empty()).then(|| Functions::of_libraries(missing)),
+        indexes: plan.indexes.clone(),
     };
     send_preparation(client, &preparation)
 }

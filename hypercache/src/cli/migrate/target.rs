@@ -35,6 +35,7 @@ fn stores(target: &mut Peer) -> Result<Vec<StoreInfo>> {
             index: fields.get("index")?.parse().ok()?,
             name: fields.get("name")?.clone(),
             settings,
+            indexes: Vec::new(),
         })
     };
     let listed = peer::items(target.call(["STORE", "LIST"])?)?;
@@ -68,6 +69,7 @@ pub(super) fn inventory(target: &mut Peer) -> Result<Inventory> {
         accepts_parts: true,
         is_following: false,
         can_compress: false,
+        can_search: false,
     })
 }
 

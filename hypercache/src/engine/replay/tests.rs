@@ -59,6 +59,10 @@ impl Recorder for Memory {
         Err("these tests have no shadow stores".to_owned())
     }
 
+    fn save_indexes(&self, _: &Store, _: &[config::index::StoredIndex]) -> Result<(), String> {
+        Ok(())
+    }
+
     fn adopt(&self, _: &Store, _: &config::Store) -> Result<(), String> {
         Ok(())
     }

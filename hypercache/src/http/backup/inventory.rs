@@ -69,6 +69,7 @@ pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response,
         accepts_parts: true,
         is_following: state.registry.following().is_active(),
         can_compress: true,
+        can_search: true,
     };
     if let Some(cluster) = &state.cluster {
         let forwarded = state.settings.request_limits(true).bulk_bytes;
@@ -76,6 +77,7 @@ pub async fn inventory(context: Context, headers: HeaderMap) -> Result<Response,
         let level = cluster.metadata_updates().borrow().feature_level;
         inventory.accepts_parts = level >= features::MEMORY_LIMITS;
         inventory.can_compress = level >= features::VALUE_COMPRESSION;
+        inventory.can_search = level >= features::SEARCH;
         let capacity = backup::capacity(cluster, &state.registry).await.map_err(unavailable)?;
         (inventory.replicas, inventory.nodes) = (capacity.replicas, capacity.nodes);
     }

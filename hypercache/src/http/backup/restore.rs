@@ -29,6 +29,8 @@ use crate::resp::OwnedArgs;
 use crate::resp::frame::Frame;
 use crate::resp::frame::FrameLimits;
 use crate::resp::frame::decode;
+use crate::store::Store;
+use crate::store::indexes::StoredIndex;
 use crate::telemetry::Event;
 use crate::telemetry::events::persistence::RestoreStarted;
 use crate::telemetry::operation::RESTORE_PREPARE;
@@ -53,12 +55,12 @@ const OPTIONS: [(&str, &str); 7] = [
 
 /// Begins a restore.
 ///
-/// Creates stores, loads function libraries and, last, deletes the keys that are to be replaced. If a step before that
-/// fails, the new stores are dropped again.
+/// Creates stores, loads function libraries, deletes the keys that are to be replaced, and creates search indexes. If a
+/// step before the deletion fails, the new stores are dropped again.
 #[utoipa::path(
     post,
     path = "/api/admin/restore",
-    request_body(description = "`replace`, `merge`, `stores` and `functions`.", content(("application/json"))),
+    request_body(description = "`replace`, `merge`, `stores`, `functions` and `indexes`.", content(("application/json"))),
     responses(Conflict, Unavailable)
 )]
 pub async fn prepare(context: Context, headers: HeaderMap, body: Body) -> Result<StatusCode, Problem> {
@@ -86,8 +88,28 @@ pub async fn prepare(context: Context, headers: HeaderMap, body: Body) -> Result
     if preparation.replace {
         run(&context, ["FLUSHALL"]).await?;
     }
+    for (store, indexes) in &preparation.indexes {
+        create_indexes(&context, context.store(Some(&store.to_string()))?, indexes).await?;
+    }
     running.succeed();
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Skips the indexes that an earlier attempt has created.
+async fn create_indexes(
+    context: &RequestContext,
+    store: &Store,
+    indexes: &[StoredIndex],
+) -> Result<(), Problem> {
+    let existing = store.indexes();
+    for index in indexes.iter().filter(|index| existing.iter().all(|other| other.args != index.args)) {
+        let command = [vec![&b"FT.CREATE"[..]], index.arg_slices()].concat();
+        context.runner(store).run_internal(command).await.map_err(|problem| Problem {
+            detail: format!("cannot create search index {}: {}", index.label(), problem.detail),
+            ..problem
+        })?;
+    }
+    Ok(())
 }
 
 /// The names of the stores that a request has created.

@@ -33,6 +33,7 @@ impl OpenParams<'_> {
             if let Some(store) = self.registry.find_by_name(&persisted.name) {
                 store.set_disk_id(persisted.number);
                 store.share_as(persisted.shared_as);
+                store.set_indexes(persisted.indexes.clone());
             }
         }
         Ok(())

@@ -221,7 +221,7 @@ impl Controller {
             Ok(offers) => self.plan(&offers).await,
             Err(reason) => Err(reason.into()),
         };
-        let Plan { placements, stores, .. } = match planned {
+        let Plan { placements, stores, search_indexes, .. } = match planned {
             Ok(plan) => plan,
             Err(failure) => return self.pause(&failure),
         };
@@ -230,8 +230,12 @@ impl Controller {
         if level < features::PLACEMENT_GROUPS && placements.keys().any(|group| !group.is_sharded()) {
             return self.pause(&Refused::Outdated.to_string().into());
         }
+        if level < features::SEARCH && !search_indexes.is_empty() {
+            return self
+                .pause(&"a node has search indexes, so every node must be upgraded".to_owned().into());
+        }
         let change = if level >= founding::LEVEL {
-            Change::Found { members, placements, common, stores, level }
+            Change::Found { members, placements, common, stores, search_indexes, level }
         } else {
             Change::Form { members, placements, common }
         };

@@ -13,6 +13,7 @@ use crate::map::PartitionId;
 use crate::ring::Ring;
 use crate::stores::FoundingConfig;
 use crate::stores::Rules;
+use crate::stores::SearchIndexes;
 
 /// The number of conflicting partitions that an error lists.
 const LISTED: usize = 16;
@@ -30,6 +31,7 @@ pub struct Plan {
     pub placements: BTreeMap<PlacementGroup, Vec<Vec<NodeId>>>,
     /// The stores that founders created at run time, by index.
     pub stores: BTreeMap<usize, Rules>,
+    pub search_indexes: SearchIndexes,
     /// The replicas that each node gives up because of `cluster.keep_fullest`, with their key counts.
     pub discarded: BTreeMap<NodeId, Vec<(PartitionId, u64)>>,
 }
@@ -37,7 +39,8 @@ pub struct Plan {
 /// Plans a cluster in which each partition's leader has its keys. If several founders have keys, their inventories must
 /// have digests.
 pub fn plan(common: &FoundingConfig, offers: &[Offer]) -> Result<Plan, String> {
-    let mut plan = Plan { stores: merge_stores(offers)?, ..Plan::default() };
+    let mut plan =
+        Plan { stores: merge_stores(offers)?, search_indexes: merge_indexes(offers)?, ..Plan::default() };
     let ring = Ring::new(offers.iter().map(|(member, _)| (member.id, member.zone.clone())));
     let stores =
         common.stores.iter().enumerate().chain(plan.stores.iter().map(|(index, rules)| (*index, rules)));
@@ -153,6 +156,31 @@ fn merge_stores(offers: &[Offer]) -> Result<BTreeMap<usize, Rules>, String> {
     Ok(merged.into_iter().map(|(index, (_, rules))| (index, rules.clone())).collect())
 }
 
+/// The union of the founders' search indexes.
+fn merge_indexes(offers: &[Offer]) -> Result<SearchIndexes, String> {
+    let mut merged = SearchIndexes::new();
+    for (member, inventory) in offers {
+        for (store, indexes) in &inventory.search_indexes {
+            let all = merged.entry(*store).or_default();
+            for index in indexes {
+                match all.iter().find(|known| known.name() == index.name()) {
+                    None => all.push(index.clone()),
+                    Some(known) if known.args == index.args => {}
+                    Some(_) => {
+                        return Err(format!(
+                            "search index {} of the store at index {store} has one definition on {} and another on a \
+                             second node. Nothing was changed. Start one of them standalone and run FT.DROPINDEX",
+                            index.label(),
+                            member.name
+                        ));
+                    }
+                }
+            }
+        }
+    }
+    Ok(merged)
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -176,7 +204,7 @@ mod tests {
             )
         };
         let partitions = (0..).zip(keys).filter(|(_, keys)| **keys > 0).map(contents).collect();
-        (member(node, 1), Inventory { stores: BTreeMap::new(), partitions, keep_fullest })
+        (member(node, 1), Inventory { partitions, keep_fullest, ..Inventory::default() })
     }
 
     proptest! {
@@ -212,6 +240,20 @@ mod tests {
         assert_eq!(plan.placements[&PlacementGroup::sharded(2)][1][0], NodeId(2));
         let id = |number| PartitionId { group: PlacementGroup::sharded(2), number };
         assert_eq!(plan.discarded, BTreeMap::from([(NodeId(1), vec![(id(0), 9), (id(1), 5)])]));
+    }
+
+    #[test]
+    fn search_indexes_are_merged_unless_their_definitions_differ() {
+        let merge = |other: &str| {
+            let mut offers = [offer(1, 1, &[], false), offer(2, 1, &[], false)];
+            for (id, ((_, inventory), line)) in (0..).zip(offers.iter_mut().zip(["a x", other])) {
+                let args = line.split(' ').map(Vec::from).collect();
+                inventory.search_indexes.insert(0, vec![config::index::StoredIndex { id, args }]);
+            }
+            merge_indexes(&offers).map(|merged| merged[&0].len())
+        };
+        assert_eq!((merge("a x"), merge("b x")), (Ok(1), Ok(2)));
+        assert!(merge("a y").unwrap_err().starts_with("search index a of the store at index 0"));
     }
 
     #[test]

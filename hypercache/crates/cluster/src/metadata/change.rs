@@ -7,6 +7,7 @@ use std::fmt;
 use hypercache_config::PlacementGroup;
 use hypercache_config::STORES_MAX;
 use hypercache_config::VALUE_COMPRESSION_KEY;
+use hypercache_config::index;
 use serde::Deserialize;
 use serde::Serialize;
 use thiserror::Error;
@@ -21,6 +22,7 @@ use crate::metadata::shared;
 use crate::recovery::Report;
 use crate::stores::FoundingConfig;
 use crate::stores::Rules;
+use crate::stores::SearchIndexes;
 
 /// A proposed change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +50,9 @@ pub enum Change {
         common: FoundingConfig,
         /// The stores that founders created at run time, by index.
         stores: BTreeMap<usize, Rules>,
+        /// The founders' search indexes. Any of them needs `features::SEARCH`.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        search_indexes: SearchIndexes,
         /// The feature level to start at.
         level: Level,
     },
@@ -189,6 +194,8 @@ pub enum Change {
     CreateDatabase { index: usize },
     /// Exchanges the keys of two numbered databases. Needs `features::DATABASES`.
     SwapDatabases { left: usize, right: usize },
+    /// Changes the search indexes of a store. Needs `features::SEARCH`.
+    EditIndexes { store: String, edit: index::Edit },
 }
 
 /// The kind of change, for log lines.
@@ -220,6 +227,7 @@ impl fmt::Display for Proposal {
             Change::RaiseFeatureLevel { .. } => "raise feature level",
             Change::CreateDatabase { .. } => "create database",
             Change::SwapDatabases { .. } => "swap databases",
+            Change::EditIndexes { .. } => "edit indexes",
         })
     }
 }
@@ -302,6 +310,8 @@ pub enum Refused {
     DatabasesDiffer,
     #[error("databases cannot be swapped while a partition has no leader")]
     Unserved,
+    #[error("{0}")]
+    Index(index::Rejected),
 }
 
 /// The first metadata version that includes a change, or why it was refused.

@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use hypercache_config as config;
 use hypercache_config::StoreChange;
+use hypercache_config::index::StoredIndex;
 use hypercache_data::rdb;
 use hypercache_data::rdb::payload;
 use serde::Deserialize;
@@ -36,17 +37,21 @@ pub struct StoreInfo {
     pub name: String,
     /// Its settings, in the form of the configuration file. Empty for a database of Redis.
     pub settings: BTreeMap<String, String>,
+    /// Its search indexes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub indexes: Vec<StoredIndex>,
 }
 
 impl StoreInfo {
     pub fn of(id: u64, index: usize, store: &config::Store) -> Self {
         let settings = store.rules().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
-        Self { id, index, name: store.name.clone(), settings }
+        Self { id, index, name: store.name.clone(), settings, indexes: Vec::new() }
     }
 
     /// Describes a database of Redis, which has no settings.
     pub fn of_database(number: usize) -> Self {
-        Self { id: number as u64, index: number, name: format!("db{number}"), settings: BTreeMap::new() }
+        let (settings, indexes) = Default::default();
+        Self { id: number as u64, index: number, name: format!("db{number}"), settings, indexes }
     }
 
     /// Parses and validates the settings.
@@ -59,6 +64,11 @@ impl StoreInfo {
         config::check_store(&store).map_err(failed)?;
         Ok(store)
     }
+}
+
+/// The warning about an index of a store that is exported to an RDB file.
+pub fn index_not_exported(store: &str, index: &StoredIndex) -> String {
+    format!("search index {} of store {store} is not exported; create it again with FT.CREATE", index.label())
 }
 
 /// The payload of `FUNCTION DUMP`, in Base64.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use hypercache_config::index::StoredIndex;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -33,6 +34,9 @@ pub struct Inventory {
     /// Whether every node supports value compression.
     #[serde(default)]
     pub can_compress: bool,
+    /// Whether every node supports search indexes.
+    #[serde(default)]
+    pub can_search: bool,
 }
 
 /// Where the partitions are, and how much memory the nodes have.
@@ -88,4 +92,7 @@ pub struct Preparation {
     pub stores: Vec<StoreInfo>,
     /// The function libraries to load.
     pub functions: Option<Functions>,
+    /// The search indexes to create, by store index. Older builds refuse the member.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub indexes: BTreeMap<usize, Vec<StoredIndex>>,
 }

@@ -57,6 +57,7 @@ impl World {
                 stores: vec![rules("default"), rules("pages")],
             },
             stores: BTreeMap::new(),
+            search_indexes: BTreeMap::new(),
             level: features::PLACEMENT_GROUPS,
         });
         world
