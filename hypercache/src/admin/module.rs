@@ -1,5 +1,5 @@
 //! `MODULE`. HyperCache cannot load modules, but it lists the ones whose commands are built in, because clients
-//! detect JSON and the probabilistic types by these names.
+//! detect JSON, search and the probabilistic types by these names.
 
 use crate::admin::Context;
 use crate::admin::Handler;
@@ -76,9 +76,10 @@ impl Module {
     }
 }
 
-pub const BUILT_IN: [Module; 2] = [
+pub const BUILT_IN: [Module; 3] = [
     Module { name: "ReJSON", version: 80_800, prefixes: &["JSON."] },
     Module { name: "bf", version: 80_800, prefixes: &["BF.", "CF.", "CMS.", "TDIGEST.", "TOPK."] },
+    Module { name: "search", version: 80_800, prefixes: &["FT."] },
 ];
 
 /// Writes the list for `MODULE LIST` and `HELLO`.
@@ -122,6 +123,7 @@ mod tests {
         assert!(list.contains("\r\nReJSON\r\n") && list.contains("\r\nbf\r\n"), "{list}");
         assert!(fixture.raw("HELLO").ends_with(&list));
         assert!(fixture.text("INFO modules").contains("module:name=ReJSON,ver=80800,"));
+        assert!(fixture.text("INFO modules").contains("module:name=search,ver=80800,"));
         let commands = fixture.raw("COMMAND LIST FILTERBY MODULE bf");
         assert!(commands.contains("cf.add") && !commands.contains("json."), "{commands}");
     }

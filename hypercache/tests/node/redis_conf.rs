@@ -179,7 +179,7 @@ fn a_directive_that_cannot_be_honoured_stops_the_start() {
         "hypercache: redis.conf:1: min-replicas-to-write: not supported: a standalone node has no replicas; see \
          docs/cluster.md\n\
          redis.conf:3: maxmemroy: unknown directive; did you mean maxmemory?\n\
-         --loadmodule: not supported: modules cannot be loaded; JSON and the probabilistic types are built in\n"
+         --loadmodule: not supported: modules cannot be loaded; JSON, search and the probabilistic types are built in\n"
     );
     assert!(
         refusal(&mut server(directory.path(), "--config redis.conf")).contains("run `hypercache redis.conf`")

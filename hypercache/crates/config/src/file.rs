@@ -51,6 +51,7 @@ section! {
         network: NetworkSection,
         cache: CacheSection,
         scripts: ScriptsSection,
+        search: SearchSection,
         persistence: PersistenceSection,
         stores: Stores,
         cluster: ClusterSection,
@@ -163,6 +164,12 @@ section! {
 section! {
     ScriptsSection {
         busy_after: HumanDuration,
+    }
+}
+
+section! {
+    SearchSection {
+        timeout: HumanDuration,
     }
 }
 

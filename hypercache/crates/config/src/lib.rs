@@ -109,6 +109,7 @@ pub struct Config {
     pub network: Network,
     pub cache: Cache,
     pub scripts: Scripts,
+    pub search: Search,
     /// Node-wide persistence settings.
     pub persistence: NodePersistence,
     /// The stores, in order: the index is what `SELECT` takes, 0 is `default`.
@@ -248,6 +249,12 @@ pub struct OutputLimit {
 pub struct Scripts {
     /// How long a script may run before other clients receive `BUSY`. Zero means no limit.
     pub busy_after: Duration,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Search {
+    /// How long a search without `TIMEOUT` may take. Zero means no limit.
+    pub timeout: Duration,
 }
 
 /// Settings shared by all stores.
@@ -534,6 +541,7 @@ impl Default for Config {
                 parameters: BTreeMap::new(),
             },
             scripts: Scripts { busy_after: Duration::from_secs(5) },
+            search: Search { timeout: Duration::from_secs(5) },
             persistence: NodePersistence::default(),
             stores: vec![Store::named("default".to_owned())],
             cluster: Cluster::default(),

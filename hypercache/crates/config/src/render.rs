@@ -116,6 +116,8 @@ impl Config {
         }
         page.section(0, "scripts");
         page.key(2, "busy_after", time(self.scripts.busy_after));
+        page.section(0, "search");
+        page.key(2, "timeout", time(self.search.timeout));
         page.section(0, "persistence");
         page.key(2, "enabled", self.persistence.enabled);
         page.persistence(2, &self.persistence.stores);

@@ -116,6 +116,8 @@ const EVENT_LETTERS: &str = "KEAg$lshzxetdmnocaSTIV";
 const MISS_HISTORY: Bound = bytes(64 * KB, 64 * GB).or_zero();
 /// Bounded because a lookup scans all journal entries of the key's shard.
 const KEY_JOURNAL: Bound = count(0, 262_144);
+/// The time limit of a script or a search.
+const RUN_TIME: Bound = time(MILLISECOND, Duration::from_secs(365 * 86_400)).or_zero();
 const TTL: Bound = time(MILLISECOND, Duration::from_secs(3650 * 86_400)).or_zero();
 const MEMORY: Bound = bytes(64 * KB, 1 << 50).or_zero();
 
@@ -147,11 +149,8 @@ pub fn bounded(config: &Config) -> Vec<(&'static str, u64, Bound)> {
         ("network.http_max_body", network.http_max_body as u64, bytes(KB, 4 * GB)),
         ("network.tracking_max_keys", network.tracking_max_keys as u64, count(0, u32::MAX as u64)),
         ("network.max_subscriptions", network.max_subscriptions as u64, count(0, u32::MAX as u64)),
-        (
-            "scripts.busy_after",
-            nanoseconds(config.scripts.busy_after),
-            time(MILLISECOND, Duration::from_secs(365 * 86_400)).or_zero(),
-        ),
+        ("scripts.busy_after", nanoseconds(config.scripts.busy_after), RUN_TIME),
+        ("search.timeout", nanoseconds(config.search.timeout), RUN_TIME),
         ("telemetry.command_logs.slow_entries", logs.slow_entries as u64, ENTRIES),
         ("telemetry.command_logs.large_request", logs.large_request, bytes(0, 1 << 50)),
         ("telemetry.command_logs.large_request_entries", logs.large_request_entries as u64, ENTRIES),

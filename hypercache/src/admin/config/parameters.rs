@@ -259,6 +259,14 @@ pub const PARAMETERS: &[Parameter] = &[
         },
     )
     .secret(),
+    settable(
+        "search-timeout",
+        |node| node.registry.search_timeout().as_millis().to_string(),
+        |node, value| {
+            let timeout = Duration::from_millis(integer(value, 0, i64::MAX)?.unsigned_abs());
+            Ok(Box::new(move || node.registry.set_search_timeout(timeout)))
+        },
+    ),
     value_limit!("set-max-intset-entries", set_intset_entries, limit_of_count),
     value_limit!("set-max-listpack-entries", set_listpack_entries, limit_of_count),
     value_limit!("set-max-listpack-value", set_listpack_value, limit_of_bytes),

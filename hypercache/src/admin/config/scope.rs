@@ -51,6 +51,7 @@ pub const CLUSTER_WIDE: &[ClusterWide] = &[
     keyed("proto-max-bulk-len", "network.max_bulk_bytes"),
     keyed("tracking-table-max-keys", "network.tracking_max_keys"),
     keyed("busy-reply-threshold", "scripts.busy_after").or("lua-time-limit"),
+    keyed("search-timeout", "search.timeout"),
     keyed("slowlog-log-slower-than", "telemetry.slow_command").or("commandlog-execution-slower-than"),
     keyed("slowlog-max-len", "telemetry.command_logs.slow_entries").or("commandlog-slow-execution-max-len"),
     keyed("commandlog-request-larger-than", "telemetry.command_logs.large_request"),

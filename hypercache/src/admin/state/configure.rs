@@ -10,7 +10,7 @@ use crate::profiler::command_log::LogKind;
 use crate::store::events::Selection;
 
 impl NodeState {
-    /// Applies the configured client limits, script limits, command logs and keyspace events.
+    /// Applies the configured client limits, script and search limits, command logs and keyspace events.
     pub fn configure(&self) {
         let network = &self.config.network;
         let pool = self.clients.pool();
@@ -24,6 +24,7 @@ impl NodeState {
         self.notifier.tracking().set_keys_max(network.tracking_max_keys);
         let busy_after = u64::try_from(self.config.scripts.busy_after.as_millis()).unwrap_or(u64::MAX);
         self.scripting.running().set_threshold_ms(busy_after);
+        self.registry.set_search_timeout(self.config.search.timeout);
         let logs = &self.config.telemetry.command_logs;
         self.profiler.log.of(LogKind::Slow).set_entries_max(logs.slow_entries);
         for (kind, threshold, entries) in [
@@ -67,6 +68,7 @@ mod tests {
                 OutputLimit { hard: 3, soft: 2, soft_time: Duration::from_millis(1500) };
             config.cache.keyspace_events = "KEA".to_owned();
             config.scripts.busy_after = Duration::from_millis(250);
+            config.search.timeout = Duration::from_millis(750);
             config.telemetry.command_logs.slow_entries = 11;
             config.telemetry.command_logs.large_request = 12;
             config.telemetry.command_logs.large_request_entries = 13;
@@ -82,6 +84,7 @@ mod tests {
             ),
             ("notify-keyspace-events", "AKE"),
             ("busy-reply-threshold", "250"),
+            ("search-timeout", "750"),
             ("slowlog-max-len", "11"),
             ("commandlog-request-larger-than", "12"),
             ("commandlog-large-request-max-len", "13"),

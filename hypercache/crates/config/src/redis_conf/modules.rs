@@ -12,8 +12,8 @@ const BUNDLED: [(&str, Option<&str>); 7] = [
     ("json", None),
     ("redisbloom", None),
     ("valkey_bloom", None),
-    ("redisearch", Some("FT.*")),
-    ("search", Some("FT.*")),
+    ("redisearch", None),
+    ("search", None),
     ("redistimeseries", Some("TS.*")),
 ];
 
@@ -25,7 +25,7 @@ pub fn load(translation: &mut Translation, place: &Place, values: &[String]) -> 
     match BUNDLED.iter().find(|(name, _)| name.eq_ignore_ascii_case(stem)) {
         None => {
             return Err(unsupported(
-                "modules cannot be loaded; JSON and the probabilistic types are built in",
+                "modules cannot be loaded; JSON, search and the probabilistic types are built in",
             ));
         }
         Some((name, Some(commands))) => {

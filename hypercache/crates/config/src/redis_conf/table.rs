@@ -94,6 +94,7 @@ const DIRECTIVES: &[(&str, Action)] = &[
     ("replica-reads", Key("cluster.replica_reads")),
     ("notify-keyspace-events", Key("cache.keyspace_events")),
     ("busy-reply-threshold lua-time-limit", Duration("scripts.busy_after", "ms")),
+    ("search-timeout", Duration("search.timeout", "ms")),
     ("hz", Parameter(Kind::Integer(0, i32::MAX as i64))),
     ("hash-max-listpack-entries hash-max-ziplist-entries", Parameter(COUNT)),
     ("hash-max-listpack-value hash-max-ziplist-value", Parameter(Kind::Memory)),
@@ -217,6 +218,26 @@ const DIRECTIVES: &[(&str, Action)] = &[
          max-new-tls-connections-per-cycle mptcp rdma-completion-vector rdma-rx-size tls-dh-params-file \
          tls-prefer-server-ciphers tls-session-caching tls-session-cache-size tls-session-cache-timeout \
          tls-auto-reload-interval",
+        Ignored,
+    ),
+    // Tuning of Redis Search.
+    (
+        "search-_bg-index-mem-pct-thr search-_bg-index-oom-pause-time \
+         search-_fallback-to-main-thread-when-block-client-unavailable search-_free-resource-on-thread \
+         search-_info-on-zero-indexes search-_max-trim-delay-ms search-_min-trim-delay-ms search-_numeric-compress \
+         search-_numeric-ranges-parents search-_print-profile-clock search-_prioritize-intersect-union-children \
+         search-_simulate-in-flex search-_trimming-state-check-delay-ms search-bg-index-sleep-duration-us \
+         search-bg-index-sleep-gap search-conn-per-shard search-connect-timeout search-cursor-max-idle \
+         search-cursor-reply-threshold search-default-dialect search-default-scorer search-disk-buffer-percentage \
+         search-enable-unstable-features search-ext-load search-fork-gc-clean-threshold search-fork-gc-retry-interval \
+         search-fork-gc-run-interval search-fork-gc-sleep-before-exit search-friso-ini search-gc-scan-size \
+         search-index-cursor-limit search-indexer-yield-every-ops search-io-threads search-max-aggregate-groups \
+         search-max-aggregate-results search-max-doctablesize search-max-prefix-expansions search-max-search-results \
+         search-min-operation-workers search-min-phonetic-term-len search-min-prefix search-min-stem-len \
+         search-monitor-expiration search-multi-text-slop search-no-gc search-no-mem-pools search-on-oom \
+         search-on-timeout search-partial-indexed-docs search-raw-docid-encoding search-threads \
+         search-tiered-hnsw-buffer-limit search-topology-validation-timeout search-union-iterator-heap \
+         search-vss-max-resize search-workers search-workers-priority-bias-threshold",
         Ignored,
     ),
     // Tuning of Redis replication.

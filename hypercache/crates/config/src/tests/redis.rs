@@ -210,17 +210,31 @@ fn renames_keep_their_order_and_print_as_disabled_commands() {
 #[test]
 fn bundled_modules_and_excessive_limits_start_with_warnings() {
     let text = "bind 127.0.0.1\nloadmodule /m/rejson.so\nloadmodule redisbloom.so\nloadmodule /m/redisearch.so A 1\n\
-                loadmodule /m/libvalkey_bloom.so\ndatabases 256\ntcp-backlog 65536\nclient-query-buffer-limit 4gb";
+                loadmodule /m/libvalkey_bloom.so\nloadmodule libsearch.so\nloadmodule redistimeseries.so\n\
+                databases 256\ntcp-backlog 65536\nclient-query-buffer-limit 4gb";
     let loaded = Directory::with(&[]).load(text).unwrap();
     assert_eq!(loaded.config.cache.databases, 64);
     let found = Vec::from_iter(loaded.warnings.iter().map(|warning| warning.message.as_str()));
     let expected = [
-        "redisearch is not loaded, so FT.* are unknown commands",
+        "redisearch is built in, and its arguments have no effect",
+        "redistimeseries is not loaded, so TS.* are unknown commands",
         "is 256, but a node's limit is 64, which applies instead",
         "is 65536, but a node's limit is 65535, which applies instead",
         "is 4294967296, but a node's limit is 3221225472, which applies instead",
     ];
     assert_eq!(found, expected);
+}
+
+#[test]
+fn search_directives_apply_or_are_reported() {
+    let text = "bind 127.0.0.1\nloadmodule redisearch.so\nsearch-timeout 250\nsearch-workers 4\nsearch-_numeric-compress no";
+    let loaded = Directory::with(&[]).load(text).unwrap();
+    assert_eq!(loaded.config.search.timeout, Duration::from_millis(250));
+    assert_eq!(
+        warnings(&loaded),
+        "these directives have no effect here: search-_numeric-compress, search-workers\n"
+    );
+    refused("search: {timeout: 1us}", "x.yaml:1: search.timeout: is 1us, must be 0 or 1ms to 365d");
 }
 
 #[test]
