@@ -6,6 +6,7 @@ mod copy;
 mod error;
 mod follow;
 mod impact;
+mod indexes;
 mod libraries;
 mod peer;
 mod preflight;
@@ -161,7 +162,7 @@ fn run(args: &MigrateArgs, stage: SharedStage) -> Result<String> {
         let (attempt, mut has_connected) = (Instant::now(), false);
         let result = Migration::connect(args, &mut progress, (&from, &to)).and_then(|mut migration| {
             has_connected = true;
-            migration.run()
+            migration.run().map(|verdict| migration.with_missing_indexes(&verdict))
         });
         let Err(error) = result else { return result };
         if has_connected && attempt.elapsed() > HEALTHY_ATTEMPT {

@@ -8,11 +8,13 @@ mod dialect;
 mod expiry;
 mod json;
 mod list;
+mod search;
 mod stream;
 mod unsupported;
 
 pub use dialect::Dialect;
 pub use expiry::Clock;
+pub use search::IndexChange;
 pub use unsupported::filter_type;
 
 use std::ops::RangeInclusive;
@@ -63,6 +65,8 @@ pub enum Action {
     DeleteSlots(Vec<RangeInclusive<u16>>),
     /// Report that part of the command's effect cannot be represented.
     Loss(Loss),
+    /// The source's search indexes have changed. They are reported, but not carried over.
+    Indexes(IndexChange),
 }
 
 /// The steps of one command.
@@ -100,6 +104,12 @@ pub fn translate(args: Args<'_>, clock: Clock, dialect: Dialect) -> Translation 
         b"TRIMSLOTS" => trim_slots(args),
         b"CLUSTER" => cluster(args),
         b"PING" | b"PUBLISH" | b"SPUBLISH" => Ok(Vec::new()),
+        b"FLUSHALL" | b"FLUSHDB" => {
+            Ok(vec![Action::Original, Action::Indexes(IndexChange::Flushed { is_all: name == b"FLUSHALL" })])
+        }
+        _ if let Some(name) = name.strip_prefix(b"FT.").or(name.strip_prefix(b"_FT.")) => {
+            search::translate(name, args)
+        }
         _ if name.starts_with(b"JSON.") => {
             let spec = table().resolve(args).spec;
             let is_write = spec.flags.has(Flags::WRITE) && args.len() > 1;

@@ -159,6 +159,7 @@ impl<'a> Replayer<'a> {
                     self.mark_unsupported(store, &key, &type_name, may_delete).map_err(refused)?;
                 }
                 Action::DeleteSlots(slots) => self.delete_slots(&slots).map_err(refused)?,
+                Action::Indexes(change) => change.apply(&mut self.report.indexes, database as usize),
                 Action::Loss(loss @ (Loss::ModuleData | Loss::SlotImport)) => {
                     self.report.note(format!("command {}", name(args)), loss);
                 }

@@ -92,8 +92,9 @@ fn link(Report { primary, status, owner, priority, is_announced, .. }: &Report, 
     if let Some(error) = &status.error {
         page.line("master_link_error", error);
     }
-    if !status.warnings.is_empty() {
-        page.line("master_link_warnings", status.warnings.join("; "));
+    let warnings = status.warning_line();
+    if !warnings.is_empty() {
+        page.line("master_link_warnings", warnings);
     }
     if let Some((bytes, millis)) = status.lag {
         page.line("slave_lag_bytes", bytes);

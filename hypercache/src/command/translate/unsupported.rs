@@ -1,10 +1,8 @@
-//! The write commands of types that HyperCache does not have: arrays, vector sets, time series and search
-//! indexes.
+//! The write commands of types that HyperCache does not have: arrays, vector sets and time series.
 
 use crate::command::spec::Group;
 use crate::command::spec::Keys;
 use crate::command::translate::Action;
-use crate::rdb::Loss;
 use crate::rdb::file::ARRAY;
 use crate::resp::Args;
 
@@ -13,9 +11,6 @@ pub(super) fn translate(name: &[u8], args: Args<'_>) -> Option<Vec<Action>> {
     let type_name = match name {
         b"ARSET" | b"ARMSET" | b"ARINSERT" | b"ARRING" | b"ARSEEK" | b"ARDEL" | b"ARDELRANGE" => ARRAY,
         b"VADD" | b"VREM" | b"VSETATTR" => "vectorset",
-        _ if name.starts_with(b"FT.") || name.starts_with(b"_FT.") => {
-            return Some(vec![Action::Loss(Loss::ModuleData)]);
-        }
         _ if name.starts_with(b"TS.") => "TSDB-TYPE",
         _ => return None,
     };

@@ -306,9 +306,8 @@ impl<'a> Applier<'a> {
                 Action::DeleteSlots(_) | Action::Loss(Loss::SlotImport) => {
                     return Err(stop("the primary is migrating slots"));
                 }
-                Action::Loss(Loss::ModuleData | Loss::RequiredMetadata) => {
-                    return Err(stop("modules are not supported"));
-                }
+                Action::Loss(Loss::RequiredMetadata) => return Err(stop("modules are not supported")),
+                Action::Indexes(change) => self.link.note_indexes(change, self.database),
                 Action::Loss(loss) => self.link.warn(loss),
             }
         }

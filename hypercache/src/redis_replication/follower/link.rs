@@ -1,5 +1,6 @@
 //! The link to the primary: the handshake, the stream, and reconnecting.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use parking_lot::Mutex;
 
 use crate::client::identity::Identity;
 use crate::clock::unix_millis;
+use crate::command::translate::IndexChange;
 use crate::config::ServerAddress;
 use crate::rdb::Loss;
 use crate::redis_replication::follower::Follower;
@@ -52,6 +54,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const ACK_INTERVAL: Duration = Duration::from_secs(1);
 /// At a cut-over, how long the link goes on while the primary keeps sending.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// The most search indexes of the primary that the status names.
+const INDEXES_MAX: usize = 256;
 const CANCELLED: &str = "the link was cancelled";
 const STREAM_LIMITS: Limits =
     Limits { bulk_bytes: 3 << 30, arguments: i32::MAX as usize, inline_bytes: 64 << 10, authenticated: true };
@@ -240,6 +244,26 @@ impl<'a> Link<'a> {
             LinkDetailDropped { primary: &self.primary, message: &message }.emit();
             status.warnings.push(message);
         }
+    }
+
+    pub(super) fn note_indexes(&self, change: IndexChange, database: usize) {
+        let mut indexes = self.follower.status.lock().indexes.clone();
+        change.apply(&mut indexes, database);
+        self.replace_indexes(indexes);
+    }
+
+    /// Records the primary's search indexes, and logs the new ones.
+    pub(super) fn replace_indexes(&self, mut indexes: BTreeSet<String>) {
+        let mut status = self.follower.status.lock();
+        if let Some(surplus) = indexes.iter().nth(INDEXES_MAX).cloned() {
+            indexes.retain(|index| *index < surplus);
+            status.has_more_indexes = true;
+        }
+        for index in indexes.difference(&status.indexes) {
+            let message = format!("{index}: {}", Loss::SearchIndex);
+            LinkDetailDropped { primary: &self.primary, message: &message }.emit();
+        }
+        status.indexes = indexes;
     }
 
     fn server(&self) -> io::Result<Server> {

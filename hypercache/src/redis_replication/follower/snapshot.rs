@@ -3,6 +3,7 @@
 //! Empty stores are filled while the file arrives. Otherwise the file is first saved and checked, so that a failed transfer,
 //! an unsupported type or a primary that has lost its data leaves the old data in place.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::io::BufWriter;
 use std::io::Read;
@@ -179,6 +180,7 @@ fn read(
     mut each: impl FnMut(Item) -> Result<(), Problem>,
 ) -> Result<(), Problem> {
     let mut reader = FileReader::open(Window::new(file), &link.follower.node.registry.limits())?;
+    let mut indexes = BTreeSet::new();
     for item in &mut reader {
         match item? {
             Item::Foreign(key) => {
@@ -190,10 +192,12 @@ fn read(
             Item::Loss { subject, loss: loss @ (Loss::RequiredMetadata | Loss::SlotImport) } => {
                 return Err(Problem::new(Remedy::Stop, loss.to_string()).with_detail(subject));
             }
+            Item::Loss { subject, loss: Loss::SearchIndex } => drop(indexes.insert(subject)),
             Item::Loss { loss, .. } => link.warn(loss),
             item => each(item)?,
         }
     }
+    link.replace_indexes(indexes);
     // Reading to the end also consumes the mark of a diskless sync.
     if reader.into_window().ahead(1)?.is_empty() {
         Ok(())

@@ -1,8 +1,11 @@
 //! The progress of the link. Its owner updates it, and the other nodes of a cluster ask the owner for it.
 
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
 use serde::Serialize;
 
+use crate::rdb::Loss;
 use crate::redis_replication::follower::Follower;
 use crate::survey::Query;
 
@@ -77,6 +80,20 @@ pub struct Status {
     pub error: Option<String>,
     /// The kinds of metadata that were dropped.
     pub warnings: Vec<String>,
+    /// The primary's search indexes, as messages name them.
+    pub(super) indexes: BTreeSet<String>,
+    /// Whether the primary has had more of them than fit in `indexes`.
+    pub(super) has_more_indexes: bool,
+}
+
+impl Status {
+    /// Everything that the link does not carry over, in one line. Empty if there is nothing.
+    pub fn warning_line(&self) -> String {
+        let more = self.has_more_indexes.then_some("further search indexes");
+        let indexes = self.indexes.iter().map(String::as_str).chain(more);
+        let indexes = indexes.map(|index| format!("{index}: {}", Loss::SearchIndex));
+        Vec::from_iter(self.warnings.iter().cloned().chain(indexes)).join("; ")
+    }
 }
 
 /// Asks a node for the status of its link.

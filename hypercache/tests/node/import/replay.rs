@@ -97,7 +97,7 @@ fn module_commands_leave_their_keys_out() {
     let outcome = import(&directory, &write(&directory, &lines), &[]);
     assert_exit(&outcome, 1, "key \"a\": the value has the unsupported module type TSDB-TYPE");
     assert_exit(&outcome, 1, "key \"f\": the value has the unsupported module type MBbloom--");
-    assert_exit(&outcome, 1, "warning: command FT.CREATE: module data");
+    assert_exit(&outcome, 1, "warning: search index \"i\": not carried over");
     assert_exit(&outcome, 1, "1 keys and ");
     assert_exit(&outcome, 1, "lacks 2 keys");
 }

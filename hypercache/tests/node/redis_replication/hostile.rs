@@ -120,7 +120,7 @@ fn what_cannot_be_applied_stops_the_link() {
     for (lines, error) in [
         (&["NOSUCH k"][..], "cannot apply NOSUCH: the command is not supported"),
         (&["SHUTDOWN"], "cannot apply SHUTDOWN: the command is not supported"),
-        (&["FT.CREATE index"], "cannot apply FT.CREATE: modules are not supported"),
+        (&["FT.SUGADD words a 1"], "cannot apply FT.SUGADD: the type trietype0 is not supported"),
         (&["SELECT 99"], "cannot hold database 99 of the primary; raise cache.databases"),
         (&["LPUSH synced a"], "cannot apply LPUSH: WRONGTYPE"),
         (&["MULTI", "LPUSH synced a", "EXEC"], "cannot apply a command in a transaction: WRONGTYPE"),

@@ -89,7 +89,7 @@ pub enum Item {
     Foreign(Foreign),
     /// Something that is not represented exactly. If it concerns a key, it follows that key's entry.
     Loss {
-        /// The key, module or slots, as a message names them.
+        /// The key, module, search index or slots, as a message names them.
         subject: String,
         /// What is dropped or changed.
         loss: Loss,
@@ -180,13 +180,22 @@ pub fn describe_key(database: u32, key: &[u8]) -> String {
     if database == 0 { shown(key) } else { format!("{} in database {database}", shown(key)) }
 }
 
-/// Escapes and truncates a key for display.
+/// Names a search index in a message.
+pub fn describe_index(name: &[u8]) -> String {
+    format!("search index {}", quoted(name))
+}
+
 fn shown(key: &[u8]) -> String {
+    format!("key {}", quoted(key))
+}
+
+/// Escapes and truncates a name for display.
+fn quoted(key: &[u8]) -> String {
     let (begin, dots) = match key.get(..SHOWN_BYTES_MAX) {
         Some(begin) if key.len() > SHOWN_BYTES_MAX => (begin, "..."),
         _ => (key, ""),
     };
-    format!("key \"{}{dots}\"", begin.escape_ascii())
+    format!("\"{}{dots}\"", begin.escape_ascii())
 }
 
 #[cfg(test)]

@@ -15,6 +15,9 @@ pub enum Loss {
     /// Module state outside the keyspace.
     #[error("module data outside keys, such as search indexes, is not imported")]
     ModuleData,
+    /// The definition of an index of Redis Search. The indexed keys are not affected.
+    #[error("not carried over, so create it again with FT.CREATE")]
+    SearchIndex,
     /// A Valkey cluster node was receiving slots.
     #[error("the source was receiving slots from another node, so their keys may be incomplete")]
     SlotImport,

@@ -21,6 +21,7 @@ pub mod part;
 pub mod payload;
 mod reader;
 mod save;
+pub mod search;
 mod sketch;
 mod skip;
 mod stream;

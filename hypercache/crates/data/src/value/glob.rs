@@ -13,6 +13,27 @@ pub fn matches_ignoring_case(pattern: &[u8], text: &[u8]) -> bool {
     matches_folded(pattern, text, |byte| byte.to_ascii_lowercase())
 }
 
+/// Whether `pattern` certainly matches every text that begins with `prefix`: it matches `prefix`, and ends with a
+/// wildcard `*`.
+pub fn covers_prefix(pattern: &[u8], prefix: &[u8]) -> bool {
+    let mut rest = pattern;
+    while rest.len() > 1 {
+        let used = match rest {
+            [b'[', class @ ..] => class_matches(class, 0, |byte| byte).1 + 1,
+            [b'\\', ..] => 2,
+            _ => 1,
+        };
+        rest = rest.get(used..).unwrap_or_default();
+    }
+    rest == b"*" && matches(pattern, prefix)
+}
+
+/// The pattern that matches exactly the texts that begin with `prefix`.
+pub fn of_prefix(prefix: &[u8]) -> Vec<u8> {
+    let escaped = |byte: &u8| b"*?[\\".contains(byte).then_some(b'\\').into_iter().chain([*byte]);
+    prefix.iter().flat_map(escaped).chain([b'*']).collect()
+}
+
 fn matches_folded(pattern: &[u8], text: &[u8], fold: impl Fn(u8) -> u8 + Copy) -> bool {
     let (mut p, mut t) = (0, 0);
     // The backtracking point: on a mismatch, resume after the last `*`, one byte further into the text.
@@ -150,5 +171,41 @@ mod tests {
     fn many_stars_do_not_take_exponential_time() {
         let (pattern, text) = ("a*".repeat(40) + "b", "a".repeat(20_000));
         assert!(!matches(pattern.as_bytes(), text.as_bytes()));
+    }
+
+    #[test]
+    fn a_prefix_is_literal_and_only_a_final_wildcard_covers_it() {
+        for (pattern, prefix, covers) in [
+            ("*", "", true),
+            ("a*", "a:", true),
+            ("a:*", "a", false),
+            ("a:", "a:", false),
+            ("t[12]:?*", "t1:x", true),
+            ("a?", "a*", false),
+            (r"a\*", "a*", false),
+            (r"a\**", "a*", true),
+            (r"a\\*", r"a\", true),
+            ("a[*", "a*", false),
+            ("", "", false),
+        ] {
+            assert_eq!(covers_prefix(pattern.as_bytes(), prefix.as_bytes()), covers, "{pattern} {prefix}");
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn a_pattern_matches_every_text_under_a_prefix_that_it_covers(
+            pattern in r"[a*?\[\]\\^-]{0,4}\*",
+            prefix in r"[a*?\[\\]{0,3}",
+            texts in proptest::collection::vec(r"[ab*?\[\\]{0,4}", 32),
+        ) {
+            let (pattern, prefix) = (pattern.as_bytes(), prefix.as_bytes());
+            let exact = of_prefix(prefix);
+            proptest::prop_assert!(covers_prefix(&exact, prefix));
+            for text in texts.iter().map(String::as_bytes) {
+                proptest::prop_assert_eq!(matches(&exact, text), text.starts_with(prefix));
+                proptest::prop_assert!(!covers_prefix(pattern, prefix) || matches(pattern, &[prefix, text].concat()));
+            }
+        }
     }
 }

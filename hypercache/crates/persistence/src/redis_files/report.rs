@@ -1,6 +1,7 @@
 //! Collects what an import leaves out or changes, for the operator.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use hypercache_data::rdb::Loss;
 
@@ -11,12 +12,16 @@ pub struct Report {
     pub left_out: Vec<String>,
     /// For each other kind of loss: its first subject, and whether it has others.
     losses: BTreeMap<Loss, (String, bool)>,
+    /// The search indexes that the source has at this point of its files, as messages name them.
+    pub indexes: BTreeSet<String>,
 }
 
 impl Report {
     pub fn note(&mut self, subject: String, loss: Loss) {
         if loss == Loss::RequiredMetadata {
             self.left_out.push(format!("{subject}: {loss}"));
+        } else if loss == Loss::SearchIndex {
+            self.indexes.insert(subject);
         } else if let Some((first, has_others)) = self.losses.get_mut(&loss) {
             *has_others |= *first != subject;
         } else {
@@ -24,11 +29,12 @@ impl Report {
         }
     }
 
-    /// One warning for each kind of loss that is not in `left_out`.
+    /// One warning for each search index, and for each other kind of loss that is not in `left_out`.
     pub fn warnings(&self) -> Vec<String> {
         let warning = |(loss, (first, has_others)): (&Loss, &(String, bool))| {
             format!("{first}{}: {loss}", if *has_others { " and others" } else { "" })
         };
-        self.losses.iter().map(warning).collect()
+        let indexes = self.indexes.iter().map(|index| format!("{index}: {}", Loss::SearchIndex));
+        self.losses.iter().map(warning).chain(indexes).collect()
     }
 }

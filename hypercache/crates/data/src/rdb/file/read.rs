@@ -29,6 +29,7 @@ use crate::rdb::module;
 use crate::rdb::payload::UnknownType;
 use crate::rdb::payload::is_array;
 use crate::rdb::read_value_of;
+use crate::rdb::search;
 use crate::rdb::skip;
 use crate::rdb::template::Templates;
 use crate::rdb::version;
@@ -52,7 +53,7 @@ pub struct FileReader<R> {
     database: u32,
     templates: Templates,
     over: bool,
-    /// The losses of the last key, which are the next items.
+    /// The losses of the last key or module, which are the next items.
     queued: VecDeque<Item>,
 }
 
@@ -175,9 +176,12 @@ impl<R: Read> FileReader<R> {
                 mark::FUNCTION => return Ok(Some(Item::Function(self.string()?))),
                 mark::FUNCTION_EARLY => return Err(FUNCTION_EARLY.into()),
                 mark::MODULE => {
-                    let subject = format!("module {}", module::type_name(self.length()?));
-                    self.decode(skip::module_items)?;
-                    return Ok(Some(Item::Loss { subject, loss: Loss::ModuleData }));
+                    let id = self.length()?;
+                    let losses = self.decode(|reader| search::module_data(id, reader))?;
+                    self.queued.extend(losses);
+                    if let Some(loss) = self.queued.pop_front() {
+                        return Ok(Some(loss));
+                    }
                 }
                 mark::SLOT_IMPORT if self.version >= version::VALKEY_9 => {
                     return self.slot_import().map(Some);
