@@ -34,6 +34,7 @@ mod response;
 mod run;
 mod scenario;
 mod schedule;
+mod semantic;
 mod slots;
 mod subscriber;
 mod table;

@@ -39,6 +39,10 @@ pub enum Operation {
     Eval,
     /// Runs a script that is slow enough for the slow log.
     Slow,
+    /// Writes a hash with a response and the vector of its question.
+    Answer,
+    /// Searches for the answer whose vector is nearest to that of a rephrased question.
+    Knn,
     /// A deliberate error: a list command on a string.
     WrongType,
     /// A deliberate error: `INCR` of a non-numeric string.
@@ -57,7 +61,7 @@ pub enum Operation {
 
 impl Operation {
     /// In discriminant order.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 32] = [
         Self::Get,
         Self::Set,
         Self::Setex,
@@ -81,6 +85,8 @@ impl Operation {
         Self::Publish,
         Self::Eval,
         Self::Slow,
+        Self::Answer,
+        Self::Knn,
         Self::WrongType,
         Self::NotInteger,
         Self::Unknown,
@@ -116,6 +122,8 @@ impl Operation {
             Self::Publish => "PUBLISH",
             Self::Eval => "EVAL",
             Self::Slow => "SLOW",
+            Self::Answer => "ANSWER",
+            Self::Knn => "KNN",
             Self::WrongType => "WRONGTYPE",
             Self::NotInteger => "NOTINTEGER",
             Self::Unknown => "UNKNOWN",
@@ -136,7 +144,7 @@ impl Operation {
 
     /// Whether the operation is named after the command that it sends.
     const fn is_a_command(self) -> bool {
-        !self.expects_error() && !matches!(self, Self::Slow | Self::Other)
+        !self.expects_error() && !matches!(self, Self::Slow | Self::Answer | Self::Knn | Self::Other)
     }
 
     /// Position in [`Self::ALL`].
@@ -163,6 +171,7 @@ impl Operation {
             | Self::Ping
             | Self::Publish
             | Self::Slow
+            | Self::Knn
             | Self::Unknown
             | Self::Arity
             | Self::NoScript

@@ -22,6 +22,7 @@ use crate::operation::Mix;
 use crate::operation::Operation;
 use crate::recording::Recording;
 use crate::recording::Track;
+use crate::semantic;
 use crate::values::Ttl;
 use crate::values::Values;
 
@@ -275,6 +276,14 @@ impl Generator {
                 self.draw_key(b"counter:");
                 write_command(out, &[b"EVAL", COUNTER, b"1", &self.key]);
             }
+            Operation::Answer => {
+                let number = self.draw_key(semantic::PREFIX.as_bytes());
+                semantic::write_answer(out, &self.key, number, workload.values.pick(&mut self.rng));
+            }
+            Operation::Knn => {
+                self.read_key();
+                semantic::write_lookup(out, self.number, &mut self.rng);
+            }
             constant => write_command(out, words(constant)),
         }
     }
@@ -344,7 +353,8 @@ impl Generator {
         self.draw_key(if absent { b"absent:" } else { b"" });
     }
 
-    fn draw_key(&mut self, family: &[u8]) {
+    /// Returns the key's number.
+    fn draw_key(&mut self, family: &[u8]) -> u64 {
         self.key.clear();
         let (connection, connections) = self.place;
         let number = match self.ledger {
@@ -353,6 +363,7 @@ impl Generator {
         };
         self.workload.keys.pattern.write(family, number, &mut self.key);
         self.number = Some(number).filter(|_| family.is_empty());
+        number
     }
 
     /// Appends a TTL in seconds and returns it.
@@ -468,7 +479,7 @@ pub mod tests {
         assert_eq!(end, out.len(), "{operation:?} is one whole command");
         let Frame::Array(items) = frame else { panic!("{operation:?} is not an array") };
         let text = |item: Frame| match item {
-            Frame::Bulk(bytes) => String::from_utf8(bytes.to_vec()).unwrap(),
+            Frame::Bulk(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
             other => panic!("{other:?}"),
         };
         items.into_iter().map(text).collect()
@@ -495,6 +506,8 @@ pub mod tests {
         assert_eq!(sent(&mut generator, Operation::Ltrim), ["LTRIM", "queue:k0", "-1000", "-1"]);
         assert_eq!(sent(&mut generator, Operation::Zrevrank), ["ZREVRANK", "board:0", "k0"]);
         assert_eq!(sent(&mut generator, Operation::Eval)[2..], ["1", "counter:k0"]);
+        assert_eq!(sent(&mut generator, Operation::Answer)[..2], ["HSET", "answer:k0"]);
+        assert_eq!(sent(&mut generator, Operation::Knn)[..2], ["FT.SEARCH", "loadgen"]);
         let message = &sent(&mut generator, Operation::Publish)[2];
         assert!(sent_at(message.as_bytes()).unwrap() <= generator.workload.began.elapsed());
         assert_eq!(message.split(':').nth(1).unwrap().len(), 3);

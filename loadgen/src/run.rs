@@ -19,6 +19,7 @@ use crate::preload::prepare_errors;
 use crate::prepare;
 use crate::progress::Progress;
 use crate::schedule::Pace;
+use crate::semantic;
 use crate::subscriber;
 use crate::tally::Stats;
 use crate::tally::Tally;
@@ -84,9 +85,14 @@ pub async fn run(
             }
             // Each repetition generates different requests, or the cache would see the same ones again.
             let seed = plan.seed.wrapping_add(u64::from(round).wrapping_mul(0x2545_f491_4f6c_dd1d));
-            let phase =
+            let mut phase =
                 if results.is_empty() { phase.clone() } else { prepare::with_reachable_targets(phase).await };
-            let Ended { elapsed, timeline, error } = match prepare::options(plan, &phase, interrupted).await {
+            let prepared = async {
+                let options = prepare::options(plan, &phase, interrupted).await?;
+                semantic::create_index(&mut phase, &options, plan.timeout, progress).await.map(|()| options)
+            };
+            let prepared = prepared.await;
+            let Ended { elapsed, timeline, error } = match prepared {
                 Ok(options) => {
                     let times = (plan.timeout, plan.give_up, Instant::now() + plan.wait);
                     let counts = (Arc::clone(stats), tracer.clone());

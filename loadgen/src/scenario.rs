@@ -35,6 +35,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("leaderboard", "sorted sets: score updates, top-10 queries and rank lookups"),
     ("queue", "job queues on lists: producers push, consumers block"),
     ("pubsub", "pub/sub with 10 subscribers; measures delivery latency"),
+    ("semantic-cache", "answers with vectors, and searches for the nearest one"),
     ("hot-key", "90% of requests go to one key"),
     ("expiry-storm", "all keys expire at the same moment, every 10 seconds"),
     ("eviction-pressure", "a 16 MB store with a working set 10 times that size"),
@@ -49,7 +50,7 @@ pub const ALL: &[(&str, &str)] = &[
     (
         "tour",
         "a sequence of phases that exercises the dashboards, some in their own stores: misses, evictions, \
-         sessions, expiry, errors, rejected writes, a sharded store, queues, scripts, pub/sub, HTTP",
+         sessions, expiry, errors, rejected writes, a sharded store, queues, scripts, pub/sub, search, HTTP",
     ),
 ];
 
@@ -222,6 +223,7 @@ pub fn drafts(name: &str) -> Option<Vec<Draft>> {
         "leaderboard" => leaderboard(),
         "queue" => queue(),
         "pubsub" => pubsub(),
+        "semantic-cache" => semantic_cache(),
         "hot-key" => hot_key(),
         "expiry-storm" => expiry_storm(),
         "eviction-pressure" => eviction_pressure(),
@@ -276,6 +278,11 @@ fn pubsub() -> Draft {
     let mut draft = Draft::new("pubsub", "publish").no_preload();
     draft.subscribers = 10;
     draft
+}
+
+fn semantic_cache() -> Draft {
+    let draft = Draft::new("semantic-cache", "knn=70,answer=30").keys("#", 1_000).values("1KB");
+    draft.misses(0.2).no_preload().in_store("loadgen-search", &[])
 }
 
 fn expiry_storm() -> Draft {
@@ -383,6 +390,8 @@ fn tour() -> Vec<Draft> {
         hot_key().no_preload().tour_phase("hot-key", 10, 2.0).incident("One key gets most of the traffic"),
         rate_limit().tour_phase("counters", 10, 1.0),
         messages.tour_phase("messages", 10, 0.1),
+        // On a sharded store, every leader would run every search.
+        semantic_cache().in_store("tour-search", &["SHARDED", "NO"]).tour_phase("search", 15, 0.1),
         http.no_preload().tour_phase("http", 15, 0.5),
     ]
 }

@@ -50,7 +50,8 @@ fn every_phase_of_the_tour_runs_twice() {
     assert_eq!(ended.code, 0, "{}", ended.stderr);
     let report = ended.report.unwrap();
     let phases = report["phases"].as_array().unwrap();
-    assert_eq!(phases.len(), 13);
+    assert_eq!(phases.len(), 14);
+    assert!(ended.stderr.contains("search: skipping the searches"), "{}", ended.stderr);
     for phase in phases {
         assert!(phase["requests"].as_u64().unwrap() > 0, "{}", phase["name"]);
     }
