@@ -7,6 +7,7 @@ mod cases;
 mod checks;
 mod connection;
 mod data_types;
+mod documents;
 mod fill;
 mod ledger;
 mod load;

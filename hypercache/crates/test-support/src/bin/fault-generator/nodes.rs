@@ -106,6 +106,11 @@ impl Nodes {
         self.builds[node] = build(&program());
     }
 
+    /// Whether every node runs the build under test, or will at its next start.
+    pub fn is_upgraded(&self) -> bool {
+        self.builds.iter().all(|(path, _)| *path == program())
+    }
+
     pub fn members(&self) -> Vec<usize> {
         (0..self.cluster.size()).filter(|node| !self.retired.contains(node)).collect()
     }

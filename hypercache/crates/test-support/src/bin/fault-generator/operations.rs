@@ -4,6 +4,7 @@ mod admin;
 mod bulk;
 mod clients;
 mod faults;
+mod indexes;
 mod membership;
 mod processes;
 mod redis;
@@ -62,6 +63,8 @@ pub enum Trait {
     Expands,
     /// The nodes start with a backup schedule.
     SchedulesBackups,
+    /// Uses search indexes. At most one per schedule.
+    Searches,
 }
 
 /// Receives the node that the step's role selects, and the step's duration. Undoes its faults before it returns.
@@ -209,6 +212,14 @@ pub const OPERATIONS: &[Operation] = &[
         // Its keys must fit, and must not return with a backup.
         .when(|it| !it.shape.refuses() && !it.has(Erases))
         .weight(4),
+    Operation::new(
+        "indexes",
+        "Creates, searches and drops indexes, for the duration",
+        Online,
+        indexes::indexes,
+    )
+    .with(&[Searches, WorksOnRelease])
+    .weight(0),
     Operation::new("alter", "STORE ALTER of the key filter and the persistence", Online, admin::alter)
         .with(&[WorksOnRelease]),
     Operation::new("compression", "Changes value_compression, again and again", Online, admin::compression)

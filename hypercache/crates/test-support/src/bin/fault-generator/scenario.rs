@@ -106,7 +106,8 @@ impl Scenario {
     }
 
     fn is_valid(&self) -> bool {
-        let exclusive = [Trait::Erases, Trait::RemovesMember, Trait::Migrates, Trait::Upgrades];
+        let exclusive =
+            [Trait::Erases, Trait::RemovesMember, Trait::Migrates, Trait::Upgrades, Trait::Searches];
         self.operations().all(|operation| (operation.applies)(self))
             && exclusive.into_iter().all(|wanted| self.count(|operation| operation.has(wanted)) <= 1)
             && (!self.has(Trait::Upgrades) || self.operations().all(|it| it.has(Trait::WorksOnRelease)))
