@@ -71,6 +71,8 @@ until `hypercache cluster recover`. The "lost" column counts the keys whose last
 Environment:
   BINARY    hypercache binary (default: a debug build)
   LOADGEN   loadgen binary (default: a debug build)
+  HYPERCACHE_DEBUG_REPLICA_READ_FAULT
+            a bug to plant in the nodes; see planted-faults.sh. No other HYPERCACHE_ variable reaches them.
 
 Requires python3, and cargo unless both binaries are given. Network faults require unshare, nsenter
 and ip. Exits with status 1 if a check fails.
@@ -91,8 +93,14 @@ for argument in "$@"; do
 done
 $faults || $restarts || { echo "chaos.sh: --faults and --unsharded cannot be combined with --restarts or --sequence" >&2; exit 2; }
 command -v python3 >/dev/null 2>&1 || { echo "error: python3 is not installed" >&2; exit 1; }
+# debug-build.sh unsets every HYPERCACHE_ variable.
+planted=${HYPERCACHE_DEBUG_REPLICA_READ_FAULT:-}
 # shellcheck source=scripts/lib/debug-build.sh
 . scripts/lib/debug-build.sh
+if [ -n "$planted" ]; then
+  export HYPERCACHE_DEBUG_REPLICA_READ_FAULT=$planted
+  echo "the nodes have the planted bug $planted"
+fi
 status=0
 if $faults; then
   python3 scripts/chaos/chaos.py --node "$node" --loadgen "$loadgen" ${options[@]+"${options[@]}"} || status=$?
