@@ -1,1 +1,3 @@
 //! Search indexes over hashes and JSON documents. The crate uses no clock, random source, file or socket.
+
+pub mod vector;
