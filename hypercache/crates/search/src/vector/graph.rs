@@ -99,7 +99,7 @@ impl Graph {
     /// Sweeps come first: they free memory, and only linked nodes become tombstones, so they cannot starve the rest.
     pub(super) fn maintain(&mut self, storage: &mut Storage) {
         let mut distances = 0;
-        while distances < storage.distances_per_step() {
+        while distances < storage.distances_per_step {
             distances += 1 + if !self.doomed.is_empty() || self.sweep_is_due() {
                 self.sweep(storage)
             } else if let Some(node) = pop(&mut self.weakened) {

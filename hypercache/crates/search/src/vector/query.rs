@@ -74,7 +74,7 @@ impl<'a> Query<'a> {
     fn spend(&mut self, distances: usize) -> Result<(), Stopped> {
         self.until_poll = self.until_poll.saturating_sub(distances);
         if self.until_poll == 0 {
-            self.until_poll = self.storage.distances_per_step();
+            self.until_poll = self.storage.distances_per_step;
             if (self.options.stop)() {
                 return Err(Stopped);
             }

@@ -94,6 +94,8 @@ impl Slots {
 #[derive(Debug)]
 pub(super) struct Storage {
     pub(super) space: Space,
+    /// The number of distances that take a millisecond at most, when the vectors are not in the CPU's cache.
+    pub(super) distances_per_step: usize,
     vectors: Rows<f32>,
     nodes: Rows<Node>,
     row_of_node: Slots,
@@ -113,6 +115,7 @@ impl Storage {
     pub(super) fn new(metric: Metric, dimension: usize) -> Self {
         Self {
             space: Space::new(metric),
+            distances_per_step: (1 << 20) / (dimension + 64) + 1,
             vectors: Rows::new(dimension.max(1)),
             nodes: Rows::new(1),
             row_of_node: Slots::default(),
@@ -128,11 +131,6 @@ impl Storage {
 
     pub(super) fn dimension(&self) -> usize {
         self.vectors.width()
-    }
-
-    /// The number of distances that take a millisecond at most, when the vectors are not in the CPU's cache.
-    pub(super) fn distances_per_step(&self) -> usize {
-        (1 << 20) / (self.dimension() + 64) + 1
     }
 
     pub(super) fn documents(&self) -> usize {

@@ -12,8 +12,8 @@ use crate::vector::storage::Storage;
 /// Buffers that a search has grown beyond this many nodes are not kept for the next.
 const SCRATCH_NODES: usize = 1 << 13;
 
-/// What a search returns: of the nodes that it `admits`, the `ef` nearest and all up to `reach`. It passes through
-/// the other nodes.
+/// What a search returns: of the nodes that it `admits`, all up to `reach` and the `ef` nearest beyond it. It passes
+/// through the other nodes.
 pub(in crate::vector) struct Beam<F> {
     pub ef: usize,
     pub reach: Ranked,
@@ -102,7 +102,7 @@ impl<'a> Walk<'a> {
         // The entry is in the ring, even if the descent has ended among tombstones.
         starts.iter().map(|start| start.id()).chain(self.graph.entry()).for_each(|node| visited.insert(node));
         let mut found = BinaryHeap::with_capacity(beam.ef.min(SCRATCH_NODES) + 1);
-        let (mut bound, mut compared) = (Ranked::LAST, 0);
+        let (mut inside, mut bound, mut compared) = (Vec::new(), Ranked::LAST, 0);
         loop {
             let fresh = &visited.nodes[compared..];
             compared = visited.nodes.len();
@@ -117,32 +117,33 @@ impl<'a> Walk<'a> {
                 }
                 links.prefetch(storage, node);
                 candidates.push(Reverse(ranked));
-                if (beam.admits)(node) {
-                    bound = beam.add(&mut found, ranked);
+                if !(beam.admits)(node) {
+                    continue;
+                }
+                if ranked <= beam.reach {
+                    inside.push(ranked);
+                    continue;
+                }
+                found.push(ranked);
+                if found.len() > beam.ef {
+                    found.pop();
+                }
+                if found.len() == beam.ef {
+                    bound = found.peek().copied().unwrap_or(bound);
                 }
             }
             let proceed = (self.proceed)(fresh.len());
             let Some(Reverse(nearest)) = candidates.pop().filter(|nearest| proceed && nearest.0 <= bound)
             else {
-                return found.into_vec();
+                let mut found = found.into_vec();
+                found.append(&mut inside);
+                return found;
             };
             links.get(storage, nearest.id(), layer).iter().for_each(|&node| visited.insert(node));
             if layer == 0 {
                 visited.insert(links.next(storage, nearest.id()));
             }
         }
-    }
-}
-
-impl<F> Beam<F> {
-    /// Adds a result, and returns the rank after which nodes are of no interest.
-    #[inline]
-    fn add(&self, found: &mut BinaryHeap<Ranked>, node: Ranked) -> Ranked {
-        found.push(node);
-        if found.len() > self.ef && found.peek().is_some_and(|&last| last > self.reach) {
-            found.pop();
-        }
-        found.peek().filter(|_| found.len() >= self.ef).map_or(Ranked::LAST, |&last| last.max(self.reach))
     }
 }
 
