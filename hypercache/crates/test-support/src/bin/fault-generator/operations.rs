@@ -63,6 +63,8 @@ pub enum Trait {
     Expands,
     /// The nodes start with a backup schedule.
     SchedulesBackups,
+    /// Replaces the keys with those of a Redis primary, which leaves the search indexes in place.
+    FollowsRedis,
     /// Uses search indexes. At most one per schedule.
     Searches,
 }
@@ -251,7 +253,7 @@ pub const OPERATIONS: &[Operation] = &[
         .weight(4),
     Operation::new("redis-primary", "Follows Redis, and then cuts over", Online, redis::primary)
         .when(|it| it.guarantees_data() && !it.has(NeedsCoreTypes))
-        .with(&[Erases]),
+        .with(&[Erases, FollowsRedis]),
     Operation::new(
         "redis-failover",
         "Follows Redis through a failover, and cuts over",
@@ -259,7 +261,7 @@ pub const OPERATIONS: &[Operation] = &[
         redis::failover,
     )
     .when(|it| it.guarantees_data() && !it.has(NeedsCoreTypes))
-    .with(&[Erases])
+    .with(&[Erases, FollowsRedis])
     .weight(1),
     Operation::new(
         "redis-empty",
@@ -268,6 +270,6 @@ pub const OPERATIONS: &[Operation] = &[
         redis::empty_primary,
     )
     .when(|it| it.guarantees_data() && !it.has(NeedsCoreTypes))
-    .with(&[Erases])
+    .with(&[Erases, FollowsRedis])
     .weight(1),
 ];

@@ -9,6 +9,7 @@ use hypercache_test_support::Cluster;
 use crate::checks;
 use crate::connection::Connection;
 use crate::connection::Reply;
+use crate::connection::UNREACHABLE;
 use crate::connection::code;
 use crate::connection::encode;
 use crate::connection::leaves;
@@ -114,7 +115,7 @@ impl Client<'_> {
     fn create(&mut self, node: usize, kind: Kind, number: u64) {
         let name = format!("index-{number}");
         let command = kind.create(&name, self.random.pick(&[false, true]));
-        let Some(created) = self.write(node, &command) else { return };
+        let Some(created) = self.define(node, &command) else { return };
         self.run.note(&format!("FT.CREATE {name} ON {kind:?}: {:?}", created.outcome));
         if created.outcome == Outcome::Acknowledged && !self.run.nodes.lock().is_upgraded() {
             self.run.fail("index", &format!("{name} was created while a node runs the last release"));
@@ -127,7 +128,7 @@ impl Client<'_> {
         let newest = self.indexes.iter().rposition(|index| index.kind == kind && index.is_live());
         let Some(position) = newest.filter(|_| newest != first) else { return };
         let command = format!("FT.DROPINDEX {}", self.indexes[position].name);
-        let dropped = self.write(node, &encode(&command));
+        let dropped = self.define(node, &encode(&command));
         self.run.note(&format!("{command}: {:?}", dropped.map(|write| write.outcome)));
         self.indexes[position].dropped = dropped;
     }
@@ -157,31 +158,56 @@ impl Client<'_> {
         Some(Write { span, outcome })
     }
 
+    /// Like an operator's command, a change of definitions may fail only if the schedule takes nodes away. Even after
+    /// `CLUSTERDOWN`, Raft may still commit it.
+    fn define(&self, node: usize, command: &[u8]) -> Option<Write> {
+        let (scenario, (span, reply)) = (self.run.scenario, self.exchange(node, command)?);
+        let outcome = match reply {
+            Ok(_) => Outcome::Acknowledged,
+            Err(error) if self.is_expected(&error) || code(&error) == UNREACHABLE => Outcome::Refused,
+            Err(error) if code(&error) == "OOM" && scenario.shape.refuses() => Outcome::Refused,
+            Err(error) if code(&error) == "BUSY" && scenario.has(Trait::Blocks) => Outcome::Refused,
+            Err(error) => {
+                self.run.note(&format!("through {}: {error}", Cluster::name(node)));
+                if scenario.disruptions() == 0 {
+                    self.run.fail("operation", &format!("an index was not created or dropped: {error}"));
+                }
+                Outcome::Unknown
+            }
+        };
+        Some(Write { span, outcome })
+    }
+
     /// Returns `None` while the load is paused.
-    fn send(&self, node: usize, command: &[u8]) -> Option<(Span, Reply)> {
+    fn exchange(&self, node: usize, command: &[u8]) -> Option<(Span, Reply)> {
         let run = self.run;
         let (start, reply) = run.load.unless_paused(|| (run.now(), run.connect(node).send(command, 1)))?;
-        let span = Span { start, end: run.now() };
+        Some((Span { start, end: run.now() }, reply))
+    }
+
+    /// As `exchange`. The schedule must explain an error.
+    fn send(&self, node: usize, command: &[u8]) -> Option<(Span, Reply)> {
+        let (span, reply) = self.exchange(node, command)?;
         if let Err(error) = &reply
             && !self.is_expected(error)
         {
-            checks::client_error(run, node, span, error);
+            checks::client_error(self.run, node, span, error);
         }
         Some((span, reply))
     }
 
     /// Whether the schedule explains a refusal that only the search commands have.
     fn is_expected(&self, error: &str) -> bool {
-        let error = error.to_lowercase();
         let is_too_early = error.contains("unknown command") || error.contains("upgrade");
-        let is_missing = error.contains("no such index") || error.contains("index not found");
+        let is_missing = error.contains("no such index");
         is_too_early && self.run.scenario.has(Trait::Upgrades) || is_missing && self.may_lose_data()
     }
 }
 
 /// Checks the definitions and the results through every node. A last index of each kind is built from existing keys.
 fn verify(run: &Run<'_>, indexes: Vec<Index>, kinds: &[Kind], middle: u64) {
-    let history = *run.history.lock();
+    let mut history = *run.history.lock();
+    history.erasure = history.erasure.filter(|_| !run.scenario.has(Trait::FollowsRedis));
     let mut expected: Vec<_> =
         indexes.into_iter().map(|it| (it.expected(&history), it.name, it.kind)).collect();
     for &kind in kinds {
