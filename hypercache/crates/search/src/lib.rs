@@ -1,3 +1,30 @@
 //! Search indexes over hashes and JSON documents. The crate uses no clock, random source, file or socket.
+//!
+//! A [`Definition`] reads a [`Document`] from a key's value, an [`Index`] holds the documents, and a
+//! [`Request`] searches it and writes the reply. `docs/search-queries.md` describes the syntax.
 
+mod arguments;
+mod definition;
+mod document;
+mod error;
+mod index;
+mod info;
+mod meter;
+mod pattern;
+mod query;
+mod reply;
+mod request;
+mod selector;
+mod text;
 pub mod vector;
+
+pub use definition::Definition;
+pub use definition::KeyType;
+pub use document::Document;
+pub use error::Error;
+pub use index::Index;
+pub use index::ranking::Hit;
+pub use index::ranking::Matches;
+pub use info::Stats;
+pub use reply::Layout;
+pub use request::Request;

@@ -1,0 +1,69 @@
+//! A cursor over the arguments of a command.
+
+use hypercache_protocol::number;
+
+use crate::error::Error;
+use crate::error::excerpt;
+use crate::error::invalid;
+
+/// The remaining arguments. Each method takes the name of the option that it reads, for its errors.
+pub struct Arguments<'a>(pub &'a [&'a [u8]]);
+
+impl<'a> Arguments<'a> {
+    pub fn take(&mut self) -> Option<&'a [u8]> {
+        self.0.split_off_first().copied()
+    }
+
+    /// Consumes the next argument if it is `keyword`, in any case.
+    pub fn accept(&mut self, keyword: &str) -> bool {
+        self.0.first().is_some_and(|next| next.eq_ignore_ascii_case(keyword.as_bytes()))
+            && self.take().is_some()
+    }
+
+    pub fn value(&mut self, option: &str) -> Result<&'a [u8], Error> {
+        self.take().ok_or_else(|| missing(option))
+    }
+
+    pub fn count(&mut self, option: &'static str, min: usize, max: usize) -> Result<usize, Error> {
+        count(option, self.value(option)?, min, max)
+    }
+
+    /// A count and that many arguments.
+    pub fn list(&mut self, option: &'static str, max: usize) -> Result<&'a [&'a [u8]], Error> {
+        let count = self.count(option, 0, max)?;
+        self.0.split_off(..count).ok_or_else(|| missing(option))
+    }
+}
+
+/// An argument in upper case, to match it against keywords and to name it in errors.
+pub fn keyword(argument: &[u8]) -> String {
+    excerpt(argument).to_ascii_uppercase()
+}
+
+pub fn count(option: &'static str, text: &[u8], min: usize, max: usize) -> Result<usize, Error> {
+    let count = str::from_utf8(text).ok().and_then(|text| text.parse().ok()).filter(|count| *count >= min);
+    let count =
+        count.ok_or_else(|| invalid!("Bad arguments for {option}: expected an integer of at least {min}"))?;
+    Error::check_limit(option, count, max)
+}
+
+/// A number from zero to `max`.
+pub fn amount(option: &str, text: &[u8], max: f64) -> Result<f64, Error> {
+    number::float(text)
+        .filter(|amount| (0.0..=max).contains(amount))
+        .ok_or_else(|| invalid!("Bad arguments for {option}: expected a number from 0 to {max}"))
+}
+
+/// The error for an option that is not handled. `in_redis` lists those that Redis has, with spaces between.
+pub fn refuse(option: &[u8], in_redis: &str) -> Error {
+    let name = keyword(option);
+    if in_redis.split(' ').any(|known| known == name) {
+        Error::Unsupported(name)
+    } else {
+        invalid!("Unknown argument `{}`", excerpt(option))
+    }
+}
+
+fn missing(option: &str) -> Error {
+    invalid!("Bad arguments for {option}: Expected an argument, but none provided")
+}
