@@ -59,6 +59,7 @@ pub const ALL: &[&[Spec]] = &[
     admin::lolwut::COMMANDS,
     admin::sentinel::COMMANDS,
     admin::server::COMMANDS,
+    admin::indexes::COMMANDS,
     families::set::COMMANDS,
     families::set_algebra::COMMANDS,
     families::sort::COMMANDS,

@@ -23,6 +23,14 @@ pub(super) fn run(
     work: impl FnOnce(Args<'_>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
 ) -> Outcome {
     require_wait(cx)?;
+    park(cx, work)
+}
+
+/// As `run`, also over HTTP. The command must be refused in transactions and scripts.
+pub(super) fn park(
+    cx: &mut Context<'_>,
+    work: impl FnOnce(Args<'_>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
+) -> Outcome {
     if cx.session.outbox.is_some() {
         // The forwarded commands before it in the pipeline finish first.
         return Ok(Flow::Hold);

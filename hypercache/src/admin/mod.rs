@@ -21,6 +21,7 @@ pub(crate) mod fixture;
 mod handler;
 mod help;
 pub mod hot_keys;
+pub mod indexes;
 pub mod info;
 pub mod io_threads;
 pub mod latency;

@@ -68,9 +68,9 @@ pub const NOT_LOCAL: ReplyError = ReplyError::err(
 pub struct Editor {
     pub user: String,
     pub address: SocketAddr,
-    id: u64,
+    pub(super) id: u64,
     /// Whether it uses the cluster port.
-    is_cluster_client: bool,
+    pub(super) is_cluster_client: bool,
     /// Whether the command runs inside `EXEC`, which holds shard locks.
     pub in_transaction: bool,
 }
@@ -158,7 +158,11 @@ pub fn run(
     node: &NodeState,
     reply: &mut ReplyWriter,
 ) -> Result<Flow, ReplyError> {
-    let mut work = || execute(call, &Editor::of(session), node, reply);
+    block_in_place(|| execute(call, &Editor::of(session), node, reply))
+}
+
+/// Runs work that waits for an edit of the metadata on this thread.
+pub(super) fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
     // The task that applies the edit may be queued on this very worker.
     if Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread) {
         tokio::task::block_in_place(work)
@@ -258,7 +262,7 @@ fn commit<T>(
 }
 
 /// Returns whether `condition` held before the deadline.
-fn wait_until(deadline: Instant, condition: impl Fn() -> bool) -> bool {
+pub(super) fn wait_until(deadline: Instant, condition: impl Fn() -> bool) -> bool {
     while !condition() {
         if Instant::now() >= deadline {
             return false;

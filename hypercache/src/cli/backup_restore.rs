@@ -4,6 +4,7 @@ pub(super) mod args;
 mod client;
 mod compression;
 mod export;
+mod indexes;
 mod location;
 mod merge;
 pub(super) mod plan;

@@ -1,4 +1,5 @@
-//! A request that has not run, because its database is being created or its partition has no leader. It runs again afterwards.
+//! A request that has not run, because its database is being created, its partition has no leader, or the search indexes
+//! that it flushes are being dropped. It runs again afterwards.
 
 use tokio::sync::watch;
 
@@ -17,6 +18,8 @@ pub struct Hold {
 }
 
 impl Hold {
+    pub const NO_DATABASE: usize = usize::MAX;
+
     /// A hold that concerns no database, and is released when `event` completes.
     pub fn until(event: impl Future<Output = ()> + Send + 'static) -> Self {
         let (sender, progress) = watch::channel(None);
@@ -24,7 +27,7 @@ impl Hold {
             event.await;
             sender.send_replace(Some(Ok(())));
         });
-        Self { database: usize::MAX, progress }
+        Self { database: Self::NO_DATABASE, progress }
     }
 
     /// Waits until the request can run again. Safe to cancel.
@@ -33,7 +36,7 @@ impl Hold {
         drop(self.progress.wait_for(Option::is_some).await);
     }
 
-    /// Why the database was not created, if the attempt has failed.
+    /// The request's error, if the attempt has failed.
     pub fn failure(&self) -> Option<ReplyError> {
         self.progress.borrow().clone()?.err()
     }

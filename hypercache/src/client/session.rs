@@ -116,6 +116,8 @@ pub struct Session {
     pub pinned: Vec<Partition>,
     /// Whether one of them had too few in-sync replicas then. The verdict holds for all writes, so none is applied alone.
     pub lacked_replicas: bool,
+    /// The IDs of the search indexes of the stores that the running transaction or script has flushed.
+    pub flushed_indexes: Vec<u64>,
     /// The keys that must not change before `EXEC`.
     pub watched: Option<WatchList>,
     /// The parked request, if any.
@@ -210,6 +212,7 @@ impl Session {
             in_transaction: false,
             pinned: Vec::new(),
             lacked_replicas: false,
+            flushed_indexes: Vec::new(),
             watched: None,
             waiting: None,
             hold: None,

@@ -548,9 +548,8 @@ fn prepare_context<'c>(
     }
 }
 
-/// Called for every command, so the cheap check of `keys` comes before the name comparison.
 fn empties_stores(command: &Command) -> bool {
-    command.spec.keys == Keys::None && matches!(command.name.as_str(), "FLUSHALL" | "FLUSHDB")
+    command.spec.flags.has(Flags::FLUSHES)
 }
 
 impl Executor for Engine {

@@ -1,5 +1,6 @@
 //! The executor for commands that may need the Raft group before they are routed. It creates a numbered database before
-//! the first command that names it, and passes changes to users and libraries to `shared_state`.
+//! the first command that names it, drops search indexes before a flush, and passes changes to users and libraries to
+//! `shared_state`.
 
 pub mod creation;
 
@@ -7,6 +8,7 @@ use std::hint::cold_path;
 use std::sync::Arc;
 
 use crate::admin::NodeState;
+use crate::admin::indexes;
 use crate::admin::shared_state;
 use crate::admin::store;
 use crate::client::CloseReason;
@@ -54,7 +56,7 @@ impl<E: Executor> Executor for Databases<E> {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
-        if call.command.spec.flags.has(Flags::NAMES_DATABASE) {
+        if call.command.spec.flags.has_any(Flags::NAMES_DATABASE.and(Flags::FLUSHES)) {
             cold_path();
             if let Some(flow) = self.prepare(call, session, reply)? {
                 return Ok(Execution { flow, ..Execution::default() });
@@ -78,6 +80,9 @@ impl<E> Databases<E> {
         session: &mut Session,
         reply: &mut ReplyWriter,
     ) -> Result<Option<Flow>, ReplyError> {
+        if call.command.spec.flags.has(Flags::FLUSHES) {
+            return indexes::flush::hold(call, session, &self.node);
+        }
         let previous = session.hold.take();
         for index in unused_databases(call.command, call.args, &self.node.registry) {
             let failure =

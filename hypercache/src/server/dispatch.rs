@@ -370,9 +370,7 @@ impl Dispatch {
             } else if matches!(inner.command.spec.run, Run::Session(SessionCommand::Monitor)) {
                 Err(NO_MONITOR)
             } else if matches!(inner.command.spec.run, Run::Data(_)) {
-                let outcome = self.engine.run_locked(&inner, session, &mut locks, reply);
-                self.note_read(session);
-                outcome
+                self.run_locked(&inner, session, &mut locks, reply)
             } else if let (Run::Script(command), Some(world)) = (inner.command.spec.run, world.as_deref_mut())
             {
                 let (back, outcome) =
@@ -401,7 +399,25 @@ impl Dispatch {
         drop(watched);
         drop(world);
         registry.script_gate().do_deferred();
+        admin::indexes::flush::finish(session, &self.node);
         Ok(Execution { flow, effects, ..Execution::default() })
+    }
+
+    /// Runs a data command of a transaction or a script.
+    #[inline(always)]
+    pub(super) fn run_locked<'a>(
+        &'a self,
+        call: &Call<'_>,
+        session: &mut Session,
+        locks: &mut Locks<'a>,
+        reply: &mut ReplyWriter,
+    ) -> Result<Execution, ReplyError> {
+        let outcome = self.engine.run_locked(call, session, locks, reply);
+        self.note_read(session);
+        if call.command.spec.flags.has(Flags::FLUSHES) && outcome.is_ok() {
+            admin::indexes::flush::note(call, session, &self.node);
+        }
+        outcome
     }
 
     /// Locks the shards of the queued commands and watched keys. `store` is the selected store.

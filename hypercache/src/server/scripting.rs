@@ -12,6 +12,7 @@ use std::time::Instant;
 
 use parking_lot::MutexGuard;
 
+use crate::admin::indexes;
 use crate::admin::shared_state;
 use crate::budget::BUDGET;
 use crate::budget::Purpose;
@@ -197,6 +198,7 @@ impl Dispatch {
         self.engine.finish(locks, session);
         drop(world);
         self.engine.registry().script_gate().do_deferred();
+        indexes::flush::finish(session, &self.node);
         outcome
     }
 
@@ -491,8 +493,7 @@ impl<'a> ScriptHost<'a, '_, '_> {
             locks.hashes[0] = places.first().and_then(|place| NonZeroU64::new(place.hash));
         }
         let reserved = engine.reserve_in_script(call, self.session.store, &mut self.unchecked, &mut locks);
-        let outcome = reserved.and_then(|()| engine.run_locked(call, self.session, &mut locks, reply));
-        self.dispatch.note_read(self.session);
+        let outcome = reserved.and_then(|()| self.dispatch.run_locked(call, self.session, &mut locks, reply));
         self.locks = Some(locks);
         if let (Reach::Keys(places), true) = (reach, call.command.spec.flags.has(Flags::WRITE)) {
             for place in places {

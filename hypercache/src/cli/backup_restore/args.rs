@@ -126,9 +126,12 @@ pub(in crate::cli) struct Restore {
     /// Use the newest verified scheduled backup in FILE, which is a directory or s3://bucket/prefix
     #[arg(long)]
     latest: bool,
-    /// Delete all keys of the target first, and replace function libraries of the same name
+    /// Delete all keys and search indexes of the target first, and replace function libraries of the same name
     #[arg(long)]
     replace: bool,
+    /// Succeed even if the target cannot have some search indexes of the archive
+    #[arg(long)]
+    allow_partial: bool,
     #[command(flatten)]
     merge: MergeFlags,
     /// Check the archive and the target, but change nothing
@@ -142,9 +145,10 @@ pub(in crate::cli) struct Restore {
 }
 
 impl From<Restore> for Invocation {
-    fn from(Restore { file, latest, replace, merge, dry_run, verify_only, node }: Restore) -> Self {
+    fn from(restore: Restore) -> Self {
+        let Restore { file, latest, replace, allow_partial, merge, dry_run, verify_only, node } = restore;
         let file = Archive { path: file, latest };
-        let options = Options { replace, merge: merge.into(), dry_run, allow_partial: false };
+        let options = Options { replace, merge: merge.into(), dry_run, allow_partial };
         Self::BackupRestore(if verify_only { Task::Verify(file) } else { Task::Restore(file, node, options) })
     }
 }

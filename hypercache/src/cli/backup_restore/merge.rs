@@ -73,19 +73,24 @@ impl Merge {
             return Err(unchanged(format!("{node} runs a build without --merge; upgrade it first")));
         }
         let mut plan = Plan::without_memory_check(&survey, &target).map_err(unchanged)?;
+        if self.selection.patterns.is_empty() {
+            plan = plan.with_indexes(&survey, &target, options).map_err(unchanged)?;
+        }
         let forecast = Forecast::of(self, client, dataset, &plan, &target).map_err(unchanged)?;
         plan.check_growth(&forecast.growth, &target).map_err(unchanged)?;
         if !self.selection.is_everything() {
             let receivers: Vec<_> = forecast.growth.keys().map(|source| plan.destinations[source]).collect();
-            plan.new_stores.retain(|store| receivers.contains(&store.index));
+            plan.new_stores
+                .retain(|store| receivers.contains(&store.index) || plan.indexes.contains_key(&store.index));
         }
         let (libraries, library_counts) = self.libraries(&survey, &target).map_err(unchanged)?;
         restore::print_warnings(&survey, &plan);
         let summary = |verb: &str, keys: &Counts| {
             format!(
                 "{verb} keys: {keys}\nfunction libraries: {library_counts}\nstores: {} created; the settings of \
-                 existing stores and the users are unchanged",
-                plan.new_stores.len()
+                 existing stores and the users are unchanged{}",
+                plan.new_stores.len(),
+                plan.index_summary()
             )
         };
         if options.dry_run {

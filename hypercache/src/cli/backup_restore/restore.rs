@@ -45,7 +45,7 @@ pub fn restore(
     let plan = check(survey, &before, options).map_err(|reason| format!("{reason}. Nothing was changed"))?;
     print_warnings(survey, &plan);
     if options.dry_run {
-        return Ok(format!("would load {}", survey.summary()));
+        return Ok(format!("would load {}{}", survey.summary(), plan.index_summary()));
     }
     let mut checked = Some((plan, before));
     let prepared = client.retry("cannot prepare the target", |client| {
@@ -54,7 +54,9 @@ pub fn restore(
             Some(checked) => checked,
             None => {
                 let target = client.inventory().map_err(Failure::Permanent)?;
-                (Plan::new(survey, &target).map_err(Failure::Permanent)?, target)
+                let plan =
+                    Plan::new(survey, &target).and_then(|it| it.with_indexes(survey, &target, options));
+                (plan.map_err(Failure::Permanent)?, target)
             }
         };
         prepare(client, survey, &plan, &target, options).map(|()| plan)
@@ -80,7 +82,7 @@ pub fn restore(
         format!("{reason}. The target has only part of the data; fix the cause and run again with --replace")
     })?;
     let loaded = summary(keys, plan.destinations.len(), survey.contents.libraries.len());
-    Ok(format!("loaded {loaded}; skipped {} expired keys", upload.expired))
+    Ok(format!("loaded {loaded}; skipped {} expired keys{}", upload.expired, plan.index_summary()))
 }
 
 pub(super) fn print_warnings(survey: &Survey, plan: &Plan) {
@@ -117,7 +119,7 @@ fn check(survey: &Survey, target: &Inventory, options: &Options) -> Result<Plan,
     if let Some(reason) = &survey.oversized {
         return Err(reason.clone());
     }
-    Plan::new(survey, target)
+    Plan::new(survey, target)?.with_indexes(survey, target, options)
 }
 
 fn prepare(

@@ -48,24 +48,26 @@ pub const COMMANDS: &[Spec] = &[
         .route(Route::Holders(Merge::Sum))
         .doc("1.0.0", "Returns the number of keys in the store.", "", "O(1)"),
     Spec::write("FLUSHALL", -1, Group::Server, flushall)
+        .with(Flags::FLUSHES)
         .category("keyspace")
         .dangerous()
         .route(Route::Holders(Merge::Alike))
         .stores(StoreAccess::All)
         .doc(
             "1.0.0",
-            "Removes all keys from all stores.",
+            "Removes all keys and search indexes from all stores.",
             "[ASYNC | SYNC]",
             "O(1); with SYNC, O(N) where N is the number of keys",
         ),
     Spec::write("FLUSHDB", -1, Group::Server, flushdb)
+        .with(Flags::FLUSHES)
         .category("keyspace")
         .dangerous()
         .route(Route::Holders(Merge::Alike))
         .propagate(propagate::name_only)
         .doc(
             "1.0.0",
-            "Removes all keys from the selected store.",
+            "Removes all keys and search indexes from the selected store.",
             "[ASYNC | SYNC]",
             "O(1); with SYNC, O(N) where N is the number of keys",
         ),
@@ -273,6 +275,12 @@ fn keep_flush(cx: &mut Context<'_>, index: usize) {
             cx.record_instead(index, ["FLUSHDB", PARTITION, &number.to_string()]);
         }
     }
+}
+
+/// Whether a client's `FLUSHDB` or `FLUSHALL` has valid arguments.
+pub fn is_valid_flush(args: Args<'_>) -> bool {
+    let mut cursor = Cursor::at(args, 1);
+    cursor.remaining() == 0 || (cursor.word("SYNC") || cursor.word("ASYNC")) && cursor.remaining() == 0
 }
 
 fn flush(

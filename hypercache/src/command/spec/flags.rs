@@ -59,6 +59,9 @@ impl Flags {
     /// It may slightly exceed a memory limit, because it reloads data that fitted. Not reported by `COMMAND`.
     pub const RELOADS: Self = Self(1 << 24);
 
+    /// Empties stores, which also drops their search indexes. Not reported by `COMMAND`.
+    pub const FLUSHES: Self = Self(1 << 19);
+
     /// May be called without any key.
     pub const NO_MANDATORY_KEYS: Self = Self(1 << 17);
 
@@ -79,6 +82,11 @@ impl Flags {
     /// Whether all flags of `other` are set.
     pub const fn has(self, other: Self) -> bool {
         self.0 & other.0 == other.0
+    }
+
+    /// Whether at least one flag of `other` is set.
+    pub const fn has_any(self, other: Self) -> bool {
+        self.0 & other.0 != 0
     }
 
     /// Redis's names of the flags that are set, in Redis's order.

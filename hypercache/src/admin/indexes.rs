@@ -1,0 +1,129 @@
+//! `FT.CREATE`, `FT.DROPINDEX` and `FT._LIST`. They change only a store's definitions, which each node's indexes follow.
+
+mod definitions;
+pub mod flush;
+
+use hypercache_search::Definition;
+
+use crate::admin::Context;
+use crate::admin::Handler;
+use crate::admin::Outcome;
+use crate::admin::background;
+use crate::admin::indexes::definitions::Definitions;
+use crate::admin::shared_state::Editor;
+use crate::command::Flow;
+use crate::command::ReplyError;
+use crate::command::error;
+use crate::command::spec::Flags;
+use crate::command::spec::Group;
+use crate::command::spec::Spec;
+use crate::command::spec::StoreAccess;
+use crate::config::index::DEFINITION_BYTES_MAX;
+use crate::config::index::Rejected;
+use crate::resp::Args;
+use crate::resp::ReplyWriter;
+use crate::store::indexes::StoredIndex;
+
+const fn entry(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
+    Spec::node(name, arity, handler)
+        .group(Group::Search)
+        .with(Flags::HTTP)
+        .without(Flags::LOADING)
+        .stores(StoreAccess::Selected)
+}
+
+/// It has no `WRITE` flag, because a node that follows a Redis primary accepts it.
+const fn change(name: &'static str, arity: i16, handler: &'static Handler) -> Spec {
+    entry(name, arity, handler)
+        .with(Flags::NOSCRIPT.and(Flags::NO_MULTI).and(Flags::MAY_REPLICATE))
+        .category("write")
+}
+
+pub const COMMANDS: &[Spec] = &[
+    change("FT.CREATE", -5, &Handler::new(create)).doc(
+        "8.0.0",
+        "Creates a search index over the hashes or JSON documents of the selected store.",
+        "index [ON <HASH | JSON>] [PREFIX count prefix [prefix ...]] [option [option ...]] SCHEMA field [field ...]",
+        "O(1); existing keys are indexed in the background",
+    ),
+    change("FT.DROPINDEX", -2, &Handler::new(drop_index)).dangerous().doc(
+        "8.0.0",
+        "Deletes a search index. With DD, also deletes its keys.",
+        "index [DD]",
+        "O(1); with DD, O(N) where N is the number of keys in the store",
+    ),
+    entry("FT._LIST", 1, &Handler::new(list)).category("read").doc(
+        "8.0.0",
+        "Returns the names of the search indexes of the selected store.",
+        "",
+        "O(N) where N is the number of indexes",
+    ),
+];
+
+fn create(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {
+    // Before the arguments are copied or parsed. The exact size is checked with the other limits.
+    if args.from(1).iter().map(|arg| arg.len() + 1).sum::<usize>() > DEFINITION_BYTES_MAX + 1 {
+        return Err(ReplyError::text(Rejected::TooLarge.to_string()));
+    }
+    let index = StoredIndex { id: rand::random(), args: args.from(1).iter().map(<[u8]>::to_vec).collect() };
+    parse(&index)?;
+    let (definitions, editor) = (Definitions::selected(cx)?, Editor::of(cx.session));
+    background::park(cx, move |_, reply| {
+        let is_added = definitions.add(&index, &editor)?;
+        let is_the_same = is_added || definitions.all().iter().any(|known| known.args == index.args);
+        let is_unconfirmed = is_the_same && definitions.claim_change(index.name());
+        // Some Redis Cluster clients send the command to every node, and expect each one to succeed.
+        if is_added || is_unconfirmed && editor.is_cluster_client {
+            reply.ok();
+            return Ok(());
+        }
+        Err(ReplyError::text(Rejected::Exists.to_string()))
+    })
+}
+
+fn parse(index: &StoredIndex) -> Result<Definition, ReplyError> {
+    Definition::parse(&index.arg_slices()).map_err(|error| ReplyError::text(error.to_string()))
+}
+
+fn drop_index(cx: &mut Context<'_>, args: Args<'_>, _: &mut ReplyWriter) -> Outcome {
+    let deletes_keys = match args.get(2) {
+        _ if args.len() > 3 => return Err(ReplyError::arity("ft.dropindex")),
+        Some(option) if !option.eq_ignore_ascii_case(b"DD") => {
+            return Err(ReplyError::err("Unknown argument"));
+        }
+        option => option.is_some(),
+    };
+    if deletes_keys {
+        return Err(ReplyError::err("the option DD is not supported"));
+    }
+    let (definitions, editor) = (Definitions::selected(cx)?, Editor::of(cx.session));
+    background::park(cx, move |args, reply| {
+        let name = &args[1];
+        let found: Vec<_> = definitions.all().into_iter().filter(|index| index.name() == name).collect();
+        let is_removed = definitions.remove(&found, "command", &editor)?;
+        let is_unconfirmed = definitions.claim_change(name);
+        if is_removed || is_unconfirmed && editor.is_cluster_client {
+            reply.ok();
+            return Ok(());
+        }
+        Err(error::no_such_index(name))
+    })
+}
+
+fn list(cx: &mut Context<'_>, _: Args<'_>, reply: &mut ReplyWriter) -> Outcome {
+    if cx.session.outbox.is_some() {
+        // A forwarded script before it in the pipeline may flush the store.
+        return Ok(Flow::Hold);
+    }
+    let mut indexes = Definitions::selected(cx)?.all();
+    indexes.retain(|index| !cx.session.flushed_indexes.contains(&index.id));
+    reply.set(indexes.len());
+    for name in indexes.iter().map(StoredIndex::name) {
+        // Redis returns simple strings, which cannot hold every name.
+        match std::str::from_utf8(name) {
+            Ok(text) if !text.contains(char::is_control) => reply.simple(text),
+            _ => reply.bulk(name),
+        }
+    }
+    Ok(Flow::Continue)
+}
