@@ -26,10 +26,12 @@ PROBE_KEYS = [f"app:{number}" for number in range(24)]
 TIMEOUT_SECONDS = 120
 UNSHARDED_STORE = "accounts"
 TRANSFERS_PER_STEP = 20
-# The feature levels that add unsharded stores, the writes of Redis 8 and value compression.
+# The feature levels that add unsharded stores, the writes of Redis 8, value compression and search.
 UNSHARDED_LEVEL = 3
 REDIS_8_LEVEL = 5
 COMPRESSION_LEVEL = 7
+SEARCH_LEVEL = 9
+CREATE_INDEX = "FT.CREATE upgrade PREFIX 1 indexed: SCHEMA tag TAG"
 COMPRESSION_CHANGES = [
     "CONFIG SET value-compression yes",
     "STORE ALTER default VALUECOMPRESSION no",
@@ -169,8 +171,8 @@ def check_features_of_mixed_cluster(node: Node, old_level: int) -> None:
             check_accepted(node, lines)
     if old_level < UNSHARDED_LEVEL:
         check_unsharded_store_is_refused(node)
-    if old_level < COMPRESSION_LEVEL:
-        for line in COMPRESSION_CHANGES:
+    for level, changes in [(COMPRESSION_LEVEL, COMPRESSION_CHANGES), (SEARCH_LEVEL, [CREATE_INDEX])]:
+        for line in changes if old_level < level else []:
             if sum("every node" in error for error in refusals(node, line)) != len(PROBE_KEYS):
                 raise CheckFailed(f"{line} was not refused while a node of the release was a member")
 
@@ -245,6 +247,8 @@ def upgrade(cluster: Cluster, old: str, new: str) -> None:
         if old_level < UNSHARDED_LEVEL:
             open_accounts(cluster, transfers)
         check_transfers(cluster, transfers, "unsharded store after the upgrade")
+        with Connection(first.resp) as connection:
+            connection.ask(*CREATE_INDEX.split())
         for node in cluster.nodes:
             node.process.kill()
     for node in cluster.nodes:
@@ -253,6 +257,8 @@ def upgrade(cluster: Cluster, old: str, new: str) -> None:
     cluster.wait_until_whole(TIMEOUT_SECONDS)
     check(cluster, last, load, "all nodes killed and restarted")
     check_transfers(cluster, transfers, "unsharded store after the restart")
+    with Connection(last.resp) as connection:
+        connection.ask("FT.DROPINDEX", "upgrade")
 
 
 def main() -> int:

@@ -22,6 +22,7 @@ mod replica_reads;
 mod reservations;
 #[cfg(target_os = "linux")]
 mod routine;
+mod search_definitions;
 mod sentinel;
 mod settings;
 mod split_commands;

@@ -1,0 +1,209 @@
+//! The definitions of search indexes on a standalone node: their commands, persistence, flushes and backups.
+
+use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::Cluster;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::temp_dir;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
+
+use crate::databases::expect;
+
+pub const EXISTS: &str = "ERR Index already exists";
+pub const FLUSH_SCRIPT: &str = "EVAL return(redis.call('FLUSHDB')) 0";
+
+pub fn create(name: &str) -> String {
+    format!("FT.CREATE {name} ON HASH PREFIX 1 {name}: SCHEMA tag TAG")
+}
+
+/// Creates indexes, each given as `store/name`.
+#[track_caller]
+pub fn create_all(node: &TestNode, indexes: &str) {
+    for (store, name) in indexes.split(' ').map(|index| index.split_once('/').unwrap()) {
+        assert_eq!(node.query(&format!("SELECT {store};{}", create(name))), "OK", "{store}/{name}");
+    }
+}
+
+/// The indexes of these stores, in the form that `create_all` takes.
+#[track_caller]
+pub fn listed(node: &TestNode, stores: &str) -> String {
+    let of_store = |store: &str| {
+        let names = node.query(&format!("SELECT {store};FT._LIST"));
+        names.lines().map(|name| format!("{store}/{name}")).collect::<Vec<_>>()
+    };
+    stores.split(' ').flat_map(of_store).collect::<Vec<_>>().join(" ")
+}
+
+/// Sends the commands in one write, and checks their replies.
+#[track_caller]
+pub fn expect_pipelined(client: &mut Client, rows: &[(&str, &str)]) {
+    let commands = rows.iter().flat_map(|(line, _)| wire(&line.split(' ').collect::<Vec<_>>()));
+    client.send(commands.collect::<Vec<_>>());
+    for (line, expected) in rows {
+        let reply = match client.reply() {
+            Frame::Array(items) => items.iter().map(text).collect::<Vec<_>>().join(" "),
+            other => text(&other),
+        };
+        assert_eq!(reply, *expected, "{line}");
+    }
+}
+
+/// Each way to flush the selected store drops its indexes before the next command, and a refused flush does not.
+#[track_caller]
+pub fn check_flushes(node: &TestNode, has_one_leader: bool) {
+    let (mut client, create) = (node.client(), create("a"));
+    let flushes: [&[(&str, &str)]; 4] = [
+        &[("FLUSHDB", "OK")],
+        &[("FLUSHALL ASYNC", "OK")],
+        &[("MULTI", "OK"), ("FLUSHDB", "QUEUED"), ("FT._LIST", "QUEUED"), ("EXEC", "OK Array([])")],
+        &[(FLUSH_SCRIPT, "OK")],
+    ];
+    for flush in &flushes[..if has_one_leader { 4 } else { 2 }] {
+        let before = [(&*create, "OK"), ("FLUSHDB LATER", "ERR syntax error"), ("FT._LIST", "a")];
+        expect_pipelined(&mut client, &[&before[..], flush, &[("FT._LIST", "")]].concat());
+    }
+    let commands = r#"[["FT.CREATE", "a", "SCHEMA", "tag", "TAG"], ["FT._LIST"], ["FLUSHDB"], ["FT._LIST"]]"#;
+    let results = node.request("POST", "/api/command").json(commands).send().json().to_string();
+    assert_eq!(results.matches(r#"["a"]"#).count(), 1, "{results}");
+    assert!(!results.contains("error"), "{results}");
+}
+
+fn persistent() -> Cluster {
+    Cluster::builder()
+        .standalone()
+        .persistence("aof+snapshot")
+        .yaml("security: {enable_debug_command: local}")
+        .start()
+}
+
+#[test]
+fn indexes_are_created_listed_and_dropped() {
+    let node = TestNode::start();
+    let mut client = node.client();
+    expect_pipelined(
+        &mut client,
+        &[
+            (&create("a"), "OK"),
+            (&create("a"), EXISTS),
+            ("FT.CREATE a SCHEMA other NUMERIC", EXISTS),
+            (&create("A"), "OK"),
+            ("FT._LIST", "a A"),
+            ("SELECT 1", "OK"),
+            ("FT._LIST", ""),
+            ("FT.DROPINDEX a", "ERR a: no such index"),
+            ("SELECT 0", "OK"),
+            ("FT.DROPINDEX a KEEP", "ERR Unknown argument"),
+            ("FT.DROPINDEX a", "OK"),
+            ("FT.DROPINDEX a", "ERR a: no such index"),
+            ("MULTI", "OK"),
+            (&create("b"), "ERR Command not allowed inside a transaction"),
+            ("DISCARD", "OK"),
+        ],
+    );
+    assert!(client.text("FT.CREATE b SCHEMA field COLOUR").starts_with("ERR "));
+    client.run("HELLO 3");
+    assert_eq!(client.run("FT._LIST"), Frame::Set(vec![Frame::Simple("A".into())]));
+    wait_until("the changes are audited", || {
+        let audit = node.lines("audit");
+        let count = |action: &str| audit.iter().filter(|line| line["event.action"] == action).count();
+        (count("search-index-created"), count("search-index-dropped")) == (2, 1)
+    });
+}
+
+#[test]
+fn the_size_and_number_of_definitions_are_limited() {
+    let node = TestNode::start();
+    let mut client = node.client();
+    let too_large = "ERR the index definition exceeds the limit of 32 KiB";
+    for prefix in [vec![b'p'; 40_000], vec![0xff; 20_000]] {
+        let command: [&[u8]; 8] = [b"FT.CREATE", b"a", b"PREFIX", b"1", &prefix, b"SCHEMA", b"tag", b"TAG"];
+        assert_eq!(text(&client.command(&command)), too_large);
+    }
+    (0..128).for_each(|number| expect(&mut client, &[(&create(&format!("i{number}")), "OK")]));
+    expect(&mut client, &[(&create("a"), "ERR the store has reached its limit of 128 indexes")]);
+}
+
+#[test]
+fn a_flush_drops_the_definitions_of_its_stores() {
+    let node = TestNode::start();
+    check_flushes(&node, true);
+    create_all(&node, "0/a 1/b 2/c");
+    assert_eq!(node.query("SELECT 1;FLUSHDB"), "OK");
+    assert_eq!(listed(&node, "0 1 2"), "0/a 2/c");
+    assert_eq!(node.query("WATCH k;SET k 1;MULTI"), "OK");
+    let aborted =
+        [("WATCH k", "OK"), ("SET k 2", "OK"), ("MULTI", "OK"), ("FLUSHALL", "QUEUED"), ("EXEC", "(nil)")];
+    expect_pipelined(&mut node.client(), &aborted);
+    assert_eq!(listed(&node, "0 1 2"), "0/a 2/c");
+    assert_eq!(node.query("FLUSHALL"), "OK");
+    assert_eq!(listed(&node, "0 1 2"), "");
+}
+
+#[test]
+fn definitions_stay_with_their_store_through_a_crash() {
+    let mut cluster = persistent();
+    let node = &cluster[0];
+    for store in ["late PERSISTENCE disabled", "again PERSISTENCE aof_only"] {
+        assert!(node.query(&format!("STORE CREATE {store}")).parse::<u8>().is_ok());
+    }
+    create_all(node, "0/flushed late/b again/gone 5/c 6/dropped");
+    assert_eq!(node.query("SET k 1;FLUSHDB;SELECT 6;FT.DROPINDEX dropped"), "OK");
+    create_all(node, "0/a");
+    assert_eq!(node.query("SWAPDB 0 5;STORE ALTER late PERSISTENCE aof_only;STORE DROP again"), "OK");
+    assert_eq!(node.query("STORE CREATE again PERSISTENCE aof_only"), "2");
+    assert_eq!(node.query("DEBUG RELOAD;DEBUG LOADAOF"), "OK");
+    let (stores, expected) = ("0 late again 5 6", "0/a late/b 5/c");
+    assert_eq!(listed(node, stores), expected);
+    cluster.kill(0);
+    cluster.start(0);
+    cluster[0].wait_until_ready();
+    assert_eq!(listed(&cluster[0], stores), expected);
+    cluster.stop(0);
+    let output = cluster.cli(0, &["export", "dump.rdb", "--data-dir", "data"]).text();
+    assert!(output.contains("search index b of store late is not exported"), "{output}");
+}
+
+#[test]
+fn a_restore_creates_the_indexes_of_its_stores() {
+    let (work, source, target) = (temp_dir(), TestNode::start(), TestNode::start());
+    let [file, rdb] = ["all.hcb", "dump.rdb"].map(|name| work.path().join(name).display().to_string());
+    assert_eq!(source.query("SET k 1;STORE CREATE pages"), "1");
+    create_all(&source, "0/a pages/b 7/c");
+    source.cli(&["backup", &file]).success();
+    let output = source.cli(&["export", &rdb]).text();
+    assert!(output.contains("search index c of store db7 is not exported"), "{output}");
+
+    target.cli(&["restore", &file, "--merge", "--store", "pages"]).success();
+    assert_eq!(listed(&target, "0 pages"), "pages/b");
+    assert_eq!(target.query("FT.CREATE a SCHEMA other TAG;FT.CREATE own SCHEMA other TAG"), "OK");
+    let output = target.cli(&["restore", &file, "--merge"]).text();
+    assert!(output.contains("the target keeps its search index a of store default"), "{output}");
+    assert_eq!(listed(&target, "0 pages 7"), "0/a 0/own pages/b 7/c");
+    let output = target.cli(&["restore", &file, "--replace"]).success();
+    assert!(output.contains("search indexes: 3 new"), "{output}");
+    assert_eq!(listed(&target, "0 pages 7"), "0/a pages/b 7/c");
+}
+
+mod against_redis {
+    use hypercache_test_support::REDIS_7;
+    use hypercache_test_support::Redis;
+
+    use super::*;
+
+    #[test]
+    fn indexes_outlast_the_flushes_of_a_followed_primary() {
+        let (primary, node) =
+            (Redis::start(REDIS_7, &["--repl-diskless-sync-delay", "0"]), TestNode::start());
+        create_all(&node, "0/before");
+        assert_eq!(primary.client().query("SET k 1"), "OK");
+        assert_eq!(node.query(&format!("REPLICAOF 127.0.0.1 {}", primary.address.port())), "OK");
+        wait_until("the full sync is complete", || node.query("GET k") == "1");
+        create_all(&node, "0/during");
+        assert!(node.query("FLUSHDB").starts_with("READONLY"));
+        assert_eq!(primary.client().query("FLUSHALL;SET k 2"), "OK");
+        wait_until("the flush has arrived", || node.query("GET k") == "2");
+        assert_eq!(listed(&node, "0"), "0/before 0/during");
+    }
+}
