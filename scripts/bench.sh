@@ -17,6 +17,10 @@ Makes a dist build and runs one benchmark. Other options go to the benchmark's P
                 Redis 8 and Valkey 9 added instead, each against the peer that has it. 3 min;
                 requires Redis 8.8 (--redis) and Valkey 9.1 (--valkey)
   json          the cost of updating one field of a 1 MB JSON document, relative to a 1 KB one. 1 min
+  search        vector search on 50,000 real embeddings: HNSW relative to Redis's VSIM at equal
+                recall, FLAT relative to FAISS, and recall after every key has been replaced. 7 min;
+                requires Redis 8.8 (--redis). The first run takes 10 min more, and requires pip,
+                apt-get and Hugging Face
   sockets       the cost of socket I/O alone: the node and Valkey against a minimal server. 1 min;
                 requires valkey-server
   scale         throughput by pipeline depth, value size, and the number of connections, idle
@@ -83,6 +87,10 @@ case $what in
   json)
     shift
     smoke=(--rounds 1 --window 0.02)
+    ;;
+  search)
+    shift
+    smoke=(--rounds 1 --window 0.1 --keys 2000 --queries 100)
     ;;
   scale)
     shift
@@ -175,7 +183,7 @@ case $what in
   speed | scale | processors | latency | bulk | compression | loadgen | layouts | cluster) program=${what}_bench.py options=(--loadgen "$target/dist/loadgen" ${options[@]+"${options[@]}"}) ;;
   allocators) program=allocator_bench.py options=(--system "$target/dist/hypercache-system-allocator" ${options[@]+"${options[@]}"}) ;;
   sockets) program=sockets_bench.py options=(--loadgen "$target/dist/loadgen" --bare "$target/dist/examples/bare_server" ${options[@]+"${options[@]}"}) ;;
-  families | follower | json | replicated | resync | scrape | sentinel | telemetry) program=${what}_bench.py ;;
+  families | follower | json | replicated | resync | scrape | search | sentinel | telemetry) program=${what}_bench.py ;;
   instructions) program=instruction_counts.py ;;
   flames) program=flame_graph.py ;;
 esac

@@ -90,7 +90,7 @@ impl Graph {
         }
         let total = self.links.lost(storage, node);
         *total += lost.len() as u32;
-        if *total as usize > neighbors.len() / 2 {
+        if *total as usize > neighbors.len() {
             self.weakened.insert(node);
         }
         distances
