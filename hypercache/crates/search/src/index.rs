@@ -6,7 +6,7 @@
 mod columns;
 mod dictionary;
 mod matching;
-mod postings;
+pub mod postings;
 pub mod ranking;
 mod scoring;
 mod shards;

@@ -15,6 +15,8 @@ mod query;
 mod reply;
 mod request;
 mod selector;
+#[cfg(test)]
+mod tests;
 mod text;
 pub mod vector;
 

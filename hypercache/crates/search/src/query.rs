@@ -39,6 +39,8 @@ pub enum Clause {
     Optional(Box<Clause>),
     Weighted(f64, Box<Clause>),
     Text(Scope, Text),
+    /// Any word in one of the fields.
+    HasWords(Scope),
     Tags(usize, Vec<Tag>),
     Range(usize, RangeInclusive<f64>),
     Missing(usize),

@@ -68,6 +68,10 @@ impl<'a> Matcher<'a> {
             }
             Clause::Weighted(_, child) => return self.matches(child, within),
             Clause::Text(scope, text) => return self.text(scope, text, within),
+            Clause::HasWords(scope) => {
+                let has_words = |id| scope.iter().any(|at| !self.index.stored(id, *at).terms().is_empty());
+                return self.filter(within, |id| self.meter.spend(1 + scope.len()).map(|()| has_words(id)));
+            }
             Clause::Tags(field, tags) => return self.tags(*field, tags, within),
             Clause::Range(field, range) => return self.range(*field, range, within),
             Clause::Missing(field) => self.index.columns.fields[*field].missing.add_to(&mut found, within),
@@ -303,7 +307,7 @@ fn cost(clause: &Clause) -> u8 {
     match clause {
         Clause::Tags(..) | Clause::Missing(_) | Clause::Text(_, Text::Word(..)) => 0,
         Clause::And(_) | Clause::Or(_) | Clause::Text(..) => 1,
-        Clause::Range(..) | Clause::Not(_) => 2,
+        Clause::Range(..) | Clause::HasWords(_) | Clause::Not(_) => 2,
         Clause::VectorRange(_) => 3,
         Clause::All | Clause::Optional(_) => 4,
         Clause::Weighted(_, child) => cost(child),

@@ -178,6 +178,11 @@ impl<'a> Parser<'a> {
         } else if self.scanner.peek() == Some(b'@') {
             match self.field_clause()? {
                 Ok(filter) => Ok(Some(filter)),
+                // The empty prefix, which LangGraph sends for the root namespace.
+                Err(scope) if matches!(self.scanner.rest(), [b'*'] | [b'*', b')' | b' ', ..]) => {
+                    self.scanner.at += 1;
+                    Ok(Some(Clause::HasWords(scope)))
+                }
                 Err(scope) => self.expression(self.precedence.field, &scope),
             }
         } else {

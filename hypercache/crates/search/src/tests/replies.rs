@@ -1,0 +1,97 @@
+//! The replies of `FT.SEARCH` and `FT.INFO`.
+
+use hypercache_protocol::resp::Protocol::Resp2;
+use hypercache_protocol::resp::Protocol::Resp3;
+
+use super::*;
+use crate::Stats;
+use crate::reply::distance_text;
+
+#[test]
+fn hashes_are_returned_in_both_protocols() {
+    let mut fixture = Fixture::new("i SCORE 0.5 SCHEMA title AS t TEXT");
+    fixture.hash("a", &[("title", "x"), ("other", "y")]);
+    for (options, expected) in [
+        ("", "[:1 a [title x other y]]"),
+        ("NOCONTENT", "[:1 a]"),
+        ("RETURN 0 WITHSCORES", "[:1 a 0.5]"),
+        ("LIMIT 0 0", "[:1]"),
+        ("RETURN 6 t absent other AS o t", "[:1 a [t x o y]]"),
+    ] {
+        assert_eq!(fixture.reply(Resp2, "*", options), expected);
+    }
+    assert_eq!(
+        fixture.reply(Resp3, "*", "WITHSCORES RETURN 1 t"),
+        "{attributes=[] format=STRING total_results=:1 \
+         results=[{id=a score=,0.5 extra_attributes={t=x} values=[]}] warning=[]}"
+    );
+    assert!(fixture.reply(Resp3, "*", "NOCONTENT").contains("[{id=a values=[]}]"));
+}
+
+#[test]
+fn json_is_returned_by_name_and_by_path() {
+    let mut fixture = Fixture::new(
+        "i ON JSON SCHEMA $.g[*] AS g TAG $.v AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2",
+    );
+    let document = r#"{"g":["x","y"],"v":[1.5],"b":true,"z":null,"o":{"n":1}}"#;
+    fixture.json("a", document);
+    let knn = |options| fixture.reply(Resp2, "*=>[KNN 1 @v $v]", &format!("PARAMS 2 v <1> {options}"));
+    assert_eq!(knn("DIALECT 2"), format!("[:1 a [__v_score 0.25 $ {document}]]"));
+    assert_eq!(
+        knn("DIALECT 2 RETURN 8 g $.b $.z o $.no $.o AS p"),
+        r#"[:1 a [g x $.b 1 $.z Null p {"n":1}]]"#
+    );
+    assert_eq!(knn("DIALECT 3 RETURN 3 g $..n __v_score"), r#"[:1 a [g ["x","y"] $..n [1] __v_score 0.25]]"#);
+}
+
+#[test]
+fn expired_hash_fields_are_neither_indexed_nor_returned() {
+    let mut fixture = Fixture::new("i SCHEMA t TEXT u TEXT");
+    let mut value = hash([("t", &b"old"[..]), ("u", b"new")]);
+    value.as_hash_mut().unwrap().set_deadline(b"t", Some(NOW));
+    value.as_hash_mut().unwrap().set_deadline(b"u", Some(NOW + 1));
+    assert!(fixture.definition.read(value.view(), NOW + 1).is_none());
+    assert!(fixture.definition.read(json_value("{}").view(), NOW).is_none());
+    fixture.put("a", value);
+    assert_eq!(fixture.reply(Resp2, "old", ""), "[:0]");
+    assert_eq!(fixture.reply(Resp2, "new", ""), "[:1 a [u new]]");
+    assert_eq!(fixture.reply(Resp2, "new", "RETURN 2 t u"), "[:1 a [u new]]");
+}
+
+#[test]
+fn distances_have_twelve_significant_digits() {
+    let distances = [0.0, -0.0, 2.0, 100.0, 0.1, -0.5, 5.960_464_5e-8, 1e20, f32::INFINITY];
+    let expected = "0 0 2 100 0.10000000149 -0.5 5.96046447754e-08 1.00000002004e+20 inf";
+    assert_eq!(distances.map(distance_text).join(" "), expected);
+}
+
+#[test]
+fn info_describes_the_schema() {
+    let mut fixture = Fixture::new(
+        "i PREFIX 2 p q STOPWORDS 1 x SCHEMA a AS t TEXT WEIGHT 2 SORTABLE NOSTEM g TAG CASESENSITIVE \
+         v VECTOR HNSW 8 TYPE FLOAT16 DIM 3 DISTANCE_METRIC IP M 4 INDEXMISSING",
+    );
+    fixture.hash("good", &[("a", "one two")]);
+    fixture.hash("bad", &[("v", "?")]);
+    let stats = fixture.index.stats(&|_| true);
+    let info = |protocol| written(protocol, |reply| fixture.definition.write_info(&stats, 0.5, reply));
+    for part in [
+        "[index_name i index_options [] index_definition [key_type HASH prefixes [p q] default_language english",
+        "attributes [[identifier a attribute t type TEXT WEIGHT 2 SORTABLE NOSTEM] \
+         [identifier g attribute g type TAG SEPARATOR , CASESENSITIVE] [identifier v attribute v type VECTOR \
+         algorithm HNSW data_type FLOAT16 dim :3 distance_metric IP M :4 ef_construction :200 ef_runtime :10 \
+         epsilon 0.01 INDEXMISSING]] num_docs :1 num_terms :2",
+        "hash_indexing_failures :1 indexing :1 percent_indexed 0.5 vectors_pending :0 stopwords_list [x]",
+        "[identifier v attribute v Index Errors [indexing failures :1]]",
+    ] {
+        assert!(info(Resp2).contains(part), "{}", info(Resp2));
+    }
+    assert!(info(Resp3).contains("{identifier=a attribute=t type=TEXT WEIGHT=,2 flags=[SORTABLE NOSTEM]}"));
+
+    let mut sum = Stats::default();
+    sum.add(&stats);
+    assert_eq!(Stats::decode(&sum.encode()).as_ref(), Some(&stats));
+    sum.add(&stats);
+    assert_eq!((sum.documents, sum.field_failures), (2, vec![0, 0, 2]));
+    assert_eq!((Stats::decode(&[0; 8]), Stats::decode(&[0; 49])), (None, None));
+}
