@@ -14,6 +14,7 @@ mod kept;
 mod nodes;
 mod payloads;
 mod requests;
+mod search;
 mod seeds;
 mod source;
 mod translated;
@@ -239,6 +240,22 @@ fn filters_are_loaded_or_refused() {
     let counter = tikv_jemalloc_ctl::thread::allocatedp::read().expect("jemalloc counts allocations");
     let seeds = seeds::filters(&|| counter.get());
     on_seeds(2_000, |random| mutated(random, &seeds), |data| filters::run(data, || counter.get()));
+}
+
+#[test]
+fn searches_are_run_or_refused() {
+    let seeds = search::SEEDS.map(|seed| seed.as_bytes().to_vec());
+    assert_eq!(seeds.iter().position(|seed| !search::run(seed)), None);
+    let spliced = |random: &mut SmallRng| {
+        let (mut data, other) = (mutated(random, &seeds), mutated(random, &seeds));
+        let (at, from) = (random.random_range(0..=data.len()), random.random_range(0..=other.len()));
+        let len = random.random_range(0..12_usize).saturating_sub(5);
+        data.splice(at..at, other[from..].iter().copied().take(len));
+        data
+    };
+    on_seeds(3_000, spliced, |data| {
+        search::run(data);
+    });
 }
 
 #[test]

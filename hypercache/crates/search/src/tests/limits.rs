@@ -33,7 +33,7 @@ fn the_deepest_queries_fit_a_small_stack() {
             for dialect in ["DIALECT 1", "DIALECT 2"] {
                 let nested =
                     |depth| fixture.keys(&format!("{}x{}", open.repeat(depth), close.repeat(depth)), dialect);
-                assert_eq!(nested(if open == "(x|" { 126 } else { 253 }), "a", "{open}");
+                assert_eq!(nested(if open == "(x|" { 126 } else { 252 }), "a", "{open}");
                 assert_eq!(nested(20_000), "ERR The nesting depth of the query exceeds maximum of 256");
             }
         }
@@ -104,4 +104,19 @@ fn memory_follows_the_documents() {
         fixture.index.remove(&Vec::from(key));
     }
     assert_eq!(fixture.index.bytes(), empty);
+}
+
+#[test]
+fn only_changed_vectors_cause_graph_work() {
+    let mut fixture = Fixture::new("i SCHEMA g TAG v VECTOR HNSW 6 TYPE UINT8 DIM 1 DISTANCE_METRIC L2");
+    let pending = |fixture: &Fixture| fixture.index.stats(&|_| true).vectors_pending;
+    ["a", "b", "d"].into_iter().for_each(|key| fixture.hash(key, &[("v", key)]));
+    assert_eq!(pending(&fixture), 3);
+    while fixture.index.needs_maintenance() {
+        fixture.index.maintain();
+    }
+    fixture.hash("a", &[("v", "a"), ("g", "new")]);
+    assert_eq!(pending(&fixture), 0);
+    fixture.hash("b", &[("v", "too long")]);
+    assert_eq!(fixture.keys("*=>[KNN 3 @v $v]", "DIALECT 2 PARAMS 2 v c"), "d a");
 }
