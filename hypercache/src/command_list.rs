@@ -53,6 +53,7 @@ pub const ALL: &[&[Spec]] = &[
     admin::migrate::COMMANDS,
     families::scan::COMMANDS,
     families::scripting::COMMANDS,
+    families::search::COMMANDS,
     admin::command::COMMANDS,
     admin::config::COMMANDS,
     admin::info::COMMANDS,

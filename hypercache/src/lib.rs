@@ -28,6 +28,7 @@ pub mod resharding;
 pub mod resp_client;
 pub mod routing;
 pub mod script;
+pub mod search;
 pub mod security;
 pub mod server;
 pub mod survey;

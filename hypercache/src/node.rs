@@ -17,6 +17,7 @@ mod founding;
 pub mod gauges;
 mod history;
 mod housekeeping;
+mod indexer;
 mod key_hash;
 mod listeners;
 mod membership;
@@ -140,6 +141,7 @@ pub struct Node {
     evictor: EvictionThread,
     filters: StoppableThread,
     compression: StoppableThread,
+    indexer: StoppableThread,
     diagnosis: StoppableThread,
     history: HistoryThreads,
     backups: SchedulerThread,
@@ -312,6 +314,7 @@ impl Opened {
             evictor: EvictionThread::start(&state)?,
             filters: filters::start(&state)?,
             compression: compression::start(&state)?,
+            indexer: indexer::start(Arc::clone(&state))?,
             diagnosis: monitor::start(Arc::clone(&state.diagnosis))?,
             history: HistoryThreads::start(&state.diagnosis)?,
             backups: backups::start(&state)?,
@@ -404,6 +407,7 @@ impl Node {
         self.evictor.stop();
         self.filters.stop();
         self.compression.stop();
+        self.indexer.stop();
         self.diagnosis.stop();
         let positions = self.replication.map(|replication| {
             replication.stop();

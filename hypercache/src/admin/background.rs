@@ -1,5 +1,7 @@
 //! Runs the slow part of an admin command on its own thread, while the client is parked.
 
+use std::panic::AssertUnwindSafe;
+use std::panic::catch_unwind;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -17,9 +19,21 @@ use crate::command::ReplyError;
 use crate::resp::Args;
 use crate::resp::ReplyWriter;
 
+const PANICKED: ReplyError = ReplyError::err("internal error; see the node's log");
+
 /// Replies with what `work` writes, given the command's arguments.
 pub(super) fn run(
     cx: &mut Context<'_>,
+    work: impl FnOnce(Args<'_>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
+) -> Outcome {
+    let name = cx.call.command.name.to_ascii_lowercase();
+    run_with(cx, |job| std::thread::Builder::new().name(name).spawn(job).map(drop), work)
+}
+
+/// As `run`, on the thread that `spawn` provides.
+pub(super) fn run_with(
+    cx: &mut Context<'_>,
+    spawn: impl FnOnce(Box<dyn FnOnce() + Send>) -> std::io::Result<()>,
     work: impl FnOnce(Args<'_>, &mut ReplyWriter) -> Result<(), ReplyError> + Send + 'static,
 ) -> Outcome {
     require_wait(cx)?;
@@ -38,14 +52,18 @@ pub(super) fn park(
     let parked = Arc::new(Parked::new(cx.call, None));
     cx.session.park(Waiting::new(Arc::clone(&parked), None, Slot::EMPTY));
     let (telemetry, mut reply) = (cx.node.telemetry.clone(), ReplyWriter::new(cx.session.protocol()));
-    let name = cx.call.command.name.to_ascii_lowercase();
-    let spawned = std::thread::Builder::new().name(name).spawn(move || {
+    let spawned = spawn(Box::new(move || {
         let began = Instant::now();
-        let result = telemetry.scope(|| work(parked.args.view(), &mut reply)).map(|()| Execution::default());
+        let run = AssertUnwindSafe(|| work(parked.args.view(), &mut reply));
+        let result =
+            telemetry.scope(|| catch_unwind(run).unwrap_or(Err(PANICKED))).map(|()| Execution::default());
+        if result.is_err() {
+            reply.truncate(0);
+        }
         let (took, due) = (began.elapsed(), PendingCommit::default());
         parked.answer_if(|| Some(Answer::Ran { reply: reply.take(), result, took, due }));
-    });
-    spawned.map(|_| Flow::Wait).map_err(|error| {
+    }));
+    spawned.map(|()| Flow::Wait).map_err(|error| {
         cx.session.unpark();
         ReplyError { prefix: "TRYAGAIN", text: error.to_string().into() }
     })

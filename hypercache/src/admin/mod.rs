@@ -36,6 +36,7 @@ pub mod pubsub;
 pub mod redis_replication;
 pub mod replication;
 mod role;
+pub mod search;
 pub mod sentinel;
 pub mod server;
 pub mod shared_state;

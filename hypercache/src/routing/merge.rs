@@ -58,7 +58,8 @@ pub fn join(parts: &[Part], join: Join, reply: &mut ReplyWriter) -> Result<(), R
         Join::Page(_) => return Err(UNREADABLE),
     };
     let done = match merge {
-        Merge::Alike | Merge::Success => replies.first().map(|first| reply.raw(first)),
+        // `ForwardedCommand::merge_search` has left one reply.
+        Merge::Alike | Merge::Success | Merge::Search => replies.first().map(|first| reply.raw(first)),
         Merge::Any => any(&replies, reply),
         Merge::ByKey => by_key(parts, reply),
         Merge::Concat => concat(&replies, reply),

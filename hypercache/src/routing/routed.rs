@@ -24,6 +24,7 @@ use crate::command::context::Effects;
 use crate::command::context::wait::Unserved;
 use crate::command::error::NOT_LED;
 use crate::command::spec::Flags;
+use crate::command::spec::Merge;
 use crate::command::spec::Route;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
@@ -230,7 +231,8 @@ impl<E: Executor> Routed<E> {
         }
         let (me, mut effects) = (router.view().me(), Effects::default());
         let mut execution_ns = 0;
-        let sent_on = join == Join::One;
+        // A search parks its client, so this node forwards its own part to itself.
+        let sent_on = matches!(join, Join::One | Join::Merge(Merge::Search));
         let runs_here = |part: &&mut Part| !sent_on && part.to.is_some() && part.to == me && !is_relay(part);
         for part in parts.iter_mut().filter(runs_here) {
             let is_as_planned = || leadership.is_none_or(|leadership| router.leads_as_planned(leadership));

@@ -17,6 +17,8 @@ const SEVERAL: &[(&str, Route)] = &[
     ("FILTER|MEXISTS", Route::EachKey(Merge::ByKey)),
     ("FLUSHALL", Route::Holders(Merge::Alike)),
     ("FLUSHDB", Route::Holders(Merge::Alike)),
+    ("FT.INFO", Route::Holders(Merge::Search)),
+    ("FT.SEARCH", Route::Holders(Merge::Search)),
     ("FUNCTION|DELETE", Route::Members(Merge::Alike)),
     ("FUNCTION|FLUSH", Route::Members(Merge::Alike)),
     ("FUNCTION|KILL", Route::Members(Merge::Success)),

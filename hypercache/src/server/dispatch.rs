@@ -92,7 +92,8 @@ impl Executor for Dispatch {
         session.called = true;
         let store = session.store;
         let is_data = matches!(call.command.spec.run, Run::Data(_))
-            && !admin::top_keys::applies(call, session, &self.node);
+            && !admin::top_keys::applies(call, session, &self.node)
+            && !admin::search::applies(call, session);
         let outcome = if is_data {
             self.engine.execute(call, session, reply)
         } else {
@@ -158,6 +159,10 @@ impl Dispatch {
         reply: &mut ReplyWriter,
     ) -> Result<Execution, ReplyError> {
         match call.command.spec.run {
+            Run::Data(_) if admin::search::applies(call, session) => {
+                self.note_read(session);
+                admin::search::run(call, session, &self.node)
+            }
             Run::Data(_) => admin::top_keys::run(call, session, &self.node, reply),
             Run::Session(SessionCommand::Exec) => self.exec(call, session, reply),
             Run::Script(command) => self.script(command, call, session, reply),

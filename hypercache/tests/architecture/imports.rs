@@ -38,7 +38,8 @@ const MODULES: &[(&str, &str)] = &[
     ("build_info", ""),
     ("human", ""),
     ("resp_client", "config resp"),
-    ("command", "budget keyspace rdb resp store value"),
+    ("search", "background budget clock keyspace resp store telemetry value"),
+    ("command", "budget keyspace rdb resp search store value"),
     ("script", "budget command config keyspace rdb resp store telemetry value"),
     ("client", "COMMON persistence"),
     ("pubsub", "COMMON client"),
@@ -51,7 +52,7 @@ const MODULES: &[(&str, &str)] = &[
     ("accounting", "COMMON allocator client pubsub durability"),
     ("backup", "COMMON background destination persistence cluster script client survey engine durability"),
     ("resharding", "COMMON rdb persistence cluster client survey engine durability"),
-    ("routing", "COMMON cluster client pubsub profiler engine replication recovery durability"),
+    ("routing", "COMMON search cluster client pubsub profiler engine replication recovery durability"),
     ("security", "COMMON client engine recovery"),
     ("history", "config keyspace persistence"),
     (
@@ -67,7 +68,7 @@ const MODULES: &[(&str, &str)] = &[
         "admin",
         "COMMON allocator background tls rdb persistence cluster script client pubsub profiler engine recovery \
          durability accounting backup resharding routing security survey resp_client redis_replication diagnosis \
-         bulk_jobs",
+         bulk_jobs search",
     ),
     ("command_list", "command admin"),
     (
@@ -87,7 +88,7 @@ const MODULES: &[(&str, &str)] = &[
         "node",
         "COMMON allocator background tls rdb persistence cluster script client pubsub profiler engine replication \
          recovery durability accounting backup resharding routing security survey redis_replication diagnosis admin \
-         server http bulk_jobs",
+         server http bulk_jobs search",
     ),
     ("import_export", "COMMON allocator rdb persistence cluster script client engine recovery admin node"),
     ("repair", "COMMON persistence engine recovery import_export node"),

@@ -23,6 +23,7 @@ mod reservations;
 #[cfg(target_os = "linux")]
 mod routine;
 mod search_definitions;
+mod search;
 mod sentinel;
 mod settings;
 mod split_commands;

@@ -57,6 +57,7 @@ mod repair;
 mod reservations;
 mod scheduled_backups;
 mod scripts;
+mod search;
 mod search_definitions;
 mod security;
 mod sessions;

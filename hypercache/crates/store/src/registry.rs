@@ -319,6 +319,11 @@ impl Registry {
         self.slots.get(index).filter(|store| store.try_keyspace().is_some())
     }
 
+    /// All slots, also those without a store.
+    pub fn slots(&self) -> &[Store] {
+        &self.slots
+    }
+
     /// The stores that clients can name, which are all but the shadow stores.
     pub fn named(&self) -> impl Iterator<Item = &Store> + Clone {
         self.all().filter(|store| !store.is_shadow())

@@ -32,6 +32,7 @@ pub mod miss_ratio;
 pub mod primary;
 pub mod scan;
 pub mod scripting;
+pub mod search;
 pub mod set;
 pub mod set_algebra;
 mod several_keys;

@@ -33,6 +33,8 @@ pub enum Merge {
     Distinct,
     /// The lowest number. For arrays, the lowest at each position.
     Least,
+    /// The parts of a search, which `search::merge` combines.
+    Search,
     /// A reply that is not an error, if there is one.
     Success,
     /// The sum of the numbers.

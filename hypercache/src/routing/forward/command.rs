@@ -12,6 +12,7 @@ use crate::command::Execution;
 use crate::command::ReplyError;
 use crate::command::context::Effects;
 use crate::command::error;
+use crate::command::families::search::error_of;
 use crate::command::spec::Flags;
 use crate::command::spec::Merge;
 use crate::command::spec::Route;
@@ -39,6 +40,8 @@ use crate::routing::plan::is_even;
 use crate::routing::plan::route;
 use crate::routing::scan::ClusterScan;
 use crate::routing::store_wide::is_store_wide;
+use crate::search;
+use crate::store::Store;
 
 const UNREACHABLE: ReplyError =
     ReplyError::new("CLUSTERDOWN", "The node that owns the key is unreachable; the command was not executed");
@@ -107,6 +110,21 @@ impl ForwardedCommand {
             // The first request is `MULTI`.
             self.remote.nested.extend(part.requests.drain(..).skip(1).zip(report.nested));
         }
+    }
+
+    /// If the command is a search and all leaders have sent their parts, replaces them with the merged reply.
+    pub(super) fn merge_search(&mut self, store: Option<&Store>, protocol: Protocol) {
+        if self.join != Join::Merge(Merge::Search) {
+            return;
+        }
+        let parts = self.parts.iter().map(|part| merge::text(part.reply.as_deref()?));
+        let Some(parts) = parts.collect::<Option<Vec<_>>>() else { return };
+        let (args, mut reply) = (self.args.view(), ReplyWriter::new(protocol));
+        let merged = store.ok_or(error::NO_STORE).and_then(|store| {
+            search::merge(store, args, &parts, &mut reply).map_err(|failure| error_of(failure, args))
+        });
+        let reply = merged.map_or_else(|error| merge::written(&error), |()| reply.take());
+        self.parts = vec![Part { reply: Some(reply.into()), ..Part::new(None, Anchor::Node) }];
     }
 
     /// Builds the reply. All parts must be answered.

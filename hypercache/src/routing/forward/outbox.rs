@@ -333,6 +333,11 @@ impl Outbox {
 
     fn finish(self) -> Vec<Delivered> {
         let protocol = self.head.protocol;
-        self.commands.into_iter().map(|forwarded| forwarded.finish(protocol)).collect()
+        let store = self.router.registry.get(self.store);
+        let finish = |mut forwarded: ForwardedCommand| {
+            forwarded.merge_search(store, protocol);
+            forwarded.finish(protocol)
+        };
+        self.commands.into_iter().map(finish).collect()
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::command::Command;
 use crate::command::families::database::unused_databases;
+use crate::command::spec::Merge;
 use crate::command::spec::Route;
 use crate::command::spec::Run;
 use crate::command::spec::SessionCommand;
@@ -32,6 +33,7 @@ impl Ownership<'_> {
                 false
             }
             Route::Keys | Route::EachKey(_) => self.leads(command, args, store),
+            Route::Holders(Merge::Search) => self.may_serve,
             Route::Here | Route::Holders(_) | Route::Members(_) | Route::Scan => true,
         }
     }

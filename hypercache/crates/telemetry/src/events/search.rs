@@ -32,5 +32,5 @@ events! {
         documents: u64 as "hypercache.search.documents",
         duration_ns: u64 as "event.duration",
         store: &'a str as "hypercache.store",
-    } => |_e| {};
+    };
 }

@@ -1,0 +1,58 @@
+//! Runs `FT.SEARCH` and `FT.INFO` on search threads while the client is parked, so that no other client waits for them.
+
+use std::sync::Arc;
+use std::sync::LazyLock;
+use std::time::Instant;
+
+use tokio::runtime::Runtime;
+
+use crate::admin::Context;
+use crate::admin::NodeState;
+use crate::admin::background;
+use crate::admin::survey;
+use crate::client::Session;
+use crate::command::Call;
+use crate::command::Execution;
+use crate::command::ReplyError;
+use crate::command::error;
+use crate::command::families::search::error_of;
+use crate::command::spec::Group;
+use crate::search::Query;
+
+/// Only its blocking pool is used, which starts threads on demand and ends idle ones. Twice the number of cores lets
+/// short searches pass long ones.
+static THREADS: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    tokio::runtime::Builder::new_current_thread()
+        .max_blocking_threads((2 * cores).max(4))
+        .thread_name("search")
+        .build()
+});
+
+/// Whether `run` replaces the handler of this data command.
+#[inline]
+pub fn applies(call: &Call<'_>, session: &Session) -> bool {
+    call.command.spec.group == Group::Search && survey::can_wait(session)
+}
+
+pub fn run(call: &Call<'_>, session: &mut Session, node: &NodeState) -> Result<Execution, ReplyError> {
+    session.client.note_command(call.command.id);
+    let (registry, selected) = (Arc::clone(&node.registry), session.selected());
+    let (touches, began) = (!session.client.no_touch(), Instant::now());
+    let flow = background::run_with(
+        &mut Context { call, session, node },
+        |job| match &*THREADS {
+            Ok(threads) => {
+                threads.spawn_blocking(job);
+                Ok(())
+            }
+            Err(error) => Err(error.kind().into()),
+        },
+        move |args, reply| {
+            let store = registry.selected(selected).ok_or(error::NO_STORE)?;
+            let query = Query::new(&registry, store, Vec::new(), Some(began)).touching(touches);
+            query.run(args, reply).map_err(|failure| error_of(failure, args))
+        },
+    )?;
+    Ok(Execution { flow, ..Execution::default() })
+}

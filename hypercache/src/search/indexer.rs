@@ -1,0 +1,99 @@
+//! Builds the indexes and follows their stores in the background, so that a search finds little left to do.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use crate::background::Courtesy;
+use crate::clock::unix_millis;
+use crate::search::catalog;
+use crate::search::live::LiveIndex;
+use crate::search::live::Step;
+use crate::search::shards::Shards;
+use crate::store::Registry;
+use crate::store::Store;
+use crate::telemetry::Event;
+use crate::telemetry::events::search::IndexBuilt;
+use crate::telemetry::nanoseconds;
+
+/// How long each kind of work on one index may take in a round.
+const TURN: Duration = Duration::from_millis(10);
+/// The pause after a round that has left no work.
+const INTERVAL: Duration = Duration::from_millis(50);
+const INTERVAL_WITHOUT_INDEXES: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub struct Indexer {
+    /// By index, the shard at which its next turn begins.
+    next_shards: HashMap<*const LiveIndex, usize>,
+}
+
+impl Indexer {
+    /// Works on every index for a short time, and returns the pause before the next round.
+    pub fn run_round(&mut self, registry: &Registry) -> Duration {
+        let (mut pause, mut courtesy) = (INTERVAL_WITHOUT_INDEXES, Courtesy::begin());
+        let next_shards = std::mem::take(&mut self.next_shards);
+        for store in registry.slots() {
+            catalog::release_dropped(store, |index| index.release(&mut Shards::unlocked(store.keyspace())));
+            for index in catalog::all(store) {
+                let address = Arc::as_ptr(&index);
+                let mut shard = next_shards.get(&address).copied().unwrap_or(0);
+                let has_more = take_turn(store, &index, &mut shard, &mut courtesy);
+                self.next_shards.insert(address, shard);
+                pause = pause.min(if has_more { Duration::ZERO } else { INTERVAL });
+            }
+        }
+        pause
+    }
+}
+
+/// Returns whether work is left that could be done at once.
+fn take_turn(store: &Store, index: &LiveIndex, shard: &mut usize, courtesy: &mut Courtesy) -> bool {
+    let mut shards = Shards::unlocked(store.keyspace());
+    let mut left = store.keyspace().shards();
+    let has_changes = repeat(courtesy, || {
+        loop {
+            if index.follow_shard(&mut shards, *shard) == Step::Worked {
+                return Step::Worked;
+            }
+            (*shard, left) = ((*shard + 1) % store.keyspace().shards(), left - 1);
+            if left == 0 {
+                return Step::Done;
+            }
+        }
+    });
+    let has_expired = repeat(courtesy, || index.follow_expiry(&shards, unix_millis()));
+    let needs_maintenance = repeat(courtesy, || index.maintain());
+    index.charge(&mut shards);
+    report_build(store, index);
+    has_changes || has_expired || needs_maintenance
+}
+
+/// Repeats a step for one turn. Returns whether the turn ended before the work did.
+fn repeat(courtesy: &mut Courtesy, mut step: impl FnMut() -> Step) -> bool {
+    let began = Instant::now();
+    while step() == Step::Worked {
+        courtesy.step();
+        if began.elapsed() >= TURN {
+            return true;
+        }
+    }
+    false
+}
+
+fn report_build(store: &Store, index: &LiveIndex) {
+    if index.progress(|_| true) < 1.0 {
+        index.measurements.lock().building_since.get_or_insert_with(Instant::now);
+    } else if let Some(state) = index.read()
+        && let Some(began) = index.measurements.lock().building_since.take()
+    {
+        IndexBuilt {
+            index: &String::from_utf8_lossy(&index.definition.name),
+            documents: (0..store.keyspace().shards()).map(|shard| state.index.documents_in(shard) as u64).sum(),
+            duration_ns: nanoseconds(began.elapsed()),
+            store: &store.name(),
+        }
+        .emit();
+    }
+}

@@ -1,0 +1,284 @@
+//! An index in memory, and the steps that bring it up to date with its store.
+//!
+//! A thread takes changes from a shard's tracker only while it holds the index's write lock, and applies them before it
+//! releases that lock. Whoever finds a tracker empty and then takes the read lock therefore sees all its changes. No
+//! thread waits for a shard while it holds the index, because a transaction locks them in the opposite order.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use hypercache_search::Definition;
+use hypercache_search::Document;
+use hypercache_search::Index;
+use hypercache_search::KeyType;
+use parking_lot::Mutex;
+use parking_lot::RwLock;
+use parking_lot::RwLockReadGuard;
+use parking_lot::RwLockWriteGuard;
+
+use crate::budget::BUDGET;
+use crate::budget::Purpose;
+use crate::clock::unix_millis;
+use crate::keyspace::Keyspace;
+use crate::keyspace::entry::UnixMillis;
+use crate::keyspace::seen::Seen;
+use crate::keyspace::shard::Shard;
+use crate::keyspace::shard::changes::Indexed;
+use crate::keyspace::table::Position;
+use crate::search::Failure;
+use crate::search::metrics::Measurements;
+use crate::search::shards::Shards;
+use crate::store::indexes::StoredIndex;
+use crate::value::view::TYPE_NAMES;
+
+/// The longest wait for a lock, after which the caller checks its timeout.
+pub(super) const LOCK_WAIT: Duration = Duration::from_millis(2);
+/// The work of one step.
+const CHANGES_PER_STEP: usize = 16;
+const SCANNED_PER_STEP: usize = 32;
+const CLEARED_PER_STEP: usize = 256;
+const BYTES_PER_STEP: usize = 64 << 10;
+/// Existing keys are indexed only while the node has this much free memory.
+const FREE_BYTES_MIN: usize = 1 << 20;
+
+static NEXT_TRACKER: AtomicU64 = AtomicU64::new(1);
+
+/// What one step has achieved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    /// Nothing was left to do.
+    Done,
+    Worked,
+    /// A lock was not free.
+    Blocked,
+    NoMemory,
+}
+
+/// How far the existing keys of a shard are indexed.
+#[derive(Clone, Copy)]
+enum Build {
+    /// The index may still have the keys from before a flush or a swap.
+    Clearing,
+    From(Position),
+    Complete,
+}
+
+/// A key as it was read from the store. Without a document, it does not belong in the index.
+struct Update {
+    key: Box<[u8]>,
+    document: Option<(Document, Option<UnixMillis>)>,
+}
+
+pub(super) struct State {
+    pub index: Index,
+    builds: Box<[Build]>,
+}
+
+pub(super) struct LiveIndex {
+    pub definition: Arc<Definition>,
+    pub measurements: Mutex<Measurements>,
+    tracker: u64,
+    keys: Arc<Indexed>,
+    state: RwLock<State>,
+    /// By shard, whether its build is complete. Changes under the write lock, and is cleared under the shard's lock too.
+    built: Box<[AtomicBool]>,
+    is_dropped: AtomicBool,
+}
+
+impl LiveIndex {
+    pub fn new(stored: &StoredIndex, shards: usize) -> Result<Arc<Self>, Failure> {
+        let args: Vec<&[u8]> = stored.args.iter().map(Vec::as_slice).collect();
+        let invalid = |error| Failure::Invalid(format!("the stored definition of the index is invalid: {error}"));
+        let definition = Arc::new(Definition::parse(&args).map_err(invalid)?);
+        let type_name = if definition.key_type == KeyType::Hash { "hash" } else { "ReJSON-RL" };
+        let type_index = TYPE_NAMES.iter().position(|name| *name == type_name).expect("both types exist");
+        let index = Index::new(Arc::clone(&definition));
+        Ok(Arc::new(Self {
+            measurements: Mutex::default(),
+            tracker: NEXT_TRACKER.fetch_add(1, Relaxed),
+            keys: Arc::new(Indexed { prefixes: definition.prefixes.clone(), type_index }),
+            state: RwLock::new(State { index, builds: vec![Build::Clearing; shards].into() }),
+            built: (0..shards).map(|_| AtomicBool::new(false)).collect(),
+            is_dropped: AtomicBool::new(false),
+            definition,
+        }))
+    }
+
+    pub fn mark_dropped(&self) {
+        self.is_dropped.store(true, Relaxed);
+    }
+
+    pub fn is_dropped(&self) -> bool {
+        self.is_dropped.load(Relaxed)
+    }
+
+    /// Returns none if the lock is not free within `LOCK_WAIT`.
+    pub fn read(&self) -> Option<RwLockReadGuard<'_, State>> {
+        self.state.try_read_for(LOCK_WAIT)
+    }
+
+    /// The share of the selected shards whose existing keys are indexed.
+    pub fn progress(&self, selects: impl Fn(usize) -> bool) -> f64 {
+        let selected = (0..self.built.len()).filter(|shard| selects(*shard));
+        let (all, built) = selected.fold((0, 0), |(all, built), shard| {
+            (all + 1, built + u32::from(self.built[shard].load(Relaxed)))
+        });
+        if all == built { 1.0 } else { f64::from(built) / f64::from(all) }
+    }
+
+    /// The document of a key, and when expiry may change it.
+    pub fn document_of(&self, entry: Seen<'_>, now: UnixMillis) -> Option<(Document, Option<UnixMillis>)> {
+        if entry.type_index() != self.keys.type_index || entry.expired(now) {
+            return None;
+        }
+        // A field that has expired hides the later deadlines until it is removed.
+        let fields_due = entry.earliest_part().map(|due| due.max(now + 1));
+        let document = entry.with_value(|value| self.definition.read(value, now)).ok()??;
+        Some((document, entry.deadline().into_iter().chain(fields_due).min()))
+    }
+
+    fn update_of(&self, keyspace: &Keyspace, data: &Shard, key: Box<[u8]>) -> (Update, usize) {
+        let entry = data.see(keyspace.hashed(&key));
+        let bytes = entry.map_or(0, |entry| entry.plain_footprint());
+        let document = entry.and_then(|entry| self.document_of(entry, data.time(unix_millis())));
+        (Update { key, document }, bytes)
+    }
+
+    /// Indexes some of a shard's changed or existing keys.
+    pub fn follow_shard(&self, shards: &mut Shards<'_>, shard: usize) -> Step {
+        let is_current = |data: &Shard| {
+            data.is_tracked_by(self.tracker)
+                && data.pending_changes(self.tracker) == 0
+                && self.built[shard].load(Relaxed)
+        };
+        match shards.read(shard, LOCK_WAIT, is_current) {
+            None => return Step::Blocked,
+            Some(true) => return Step::Done,
+            Some(false) => {}
+        }
+        self.with_write_lock(|State { index, builds }| {
+            let (keyspace, build) = (shards.keyspace, &mut builds[shard]);
+            if matches!(build, Build::From(_)) && BUDGET.free_bytes(Purpose::Write) < FREE_BYTES_MIN {
+                return Step::NoMemory;
+            }
+            let collect = |data: &mut Shard| self.collect(keyspace, (data, shard), build);
+            let Some(updates) = shards.write(shard, Duration::ZERO, collect) else { return Step::Blocked };
+            updates.into_iter().for_each(|update| apply(index, shard, update));
+            match build {
+                Build::Clearing if !index.remove_shard(shard, CLEARED_PER_STEP) => {
+                    *build = Build::From(keyspace.first_position(shard));
+                }
+                Build::Complete => self.built[shard].store(true, Relaxed),
+                _ => {}
+            }
+            Step::Worked
+        })
+    }
+
+    fn collect(&self, keyspace: &Keyspace, (data, shard): (&mut Shard, usize), build: &mut Build) -> Vec<Update> {
+        if !data.is_tracked_by(self.tracker) {
+            // The indexer may already have removed the trackers of a dropped index.
+            if !self.is_dropped() {
+                data.track_index(self.tracker, &self.keys);
+            }
+            self.built[shard].store(false, Relaxed);
+            *build = Build::Clearing;
+        }
+        let (mut updates, mut bytes) = (Vec::new(), 0);
+        match *build {
+            Build::Clearing => {}
+            Build::From(position) => {
+                let now = data.time(unix_millis());
+                let next = data.scan(position, SCANNED_PER_STEP, |entry| {
+                    if self.keys.covers(entry.key())
+                        && let document @ Some(_) = self.document_of(entry, now)
+                    {
+                        updates.push(Update { key: entry.key().into(), document });
+                    }
+                });
+                *build = next.map_or(Build::Complete, Build::From);
+            }
+            Build::Complete => {
+                while updates.len() < CHANGES_PER_STEP
+                    && bytes < BYTES_PER_STEP
+                    && let Some(keys) = data.take_change(self.tracker)
+                {
+                    for (update, size) in keys.into_iter().map(|key| self.update_of(keyspace, data, key)) {
+                        updates.push(update);
+                        bytes += size;
+                    }
+                }
+            }
+        }
+        updates
+    }
+
+    /// Reads one key again that may have expired, in whole or in part, by `now`.
+    pub fn follow_expiry(&self, shards: &Shards<'_>, now: UnixMillis) -> Step {
+        let Some(due) = self.read().map(|state| state.index.first_due(now).map(|(_, shard)| shard)) else {
+            return Step::Blocked;
+        };
+        let Some(shard) = due else { return Step::Done };
+        if shards.read(shard, LOCK_WAIT, |_| ()).is_none() {
+            return Step::Blocked;
+        }
+        self.with_write_lock(|State { index, .. }| {
+            let Some((key, shard)) = index.first_due(now) else { return Step::Done };
+            let read = |data: &Shard| self.update_of(shards.keyspace, data, key.into());
+            let Some((update, _)) = shards.read(shard, Duration::ZERO, read) else { return Step::Blocked };
+            apply(index, shard, update);
+            Step::Worked
+        })
+    }
+
+    /// Links or repairs a part of a vector graph. Searches are correct without it, but slower.
+    pub fn maintain(&self) -> Step {
+        match self.read().map(|state| state.index.needs_maintenance()) {
+            None => Step::Blocked,
+            Some(false) => Step::Done,
+            Some(true) => self.with_write_lock(|state| {
+                state.index.maintain();
+                Step::Worked
+            }),
+        }
+    }
+
+    fn with_write_lock(&self, work: impl FnOnce(&mut State) -> Step) -> Step {
+        let Some(mut state) = self.state.try_write_for(LOCK_WAIT) else { return Step::Blocked };
+        let step = work(&mut state);
+        RwLockWriteGuard::unlock_fair(state);
+        step
+    }
+
+    /// Divides the index's memory among the shards, where it counts towards the limits.
+    pub fn charge(&self, shards: &mut Shards<'_>) {
+        let Some(state) = self.read() else { return };
+        let documents = |shard| state.index.documents_in(shard);
+        let total: usize = (0..self.built.len()).map(documents).sum();
+        let document_bytes = state.index.bytes().checked_div(total).unwrap_or(0);
+        for shard in 0..self.built.len() {
+            shards.write(shard, Duration::ZERO, |data| {
+                // Otherwise the shard's own estimate is more recent, unless the build has added keys.
+                if data.pending_changes(self.tracker) == 0 || !self.built[shard].load(Relaxed) {
+                    data.charge_index(self.tracker, documents(shard), document_bytes);
+                }
+            });
+        }
+    }
+
+    /// Removes the trackers of a dropped index. Returns false if a lock was not free.
+    pub fn release(&self, shards: &mut Shards<'_>) -> bool {
+        (0..self.built.len())
+            .all(|shard| shards.write(shard, LOCK_WAIT, |data| data.stop_tracking(self.tracker)).is_some())
+    }
+}
+
+fn apply(index: &mut Index, shard: usize, update: Update) {
+    match update.document {
+        Some((document, due)) => index.put(&update.key, shard, due, document),
+        None => index.remove(&update.key),
+    }
+}

@@ -1,0 +1,286 @@
+//! Runs `FT.SEARCH` and `FT.INFO` over the shards that this node leads, and merges the parts of a sharded store.
+//!
+//! A node that leads only some shards replies with its part as a bulk string, which neither command otherwise returns.
+
+use std::time::Duration;
+use std::time::Instant;
+
+use hypercache_search::Hit;
+use hypercache_search::Matches;
+use hypercache_search::Request;
+use hypercache_search::Stats;
+use parking_lot::RwLockReadGuard;
+
+use crate::clock::unix_millis;
+use crate::keyspace::shard::Shard;
+use crate::resp::Args;
+use crate::resp::Protocol;
+use crate::resp::ReplyWriter;
+use crate::search::Failure;
+use crate::search::catalog;
+use crate::search::live::LOCK_WAIT;
+use crate::search::live::LiveIndex;
+use crate::search::live::State;
+use crate::search::live::Step;
+use crate::search::page;
+use crate::search::page::Page;
+use crate::search::page::Row;
+use crate::search::shards::Shards;
+use crate::store::Registry;
+use crate::store::Store;
+
+/// How often a search runs if its hits keep being removed or changed before they are read.
+const ATTEMPTS: usize = 3;
+/// How long `FT.INFO` works on an index that is being built, so that a small one is complete at once.
+const INFO_BUILD_TIME: Duration = Duration::from_millis(50);
+
+/// One command on an index.
+pub struct Query<'a> {
+    store: &'a Store,
+    shards: Shards<'a>,
+    /// By shard, whether this node leads it.
+    led: Vec<bool>,
+    began: Instant,
+    /// Zero means none.
+    timeout: Duration,
+    /// Whether a hit counts as an access to its key.
+    touches: bool,
+}
+
+/// The hits that still match, each with its place in `encoded`.
+struct Loaded {
+    hits: Vec<(Hit, std::ops::Range<usize>)>,
+    encoded: Vec<u8>,
+}
+
+impl<'a> Query<'a> {
+    /// `held` has all shards of the store, or none. The timeout counts from `began`.
+    pub fn new(registry: &Registry, store: &'a Store, held: Vec<&'a mut Shard>, began: Option<Instant>) -> Self {
+        let keyspace = store.keyspace();
+        Self {
+            store,
+            shards: Shards { keyspace, held },
+            led: (0..keyspace.shards()).map(|shard| registry.leads(store, shard)).collect(),
+            began: began.unwrap_or_else(Instant::now),
+            timeout: registry.search_timeout(),
+            touches: true,
+        }
+    }
+
+    #[must_use]
+    pub fn touching(self, touches: bool) -> Self {
+        Self { touches, ..self }
+    }
+
+    /// Runs `FT.SEARCH` or `FT.INFO`.
+    pub fn run(mut self, args: Args<'_>, reply: &mut ReplyWriter) -> Result<(), Failure> {
+        let is_part = self.led.contains(&false);
+        let is_locked = !self.shards.held.is_empty();
+        if !self.led.contains(&true) || is_part && is_locked || self.store.is_frozen() && !is_locked {
+            return Err(Failure::NotLed);
+        }
+        let index = catalog::find(self.store, &args[1])?;
+        if is_info(args) {
+            return self.info(&index, is_part, reply);
+        }
+        let mut request = parse(&index, args)?;
+        self.timeout = request.timeout_ms.map_or(self.timeout, Duration::from_millis);
+        if is_part {
+            request.widen();
+        }
+        let began = Instant::now();
+        let result = self.search(&index, &request, is_part, reply);
+        let mut measurements = index.measurements.lock();
+        measurements.duration.record(began.elapsed().as_secs_f64());
+        measurements.timeouts += u64::from(matches!(result, Err(Failure::Timeout { .. })));
+        result
+    }
+
+    fn info(&mut self, index: &LiveIndex, is_part: bool, reply: &mut ReplyWriter) -> Result<(), Failure> {
+        let usual = (self.began, self.timeout);
+        if self.progress(index) < 1.0 {
+            (self.began, self.timeout) = (Instant::now(), INFO_BUILD_TIME);
+        }
+        let caught_up = self.catch_up(index);
+        (self.began, self.timeout) = usual;
+        let state = self.lock(index)?;
+        let (stats, progress) = (state.index.stats(&|shard| self.led[shard]), self.progress(index));
+        if progress == 1.0 && caught_up == Err(Failure::NoIndex) {
+            return caught_up;
+        }
+        if is_part {
+            reply.bulk([&progress.to_le_bytes()[..], &stats.encode()].concat());
+        } else {
+            index.definition.write_info(&stats, progress, reply);
+        }
+        Ok(())
+    }
+
+    fn search(
+        &mut self,
+        index: &LiveIndex,
+        request: &Request,
+        is_part: bool,
+        reply: &mut ReplyWriter,
+    ) -> Result<(), Failure> {
+        let mut attempts = 1;
+        let (total, nearest, Loaded { hits, encoded }) = loop {
+            let Matches { total, hits, nearest } = self.find(index, request)?;
+            let found = hits.len();
+            let loaded = self.load(index, request, hits, reply.protocol())?;
+            let lost = found - loaded.hits.len();
+            if lost == 0 || attempts == ATTEMPTS {
+                break (total - lost as u64, nearest, loaded);
+            }
+            attempts += 1;
+        };
+        let rows = hits.iter().map(|(hit, place)| Row {
+            key: &hit.key,
+            order: &hit.order,
+            distance: hit.distance.unwrap_or(0.0),
+            encoded: &encoded[place.clone()],
+        });
+        let mut page = Page { total, nearest, rows: rows.collect() };
+        page.rows.sort_by_key(|row| row.order);
+        if is_part {
+            reply.bulk(page.encode());
+        } else {
+            finish(index, request, &page, reply);
+        }
+        Ok(())
+    }
+
+    fn find(&mut self, index: &LiveIndex, request: &Request) -> Result<Matches, Failure> {
+        loop {
+            self.catch_up(index)?;
+            let state = self.lock(index)?;
+            // A swap or a full sync may have restarted the build since.
+            if self.progress(index) == 1.0 {
+                let stop = || self.check(index).is_err();
+                let found = state.index.search(request, &|shard| self.led[shard], &stop);
+                return found.or_else(|error| self.check(index).and(Err(Failure::Invalid(error.to_string()))));
+            }
+        }
+    }
+
+    /// Applies every change and expiry that happened before the call.
+    fn catch_up(&mut self, index: &LiveIndex) -> Result<(), Failure> {
+        for shard in 0..self.led.len() {
+            if self.led[shard] {
+                self.repeat(index, |shards| index.follow_shard(shards, shard))?;
+            }
+        }
+        let now = unix_millis();
+        self.repeat(index, |shards| index.follow_expiry(shards, now))
+    }
+
+    fn repeat(&mut self, index: &LiveIndex, step: impl Fn(&mut Shards<'a>) -> Step) -> Result<(), Failure> {
+        loop {
+            match step(&mut self.shards) {
+                Step::Done => return Ok(()),
+                Step::NoMemory => return Err(Failure::NoMemory),
+                Step::Worked | Step::Blocked => self.check(index)?,
+            }
+        }
+    }
+
+    fn lock<'i>(&self, index: &'i LiveIndex) -> Result<RwLockReadGuard<'i, State>, Failure> {
+        loop {
+            if let Some(state) = index.read() {
+                return Ok(state);
+            }
+            self.check(index)?;
+        }
+    }
+
+    /// Reads the hits from the store. A key that has changed since the search is judged by its current value.
+    fn load(
+        &mut self,
+        index: &LiveIndex,
+        request: &Request,
+        found: Vec<Hit>,
+        protocol: Protocol,
+    ) -> Result<Loaded, Failure> {
+        let (keyspace, touches) = (self.shards.keyspace, self.touches);
+        let (mut hits, mut encoded) = (Vec::with_capacity(found.len()), ReplyWriter::new(protocol));
+        encoded.expect_copies(2);
+        encoded.guard(true);
+        for hit in found {
+            let start = encoded.len();
+            let mut read = |data: &mut Shard| {
+                let (key, now) = (keyspace.hashed(&hit.key), data.time(unix_millis()));
+                let entry = data.see(key)?;
+                let (document, _) = index.document_of(entry, now)?;
+                let changed =
+                    if document.fingerprint() == hit.fingerprint { None } else { Some(request.recheck(&hit, document)?) };
+                let current = changed.as_ref().unwrap_or(&hit);
+                entry.with_value(|value| request.write_hit(current, value, now, &mut encoded)).ok()?;
+                if touches {
+                    data.read(key, now);
+                }
+                Some(changed)
+            };
+            let outcome = loop {
+                self.check(index)?;
+                if let Some(outcome) = self.shards.write(hit.shard, LOCK_WAIT, &mut read) {
+                    break outcome;
+                }
+            };
+            if encoded.is_cut() {
+                break;
+            }
+            hits.extend(outcome.map(|changed| (changed.unwrap_or(hit), start..encoded.len())));
+        }
+        encoded.end_guard(0).map_err(Failure::Reply)?;
+        Ok(Loaded { hits, encoded: encoded.take() })
+    }
+
+    fn progress(&self, index: &LiveIndex) -> f64 {
+        index.progress(|shard| self.led[shard])
+    }
+
+    /// Fails once the command has to end.
+    fn check(&self, index: &LiveIndex) -> Result<(), Failure> {
+        if index.is_dropped() {
+            return Err(Failure::NoIndex);
+        }
+        if !self.timeout.is_zero() && self.began.elapsed() >= self.timeout {
+            return Err(Failure::Timeout { progress: self.progress(index) });
+        }
+        Ok(())
+    }
+}
+
+fn is_info(args: Args<'_>) -> bool {
+    args[0].eq_ignore_ascii_case(b"FT.INFO")
+}
+
+fn parse(index: &LiveIndex, args: Args<'_>) -> Result<Request, Failure> {
+    let options: Vec<&[u8]> = args.from(2).iter().collect();
+    Request::parse(&index.definition, &options).map_err(|error| Failure::Invalid(error.to_string()))
+}
+
+fn finish(index: &LiveIndex, request: &Request, page: &Page<'_>, reply: &mut ReplyWriter) {
+    if request.is_vector_query() {
+        index.measurements.lock().record_nearest(page.nearest);
+    }
+    page.write(request, reply);
+}
+
+/// Writes the reply to a command from the parts of all leaders.
+pub fn merge(store: &Store, args: Args<'_>, parts: &[&[u8]], reply: &mut ReplyWriter) -> Result<(), Failure> {
+    let index = catalog::find(store, &args[1])?;
+    if is_info(args) {
+        let (mut stats, mut progress) = (Stats::default(), 1.0);
+        for mut part in parts.iter().copied() {
+            progress = f64::from_le_bytes(page::take(&mut part).ok_or(Failure::Unreadable)?).min(progress);
+            stats.add(&Stats::decode(part).ok_or(Failure::Unreadable)?);
+        }
+        index.definition.write_info(&stats, progress, reply);
+        return Ok(());
+    }
+    let request = parse(&index, args)?;
+    let pages = parts.iter().map(|part| Page::decode(part)).collect::<Option<_>>().ok_or(Failure::Unreadable)?;
+    finish(&index, &request, &Page::merge(pages, &request), reply);
+    Ok(())
+}

@@ -1,0 +1,246 @@
+//! Searches agree with their store. `cluster::search` runs the same checks through other nodes.
+
+use std::collections::BTreeMap;
+
+use hypercache::resp::frame::Frame;
+use hypercache_test_support::Client;
+use hypercache_test_support::TestNode;
+use hypercache_test_support::text;
+use hypercache_test_support::wait_for;
+use hypercache_test_support::wait_until;
+use hypercache_test_support::wire;
+use rand::RngExt;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+pub const CREATE: &str = "FT.CREATE docs PREFIX 1 doc: SCHEMA n NUMERIC tag TAG \
+    v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2";
+
+fn items(frame: Frame) -> Vec<Frame> {
+    let Frame::Array(items) = frame else { panic!("{}", text(&frame)) };
+    items
+}
+
+/// A document's number is also its vector, and decides its tag.
+fn document(key: &str, number: u32) -> Vec<Vec<u8>> {
+    let words = format!("HSET {key} n {number} tag t{} v", number % 3);
+    words.split(' ').map(Vec::from).chain([(number as f32).to_le_bytes().to_vec()]).collect()
+}
+
+/// Writes the documents with these numbers.
+pub fn fill(client: &mut Client, numbers: std::ops::Range<u32>) {
+    client.send(numbers.clone().flat_map(|it| wire(&document(&format!("doc:{it}"), it))).collect::<Vec<_>>());
+    for _ in numbers {
+        assert!(matches!(client.reply(), Frame::Integer(_)));
+    }
+}
+
+/// The total and the keys of a search. `$v` is the vector 0. A slow machine must not reach the timeout.
+#[track_caller]
+pub fn search(client: &mut Client, query: &str, options: &str) -> (usize, Vec<String>) {
+    let mut command = vec!["FT.SEARCH", "docs", query, "NOCONTENT", "DIALECT", "2", "TIMEOUT", "0"];
+    command.extend(options.split_whitespace().chain(["PARAMS", "2", "v", "\0\0\0\0"]));
+    let found = items(client.command(&command));
+    (text(&found[0]).parse().unwrap(), found[1..].iter().map(text).collect())
+}
+
+/// The keys of the documents in the store, by number.
+fn stored(client: &mut Client) -> BTreeMap<u32, String> {
+    let keys = items(client.run("KEYS doc:*"));
+    client.send(keys.iter().flat_map(|key| wire(&["HGET", &text(key), "n"])).collect::<Vec<_>>());
+    let numbers: Vec<_> = keys.iter().map(|_| text(&client.reply()).parse().ok()).collect();
+    numbers.into_iter().zip(&keys).filter_map(|(number, key)| Some((number?, text(key)))).collect()
+}
+
+/// Compares filters, windows, KNN and ranges with the keys.
+#[track_caller]
+pub fn assert_agrees(client: &mut Client) {
+    let stored = stored(client);
+    let select = |matches: &dyn Fn(u32) -> bool| -> Vec<String> {
+        stored.iter().filter(|(number, _)| matches(**number)).map(|(_, key)| key.clone()).collect()
+    };
+    let (all, tagged, near) = (select(&|_| true), select(&|it| it % 3 == 1), select(&|it| it <= 300));
+    let window = |keys: &[String], offset, count| keys.iter().skip(offset).take(count).cloned().collect();
+    let nearest: Vec<String> = window(&tagged, 0, 5);
+    let reversed: Vec<String> = nearest.iter().rev().cloned().collect();
+    for (query, options, expected) in [
+        ("@n:[0 +inf]", "SORTBY n LIMIT 0 10000", (all.len(), all.clone())),
+        ("@tag:{t1}", "SORTBY n LIMIT 2 3", (tagged.len(), window(&tagged, 2, 3))),
+        ("@tag:{t1}", "LIMIT 0 0", (tagged.len(), Vec::new())),
+        ("@tag:{t1}=>[KNN 5 @v $v AS d]", "SORTBY d", (nearest.len(), nearest.clone())),
+        ("@tag:{t1}=>[KNN 5 @v $v]", "SORTBY n DESC LIMIT 1 2", (nearest.len(), window(&reversed, 1, 2))),
+        ("@v:[VECTOR_RANGE 90001 $v]", "SORTBY n LIMIT 0 10000", (near.len(), near.clone())),
+    ] {
+        assert_eq!(search(client, query, options), expected, "{query} {options}");
+    }
+}
+
+/// Changes keys in every way, and compares searches with them. All keys share a slot with their partners.
+pub fn agrees_under_writes(client: &mut Client, seed: u64, rounds: u32) {
+    let mut random = StdRng::seed_from_u64(seed);
+    for round in 0..rounds {
+        for step in 0..20 {
+            let slot = random.random_range(0..12);
+            let [key, other] = [0, 1].map(|_| format!("doc:{{{slot}}}{}", random.random_range(0..3)));
+            let line = match random.random_range(0..16) {
+                0 => format!("DEL {key}"),
+                1 => format!("SET {key} string"),
+                2 => format!("RENAME {key} {other}"),
+                3 => format!("RENAME {key} outside:{{{slot}}}"),
+                4 => format!("RENAME outside:{{{slot}}} {key}"),
+                5 => format!("PEXPIRE {key} 1"),
+                6 => format!("HPEXPIRE {key} 1 FIELDS 3 n tag v"),
+                7 => format!("EXPIRE {key} 1000"),
+                8 => format!("HSET {key} unindexed {step}"),
+                _ => {
+                    client.command(&document(&key, 100 + round * 20 + step));
+                    continue;
+                }
+            };
+            client.run(&line);
+        }
+        std::thread::sleep(std::time::Duration::from_millis(3));
+        assert_agrees(client);
+    }
+}
+
+pub fn metric(node: &TestNode, name: &str, labels: &str) -> Option<f64> {
+    let series = format!("hypercache_search_{name}{{store=\"default\",index=\"docs\"{labels}}} ");
+    node.metrics().lines().find_map(|line| line.strip_prefix(&series)?.parse().ok())
+}
+
+pub fn info(client: &mut Client, field: &str) -> String {
+    let fields = items(client.run("FT.INFO docs"));
+    text(&fields.chunks(2).find(|pair| text(&pair[0]) == field).unwrap()[1])
+}
+
+fn used_bytes(client: &mut Client) -> u64 {
+    let store = client.text("INFO memory");
+    store.lines().find_map(|line| line.strip_prefix("used_memory:")).unwrap().parse().unwrap()
+}
+
+#[test]
+fn searches_agree_with_the_keys_under_writes_and_expiry() {
+    // Without the sweep, expired keys stay in the store until they are read.
+    let node = TestNode::configured("cache: {expiry_interval: 1s}");
+    let client = &mut node.client();
+    assert_eq!(client.text(CREATE), "OK");
+    agrees_under_writes(client, 67, 40);
+    fill(client, 0..20);
+    let before = search(client, "@n:[0 19]", "LIMIT 0 0").0;
+    client.run("PEXPIRE doc:1 30");
+    client.run("HPEXPIRE doc:2 30 FIELDS 1 n");
+    search(client, "*", "LIMIT 0 0");
+    std::thread::sleep(std::time::Duration::from_millis(35));
+    assert_eq!((before, search(client, "@n:[0 19]", "LIMIT 0 0").0), (20, 18));
+}
+
+#[test]
+fn existing_keys_are_indexed_and_a_swap_rebuilds_the_index() {
+    let node = TestNode::start();
+    let client = &mut node.client();
+    fill(client, 0..3000);
+    assert_eq!(client.text(CREATE), "OK");
+    let built = wait_for("the build is logged", || {
+        node.lines("node").into_iter().find(|line| line["event.action"] == "search-index-built")
+    });
+    assert_eq!(built["hypercache.search.documents"], 3000);
+    assert_eq!([info(client, "num_docs"), info(client, "percent_indexed")], ["3000", "1"]);
+    client.run("SELECT 1");
+    fill(client, 10..50);
+    assert_eq!(client.query("SELECT 0;SWAPDB 0 1"), "OK");
+    assert_eq!(search(client, "*", "LIMIT 0 0").0, 40);
+    assert_agrees(client);
+    assert_eq!(client.text("SWAPDB 0 1"), "OK");
+    let timeout = client.text("FT.SEARCH docs * TIMEOUT 1");
+    assert!(timeout.starts_with("ERR Timeout limit was reached while the index is being built"), "{timeout}");
+    assert_agrees(client);
+    assert_eq!(metric(&node, "timeouts_total", ""), Some(1.0));
+}
+
+#[test]
+fn transactions_scripts_and_pipelines_see_their_own_writes() {
+    let node = TestNode::start();
+    let client = &mut node.client();
+    assert_eq!(client.text(CREATE), "OK");
+    client.query("MULTI");
+    for line in ["HSET doc:a n 1", "FT.SEARCH docs *", "DEL doc:a", "FT.SEARCH docs *"] {
+        assert_eq!(client.text(line), "QUEUED");
+    }
+    assert_eq!(client.query("EXEC"), "1\n1\ndoc:a\nn\n1\n1\n0");
+    let script = "redis.call('HSET', 'doc:b', 'n', 2) return redis.call('FT.SEARCH', 'docs', '*')[2]";
+    assert_eq!(text(&client.command(&["EVAL", script, "0"])), "doc:b");
+    let count = wire(&["FT.SEARCH", "docs", "*", "LIMIT", "0", "0"]);
+    client.send([count.clone(), wire(&["DEL", "doc:b"]), count].concat());
+    let [one, none] = [1, 0].map(|total| Frame::Array(vec![Frame::Integer(total)]));
+    assert_eq!([client.reply(), client.reply(), client.reply()], [one, Frame::Integer(1), none]);
+}
+
+#[test]
+fn a_hit_matches_the_query_while_its_key_keeps_changing() {
+    let node = TestNode::start();
+    let client = &mut node.client();
+    assert_eq!(client.text(CREATE), "OK");
+    client.run("HSET doc:steady n 1 tag always");
+    std::thread::scope(|threads| {
+        let writer = threads.spawn(|| {
+            let client = &mut node.client();
+            for number in 0..3000 {
+                client.query(&format!("HSET doc:steady n {number}"));
+                client.query(&format!("HSET doc:flip tag t{}", number % 2));
+            }
+        });
+        while !writer.is_finished() {
+            let found = client.query("FT.SEARCH docs @tag:{t1} RETURN 1 tag TIMEOUT 0");
+            assert!(found == "0" || found == "1\ndoc:flip\ntag\nt1", "{found}");
+            assert_eq!(search(client, "@tag:{always}", ""), (1, vec!["doc:steady".to_owned()]));
+        }
+    });
+}
+
+#[test]
+fn index_memory_counts_towards_the_limit_and_evicted_keys_leave_the_index() {
+    let node = TestNode::configured("persistence: {mode: disabled}");
+    let client = &mut node.client();
+    client.run("CONFIG SET value-compression no maxmemory-policy allkeys-lru");
+    fill(client, 0..4000);
+    let plain = used_bytes(client);
+    assert_eq!(client.text(CREATE), "OK");
+    assert_agrees(client);
+    let index_bytes = wait_for("the index is measured", || metric(&node, "index_bytes", "")) as u64;
+    wait_until("the index counts", || used_bytes(client) >= plain + index_bytes * 9 / 10);
+    let limit = used_bytes(client);
+    assert_eq!(client.text(&format!("CONFIG SET maxmemory {limit}")), "OK");
+    fill(client, 4000..12_000);
+    let mut last = 0;
+    wait_until("eviction has ended", || {
+        search(client, "*", "LIMIT 0 0");
+        std::thread::sleep(std::time::Duration::from_millis(200));
+        let size: usize = client.text("DBSIZE").parse().unwrap();
+        std::mem::replace(&mut last, size) == size && used_bytes(client) <= limit
+    });
+    assert!((2000..6000).contains(&last), "{last} keys are left");
+    assert_eq!(client.text("CONFIG SET maxmemory 0"), "OK");
+    assert_agrees(client);
+    let full = used_bytes(client);
+    assert_eq!(client.text("FT.DROPINDEX docs"), "OK");
+    wait_until("the index no longer counts", || used_bytes(client) < full - index_bytes / 4);
+    assert_eq!(metric(&node, "index_bytes", ""), None);
+}
+
+#[test]
+fn the_nearest_distance_of_each_vector_query_is_counted() {
+    let node = TestNode::start();
+    let client = &mut node.client();
+    assert_eq!(client.text(CREATE), "OK");
+    fill(client, 0..3);
+    for query in ["*=>[KNN 2 @v $v]", "@tag:{t1}=>[KNN 1 @v $v]", "@tag:{none}=>[KNN 1 @v $v]", "@tag:{t1}"] {
+        search(client, query, "");
+    }
+    let bucket = |bound| metric(&node, "nearest_distance_bucket", &format!(",le=\"{bound}\""));
+    assert_eq!(["0.001", "0.8", "1", "65536", "+Inf"].map(bucket), [1.0, 1.0, 2.0, 2.0, 3.0].map(Some));
+    assert_eq!(metric(&node, "duration_seconds_count", ""), Some(4.0));
+    client.run("HSET doc:bad v short");
+    wait_until("the failure is counted", || metric(&node, "index_failed_documents", "") == Some(1.0));
+    assert_eq!(metric(&node, "index_documents", ""), Some(3.0));
+}
