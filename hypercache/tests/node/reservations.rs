@@ -26,20 +26,29 @@ pub fn limit() -> u64 {
 }
 
 /// Load shedding is off, so that a slow machine does not reply `BUSY`.
-fn limited() -> TestNode {
+fn limited_to(limit: u64) -> TestNode {
     TestNode::start_with(|command| {
         let file = command.get_current_dir().unwrap().join("node.yaml");
         std::fs::write(&file, "network: { max_queue_delay: 0 }").unwrap();
         command
-            .args(["--memory-limit", &limit().to_string(), "--persistence", "disabled", "--config"])
+            .args(["--memory-limit", &limit.to_string(), "--persistence", "disabled", "--config"])
             .arg(file);
     })
 }
 
+fn limited() -> TestNode {
+    limited_to(limit())
+}
+
 #[track_caller]
 pub fn assert_within_limit(node: &TestNode, after: &str) {
+    assert_within(limit(), node, after);
+}
+
+#[track_caller]
+fn assert_within(limit: u64, node: &TestNode, after: &str) {
     let peak = node.resident_bytes_max() >> 20;
-    assert!(peak < limit() >> 20, "a peak of {peak} MiB after {after:.100}");
+    assert!(peak < limit >> 20, "a peak of {peak} MiB after {after:.100}");
 }
 
 pub fn is_oom(reply: &Frame) -> bool {
@@ -59,9 +68,14 @@ fn words(line: &str) -> Vec<&str> {
 
 #[track_caller]
 pub fn refuse(node: &TestNode, client: &mut Client, line: &str) {
+    refuse_within(limit(), node, client, line);
+}
+
+#[track_caller]
+fn refuse_within(limit: u64, node: &TestNode, client: &mut Client, line: &str) {
     let reply = client.command(&words(line));
     assert!(is_oom(&reply), "{line:.100}: {:.200}", text(&reply));
-    assert_within_limit(node, line);
+    assert_within(limit, node, line);
 }
 
 /// Writes the keys that `amplifying` uses.
@@ -164,11 +178,15 @@ pub fn post(node: &TestNode, path: &str, body: &str) -> u16 {
     String::from_utf8_lossy(&status[9..]).parse().unwrap()
 }
 
-/// Fills a node to 89 % of its limit. It still accepts small writes, but has no room for 16 MB.
+/// The limit of the node that `fill` fills. It is large, so that the size of the program does not matter.
+const FULL_LIMIT: u64 = 320 << 20;
+
+/// Fills a node to 88 % of its limit, where it has no room for 32 MB. It still accepts small writes: above 90 %, one
+/// brief peak would make it refuse them from then on.
 fn fill(node: &TestNode, client: &mut Client) {
     for number in 0.. {
         accept(client, &["MEMORY", "PURGE"]);
-        let is_full = node.resident_bytes() >> 20 >= (limit() >> 20) - 18;
+        let is_full = node.resident_bytes() >= FULL_LIMIT * 88 / 100;
         // The pressure level follows a periodic measurement, which may still include the pages that were just purged.
         let write = format!("SETRANGE filler:{number} {} x", if is_full { 0 } else { MB });
         wait_until("the node accepts a write that fits", || !is_oom(&client.run(&write)));
@@ -195,16 +213,16 @@ fn amplifying_commands_are_refused_and_counted() {
 
 #[test]
 fn a_full_node_refuses_copies_and_pops_and_loses_nothing() {
-    let node = limited();
+    let node = limited_to(FULL_LIMIT);
     let client = &mut node.client();
     for number in 0..64 {
-        let (field, value) = (number.to_string(), format!("{number}{}", "v".repeat(MB / 4)));
+        let (field, value) = (number.to_string(), format!("{number}{}", "v".repeat(MB / 2)));
         accept(client, &["RPUSH", "l", &value]);
         accept(client, &["SADD", "s", &value]);
         accept(client, &["GEOADD", "z", "1", "1", &value]);
         accept(client, &["XADD", "x", "*", &field, &value]);
     }
-    for line in ["SETRANGE t 16000000 x", "XGROUP CREATE x g 0", "BF.RESERVE bf 0.0001 500 EXPANSION 32768"] {
+    for line in ["SETRANGE t 32000000 x", "XGROUP CREATE x g 0", "BF.RESERVE bf 0.0001 500 EXPANSION 32768"] {
         accept(client, &words(line));
     }
     fill(&node, client);
@@ -213,19 +231,20 @@ fn a_full_node_refuses_copies_and_pops_and_loses_nothing() {
         SUNION s s,ZPOPMIN z 64,ZUNION 1 z,XRANGE x - +,XREADGROUP GROUP g c STREAMS x >,DUMP l,COPY l new,COPY t new,\
         SUNIONSTORE new s,SINTERSTORE new s s,ZUNIONSTORE new 1 z,ZDIFFSTORE new 1 z,ZRANGESTORE new z 0 -1,\
         GEOSEARCHSTORE new z FROMLONLAT 1 1 BYRADIUS 1 km,SORT l ALPHA,BITOP NOT new t,APPEND t x,LCS t t,GETRANGE t 0 -1";
-    lines.split(',').for_each(|line| refuse(&node, client, line));
-    refuse(&node, client, "EVAL return redis.call('GETDEL', 't')");
-    refuse(
+    lines.split(',').for_each(|line| refuse_within(FULL_LIMIT, &node, client, line));
+    refuse_within(FULL_LIMIT, &node, client, "EVAL return redis.call('GETDEL', 't')");
+    refuse_within(
+        FULL_LIMIT,
         &node,
         client,
         &format!("BF.MADD bf{}", (0..600).map(|item| format!(" {item}")).collect::<String>()),
     );
-    assert_eq!(post(&node, "/api/stores/default/lists/l/pop", r#"{"side":"left","count":8}"#), 507);
+    assert_eq!(post(&node, "/api/stores/default/lists/l/pop", r#"{"side":"left","count":12}"#), 507);
     for (line, expected) in [
         ("LLEN l", "64"),
         ("SCARD s", "64"),
         ("ZCARD z", "64"),
-        ("STRLEN t", "16000001"),
+        ("STRLEN t", "32000001"),
         ("EXISTS new", "0"),
         ("BF.CARD bf", "0"),
     ] {
