@@ -121,18 +121,20 @@ def usage(server: Server) -> dict[str, int]:
         return {"resident": server.memory("RssAnon"), "used": int(client.info("memory")["used_memory"])}
 
 
-def settle(servers: Sequence[Server], rest: float) -> dict[Server, dict[str, int]]:
+def settle(
+    servers: Sequence[Server], rest: float, measures: Sequence[str] = ("resident", "used")
+) -> dict[Server, dict[str, int]]:
     """Waits at least `rest` seconds, and until the memory of each server has been stable. Returns that memory."""
     time.sleep(max(rest - STABLE_SECONDS, 0))
     deadline = time.monotonic() + SETTLE_SECONDS_MAX
     settled: dict[Server, dict[str, int]] = {}
     while waiting := {server: usage(server) for server in servers if server not in settled}:
         if time.monotonic() > deadline:
-            raise RuntimeError(f"memory is still changing: {[server.folder.name for server in waiting]}")
+            raise RuntimeError(f"memory is still changing: {[(it.folder.name, now) for it, now in waiting.items()]}")
         time.sleep(STABLE_SECONDS)
         for server, before in waiting.items():
             now = usage(server)
-            if all(abs(now[measure] - before[measure]) <= STABLE_BYTES for measure in now):
+            if all(abs(now[measure] - before[measure]) <= STABLE_BYTES for measure in measures):
                 settled[server] = now
     return settled
 
@@ -257,7 +259,8 @@ def race_set(set_name: str, chosen: argparse.Namespace) -> Results:
         for index, load in enumerate(loads):
             for number in range(chosen.rounds):
                 if number == 0 or load.name == "cold GET":
-                    settle([servers["yes"]], 0)
+                    # Compression has caught up by then. Resident memory can keep varying by most of a megabyte.
+                    settle([servers["yes"]], 0, ["used"])
                 seed = f"--seed={1 + index * chosen.rounds + number}"
                 seeded = dataclasses.replace(load, command=(*load.command, seed))
                 for name in race.in_turn(servers, number + index):

@@ -51,7 +51,7 @@ fn yes_compresses_each_kind_of_value_unless_it_is_hot_appended_or_random() {
 
     assert!(is_compressed(&mut client, "order:1"));
     (0..3).for_each(|_| assert_eq!(read(&mut client, order, 1..2), 1));
-    assert!(!is_compressed(&mut client, "order:1"), "the third read expands a value");
+    assert!(!is_compressed(&mut client, "order:1"), "repeated reads expand a value");
 }
 
 #[test]

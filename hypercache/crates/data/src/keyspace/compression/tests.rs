@@ -236,6 +236,7 @@ fn a_value_is_compressed_when_it_is_cold_and_expanded_when_it_is_hot() {
     assert!(!bench.is_compressed(200));
     bench.pass_seconds(1);
     for is_compressed in [true, true, false] {
+        bench.pass_seconds(1);
         bench.read(200);
         assert_eq!(bench.is_compressed(200), is_compressed);
     }
@@ -243,6 +244,10 @@ fn a_value_is_compressed_when_it_is_cold_and_expanded_when_it_is_hot() {
     assert!(!bench.is_compressed(200));
     bench.pass_seconds(5);
     assert!(bench.is_compressed(200));
+    for is_compressed in [true, false] {
+        bench.read(200);
+        assert_eq!(bench.is_compressed(200), is_compressed);
+    }
 }
 
 #[test]

@@ -35,7 +35,8 @@ const HOT: u8 = 3;
 const COLD: Ticks = TICKS_PER_SECOND;
 /// The same for a value that was read repeatedly, unless memory is short. Reads within this time are in quick succession.
 const COLD_AFTER_READS: Ticks = 10 * TICKS_PER_SECOND;
-/// A compressed value is expanded by the read that follows this many, so that a scan or two expand nothing.
+/// A compressed value is expanded by the read that follows this many, so that a scan or two expand nothing. A second read
+/// suffices if the value has not become cold since the first.
 const READS_BEFORE_EXPANSION: u8 = 2;
 /// How often hot values are examined.
 const HOT_INTERVAL: Ticks = 3 * TICKS_PER_SECOND;
@@ -199,9 +200,11 @@ impl Shard {
     /// Counts a read of a compressed value at `now`. Returns the bytes that expanding it adds, if it is hot.
     pub(in crate::keyspace) fn heat(&mut self, key: HashedKey<'_>, now: UnixMillis) -> Option<usize> {
         let entry = self.table.find_mut(key.hash, key.bytes)?;
-        let earlier = if entry.idle_ticks(now) < COLD_AFTER_READS { entry.mark() } else { 0 };
+        let idle = entry.idle_ticks(now);
+        let earlier = if idle < COLD_AFTER_READS { entry.mark() } else { 0 };
         entry.set_mark((earlier + 1).min(READS_BEFORE_EXPANSION));
-        (earlier >= READS_BEFORE_EXPANSION).then(|| entry.plain_footprint().saturating_sub(entry.footprint()))
+        let is_hot = earlier >= READS_BEFORE_EXPANSION || earlier > 0 && idle < COLD;
+        is_hot.then(|| entry.plain_footprint().saturating_sub(entry.footprint()))
     }
 
     /// Whether another value may be hot while memory is short.
